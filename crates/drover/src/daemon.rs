@@ -214,9 +214,8 @@ async fn assemble(
     let content_exchange = ContentExchange::default();
     let images = ImageStore::open(image::Config {
         root: config.data_root.join("images"),
-        insecure_registries: config.insecure_registries.clone(),
         peers: Arc::new(content_exchange.clone()),
-        ..image::Config::default()
+        ..config.registries.image_config()
     })
     .await
     .context("open the images")?;
@@ -234,7 +233,7 @@ async fn assemble(
         root: config.data_root.join("containers"),
         run: config.exec_root.join("c"),
         shim: vec![own_binary.into(), "shim".into()],
-        cgroup_parent: config.cgroup_parent.clone(),
+        cgroup_parent: config.runtime.cgroup_parent.clone(),
     })
     .await
     .context("open the containers")?;

@@ -188,8 +188,12 @@ fn up(
     let spec = LabSpec { name: options.name.clone(), managers, workers, directory: options.directory() };
     let lab = Lab::create(&spec, &mut |progress| println!("{progress}"))?;
     for host in lab.hosts() {
+        // The daemons of a lab must not read the configuration of this machine.
+        std::fs::write(host.config_file(), "{}\n")
+            .with_context(|| format!("write {}", host.config_file().display()))?;
         let args = ["daemon", "--tlsverify", "--hostname", &host.name].map(str::to_owned);
         let host_flags = [
+            ("--config-file", host.config_file().display().to_string()),
             ("--data-root", host.data_dir().display().to_string()),
             ("--listen", host.endpoint()),
             ("--listen", format!("tcp://{}:2376", host.address)),

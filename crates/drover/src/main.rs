@@ -3,7 +3,6 @@
 mod audit;
 mod config;
 mod daemon;
-mod docker_keys;
 mod engine;
 mod lab_command;
 mod listeners;
@@ -103,8 +102,8 @@ fn run_daemon(args: config::Args) -> ExitCode {
         }
     };
     tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(false).init();
-    for key in &config.keys_without_effect {
-        tracing::warn!(key, "this key of the configuration file has no effect");
+    for warning in &config.warnings {
+        tracing::warn!("{warning}");
     }
     // Two crypto providers may be compiled in; this one is used throughout.
     let _already_set = rustls::crypto::ring::default_provider().install_default();

@@ -34,6 +34,11 @@ impl Host {
         self.folder.join("data")
     }
 
+    /// Returns the path of the daemon's configuration file.
+    pub fn config_file(&self) -> PathBuf {
+        self.folder.join("daemon.json")
+    }
+
     /// Returns the path of the file with the daemon's stdout and stderr.
     pub fn log_file(&self) -> PathBuf {
         self.folder.join("daemon.log")

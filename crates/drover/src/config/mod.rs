@@ -1,15 +1,24 @@
 //! The daemon's configuration: flags take precedence over the configuration file, and that over defaults.
 
+mod dns;
+mod docker_keys;
+mod file;
+mod networks;
+mod registries;
+mod runtime;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use image::Watermark;
 use model::GenericResource;
-use serde::Deserialize;
-use serde_json::Value;
 
-use crate::docker_keys;
+use dns::{DnsArgs, DnsConfig};
+use file::ConfigFile;
+use networks::{NetworkArgs, NetworkConfig};
+use registries::{RegistryArgs, RegistryConfig};
+use runtime::{RuntimeArgs, RuntimeConfig};
 
 /// The configuration file that is read by default; it may be absent.
 const FILE_DEFAULT: &str = "/etc/drover/daemon.json";
@@ -45,9 +54,6 @@ pub struct Args {
     /// A resource that tasks can reserve: KIND=COUNT, or KIND=NAME for each one that has a name; repeatable.
     #[arg(long = "node-generic-resource", value_name = "KIND=VALUE")]
     node_generic_resources: Vec<String>,
-    /// A registry (HOST or HOST:PORT) that may be reached without TLS; repeatable.
-    #[arg(long = "insecure-registry", value_name = "REGISTRY")]
-    insecure_registries: Vec<String>,
     /// The port of localhost at which this host serves an image registry; 0 disables it [default: 5000].
     #[arg(long, value_name = "PORT")]
     registry_port: Option<u16>,
@@ -60,9 +66,6 @@ pub struct Args {
     /// The share of requests that begin a trace, from 0 to 1 [default: 1].
     #[arg(long, value_name = "SHARE")]
     trace_sample_ratio: Option<f64>,
-    /// The parent cgroup of containers [default: drover].
-    #[arg(long, value_name = "NAME")]
-    cgroup_parent: Option<String>,
     /// Removes unused images, least recently used first, once the disk is fuller than this; 100 disables it [default: 85].
     #[arg(long, value_name = "PERCENT")]
     image_gc_high_threshold: Option<u8>,
@@ -72,28 +75,14 @@ pub struct Args {
     /// The log level, such as info, debug or consensus=debug.
     #[arg(long, value_name = "LEVEL")]
     log_level: Option<String>,
-}
-
-/// The keys of the configuration file, named as in Docker's `daemon.json` where that has them.
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
-struct ConfigFile {
-    data_root: Option<PathBuf>,
-    exec_root: Option<PathBuf>,
-    hosts: Vec<String>,
-    tlsverify: bool,
-    hostname: Option<String>,
-    labels: Vec<String>,
-    node_generic_resources: Vec<String>,
-    insecure_registries: Vec<String>,
-    registry_port: Option<u16>,
-    metrics_addr: Option<String>,
-    otlp_endpoint: Option<String>,
-    trace_sample_ratio: Option<f64>,
-    cgroup_parent: Option<String>,
-    image_gc_high_threshold: Option<u8>,
-    image_gc_low_threshold: Option<u8>,
-    log_level: Option<String>,
+    #[command(flatten)]
+    runtime: RuntimeArgs,
+    #[command(flatten)]
+    networks: NetworkArgs,
+    #[command(flatten)]
+    dns: DnsArgs,
+    #[command(flatten)]
+    registries: RegistryArgs,
 }
 
 /// The daemon's settings.
@@ -113,22 +102,22 @@ pub struct Config {
     pub labels: BTreeMap<String, String>,
     /// Resources that tasks can reserve beside CPUs and memory.
     pub generic_resources: Vec<GenericResource>,
-    /// Registries that may be accessed without TLS.
-    pub insecure_registries: Vec<String>,
     /// The port of localhost at which this host serves an image registry; `None` disables it.
     pub registry_port: Option<u16>,
     /// The address at which the metrics are served without authentication, `HOST:PORT`.
     pub metrics_addr: Option<String>,
     /// Where traces are sent.
     pub traces: Option<TraceConfig>,
-    /// The parent cgroup of containers.
-    pub cgroup_parent: String,
     /// The disk usage at which unused images are removed, and at which that stops.
     pub watermark: Watermark,
     /// Filter of log messages, such as `info` or `consensus=debug`.
     pub log_level: String,
-    /// Keys of the configuration file that only Docker knows.
-    pub keys_without_effect: Vec<String>,
+    pub runtime: RuntimeConfig,
+    pub networks: NetworkConfig,
+    pub dns: DnsConfig,
+    pub registries: RegistryConfig,
+    /// What the configuration file asks for and the daemon does not do.
+    pub warnings: Vec<String>,
 }
 
 /// The export of traces.
@@ -151,49 +140,48 @@ pub enum Listen {
 impl Config {
     /// Merges flags, the configuration file and defaults, in this order of precedence.
     pub fn read(args: Args) -> anyhow::Result<Self> {
-        let (file, keys_without_effect) = match &args.config_file {
-            Some(path) => read_file(path)?,
-            None if Path::new(FILE_DEFAULT).exists() => read_file(Path::new(FILE_DEFAULT))?,
-            None => Default::default(),
+        let mut file = match &args.config_file {
+            Some(path) => ConfigFile::read(path)?,
+            None if Path::new(FILE_DEFAULT).exists() => ConfigFile::read(Path::new(FILE_DEFAULT))?,
+            None => ConfigFile::default(),
         };
-        let flags_or_file =
-            |flags: Vec<String>, file: Vec<String>| if flags.is_empty() { file } else { flags };
-        let mut listen = flags_or_file(args.listen, file.hosts);
+        let mut listen = file.parse_list("hosts", args.listen, |address| parse_listen(&address))?;
         if listen.is_empty() {
-            listen.push(SOCKET_DEFAULT.into());
+            listen.push(parse_listen(SOCKET_DEFAULT)?);
         }
         let watermark = watermark(
-            args.image_gc_high_threshold.or(file.image_gc_high_threshold),
-            args.image_gc_low_threshold.or(file.image_gc_low_threshold),
+            file.value("image-gc-high-threshold", args.image_gc_high_threshold)?,
+            file.value("image-gc-low-threshold", args.image_gc_low_threshold)?,
         )?;
+        let resources = file.parse_list("node-generic-resources", args.node_generic_resources, Ok)?;
+        let otlp_endpoint = file.value("otlp-endpoint", args.otlp_endpoint)?;
         Ok(Self {
-            data_root: args.data_root.or(file.data_root).unwrap_or_else(|| "/var/lib/drover".into()),
-            exec_root: args.exec_root.or(file.exec_root).unwrap_or_else(|| "/run/drover".into()),
-            listen: listen.iter().map(|address| parse_listen(address)).collect::<anyhow::Result<_>>()?,
-            tlsverify: args.tlsverify || file.tlsverify,
-            hostname: args.hostname.or(file.hostname),
-            labels: flags_or_file(args.labels, file.labels)
-                .iter()
-                .map(|label| parse_label(label))
-                .collect::<anyhow::Result<_>>()?,
-            generic_resources: generic_resources(&flags_or_file(
-                args.node_generic_resources,
-                file.node_generic_resources,
-            ))?,
-            insecure_registries: flags_or_file(args.insecure_registries, file.insecure_registries),
-            registry_port: Some(args.registry_port.or(file.registry_port).unwrap_or(REGISTRY_PORT_DEFAULT))
-                .filter(|port| *port != 0),
-            metrics_addr: metrics_addr(args.metrics_addr.or(file.metrics_addr))?,
+            data_root: file.value("data-root", args.data_root)?.unwrap_or_else(|| "/var/lib/drover".into()),
+            exec_root: file.value("exec-root", args.exec_root)?.unwrap_or_else(|| "/run/drover".into()),
+            listen,
+            tlsverify: file.value("tlsverify", args.tlsverify.then_some(true))?.unwrap_or(false),
+            hostname: file.value("hostname", args.hostname)?,
+            labels: file
+                .parse_list("labels", args.labels, |label| parse_label(&label))?
+                .into_iter()
+                .collect(),
+            generic_resources: generic_resources(&resources)?,
+            registry_port: Some(
+                file.value("registry-port", args.registry_port)?.unwrap_or(REGISTRY_PORT_DEFAULT),
+            )
+            .filter(|port| *port != 0),
+            metrics_addr: metrics_addr(file.value("metrics-addr", args.metrics_addr)?)?,
             traces: traces(
-                args.otlp_endpoint
-                    .or(file.otlp_endpoint)
-                    .or_else(|| std::env::var(OTLP_ENDPOINT_VARIABLE).ok()),
-                args.trace_sample_ratio.or(file.trace_sample_ratio),
+                otlp_endpoint.or_else(|| std::env::var(OTLP_ENDPOINT_VARIABLE).ok()),
+                file.value("trace-sample-ratio", args.trace_sample_ratio)?,
             )?,
-            cgroup_parent: args.cgroup_parent.or(file.cgroup_parent).unwrap_or_else(|| "drover".into()),
             watermark,
-            log_level: args.log_level.or(file.log_level).unwrap_or_else(|| "info".into()),
-            keys_without_effect,
+            log_level: file.value("log-level", args.log_level)?.unwrap_or_else(|| "info".into()),
+            runtime: RuntimeConfig::read(args.runtime, &mut file)?,
+            networks: NetworkConfig::read(args.networks, &mut file)?,
+            dns: DnsConfig::read(args.dns, &mut file)?,
+            registries: RegistryConfig::read(args.registries, &mut file)?,
+            warnings: file.finish()?,
         })
     }
 }
@@ -240,31 +228,6 @@ fn watermark(high: Option<u8>, low: Option<u8>) -> anyhow::Result<Watermark> {
         );
     }
     Ok(Watermark { high_percent, low_percent, ..defaults })
-}
-
-/// Reads the configuration file, and returns the keys that have no effect too.
-fn read_file(path: &Path) -> anyhow::Result<(ConfigFile, Vec<String>)> {
-    let text = std::fs::read_to_string(path)
-        .with_context(|| format!("read the configuration {}", path.display()))?;
-    parse_file(&text).with_context(|| format!("the configuration {} cannot be used", path.display()))
-}
-
-fn parse_file(text: &str) -> anyhow::Result<(ConfigFile, Vec<String>)> {
-    // Some editors write a byte order mark. An empty file sets nothing, as in Docker.
-    let text = text.trim_start_matches('\u{feff}');
-    if text.trim().is_empty() {
-        return Ok(Default::default());
-    }
-    let mut keys = serde_json::from_str(text)?;
-    let keys_without_effect = docker_keys::remove(&mut keys)?;
-    // Errors have a line number if the text itself is parsed, which may still have keys that set nothing.
-    let file = if keys_without_effect.is_empty() {
-        serde_json::from_str(text)
-            .or_else(|error| ConfigFile::deserialize(Value::Object(keys)).map_err(|_| error))
-    } else {
-        ConfigFile::deserialize(Value::Object(keys))
-    };
-    Ok((file?, keys_without_effect))
 }
 
 fn parse_listen(address: &str) -> anyhow::Result<Listen> {
@@ -334,21 +297,10 @@ mod tests {
     fn a_file_for_docker_works() {
         let config = |json: &str| read(json, Args::default());
 
-        let moved = config(r#"{"log-driver": "json-file", "mtu": 1400, "labels": ["a=b"]}"#).unwrap();
+        let moved = config(r#"{"storage-driver": "zfs", "iptables": true, "labels": ["a=b"]}"#).unwrap();
 
-        assert_eq!(moved.keys_without_effect, ["log-driver", "mtu"]);
-        assert_eq!(moved.labels.len(), 1);
-        for same_as_default in ["", "\n", "\u{feff}{}", r#"{"dns": [], "tls": false}"#] {
-            assert_eq!(config(same_as_default).unwrap(), config("{}").unwrap(), "{same_as_default:?}");
-        }
-        for (invalid, reason) in [
-            (r#"{"mtuu": 1, "mtu": 1}"#, "unknown field `mtuu`"),
-            ("{\n\"labels\": 5}", "line 2"),
-            (r#"{"userns-remap": "default"}"#, "userns-remap is not supported"),
-        ] {
-            let error = format!("{:#}", config(invalid).unwrap_err());
-            assert!(error.contains(reason), "{error}");
-        }
+        assert_eq!((moved.warnings.len(), moved.labels.len()), (1, 1));
+        assert!(moved.warnings[0].contains("storage-driver"), "{:?}", moved.warnings);
     }
 
     #[test]
