@@ -168,6 +168,7 @@ impl From<&model::NodeDescription> for NodeDescription {
             tls_info,
             // The Engine API has no field for them.
             volumes: _,
+            port_failures: _,
         } = description;
         let model::EngineDescription { version, labels, plugins } = engine;
         let plugins =

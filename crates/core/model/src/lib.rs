@@ -58,7 +58,7 @@ pub use name::check_name;
 pub use network::{Ipam, IpamPool, Network, NetworkSpec, PredefinedNetwork, Subnet};
 pub use node::{
     Availability, EngineDescription, Node, NodeDescription, NodeSpec, NodeState, NodeStatus, Platform,
-    Plugin, Role, TlsInfo,
+    Plugin, PortFailure, Role, TlsInfo,
 };
 pub use placement::{Constraint, Operator, Placement};
 pub use port_label::{ForwardingMode, ProxyProtocolVersion, port_label};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use crate::{GenericResource, Labels, Meta, NodeId, Version};
+use crate::{GenericResource, Labels, Meta, NodeId, Protocol, Timestamp, Version};
 
 /// A host of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -147,6 +147,29 @@ pub struct NodeDescription {
     pub tls_info: TlsInfo,
     /// The names of local volumes, sorted. Anonymous ones, and those with mount options, are left out.
     pub volumes: Vec<String>,
+    /// The published ports on which the node cannot listen, sorted.
+    pub port_failures: Vec<PortFailure>,
+}
+
+/// A published port on which a node cannot listen, usually because another program does. The node keeps trying.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PortFailure {
+    pub port: u16,
+    pub protocol: Protocol,
+    /// The error message of the kernel.
+    pub error: String,
+    /// The time at which the node's daemon noticed it.
+    pub since: Timestamp,
+}
+
+impl PortFailure {
+    /// Returns the remedy, as advice for the user of the node.
+    pub fn remedy(&self) -> String {
+        let (port, protocol) = (self.port, self.protocol.as_str());
+        format!(
+            "stop the program that `ss --{protocol} -lnp sport = :{port}` shows on the node, or publish another port"
+        )
+    }
 }
 
 /// The TLS info of a node, by which the progress of a CA rotation is determined.

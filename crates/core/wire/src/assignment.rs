@@ -7,8 +7,8 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use model::{
-    Attachment, ForwardingMode, Labels, NetworkId, NodeId, Protocol, Secret, SecretId, ServiceId, Spec,
-    SpecId, Subnet, Task, TaskId, Timestamp,
+    Attachment, ForwardingMode, Labels, NetworkId, NodeId, PortSpec, Protocol, Secret, SecretId, ServiceId,
+    Spec, SpecId, Subnet, Task, TaskId, Timestamp,
 };
 
 /// The complete assignments of a node, by key. Clones share all data, so that the journal and the runtime each have
@@ -158,6 +158,8 @@ pub struct AssignedService {
     pub aliases: Vec<String>,
     /// The address to which the names resolve; absent means the addresses of all tasks.
     pub virtual_ip: Option<Ipv4Addr>,
+    /// The ports of the service's spec, for SRV records. Managers of earlier versions send none.
+    pub ports: Vec<PortSpec>,
 }
 
 /// Returns the container name of a task, which consists of the service name, the slot or else the node, and the task
@@ -363,6 +365,7 @@ mod tests {
                     name: "web".into(),
                     aliases: vec!["www".into()],
                     virtual_ip: Some(Ipv4Addr::new(10, 0, 0, 2)),
+                    ports: Vec::new(),
                 }),
             ],
             removed: vec![

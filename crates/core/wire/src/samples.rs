@@ -233,8 +233,16 @@ fn description() -> BoxedStrategy<NodeDescription> {
         labels,
         plugins,
     });
-    (text(), platform(), any::<u64>(), any::<u64>(), generic(), engine, tls_info(), vec(text(), 0..3))
-        .prop_map(|(hostname, platform, nano_cpus, memory_bytes, generic, engine, tls_info, volumes)| {
+    let failure = (port(), text(), time()).prop_map(|(port, error, since)| PortFailure {
+        port: port.published,
+        protocol: port.protocol,
+        error,
+        since,
+    });
+    let state = (tls_info(), vec(text(), 0..3), vec(failure, 0..3));
+    (text(), platform(), any::<u64>(), any::<u64>(), generic(), engine, state)
+        .prop_map(|(hostname, platform, nano_cpus, memory_bytes, generic, engine, state)| {
+            let (tls_info, volumes, port_failures) = state;
             NodeDescription {
                 hostname,
                 platform,
@@ -244,6 +252,7 @@ fn description() -> BoxedStrategy<NodeDescription> {
                 engine,
                 tls_info,
                 volumes,
+                port_failures,
             }
         })
         .boxed()

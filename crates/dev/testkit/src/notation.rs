@@ -13,6 +13,7 @@
 //! app after=db:service_healthy …     waits until db is healthy
 //! sums job=2/5 … | sweep global-job …   5 completions, at most 2 at a time; once on each node
 //! node a volume=data | db volume=data     a node has a volume, and a service mounts it
+//! node a port-in-use=8080                 a node cannot listen on a published port
 //! web stack=shop …     belongs to a stack
 //! ```
 //! A task is `SLOT[→NODE] STATE`, followed by optional words: `to-DESIRED` (default: running), `vN` (default: the
@@ -151,6 +152,7 @@ pub fn node(words: &str) -> Node {
         engine: EngineDescription::default(),
         tls_info: TlsInfo::default(),
         volumes: Vec::new(),
+        port_failures: Vec::new(),
     };
     let mut node = Node {
         id: NodeId::from_bits(id_bits(name)),
@@ -182,6 +184,12 @@ pub fn node(words: &str) -> Node {
                 description.engine.plugins.push(Plugin { kind: kind.into(), name: name.into() });
             }
             ("volume", name) => description.volumes.push(name.into()),
+            ("port-in-use", port) => description.port_failures.push(model::PortFailure {
+                port: port.parse().expect(port),
+                protocol: model::Protocol::Tcp,
+                error: "Address in use".into(),
+                since: NOW,
+            }),
             ("drain", _) => node.spec.availability = Availability::Drain,
             ("pause", _) => node.spec.availability = Availability::Pause,
             ("down", _) => node.status.state = NodeState::Down,

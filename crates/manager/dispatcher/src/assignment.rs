@@ -298,6 +298,7 @@ impl<'a> NodeView<'a> {
             name: service.spec.name.clone(),
             aliases: attachment.map(|attachment| attachment.aliases.clone()).unwrap_or_default(),
             virtual_ip: vip.map(|vip| vip.address),
+            ports: service.spec.endpoint.ports.clone(),
         }))
     }
 

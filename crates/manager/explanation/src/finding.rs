@@ -13,11 +13,11 @@ pub struct Finding {
     pub reason: String,
     /// A possible remedy; empty if waiting is sufficient.
     pub help: String,
-    /// The nodes that cannot run the tasks.
+    /// The nodes that cannot run the tasks, or publish their ports.
     pub nodes: Vec<NodeFinding>,
 }
 
-/// The reason why a node cannot run a task.
+/// The reason why a node cannot run a task, or publish a port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeFinding {
     pub node: NodeId,

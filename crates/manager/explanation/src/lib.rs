@@ -7,6 +7,7 @@
 //! It changes nothing, and uses only the cluster state.
 
 mod finding;
+mod port;
 mod task;
 mod update;
 mod waiting;
@@ -27,7 +28,7 @@ pub struct Explanation {
     pub running: u64,
     /// The desired number of tasks.
     pub desired: u64,
-    /// The reasons why tasks are missing, starting with those that affect the whole service.
+    /// The reasons why tasks are missing or unreachable, starting with those that affect the whole service.
     pub findings: Vec<Finding>,
 }
 
@@ -38,7 +39,8 @@ pub fn explain(view: &View, service: &Service, now: Timestamp) -> Explanation {
         let node = task.node.filter(|_| !service.spec.mode.has_slots());
         slots.entry((task.slot, node)).or_default().push(task);
     }
-    let mut findings: Vec<Finding> = update::finding(service).into_iter().collect();
+    let mut findings: Vec<Finding> =
+        update::finding(service).into_iter().chain(port::finding(view, service)).collect();
     let inspector = task::TaskInspector::new(view, service, now);
     for tasks in slots.values_mut() {
         tasks.sort_by_key(|task| {

@@ -129,3 +129,16 @@ fn a_service_says_for_which_others_it_waits() {
         &["0 of 1", "web.1 ready: it waits for db to be healthy and cache to start and sums to complete"],
     );
 }
+
+#[test]
+fn nodes_that_cannot_listen_on_a_published_port_are_named() {
+    says(
+        "node a | node b port-in-use=8080 | node c port-in-use=9090 | node d port-in-use=8080 down \
+         | web x1 has=8080:80 : 1→a running",
+        &[
+            "1 of 1",
+            "all port unavailable: clients of these nodes do not reach the service",
+            "- b cannot listen on port 8080/tcp: Address in use",
+        ],
+    );
+}

@@ -309,6 +309,7 @@ impl Runtime for SimulatedHost {
             engine: EngineDescription { labels, ..EngineDescription::default() },
             tls_info: TlsInfo::default(),
             volumes: Vec::new(),
+            port_failures: Vec::new(),
         }
     }
 

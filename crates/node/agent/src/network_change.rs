@@ -245,7 +245,14 @@ mod tests {
             let (service, virtual_ip) =
                 (ServiceId::from_bits(id.into()), (id == 0).then_some([10, 0, 2, 2].into()));
             let (name, aliases) = (format!("s{id}"), Vec::new());
-            AssignmentItem::Service(AssignedService { network: BACK, service, name, aliases, virtual_ip })
+            AssignmentItem::Service(AssignedService {
+                network: BACK,
+                service,
+                name,
+                aliases,
+                virtual_ip,
+                ports: Vec::new(),
+            })
         };
         let port = |id: u8| {
             let (service, traffic) = (ServiceId::from_bits(id.into()), ForwardingMode::Bytes);

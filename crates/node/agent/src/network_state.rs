@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 
 use model::{
-    Attachment, ForwardingMode, Ipam, IpamPool, Meta, NetworkId, NetworkSpec, NodeId, Protocol, ServiceId,
-    Subnet, TaskId,
+    Attachment, ForwardingMode, Ipam, IpamPool, Meta, NetworkId, NetworkSpec, NodeId, PortSpec, Protocol,
+    ServiceId, Subnet, TaskId,
 };
 use wire::assignment::{
     AssignedEndpoint, AssignedNetwork, AssignedNode, AssignedPort, AssignedService, AssignmentItem,
@@ -62,6 +62,8 @@ pub struct NamedService {
     pub aliases: Vec<String>,
     /// The address to which the names resolve; absent means the addresses of all tasks.
     pub virtual_ip: Option<Ipv4Addr>,
+    /// The ports of its SRV records.
+    pub ports: Vec<PortSpec>,
 }
 
 /// A task that serves in a network.
@@ -212,8 +214,14 @@ fn ingress_peers(own_node: NodeId, nodes: &BTreeMap<NodeId, &AssignedNode>) -> V
 }
 
 fn named_service(service: &AssignedService) -> NamedService {
-    let AssignedService { network: _, service: id, name, aliases, virtual_ip } = service;
-    NamedService { id: *id, name: name.clone(), aliases: aliases.clone(), virtual_ip: *virtual_ip }
+    let AssignedService { network: _, service: id, name, aliases, virtual_ip, ports } = service;
+    NamedService {
+        id: *id,
+        name: name.clone(),
+        aliases: aliases.clone(),
+        virtual_ip: *virtual_ip,
+        ports: ports.clone(),
+    }
 }
 
 fn serving_endpoints(endpoints: &[&AssignedEndpoint]) -> Vec<ServiceEndpoint> {
@@ -324,6 +332,7 @@ mod tests {
                 name: "web".into(),
                 aliases: vec!["www".into()],
                 virtual_ip: None,
+                ports: Vec::new(),
             }),
             AssignmentItem::Port(AssignedPort {
                 published: 8080,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::Stream;
-use model::{NodeDescription, PublishedPort, Secret, Spec, Task, TaskId, Timestamp};
+use model::{NodeDescription, PortFailure, PublishedPort, Secret, Spec, Task, TaskId, Timestamp};
 use tokio::sync::watch;
 
 use crate::{NetworkChange, NetworkState};
@@ -69,11 +69,17 @@ pub trait Runtime: Send + Sync + 'static {
     /// Returns a report on the state of this host's networks, which is forwarded unchanged.
     async fn report_networks(&self) -> Result<Bytes, Error>;
 
-    /// Returns the description of this host, without its volumes.
+    /// Returns the description of this host, without its volumes and port failures.
     fn description(&self) -> NodeDescription;
 
     /// Returns the sorted names of the volumes on which the placement of tasks depends, now and after each change.
     fn volumes(&self) -> watch::Receiver<Vec<String>>;
+
+    /// Returns the published ports on which this host cannot listen, now and after each change. A runtime that opens
+    /// no ports has none.
+    fn port_failures(&self) -> watch::Receiver<Vec<PortFailure>> {
+        watch::channel(Vec::new()).1
+    }
 }
 
 /// A task assigned to this node, with all objects needed to run it.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use identity::{Issuer, NodeIdentity, Tls};
-use model::{NodeDescription, TlsInfo};
+use model::{NodeDescription, PortFailure, TlsInfo};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use wire::pb;
@@ -87,7 +87,8 @@ impl SessionLoop {
         let mut client = DispatcherClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let (outbox, outgoing) = mpsc::channel(OUTBOX_CAPACITY);
         let (mut identities, mut volumes) = (self.tls.watch(), self.runtime.volumes());
-        let sent = outbox.try_send(self.hello(&identities.borrow_and_update(), &volumes.borrow_and_update()));
+        let mut port_failures = self.runtime.port_failures();
+        let sent = outbox.try_send(self.hello(&mut identities, &mut volumes, &mut port_failures));
         debug_assert!(sent.is_ok(), "a new queue has room for its first message");
         let opened = tokio::time::timeout(OPEN_TIMEOUT, async {
             let mut incoming = client.session(ReceiverStream::new(outgoing)).await?.into_inner();
@@ -140,9 +141,13 @@ impl SessionLoop {
                     has_new_description = true;
                     heartbeat.reset_immediately();
                 }
+                Ok(()) = port_failures.changed() => {
+                    has_new_description = true;
+                    heartbeat.reset_immediately();
+                }
                 _ = heartbeat.tick() => {
                     let beat = match has_new_description {
-                        true => self.hello(&identities.borrow_and_update(), &volumes.borrow_and_update()),
+                        true => self.hello(&mut identities, &mut volumes, &mut port_failures),
                         false => message(pb::agent_message::Kind::Heartbeat(pb::Heartbeat {})),
                     };
                     match outbox.try_send(beat) {
@@ -157,16 +162,26 @@ impl SessionLoop {
     }
 
     /// Returns the description of this node, which is sent at the start of a session and after a change of its
-    /// certificate or its volumes.
-    fn hello(&self, identity: &NodeIdentity, volumes: &[String]) -> pb::AgentMessage {
+    /// certificate, its volumes or its port failures.
+    fn hello(
+        &self,
+        identities: &mut watch::Receiver<Arc<NodeIdentity>>,
+        volumes: &mut watch::Receiver<Vec<String>>,
+        port_failures: &mut watch::Receiver<Vec<PortFailure>>,
+    ) -> pb::AgentMessage {
+        let identity = identities.borrow_and_update().clone();
         let Issuer { subject, public_key } = identity.issuer().clone();
         let tls_info = TlsInfo {
             trust_root_pem: identity.first_root_pem().to_owned(),
             issuer_subject: subject,
             issuer_public_key: public_key,
         };
-        let description =
-            NodeDescription { tls_info, volumes: volumes.to_vec(), ..self.runtime.description() };
+        let description = NodeDescription {
+            tls_info,
+            volumes: volumes.borrow_and_update().clone(),
+            port_failures: port_failures.borrow_and_update().clone(),
+            ..self.runtime.description()
+        };
         message(pb::agent_message::Kind::Hello(pb::Hello {
             description: Some((&description).into()),
             address: self.address.clone(),

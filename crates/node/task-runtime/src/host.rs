@@ -67,6 +67,7 @@ impl Host {
             // Set by the agent, from the connection to its manager.
             tls_info: TlsInfo::default(),
             volumes: Vec::new(),
+            port_failures: Vec::new(),
         }
     }
 }

@@ -3,9 +3,13 @@
 use std::net::IpAddr;
 
 use bytes::Bytes;
-use model::{EngineDescription, Node, NodeDescription, NodeSpec, NodeStatus, TlsInfo, Version};
+use model::{
+    EngineDescription, Node, NodeDescription, NodeSpec, NodeStatus, PortFailure, Timestamp, TlsInfo, Version,
+};
 
-use crate::field::{convert_enum, convert_list, convert_optional, convert_required, to_messages};
+use crate::field::{
+    convert_enum, convert_list, convert_number, convert_optional, convert_required, to_messages,
+};
 use crate::{Error, pb};
 
 impl From<&Node> for pb::Node {
@@ -109,6 +113,7 @@ impl From<&NodeDescription> for pb::Description {
             engine,
             tls_info,
             volumes,
+            port_failures,
         } = description;
         Self {
             hostname: hostname.clone(),
@@ -119,6 +124,7 @@ impl From<&NodeDescription> for pb::Description {
             engine: Some(engine.into()),
             trust: Some(tls_info.into()),
             volumes: volumes.clone(),
+            port_failures: to_messages(port_failures),
         }
     }
 }
@@ -136,6 +142,7 @@ impl TryFrom<pb::Description> for NodeDescription {
             engine,
             trust: tls_info,
             volumes,
+            port_failures,
         } = description;
         Ok(Self {
             hostname,
@@ -147,6 +154,33 @@ impl TryFrom<pb::Description> for NodeDescription {
             // Agents of earlier versions do not report it.
             tls_info: tls_info.map(Into::into).unwrap_or_default(),
             volumes,
+            port_failures: convert_list(port_failures, "port_failures")?,
+        })
+    }
+}
+
+impl From<&PortFailure> for pb::PortFailure {
+    fn from(failure: &PortFailure) -> Self {
+        let PortFailure { port, protocol, error, since } = failure;
+        Self {
+            port: (*port).into(),
+            protocol: pb::Protocol::from(*protocol).into(),
+            error: error.clone(),
+            since: since.0,
+        }
+    }
+}
+
+impl TryFrom<pb::PortFailure> for PortFailure {
+    type Error = Error;
+
+    fn try_from(failure: pb::PortFailure) -> Result<Self, Error> {
+        let pb::PortFailure { port, protocol, error, since } = failure;
+        Ok(Self {
+            port: convert_number(port, "port")?,
+            protocol: convert_enum(protocol, "protocol")?,
+            error,
+            since: Timestamp(since),
         })
     }
 }

@@ -38,15 +38,15 @@ pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
             hostname,
         },
     );
-    let service = (network_id(), service_id(), text(), texts(), maybe(address())).prop_map(
-        |(network, service, name, aliases, virtual_ip)| assignment::AssignedService {
+    let service = (network_id(), service_id(), text(), texts(), maybe(address()), vec(super::port(), 0..3))
+        .prop_map(|(network, service, name, aliases, virtual_ip, ports)| assignment::AssignedService {
             network,
             service,
             name,
             aliases,
             virtual_ip,
-        },
-    );
+            ports,
+        });
     let node = (node_id(), maybe(any::<u32>().prop_map(|bits| IpAddr::V4(Ipv4Addr::from_bits(bits)))));
     let node =
         (node, any::<Option<u32>>(), maybe(text())).prop_map(|((id, address), number, manager_address)| {

@@ -139,6 +139,7 @@ impl Runtime for FakeRuntime {
             engine: EngineDescription::default(),
             tls_info: TlsInfo::default(),
             volumes: Vec::new(),
+            port_failures: Vec::new(),
         }
     }
 

@@ -26,6 +26,7 @@ async fn cluster_with_registry() -> (Cluster, ImageRegistry) {
         engine: EngineDescription { plugins: vec![Plugin::image_registry()], ..EngineDescription::default() },
         tls_info: TlsInfo::default(),
         volumes: Vec::new(),
+        port_failures: Vec::new(),
     }));
     cluster.put(vec![Change::Put(node.into())]).await;
     (cluster, registry)

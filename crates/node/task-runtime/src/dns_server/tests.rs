@@ -32,7 +32,13 @@ fn member(task: u128, address: Ipv4Addr) -> ServiceEndpoint {
 }
 
 fn service(virtual_ip: Option<Ipv4Addr>) -> NamedService {
-    NamedService { id: WEB, name: "app_web".into(), aliases: vec!["web".into()], virtual_ip }
+    NamedService {
+        id: WEB,
+        name: "app_web".into(),
+        aliases: vec!["web".into()],
+        virtual_ip,
+        ports: Vec::new(),
+    }
 }
 
 #[test]

@@ -79,6 +79,7 @@ impl Cluster {
                 engine: EngineDescription { version: "0.1.0".into(), ..EngineDescription::default() },
                 tls_info: control::tls_info(self.view().cluster().unwrap()),
                 volumes: Vec::new(),
+                port_failures: Vec::new(),
             }
             .into(),
         );
