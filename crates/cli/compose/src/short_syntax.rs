@@ -2,6 +2,9 @@
 
 use std::ops::RangeInclusive;
 
+use engine_json::PortConfig;
+use flags::service::expand_port_ranges;
+
 use crate::location::{Location, Problem};
 use crate::yaml::Node;
 
@@ -82,26 +85,21 @@ pub(crate) fn ports(text: &str, at: &Location) -> LongSyntax {
         None => None,
         Some(text) => Some(range(text).ok_or_else(|| refuse("the published port is not valid"))?),
     };
-    let count = |range: &RangeInclusive<u32>| range.end() - range.start();
-    if published.as_ref().is_some_and(|published| count(published) != count(&targets)) {
+    let Some(ports) = expand_port_ranges(&PortConfig::default(), targets, published) else {
         return Err(refuse("both ranges must have the same length"));
-    }
-    let first = *targets.start();
-    Ok(targets
-        .map(|target| {
-            let mut fields = Node::map(
-                [("target", Node::text(target.to_string(), at)), ("protocol", Node::text(protocol, at))],
-                at,
-            );
-            if let Some(published) = &published {
-                fields.set("published", Node::text((published.start() + target - first).to_string(), at));
-            }
-            if let Some(address) = address {
-                fields.set("host_ip", Node::text(address, at));
-            }
-            fields
-        })
-        .collect())
+    };
+    let entry = |port: PortConfig| {
+        let target = Node::text(port.target_port.to_string(), at);
+        let mut fields = Node::map([("target", target), ("protocol", Node::text(protocol, at))], at);
+        if port.published_port != 0 {
+            fields.set("published", Node::text(port.published_port.to_string(), at));
+        }
+        if let Some(address) = address {
+            fields.set("host_ip", Node::text(address, at));
+        }
+        fields
+    };
+    Ok(ports.into_iter().map(entry).collect())
 }
 
 /// Parses `PORT` or `FIRST-LAST`.

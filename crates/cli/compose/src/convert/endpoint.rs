@@ -1,8 +1,12 @@
 //! Conversion of published ports.
 
+use std::ops::RangeInclusive;
+
 use engine_json::{EndpointSpec, Labels, PortConfig, port_label};
+use flags::service::expand_port_ranges;
 
 use crate::location::Problem;
+use crate::short_syntax;
 use crate::yaml::Node;
 
 /// Returns the endpoint, and the labels with the proxy options of its ports.
@@ -10,34 +14,81 @@ pub(super) fn endpoint(node: &Node, deploy: &Node) -> Result<(EndpointSpec, Labe
     let mut port_labels = Labels::new();
     let mut ports = Vec::new();
     for item in node.items_of("ports") {
-        let port = port(item)?;
-        // Other protocols are proxied as TCP; their names are only for information.
-        if item.text_of("app_protocol") == "http" {
-            let target = u16::try_from(port.target_port).unwrap_or_default();
-            port_labels.insert(port_label(target, "app_protocol"), "http".into());
+        for port in ports_of(item)? {
+            // Other protocols are proxied as TCP; their names are only for information.
+            if item.text_of("app_protocol") == "http" {
+                let target = u16::try_from(port.target_port).unwrap_or_default();
+                port_labels.insert(port_label(target, "app_protocol"), "http".into());
+            }
+            ports.push(port);
         }
-        ports.push(port);
     }
     ports.sort_by_key(|port| port.published_port);
     let mode = deploy.read("endpoint_mode", |node| node.choice(&["vip", "dnsrr"]))?.unwrap_or_default();
     Ok((EndpointSpec { mode, ports }, port_labels))
 }
 
-fn port(item: &Node) -> Result<PortConfig, Problem> {
-    let number = |node: &Node| match node.number::<u32>()? {
-        port @ 1..=65_535 => Ok(port),
-        port => Err(node.problem(format!("{port} is not a port number: use 1 to 65535"))),
-    };
-    let Some(target_port) = item.read("target", number)? else {
+/// Returns the ports of one entry, which may have ranges.
+fn ports_of(item: &Node) -> Result<Vec<PortConfig>, Problem> {
+    let Some(targets) = item.read("target", number_or_range)? else {
         return Err(item.problem("a port needs its `target`, the port inside"));
     };
-    Ok(PortConfig {
+    let config = PortConfig {
         name: item.text_of("name"),
         protocol: item.read("protocol", |node| node.choice(&["tcp", "udp", "sctp"]))?.unwrap_or_default(),
-        target_port,
-        published_port: item.read("published", number)?.unwrap_or(0),
         publish_mode: item
             .read("mode", |node| node.choice(&["ingress", "host"]))?
             .unwrap_or_else(|| "ingress".into()),
+        ..PortConfig::default()
+    };
+    expand_port_ranges(&config, targets, item.read("published", number_or_range)?).ok_or_else(|| {
+        item.problem(
+            "the ranges of `published` and `target` must have the same length, unless `target` is one port",
+        )
     })
+}
+
+fn number_or_range(node: &Node) -> Result<RangeInclusive<u32>, Problem> {
+    let text = node.as_text().unwrap_or_default();
+    short_syntax::range(text).ok_or_else(|| {
+        node.problem(format!("{text:?} is not a port number: use 1 to 65535, or a range such as 8000-8010"))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::fixture::stack;
+
+    fn convert(port: &str) -> Result<String, String> {
+        let file = format!("services: {{a: {{image: x, ports: [{port}]}}}}");
+        let stack = stack(&[("compose.yaml", &file)]).map_err(|problems| problems.to_string())?;
+        let spec = &stack.services[0].spec;
+        let ports = spec.endpoint_spec.iter().flat_map(|endpoint| &endpoint.ports);
+        let ports =
+            ports.map(|port| format!("{}:{}/{}", port.published_port, port.target_port, port.publish_mode));
+        let labels = spec.labels.keys().filter(|key| key.starts_with("drover.port")).cloned();
+        Ok(ports.chain(labels).collect::<Vec<_>>().join(" "))
+    }
+
+    #[test]
+    fn the_long_syntax_has_ranges() {
+        for (port, expected) in [
+            ("{target: 8500-8501, published: 9500-9501, mode: host}", "9500:8500/host 9501:8501/host"),
+            ("{target: 80, published: '8000-8001'}", "8000:80/ingress 8001:80/ingress"),
+            ("'8000-8001:80'", "8000:80/ingress 8001:80/ingress"),
+            (
+                "{target: 80-81, app_protocol: http}",
+                "0:80/ingress 0:81/ingress drover.port.80.app_protocol drover.port.81.app_protocol",
+            ),
+        ] {
+            assert_eq!(convert(port).as_deref(), Ok(expected), "{port}");
+        }
+        for (port, expected) in [
+            ("{target: 80-82, published: 80-81}", "must have the same length"),
+            ("{target: 81-80}", "\"81-80\" is not a port number"),
+            ("{target: 80, published: 70000}", "\"70000\" is not a port number"),
+        ] {
+            assert!(convert(port).unwrap_err().contains(expected), "{port}");
+        }
+    }
 }

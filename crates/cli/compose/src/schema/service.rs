@@ -248,12 +248,12 @@ static PORT: Table = Table {
     identity: &["target", "published", "protocol", "mode"],
 };
 const PORT_KEYS: &[Key] = &[
-    supported("target", ValueSyntax::Scalar, "80", "the container port"),
+    supported("target", ValueSyntax::Scalar, "80", "the container port, or a range such as `8500-8510`"),
     supported(
         "published",
         ValueSyntax::Scalar,
         "\"8080\"",
-        "the published port; by default, a free one from 30000 on",
+        "the published port or range; by default, a free one from 30000 on",
     ),
     supported("protocol", ValueSyntax::Scalar, "udp", "`tcp`, `udp` or `sctp`"),
     supported(
@@ -268,7 +268,7 @@ const PORT_KEYS: &[Key] = &[
         "http",
         "`http` balances requests individually; others are treated as `tcp`",
     ),
-    supported("name", ValueSyntax::Scalar, "web", "a descriptive name"),
+    supported("name", ValueSyntax::Scalar, "web", "the name in SRV records"),
     ignored("host_ip", "ports answer on all addresses of a node"),
 ];
 

@@ -1,6 +1,7 @@
 //! Published ports, in short and long syntax.
 
 use std::num::IntErrorKind;
+use std::ops::RangeInclusive;
 
 use crate::text::split_commas;
 use crate::{InvalidFlag, Result, refuse};
@@ -19,8 +20,8 @@ pub(crate) struct Ports {
 }
 
 impl Ports {
-    /// Parses one `--publish`: `[PUBLISHED:]TARGET[/PROTOCOL]` with ranges, or
-    /// `published=,target=,protocol=,mode=,app_protocol=,proxy_protocol=`.
+    /// Parses one `--publish`: `[PUBLISHED:]TARGET[/PROTOCOL]`, or
+    /// `published=,target=,protocol=,mode=,name=,app_protocol=,proxy_protocol=`. Both accept ranges.
     pub(crate) fn parse(text: &str) -> Result<Self> {
         if text.contains('=') {
             return parse_long(text);
@@ -41,6 +42,7 @@ fn label(target: u32, name: &str) -> String {
 fn parse_long(text: &str) -> Result<Ports> {
     let mut config =
         PortConfig { protocol: "tcp".into(), publish_mode: "ingress".into(), ..PortConfig::default() };
+    let (mut targets, mut published) = (0..=0, None);
     let mut traffic_labels = Vec::new();
     for field in split_commas(text)? {
         let Some((key, value)) = field.split_once('=') else {
@@ -54,8 +56,9 @@ fn parse_long(text: &str) -> Result<Ports> {
                     "invalid publish mode value ({value}): must be either 'ingress' or 'host'"
                 ));
             }
-            "target" => config.target_port = number(value, "target")?,
-            "published" => config.published_port = number(value, "published")?,
+            "target" => targets = number_or_range(value, "target")?,
+            "published" => published = Some(number_or_range(value, "published")?),
+            "name" => config.name = value.to_owned(),
             key => {
                 let Some((name, words)) = PROXY_OPTIONS.iter().find(|(name, _)| *name == key) else {
                     return refuse(format!("invalid field key: {key}"));
@@ -68,12 +71,19 @@ fn parse_long(text: &str) -> Result<Ports> {
             }
         }
     }
-    if config.target_port == 0 {
+    if targets == (0..=0) {
         return refuse("missing mandatory field 'target'");
     }
-    let labels =
-        traffic_labels.into_iter().map(|(name, value)| (label(config.target_port, name), value)).collect();
-    Ok(Ports { configs: vec![config], labels })
+    let labels_of =
+        |target| traffic_labels.iter().map(move |(name, value)| (label(target, name), value.clone()));
+    let labels = targets.clone().flat_map(labels_of).collect();
+    let Some(configs) = expand_port_ranges(&config, targets, published.filter(|ports| *ports != (0..=0)))
+    else {
+        return refuse(
+            "the ranges of 'published' and 'target' must have the same length, unless 'target' is one port",
+        );
+    };
+    Ok(Ports { configs, labels })
 }
 
 fn parse_short(text: &str) -> Result<Vec<PortConfig>> {
@@ -93,23 +103,24 @@ fn parse_short(text: &str) -> Result<Vec<PortConfig>> {
     let published = published
         .map(|text| range(text).ok_or_else(|| InvalidFlag::new(format!("invalid hostPort: {text}"))))
         .transpose()?;
-    let config = |target: u32, published: u32| PortConfig {
-        protocol: protocol.clone(),
-        target_port: target,
-        published_port: published,
-        publish_mode: "ingress".into(),
-        ..PortConfig::default()
-    };
-    match published {
-        None => Ok(targets.map(|target| config(target, 0)).collect()),
-        Some(published) if published.clone().count() == targets.clone().count() => {
-            Ok(targets.zip(published).map(|(target, published)| config(target, published)).collect())
-        }
-        Some(published) if targets.start() == targets.end() => {
-            Ok(published.map(|published| config(*targets.start(), published)).collect())
-        }
-        Some(_) => refuse(format!("invalid ranges specified for container and host Ports: {ports}")),
-    }
+    let config = PortConfig { protocol, publish_mode: "ingress".into(), ..PortConfig::default() };
+    expand_port_ranges(&config, targets, published).ok_or_else(|| {
+        InvalidFlag::new(format!("invalid ranges specified for container and host Ports: {ports}"))
+    })
+}
+
+/// Returns a copy of `config` for each port of the ranges: pairwise, or several published ports for one target.
+/// Returns `None` if the lengths allow neither.
+pub fn expand_port_ranges(
+    config: &PortConfig,
+    targets: RangeInclusive<u32>,
+    published: Option<RangeInclusive<u32>>,
+) -> Option<Vec<PortConfig>> {
+    let port = |(target_port, published_port)| PortConfig { target_port, published_port, ..config.clone() };
+    let Some(published) = published else { return Some(targets.map(|target| port((target, 0))).collect()) };
+    let target_count = targets.clone().count();
+    let is_valid = target_count == 1 || target_count == published.clone().count();
+    is_valid.then(|| targets.cycle().zip(published).map(port).collect())
 }
 
 fn protocol(text: &str) -> Result<String> {
@@ -119,6 +130,17 @@ fn protocol(text: &str) -> Result<String> {
     } else {
         refuse(format!("invalid proto: {text}"))
     }
+}
+
+fn number_or_range(text: &str, field: &str) -> Result<RangeInclusive<u32>> {
+    if text.split_once('-').is_none_or(|(first, _)| first.is_empty()) {
+        return number(text, field).map(|port| port..=port);
+    }
+    range(text).filter(|ports| *ports.start() != 0).ok_or_else(|| {
+        InvalidFlag::new(format!(
+            "invalid {field} port ({text}): write a range as FIRST-LAST, from 1 to 65535"
+        ))
+    })
 }
 
 fn number(text: &str, field: &str) -> Result<u32> {
@@ -131,7 +153,7 @@ fn number(text: &str, field: &str) -> Result<u32> {
     })
 }
 
-fn range(text: &str) -> Option<std::ops::RangeInclusive<u32>> {
+fn range(text: &str) -> Option<RangeInclusive<u32>> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     let first: u16 = first.parse().ok()?;
     let last: u16 = last.parse().ok()?;
@@ -172,6 +194,22 @@ mod tests {
     }
 
     #[test]
+    fn the_long_syntax_has_ranges_and_names() {
+        for (text, expected) in [
+            ("mode=host,target=8500-8501,published=9500-9501", "9500:8500/tcp/host 9501:8501/tcp/host"),
+            ("target=80,published=8000-8001", "8000:80/tcp/ingress 8001:80/tcp/ingress"),
+            ("target=80-81,published=0", "0:80/tcp/ingress 0:81/tcp/ingress"),
+            (
+                "target=80-81,app_protocol=http",
+                "0:80/tcp/ingress 0:81/tcp/ingress drover.port.80.app_protocol=http drover.port.81.app_protocol=http",
+            ),
+        ] {
+            assert_eq!(describe_ports(text).as_deref(), Ok(expected), "{text}");
+        }
+        assert_eq!(Ports::parse("name=http,target=80").unwrap().configs[0].name, "http");
+    }
+
+    #[test]
     fn mistakes_are_named() {
         for (text, expected_error) in [
             ("a:b", "invalid containerPort: b"),
@@ -187,6 +225,10 @@ mod tests {
             ("target=80,app_protocol=h3", "invalid app_protocol value (h3): must be either 'http' or 'tcp'"),
             ("target=80,proxy_protocol=1", "invalid proxy_protocol value (1): must be either 'v1' or 'v2'"),
             ("target=99999", "target port"),
+            ("target=81-80", "invalid target port (81-80): write a range as FIRST-LAST"),
+            ("target=80-81,published=0-1", "invalid published port (0-1)"),
+            ("target=80-82,published=80-81", "must have the same length"),
+            ("target=80-81,published=80", "must have the same length"),
         ] {
             assert!(
                 describe_ports(text).unwrap_err().contains(expected_error),
