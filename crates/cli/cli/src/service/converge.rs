@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 use client::{Console, Context, Route};
-use engine_json::{Filters, Node, Service, Task, UpdateConfig};
+use engine_json::{Explanation, Filters, Node, Service, Task, UpdateConfig};
 
 use super::progress::{LineStatus, Progress, TaskLine, service_progress};
 use super::{ConvergeOptions, fetch};
@@ -53,17 +53,16 @@ async fn poll(context: &mut Context, name: &str, is_quiet: bool) -> Result<()> {
     let mut stable_since: Option<Instant> = None;
     loop {
         let service = fetch(context, name).await?;
+        let monitor = monitor_period(&service);
+        let is_verified = stable_since.is_some_and(|since| since.elapsed() >= monitor);
         let is_rollback = match update_state(&service, stable_since.is_some())? {
-            UpdateState::InProgress { is_rollback } => is_rollback,
-            UpdateState::Completed => {
-                return display
-                    .set_footer(&mut context.console, &format!("verify: Service {name} converged"));
+            UpdateState::InProgress { is_rollback } if !is_verified => is_rollback,
+            UpdateState::InProgress { .. } | UpdateState::Completed => {
+                display.set_footer(&mut context.console, &format!("verify: Service {name} converged"))?;
+                warn_of_unavailable_ports(context, &service).await;
+                return Ok(());
             }
         };
-        let monitor = monitor_period(&service);
-        if stable_since.is_some_and(|since| since.elapsed() >= monitor) {
-            return display.set_footer(&mut context.console, &format!("verify: Service {name} converged"));
-        }
         let progress = fetch_progress(context, &service, is_rollback).await?;
         display.draw(&mut context.console, &progress)?;
         if progress.is_converged && service.job_status.is_some() {
@@ -80,6 +79,21 @@ async fn poll(context: &mut Context, name: &str, is_quiet: bool) -> Result<()> {
             display.set_footer(&mut context.console, "verify: Detected task failure")?;
         }
         tokio::time::sleep(POLL).await;
+    }
+}
+
+/// Warns of the nodes that cannot listen on a published port of a service, which its tasks do not show.
+pub(crate) async fn warn_of_unavailable_ports(context: &mut Context, service: &Service) {
+    const STATE: &str = "port unavailable";
+    if service.spec.endpoint_spec.as_ref().is_none_or(|endpoint| endpoint.ports.is_empty()) {
+        return;
+    }
+    let route = Route::new(format!("/drover/services/{}/why", service.id));
+    // The service has converged in any case, and Docker's daemon lacks the route.
+    let Ok(Explanation { name, findings, .. }) = context.engine.get(route).await else { return };
+    for node in findings.iter().filter(|finding| finding.state == STATE).flat_map(|finding| &finding.nodes) {
+        let warning = format!("WARNING: {name}: node {} {}; {}", node.name, node.reason, node.help);
+        context.console.write_error_line(&warning);
     }
 }
 

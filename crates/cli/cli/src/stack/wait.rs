@@ -8,7 +8,9 @@ use client::{Context, Route};
 use engine_json::{Node, Service, Task};
 
 use super::stack_filter;
-use crate::service::converge::{ProgressDisplay, check_update_failure, monitor_period, until_interrupted};
+use crate::service::converge::{
+    ProgressDisplay, check_update_failure, monitor_period, until_interrupted, warn_of_unavailable_ports,
+};
 use crate::service::progress::{LineStatus, Progress, TaskLine, service_progress};
 
 /// The polling interval.
@@ -70,7 +72,11 @@ async fn poll(context: &mut Context, stack: &str, names: &[String], is_quiet: bo
             let since = *stable_since.get_or_insert_with(Instant::now);
             let remaining = stable_period.saturating_sub(since.elapsed());
             if remaining.is_zero() {
-                return display.set_footer(&mut context.console, &format!("verify: Stack {stack} converged"));
+                display.set_footer(&mut context.console, &format!("verify: Stack {stack} converged"))?;
+                for service in &services {
+                    warn_of_unavailable_ports(context, service).await;
+                }
+                return Ok(());
             }
             display.show_stabilizing(&mut context.console, remaining)?;
         } else if stable_since.take().is_some() {
