@@ -16,6 +16,7 @@ use docker_api::{Access, Listener};
 use futures_util::StreamExt;
 use identity::Tunnel;
 use image::ImageStore;
+use kernel_check::Kernel;
 use local_network::LocalNetworks;
 use network::Network;
 use nix::errno::Errno;
@@ -33,11 +34,11 @@ use trace_export::TraceExporter;
 use volume::Volumes;
 
 use crate::audit::AuditLog;
-use crate::config::{Config, Listen};
+use crate::config::{Config, LOCK_FILE, Listen};
 use crate::engine::Engine;
 use crate::listeners::Listeners;
 use crate::registry::{self, NodeRegistry};
-use crate::user_connections;
+use crate::{service_manager, tls_connections};
 
 /// Timeout for the lock of a directory that another daemon holds.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -45,20 +46,24 @@ const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// The number of connections of managers that wait to be served.
 const CONNECTIONS_CAPACITY: usize = 64;
 
+/// The control sockets of the processes that outlive the daemon, in the run directory.
+pub const DATAPLANE_SOCKET: &str = "dataplane.sock";
+pub const SOCKET_STORE_SOCKET: &str = "listeners.sock";
+
 /// The directories in the data root and in the run directory that only root may access.
 const PRIVATE_DATA_DIRS: &[&str] = &["containers", "engine", "images", "networks", "registry", "volumes"];
 const PRIVATE_RUN_DIRS: &[&str] = &["c", "net"];
 
 /// Runs the daemon until it gets a stop signal. Containers keep running without it.
-pub async fn run(config: Config) -> anyhow::Result<()> {
-    if !nix::unistd::geteuid().is_root() {
-        bail!(
-            "the daemon creates namespaces, mounts and cgroups, which needs root privileges: start it as root"
-        );
+pub async fn run(mut config: Config) -> anyhow::Result<()> {
+    require_root()?;
+    let kernel = Kernel::read(config.data_root_target.as_ref().unwrap_or(&config.data_root));
+    config.warnings.extend(kernel.check()?);
+    for warning in &config.warnings {
+        tracing::warn!("{warning}");
     }
-    create_private_dirs(&config.data_root, PRIVATE_DATA_DIRS)?;
-    set_mode(&config.data_root, data_root_mode(&config.data_root, &config.listen))?;
-    let _lock = lock_directory(&config.data_root, "daemon.lock", "--data-root").await?;
+    create_data_root(&config)?;
+    let _lock = lock_directory(&config.data_root, LOCK_FILE, "--data-root").await?;
     // The directory may be shared with other programs, so that its own mode is not changed.
     create_private_dirs(&config.exec_root, PRIVATE_RUN_DIRS)?;
     let mut terminate = signal(SignalKind::terminate()).context("listen for the stop signal")?;
@@ -72,8 +77,8 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
         );
     }
     let socket_store =
-        store_lock.is_ok().then(|| dataplane_handle(&config, "listeners.sock", 1)).transpose()?;
-    let mut listeners = Listeners::open(&config, socket_store).await?;
+        store_lock.is_ok().then(|| dataplane_handle(&config, SOCKET_STORE_SOCKET, 1)).transpose()?;
+    let mut listeners = Listeners::open(&config.api, socket_store).await?;
     let (api_connections, connections_of_managers) = mpsc::channel(CONNECTIONS_CAPACITY);
     let (engine, network, registry) = assemble(&config, api_connections).await?;
     let engine = Arc::new(engine);
@@ -110,7 +115,7 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
             _ = shutdown.wait_for(|is_over| *is_over) => {}
         }
     });
-    if let Some(address) = &config.metrics_addr {
+    if let Some(address) = &config.monitoring.metrics_addr {
         let listener = tokio::net::TcpListener::bind(address).await;
         let listener = Listener::Tcp(listener.with_context(|| format!("serve metrics at {address}"))?);
         serving.spawn(docker_api::serve(listener, Access::Metrics, engine.clone(), stopped.clone()));
@@ -122,13 +127,14 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
     for (listener, access) in std::mem::take(&mut listeners.all) {
         let listener = match (listener, access) {
             (Listener::Tcp(listener), Access::User) => {
-                Listener::Users(user_connections::accept(listener, engine.clone()))
+                Listener::Users(tls_connections::accept_users(listener, engine.clone()))
             }
             (listener, _) => listener,
         };
         serving.spawn(docker_api::serve(listener, access, engine.clone(), stopped.clone()));
     }
-    tracing::info!(data_root = %config.data_root.display(), listen = ?config.listen, "ready");
+    tracing::info!(data_root = %config.data_root.display(), listen = ?config.api.listen, config_file = ?config.file, "ready");
+    service_manager::notify_ready();
     tokio::select! {
         _ = terminate.recv() => {}
         _ = interrupt.recv() => {}
@@ -141,12 +147,40 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
     Ok(())
 }
 
+pub fn require_root() -> anyhow::Result<()> {
+    if !nix::unistd::geteuid().is_root() {
+        bail!(
+            "the daemon creates namespaces, mounts and cgroups, which needs root privileges: start it as root"
+        );
+    }
+    Ok(())
+}
+
+fn create_data_root(config: &Config) -> anyhow::Result<()> {
+    let data_root = &config.data_root;
+    if let Some(target) = &config.data_root_target {
+        std::fs::create_dir_all(target).with_context(|| format!("make {}", target.display()))?;
+        std::os::unix::fs::symlink(target, data_root)
+            .with_context(|| format!("link {} to {}", data_root.display(), target.display()))?;
+    }
+    if let (Ok(target), false) = (std::fs::read_link(data_root), data_root.exists()) {
+        bail!(
+            "the data root {} is a link to {}, which is missing: mount its disk",
+            data_root.display(),
+            target.display()
+        );
+    }
+    create_private_dirs(data_root, PRIVATE_DATA_DIRS)?;
+    set_mode(data_root, data_root_mode(data_root, &config.api.listen))
+}
+
 /// Records resource usage and the cluster state, and exports traces, until it is dropped.
 fn monitor(config: &Config, engine: Arc<Engine>) -> anyhow::Result<impl Future<Output = ()> + use<>> {
     let hostname = engine.host.description().hostname;
-    let exporter = config.traces.as_ref().map(|traces| TraceExporter::new(&traces.endpoint, hostname));
+    let exporter =
+        config.monitoring.traces.as_ref().map(|traces| TraceExporter::new(&traces.endpoint, hostname));
     let exporter = exporter.transpose().context("create the client for traces")?;
-    let dataplane = dataplane_handle(config, "dataplane.sock", 1)?;
+    let dataplane = dataplane_handle(config, DATAPLANE_SOCKET, 1)?;
     Ok(async move {
         let export = async {
             match &exporter {
@@ -188,7 +222,7 @@ fn set_mode(path: &Path, mode: u32) -> anyhow::Result<()> {
 ///
 /// Children of a killed daemon inherit its lock until they execute their program, so that the lock may be held for a
 /// moment longer.
-async fn lock_directory(dir: &Path, name: &str, flag: &str) -> anyhow::Result<Flock<File>> {
+pub async fn lock_directory(dir: &Path, name: &str, flag: &str) -> anyhow::Result<Flock<File>> {
     std::fs::create_dir_all(dir).with_context(|| format!("make {}", dir.display()))?;
     let path = dir.join(name);
     let mut file = File::create(&path).with_context(|| format!("make {}", path.display()))?;
@@ -229,17 +263,10 @@ async fn assemble(
             tracing::warn!(%error, "cannot enable the mount option favordynmods for cgroup v2; containers start a little slower")
         }
     }
-    let containers = Containers::open(container::Config {
-        root: config.data_root.join("containers"),
-        run: config.exec_root.join("c"),
-        shim: vec![own_binary.into(), "shim".into()],
-        cgroup_parent: config.runtime.cgroup_parent.clone(),
-    })
-    .await
-    .context("open the containers")?;
+    let containers = open_containers(config).await?;
     let (network, volumes) = open_network_and_volumes(config).await?;
     let locals = LocalNetworks::open(config.data_root.join("networks"), network.clone());
-    let dataplane = dataplane_handle(config, "dataplane.sock", host.cpus as usize)?;
+    let dataplane = dataplane_handle(config, DATAPLANE_SOCKET, host.cpus as usize)?;
     let names = DnsServer::new(network.clone(), dataplane.clone());
     let overlays = Overlays::new(network.clone());
     let dependencies = engine::Dependencies {
@@ -251,7 +278,8 @@ async fn assemble(
         dns: Arc::new(names.clone()),
         cluster_networks: Arc::new(overlays.clone()),
     };
-    let records = engine::Config { root: config.data_root.join("engine") };
+    let records =
+        engine::Config { root: config.data_root.join("engine"), defaults: config.container_defaults.clone() };
     let engine = engine::Engine::open(records, dependencies).await.context("restore the containers")?;
     let services = config.data_root.join("images-of-services.json");
     let collector = ImageGc::open(images.clone(), engine.clone(), services, config.watermark);
@@ -285,6 +313,7 @@ async fn assemble(
     let engine = Engine {
         host,
         data_root,
+        warnings: config.warnings.clone(),
         images,
         builder,
         engine,
@@ -297,16 +326,28 @@ async fn assemble(
     Ok((engine, network, registry))
 }
 
+pub async fn open_containers(config: &Config) -> anyhow::Result<Containers> {
+    let own_binary = std::env::current_exe().context("find this program")?;
+    Containers::open(container::Config {
+        root: config.data_root.join("containers"),
+        run: config.exec_root.join("c"),
+        shim: vec![own_binary.into(), "shim".into()],
+        cgroup_parent: config.runtime.cgroup_parent.clone(),
+    })
+    .await
+    .context("open the containers")
+}
+
 /// Returns the handle of a process that outlives the daemon, with the name of its socket.
-fn dataplane_handle(config: &Config, socket: &str, threads: usize) -> anyhow::Result<Dataplane> {
+pub fn dataplane_handle(config: &Config, socket: &str, threads: usize) -> anyhow::Result<Dataplane> {
     let program = std::env::current_exe().context("find this program")?;
     Ok(Dataplane::new(dataplane::Config {
         build: build_id(&program)?,
         program,
         socket: config.exec_root.join(socket),
         threads,
-        log_level: config.log_level.clone(),
-        trace_ratio: config.traces.as_ref().map_or(0.0, |traces| traces.sample_ratio),
+        log_level: config.monitoring.log_level.clone(),
+        trace_ratio: config.monitoring.traces.as_ref().map_or(0.0, |traces| traces.sample_ratio),
     }))
 }
 
@@ -317,7 +358,7 @@ fn build_id(program: &Path) -> anyhow::Result<String> {
     Ok(format!("{}:{}:{}:{}.{}", file.dev(), file.ino(), file.size(), file.mtime(), file.mtime_nsec()))
 }
 
-async fn open_network_and_volumes(config: &Config) -> anyhow::Result<(Network, Volumes)> {
+pub async fn open_network_and_volumes(config: &Config) -> anyhow::Result<(Network, Volumes)> {
     let (run, root) = (config.exec_root.join("net"), config.data_root.join("volumes"));
     let result = tokio::task::spawn_blocking(move || {
         let network = Network::open(network::Config::new(run, None)).context("open this host's network")?;

@@ -15,7 +15,11 @@ use anyhow::{Context, bail};
 use dataplane::Dataplane;
 use docker_api::{Access, Listener};
 
-use crate::config::{Config, Listen};
+use crate::config::{ApiConfig, Listen, SOCKET_DEFAULT, Tls, TlsFiles};
+use crate::{docker_socket, socket_group, tls_connections};
+
+/// The sockets beside each Unix socket, by the suffix of their names.
+const RESTRICTED: [(&str, Access); 2] = [("cluster", Access::Cluster), ("read", Access::ReadOnly)];
 
 /// Sockets in the store that outlives the daemon, by [`name`].
 type StoredSockets = BTreeMap<String, Vec<OwnedFd>>;
@@ -30,7 +34,7 @@ pub struct Listeners {
 impl Listeners {
     /// Listens on the addresses of the configuration, and takes over the sockets that systemd opened. The store is a
     /// process that holds the sockets while no daemon runs; it is absent if another daemon has it.
-    pub async fn open(config: &Config, store: Option<Dataplane>) -> anyhow::Result<Self> {
+    pub async fn open(config: &ApiConfig, store: Option<Dataplane>) -> anyhow::Result<Self> {
         let mut activated = activated_sockets()?;
         let mut stored = match store.clone() {
             Some(store) => tokio::task::spawn_blocking(move || store.stored()).await?.unwrap_or_else(|error| {
@@ -43,7 +47,7 @@ impl Listeners {
             (Self { all: Vec::new(), unix_sockets: Vec::new() }, StoredSockets::new());
         for address in &config.listen {
             if let Some(index) = activated.iter().position(|socket| socket.is_at(address)) {
-                listeners.add(activated.remove(index).into_listener()?, config);
+                listeners.add(activated.remove(index).into_listener()?, config)?;
                 continue;
             }
             let listener = match address {
@@ -53,12 +57,13 @@ impl Listeners {
                     Listener::Tcp(listener.with_context(|| format!("listen on {address}"))?)
                 }
             };
-            listeners.add(listener, config);
+            listeners.add(listener, config)?;
         }
         listeners.open_restricted(config, &mut stored, &mut to_store);
         for socket in activated {
-            listeners.add(socket.into_listener()?, config);
+            listeners.add(socket.into_listener()?, config)?;
         }
+        listeners.grant_access(config);
         if let Some(store) = store.filter(|_| !to_store.is_empty()) {
             // Nobody has to wait for it: it counts once this daemon ends.
             tokio::task::spawn_blocking(move || {
@@ -74,25 +79,59 @@ impl Listeners {
         Ok(listeners)
     }
 
-    /// Adds a listener with full access, or for users who authenticate if TLS is enabled.
-    fn add(&mut self, listener: Listener, config: &Config) {
-        let access = match &listener {
-            Listener::Tcp(_) if config.tlsverify => Access::User,
-            Listener::Tcp(tcp) => {
-                let address = tcp.local_addr().map(|address| address.to_string()).unwrap_or_default();
-                tracing::warn!(%address, "the API is served without TLS: whoever reaches this port is root on this host");
-                Access::Full
-            }
-            Listener::Unix(_) | Listener::Users(_) | Listener::Managers(_) => Access::Full,
+    /// Adds a listener with full access, or for users who authenticate with certificates of the cluster.
+    fn add(&mut self, listener: Listener, config: &ApiConfig) -> anyhow::Result<()> {
+        let Listener::Tcp(tcp) = listener else {
+            self.all.push((listener, Access::Full));
+            return Ok(());
         };
-        self.all.push((listener, access));
+        if matches!(config.tls, Tls::Off | Tls::Files(TlsFiles { client_ca: None, .. })) {
+            let address = tcp.local_addr().map(|address| address.to_string()).unwrap_or_default();
+            tracing::warn!(%address, "the API is served without authentication: whoever reaches this port is root on this host");
+        }
+        self.all.push(match &config.tls {
+            Tls::Off => (Listener::Tcp(tcp), Access::Full),
+            Tls::Cluster => (Listener::Tcp(tcp), Access::User),
+            Tls::Files(files) => (
+                Listener::Tls(tls_connections::accept_clients(tcp, tls_connections::acceptor(files)?)),
+                Access::Full,
+            ),
+        });
+        Ok(())
+    }
+
+    /// Sets the group of the Unix sockets, and links the socket of Docker. An error is logged.
+    fn grant_access(&self, config: &ApiConfig) {
+        if let Some(group) = socket_group::resolve(config) {
+            for (path, _) in &self.unix_sockets {
+                if let Err(error) = std::os::unix::fs::lchown(path, None, Some(group)) {
+                    tracing::warn!(path = %path.display(), %error, "cannot set the group of a socket");
+                }
+            }
+        }
+        let (link, socket) = (Path::new(docker_socket::PATH), Path::new(SOCKET_DEFAULT));
+        let result = match config.docker_socket {
+            true => docker_socket::link(link, socket),
+            false if config.listen.contains(&Listen::Unix(socket.into())) => {
+                docker_socket::unlink(link, socket)
+            }
+            false => Ok(()),
+        };
+        if let Err(error) = result {
+            tracing::warn!(path = docker_socket::PATH, %error, "cannot update the link to the API: remove what is at this path");
+        }
     }
 
     /// Opens the sockets for the whole cluster and for reading beside each Unix socket. An error is logged.
-    fn open_restricted(&mut self, config: &Config, stored: &mut StoredSockets, to_store: &mut StoredSockets) {
+    fn open_restricted(
+        &mut self,
+        config: &ApiConfig,
+        stored: &mut StoredSockets,
+        to_store: &mut StoredSockets,
+    ) {
         for address in &config.listen {
             let Listen::Unix(path) = address else { continue };
-            for (suffix, access) in [("cluster", Access::Cluster), ("read", Access::ReadOnly)] {
+            for (suffix, access) in RESTRICTED {
                 let path = path_with_suffix(path, suffix);
                 match self.open_unix(&path, stored, to_store) {
                     Ok(listener) => self.all.push((listener, access)),
@@ -191,6 +230,13 @@ fn listen_fds(pid: &str, count: &str, own_pid: u32) -> u16 {
 fn socket_id(file: &Path, path: &Path) -> std::io::Result<String> {
     let file = std::fs::symlink_metadata(file)?;
     Ok(format!("{}:{} {}", file.dev(), file.ino(), path.display()))
+}
+
+/// Returns all files that the daemon may create for a socket.
+pub fn all_paths(socket: &Path) -> impl Iterator<Item = PathBuf> {
+    let sockets =
+        RESTRICTED.map(|(suffix, _)| path_with_suffix(socket, suffix)).into_iter().chain([socket.to_owned()]);
+    sockets.flat_map(|path| [hidden_path(&path), path])
 }
 
 /// Returns the path of another socket beside one: `drover-read.sock` beside `drover.sock`.

@@ -3,11 +3,16 @@
 mod audit;
 mod config;
 mod daemon;
+mod docker_socket;
 mod engine;
 mod lab_command;
 mod listeners;
+mod manual;
 mod registry;
-mod user_connections;
+mod service_manager;
+mod socket_group;
+mod teardown;
+mod tls_connections;
 mod whoami;
 
 use std::ffi::OsStr;
@@ -15,6 +20,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+
+use config::{Config, Tls};
 
 /// The exit status for an invalid configuration, as in sysexits.h.
 const EXIT_CONFIG: u8 = 64;
@@ -35,7 +42,18 @@ enum Command {
     #[command(flatten)]
     Client(cli::Command),
     /// Run the daemon of this host
-    Daemon(config::Args),
+    Daemon {
+        /// Checks the configuration, and exits.
+        #[arg(long)]
+        validate: bool,
+        #[command(flatten)]
+        args: config::Args,
+    },
+    /// Stop all containers of this host and remove its networks, after the daemon was stopped; data is kept
+    Teardown(config::Args),
+    /// Write the manual pages
+    #[command(hide = true)]
+    Manual(manual::Args),
     /// Run a whole cluster on this machine, each host in a network namespace
     #[command(subcommand, arg_required_else_help = true)]
     Lab(lab_command::Command),
@@ -64,7 +82,12 @@ fn main() -> ExitCode {
     };
     match program.command {
         Command::Client(command) => run_client(command, program.host.as_deref()),
-        Command::Daemon(args) => run_daemon(args),
+        Command::Daemon { validate: true, args } => with_config(args, validate),
+        Command::Daemon { validate: false, args } => {
+            with_config(args, |config| run_on_host(config, daemon::run))
+        }
+        Command::Teardown(args) => with_config(args, |config| run_on_host(config, teardown::run)),
+        Command::Manual(args) => exit_code(manual::run(args, Program::command())),
         Command::Lab(command) => exit_code(lab_command::run(command)),
         Command::Whoami(args) => exit_code(whoami::run(args)),
     }
@@ -86,31 +109,34 @@ fn run_client(command: cli::Command, flag: Option<&str>) -> ExitCode {
     }
 }
 
-fn run_daemon(args: config::Args) -> ExitCode {
-    let config = match config::Config::read(args) {
-        Ok(config) => config,
-        Err(error) => {
-            eprintln!("drover: {error:#}");
-            return ExitCode::from(EXIT_CONFIG);
-        }
-    };
-    let filter = match tracing_subscriber::EnvFilter::try_new(&config.log_level) {
-        Ok(filter) => filter,
-        Err(error) => {
-            eprintln!("drover: log-level {:?} cannot be used: {error}", config.log_level);
-            return ExitCode::from(EXIT_CONFIG);
-        }
-    };
-    tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(false).init();
-    for warning in &config.warnings {
-        tracing::warn!("{warning}");
-    }
+fn with_config(args: config::Args, run: impl FnOnce(Config) -> anyhow::Result<()>) -> ExitCode {
     // Two crypto providers may be compiled in; this one is used throughout.
     let _already_set = rustls::crypto::ring::default_provider().install_default();
-    match tokio::runtime::Runtime::new() {
-        Ok(runtime) => exit_code(runtime.block_on(daemon::run(config))),
-        Err(error) => exit_code(Err(error.into())),
+    match Config::read(args) {
+        Ok(config) => exit_code(run(config)),
+        Err(error) => {
+            eprintln!("drover: {error:#}");
+            ExitCode::from(EXIT_CONFIG)
+        }
     }
+}
+
+fn validate(config: Config) -> anyhow::Result<()> {
+    if let Tls::Files(files) = &config.api.tls {
+        tls_connections::acceptor(files)?;
+    }
+    for warning in &config.warnings {
+        eprintln!("WARNING: {warning}");
+    }
+    println!("configuration OK");
+    Ok(())
+}
+
+/// Runs a command that works on this host itself, with a log on standard error.
+fn run_on_host(config: Config, run: impl AsyncFnOnce(Config) -> anyhow::Result<()>) -> anyhow::Result<()> {
+    let filter = tracing_subscriber::EnvFilter::new(&config.monitoring.log_level);
+    tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(false).init();
+    tokio::runtime::Runtime::new()?.block_on(run(config))
 }
 
 fn exit_code(result: anyhow::Result<()>) -> ExitCode {

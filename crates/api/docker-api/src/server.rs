@@ -1,5 +1,6 @@
 //! The HTTP server: listeners, the API version in the path, and the headers of every response.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::Router;
@@ -39,6 +40,8 @@ pub enum Listener {
     /// A Unix socket; whoever can open it has root privileges.
     Unix(UnixListener),
     Tcp(TcpListener),
+    /// Connections over TLS, with the addresses of their clients.
+    Tls(BoxStream<'static, (Connection, SocketAddr)>),
     /// Connections of users who have authenticated.
     Users(BoxStream<'static, (Connection, ApiUser)>),
     /// Connections of managers, which forward requests of their clients.
@@ -241,6 +244,10 @@ async fn accept(listener: &mut Listener) -> std::io::Result<(Connection, Client)
             stream.set_nodelay(true)?;
             Ok((Box::new(stream), Client::Remote(address)))
         }
+        Listener::Tls(connections) => match connections.next().await {
+            Some((connection, address)) => Ok((connection, Client::Remote(address))),
+            None => std::future::pending().await,
+        },
         Listener::Users(connections) => match connections.next().await {
             Some((connection, user)) => Ok((connection, Client::User(user))),
             None => std::future::pending().await,

@@ -11,10 +11,20 @@ use super::docker_keys;
 /// A key that is this close to a known one is a typing error, and not a key of a later version of Docker.
 const TYPO_DISTANCE_MAX: usize = 2;
 
+/// The daemon for which a file was written.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Owner {
+    #[default]
+    Drover,
+    /// dockerd may still read the file, and use its directories and addresses.
+    Docker,
+}
+
 /// The keys of a `daemon.json`, named as in Docker where that has them.
 #[derive(Debug, Default)]
 pub struct ConfigFile {
     path: PathBuf,
+    owner: Owner,
     keys: Map<String, Value>,
     /// The keys that settings have asked for, present or not.
     supported_keys: Vec<&'static str>,
@@ -38,6 +48,14 @@ impl ConfigFile {
         Self::from_bytes(Path::new("daemon.json"), json.as_bytes()).unwrap()
     }
 
+    pub fn with_owner(self, owner: Owner) -> Self {
+        Self { owner, ..self }
+    }
+
+    pub fn owner(&self) -> Owner {
+        self.owner
+    }
+
     /// Removes a key, and returns its value. `null` sets nothing.
     pub fn take<T: DeserializeOwned>(&mut self, key: &'static str) -> anyhow::Result<Option<T>> {
         self.supported_keys.push(key);
@@ -52,6 +70,11 @@ impl ConfigFile {
         flag: Option<T>,
     ) -> anyhow::Result<Option<T>> {
         Ok(flag.or(self.take(key)?))
+    }
+
+    /// Returns `true` if a flag without a value is given, or its key is `true`.
+    pub fn switch(&mut self, key: &'static str, flag: bool) -> anyhow::Result<bool> {
+        Ok(self.take(key)?.unwrap_or(false) || flag)
     }
 
     /// Converts the value of a flag, or else that of its key. An error names the file and the key.
@@ -89,7 +112,9 @@ impl ConfigFile {
         for (key, value) in std::mem::take(&mut self.keys) {
             let is_similar =
                 |known: &&&str| strsim::levenshtein(known, &key.to_lowercase()) <= typo_distance(known);
-            if !docker_keys::contains(&key)
+            // dockerd refuses typing errors in its file, which therefore has none.
+            if self.owner == Owner::Drover
+                && !docker_keys::contains(&key)
                 && let Some(known) = self.supported_keys.iter().find(is_similar)
             {
                 bail!("{}: unknown key; did you mean {known:?}?", self.locate(&key));
@@ -101,8 +126,13 @@ impl ConfigFile {
         Ok(self.warnings)
     }
 
-    fn locate(&self, key: &str) -> String {
-        format!("{}: {key:?}", self.path.display())
+    /// Returns the file and the key, for messages.
+    pub fn locate(&self, key: &str) -> String {
+        if self.path.as_os_str().is_empty() {
+            format!("{key:?}")
+        } else {
+            format!("{}: {key:?}", self.path.display())
+        }
     }
 }
 

@@ -1,8 +1,12 @@
 //! The daemon's configuration: flags take precedence over the configuration file, and that over defaults.
 
+mod api;
+mod containers;
+mod directories;
 mod dns;
 mod docker_keys;
 mod file;
+mod monitoring;
 mod networks;
 mod registries;
 mod runtime;
@@ -11,40 +15,38 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
+use container_config::DaemonDefaults;
 use image::Watermark;
 use model::GenericResource;
 
+use crate::docker_socket;
+use api::ApiArgs;
+pub use api::{ApiConfig, Listen, SOCKET_DEFAULT, Tls, TlsFiles};
+use containers::ContainerArgs;
+pub use directories::LOCK_FILE;
+use directories::{Directories, DirectoryArgs};
 use dns::{DnsArgs, DnsConfig};
-use file::ConfigFile;
+use file::{ConfigFile, Owner};
+use monitoring::{MonitoringArgs, MonitoringConfig};
 use networks::{NetworkArgs, NetworkConfig};
 use registries::{RegistryArgs, RegistryConfig};
 use runtime::{RuntimeArgs, RuntimeConfig};
 
-/// The configuration file that is read by default; it may be absent.
-const FILE_DEFAULT: &str = "/etc/drover/daemon.json";
-const SOCKET_DEFAULT: &str = "unix:///run/drover.sock";
+/// The configuration files that are read by default: the first one that exists.
+const FILES_DEFAULT: [(&str, Owner); 2] =
+    [("/etc/drover/daemon.json", Owner::Drover), ("/etc/docker/daemon.json", Owner::Docker)];
 const REGISTRY_PORT_DEFAULT: u16 = 5000;
-/// The usual variable of programs that send traces.
-const OTLP_ENDPOINT_VARIABLE: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";
 
-/// Runs the daemon of this host.
+/// Flags of the daemon.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct Args {
-    /// Reads the configuration from this file.
+    /// Reads the configuration from this file [default: /etc/drover/daemon.json, or else /etc/docker/daemon.json].
     #[arg(long, value_name = "FILE")]
     config_file: Option<PathBuf>,
-    /// Where containers, images and the cluster's state are kept [default: /var/lib/drover].
-    #[arg(long, value_name = "DIR")]
-    data_root: Option<PathBuf>,
-    /// Where sockets and namespaces are kept while the daemon runs [default: /run/drover].
-    #[arg(long, value_name = "DIR")]
-    exec_root: Option<PathBuf>,
-    /// Serves the Engine API there: unix://PATH or tcp://HOST:PORT; repeatable [default: unix:///run/drover.sock].
-    #[arg(long = "listen", value_name = "ADDRESS")]
-    listen: Vec<String>,
-    /// Serves tcp:// addresses over TLS, for users with a certificate of the cluster.
-    #[arg(long)]
-    tlsverify: bool,
+    #[command(flatten)]
+    directories: DirectoryArgs,
+    #[command(flatten)]
+    api: ApiArgs,
     /// The name of this host in the cluster [default: the hostname].
     #[arg(long)]
     hostname: Option<String>,
@@ -57,24 +59,16 @@ pub struct Args {
     /// The port of localhost at which this host serves an image registry; 0 disables it [default: 5000].
     #[arg(long, value_name = "PORT")]
     registry_port: Option<u16>,
-    /// Serves the metrics for Prometheus at HOST:PORT, without authentication.
-    #[arg(long, value_name = "ADDRESS")]
-    metrics_addr: Option<String>,
-    /// Sends traces of HTTP requests at published ports to this OpenTelemetry collector, such as http://HOST:4318 [env: OTEL_EXPORTER_OTLP_ENDPOINT].
-    #[arg(long, value_name = "URL")]
-    otlp_endpoint: Option<String>,
-    /// The share of requests that begin a trace, from 0 to 1 [default: 1].
-    #[arg(long, value_name = "SHARE")]
-    trace_sample_ratio: Option<f64>,
     /// Removes unused images, least recently used first, once the disk is fuller than this; 100 disables it [default: 85].
     #[arg(long, value_name = "PERCENT")]
     image_gc_high_threshold: Option<u8>,
     /// Stops removing unused images once the disk is no fuller than this [default: 80].
     #[arg(long, value_name = "PERCENT")]
     image_gc_low_threshold: Option<u8>,
-    /// The log level, such as info, debug or consensus=debug.
-    #[arg(long, value_name = "LEVEL")]
-    log_level: Option<String>,
+    #[command(flatten)]
+    monitoring: MonitoringArgs,
+    #[command(flatten)]
+    containers: ContainerArgs,
     #[command(flatten)]
     runtime: RuntimeArgs,
     #[command(flatten)]
@@ -88,14 +82,15 @@ pub struct Args {
 /// The daemon's settings.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Config {
+    /// The configuration file that was read.
+    pub file: Option<PathBuf>,
     /// Directory of containers, images and the cluster's state.
     pub data_root: PathBuf,
+    /// The directory to which the data root is to be created as a symbolic link.
+    pub data_root_target: Option<PathBuf>,
     /// Directory of sockets and namespaces while the daemon runs.
     pub exec_root: PathBuf,
-    /// Addresses at which the Engine API is served.
-    pub listen: Vec<Listen>,
-    /// Serves TCP addresses over TLS, for users with a certificate of the cluster.
-    pub tlsverify: bool,
+    pub api: ApiConfig,
     /// The name of this host in the cluster, if it is not the hostname.
     pub hostname: Option<String>,
     /// Labels of this engine, for placement constraints.
@@ -104,14 +99,10 @@ pub struct Config {
     pub generic_resources: Vec<GenericResource>,
     /// The port of localhost at which this host serves an image registry; `None` disables it.
     pub registry_port: Option<u16>,
-    /// The address at which the metrics are served without authentication, `HOST:PORT`.
-    pub metrics_addr: Option<String>,
-    /// Where traces are sent.
-    pub traces: Option<TraceConfig>,
     /// The disk usage at which unused images are removed, and at which that stops.
     pub watermark: Watermark,
-    /// Filter of log messages, such as `info` or `consensus=debug`.
-    pub log_level: String,
+    pub monitoring: MonitoringConfig,
+    pub container_defaults: DaemonDefaults,
     pub runtime: RuntimeConfig,
     pub networks: NetworkConfig,
     pub dns: DnsConfig,
@@ -120,63 +111,38 @@ pub struct Config {
     pub warnings: Vec<String>,
 }
 
-/// The export of traces.
-#[derive(Debug, Clone, PartialEq)]
-pub struct TraceConfig {
-    /// The URL of an OpenTelemetry collector.
-    pub endpoint: String,
-    /// The share of requests that begin a trace.
-    pub sample_ratio: f64,
-}
-
-/// An address at which the Engine API is served.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Listen {
-    Unix(PathBuf),
-    /// A TCP address, `HOST:PORT`.
-    Tcp(String),
-}
-
 impl Config {
     /// Merges flags, the configuration file and defaults, in this order of precedence.
     pub fn read(args: Args) -> anyhow::Result<Self> {
-        let mut file = match &args.config_file {
-            Some(path) => ConfigFile::read(path)?,
-            None if Path::new(FILE_DEFAULT).exists() => ConfigFile::read(Path::new(FILE_DEFAULT))?,
+        let source = choose_file(args.config_file, |path| path.exists());
+        let mut file = match &source {
+            Some((path, owner)) => ConfigFile::read(path)?.with_owner(*owner),
             None => ConfigFile::default(),
         };
-        let mut listen = file.parse_list("hosts", args.listen, |address| parse_listen(&address))?;
-        if listen.is_empty() {
-            listen.push(parse_listen(SOCKET_DEFAULT)?);
-        }
+        let dockerd = docker_socket::detect(Path::new(docker_socket::PATH), Path::new(SOCKET_DEFAULT));
+        let Directories { data_root, data_root_target, exec_root } =
+            Directories::read(args.directories, &mut file, |path| path.symlink_metadata().is_ok())?;
         let watermark = watermark(
             file.value("image-gc-high-threshold", args.image_gc_high_threshold)?,
             file.value("image-gc-low-threshold", args.image_gc_low_threshold)?,
-        )?;
-        let resources = file.parse_list("node-generic-resources", args.node_generic_resources, Ok)?;
-        let otlp_endpoint = file.value("otlp-endpoint", args.otlp_endpoint)?;
+        );
+        let resources = Some(args.node_generic_resources).filter(|flags| !flags.is_empty());
+        let resources = file.parse("node-generic-resources", resources, |texts| generic_resources(&texts))?;
+        let labels = file.parse_list("labels", args.labels, |label| parse_key_value(&label))?;
+        let registry_port = file.value("registry-port", args.registry_port)?.unwrap_or(REGISTRY_PORT_DEFAULT);
         Ok(Self {
-            data_root: file.value("data-root", args.data_root)?.unwrap_or_else(|| "/var/lib/drover".into()),
-            exec_root: file.value("exec-root", args.exec_root)?.unwrap_or_else(|| "/run/drover".into()),
-            listen,
-            tlsverify: file.value("tlsverify", args.tlsverify.then_some(true))?.unwrap_or(false),
+            file: source.map(|(path, _)| path),
+            data_root,
+            data_root_target,
+            exec_root,
+            api: ApiConfig::read(args.api, &mut file, dockerd)?,
             hostname: file.value("hostname", args.hostname)?,
-            labels: file
-                .parse_list("labels", args.labels, |label| parse_label(&label))?
-                .into_iter()
-                .collect(),
-            generic_resources: generic_resources(&resources)?,
-            registry_port: Some(
-                file.value("registry-port", args.registry_port)?.unwrap_or(REGISTRY_PORT_DEFAULT),
-            )
-            .filter(|port| *port != 0),
-            metrics_addr: metrics_addr(file.value("metrics-addr", args.metrics_addr)?)?,
-            traces: traces(
-                otlp_endpoint.or_else(|| std::env::var(OTLP_ENDPOINT_VARIABLE).ok()),
-                file.value("trace-sample-ratio", args.trace_sample_ratio)?,
-            )?,
-            watermark,
-            log_level: file.value("log-level", args.log_level)?.unwrap_or_else(|| "info".into()),
+            labels: labels.into_iter().collect(),
+            generic_resources: resources.unwrap_or_default(),
+            registry_port: Some(registry_port).filter(|port| *port != 0),
+            watermark: watermark.with_context(|| file.locate("image-gc-high-threshold"))?,
+            monitoring: MonitoringConfig::read(args.monitoring, &mut file, dockerd)?,
+            container_defaults: containers::read(args.containers, &mut file)?,
             runtime: RuntimeConfig::read(args.runtime, &mut file)?,
             networks: NetworkConfig::read(args.networks, &mut file)?,
             dns: DnsConfig::read(args.dns, &mut file)?,
@@ -186,13 +152,12 @@ impl Config {
     }
 }
 
-fn metrics_addr(address: Option<String>) -> anyhow::Result<Option<String>> {
-    let Some(address) = address.filter(|address| !address.is_empty()) else { return Ok(None) };
-    let has_port = address.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-    if !has_port || address.contains('/') {
-        bail!("metrics-addr {address:?} cannot be used: expected HOST:PORT, such as 127.0.0.1:9323");
+fn choose_file(flag: Option<PathBuf>, exists: impl Fn(&Path) -> bool) -> Option<(PathBuf, Owner)> {
+    let mut defaults = FILES_DEFAULT.into_iter().map(|(path, owner)| (PathBuf::from(path), owner));
+    match flag {
+        Some(path) => Some((path, Owner::Drover)),
+        None => defaults.find(|(path, _)| exists(path)),
     }
-    Ok(Some(with_host(&address)))
 }
 
 /// Returns an address to listen on. As in Docker, one without a host, such as `:2375`, stands for all of this host.
@@ -201,18 +166,6 @@ fn with_host(address: &str) -> String {
         Some(("" | "*", port)) => format!("0.0.0.0:{port}"),
         _ => address.to_owned(),
     }
-}
-
-fn traces(endpoint: Option<String>, sample_ratio: Option<f64>) -> anyhow::Result<Option<TraceConfig>> {
-    let sample_ratio = sample_ratio.unwrap_or(1.0);
-    if !(0.0..=1.0).contains(&sample_ratio) {
-        bail!("trace-sample-ratio {sample_ratio} cannot be used: it is a share from 0 to 1");
-    }
-    let Some(endpoint) = endpoint.filter(|endpoint| !endpoint.is_empty()) else { return Ok(None) };
-    if !endpoint.starts_with("http://") && !endpoint.starts_with("https://") {
-        bail!("otlp-endpoint {endpoint:?} cannot be used: expected a URL such as http://collector:4318");
-    }
-    Ok(Some(TraceConfig { endpoint, sample_ratio }))
 }
 
 fn watermark(high: Option<u8>, low: Option<u8>) -> anyhow::Result<Watermark> {
@@ -230,18 +183,8 @@ fn watermark(high: Option<u8>, low: Option<u8>) -> anyhow::Result<Watermark> {
     Ok(Watermark { high_percent, low_percent, ..defaults })
 }
 
-fn parse_listen(address: &str) -> anyhow::Result<Listen> {
-    if let Some(path) = address.strip_prefix("unix://").filter(|path| path.starts_with('/')) {
-        return Ok(Listen::Unix(path.into()));
-    }
-    if let Some(address) = address.strip_prefix("tcp://").filter(|address| address.contains(':')) {
-        return Ok(Listen::Tcp(with_host(address)));
-    }
-    bail!("cannot listen on {address:?}: expected unix:///PATH or tcp://HOST:PORT")
-}
-
-fn parse_label(label: &str) -> anyhow::Result<(String, String)> {
-    let (key, value) = label.split_once('=').with_context(|| format!("label {label:?} is not KEY=VALUE"))?;
+fn parse_key_value(text: &str) -> anyhow::Result<(String, String)> {
+    let (key, value) = text.split_once('=').with_context(|| format!("{text:?} is not KEY=VALUE"))?;
     Ok((key.to_owned(), value.to_owned()))
 }
 
@@ -316,28 +259,15 @@ mod tests {
     }
 
     #[test]
-    fn monitoring_is_off_by_default_and_checked() {
-        let config = |json: &str| read(json, Args::default());
+    fn file_of_docker_is_read_if_there_is_no_other() {
+        let owner = |flag: Option<&str>, existing: &str| {
+            choose_file(flag.map(PathBuf::from), |path| path.starts_with(existing)).map(|(_, owner)| owner)
+        };
 
-        let (absent, present) = (
-            config("{}").unwrap(),
-            config(r#"{"metrics-addr": "0.0.0.0:9323", "otlp-endpoint": "http://c:4318"}"#),
-        );
-        let present = present.unwrap();
-
-        assert_eq!((absent.metrics_addr, absent.traces), (None, None));
-        assert_eq!(present.metrics_addr.as_deref(), Some("0.0.0.0:9323"));
-        assert_eq!(present.traces.unwrap().sample_ratio, 1.0);
-        let everywhere = config(r#"{"metrics-addr": ":9323"}"#).unwrap();
-        assert_eq!(everywhere.metrics_addr.as_deref(), Some("0.0.0.0:9323"));
-        for invalid in [
-            r#"{"metrics-addr": "9323"}"#,
-            r#"{"metrics-addr": "http://a:9323"}"#,
-            r#"{"otlp-endpoint": "c:4318"}"#,
-            r#"{"trace-sample-ratio": 2}"#,
-        ] {
-            assert!(config(invalid).is_err(), "{invalid}");
-        }
+        assert_eq!(owner(None, "/etc/docker"), Some(Owner::Docker));
+        assert_eq!(owner(None, "/etc"), Some(Owner::Drover));
+        assert_eq!(owner(Some("/a.json"), "/etc/docker"), Some(Owner::Drover));
+        assert_eq!(owner(None, "/none"), None);
     }
 
     #[test]
@@ -378,13 +308,5 @@ mod tests {
         {
             assert!(resources(&invalid).is_err(), "{invalid:?}");
         }
-    }
-
-    #[test]
-    fn addresses_are_checked() {
-        assert_eq!(parse_listen("unix:///run/a.sock").unwrap(), Listen::Unix("/run/a.sock".into()));
-        assert_eq!(parse_listen("tcp://127.0.0.1:2375").unwrap(), Listen::Tcp("127.0.0.1:2375".into()));
-        assert_eq!(parse_listen("tcp://:2375").unwrap(), Listen::Tcp("0.0.0.0:2375".into()));
-        assert!(parse_listen("/run/a.sock").is_err() && parse_listen("tcp://x").is_err());
     }
 }

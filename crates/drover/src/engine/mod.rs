@@ -31,6 +31,8 @@ pub struct Engine {
     pub host: Host,
     /// The data directory, as shown by `docker info`.
     pub data_root: String,
+    /// Problems of the configuration and of the kernel, as shown by `docker info`.
+    pub warnings: Vec<String>,
     pub images: ImageStore,
     pub builder: Builder,
     /// Containers with their networks and volumes.

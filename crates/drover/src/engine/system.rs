@@ -1,6 +1,7 @@
 //! The daemon and its host, for the Engine API.
 
 use async_trait::async_trait;
+use container_config::spec::LOG_DRIVERS;
 use container_json::{BuildCache, DiskUsage};
 use docker_api::ApiError;
 use docker_api::backend::{DiskUsageRequest, System};
@@ -12,8 +13,6 @@ use task_runtime::host::VERSION;
 
 /// The name of the only runtime.
 const RUNTIME: &str = "drover";
-/// The log drivers that containers can use.
-const LOG_DRIVERS: &[&str] = &["json-file", "local", "none"];
 
 #[async_trait]
 impl System for Engine {
@@ -53,6 +52,7 @@ impl System for Engine {
         let (running, paused) = (count("running"), count("paused"));
         let generic: Vec<_> = self.host.generic_resources.iter().map(json::GenericResource::from).collect();
         let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>();
+        let warnings: Vec<_> = self.warnings.iter().map(|warning| format!("WARNING: {warning}")).collect();
         json::Info {
             id: self.host.hostname.clone(),
             containers: containers.len() as u64,
@@ -76,7 +76,7 @@ impl System for Engine {
             pids_limit: true,
             ipv4_forwarding: true,
             system_time: json::Time::from(task_runtime::clock::now()).to_string(),
-            logging_driver: "json-file".into(),
+            logging_driver: self.engine.defaults().log_driver().into(),
             cgroup_driver: "cgroupfs".into(),
             cgroup_version: if std::path::Path::new("/sys/fs/cgroup/cgroup.controllers").exists() {
                 "2"
@@ -100,6 +100,7 @@ impl System for Engine {
             default_runtime: RUNTIME.into(),
             init_binary: "docker-init".into(),
             live_restore_enabled: true,
+            warnings: (!warnings.is_empty()).then_some(warnings),
             security_options: words(&["name=seccomp,profile=builtin"]),
             ..json::Info::default()
         }

@@ -3,7 +3,8 @@
 //! Clients send a [`Config`](container_json::Config) and a [`HostConfig`](container_json::HostConfig) in Docker's
 //! JSON format.
 //!
-//! * [`check`] validates them, [`defaults`] fills in missing values, and [`update`] applies later changes.
+//! * [`check`] validates them, [`DaemonDefaults`] and [`defaults`] fill in missing values, and [`update`] applies later
+//!   changes.
 //! * [`mounts`], [`ports`] and [`endpoints`] parse mounts, published ports and network endpoints.
 //! * [`spec::build`] converts everything to a runtime [`Spec`](container::Spec).
 //! * [`health`] and [`restart`] decide about health status and restarts.
@@ -14,6 +15,7 @@
 //! All functions are pure: the state of the host, the time and the random number generator are arguments.
 
 pub mod check;
+mod daemon_defaults;
 pub mod defaults;
 pub mod detach_keys;
 pub mod endpoints;
@@ -27,4 +29,5 @@ pub mod restart;
 pub mod spec;
 pub mod update;
 
+pub use daemon_defaults::DaemonDefaults;
 pub use error::Error;

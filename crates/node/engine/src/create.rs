@@ -53,7 +53,7 @@ impl Engine {
             image: image_reference,
             image_id: image.id.to_string(),
             config,
-            host_config: defaults::host_config(host_config),
+            host_config: defaults::host_config(self.defaults().apply(host_config)),
             networking: networking_config,
             overlays: Vec::new(),
             restart_count: 0,

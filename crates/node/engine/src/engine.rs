@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use container::Containers;
+use container_config::DaemonDefaults;
 use engine_json::Time;
 use image::ImageStore;
 use local_network::LocalNetworks;
@@ -25,11 +26,13 @@ use crate::table::{ContainerEntry, ContainerTable};
 /// The pause before a failed write of a record is retried.
 const WRITE_RETRY_BACKOFF: Duration = Duration::from_secs(5);
 
-/// Where the records of containers are kept.
-#[derive(Debug, Clone)]
+/// The configuration of the engine.
+#[derive(Debug, Clone, Default)]
 pub struct Config {
     /// The directory of container records, one file each. It must survive a restart.
     pub root: PathBuf,
+    /// What new containers get unless they set it themselves.
+    pub defaults: DaemonDefaults,
 }
 
 /// The components that containers are built from. All are handles on shared state.
@@ -70,6 +73,11 @@ impl Engine {
         let (dns_update_lock, table) = (Mutex::default(), Mutex::default());
         let inner = Inner { config, dependencies, events, execs, dns_update_lock, table };
         Engine { inner: Arc::new(inner) }
+    }
+
+    /// Returns the defaults of new containers.
+    pub fn defaults(&self) -> &DaemonDefaults {
+        &self.inner.config.defaults
     }
 
     /// Returns the event stream.

@@ -68,6 +68,7 @@ impl Engine {
             networks,
         } = task;
         container_config::check::validate_config(&config)?;
+        let (settings, host_config) = self.defaults().apply_to_task(settings, host_config)?;
         let image_reference = config.image.clone();
         let mut config = spec::merge_image_config(config, &image.config)?;
         if config.hostname.is_empty() && attached.is_some() {

@@ -46,6 +46,7 @@ const TABLE: &[(&str, &[&str])] = &[
     ("registry", &["image-reference", "dockerfile"]),
     ("registry-server", &["image-reference", "atomic-file", "model", "wire", "identity", "registry"]),
     ("path-resolution", &[]),
+    ("kernel-check", &[]),
     ("archive", &["path-resolution"]),
     ("image", &["atomic-file", "registry", "path-resolution", "archive"]),
     ("content-exchange", &["wire", "identity", "image"]),
@@ -238,6 +239,10 @@ const ALL: &[&str] = &[
     "task-runtime",
     "docker-api",
     "node",
+    "kernel-check",
+    "container-config",
+    "format",
+    "flags",
     "cli",
     "lab",
 ];

@@ -7,7 +7,10 @@ use crate::Error;
 use crate::mounts::parse_size;
 
 /// The supported logging drivers. `json-file` and `local` use the same implementation.
-pub const LOG_DRIVERS: &[&str] = &["json-file", "local", NONE];
+pub const LOG_DRIVERS: &[&str] = &["json-file", LOCAL, NONE];
+const LOCAL: &str = "local";
+/// The rotation of `local` logs, as in Docker.
+const LOCAL_ROTATION: LogOptions = LogOptions { max_size_bytes: Some(20 << 20), max_files: Some(5) };
 /// The driver that discards all output.
 const NONE: &str = "none";
 
@@ -32,11 +35,11 @@ impl LogSettings {
 }
 
 fn parse_options(driver: &str, driver_options: &Labels) -> Result<LogOptions, Error> {
-    let mut options = LogOptions::default();
+    let mut options = if driver == LOCAL { LOCAL_ROTATION } else { LogOptions::default() };
     for (key, value) in driver_options {
         let refuse = || Error::invalid(format!("invalid value for '{key}': {value}"));
         match key.as_str() {
-            "max-size" if value == "-1" => {}
+            "max-size" if value == "-1" => options.max_size_bytes = None,
             "max-size" => options.max_size_bytes = Some(parse_size(value).ok_or_else(refuse)?),
             "max-file" => {
                 let count = value.parse().map_err(|_| refuse())?;
@@ -52,9 +55,6 @@ fn parse_options(driver: &str, driver_options: &Labels) -> Result<LogOptions, Er
                 return Err(Error::invalid(format!("unknown log opt '{unknown}' for {driver} log driver")));
             }
         }
-    }
-    if options.max_files.is_some_and(|files| files > 1) && options.max_size_bytes.is_none() {
-        return Err(Error::invalid("max-size must be specified when max-file is larger than 1"));
     }
     Ok(options)
 }
@@ -73,7 +73,15 @@ mod tests {
         let expected = LogOptions { max_size_bytes: Some(10 << 20), max_files: Some(3) };
 
         assert_eq!(read("", &[("max-size", "10m"), ("max-file", "3")]), Ok(expected));
-        assert_eq!(read("local", &[("compress", "true")]), Ok(LogOptions::default()));
+    }
+
+    #[test]
+    fn local_logs_are_rotated_by_default() {
+        let rotation = |options| read("local", options).map(|log| (log.max_size_bytes, log.max_files));
+
+        assert_eq!(rotation(&[("compress", "true")]), Ok((Some(20 << 20), Some(5))));
+        assert_eq!(rotation(&[("max-file", "2")]), Ok((Some(20 << 20), Some(2))));
+        assert_eq!(rotation(&[("max-size", "-1")]), Ok((None, Some(5))));
     }
 
     #[test]
@@ -83,7 +91,6 @@ mod tests {
             ("", ("max-fil", "3"), "unknown log opt 'max-fil' for json-file log driver"),
             ("", ("max-size", "many"), "invalid value for 'max-size': many"),
             ("", ("max-file", "0"), "max-file cannot be less than 1"),
-            ("", ("max-file", "3"), "max-size must be specified when max-file is larger than 1"),
         ] {
             assert_eq!(read(driver, &[option]).unwrap_err().message(), expected);
         }

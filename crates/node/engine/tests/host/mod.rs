@@ -289,7 +289,10 @@ impl TestDaemon {
                 network,
                 local_networks,
             };
-            let engine = Engine::open(Config { root: dir.join("records") }, parts.clone()).await.unwrap();
+            let engine =
+                Engine::open(Config { root: dir.join("records"), ..Config::default() }, parts.clone())
+                    .await
+                    .unwrap();
             for (id, attached) in parts.network.attached() {
                 if let Some(resolver) = attached.resolver {
                     parts.dns.serve_container(&id, resolver.servers).await.unwrap();
