@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream, UdpSocket};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use crate::netns::Netns;
 
@@ -24,25 +24,26 @@ pub(crate) struct Timeouts {
     pub(crate) total: Duration,
 }
 
+/// An upstream server, and the namespace from which it is queried.
+pub(crate) type Route<'a> = (&'a Netns, SocketAddr);
+
 /// Queries servers until one gives a conclusive answer. Otherwise returns the last inconclusive one, if any. The id
 /// of the returned message is random.
 pub(crate) async fn query_servers(
-    origin: &Netns,
-    servers: &[SocketAddr],
+    mut left: Vec<Route<'_>>,
     query: &[u8],
     timeouts: Timeouts,
 ) -> Option<Vec<u8>> {
     let end = Instant::now() + timeouts.total;
-    let mut fallback_answer: Option<(SocketAddr, Vec<u8>)> = None;
-    let mut left: Vec<SocketAddr> = servers.to_vec();
+    let mut fallback_answer: Option<Vec<u8>> = None;
     for _ in 0..ROUNDS {
-        for server in std::mem::take(&mut left) {
+        for route in std::mem::take(&mut left) {
             let until = end.min(Instant::now() + timeouts.attempt);
-            match timeout_at(until, query_server(origin, server, query)).await {
-                Ok(Ok(answer)) if is_conclusive(&answer) => return Some(answer),
+            match query_server(route, query, until).await {
+                Some(answer) if is_conclusive(&answer) => return Some(answer),
                 // The server would give the same answer again.
-                Ok(Ok(answer)) => fallback_answer = Some((server, answer)),
-                Ok(Err(_)) | Err(_) => left.push(server),
+                Some(answer) => fallback_answer = Some(answer),
+                None => left.push(route),
             }
             if Instant::now() >= end {
                 left.clear();
@@ -50,30 +51,37 @@ pub(crate) async fn query_servers(
             }
         }
     }
-    fallback_answer.map(|(_, answer)| answer)
+    fallback_answer
 }
 
-async fn query_server(origin: &Netns, server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
+/// Queries a server over UDP, and again over TCP if the answer is truncated.
+async fn query_server(route: Route<'_>, query: &[u8], until: Instant) -> Option<Vec<u8>> {
+    let query = with_random_id(query);
+    let answer = timeout_at(until, query_over_udp(route, &query)).await.ok()?.ok()?;
+    if !is_truncated(&answer) {
+        return Some(answer);
+    }
+    match timeout_at(until, query_over_tcp(route, &query)).await {
+        Ok(Ok(whole)) => Some(whole),
+        // Firewalls often drop DNS over TCP, and a truncated answer is better than none.
+        Ok(Err(_)) | Err(_) => Some(answer),
+    }
+}
+
+async fn query_over_udp((origin, server): Route<'_>, query: &[u8]) -> io::Result<Vec<u8>> {
     let any = match server {
         SocketAddr::V4(_) => SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0),
         SocketAddr::V6(_) => SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), 0),
     };
-    let query = with_random_id(query);
     let socket = origin.open(move || net::UdpSocket::bind(any)).await?;
     socket.set_nonblocking(true)?;
     let socket = UdpSocket::from_std(socket)?;
     socket.connect(server).await?;
-    socket.send(&query).await?;
+    socket.send(query).await?;
     loop {
         socket.readable().await?;
         match receive(&socket) {
-            Ok(answer) if is_answer_to(&answer, &query) => {
-                if !is_truncated(&answer) {
-                    return Ok(answer);
-                }
-                // A truncated answer is better than none.
-                return Ok(query_over_tcp(origin, server, &query).await.unwrap_or(answer));
-            }
+            Ok(answer) if is_answer_to(&answer, query) => return Ok(answer),
             // An answer to another query, or a spoofed one.
             Ok(_) => {}
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
@@ -89,17 +97,13 @@ pub(crate) fn receive(socket: &UdpSocket) -> io::Result<Vec<u8>> {
     Ok(buffer[..length].to_vec())
 }
 
-async fn query_over_tcp(origin: &Netns, server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
-    let limit = Duration::from_secs(2);
-    let exchange = async {
-        let open = if server.is_ipv4() { TcpSocket::new_v4 } else { TcpSocket::new_v6 };
-        let mut stream = origin.open(open).await?.connect(server).await?;
-        stream.set_nodelay(true)?;
-        write_framed(&mut stream, query).await?;
-        let answer = read_framed(&mut stream).await?;
-        if is_answer_to(&answer, query) { Ok(answer) } else { Err(io::ErrorKind::InvalidData.into()) }
-    };
-    timeout(limit, exchange).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+async fn query_over_tcp((origin, server): Route<'_>, query: &[u8]) -> io::Result<Vec<u8>> {
+    let open = if server.is_ipv4() { TcpSocket::new_v4 } else { TcpSocket::new_v6 };
+    let mut stream = origin.open(open).await?.connect(server).await?;
+    stream.set_nodelay(true)?;
+    write_framed(&mut stream, query).await?;
+    let answer = read_framed(&mut stream).await?;
+    if is_answer_to(&answer, query) { Ok(answer) } else { Err(io::ErrorKind::InvalidData.into()) }
 }
 
 /// Reads a message with a length prefix (RFC 1035 §4.2.2).

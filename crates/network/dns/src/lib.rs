@@ -17,11 +17,12 @@ mod message;
 mod netns;
 mod serve;
 mod server;
+mod truncation;
 mod upstream;
 mod zone;
 
-pub use lookup::{LookupResult, QueryKind, look_up};
+pub use lookup::{LookupResult, QueryKind, SrvRecord, look_up};
 pub use netns::EnterNetns;
 pub use server::{Client, Config, Error, Server};
 pub use upstream::Upstream;
-pub use zone::{ContainerRecord, Service, Zone};
+pub use zone::{ContainerRecord, Port, Service, Zone};

@@ -1,9 +1,11 @@
 //! Name resolution: decides how a container's query is answered.
 
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use crate::Zone;
+use crate::zone::Target;
 
 /// The type of a query, as far as it matters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -12,6 +14,8 @@ pub enum QueryKind {
     Address,
     /// A reverse lookup (`PTR`); the name is in `in-addr.arpa`.
     Pointer,
+    /// Host names with ports (`SRV`).
+    Service,
     Other,
 }
 
@@ -20,18 +24,26 @@ pub enum QueryKind {
 pub enum LookupResult {
     /// The addresses of the name, in random order.
     Addresses(Vec<Ipv4Addr>),
+    /// The SRV records of the name, in random order.
+    Services(Vec<SrvRecord>),
     /// The name of an address.
     Name(String),
     /// The name exists, but has no records of this type (NODATA).
     NoData,
-    /// The name is known, but nothing serves it at the moment (NXDOMAIN).
-    NxDomain,
     /// The name is in none of the zones: the query is forwarded.
     NotFound,
 }
 
-/// Resolves a name in the zones of the client's networks. The first zone with addresses for the name wins; the seed
-/// determines the order of the addresses.
+/// A port of a task or of a virtual IP.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SrvRecord {
+    /// The name that resolves to `address`.
+    pub target: String,
+    pub address: Ipv4Addr,
+    pub port: u16,
+}
+
+/// Resolves a name in the zones of the client's networks. The seed determines the order of the records.
 pub fn look_up(zones: &[Arc<Zone>], name: &str, kind: QueryKind, seed: u64) -> LookupResult {
     let name = name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase();
     if kind == QueryKind::Pointer
@@ -42,17 +54,81 @@ pub fn look_up(zones: &[Arc<Zone>], name: &str, kind: QueryKind, seed: u64) -> L
             None => LookupResult::NotFound,
         };
     }
-    let mut is_known = false;
-    for addresses in zones.iter().filter_map(|zone| zone.addresses(&name)) {
-        is_known = true;
-        if !addresses.is_empty() {
-            return match kind {
-                QueryKind::Address => LookupResult::Addresses(shuffled(addresses, seed)),
-                QueryKind::Pointer | QueryKind::Other => LookupResult::NoData,
-            };
+    let (port, host) = match split_port_labels(&name).filter(|_| kind == QueryKind::Service) {
+        Some((port, host)) => (Some(port), host),
+        None => (None, name.as_str()),
+    };
+    let Some((zone, targets)) = find_targets(zones, host) else { return LookupResult::NotFound };
+    match kind {
+        // Not NXDOMAIN, which resolvers take to mean that the name does not exist.
+        _ if targets.is_empty() => LookupResult::NoData,
+        QueryKind::Address => {
+            LookupResult::Addresses(shuffled(targets.iter().map(|target| target.address).collect(), seed))
+        }
+        QueryKind::Service => match srv_records(zone, &targets, port) {
+            records if !records.is_empty() => LookupResult::Services(shuffled(records, seed)),
+            // An alias may be a public domain, whose other SRV records are upstream.
+            _ if port.is_some() => LookupResult::NotFound,
+            _ => LookupResult::NoData,
+        },
+        QueryKind::Pointer | QueryKind::Other => LookupResult::NoData,
+    }
+}
+
+/// Returns the targets of a name in the first zone in which something serves it. Virtual IPs of services without tasks
+/// count only if nothing does, so that an alias of two services leads to the one that runs.
+fn find_targets<'a>(zones: &'a [Arc<Zone>], name: &str) -> Option<(&'a Zone, Vec<Target<'a>>)> {
+    let mut fallback: Option<(&Zone, Vec<Target<'_>>)> = None;
+    for zone in zones {
+        let Some(mut targets) = zone.targets(name) else { continue };
+        if targets.iter().any(|target| target.is_serving) {
+            targets.retain(|target| target.is_serving);
+            return Some((zone, targets));
+        }
+        if fallback.as_ref().is_none_or(|(_, earlier)| earlier.is_empty()) {
+            fallback = Some((zone, targets));
         }
     }
-    if is_known { LookupResult::NxDomain } else { LookupResult::NotFound }
+    fallback
+}
+
+/// The first two labels of the name of an SRV record, without their underscores (RFC 2782).
+#[derive(Debug, Clone, Copy)]
+struct PortLabels<'a> {
+    /// The name of a port, or its number.
+    service: &'a str,
+    protocol: &'a str,
+}
+
+/// Splits a name such as `_http._tcp.web`.
+fn split_port_labels(name: &str) -> Option<(PortLabels<'_>, &str)> {
+    let (service, rest) = name.strip_prefix('_')?.split_once('.')?;
+    let (protocol, host) = rest.strip_prefix('_')?.split_once('.')?;
+    (!service.is_empty()).then_some((PortLabels { service, protocol }, host))
+}
+
+fn srv_records(zone: &Zone, targets: &[Target<'_>], labels: Option<PortLabels<'_>>) -> BTreeSet<SrvRecord> {
+    let mut records = BTreeSet::new();
+    for target in targets {
+        let Some(name) = zone.reverse_lookup(target.address) else { continue };
+        let record = |port| SrvRecord { target: name.clone(), address: target.address, port };
+        records.extend(selected_ports(target, labels).into_iter().map(record));
+    }
+    records
+}
+
+/// Returns the ports of a target that the labels select; all without labels. A number selects itself, since only
+/// published ports are declared.
+fn selected_ports(target: &Target<'_>, labels: Option<PortLabels<'_>>) -> Vec<u16> {
+    let ports = target.ports.iter();
+    let Some(PortLabels { service, protocol }) = labels else {
+        return ports.map(|port| port.number).collect();
+    };
+    if let Ok(number) = service.parse() {
+        return vec![number];
+    }
+    let named = ports.filter(|port| port.name.eq_ignore_ascii_case(service) && port.protocol == protocol);
+    named.map(|port| port.number).collect()
 }
 
 /// Parses the address of a reverse lookup, such as `4.3.2.1.in-addr.arpa`.
@@ -67,13 +143,14 @@ fn parse_reverse_name(name: &str) -> Option<Ipv4Addr> {
     labels.next().is_none().then_some(Ipv4Addr::from(octets))
 }
 
-fn shuffled(mut addresses: Vec<Ipv4Addr>, seed: u64) -> Vec<Ipv4Addr> {
+fn shuffled<T>(records: BTreeSet<T>, seed: u64) -> Vec<T> {
+    let mut records = Vec::from_iter(records);
     let mut state = seed;
-    for last in (1..addresses.len()).rev() {
+    for last in (1..records.len()).rev() {
         state = splitmix64(state.wrapping_add(0x9e37_79b9_7f4a_7c15));
-        addresses.swap(last, (state % (last as u64 + 1)) as usize);
+        records.swap(last, (state % (last as u64 + 1)) as usize);
     }
-    addresses
+    records
 }
 
 /// The finalizer of SplitMix64.

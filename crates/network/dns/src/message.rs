@@ -3,22 +3,25 @@
 use std::net::Ipv4Addr;
 
 use hickory_proto::op::{Edns, Message, MessageType, Metadata, OpCode, ResponseCode};
-use hickory_proto::rr::rdata::PTR;
+use hickory_proto::rr::rdata::{A, PTR, SRV};
 use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
 
-use crate::{LookupResult, QueryKind};
+use crate::truncation::truncate;
+use crate::{LookupResult, QueryKind, SrvRecord};
 
 /// The time to live of answers, the same as Docker's.
 const TTL_SECONDS: u32 = 600;
 const HEADER_BYTES: usize = 12;
 /// The UDP payload size that every resolver supports (RFC 1035).
 const UDP_PAYLOAD_BYTES_MIN: u16 = 512;
+/// The largest payload of a UDP datagram over IPv4.
+const UDP_PAYLOAD_BYTES_MAX: u16 = 65_507;
 /// The UDP payload size that this server announces with EDNS; it avoids IP fragmentation.
 const EDNS_PAYLOAD_BYTES: u16 = 1232;
 /// The size of an `A` record with a compressed name.
 const A_RECORD_BYTES: usize = 16;
-/// The limit of everything in a response beside its records: the header, the longest question, and the OPT record.
-const OVERHEAD_BYTES_MAX: usize = HEADER_BYTES + 255 + 4 + 11;
+/// The size of an `SRV` record with the shortest names.
+const SRV_RECORD_BYTES_MIN: usize = 20;
 
 /// The transport protocol of a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,10 +71,11 @@ pub(crate) fn read(bytes: &[u8], transport: Transport) -> Incoming {
     let kind = match query.query_type() {
         RecordType::A | RecordType::ANY => QueryKind::Address,
         RecordType::PTR => QueryKind::Pointer,
+        RecordType::SRV => QueryKind::Service,
         _ => QueryKind::Other,
     };
     let limit = match transport {
-        Transport::Udp => message.max_payload().max(UDP_PAYLOAD_BYTES_MIN),
+        Transport::Udp => message.max_payload().clamp(UDP_PAYLOAD_BYTES_MIN, UDP_PAYLOAD_BYTES_MAX),
         Transport::Tcp => u16::MAX,
     };
     let name = query.name().to_ascii();
@@ -95,6 +99,14 @@ impl ClientQuery {
         let name = self.message.queries.first()?.name();
         match answer {
             LookupResult::Addresses(addresses) => return self.address_answer(addresses),
+            LookupResult::Services(records) => {
+                // One more than can fit, so that the response is marked as truncated.
+                let records = records.iter().take(self.limit / SRV_RECORD_BYTES_MIN + 1);
+                (message.answers, message.additionals) =
+                    records.filter_map(|record| srv_and_address(name, record)).unzip();
+                message.additionals.sort_by(|one, other| one.name.cmp(&other.name));
+                message.additionals.dedup();
+            }
             LookupResult::Name(target) => {
                 // A name that cannot be encoded is treated as unknown.
                 let target = Name::from_ascii(format!("{target}.")).ok()?;
@@ -102,10 +114,9 @@ impl ClientQuery {
                     vec![Record::from_rdata(name.clone(), TTL_SECONDS, RData::PTR(PTR(target)))];
             }
             LookupResult::NoData => {}
-            LookupResult::NxDomain => message.metadata.response_code = ResponseCode::NXDomain,
             LookupResult::NotFound => return None,
         }
-        message.to_vec().ok()
+        truncate(message.to_vec().ok()?, self.limit)
     }
 
     /// Encodes as many addresses as the client accepts. The records are written by hand, as hickory stops compressing
@@ -115,7 +126,7 @@ impl ClientQuery {
         let edns = frame.edns.take();
         let extensions_at = frame.to_vec().ok()?.len();
         frame.edns = edns;
-        let records_max = self.limit.saturating_sub(OVERHEAD_BYTES_MAX) / A_RECORD_BYTES;
+        let records_max = self.limit.saturating_sub(frame.to_vec().ok()?.len()) / A_RECORD_BYTES;
         frame.metadata.truncation = addresses.len() > records_max;
         let mut bytes = frame.to_vec().ok()?;
         let written = &addresses[..addresses.len().min(records_max)];
@@ -132,10 +143,10 @@ impl ClientQuery {
         message.to_vec().ok()
     }
 
-    /// Returns the answer of an upstream server with the id of this query, or a truncated response if it is too long.
+    /// Returns the answer of an upstream server with the id of this query, truncated if it is too long.
     pub(crate) fn forwarded_answer(&self, mut answer: Vec<u8>) -> Option<Vec<u8>> {
-        if answer.len() <= self.limit {
-            answer.get_mut(..2)?.copy_from_slice(&self.message.metadata.id.to_be_bytes());
+        answer.get_mut(..2)?.copy_from_slice(&self.message.metadata.id.to_be_bytes());
+        if let Some(answer) = truncate(answer, self.limit) {
             return Some(answer);
         }
         let mut message = self.empty_response();
@@ -157,6 +168,19 @@ impl ClientQuery {
         }
         message
     }
+}
+
+/// Returns an `SRV` record and the `A` record of its target, or `None` if the target is no valid DNS name.
+fn srv_and_address(name: &Name, record: &SrvRecord) -> Option<(Record, Record)> {
+    const PRIORITY: u16 = 0;
+    /// Not 0, for which load balancers would send no requests.
+    const WEIGHT: u16 = 100;
+    let target = Name::from_ascii(format!("{}.", record.target)).ok()?;
+    let data = RData::SRV(SRV::new(PRIORITY, WEIGHT, record.port, target.clone()));
+    Some((
+        Record::from_rdata(name.clone(), TTL_SECONDS, data),
+        Record::from_rdata(target, TTL_SECONDS, RData::A(A(record.address))),
+    ))
 }
 
 /// Encodes an `A` record for the name in the question section.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{TcpListener, UdpSocket};
+use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
@@ -205,14 +205,22 @@ impl Resolver {
     /// Forwards a query. Returns `None` if there is no upstream server, none answers, or too many queries are
     /// outstanding.
     pub(crate) async fn forward(&self, served: &ContainerState, query: &[u8]) -> Option<Vec<u8>> {
-        let (origin, servers) = match &served.client().upstream {
+        let routes = match &served.client().upstream {
             Upstream::Disabled => return None,
-            Upstream::Host => (&Netns::Host, self.resolv_conf.get()),
-            Upstream::Servers(servers) => (&served.netns, servers.clone()),
+            Upstream::Host => {
+                self.resolv_conf.get().into_iter().map(|server| (&Netns::Host, server)).collect()
+            }
+            Upstream::Servers(servers) => servers.iter().map(|server| (&served.netns, *server)).collect(),
+            Upstream::Defaults(servers) => {
+                let origin = |server: &SocketAddr| {
+                    if server.ip().is_loopback() { &Netns::Host } else { &served.netns }
+                };
+                servers.iter().map(|server| (origin(server), *server)).collect()
+            }
         };
         let _permit = served.open.try_acquire().ok()?;
         let _shared = self.open.try_acquire().ok()?;
-        forward::query_servers(origin, &servers, query, self.timeouts).await
+        forward::query_servers(routes, query, self.timeouts).await
     }
 }
 

@@ -16,15 +16,26 @@ pub enum Upstream {
     Host,
     /// These servers, in this order, queried from inside the container.
     Servers(Vec<SocketAddr>),
+    /// The default servers of the daemon: like `Servers`, but a loopback address is one of the host.
+    Defaults(Vec<SocketAddr>),
 }
 
 impl Upstream {
-    /// Returns the servers that a user chose, or the host's if there are none.
-    pub fn from_servers(servers: &[IpAddr]) -> Self {
-        if servers.is_empty() {
-            return Self::Host;
+    /// Returns the servers that a user chose for a container, or else the daemon's defaults, or else the host's. A
+    /// container without a default route gets no server that is queried from the host.
+    pub fn select(chosen: &[IpAddr], defaults: &[IpAddr], has_default_route: bool) -> Self {
+        let with_port = |server: &IpAddr| SocketAddr::new(*server, PORT);
+        if !chosen.is_empty() {
+            return Self::Servers(chosen.iter().map(with_port).collect());
         }
-        Self::Servers(servers.iter().map(|server| SocketAddr::new(*server, PORT)).collect())
+        match (defaults.is_empty(), has_default_route) {
+            (true, true) => Self::Host,
+            (true, false) => Self::Disabled,
+            (false, true) => Self::Defaults(defaults.iter().map(with_port).collect()),
+            (false, false) => {
+                Self::Servers(defaults.iter().filter(|server| !server.is_loopback()).map(with_port).collect())
+            }
+        }
     }
 }
 
@@ -68,6 +79,21 @@ fn servers(text: &str) -> Vec<SocketAddr> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn chosen_servers_go_before_defaults_and_those_of_the_host() {
+        let (own, remote, local) = ([192, 0, 2, 1].into(), [192, 0, 2, 2].into(), [127, 0, 0, 53].into());
+        let at = |server| SocketAddr::new(server, 53);
+        for (chosen, defaults, has_default_route, expected) in [
+            (&[][..], &[][..], true, Upstream::Host),
+            (&[], &[], false, Upstream::Disabled),
+            (&[own], &[remote], false, Upstream::Servers(vec![at(own)])),
+            (&[], &[local, remote], true, Upstream::Defaults(vec![at(local), at(remote)])),
+            (&[], &[local, remote], false, Upstream::Servers(vec![at(remote)])),
+        ] {
+            assert_eq!(Upstream::select(chosen, defaults, has_default_route), expected);
+        }
+    }
 
     #[test]
     fn servers_are_read_as_resolvers_do() {

@@ -27,6 +27,7 @@ struct ServiceEntry {
     name: String,
     virtual_ip: Option<Ipv4Addr>,
     tasks: BTreeSet<Ipv4Addr>,
+    ports: Vec<Port>,
 }
 
 /// A service with its names and addresses.
@@ -38,6 +39,28 @@ pub struct Service {
     pub virtual_ip: Option<Ipv4Addr>,
     /// The addresses of the tasks that are ready.
     pub tasks: Vec<Ipv4Addr>,
+    /// The ports of its SRV records.
+    pub ports: Vec<Port>,
+}
+
+/// A port on which the tasks of a service listen.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Port {
+    /// The name, such as `http`; may be empty.
+    pub name: String,
+    /// `tcp`, `udp` or `sctp`.
+    pub protocol: &'static str,
+    pub number: u16,
+}
+
+/// An address to which a name resolves.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Target<'a> {
+    pub address: Ipv4Addr,
+    /// The ports of the service; none if the name is that of a container.
+    pub ports: &'a [Port],
+    /// `false` for the virtual IP of a service without tasks.
+    pub is_serving: bool,
 }
 
 /// A container with its names and its address.
@@ -53,7 +76,7 @@ impl Zone {
     /// addresses of the containers must be unique.
     pub fn new(network: &str, services: &[Service], members: &[ContainerRecord]) -> Self {
         let mut zone = Self { network: network.to_ascii_lowercase(), ..Self::default() };
-        for (number, Service { names, virtual_ip, tasks }) in services.iter().enumerate() {
+        for (number, Service { names, virtual_ip, tasks, ports }) in services.iter().enumerate() {
             for name in names.iter().filter(|name| !name.is_empty()) {
                 zone.service_names.entry(name.to_ascii_lowercase()).or_default().insert(number);
             }
@@ -61,6 +84,7 @@ impl Zone {
                 name: names.first().cloned().unwrap_or_default(),
                 virtual_ip: *virtual_ip,
                 tasks: tasks.iter().copied().collect(),
+                ports: ports.clone(),
             });
         }
         members.iter().for_each(|member| zone.add(member.clone(), None));
@@ -95,15 +119,15 @@ impl Zone {
     }
 
     /// Resolves a name in lower case, which may have the network's name as its suffix. Returns an empty list for a
-    /// name that is known, but not served by anything.
-    pub(crate) fn addresses(&self, name: &str) -> Option<Vec<Ipv4Addr>> {
-        self.addresses_of(name).or_else(|| {
+    /// name that is known, but has no address.
+    pub(crate) fn targets(&self, name: &str) -> Option<Vec<Target<'_>>> {
+        self.targets_of(name).or_else(|| {
             let bare = name.strip_suffix(&self.network)?.strip_suffix('.')?;
-            self.addresses_of(bare)
+            self.targets_of(bare)
         })
     }
 
-    fn addresses_of(&self, name: &str) -> Option<Vec<Ipv4Addr>> {
+    fn targets_of(&self, name: &str) -> Option<Vec<Target<'_>>> {
         let members = self.member_names.get(name);
         let services = self.service_names.get(name);
         let task_services =
@@ -111,24 +135,24 @@ impl Zone {
         if members.is_none() && services.is_none() && task_services.is_none() {
             return None;
         }
-        let mut found: Vec<Ipv4Addr> = members.into_iter().flatten().copied().collect();
-        for serving in services.into_iter().flatten().map(|number| &self.services[*number]) {
-            match serving.reachable_virtual_ip() {
-                Some(address) => found.push(address),
-                None => found.extend(&serving.tasks),
+        let members = members.into_iter().flatten();
+        let mut found: Vec<Target<'_>> =
+            members.map(|address| Target { address: *address, ports: &[], is_serving: true }).collect();
+        for service in services.into_iter().flatten().map(|number| &self.services[*number]) {
+            match service.virtual_ip {
+                Some(address) => found.push(service.target(address)),
+                None => found.extend(service.task_targets()),
             }
         }
         let task_services = task_services.into_iter().flatten().map(|number| &self.services[*number]);
-        found.extend(task_services.flat_map(|serving| &serving.tasks));
-        found.sort_unstable();
-        found.dedup();
+        found.extend(task_services.flat_map(ServiceEntry::task_targets));
         Some(found)
     }
 
     /// Returns the name of an address, with the network's name as its suffix.
     pub(crate) fn reverse_lookup(&self, address: Ipv4Addr) -> Option<String> {
         let member = self.members.get(&address).and_then(|names| names.first());
-        let service = || self.services.iter().find(|serving| serving.reachable_virtual_ip() == Some(address));
+        let service = || self.services.iter().find(|serving| serving.virtual_ip == Some(address));
         let name =
             member.or_else(|| service().map(|serving| &serving.name)).filter(|name| !name.is_empty())?;
         Some(if self.network.is_empty() { name.clone() } else { format!("{name}.{}", self.network) })
@@ -136,9 +160,12 @@ impl Zone {
 }
 
 impl ServiceEntry {
-    /// Returns the virtual IP, unless the service has no tasks: connections to it would only be refused.
-    fn reachable_virtual_ip(&self) -> Option<Ipv4Addr> {
-        self.virtual_ip.filter(|_| !self.tasks.is_empty())
+    fn target(&self, address: Ipv4Addr) -> Target<'_> {
+        Target { address, ports: &self.ports, is_serving: !self.tasks.is_empty() }
+    }
+
+    fn task_targets(&self) -> impl Iterator<Item = Target<'_>> {
+        self.tasks.iter().map(|address| self.target(*address))
     }
 }
 
@@ -165,6 +192,7 @@ mod tests {
                 .filter(|(_, service)| **service == Some(number))
                 .map(|(last, _)| member(*last).address)
                 .collect(),
+            ports: Vec::new(),
         };
         let services: Vec<Service> = (0..SERVICES).map(service).collect();
         let members: Vec<ContainerRecord> = present.keys().map(|last| member(*last)).collect();

@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use dataplane::{Dataplane, FdStore};
 use dns::{Client, Server, Upstream, Zone};
 use engine_json::container_id;
-use model::{Attachment, NetworkId, ServiceId};
+use model::{Attachment, NetworkId, PortSpec, ServiceId};
 use network::{AttachmentStatus, Network, RESOLVER, Resolver, ResolverSockets};
 
 use crate::error_chain;
@@ -253,10 +253,7 @@ impl engine::ContainerDns for DnsServer {
 fn upstream(servers: &[IpAddr], has_default_route: bool) -> Upstream {
     // A query to the resolver's own address from inside the container would be a loop.
     let servers: Vec<IpAddr> = servers.iter().copied().filter(|server| *server != RESOLVER).collect();
-    match Upstream::from_servers(&servers) {
-        Upstream::Host if !has_default_route => Upstream::Disabled,
-        upstream => upstream,
-    }
+    Upstream::select(&servers, &[], has_default_route)
 }
 
 /// Parses the configured nameservers, and ignores those that are not IP addresses.
@@ -280,6 +277,7 @@ fn zone(
             names: [std::slice::from_ref(&service.name), &service.aliases].concat(),
             virtual_ip: service.virtual_ip,
             tasks: tasks.get(&service.id).cloned().unwrap_or_default(),
+            ports: service.ports.iter().map(srv_port).collect(),
         })
         .collect();
     let standalone = attachments.iter().map(|attachment| dns::ContainerRecord {
@@ -288,6 +286,10 @@ fn zone(
     });
     let records: Vec<dns::ContainerRecord> = endpoints.iter().map(dns_record).chain(standalone).collect();
     Zone::new(network, &services, &records)
+}
+
+fn srv_port(port: &PortSpec) -> dns::Port {
+    dns::Port { name: port.name.clone(), protocol: port.protocol.as_str(), number: port.target }
 }
 
 /// Returns the record of a task's container, with all its names.

@@ -4,13 +4,14 @@ use proptest::collection::{btree_set, vec};
 use proptest::prelude::*;
 
 use super::*;
-use crate::{ContainerRecord, Service};
+use crate::{ContainerRecord, Port, Service};
 
 fn address(text: &str) -> Ipv4Addr {
     text.parse().unwrap()
 }
 
-/// Parses `back: web,www=10.0.1.2>10.0.1.5+10.0.1.6 | api>10.0.1.7 | @web.1.x,host 10.0.1.5`.
+/// Parses `back: web,www=10.0.1.2>10.0.1.5+10.0.1.6 | api>10.0.1.7 | @web.1.x,host 10.0.1.5`. Each service has
+/// the ports 80/tcp, named `HTTP`, and 53/udp.
 fn zone(text: &str) -> Arc<Zone> {
     let (network, rest) = text.split_once(':').unwrap();
     let (mut services, mut members) = (Vec::new(), Vec::new());
@@ -25,7 +26,9 @@ fn zone(text: &str) -> Arc<Zone> {
         let (all, virtual_ip) =
             head.split_once('=').map_or((head, None), |(all, ip)| (all, Some(address(ip))));
         let tasks = tasks.split('+').filter(|task| !task.is_empty()).map(address).collect();
-        services.push(Service { names: names(all), virtual_ip, tasks });
+        let port = |name: &str, protocol, number| Port { name: name.into(), protocol, number };
+        let ports = vec![port("HTTP", "tcp", 80), port("", "udp", 53)];
+        services.push(Service { names: names(all), virtual_ip, tasks, ports });
     }
     Arc::new(Zone::new(network, &services, &members))
 }
@@ -35,6 +38,7 @@ fn answer_text(zones: &[Arc<Zone>], question: &str) -> String {
     let kind = match kind {
         "A" => QueryKind::Address,
         "PTR" => QueryKind::Pointer,
+        "SRV" => QueryKind::Service,
         _ => QueryKind::Other,
     };
     match look_up(zones, name, kind, 7) {
@@ -42,9 +46,13 @@ fn answer_text(zones: &[Arc<Zone>], question: &str) -> String {
             addresses.sort();
             addresses.iter().map(Ipv4Addr::to_string).collect::<Vec<_>>().join(" ")
         }
+        LookupResult::Services(mut records) => {
+            records.sort();
+            let text = |record: &SrvRecord| format!("{}:{}", record.target, record.port);
+            records.iter().map(text).collect::<Vec<_>>().join(" ")
+        }
         LookupResult::Name(name) => name,
         LookupResult::NoData => "nothing".into(),
-        LookupResult::NxDomain => "absent".into(),
         LookupResult::NotFound => "unknown".into(),
     }
 }
@@ -74,12 +82,12 @@ fn names_are_answered_as_docker_does() {
         ("web.1.x.back", "10.0.1.5"),
         ("web.1.x.front", "unknown"),
         ("cart", "10.0.2.5 10.0.2.6"),
-        ("none", "absent"),
-        ("tasks.none", "absent"),
-        ("idle", "10.0.2.9"),
+        ("none", "nothing"),
+        ("tasks.none", "nothing"),
+        ("idle", "10.0.2.3"),
         ("web AAAA", "nothing"),
         ("web PTR", "nothing"),
-        ("none AAAA", "absent"),
+        ("none AAAA", "nothing"),
         ("example.com", "unknown"),
         ("example.com AAAA", "unknown"),
         ("", "unknown"),
@@ -96,9 +104,53 @@ fn names_are_answered_as_docker_does() {
         ("256.1.0.10.in-addr.arpa PTR", "unknown"),
         ("5.1.0.10.in-addr.arpa", "unknown"),
     ] {
-        let expected = if question == "idle" { "10.0.2.3" } else { expected };
         assert_eq!(answer_text(&zones, question), expected, "{question}");
     }
+}
+
+#[test]
+fn a_service_without_tasks_keeps_its_name() {
+    let zones = [zone("back: db=10.0.1.2> | cache> | blue,shop=10.0.1.3> | green,shop=10.0.1.4>10.0.1.9")];
+
+    for (question, expected) in [
+        ("db", "10.0.1.2"),
+        ("db.back", "10.0.1.2"),
+        ("db AAAA", "nothing"),
+        ("2.1.0.10.in-addr.arpa PTR", "db.back"),
+        ("tasks.db", "nothing"),
+        ("cache", "nothing"),
+        ("blue", "10.0.1.3"),
+        ("shop", "10.0.1.4"),
+    ] {
+        assert_eq!(answer_text(&zones, question), expected, "{question}");
+    }
+}
+
+#[test]
+fn srv_records_name_the_virtual_ip_or_the_tasks() {
+    let zones = [zone(
+        "back: web,example.com=10.0.1.2>10.0.1.5 | api>10.0.1.7+10.0.1.8 | idle=10.0.1.3> | none>
+        | @web.1.x 10.0.1.5 | @api.1.y 10.0.1.7 | @api.2.z 10.0.1.8",
+    )];
+
+    for (name, expected) in [
+        ("web", "web.back:53 web.back:80"),
+        ("_http._tcp.web", "web.back:80"),
+        ("_HTTP._TCP.web.back.", "web.back:80"),
+        ("_http._tcp.tasks.web", "web.1.x.back:80"),
+        ("_http._tcp.api", "api.1.y.back:80 api.2.z.back:80"),
+        ("_9100._tcp.api", "api.1.y.back:9100 api.2.z.back:9100"),
+        ("_http._tcp.idle", "idle.back:80"),
+        ("_http._tcp.none", "nothing"),
+        ("api.1.y", "nothing"),
+        ("_http._udp.web", "unknown"),
+        ("_._udp.web", "unknown"),
+        ("_ldap._tcp.example.com", "unknown"),
+        ("_http._tcp.other", "unknown"),
+    ] {
+        assert_eq!(answer_text(&zones, &format!("{name} SRV")), expected, "{name}");
+    }
+    assert_eq!(answer_text(&zones, "api.2.z.back"), "10.0.1.8", "a target resolves");
 }
 
 #[test]
@@ -136,14 +188,15 @@ proptest! {
     ) {
         let virtual_ip = virtual_ip.map(Ipv4Addr::from_bits);
         let service =
-            Service { names: vec![name.clone()], virtual_ip, tasks: tasks.iter().copied().collect() };
+            Service { names: vec![name.clone()], virtual_ip, tasks: tasks.iter().copied().collect(), ports: Vec::new() };
         let zones = [Arc::new(Zone::new("net", &[service], &[]))];
         let ask = |name: &str| look_up(&zones, name, QueryKind::Address, seed);
 
         let all = ask(&format!("tasks.{name}"));
         if tasks.is_empty() {
-            prop_assert_eq!(&all, &LookupResult::NxDomain);
-            prop_assert_eq!(ask(&name), LookupResult::NxDomain);
+            prop_assert_eq!(&all, &LookupResult::NoData);
+            let expected = virtual_ip.map_or(LookupResult::NoData, |address| LookupResult::Addresses(vec![address]));
+            prop_assert_eq!(ask(&name), expected);
         } else {
             let LookupResult::Addresses(all) = all else { panic!("{all:?}") };
             prop_assert_eq!(all.len(), tasks.len());
@@ -161,7 +214,7 @@ proptest! {
     ) {
         let member = ContainerRecord { names: members, address: Ipv4Addr::LOCALHOST };
         let zones = [Arc::new(Zone::new("", &[], &[member]))];
-        for kind in [QueryKind::Address, QueryKind::Pointer, QueryKind::Other] {
+        for kind in [QueryKind::Address, QueryKind::Pointer, QueryKind::Service, QueryKind::Other] {
             let _any = look_up(&zones, &name, kind, seed);
         }
     }

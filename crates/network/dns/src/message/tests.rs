@@ -46,7 +46,6 @@ fn each_answer_has_its_code() {
     let question_read = question(&query("web", RecordType::AAAA, None), Transport::Udp);
     for (answer, code) in [
         (LookupResult::NoData, Some(ResponseCode::NoError)),
-        (LookupResult::NxDomain, Some(ResponseCode::NXDomain)),
         (LookupResult::NotFound, None),
         (LookupResult::Name("x".repeat(64)), None),
         (LookupResult::Name("web.1.abc.back".into()), Some(ResponseCode::NoError)),
@@ -67,6 +66,7 @@ fn an_answer_is_as_long_as_whoever_asks_can_take() {
         (Transport::Udp, Some(100), 1000, false),
         (Transport::Udp, Some(1232), 50, true),
         (Transport::Udp, Some(1232), 1000, false),
+        (Transport::Udp, Some(u16::MAX), 10_000, false),
         (Transport::Tcp, None, 1000, true),
         (Transport::Tcp, None, 10_000, false),
     ] {
@@ -79,20 +79,51 @@ fn an_answer_is_as_long_as_whoever_asks_can_take() {
             let answer = Message::from_vec(&bytes).unwrap();
             assert!(bytes.len() <= question.limit, "{} of {}", bytes.len(), question.limit);
             assert_eq!(answer.metadata.truncation, !is_complete, "{transport:?} {datagram_bytes:?} {count}");
-            assert!(answer.answers.len() >= 14);
+            assert!(is_complete || bytes.len() + A_RECORD_BYTES > question.limit, "another record would fit");
         }
     }
 }
 
 #[test]
-fn a_foreign_answer_gets_the_number_of_the_question_or_is_cut_off() {
-    let question_read = question(&query("example.com", RecordType::TXT, None), Transport::Udp);
-    let upstream_answer = |length: usize| [&[0, 99][..], &vec![0; length - 2]].concat();
+fn a_forwarded_answer_gets_the_id_of_the_query_and_the_records_that_fit() {
+    let message = query("big.test.", RecordType::A, None);
+    let mut upstream_answer = question(&message, Transport::Tcp).encode_answer(&addresses(40)).unwrap();
+    upstream_answer[1] = 99;
+    let malformed = upstream_answer[..600].to_vec();
 
-    assert_eq!(question_read.forwarded_answer(upstream_answer(512)).unwrap()[..2], [0, 7]);
-    let truncated =
-        Message::from_vec(&question_read.forwarded_answer(upstream_answer(513)).unwrap()).unwrap();
-    assert!(truncated.metadata.truncation && truncated.answers.is_empty());
+    for (upstream_answer, records) in [(upstream_answer, 30), (malformed, 0)] {
+        let bytes = question(&message, Transport::Udp).forwarded_answer(upstream_answer).unwrap();
+
+        let answer = Message::from_vec(&bytes).unwrap();
+        assert_eq!(
+            (answer.metadata.id, answer.metadata.truncation, answer.answers.len()),
+            (7, true, records)
+        );
+    }
+}
+
+#[test]
+fn srv_records_come_with_the_addresses_of_their_targets_as_far_as_they_fit() {
+    let encode = |count: u32, transport| {
+        let record = |number| SrvRecord {
+            target: format!("app_web.{number}.x.back"),
+            address: Ipv4Addr::from_bits(number),
+            port: 80,
+        };
+        let question = question(&query("_http._tcp.web.", RecordType::SRV, None), transport);
+        assert_eq!(question.kind, QueryKind::Service);
+        let bytes = question.encode_answer(&LookupResult::Services((0..count).map(record).collect()));
+        Message::from_vec(&bytes.unwrap()).unwrap()
+    };
+
+    let (one, many) = (encode(1, Transport::Udp), encode(500, Transport::Udp));
+    let (whole, too_many) = (encode(500, Transport::Tcp), encode(5000, Transport::Tcp));
+
+    assert_eq!(one.answers[0].to_string(), "_http._tcp.web. 600 IN SRV 0 100 80 app_web.0.x.back.");
+    assert_eq!(one.additionals[0].to_string(), "app_web.0.x.back. 600 IN A 0.0.0.0");
+    assert!(many.metadata.truncation && many.answers.len() > 10);
+    assert_eq!((whole.metadata.truncation, whole.answers.len(), whole.additionals.len()), (false, 500, 500));
+    assert!(too_many.metadata.truncation && too_many.answers.len() > 1000);
 }
 
 #[test]

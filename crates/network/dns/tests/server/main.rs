@@ -35,7 +35,7 @@ async fn names_are_answered_over_datagrams_and_connections() {
 
         assert_eq!((web.addresses().len(), web.ttls()), (3, vec![600, 600, 600]));
         assert_eq!((ipv6.code(), ipv6.addresses().len()), (ResponseCode::NoError, 0));
-        assert_eq!(idle.code(), ResponseCode::NXDomain);
+        assert_eq!(idle.addresses(), [Ipv4Addr::new(10, 0, 9, 9)]);
         assert_eq!(reverse.names(), ["web.1.back."]);
         assert_eq!(external.code(), ResponseCode::ServFail);
     }
@@ -142,8 +142,19 @@ async fn what_another_server_cuts_off_is_fetched_whole() {
     let truncated = container.ask_udp("example.com", RecordType::A).unwrap();
     let complete = container.ask_tcp("example.com", RecordType::A).unwrap();
 
-    assert!(truncated.is_truncated());
+    assert_eq!((truncated.is_truncated(), truncated.addresses().len()), (true, 30));
     assert_eq!((complete.is_truncated(), complete.addresses().len()), (false, 100));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_truncated_answer_is_passed_on_if_its_server_is_silent_over_tcp() {
+    let upstream_server = MockUpstream::start(Behaviour::CutsOffWithoutTcp);
+    let server = server();
+    let container = Container::serve(&server, "c1", &[], Upstream::Servers(vec![upstream_server.address]));
+
+    let answer = container.ask_udp("example.com", RecordType::A).unwrap();
+
+    assert_eq!((answer.is_truncated(), answer.addresses().len()), (true, 1));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -26,9 +26,13 @@ pub fn back(tasks: u32) -> Zone {
             address: *address,
         })
         .collect();
-    let web = Service { names: vec!["web".into()], virtual_ip: None, tasks: addresses };
-    let idle =
-        Service { names: vec!["idle".into()], virtual_ip: Some(Ipv4Addr::new(10, 0, 9, 9)), tasks: vec![] };
+    let web = Service { names: vec!["web".into()], virtual_ip: None, tasks: addresses, ports: vec![] };
+    let idle = Service {
+        names: vec!["idle".into()],
+        virtual_ip: Some(Ipv4Addr::new(10, 0, 9, 9)),
+        tasks: vec![],
+        ports: vec![],
+    };
     Zone::new("back", &[web, idle], &members)
 }
 
@@ -155,6 +159,8 @@ pub enum Behaviour {
     Forgets,
     /// Truncates UDP answers, and answers completely over TCP.
     CutsOff,
+    /// Truncates UDP answers after one record, and does not answer over TCP.
+    CutsOffWithoutTcp,
 }
 
 /// An upstream server on the host's loopback interface.
@@ -199,7 +205,9 @@ fn serve(behaviour: Behaviour, udp: &UdpSocket, tcp: &TcpListener, ended: &Atomi
                 let _ = udp.send_to(&answer, from);
             }
         }
-        if let Ok((mut stream, _)) = tcp.accept() {
+        if behaviour != Behaviour::CutsOffWithoutTcp
+            && let Ok((mut stream, _)) = tcp.accept()
+        {
             stream.set_nonblocking(false).unwrap();
             stream.set_read_timeout(Some(DEADLINE)).unwrap();
             if let Ok(query) = read_framed(&mut stream) {
@@ -231,8 +239,8 @@ fn answers(behaviour: Behaviour, query: &[u8], number: usize) -> Vec<Vec<u8>> {
                 vec![complete]
             }
         }
-        Behaviour::CutsOff => {
-            let mut truncated = answer(query, 0, ResponseCode::NoError);
+        Behaviour::CutsOff | Behaviour::CutsOffWithoutTcp => {
+            let mut truncated = complete;
             truncated[2] |= 0x02;
             vec![truncated]
         }

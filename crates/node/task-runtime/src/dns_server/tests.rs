@@ -82,8 +82,8 @@ fn other_names_are_forwarded_to_configured_servers_or_those_of_the_host() {
     for (servers, has_way_out, expected) in [
         (&[][..], true, Upstream::Host),
         (&[], false, Upstream::Disabled),
-        (&[other], false, Upstream::from_servers(&[other])),
-        (&[resolver, other], true, Upstream::from_servers(&[other])),
+        (&[other], false, Upstream::Servers(vec![(other, 53).into()])),
+        (&[resolver, other], true, Upstream::Servers(vec![(other, 53).into()])),
         (&[resolver], true, Upstream::Host),
         (&[resolver], false, Upstream::Disabled),
     ] {
@@ -213,7 +213,6 @@ fn query(namespace: &Path, name: &str) -> Result<Vec<u8>, u8> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn containers_are_served_also_after_a_restart_of_the_daemon() {
-    const NO_SUCH_NAME: u8 = 3;
     const FAILURE: u8 = 2;
     let host = Host::new();
     let (networks, dns_server) = host.open();
@@ -222,7 +221,7 @@ async fn containers_are_served_also_after_a_restart_of_the_daemon() {
     let attachment = Attachment { overlays: vec![address], ..Attachment::default() };
     let attached = networks.attach("c1", &attachment, Some(Resolver::default())).await.unwrap();
 
-    assert_eq!(query(&attached.namespace, "web"), Err(NO_SUCH_NAME), "nothing serves yet");
+    assert_eq!(query(&attached.namespace, "web"), Ok(vec![]), "nothing serves yet");
     networks.apply(state(2, vec![service(None)], vec![member(2, A)])).await.unwrap();
     assert_eq!(query(&attached.namespace, "web"), Ok(vec![5]));
     assert_eq!(query(&attached.namespace, "example.com"), Err(FAILURE), "it has no way out");
