@@ -147,6 +147,9 @@ impl ContainerFilter {
         filter.socket(&self.namespace()?)?;
         if !is_updated {
             filter.change(Touched::BalanceAsAWhole, |socket| balance::replace(socket, &desired))?;
+            if let Err(error) = namespace::run_inside(&self.namespace()?, "set a sysctl", extend_close_wait) {
+                tracing::warn!(%error, "half-closed connections to virtual IPs end after a minute of silence");
+            }
         }
         let socket = filter.socket(&self.namespace()?)?;
         if previous.as_ref().is_none_or(|previous| has_stale_entries(&desired, previous))
@@ -199,6 +202,18 @@ impl ContainerFilter {
     fn filter(&self) -> MutexGuard<'_, Filter> {
         // After a panic, the contents are marked as unknown or have not changed.
         self.filter.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Keeps the translation of a half-closed connection for an hour, as kube-proxy does. The kernel forgets it after a
+/// minute, and a later answer of the backend would be lost. A value that the user chose stays. The calling thread
+/// must be in the container's namespace.
+fn extend_close_wait() -> Result<(), Error> {
+    const SYSCTL: &str = "net/netfilter/nf_conntrack_tcp_timeout_close_wait";
+    const KERNEL_DEFAULT: &str = "60";
+    match std::fs::read_to_string(format!("/proc/sys/{SYSCTL}")) {
+        Ok(seconds) if seconds.trim() == KERNEL_DEFAULT => namespace::set_sysctl(SYSCTL, "3600"),
+        Ok(_) | Err(_) => Ok(()),
     }
 }
 
@@ -280,8 +295,37 @@ impl Filter {
 
 #[cfg(test)]
 mod tests {
+    use std::io::{Read, Write};
+
     use super::*;
     use crate::namespace::{run_command, run_in_new};
+
+    #[test]
+    fn half_closed_connection_stays_translated_for_longer_than_a_minute() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("a");
+        let [virtual_ip, backend] = [2, 5].map(|last| Ipv4Addr::new(10, 0, 1, last));
+        let entry = run_in_new(|| {
+            namespace::create(&path).unwrap();
+            run_command(&format!("ip link set lo up; ip addr add {backend}/24 dev lo"));
+            let table = BackendTable::from([(virtual_ip, Arc::from([backend]))]);
+            ContainerFilter::fresh(path.clone()).balance(|| table).unwrap();
+            let server = TcpListener::bind((backend, 80)).unwrap();
+            let mut client = std::net::TcpStream::connect((virtual_ip, 80)).unwrap();
+            client.shutdown(std::net::Shutdown::Write).unwrap();
+            // The first part of the answer acknowledges the client's FIN.
+            let (mut accepted, _) = server.accept().unwrap();
+            accepted.read_to_end(&mut Vec::new()).unwrap();
+            accepted.write_all(b"!").unwrap();
+            client.read_exact(&mut [0]).unwrap();
+            let entry = run_command("grep CLOSE_WAIT /proc/net/nf_conntrack");
+            namespace::release(&path).unwrap();
+            entry
+        });
+
+        let seconds_left: u32 = entry.split_whitespace().nth(4).unwrap().parse().unwrap();
+        assert!(seconds_left > 3000, "{entry}");
+    }
 
     #[test]
     fn datagrams_to_a_removed_virtual_ip_are_no_longer_translated() {
