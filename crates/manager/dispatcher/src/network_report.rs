@@ -12,10 +12,11 @@ use tokio::task::JoinSet;
 use wire::pb;
 use wire::pb::dispatcher_client::DispatcherClient;
 
-/// The time a node has to check its networks.
-const NODE_TIMEOUT: Duration = Duration::from_millis(if cfg!(test) { 200 } else { 5000 });
+/// The time a node has to check its networks. It measures paths to other nodes, and waits for changes in progress,
+/// which take seconds while the kernel removes many namespaces.
+const NODE_TIMEOUT: Duration = Duration::from_millis(if cfg!(test) { 200 } else { 12_000 });
 /// The time a manager has to ask its nodes.
-const MANAGER_TIMEOUT: Duration = Duration::from_secs(7);
+const MANAGER_TIMEOUT: Duration = Duration::from_secs(14);
 
 /// The reports by node, or the reason why there is none.
 pub type NetworkReports = BTreeMap<NodeId, Result<Bytes, String>>;
