@@ -18,24 +18,31 @@ pub struct InputPort<'a> {
 
 /// Returns the ports that are blocked on all of their links.
 pub(crate) fn diff(rules: &InputRules, ports: &[InputPort<'_>]) -> Vec<Difference> {
+    let has_ufw = rules.has_chain("ufw-user-input");
     let blocked = ports.iter().filter_map(|port| {
         let find_drop = |(link, link_index): &(String, u32)| {
             let protocol = port.protocol.number();
             rules.find_drop(&Packet { link, link_index: *link_index, protocol, port: port.port })
         };
         let drops: Vec<&ChainName> = port.links.iter().map(find_drop).collect::<Option<_>>()?;
-        drops.first().map(|chain| difference(port, chain))
+        drops.first().map(|chain| difference(port, chain, has_ufw))
     });
     blocked.collect()
 }
 
-fn difference(port: &InputPort<'_>, ChainName { family, table, chain }: &ChainName) -> Difference {
+fn difference(
+    port: &InputPort<'_>,
+    ChainName { family, table, chain }: &ChainName,
+    has_ufw: bool,
+) -> Difference {
     let InputPort { protocol, port, senders, links: _ } = port;
     let protocol = protocol.name();
     let advice = match (family, table.as_str(), chain.as_str()) {
         (_, "firewalld", _) => {
             format!("firewall-cmd --permanent --add-port={port}/{protocol} && firewall-cmd --reload")
         }
+        // A rule of iptables would not survive a reboot.
+        (Family::Ipv4, "filter", "INPUT") if has_ufw => format!("ufw allow {port}/{protocol}"),
         // Older versions of iptables cannot list a table with ports that `nft` wrote.
         (Family::Ipv4, "filter", "INPUT") => {
             format!("iptables -I INPUT -p {protocol} --dport {port} -j ACCEPT")

@@ -128,6 +128,11 @@ impl InputRules {
         base_chains.find(drops).map(|(name, _)| name)
     }
 
+    /// Returns `true` if any table has a chain of this name.
+    pub fn has_chain(&self, chain: &str) -> bool {
+        self.chains.keys().any(|name| name.chain == chain)
+    }
+
     /// Returns the possible outcomes of a chain. Each chain is evaluated once, however many rules jump to it.
     fn outcomes(
         &self,
