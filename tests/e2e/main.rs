@@ -27,6 +27,7 @@ mod live_restore;
 mod local_networks;
 mod metrics;
 mod network_reconciliation;
+mod network_settings;
 mod node_recovery;
 mod overlay_networks;
 mod partition;

@@ -360,8 +360,12 @@ fn build_id(program: &Path) -> anyhow::Result<String> {
 
 pub async fn open_network_and_volumes(config: &Config) -> anyhow::Result<(Network, Volumes)> {
     let (run, root) = (config.exec_root.join("net"), config.data_root.join("volumes"));
+    let (settings, locals) = (config.networks.settings.clone(), config.data_root.join("networks"));
     let result = tokio::task::spawn_blocking(move || {
-        let network = Network::open(network::Config::new(run, None)).context("open this host's network")?;
+        let local_subnets = LocalNetworks::stored_subnets(&locals);
+        let network =
+            Network::open(network::Config { run_directory: run, underlay: None, settings, local_subnets })
+                .context("open this host's network")?;
         let volumes = Volumes::open(&root).context("open the volumes")?;
         anyhow::Ok((network, volumes))
     });

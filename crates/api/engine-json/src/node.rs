@@ -169,6 +169,7 @@ impl From<&model::NodeDescription> for NodeDescription {
             // The Engine API has no field for them.
             volumes: _,
             port_failures: _,
+            host_networks: _,
         } = description;
         let model::EngineDescription { version, labels, plugins } = engine;
         let plugins =

@@ -68,6 +68,8 @@ pub struct NewNode {
     pub role: Role,
     /// The requested availability, as it was sent: `active`, `pause` or `drain`.
     pub availability: String,
+    /// `false` for a node of an earlier version, which always sends VXLAN packets to the default port.
+    pub supports_data_path_port: bool,
 }
 
 /// The cluster state that certificates depend on.
@@ -111,13 +113,13 @@ impl<S: CaSource> pb::ca_server::Ca for CaServer<S> {
     }
 
     async fn issue(&self, request: Request<pb::IssueRequest>) -> Result<Response<pb::IssueResponse>, Status> {
-        let pb::IssueRequest { token, csr_pem, availability } = request.into_inner();
+        let pb::IssueRequest { token, csr_pem, availability, supports_data_path_port } = request.into_inner();
         let authority = self.source.authority().await?;
         let role = role_of_token(&authority.tokens, &token)?;
         let node_id = base36::random_id();
         // The certificate is signed first, so that an invalid request adds no node.
         let response = sign(&authority, &csr_pem, &node_id, role)?;
-        self.source.admit(NewNode { node_id, role, availability }).await?;
+        self.source.admit(NewNode { node_id, role, availability, supports_data_path_port }).await?;
         Ok(Response::new(response))
     }
 

@@ -76,6 +76,7 @@ pub async fn join(remote: &str, token: &JoinToken, availability: &str) -> Result
         token: token.to_string(),
         csr_pem: request_pem,
         availability: availability.to_owned(),
+        supports_data_path_port: true,
     };
     let mut client = CaClient::new(connect_with(remote, joining_node_config(Some(anchors))));
     let issued = with_timeout(client.issue(request)).await.map_err(|status| to_join_error(remote, status))?;

@@ -256,8 +256,7 @@ async fn malformed_requests_are_refused_by_the_server_too() {
     ];
 
     for (token, csr_pem, expected) in cases {
-        let request =
-            pb::IssueRequest { token: token.into(), csr_pem: csr_pem.into(), availability: "active".into() };
+        let request = pb::IssueRequest { token: token.into(), csr_pem: csr_pem.into(), ..Default::default() };
         let status = client.issue(request).await.unwrap_err();
         assert_eq!(status.code(), Code::InvalidArgument);
         assert!(status.message().contains(expected), "{status}");

@@ -163,6 +163,9 @@ pub struct RootRotation {
 }
 
 impl Cluster {
+    /// The UDP port of VXLAN, as assigned by IANA.
+    pub const DATA_PATH_PORT_DEFAULT: u16 = 4789;
+
     /// The maximum length of `removed_nodes`. Each write of the cluster object contains them all, at some 35 bytes
     /// each, and the size of a log entry is limited.
     const REMOVED_NODES_MAX: usize = 10_000;

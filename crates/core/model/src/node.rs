@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use crate::{GenericResource, Labels, Meta, NodeId, Protocol, Timestamp, Version};
+use crate::{GenericResource, Labels, Meta, NodeId, Protocol, Subnet, Timestamp, Version};
 
 /// A host of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -149,6 +149,8 @@ pub struct NodeDescription {
     pub volumes: Vec<String>,
     /// The published ports on which the node cannot listen, sorted.
     pub port_failures: Vec<PortFailure>,
+    /// The subnets of the host's addresses, its gateways and the destinations of its routes, which overlays avoid.
+    pub host_networks: Vec<Subnet>,
 }
 
 /// A published port on which a node cannot listen, usually because another program does. The node keeps trying.

@@ -67,6 +67,8 @@ pub struct AssignedNetwork {
     pub id: NetworkId,
     /// The VXLAN network identifier.
     pub vni: u32,
+    /// The UDP port of VXLAN.
+    pub data_path_port: u16,
     pub subnet: Subnet,
     /// Isolated: tasks have no default route.
     pub internal: bool,
@@ -91,6 +93,7 @@ impl AssignedNetwork {
         Self {
             id,
             vni,
+            data_path_port: model::Cluster::DATA_PATH_PORT_DEFAULT,
             subnet,
             internal: false,
             ingress: false,
@@ -318,6 +321,7 @@ mod tests {
                 AssignmentItem::Network(AssignedNetwork {
                     id: network,
                     vni: 4097,
+                    data_path_port: 7789,
                     subnet: "10.0.0.0/24".parse().unwrap(),
                     internal: true,
                     ingress: false,

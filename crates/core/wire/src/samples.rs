@@ -239,10 +239,10 @@ fn description() -> BoxedStrategy<NodeDescription> {
         error,
         since,
     });
-    let state = (tls_info(), vec(text(), 0..3), vec(failure, 0..3));
+    let state = (tls_info(), vec(text(), 0..3), vec(failure, 0..3), vec(subnet(), 0..3));
     (text(), platform(), any::<u64>(), any::<u64>(), generic(), engine, state)
         .prop_map(|(hostname, platform, nano_cpus, memory_bytes, generic, engine, state)| {
-            let (tls_info, volumes, port_failures) = state;
+            let (tls_info, volumes, port_failures, host_networks) = state;
             NodeDescription {
                 hostname,
                 platform,
@@ -253,6 +253,7 @@ fn description() -> BoxedStrategy<NodeDescription> {
                 tls_info,
                 volumes,
                 port_failures,
+                host_networks,
             }
         })
         .boxed()

@@ -153,6 +153,7 @@ pub fn node(words: &str) -> Node {
         tls_info: TlsInfo::default(),
         volumes: Vec::new(),
         port_failures: Vec::new(),
+        host_networks: Vec::new(),
     };
     let mut node = Node {
         id: NodeId::from_bits(id_bits(name)),
@@ -190,6 +191,7 @@ pub fn node(words: &str) -> Node {
                 error: "Address in use".into(),
                 since: NOW,
             }),
+            ("route", text) => description.host_networks.push(subnet(text)),
             ("drain", _) => node.spec.availability = Availability::Drain,
             ("pause", _) => node.spec.availability = Availability::Pause,
             ("down", _) => node.status.state = NodeState::Down,

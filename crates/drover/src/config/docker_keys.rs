@@ -22,7 +22,6 @@ const WITHOUT_EFFECT: &[&str] = &[
     "host-gateway-ips",
     "init-path",
     "ip-forward",
-    "ip-forward-no-drop",
     "ip-masq",
     "ip6tables",
     "iptables",

@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use container_json::NetworkReport;
+use container_json::{NetworkReport, NetworkReportItem};
 use docker_api::ApiError;
 use docker_api::backend::NodeNetworks;
 use model::{Network, Node};
@@ -24,10 +24,36 @@ impl NodeNetworks for Engine {
         };
         let responses = dispatcher.network_reports(identity::random_id()).await;
         let view = control.view();
-        let mut reports: Vec<NetworkReport> =
-            view.nodes().map(|node| report_of(node, responses.get(&node.id))).collect();
+        let report = |node: &Node| {
+            let mut report = report_of(node, responses.get(&node.id));
+            view.networks().for_each(|network| add_overlap(&mut report, node, network));
+            report
+        };
+        let mut reports: Vec<NetworkReport> = view.nodes().map(|node| report(node)).collect();
         reports.sort_by(|one, other| one.node.cmp(&other.node));
         Ok(reports)
+    }
+}
+
+/// Adds to the report of a node that an overlay overlaps with a network of its host. The node itself knows only the
+/// overlays of its containers, but those on other nodes cannot reach that network either.
+fn add_overlap(report: &mut NetworkReport, node: &Node, network: &Network) {
+    let Some(subnet) = network.subnet else { return };
+    let of_host = node.description.iter().flat_map(|description| &description.host_networks);
+    let Some(other) = of_host.filter(|other| other.overlaps(subnet)).min_by_key(|other| other.prefix) else {
+        return;
+    };
+    let text = format!(
+        "the subnet {subnet} overlaps with the host's network {other}, which its containers cannot reach at these \
+         addresses: create the network again, with a --subnet that no host uses"
+    );
+    let id = network.id.to_string();
+    match report.parts.iter_mut().find(|part| part.id == id) {
+        Some(part) => part.differences.push(text),
+        None => {
+            let (kind, differences) = ("network".to_owned(), vec![text]);
+            report.parts.push(NetworkReportItem { kind, id, differences, ..NetworkReportItem::default() });
+        }
     }
 }
 

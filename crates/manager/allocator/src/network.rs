@@ -106,8 +106,8 @@ fn requested_subnet(spec: &NetworkSpec) -> Option<Subnet> {
     spec.ipam.pools.iter().find_map(|pool| pool.subnet)
 }
 
-/// Returns the requested subnet or a free one that overlaps with no other; `subnet_of` returns the subnet
-/// that a network occupies.
+/// Returns the requested subnet or a free one that overlaps with no other, nor with the networks of the nodes'
+/// hosts; `subnet_of` returns the subnet that a network occupies.
 fn subnet_for(
     view: &View,
     spec: &NetworkSpec,
@@ -126,14 +126,30 @@ fn subnet_for(
     let cluster = view.cluster().ok_or_else(|| {
         AllocationError::PoolsExhausted("has no subnet: there is no cluster to take one from".to_owned())
     })?;
-    let mut occupied_subnets: Vec<Subnet> = occupied().map(|(subnet, _)| subnet).collect();
-    occupied_subnets.sort();
-    let subnet = allocate_from_pools(cluster, &occupied_subnets).ok_or_else(|| {
+    let of_networks: Vec<Subnet> = occupied().map(|(subnet, _)| subnet).collect();
+    let descriptions = view.nodes().filter_map(|node| node.description.as_ref());
+    let of_hosts: BTreeSet<Subnet> =
+        descriptions.flat_map(|description| &description.host_networks).copied().collect();
+    let allocate_beside = |is_avoided: &dyn Fn(&Subnet) -> bool| {
+        let mut occupied: Vec<Subnet> = of_hosts.iter().copied().filter(is_avoided).collect();
+        occupied.extend(&of_networks);
+        occupied.sort();
+        allocate_from_pools(cluster, &occupied)
+    };
+    // A route to a whole pool, such as a company's 10.0.0.0/8, cannot be avoided within that pool.
+    let leaves_room = |net: &Subnet| {
+        !cluster.address_pools.iter().any(|pool| net.prefix <= pool.prefix && net.overlaps(*pool))
+    };
+    let subnet = allocate_beside(&|_| true).or_else(|| allocate_beside(&leaves_room)).ok_or_else(|| {
         let pools: Vec<String> = cluster.address_pools.iter().map(Subnet::to_string).collect();
         let prefix = cluster.subnet_prefix;
         let pools = pools.join(", ");
+        let by_hosts = match allocate_beside(&|_| false) {
+            Some(_) => " or overlaps with a network of a node; choose one with --subnet",
+            None => "",
+        };
         AllocationError::PoolsExhausted(format!(
-            "has no subnet: every /{prefix} of the address pool {pools} is taken"
+            "has no subnet: every /{prefix} of the address pool {pools} is taken{by_hosts}"
         ))
     })?;
     Ok(FreeSubnet { subnet, is_from_pool: true })

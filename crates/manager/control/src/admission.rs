@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use consensus::Proposer;
 use identity::{Authority, CaSource, JoinToken, NewNode, RootCa, Tokens};
-use model::{Availability, Node, NodeId, NodeState, Role, Version};
+use model::{Availability, Cluster, Node, NodeId, NodeState, Role, Version};
 use store::{Change, View};
 use tonic::Status;
 
@@ -30,7 +30,16 @@ impl CaSource for Admission {
     }
 
     async fn admit(&self, node: NewNode) -> Result<(), Status> {
-        let NewNode { node_id, role, availability } = node;
+        let NewNode { node_id, role, availability, supports_data_path_port } = node;
+        let port = self.proposer.view().cluster().map(|cluster| cluster.data_path_port);
+        if let Some(port) =
+            port.filter(|port| *port != Cluster::DATA_PATH_PORT_DEFAULT && !supports_data_path_port)
+        {
+            return Err(Status::failed_precondition(format!(
+                "this cluster uses the data path port {port}, which the version of this node does not support: \
+                 upgrade Drover on this node"
+            )));
+        }
         let id = parse_node_id(&node_id)?;
         let availability = match availability.as_str() {
             "" | "active" => Availability::Active,

@@ -28,6 +28,8 @@ pub struct InitialCluster {
     /// The first manager.
     pub node: NodeId,
     pub availability: Availability,
+    /// The description of the first manager, so that the ingress network avoids the networks of its host.
+    pub description: Option<model::NodeDescription>,
     /// The id of the ingress network.
     pub ingress: NetworkId,
 }
@@ -45,6 +47,7 @@ pub fn initial_changes(initial: InitialCluster) -> Vec<Change> {
         data_path_port,
         node,
         availability,
+        description,
         ingress,
     } = initial;
     let meta = Meta::default();
@@ -78,7 +81,8 @@ pub fn initial_changes(initial: InitialCluster) -> Vec<Change> {
         last_address: None,
         attachments: Vec::new(),
     };
-    let node = admitted_node(node, Role::Manager, availability);
+    let node =
+        Node { description: description.map(Box::new), ..admitted_node(node, Role::Manager, availability) };
     let objects: [Object; 3] = [cluster.into(), node.into(), ingress.into()];
     objects.map(Change::Put).into()
 }

@@ -250,7 +250,7 @@ impl<'a> NodeView<'a> {
     fn network(&self, id: NetworkId) -> Option<AssignmentItem> {
         let network = self.input.view.network(id).filter(|network| self.participates_in(network))?;
         let (subnet, vni) = (network.subnet?, network.vni?);
-        let spec = &network.spec;
+        let (spec, cluster) = (&network.spec, self.input.view.cluster());
         let (internal, ingress, name) = (spec.internal, spec.ingress, spec.name.clone());
         let mtu = spec.driver_opts.get(MTU_OPTION).and_then(|mtu| mtu.parse().ok());
         let mtu = mtu.filter(|mtu| MTU_RANGE.contains(mtu));
@@ -259,6 +259,8 @@ impl<'a> NodeView<'a> {
         Some(AssignmentItem::Network(AssignedNetwork {
             id,
             vni,
+            data_path_port: cluster
+                .map_or(model::Cluster::DATA_PATH_PORT_DEFAULT, |cluster| cluster.data_path_port),
             subnet,
             internal,
             ingress,

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 
 use engine_json::{NetworkCreate, NetworkInspect, NetworkIpam, NetworkIpamConfig, Time};
 use model::{Ipam, IpamPool, Subnet};
-use network::{Ipv4Net, LocalDriver, LocalNetwork};
+use network::{Ipv4Net, LocalDriver, LocalNetwork, SubnetPool};
 use serde::{Deserialize, Serialize};
 
 use crate::options::{BRIDGE_NAME, Options};
@@ -43,6 +43,7 @@ impl NetworkDefinition {
         create: NetworkCreate,
         id: String,
         created: Time,
+        pools: &[SubnetPool],
         subnets_in_use: SubnetsInUse<'_>,
     ) -> Result<NetworkDefinition, Error> {
         let NetworkCreate {
@@ -83,7 +84,8 @@ impl NetworkDefinition {
             range: pool.range.and_then(net),
             gateway: pool.gateway,
         };
-        let (subnet, gateway) = choose_subnet(&desired, subnets_in_use.networks, subnets_in_use.routes)?;
+        let (subnet, gateway) =
+            choose_subnet(&desired, pools, subnets_in_use.networks, subnets_in_use.routes)?;
         let config = NetworkIpamConfig {
             subnet: subnet.to_string(),
             ip_range: desired.range.map(|range| range.to_string()).unwrap_or_default(),
@@ -213,7 +215,7 @@ mod tests {
         let others = ["172.17.0.0/16".parse().unwrap()];
         let subnets_in_use = SubnetsInUse { networks: &others, routes: &[] };
         let id = "0123456789abcdef".to_owned();
-        NetworkDefinition::from_request(create, id, Time::default(), subnets_in_use)
+        NetworkDefinition::from_request(create, id, Time::default(), &[], subnets_in_use)
             .map_err(|error| error.to_string())
     }
 

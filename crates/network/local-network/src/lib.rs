@@ -19,4 +19,4 @@ mod subnet;
 pub use definition::NetworkDefinition;
 pub use error::{Error, ErrorKind};
 pub use local_networks::LocalNetworks;
-pub use subnet::{SubnetRequest, choose_subnet};
+pub use subnet::{SubnetRequest, choose_subnet, is_assignable};

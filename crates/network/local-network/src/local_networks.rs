@@ -1,11 +1,11 @@
 //! The handle for all networks that users created on this host.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use engine_json::{NetworkCreate, Time};
-use network::{Bridge, Network};
+use network::{Bridge, Ipv4Net, Network};
 use rand::RngCore;
 
 use crate::definition::SubnetsInUse;
@@ -53,6 +53,11 @@ impl LocalNetworks {
         Ok(LocalNetworks { inner: Arc::new(inner) })
     }
 
+    /// Returns the subnets of the networks stored in a directory. [`LocalNetworks::open`] reports what cannot be read.
+    pub fn stored_subnets(dir: &Path) -> Vec<Ipv4Net> {
+        file::read_all(dir).unwrap_or_default().iter().filter_map(NetworkDefinition::subnet).collect()
+    }
+
     /// Returns the networks in order of creation.
     pub fn all(&self) -> Vec<Arc<NetworkDefinition>> {
         let mut all: Vec<_> = self.table().values().cloned().collect();
@@ -92,8 +97,13 @@ impl LocalNetworks {
         let others: Vec<_> =
             existing.iter().filter_map(|definition| definition.subnet()).chain(own).collect();
         let subnets_in_use = SubnetsInUse { networks: &others, routes: &touched };
-        let definition =
-            Arc::new(NetworkDefinition::from_request(create, new_id(), Time::now(), subnets_in_use)?);
+        let definition = Arc::new(NetworkDefinition::from_request(
+            create,
+            new_id(),
+            Time::now(),
+            &network.settings().address_pools,
+            subnets_in_use,
+        )?);
         if let Some(other) = existing.iter().find(|other| other.shares_link_with(&definition)) {
             let text = format!("network {} has a bridge of that name already", other.inspect.name);
             return Err(Error::new(ErrorKind::Forbidden, text));

@@ -2,13 +2,12 @@
 
 use std::net::Ipv4Addr;
 
-use network::Ipv4Net;
+use network::{Ipv4Net, SubnetPool, default_subnets};
 
 use crate::Error;
 use crate::error::ErrorKind;
 
-/// The longest prefix with room for a gateway and a container.
-const PREFIX_MAX: u8 = 30;
+const PREFIX_MAX: u8 = SubnetPool::SIZE_MAX;
 
 /// The addresses that a user requests for a network.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -23,9 +22,10 @@ pub struct SubnetRequest {
 
 /// Chooses the subnet and the gateway of a network. It must not overlap with other networks of this host; a
 /// default subnet must not overlap with the host's routes and addresses (`touched`) either, while a user may
-/// intend such an overlap.
+/// intend such an overlap. Without `pools`, a default subnet comes from those of Docker.
 pub fn choose_subnet(
     desired: &SubnetRequest,
+    pools: &[SubnetPool],
     others: &[Ipv4Net],
     touched: &[Ipv4Net],
 ) -> Result<(Ipv4Net, Ipv4Addr), Error> {
@@ -47,10 +47,14 @@ pub fn choose_subnet(
         }
         Some(subnet) => subnet,
         None => {
-            let mut free = default_pools()
-                .filter(|subnet| !overlaps_any(*subnet, others) && !overlaps_any(*subnet, touched));
+            let is_free =
+                |subnet: &Ipv4Net| !overlaps_any(*subnet, others) && !overlaps_any(*subnet, touched);
+            let free = match pools {
+                [] => default_subnets().find(is_free),
+                pools => pools.iter().flat_map(|pool| pool.subnets()).find(is_free),
+            };
             let none = || Error::invalid("all predefined address pools have been fully subnetted");
-            free.next().ok_or_else(none)?
+            free.ok_or_else(none)?
         }
     };
     let base = desired.range.unwrap_or(subnet).network().address();
@@ -60,17 +64,10 @@ pub fn choose_subnet(
 }
 
 /// Returns `true` if hosts can have addresses of this range: it is not loopback, multicast or reserved.
-fn is_assignable(address: Ipv4Addr) -> bool {
+pub fn is_assignable(address: Ipv4Addr) -> bool {
     const MULTICAST_AND_RESERVED: u8 = 224;
     let [first, ..] = address.octets();
     !address.is_loopback() && (1..MULTICAST_AND_RESERVED).contains(&first)
-}
-
-/// Returns Docker's default address pools, in Docker's order.
-fn default_pools() -> impl Iterator<Item = Ipv4Net> {
-    let wide = (17..=31).map(|second| (Ipv4Addr::new(172, second, 0, 0), 16));
-    let narrow = (0..=240).step_by(16).map(|third| (Ipv4Addr::new(192, 168, third, 0), 20));
-    wide.chain(narrow).filter_map(|(base, prefix)| Ipv4Net::new(base, prefix))
 }
 
 #[cfg(test)]
@@ -90,7 +87,7 @@ mod tests {
             gateway: value("g=").map(|text| text.parse().unwrap()),
         };
 
-        let chosen = choose_subnet(&request, &nets(others), &nets(touched));
+        let chosen = choose_subnet(&request, &[], &nets(others), &nets(touched));
 
         let output =
             chosen.map_or_else(|error| error.to_string(), |(net, gateway)| format!("{net} {gateway}"));
@@ -130,10 +127,17 @@ mod tests {
     }
 
     #[test]
-    fn there_are_as_many_usual_subnets_as_in_docker() {
-        assert_eq!(
-            (default_pools().count(), default_pools().last()),
-            (31, Some("192.168.240.0/20".parse().unwrap()))
-        );
+    fn configured_pools_replace_the_usual_ones() {
+        let pools =
+            ["10.8.0.0/23", "10.20.0.0/24"].map(|base| SubnetPool::new(base.parse().unwrap(), 24).unwrap());
+        let choose = |others: &str| {
+            let chosen =
+                choose_subnet(&SubnetRequest::default(), &pools, &nets(others), &nets("10.8.0.7/32"));
+            chosen.map_or_else(|error| error.to_string(), |(subnet, _)| subnet.to_string())
+        };
+
+        assert_eq!(choose(""), "10.8.1.0/24");
+        assert_eq!(choose("10.8.1.0/24"), "10.20.0.0/24");
+        assert!(choose("10.8.1.0/24 10.20.0.0/24").contains("fully subnetted"));
     }
 }

@@ -299,21 +299,10 @@ pub fn addresses(socket: &Socket) -> Result<Vec<LinkAddress>, Error> {
 
 /// Lists the destinations of all IPv4 routes in the socket's namespace, except the default route.
 pub fn destinations(socket: &Socket) -> Result<Vec<Ipv4Net>, Error> {
-    const FIXED_BYTES: usize = 12;
-    const RTA_DST: u16 = 1;
-    let mut found = Vec::new();
-    let request = list_request(Message::GetRoute(RouteMessageBuilder::<Ipv4Addr>::new().build()));
-    let result = socket.list(request, |_, payload| {
-        let destination = Attributes::after(FIXED_BYTES, payload).find(|(kind, _)| *kind == RTA_DST);
-        let address = destination.and_then(|(_, value)| address_v4(value));
-        found
-            .extend(address.zip(payload.get(1)).and_then(|(address, prefix)| Ipv4Net::new(address, *prefix)));
-    });
-    result.map_err(Error::during("list the routes"))?;
-    Ok(found)
+    Ok(routes_of_all_tables(socket)?.iter().map(|route| route.net).filter(|net| net.prefix() > 0).collect())
 }
 
-/// A unicast IPv4 route of the main table.
+/// An IPv4 route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Route {
     /// The destination.
@@ -333,15 +322,26 @@ impl Route {
 
 /// Lists the unicast IPv4 routes of the main table.
 pub fn routes(socket: &Socket) -> Result<Vec<Route>, Error> {
+    const RTN_UNICAST: u8 = 1;
+    list_routes(socket, |table, kind| table == RT_TABLE_MAIN && kind == RTN_UNICAST)
+}
+
+/// Lists the IPv4 routes of all tables, including those to the host's own addresses, but not those for broadcasts.
+pub fn routes_of_all_tables(socket: &Socket) -> Result<Vec<Route>, Error> {
+    const RTN_BROADCAST: u8 = 3;
+    list_routes(socket, |_, kind| kind != RTN_BROADCAST)
+}
+
+/// Lists the IPv4 routes that `is_wanted` accepts by their table and type.
+fn list_routes(socket: &Socket, is_wanted: impl Fn(u8, u8) -> bool) -> Result<Vec<Route>, Error> {
     const FIXED_BYTES: usize = 12;
     const RTA_DST: u16 = 1;
     const RTA_OIF: u16 = 4;
     const RTA_GATEWAY: u16 = 5;
-    const RTN_UNICAST: u8 = 1;
     let mut found = Vec::new();
     let request = list_request(Message::GetRoute(RouteMessageBuilder::<Ipv4Addr>::new().build()));
     let result = socket.list(request, |_, payload| {
-        if payload.get(4) != Some(&RT_TABLE_MAIN) || payload.get(7) != Some(&RTN_UNICAST) {
+        if !payload.get(4).zip(payload.get(7)).is_some_and(|(table, kind)| is_wanted(*table, *kind)) {
             return;
         }
         let field = |expected_kind| {

@@ -68,6 +68,7 @@ fn overlay(nodes: Nodes, count: u32) -> Result<Overlay> {
     Ok(Overlay {
         network_id: NETWORK.to_owned(),
         vni: 4097,
+        port: 4789,
         subnet: Ipv4Net::new(SUBNET, PREFIX).ok_or("the prefix is too long")?,
         mtu: None,
         node_addresses: Vec::new(),

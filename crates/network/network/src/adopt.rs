@@ -9,9 +9,8 @@ use std::sync::{Arc, Mutex};
 
 use netlink::link::links;
 use netlink::{Protocol, Socket};
-use packet_filter::{Firewall, ForwardPolicy, Table, TableRules, TransparentProxyTable};
+use packet_filter::{Firewall, ForwardPolicy, HostRules, Table, TableRules, TransparentProxyTable};
 
-use crate::bridge::PerBridge;
 use crate::container_filter::ContainerFilter;
 use crate::host::{ContainerEntry, ContainerResources, Host, HostPaths, State, port_targets};
 use crate::host_port::Reservation;
@@ -23,37 +22,29 @@ use crate::record::AttachmentRecord;
 use crate::{Bridge, Config, Error, bridge, firewall, underlay};
 
 /// Returns a random number, so that interface names hardly collide with those of an earlier process.
-fn any_number() -> u32 {
+pub(crate) fn any_number() -> u32 {
     std::collections::hash_map::RandomState::new().build_hasher().finish() as u32
 }
 
 impl Host {
     /// Opens the host whose network namespace the calling thread is in.
     pub(crate) fn open(config: Config) -> Result<Host, Error> {
-        let Config { run_directory: run, underlay, bridge_subnet, open_bridge_subnet, vxlan_port } = config;
-        let paths = HostPaths::make(&run)?;
+        let Config { run_directory, underlay, settings, local_subnets: _ } = &config;
+        let paths = HostPaths::make(run_directory)?;
         let open = |protocol| {
             Socket::open(protocol).map_err(Error::kernel("open a netlink socket (root is needed)"))
         };
         let socket = open(Protocol::Route)?;
         // Read before the bridges turn forwarding on.
-        let others = firewall::forward_policy(&paths.forwarding_was_off)?;
-        let table = Table::new(
-            open(Protocol::Netfilter)?,
-            TableRules::Host { subnets: Vec::new(), forward_policy: others },
-        );
+        let policy = firewall::forward_policy(&paths.forwarding_was_off)?;
+        let forward_policy = if settings.ip_forward_no_drop { ForwardPolicy::Accept } else { policy };
+        let rules = HostRules { subnets: Vec::new(), forward_policy, icc: settings.icc };
+        let table = Table::new(open(Protocol::Netfilter)?, TableRules::Host(rules.clone()));
         // Checked before anything is created: an invalid address must leave nothing behind.
-        let underlay = underlay.map(|address| underlay::find(&socket, address, vxlan_port)).transpose()?;
-        let mtu = bridge::outside_mtu(&socket, &links(&socket)?)?;
-        let bridges_and_pools = PerBridge::make(|bridge| {
-            let desired = match bridge {
-                Bridge::Isolated => bridge_subnet,
-                Bridge::Open => open_bridge_subnet,
-            };
-            bridge::ensure(&socket, bridge, desired, mtu).map(|(index, pool)| (AtomicU32::new(index), pool))
-        })?;
-        let (bridges, pools) = bridges_and_pools.unzip();
-        let locals = Locals::open(&pools)?;
+        let underlay = underlay.map(|address| underlay::find(&socket, address)).transpose()?;
+        let mtu = settings.mtu.map_or_else(|| bridge::outside_mtu(&socket, &links(&socket)?), Ok)?;
+        let (bridges, pools) = bridge::ensure(&socket, &config, mtu)?.unzip();
+        let locals = Locals::open(&pools, settings)?;
         let host = Host {
             paths,
             namespace: NamespaceHandle::of_this_thread()?,
@@ -66,7 +57,8 @@ impl Host {
             flows: open(Protocol::Netfilter)?,
             bridges,
             bridge_mtu: mtu,
-            vxlan_port,
+            settings: settings.clone(),
+            host_networks: Mutex::default(),
             interface_names: AtomicU32::new(any_number()),
             ipv6_proxy: Ipv6Proxy::default(),
             locals,
@@ -80,13 +72,14 @@ impl Host {
                 containers: BTreeMap::new(),
             }),
         };
-        host.adopt(others)?;
+        host.adopt(rules)?;
+        host.refresh_host_networks()?;
         host.open_firewall();
         Ok(host)
     }
 
     /// Takes over overlays, containers and ports of an earlier process, and removes incomplete ones.
-    fn adopt(&self, others: ForwardPolicy) -> Result<(), Error> {
+    fn adopt(&self, rules: HostRules) -> Result<(), Error> {
         for id in namespace::names(&self.paths.overlays)? {
             self.adopt_overlay(&id)?;
         }
@@ -108,7 +101,7 @@ impl Host {
             let subnets = Bridge::ALL.map(|bridge| (bridge, state.pools.of(bridge).subnet()));
             (subnets, records.flatten().collect::<Vec<_>>())
         };
-        self.table.replace(TableRules::Host { subnets: subnets.to_vec(), forward_policy: others }, &ports)?;
+        self.table.replace(TableRules::Host(HostRules { subnets: subnets.to_vec(), ..rules }), &ports)?;
         Ok(())
     }
 

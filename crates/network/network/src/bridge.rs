@@ -1,15 +1,16 @@
-//! The host's own bridges `drover0` and `drover1`: the choice of a free subnet, and reconciliation.
+//! The host's own bridges `drover0` and `drover1`: their creation and reconciliation.
 
-use std::net::Ipv4Addr;
+use std::sync::atomic::AtomicU32;
 
 use netlink::link::{self, Link};
-use netlink::route::{LinkAddress, addresses, default_link, destinations, routes};
+use netlink::route::{addresses, default_link, routes};
 use netlink::{Batch, Socket};
 
+use crate::bridge_address::{self, ExistingBridge};
 use crate::difference::BridgeConfig;
 use crate::namespace::set_sysctl;
 use crate::pool::AddressPool;
-use crate::{Bridge, Error, Ipv4Net, mac_of};
+use crate::{Bridge, Config, Difference, Error, Ipv4Net, Settings, host_networks, mac_of};
 
 /// A value for each of the host's own bridges.
 #[derive(Debug)]
@@ -19,8 +20,9 @@ pub(crate) struct PerBridge<T> {
 }
 
 impl<T> PerBridge<T> {
+    /// Creates the values, that of the default bridge first.
     pub(crate) fn make(mut make: impl FnMut(Bridge) -> Result<T, Error>) -> Result<PerBridge<T>, Error> {
-        Ok(PerBridge { isolated: make(Bridge::Isolated)?, open: make(Bridge::Open)? })
+        Ok(PerBridge { open: make(Bridge::Open)?, isolated: make(Bridge::Isolated)? })
     }
 
     pub(crate) fn of(&self, bridge: Bridge) -> &T {
@@ -54,24 +56,53 @@ pub(crate) fn outside_mtu(socket: &Socket, links: &[Link]) -> Result<u32, Error>
     Ok(outside.map_or(MTU_USUAL, |link| link.mtu.min(u32::from(u16::MAX))))
 }
 
-/// Creates a bridge or takes over the existing one, and returns its interface index and address pool.
+/// Creates the host's own bridges or takes over the existing ones, and returns their interface indices and address
+/// pools.
 pub(crate) fn ensure(
     socket: &Socket,
-    bridge: Bridge,
-    desired: Ipv4Net,
+    config: &Config,
     mtu: u32,
-) -> Result<(u32, AddressPool), Error> {
-    let name = bridge.name();
-    let links = link::links(socket)?;
-    let present = link::find_by_name(&links, name).map(|link| link.index);
-    let all = addresses(socket)?;
-    let current = all.iter().find(|found| Some(found.link) == present).and_then(|found| found.v4());
-    let net = match current {
-        Some(net) => net,
-        None => gateway(choose(desired, &collect_used_subnets(socket, &all)?)?),
-    };
-    let index = reconcile(socket, &desired_bridge(bridge, net, mtu))?;
-    Ok((index, AddressPool::new(net.network())))
+) -> Result<PerBridge<(AtomicU32, AddressPool)>, Error> {
+    let (links, addresses) = (link::links(socket)?, addresses(socket)?);
+    let index_of = |bridge: Bridge| link::find_by_name(&links, bridge.name()).map(|link| link.index);
+    let existing = PerBridge::make(|bridge| {
+        let index = index_of(bridge);
+        let address = addresses.iter().filter(|found| Some(found.link) == index).find_map(|found| found.v4());
+        let has_containers = links.iter().any(|link| link.master == index);
+        Ok(address.map(|address| ExistingBridge { address, has_containers }))
+    })?;
+    let networks = host_networks::list(socket)?;
+    let chosen = bridge_address::choose(&config.settings, &existing, &networks, &config.local_subnets)?;
+    // Both addresses are removed first, as one bridge may take the subnet of the other.
+    let mut batch = Batch::default();
+    for bridge in Bridge::ALL {
+        let outdated = existing.of(bridge).filter(|found| found.address != *chosen.of(bridge));
+        if let Some((index, outdated)) = index_of(bridge).zip(outdated) {
+            batch.remove_address(index, outdated.address);
+        }
+    }
+    batch.send(socket, "this host")?;
+    if let Some(difference) = bip_difference(&config.settings, *chosen.of(Bridge::Open)) {
+        tracing::warn!(%difference, "the setting \"bip\" is not in effect");
+    }
+    PerBridge::make(|bridge| {
+        let net = *chosen.of(bridge);
+        let index = reconcile(socket, &desired_bridge(bridge, net, mtu))?;
+        Ok((AtomicU32::new(index), AddressPool::with_range(net, net.address(), net, Vec::new())))
+    })
+}
+
+/// Returns the difference between the configured address of the default bridge and its actual one.
+pub(crate) fn bip_difference(settings: &Settings, address: Ipv4Net) -> Option<Difference> {
+    let bip = settings.bip.filter(|bip| *bip != address)?;
+    Some(Difference {
+        item: format!("the address of {}", Bridge::Open.name()),
+        found: Some(address.to_string()),
+        desired: Some(format!(
+            "{bip}: restart the daemon while the bridge has no containers and no other link or route, such as \
+             docker0, has that subnet"
+        )),
+    })
 }
 
 /// Returns the configuration of a bridge on which the host has this address.
@@ -145,61 +176,4 @@ pub(crate) fn is_bridge_netfilter_on() -> bool {
 fn set_kernel_options(name: &str) -> Result<(), Error> {
     set_sysctl("net/ipv4/ip_forward", "1")?;
     set_sysctl(&format!("net/ipv4/conf/{name}/route_localnet"), "1")
-}
-
-/// Returns the destinations of the host's routes and the subnets of its addresses.
-pub(crate) fn list_used_subnets(socket: &Socket) -> Result<Vec<Ipv4Net>, Error> {
-    collect_used_subnets(socket, &addresses(socket)?)
-}
-
-fn collect_used_subnets(socket: &Socket, addresses: &[LinkAddress]) -> Result<Vec<Ipv4Net>, Error> {
-    let mut used = destinations(socket)?;
-    used.extend(addresses.iter().filter_map(|found| found.v4()));
-    Ok(used)
-}
-
-/// Returns the wanted subnet, or the first private one that does not overlap with the host's routes.
-fn choose(desired: Ipv4Net, used: &[Ipv4Net]) -> Result<Ipv4Net, Error> {
-    let others = (17..=31)
-        .rev()
-        .map(|second| (172, second))
-        .chain([(192, 168)])
-        .filter_map(|(first, second)| Ipv4Net::new(Ipv4Addr::new(first, second, 0, 0), 16));
-    let is_free = |candidate: &Ipv4Net| !used.iter().any(|net| net.overlaps(*candidate));
-    let usable = (1..=29).contains(&desired.prefix()).then_some(desired.network());
-    usable.into_iter().chain(others).find(is_free).ok_or(Error::NoFreeSubnet { wanted: desired })
-}
-
-fn gateway(subnet: Ipv4Net) -> Ipv4Net {
-    let first = Ipv4Addr::from(u32::from(subnet.address()) + 1);
-    Ipv4Net::new(first, subnet.prefix()).expect("the length comes from a valid range")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn check(desired: &str, used: &str, expected: &str) {
-        let used: Vec<Ipv4Net> = used.split_whitespace().map(|net| net.parse().unwrap()).collect();
-
-        let chosen = choose(desired.parse().unwrap(), &used).map(|net| net.to_string());
-
-        assert_eq!(chosen.unwrap_or_else(|_| "none".into()), expected, "{desired} beside {used:?}");
-    }
-
-    #[test]
-    fn free_range_is_chosen() {
-        check("172.31.0.0/16", "", "172.31.0.0/16");
-        check("172.31.7.0/24", "172.31.0.0/24", "172.31.7.0/24");
-        check("172.31.0.0/16", "172.31.4.0/24", "172.30.0.0/16");
-        check("172.31.0.0/16", "172.16.0.0/12", "192.168.0.0/16");
-        check("172.31.0.0/16", "172.16.0.0/12 192.168.1.7/32", "none");
-        check("10.0.0.0/31", "", "172.31.0.0/16");
-        check("0.0.0.0/0", "", "172.31.0.0/16");
-    }
-
-    #[test]
-    fn gateway_is_the_first_address() {
-        assert_eq!(gateway("172.31.0.0/16".parse().unwrap()).to_string(), "172.31.0.1/16");
-    }
 }

@@ -17,6 +17,8 @@ pub struct Overlay {
     pub network_id: String,
     /// The VXLAN network identifier.
     pub vni: u32,
+    /// The UDP port of VXLAN packets, the same on every node.
+    pub port: u16,
     pub subnet: Ipv4Net,
     /// The MTU of the interfaces; `None` derives it from the underlay.
     pub mtu: Option<u32>,
@@ -142,7 +144,6 @@ impl Changes {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Underlay {
     pub(crate) address: IpAddr,
-    pub(crate) port: u16,
     /// The default MTU of overlays.
     pub(crate) mtu: u32,
 }
@@ -159,7 +160,7 @@ pub(crate) fn desired_state(overlay: &Overlay, underlay: &Underlay) -> OverlaySt
         device: Some(VxlanDevice {
             vni: overlay.vni,
             local: underlay.address,
-            port: underlay.port,
+            port: overlay.port,
             mtu,
             is_static: true,
         }),
@@ -321,14 +322,14 @@ mod tests {
 
     use super::*;
 
-    const UNDERLAY: Underlay =
-        Underlay { address: IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), port: 4789, mtu: 1450 };
+    const UNDERLAY: Underlay = Underlay { address: IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), mtu: 1450 };
 
     /// Parses `vni 7 | mtu 1400 | own 198.18.0.1/32 | 10.0.0.5@192.0.2.2`.
     fn overlay(text: &str) -> Overlay {
         let mut overlay = Overlay {
             network_id: "net".into(),
             vni: 1,
+            port: 4789,
             subnet: "10.0.0.0/24".parse().unwrap(),
             mtu: None,
             node_addresses: Vec::new(),

@@ -38,12 +38,10 @@ pub enum Error {
     NotConnected,
     /// All private subnets for a bridge overlap with routes of the host.
     #[error(
-        "no free range for a bridge: {wanted} and all others overlap with routes of this host; set another"
+        "no free subnet for the bridge {bridge}: 172.17.0.0 to 172.31.255.255 and 192.168.0.0/16 overlap with routes \
+         of this host; set \"default-address-pools\" in daemon.json to a range that is free"
     )]
-    NoFreeSubnet {
-        /// The configured subnet.
-        wanted: Ipv4Net,
-    },
+    NoFreeSubnet { bridge: &'static str },
     /// A network of this host has no free address.
     #[error("no address is left in {subnet}, the range of this host's bridge")]
     NoFreeAddress { subnet: Ipv4Net },

@@ -42,7 +42,7 @@ impl Host {
 
     /// Returns the ports of this host that its firewall blocks for other nodes, or for the clients of services.
     fn blocked_ports(&self, bridges: &[String]) -> Result<Vec<Difference>, Error> {
-        let underlay = self.remote_underlay();
+        let (underlay, vxlan_port) = self.tunnel_endpoint().unzip();
         let service_ports = self.lock_service_ports().clone();
         if underlay.is_none() && service_ports.is_empty() {
             return Ok(Vec::new());
@@ -59,8 +59,9 @@ impl Host {
         let towards_nodes = outside.iter().filter(|(address, _)| Some(*address) == underlay);
         let towards_nodes: Vec<_> = towards_nodes.map(|(_, link)| link.clone()).collect();
         let towards_clients: Vec<_> = outside.iter().map(|(_, link)| link.clone()).collect();
-        let (protocol, port) = (Protocol::Udp, self.vxlan_port);
-        let mut ports = vec![InputPort { protocol, port, senders: "other nodes", links: &towards_nodes }];
+        let vxlan =
+            |port| InputPort { protocol: Protocol::Udp, port, senders: "other nodes", links: &towards_nodes };
+        let mut ports: Vec<_> = vxlan_port.map(vxlan).into_iter().collect();
         ports.extend(service_ports.into_iter().map(|(protocol, port)| InputPort {
             protocol,
             port,
@@ -79,12 +80,10 @@ impl Host {
         self.service_ports.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the node's underlay address if overlays have endpoints on other nodes.
-    fn remote_underlay(&self) -> Option<IpAddr> {
-        let state = self.state();
-        let underlay = state.underlay?;
-        let mut overlays = state.overlays.values();
-        overlays.any(|overlay| overlay.has_remote_endpoints()).then_some(underlay.address)
+    /// Returns the node's underlay address and its VXLAN port if overlays have endpoints on other nodes.
+    fn tunnel_endpoint(&self) -> Option<(IpAddr, u16)> {
+        let (device, _) = self.state().overlays.values().find_map(|overlay| overlay.tunnels())?;
+        Some((device.local, device.port))
     }
 
     /// Logs drops by `iptables-legacy`, which only the administrator can change; each is logged once until it
@@ -276,6 +275,20 @@ mod tests {
 
             assert_eq!(found, expected, "{base} {rules}");
         }
+    }
+
+    #[test]
+    fn hosts_with_ufw_are_told_its_command() {
+        let found = run_in_new(|| {
+            run_command(
+                "iptables -P INPUT DROP; iptables -N ufw-user-input; iptables -A INPUT -j ufw-user-input",
+            );
+            let links = &[("eth0".to_owned(), 7)];
+            let port = InputPort { protocol: Protocol::Udp, port: 7789, senders: "other nodes", links };
+            open_firewall().diff_input(&[port]).unwrap()
+        });
+
+        assert_eq!(found[0].desired.as_deref(), Some("accepted, as by `ufw allow 7789/udp`"));
     }
 
     #[test]

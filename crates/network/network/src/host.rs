@@ -25,7 +25,7 @@ use crate::record::AttachmentRecord;
 use crate::unreadable::Unreadable;
 use crate::{
     Attachment, AttachmentStatus, Bridge, BridgeInterface, Difference, EndpointDelta, Error, HostPort,
-    Ipv4Net, Overlay, Protocol, Uplink, mac_of, underlay,
+    Ipv4Net, Overlay, Protocol, Settings, Uplink, mac_of, underlay,
 };
 
 /// The state of one host. Most methods block, and must be called on a thread in the host's network namespace.
@@ -46,7 +46,9 @@ pub(crate) struct Host {
     /// The interface indices of the bridges.
     pub(crate) bridges: PerBridge<AtomicU32>,
     pub(crate) bridge_mtu: u32,
-    pub(crate) vxlan_port: u16,
+    pub(crate) settings: Settings,
+    /// The networks that the host itself reaches, as last listed.
+    pub(crate) host_networks: Mutex<Arc<[Ipv4Net]>>,
     pub(crate) interface_names: AtomicU32,
     pub(crate) ipv6_proxy: Ipv6Proxy,
     pub(crate) locals: Locals,
@@ -134,8 +136,11 @@ impl Host {
         namespace::path(&self.paths.namespaces, id)
     }
 
-    pub(crate) fn bridge_subnet(&self, bridge: Bridge) -> Ipv4Net {
-        self.state().pools.of(bridge).subnet()
+    /// Returns the host's address on one of its own bridges.
+    pub(crate) fn bridge_address(&self, bridge: Bridge) -> Ipv4Net {
+        let state = self.state();
+        let pool = state.pools.of(bridge);
+        Ipv4Net::new(pool.gateway(), pool.subnet().prefix()).expect("the length is that of a subnet")
     }
 
     fn describe(
@@ -340,7 +345,7 @@ impl Host {
             mtu: self.bridge_mtu,
             gateway,
             prefix,
-            is_isolated: bridge == Bridge::Isolated && !is_filtered,
+            is_isolated: self.settings.isolates(bridge) && !is_filtered,
             names: &self.interface_names,
         };
         let overlays = overlays.iter().cloned().zip(record.overlays.iter().cloned()).collect();
@@ -454,10 +459,9 @@ impl Host {
     }
 
     pub(crate) fn connect(&self, underlay: Option<IpAddr>) -> Result<(), Error> {
-        let found =
-            underlay.map(|address| underlay::find(&self.socket, address, self.vxlan_port)).transpose()?;
+        let found = underlay.map(|address| underlay::find(&self.socket, address)).transpose()?;
         self.state().underlay = found;
-        Ok(())
+        self.refresh_host_networks()
     }
 
     /// Removes all overlays, and the containers on them or on [`Bridge::Isolated`]; containers on

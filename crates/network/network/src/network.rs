@@ -1,7 +1,7 @@
 //! The handle for all networks of one host.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr, TcpListener};
+use std::net::{IpAddr, TcpListener};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -12,7 +12,7 @@ use crate::namespace::{NamespaceHandle, run_on_thread};
 use crate::{
     Attachment, AttachmentStatus, Bridge, ClientConnections, EndpointDelta, Error, Ipv4Net, LocalAttachment,
     LocalAttachmentStatus, LocalNetwork, Overlay, Protocol, ReconcileResult, Report, Resolver,
-    ResolverSockets, Uplink,
+    ResolverSockets, Settings, Uplink,
 };
 
 /// The configuration of a host's networks.
@@ -22,26 +22,19 @@ pub struct Config {
     pub run_directory: PathBuf,
     /// The node's address towards other nodes, if any; its link carries the overlays.
     pub underlay: Option<IpAddr>,
-    /// The subnet of [`Bridge::Isolated`]; another private one is used if it overlaps with a route of the
-    /// host.
-    pub bridge_subnet: Ipv4Net,
-    /// The subnet of [`Bridge::Open`], with the same fallback.
-    pub open_bridge_subnet: Ipv4Net,
-    /// The UDP port of VXLAN packets, the same on every node.
-    pub vxlan_port: u16,
+    pub settings: Settings,
+    /// The subnets of stored local networks, which the host's own bridges avoid.
+    pub local_subnets: Vec<Ipv4Net>,
 }
 
 impl Config {
     /// Returns the defaults for a run directory and a node address, if any.
     pub fn new(run: impl Into<PathBuf>, underlay: Option<IpAddr>) -> Config {
-        let subnet =
-            |second| Ipv4Net::new(Ipv4Addr::new(172, second, 0, 0), 16).expect("16 bits are at most 32");
         Config {
             run_directory: run.into(),
             underlay,
-            bridge_subnet: subnet(31),
-            open_bridge_subnet: subnet(17),
-            vxlan_port: 4789,
+            settings: Settings::default(),
+            local_subnets: Vec::new(),
         }
     }
 }
@@ -133,8 +126,25 @@ impl Network {
         self.host.local_attachments()
     }
 
-    /// Returns the destinations of the host's routes and the subnets of its addresses, without the default
-    /// route.
+    /// Returns the subnets of the host's addresses, its gateways and the destinations of its routes, as last checked
+    /// or as at [`Network::set_underlay`].
+    pub fn host_networks(&self) -> Arc<[Ipv4Net]> {
+        self.host.reported_networks()
+    }
+
+    /// Lists the networks of [`Network::host_networks`] as they are now.
+    pub async fn list_host_networks(&self) -> Result<Arc<[Ipv4Net]>, Error> {
+        let host = self.host.clone();
+        let operation = move || host.refresh_host_networks().map(|()| host.reported_networks());
+        run_on_thread(self.host.namespace(), "list the networks of this host", operation).await
+    }
+
+    /// Returns the settings with which the networks were opened.
+    pub fn settings(&self) -> &Settings {
+        &self.host.settings
+    }
+
+    /// Returns the subnets that a new local network avoids: those of the host, and of the overlays on it.
     pub async fn subnets_in_use(&self) -> Result<Vec<Ipv4Net>, Error> {
         let host = self.host.clone();
         run_on_thread(self.host.namespace(), "list the routes", move || host.subnets_in_use()).await
@@ -251,7 +261,12 @@ impl Network {
 
     /// Returns the subnet of one of the host's own bridges.
     pub fn subnet_of(&self, bridge: Bridge) -> Ipv4Net {
-        self.host.bridge_subnet(bridge)
+        self.address_on(bridge).network()
+    }
+
+    /// Returns the host's address on one of its own bridges.
+    pub fn address_on(&self, bridge: Bridge) -> Ipv4Net {
+        self.host.bridge_address(bridge)
     }
 
     /// Reconciles the kernel's state with the desired state: checks the namespaces with change notifications,
@@ -274,7 +289,8 @@ impl Network {
         }
     }
 
-    /// Checks everything without repairing, and returns present differences and earlier repairs.
+    /// Checks everything without repairing, and returns present differences and earlier repairs. It also names
+    /// what only the administrator can change: overlapping subnets, and MTUs that the path to a node does not carry.
     pub async fn report(&self) -> Result<Vec<Report>, Error> {
         let host = self.host.clone();
         run_on_thread(self.host.namespace(), "check the networks", move || host.report()).await

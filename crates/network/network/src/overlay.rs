@@ -1,5 +1,6 @@
 //! An overlay on this host: a namespace with a bridge and a VXLAN device, reconciled with its desired state.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -132,9 +133,11 @@ impl OverlayNamespace {
         self.lock_status().virtual_ips.clone()
     }
 
-    /// Returns `true` if other nodes have endpoints on the overlay.
-    pub(crate) fn has_remote_endpoints(&self) -> bool {
-        self.lock_status().desired.as_ref().is_some_and(|desired| !desired.device_fdb.is_empty())
+    /// Returns the VXLAN device and the other nodes with endpoints on the overlay; `None` if there are none.
+    pub(crate) fn tunnels(&self) -> Option<(VxlanDevice, BTreeSet<IpAddr>)> {
+        let desired = self.lock_status().desired.clone()?;
+        let nodes: BTreeSet<_> = desired.device_fdb.values().flatten().copied().collect();
+        desired.device.filter(|_| !nodes.is_empty()).map(|device| (device, nodes))
     }
 
     pub(crate) fn add_container(&self) {

@@ -19,6 +19,7 @@ pub(crate) struct AddressPool {
 
 impl AddressPool {
     /// Creates a pool whose gateway is the first address.
+    #[cfg(test)]
     pub(crate) fn new(subnet: Ipv4Net) -> AddressPool {
         let first = Ipv4Addr::from(u32::from(subnet.network().address()) + 1);
         AddressPool::with_range(subnet, first, subnet, Vec::new())

@@ -26,7 +26,7 @@ use crate::overlay::OverlayNamespace;
 use crate::record::AttachmentRecord;
 use crate::report::{ReconcileResult, RepairHistory, Report};
 use crate::unreadable::with_cause;
-use crate::{Bridge, Difference, Error, Ipv4Net};
+use crate::{Bridge, Difference, Error};
 
 /// One in this many checks is a full one, in case a notification was missed.
 const CHECKS_PER_FULL_ONE: u32 = 24;
@@ -93,6 +93,11 @@ impl Host {
 
     /// Checks everything and repairs nothing.
     pub(crate) fn report(&self) -> Result<Vec<Report>, Error> {
+        // The measurement waits for other nodes, so it holds no lock.
+        let mut misconfigured = self.oversized_overlays();
+        misconfigured.extend(self.overlapping_bridges()?);
+        let bip = bridge::bip_difference(&self.settings, self.bridge_address(Bridge::Open));
+        misconfigured.extend(bip.map(|difference| (Subject::Host, difference)));
         let _applying = self.lock_overlays();
         let mut reconciler = self.lock_reconciler();
         let results = self.check(&mut reconciler, CheckScope::Full, Action::Report)?;
@@ -110,6 +115,9 @@ impl Host {
                 report.differences.extend(check_result.differences);
                 report.differences.extend(check_result.repaired.err().as_ref().map(failed_check));
             }
+        }
+        for (subject, difference) in misconfigured {
+            reports.entry(subject).and_modify(|report| report.differences.push(difference));
         }
         for (id, difference) in self.unreadable() {
             let subject = Subject::Container(id);
@@ -217,10 +225,11 @@ impl Host {
         }
         if watch.has_changes() || check.scope == CheckScope::Full {
             all.is_checked = true;
+            self.refresh_host_networks()?;
             let host_snapshot = snapshot(&self.socket)?;
             let mut is_correct = true;
             for bridge in Bridge::ALL {
-                let desired = self.desired_host_bridge(bridge);
+                let desired = desired_bridge(bridge, self.bridge_address(bridge), self.bridge_mtu);
                 let differences = difference::diff_bridge(&desired, &host_snapshot);
                 is_correct &= differences.is_empty();
                 if check.action == Action::Repair && !differences.is_empty() {
@@ -243,13 +252,6 @@ impl Host {
             check.outside.insert(None, listing);
         }
         Ok(all)
-    }
-
-    fn desired_host_bridge(&self, bridge: Bridge) -> difference::BridgeConfig<'static> {
-        let state = self.state();
-        let pool = state.pools.of(bridge);
-        let net = Ipv4Net::new(pool.gateway(), pool.subnet().prefix());
-        desired_bridge(bridge, net.expect("the length is that of a range"), self.bridge_mtu)
     }
 
     fn container_snapshots(&self) -> Vec<ContainerSnapshot> {

@@ -15,13 +15,13 @@ const OVERLAY_MTU_MIN: u32 = 576;
 const MTU_MAX: u32 = 65_000;
 
 /// Returns the underlay with this address, and the MTU that it leaves for overlays.
-pub(crate) fn find(socket: &Socket, address: IpAddr, port: u16) -> Result<Underlay, Error> {
+pub(crate) fn find(socket: &Socket, address: IpAddr) -> Result<Underlay, Error> {
     let link = find_link(&links(socket)?, &addresses(socket)?, address)?;
     let mtu = link.mtu.saturating_sub(header_bytes(address));
     if mtu < OVERLAY_MTU_MIN {
         return Err(Error::SmallMtu { link: link.index, mtu: link.mtu });
     }
-    Ok(Underlay { address, port, mtu: mtu.min(MTU_MAX) })
+    Ok(Underlay { address, mtu: mtu.min(MTU_MAX) })
 }
 
 fn find_link(links: &[Link], addresses: &[LinkAddress], address: IpAddr) -> Result<Link, Error> {
@@ -31,7 +31,7 @@ fn find_link(links: &[Link], addresses: &[LinkAddress], address: IpAddr) -> Resu
 }
 
 /// Returns the overhead of VXLAN: Ethernet 14, VXLAN 8, UDP 8, and the IP header.
-const fn header_bytes(underlay: IpAddr) -> u32 {
+pub(crate) const fn header_bytes(underlay: IpAddr) -> u32 {
     match underlay {
         IpAddr::V4(_) => 50,
         IpAddr::V6(_) => 70,

@@ -11,13 +11,24 @@ use crate::{Bridge, bridge_rules};
 /// machines and containers, and tunnels, rely on forwarding, which is now on.
 const FORWARDING_KINDS: [&str; 3] = ["bridge", "tun", "wireguard"];
 
-/// Adds the rules of the host's own bridges, given with their subnets.
-pub(crate) fn add(transaction: &mut Transaction, subnets: &[(Bridge, Ipv4Net)], others: ForwardPolicy) {
+/// The settings of the rules for the host's own bridges.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HostRules {
+    pub subnets: Vec<(Bridge, Ipv4Net)>,
+    /// The policy for forwarded packets that are neither from nor to a container.
+    pub forward_policy: ForwardPolicy,
+    /// `true` if containers on [`Bridge::Open`] reach each other.
+    pub icc: bool,
+}
+
+/// Adds the rules of the host's own bridges.
+pub(crate) fn add(transaction: &mut Transaction, rules: &HostRules) {
+    let HostRules { subnets, forward_policy, icc } = rules;
     for (bridge, subnet) in subnets {
         bridge_rules::masquerade(transaction, bridge.name(), *subnet, true);
     }
-    add_guards(transaction);
-    match others {
+    add_guards(transaction, *icc);
+    match forward_policy {
         ForwardPolicy::Accept => {}
         ForwardPolicy::Drop => drop_other_traffic(transaction),
     }
@@ -36,16 +47,13 @@ fn drop_other_traffic(transaction: &mut Transaction) {
     transaction.add_rule("forward", &[Drop]);
 }
 
-/// Drops traffic between containers unless both are on [`Bridge::Open`], connections from outside to ports
-/// that are not published, and traffic to the host's loopback.
-fn add_guards(transaction: &mut Transaction) {
+/// Drops traffic between containers unless both are on [`Bridge::Open`] and `icc` is set, connections from outside to
+/// ports that are not published, and traffic to the host's loopback.
+fn add_guards(transaction: &mut Transaction, icc: bool) {
     let register = Register::FIRST;
     transaction.add_rule("forward", &[&IS_DNAT[..], &[Accept]].concat());
-    for (from, to) in [
-        (Bridge::Isolated, Bridge::Isolated),
-        (Bridge::Isolated, Bridge::Open),
-        (Bridge::Open, Bridge::Isolated),
-    ] {
+    let pairs = Bridge::ALL.into_iter().flat_map(|from| Bridge::ALL.map(|to| (from, to)));
+    for (from, to) in pairs.filter(|pair| !icc || *pair != (Bridge::Open, Bridge::Open)) {
         let (from, to) = (link_name(from.name()), link_name(to.name()));
         let between = [
             Load(Field::InputName, register),

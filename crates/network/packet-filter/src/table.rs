@@ -9,10 +9,10 @@ use netlink::nft::{
     self, Expression, Field, Hook, Map, MapKind, OUTPUT, Register, TYPE_ADDRESS, TYPE_PORT, TYPE_PROTOCOL,
     Transaction, VerifiedGeneration,
 };
-use netlink::{Difference, Error, Ipv4Net, Socket};
+use netlink::{Difference, Error, Socket};
 
 use crate::element_format::{ELEMENT_FORMATTER, address_at};
-use crate::{Bridge, LocalBridge, Protocol, host_bridges, local};
+use crate::{HostRules, LocalBridge, Protocol, host_bridges, local};
 
 /// The tables for the host's own bridges and for those of users' networks.
 pub(crate) const TABLES: [&str; 2] = ["drover", "drover_local"];
@@ -72,11 +72,7 @@ pub struct Table {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TableRules {
     /// The table `drover`, for the host's own bridges.
-    Host {
-        subnets: Vec<(Bridge, Ipv4Net)>,
-        /// The policy for forwarded packets that are neither from nor to a container.
-        forward_policy: ForwardPolicy,
-    },
+    Host(HostRules),
     /// The table `drover_local`, for the bridges of users' networks.
     Local(Vec<LocalBridge>),
 }
@@ -203,7 +199,7 @@ impl Table {
 impl TableRules {
     const fn table(&self) -> &'static str {
         match self {
-            TableRules::Host { .. } => TABLES[0],
+            TableRules::Host(_) => TABLES[0],
             TableRules::Local(_) => TABLES[1],
         }
     }
@@ -256,9 +252,7 @@ fn build_table(state: &TableState) -> Transaction {
     transaction.add_chain("forward", Some(FORWARD));
     transaction.add_chain("postrouting", Some(POSTROUTING));
     match &state.rules {
-        TableRules::Host { subnets, forward_policy: others } => {
-            host_bridges::add(&mut transaction, subnets, *others)
-        }
+        TableRules::Host(rules) => host_bridges::add(&mut transaction, rules),
         TableRules::Local(bridges) => local::add(&mut transaction, bridges),
     }
     let ports: Vec<_> = state.ports.iter().map(|(port, to)| (*port, *to)).collect();

@@ -310,6 +310,7 @@ impl Runtime for SimulatedHost {
             tls_info: TlsInfo::default(),
             volumes: Vec::new(),
             port_failures: Vec::new(),
+            host_networks: Vec::new(),
         }
     }
 

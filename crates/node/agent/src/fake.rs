@@ -300,6 +300,7 @@ impl Runtime for FakeRuntime {
             tls_info: TlsInfo::default(),
             volumes: Vec::new(),
             port_failures: Vec::new(),
+            host_networks: Vec::new(),
         }
     }
 

@@ -32,6 +32,8 @@ pub struct Overlay {
     pub name: String,
     /// The VXLAN network identifier.
     pub vni: u32,
+    /// The UDP port of VXLAN.
+    pub data_path_port: u16,
     pub subnet: Subnet,
     /// Isolated: tasks have no default route.
     pub internal: bool,
@@ -142,6 +144,7 @@ impl NetworkState {
                 id: network.id,
                 name: network.name.clone(),
                 vni: network.vni,
+                data_path_port: network.data_path_port,
                 subnet: network.subnet,
                 internal: network.internal,
                 mtu: network.mtu,

@@ -88,6 +88,7 @@ impl SessionLoop {
         let (outbox, outgoing) = mpsc::channel(OUTBOX_CAPACITY);
         let (mut identities, mut volumes) = (self.tls.watch(), self.runtime.volumes());
         let mut port_failures = self.runtime.port_failures();
+        let mut description = self.runtime.description();
         let sent = outbox.try_send(self.hello(&mut identities, &mut volumes, &mut port_failures));
         debug_assert!(sent.is_ok(), "a new queue has room for its first message");
         let opened = tokio::time::timeout(OPEN_TIMEOUT, async {
@@ -146,6 +147,8 @@ impl SessionLoop {
                     heartbeat.reset_immediately();
                 }
                 _ = heartbeat.tick() => {
+                    let previous = std::mem::replace(&mut description, self.runtime.description());
+                    has_new_description |= description != previous;
                     let beat = match has_new_description {
                         true => self.hello(&mut identities, &mut volumes, &mut port_failures),
                         false => message(pb::agent_message::Kind::Heartbeat(pb::Heartbeat {})),
@@ -161,8 +164,7 @@ impl SessionLoop {
         }
     }
 
-    /// Returns the description of this node, which is sent at the start of a session and after a change of its
-    /// certificate, its volumes or its port failures.
+    /// Returns the description of this node, which is sent at the start of a session and after each change.
     fn hello(
         &self,
         identities: &mut watch::Receiver<Arc<NodeIdentity>>,

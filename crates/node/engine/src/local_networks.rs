@@ -1,7 +1,5 @@
 //! The networks of this host: the predefined ones, and those that users create (`docker network`).
 
-use std::net::Ipv4Addr;
-
 use container_config::endpoints::endpoint_id;
 use engine_json::{Filters, NetworkCreate, NetworkCreated, NetworkInspect, NetworkIpam, NetworkIpamConfig};
 use local_network::NetworkDefinition;
@@ -15,7 +13,7 @@ use crate::{Engine, Error, ErrorKind};
 impl Engine {
     /// Returns all networks of this host, without their containers, starting with `bridge`, `host` and `none`.
     pub fn networks_list(&self) -> Vec<NetworkInspect> {
-        let bridge = self.network().subnet_of(Bridge::Open);
+        let bridge = self.network().address_on(Bridge::Open);
         let predefined = NETWORK_IDS.iter().map(|(name, id)| predefined_network(name, id, bridge));
         let created = self.local_networks().all().into_iter().map(|definition| definition.inspect.clone());
         predefined.chain(created).collect()
@@ -82,7 +80,7 @@ impl Engine {
     }
 }
 
-/// Returns one of the predefined networks that every host has.
+/// Returns one of the predefined networks that every host has. `bridge` is the host's address on the default bridge.
 fn predefined_network(name: &str, id: &str, bridge: Ipv4Net) -> NetworkInspect {
     let mut network = NetworkInspect {
         name: name.to_owned(),
@@ -94,11 +92,9 @@ fn predefined_network(name: &str, id: &str, bridge: Ipv4Net) -> NetworkInspect {
         ..NetworkInspect::default()
     };
     if name == "bridge" {
-        let subnet = bridge.network();
-        let gateway = Ipv4Addr::from_bits(subnet.address().to_bits() + 1);
         network.ipam.config.push(NetworkIpamConfig {
-            subnet: subnet.to_string(),
-            gateway: gateway.to_string(),
+            subnet: bridge.network().to_string(),
+            gateway: bridge.address().to_string(),
             ..NetworkIpamConfig::default()
         });
         network.options = [
@@ -117,7 +113,7 @@ mod tests {
 
     #[test]
     fn every_host_has_three_networks_of_which_the_bridge_has_a_subnet() {
-        let bridge = "172.29.0.0/16".parse().unwrap();
+        let bridge = "172.29.0.1/16".parse().unwrap();
 
         let all: Vec<NetworkInspect> =
             NETWORK_IDS.iter().map(|(name, id)| predefined_network(name, id, bridge)).collect();

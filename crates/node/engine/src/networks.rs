@@ -142,7 +142,10 @@ impl Engine {
                 default_route_network: egress_network.map(str::to_owned),
                 host_ports: Vec::new(),
             },
-            default_host_ip: default_gateway.and_then(|(network, _)| network.default_host_ip()),
+            default_host_ip: default_gateway.and_then(|(network, _)| match network.local_network_id() {
+                network::DEFAULT_NETWORK => Some(self.network().settings().host_ip),
+                _ => network.default_host_ip(),
+            }),
             networks: networks.into_iter().map(|(network, _)| network).collect(),
         })
     }

@@ -291,8 +291,7 @@ impl Engine {
 
     /// Returns the host's address on the default bridge.
     pub(crate) fn gateway(&self) -> Ipv4Addr {
-        let subnet = self.network().subnet_of(Bridge::Open);
-        Ipv4Addr::from_bits(subnet.network().address().to_bits() + 1)
+        self.network().address_on(Bridge::Open).address()
     }
 
     pub(crate) fn is_paused(&self, id: &str) -> bool {

@@ -1,5 +1,6 @@
 //! Initialization of a cluster (`swarm init`), and recovery of one (`--force-new-cluster`).
 
+use std::ops::RangeInclusive;
 use std::time::SystemTime;
 
 use anyhow::Context;
@@ -8,14 +9,14 @@ use control::InitialCluster;
 use docker_api::{ApiError, LocalState, Status};
 use engine_json::InitRequest;
 use identity::{JoinToken, NodeIdentity, RootCa, SigningRequest, Subject};
-use model::{ClusterId, ClusterSpec, Invalid, JoinTokens, NetworkId, NodeId, Subnet};
+use model::{Cluster, ClusterId, ClusterSpec, Invalid, JoinTokens, NetworkId, NodeId, Subnet};
 
 use super::addresses::{AddressOptions, Addresses};
 use super::state_dir::{NodeRecord, Stored};
 use super::{ActiveNode, Member, MemberStatus, StartMode, listen};
 
-/// The UDP port of VXLAN, as assigned by IANA.
-const DATA_PATH_PORT: u32 = 4789;
+/// The ports that are neither privileged nor dynamic (RFC 6335), as in Docker.
+const DATA_PATH_PORTS: RangeInclusive<u16> = 1024..=49151;
 /// The default pool from which subnets are allocated, as in Swarm.
 const POOL_DEFAULT: &str = "10.0.0.0/8";
 const SUBNET_PREFIX_DEFAULT: u32 = 24;
@@ -48,7 +49,10 @@ impl Member {
     async fn create_cluster(&self, node: NodeId, request: ValidatedInit) -> anyhow::Result<ActiveNode> {
         let listener = listen(&request.addresses).await?;
         self.state_dir.begin().with_context(|| format!("make {}", self.state_dir.path().display()))?;
-        let NewCluster { identity, record, initial_cluster } = NewCluster::generate(node, request)?;
+        let NewCluster { identity, record, mut initial_cluster } = NewCluster::generate(node, request)?;
+        let host_networks =
+            self.parts.network.list_host_networks().await.context("list this host's networks")?;
+        initial_cluster.description = Some(self.parts.host.description_with_networks(&host_networks));
         identity.save(self.state_dir.key_store())?;
         self.state_dir.write(&record).context("write the state of this node")?;
         let mode = StartMode {
@@ -163,9 +167,10 @@ impl NewCluster {
             unlock_key,
             address_pools: request.address_pools,
             subnet_prefix: request.subnet_prefix,
-            data_path_port: DATA_PATH_PORT as u16,
+            data_path_port: request.data_path_port,
             node,
             availability: request.availability,
+            description: None,
             ingress: NetworkId::from_bits(rand::random()),
         };
         Ok(Self { identity, record, initial_cluster })
@@ -193,6 +198,7 @@ pub struct ValidatedInit {
     availability: model::Availability,
     address_pools: Vec<Subnet>,
     subnet_prefix: u8,
+    data_path_port: u16,
 }
 
 impl ValidatedInit {
@@ -214,16 +220,23 @@ impl ValidatedInit {
             size => size,
         };
         let subnet_prefix = model::check_pools(&address_pools, subnet_prefix)?;
-        if !matches!(request.data_path_port, 0 | DATA_PATH_PORT) {
-            let port = request.data_path_port;
-            let message = format!(
-                "data path port {port} is not supported: networks between nodes use UDP port {DATA_PATH_PORT}"
-            );
-            return Err(ApiError::new(docker_api::Status::NotImplemented, message));
-        }
+        let data_path_port = data_path_port(request.data_path_port)?;
         let mut spec = request.spec.apply_to(ClusterSpec::default())?;
         spec.autolock |= request.auto_lock_managers;
         spec.validate().map_err(|invalid: Invalid| ApiError::from(invalid))?;
-        Ok(Self { addresses, spec, availability, address_pools, subnet_prefix })
+        Ok(Self { addresses, spec, availability, address_pools, subnet_prefix, data_path_port })
+    }
+}
+
+/// Validates the requested UDP port of VXLAN; 0 selects the default.
+fn data_path_port(requested: u32) -> Result<u16, ApiError> {
+    match u16::try_from(requested) {
+        Ok(0) => Ok(Cluster::DATA_PATH_PORT_DEFAULT),
+        Ok(port) if DATA_PATH_PORTS.contains(&port) => Ok(port),
+        Ok(_) | Err(_) => Err(ApiError::bad_request(format!(
+            "invalid data path port {requested}: it must be from {} to {}",
+            DATA_PATH_PORTS.start(),
+            DATA_PATH_PORTS.end()
+        ))),
     }
 }

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use model::{EngineDescription, GenericResource, NodeDescription, Platform, Plugin, TlsInfo};
+use model::{EngineDescription, GenericResource, NodeDescription, Platform, Plugin, Subnet, TlsInfo};
+use network::Ipv4Net;
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -45,7 +46,13 @@ impl Host {
         }
     }
 
-    /// Returns the description that this node reports to the cluster.
+    /// Returns the description that this node reports to the cluster, given the networks that the host reaches.
+    pub fn description_with_networks(&self, networks: &[Ipv4Net]) -> NodeDescription {
+        let subnets = networks.iter().filter_map(|net| Subnet::containing(net.address(), net.prefix()));
+        NodeDescription { host_networks: subnets.collect(), ..self.description() }
+    }
+
+    /// Returns the part of the node's description that does not change.
     pub fn description(&self) -> NodeDescription {
         let plugin = |kind: &str, name: &str| Plugin { kind: kind.into(), name: name.into() };
         NodeDescription {
@@ -68,6 +75,7 @@ impl Host {
             tls_info: TlsInfo::default(),
             volumes: Vec::new(),
             port_failures: Vec::new(),
+            host_networks: Vec::new(),
         }
     }
 }

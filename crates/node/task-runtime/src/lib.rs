@@ -224,7 +224,7 @@ impl agent::Runtime for Runtime {
     }
 
     fn description(&self) -> NodeDescription {
-        self.host.description()
+        self.host.description_with_networks(&self.engine.network().host_networks())
     }
 
     fn volumes(&self) -> watch::Receiver<Vec<String>> {

@@ -274,6 +274,7 @@ fn overlay(overlay: &agent::Overlay) -> Result<Overlay, String> {
     Ok(Overlay {
         network_id: overlay.id.to_string(),
         vni: overlay.vni,
+        port: overlay.data_path_port,
         subnet: net(overlay.subnet.base, overlay.subnet.prefix)?,
         mtu: overlay.mtu,
         node_addresses: overlay

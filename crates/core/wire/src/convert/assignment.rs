@@ -134,6 +134,7 @@ impl From<&AssignedNetwork> for pb::AssignedNetwork {
         let AssignedNetwork {
             id,
             vni,
+            data_path_port,
             subnet,
             internal,
             ingress,
@@ -148,6 +149,7 @@ impl From<&AssignedNetwork> for pb::AssignedNetwork {
         Self {
             id: Some((*id).into()),
             vni: *vni,
+            data_path_port: Some((*data_path_port).into()),
             subnet: Some(subnet.into()),
             internal: *internal,
             ingress: *ingress,
@@ -169,6 +171,7 @@ impl TryFrom<pb::AssignedNetwork> for AssignedNetwork {
         let pb::AssignedNetwork {
             id,
             vni,
+            data_path_port,
             subnet,
             internal,
             ingress,
@@ -183,6 +186,10 @@ impl TryFrom<pb::AssignedNetwork> for AssignedNetwork {
         Ok(Self {
             id: convert_required(id, "id")?,
             vni,
+            data_path_port: match data_path_port {
+                Some(port) => convert_number(port, "data_path_port")?,
+                None => model::Cluster::DATA_PATH_PORT_DEFAULT,
+            },
             subnet: convert_required(subnet, "subnet")?,
             internal,
             ingress,

@@ -114,6 +114,7 @@ impl From<&NodeDescription> for pb::Description {
             tls_info,
             volumes,
             port_failures,
+            host_networks,
         } = description;
         Self {
             hostname: hostname.clone(),
@@ -125,6 +126,7 @@ impl From<&NodeDescription> for pb::Description {
             trust: Some(tls_info.into()),
             volumes: volumes.clone(),
             port_failures: to_messages(port_failures),
+            host_networks: to_messages(host_networks),
         }
     }
 }
@@ -143,6 +145,7 @@ impl TryFrom<pb::Description> for NodeDescription {
             trust: tls_info,
             volumes,
             port_failures,
+            host_networks,
         } = description;
         Ok(Self {
             hostname,
@@ -155,6 +158,7 @@ impl TryFrom<pb::Description> for NodeDescription {
             tls_info: tls_info.map(Into::into).unwrap_or_default(),
             volumes,
             port_failures: convert_list(port_failures, "port_failures")?,
+            host_networks: convert_list(host_networks, "host_networks")?,
         })
     }
 }

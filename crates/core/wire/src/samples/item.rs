@@ -5,14 +5,15 @@ use crate::assignment::{self, AssignmentItem};
 
 pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
     let network = (network_id(), any::<u32>(), subnet(), any::<[bool; 3]>(), text(), any::<Option<u32>>());
-    let metadata = (vec(attachment(), 0..3), time(), labels(), labels());
+    let metadata = (vec(attachment(), 0..3), time(), labels(), labels(), any::<u16>());
     let network = (network, metadata).prop_map(
         |(
             (id, vni, subnet, [internal, ingress, attachable], name, mtu),
-            (attachments, created_at, labels, options),
+            (attachments, created_at, labels, options, data_path_port),
         )| assignment::AssignedNetwork {
             id,
             vni,
+            data_path_port,
             subnet,
             internal,
             ingress,

@@ -320,6 +320,7 @@ fn initial_cluster(root: &RootCa, node: NodeId) -> InitialCluster {
         address_pools: vec![Subnet { base: Ipv4Addr::new(10, 0, 0, 0), prefix: 8 }],
         subnet_prefix: 24,
         data_path_port: 4789,
+        description: None,
         node,
         availability: Availability::Active,
         ingress: NetworkId::from_bits(9),

@@ -59,6 +59,35 @@ mod networks {
     }
 
     #[test]
+    fn networks_of_all_hosts_are_left_out() {
+        gives(
+            "node a number=1 route=10.0.0.0/23 route=10.0.0.7/32 | node b number=2 down route=10.0.3.1/32
+             ingress | net back",
+            "net ingress 10.0.2.0/24 vni 4096 | net back 10.0.4.0/24 vni 4097",
+        );
+    }
+
+    #[test]
+    fn a_pool_inside_a_route_is_used_last() {
+        gives(
+            "cluster pool=10.0.0.0/16+192.168.7.0/24 | node a number=1 route=10.0.0.0/8 route=10.0.0.5/32
+             net a | net b",
+            "net a 192.168.7.0/24 vni 4096 | net b 10.0.1.0/24 vni 4097",
+        );
+    }
+
+    #[test]
+    fn a_network_is_refused_rather_than_given_the_subnet_of_a_host() {
+        let view = testkit::notation::parse(
+            "cluster pool=10.0.0.0/23 | node a route=10.0.1.0/24 | net x subnet=10.0.0.0/24 vni=4096",
+        );
+
+        let error = allocator::check_network(&view, &model::NetworkSpec::default()).unwrap_err();
+
+        assert!(error.to_string().ends_with("a network of a node; choose one with --subnet"), "{error}");
+    }
+
+    #[test]
     fn freed_subnets_are_used_again_last() {
         gives(
             "cluster last=10.0.3.0/24 | net x subnet=10.0.0.0/24 vni=4096 | net a | net b",

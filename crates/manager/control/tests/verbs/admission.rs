@@ -9,7 +9,12 @@ fn admission(cluster: &Cluster) -> Admission {
 }
 
 fn newcomer(id: NodeId, role: identity::Role, availability: &str) -> NewNode {
-    NewNode { node_id: id.to_string(), role, availability: availability.into() }
+    NewNode {
+        node_id: id.to_string(),
+        role,
+        availability: availability.into(),
+        supports_data_path_port: true,
+    }
 }
 
 #[tokio::test]
@@ -53,12 +58,30 @@ async fn a_node_that_asks_again_stays_as_it_is() {
 }
 
 #[tokio::test]
+async fn nodes_of_earlier_versions_join_only_clusters_with_the_default_data_path_port() {
+    let cluster = Cluster::new().await;
+    let earlier = |id| NewNode {
+        supports_data_path_port: false,
+        ..newcomer(NodeId::from_bits(id), identity::Role::Worker, "")
+    };
+    admission(&cluster).admit(earlier(100)).await.unwrap();
+    let changed = model::Cluster { data_path_port: 7789, ..(**cluster.view().cluster().unwrap()).clone() };
+    cluster.put(vec![store::Change::Put(changed.into())]).await;
+
+    let refused = admission(&cluster).admit(earlier(101)).await.unwrap_err();
+
+    assert!(refused.message().contains("data path port 7789") && refused.message().contains("upgrade"));
+    assert!(cluster.view().node(NodeId::from_bits(101)).is_none());
+    admission(&cluster).admit(NewNode { supports_data_path_port: true, ..earlier(102) }).await.unwrap();
+}
+
+#[tokio::test]
 async fn what_cannot_be_admitted_is_refused() {
     let cluster = Cluster::new().await;
     let id = NodeId::from_bits(100);
 
     let word = admission(&cluster).admit(newcomer(id, identity::Role::Worker, "lazy")).await.unwrap_err();
-    let name = NewNode { node_id: "?".into(), role: identity::Role::Worker, availability: String::new() };
+    let name = NewNode { node_id: "?".into(), ..newcomer(id, identity::Role::Worker, "") };
     let name = admission(&cluster).admit(name).await.unwrap_err();
     let unknown = admission(&cluster).role(&id.to_string()).await.unwrap_err();
 

@@ -27,6 +27,7 @@ async fn cluster_with_registry() -> (Cluster, ImageRegistry) {
         tls_info: TlsInfo::default(),
         volumes: Vec::new(),
         port_failures: Vec::new(),
+        host_networks: Vec::new(),
     }));
     cluster.put(vec![Change::Put(node.into())]).await;
     (cluster, registry)

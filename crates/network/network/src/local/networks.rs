@@ -21,7 +21,7 @@ use crate::namespace::{self, NamespaceHandle};
 use crate::pool::AddressPool;
 use crate::{
     Bridge, DEFAULT_NETWORK, Error, GATEWAY_NETWORK, Ipv4Net, LocalAttachment, LocalAttachmentStatus,
-    LocalDriver, LocalEndpoint, LocalInterface, LocalNetwork, bridge, mac_of,
+    LocalDriver, LocalEndpoint, LocalInterface, LocalNetwork, Settings, bridge, mac_of,
 };
 
 /// The state of all local networks.
@@ -85,9 +85,9 @@ impl LocalContainer {
 
 impl Locals {
     /// Creates the state with the host's own bridges only.
-    pub(crate) fn open(pools: &PerBridge<AddressPool>) -> Result<Locals, Error> {
+    pub(crate) fn open(pools: &PerBridge<AddressPool>, settings: &Settings) -> Result<Locals, Error> {
         let socket = Socket::open(Protocol::Netfilter).map_err(Error::kernel("open a netlink socket"))?;
-        let own = Bridge::ALL.map(|bridge| own_network(bridge, pools.of(bridge)));
+        let own = Bridge::ALL.map(|bridge| own_network(bridge, pools.of(bridge), settings));
         let entry =
             own.map(|network| (network.id.clone(), NetworkEntry { network, pool: None, parent_link: None }));
         let networks = entry.into();
@@ -156,11 +156,11 @@ impl Locals {
 }
 
 /// Returns one of the host's own bridges as a local network.
-fn own_network(bridge: Bridge, pool: &AddressPool) -> LocalNetwork {
+fn own_network(bridge: Bridge, pool: &AddressPool, settings: &Settings) -> LocalNetwork {
     let link = bridge.name().to_owned();
     LocalNetwork {
         id: own_id(bridge).to_owned(),
-        driver: LocalDriver::Bridge { link, is_isolated: bridge == Bridge::Isolated, is_masqueraded: true },
+        driver: LocalDriver::Bridge { link, is_isolated: settings.isolates(bridge), is_masqueraded: true },
         subnet: pool.subnet(),
         gateway: pool.gateway(),
         range: pool.subnet(),
@@ -483,11 +483,6 @@ impl Host {
             .iter()
             .map(|(id, local_container)| (id.clone(), local_container.record.attachment.clone()))
             .collect()
-    }
-
-    /// Returns the destinations of the host's routes and the subnets of its addresses.
-    pub(crate) fn subnets_in_use(&self) -> Result<Vec<Ipv4Net>, Error> {
-        bridge::list_used_subnets(&self.socket)
     }
 
     /// Removes all local networks and the attachments to them.

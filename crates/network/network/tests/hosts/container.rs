@@ -5,8 +5,8 @@ use std::net::Ipv4Addr;
 use std::time::Instant;
 
 use network::{
-    Attachment, Bridge, BridgeInterface, Config, Error, GATEWAY_NETWORK, LocalAttachment, LocalEndpoint,
-    Overlay, OverlayAddress, Uplink,
+    Attachment, Bridge, BridgeInterface, Error, GATEWAY_NETWORK, LocalAttachment, LocalEndpoint, Overlay,
+    OverlayAddress, Settings, SubnetPool, Uplink,
 };
 
 use crate::support::{
@@ -37,8 +37,9 @@ fn container_reaches_outside_though_an_overlay_has_its_gateways_address_in_its_r
     let address = |last| Ipv4Addr::new(10, 0, 0, last);
     let lab = Lab::new(2, 1500);
     serve(&lab.host(2), 80);
-    let config = Config { bridge_subnet: "10.0.0.0/16".parse().unwrap(), ..lab.config(1) };
-    let one = lab.try_open(1, config).unwrap();
+    let address_pools = SubnetPool::new("10.0.0.0/16".parse().unwrap(), 16).into_iter().collect();
+    let one =
+        lab.open_with(1, Settings { address_pools, bip: "10.1.0.1/16".parse().ok(), ..Settings::default() });
     let net = overlay("net", 4097, &[(address(5), 1), (address(6), 1)]);
     wait(one.apply(&[Overlay { subnet: "10.0.0.0/24".parse().unwrap(), ..net }])).unwrap();
 

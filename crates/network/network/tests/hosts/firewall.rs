@@ -2,10 +2,10 @@
 
 use std::net::Ipv4Addr;
 
-use network::{Network, Subject};
+use network::Settings;
 
 use crate::local::local;
-use crate::support::{Lab, is_reachable, node, reaches, run, serve, tcp_port, wait};
+use crate::support::{Lab, differences, is_reachable, node, reaches, run, serve, tcp_port, wait};
 
 /// Another host, on a link of the first one that no container uses.
 const FAR: Ipv4Addr = Ipv4Addr::new(198, 51, 100, 3);
@@ -29,13 +29,6 @@ fn lab_with_a_far_host(forwards: u8) -> Lab {
     lab
 }
 
-fn differences(network: &Network) -> String {
-    let reports = wait(network.report()).unwrap();
-    let of_host = reports.into_iter().filter(|report| report.subject == Subject::Host);
-    let differences = of_host.flat_map(|report| report.differences);
-    differences.map(|difference| difference.to_string()).collect::<Vec<_>>().join("\n")
-}
-
 #[test]
 fn containers_pass_a_firewall_that_drops_what_is_left() {
     for rules in [
@@ -44,6 +37,17 @@ fn containers_pass_a_firewall_that_drops_what_is_left() {
         "nft 'add table inet own; add chain inet own pass { type filter hook forward priority 0; policy drop; }'",
         "nft 'add table ip own; add chain ip own pass { type filter hook forward priority 10; }; \
          add rule ip own pass ct state established accept; add rule ip own pass counter reject'",
+        // As ufw arranges its chains: the policy drops what they have not decided.
+        "iptables -P FORWARD DROP; for step in before after reject track; do iptables -N ufw-$step-forward; \
+         iptables -A FORWARD -j ufw-$step-forward; done; iptables -N ufw-user-forward; \
+         iptables -A ufw-before-forward -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT; \
+         iptables -A ufw-before-forward -j ufw-user-forward",
+        // As firewalld does: the chain of the default zone rejects, and several rules lead to it.
+        "nft 'add table inet firewalld; add chain inet firewalld zones; add chain inet firewalld public; \
+         add chain inet firewalld pass { type filter hook forward priority 10; }; \
+         add rule inet firewalld pass ct state established,related accept; add rule inet firewalld pass jump zones; \
+         add rule inet firewalld pass reject; add rule inet firewalld zones iifname u0 goto public; \
+         add rule inet firewalld zones goto public; add rule inet firewalld public reject'",
     ] {
         for filter_frames in [0, 1] {
             let lab = lab_with_a_far_host(1);
@@ -171,4 +175,15 @@ fn host_is_no_router_unless_it_was_one() {
             assert!(reaches(&client.namespace, (FAR, 80)), "containers get out");
         }
     }
+}
+
+#[test]
+fn host_is_a_router_for_as_long_as_its_settings_say_so() {
+    let lab = lab_with_a_far_host(0);
+
+    drop(lab.open_with(1, Settings { ip_forward_no_drop: true, ..Settings::default() }));
+    assert!(reaches(&lab.host(2), (FAR, 80)));
+
+    drop(lab.open(1));
+    assert!(!is_reachable(&lab.host(2), (FAR, 80)));
 }

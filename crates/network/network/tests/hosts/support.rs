@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use network::{
     Attachment, AttachmentStatus, Bridge, Config, HostPort, Network, Overlay, OverlayAddress, Peer, Protocol,
-    Uplink, mac_of,
+    Settings, Uplink, mac_of,
 };
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, setns, unshare};
@@ -70,6 +70,10 @@ impl Lab {
     /// Opens the host's networks as the daemon does.
     pub fn open(&self, host: usize) -> Network {
         self.try_open(host, self.config(host)).unwrap()
+    }
+
+    pub fn open_with(&self, host: usize, settings: Settings) -> Network {
+        self.try_open(host, Config { settings, ..self.config(host) }).unwrap()
     }
 
     pub fn try_open(&self, host: usize, config: Config) -> Result<Network, network::Error> {
@@ -160,6 +164,7 @@ pub fn overlay(id: &str, vni: u32, endpoints: &[(Ipv4Addr, usize)]) -> Overlay {
     Overlay {
         network_id: id.into(),
         vni,
+        port: 4789,
         subnet: SUBNET.parse().unwrap(),
         mtu: None,
         node_addresses: Vec::new(),
@@ -262,4 +267,10 @@ pub fn eventually(description: &str, mut condition: impl FnMut() -> bool) {
         assert!(Instant::now() < end, "{description} did not become true");
         std::thread::sleep(Duration::from_millis(5));
     }
+}
+
+/// Returns the differences that a report names, one per line.
+pub fn differences(network: &Network) -> String {
+    let all = wait(network.report()).unwrap().into_iter().flat_map(|report| report.differences);
+    all.map(|difference| difference.to_string()).collect::<Vec<_>>().join("\n")
 }

@@ -41,6 +41,7 @@ impl FakeClusterNetworks {
             network_id: SHARED.into(),
             vni: 4097,
             subnet: SUBNET.parse().unwrap(),
+            port: 4789,
             mtu: Some(1300),
             node_addresses: Vec::new(),
             routes: Vec::new(),

@@ -153,6 +153,7 @@ fn state(revision: u64, services: Vec<NamedService>, members: Vec<ServiceEndpoin
         vni: 4097,
         subnet: "10.0.1.0/24".parse().unwrap(),
         internal: false,
+        data_path_port: 4789,
         mtu: Some(1300),
         is_ingress: false,
         ingress_number: None,
