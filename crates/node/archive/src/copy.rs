@@ -8,7 +8,6 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use nix::errno::Errno;
 use nix::fcntl::{OFlag, ResolveFlag};
 use nix::sys::stat::SFlag;
 
@@ -133,13 +132,7 @@ impl Root {
 
     /// Opens a regular file for reading, following symbolic links.
     pub fn open_file(&self, path: &Path) -> Result<File, Error> {
-        let flags = OFlag::O_RDONLY | OFlag::O_NONBLOCK | OFlag::O_NOCTTY;
-        let failed = Error::from_errno("open", path);
-        let file = File::from(self.resolve(path, flags, ResolveFlag::empty()).map_err(&failed)?);
-        if !file.metadata().map_err(Error::from_io("look at", path))?.is_file() {
-            return Err(failed(Errno::EINVAL));
-        }
-        Ok(file)
+        self.open_regular(path, OFlag::O_RDONLY, ResolveFlag::empty())
     }
 
     /// Copies the content of the directory at `path` into another root, which also gets the directory's owner, mode and

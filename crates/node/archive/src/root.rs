@@ -52,13 +52,24 @@ impl Root {
     /// Replaces the content of an existing file in place, so that processes that have it open or mounted see the
     /// change. Does not follow symbolic links.
     pub fn overwrite(&self, path: &Path, contents: &[u8]) -> Result<(), Error> {
-        let flags = OFlag::O_WRONLY | OFlag::O_TRUNC | OFlag::O_NONBLOCK;
-        let opened = self.resolve(path, flags, ResolveFlag::RESOLVE_NO_SYMLINKS);
-        let mut file = File::from(opened.map_err(Error::from_errno("open", path))?);
+        let mut file =
+            self.open_regular(path, OFlag::O_WRONLY | OFlag::O_TRUNC, ResolveFlag::RESOLVE_NO_SYMLINKS)?;
         file.write_all(contents).map_err(|error| {
             let errno = error.raw_os_error().map_or(Errno::EIO, Errno::from_raw);
             Error::from_errno("write", path)(errno)
         })
+    }
+
+    /// Opens a regular file. Anything else, such as a device, is refused without being opened.
+    pub(crate) fn open_regular(
+        &self,
+        path: &Path,
+        flags: OFlag,
+        resolve: ResolveFlag,
+    ) -> Result<File, Error> {
+        self.resolve(path, OFlag::O_PATH, resolve)
+            .and_then(|found| path_resolution::reopen_regular(found, flags)?.ok_or(Errno::EINVAL))
+            .map_err(Error::from_errno("open", path))
     }
 
     /// Opens the directory at a path, following symbolic links.

@@ -209,17 +209,18 @@ impl VisitedFile<'_> {
         utimensat(self.parent, self.name, &TimeSpec::UTIME_OMIT, &mtime, UtimensatFlags::NoFollowSymlink)
     }
 
-    /// Opens the file without blocking, even if it was replaced by a named pipe. Fails with `ESTALE` if it was
-    /// replaced.
+    /// Opens the file. Fails with `ESTALE` if it was replaced, without opening what has replaced it.
     fn open(&self) -> nix::Result<File> {
-        let flags =
-            OFlag::O_RDONLY | OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK | OFlag::O_NOCTTY | OFlag::O_CLOEXEC;
-        let file = openat(self.parent, self.name, flags, Mode::empty())?;
-        let stat = fstat(&file)?;
-        if file_type(&stat) != SFlag::S_IFREG || !is_same_file(&stat, self.stat) {
+        let found = openat(
+            self.parent,
+            self.name,
+            OFlag::O_PATH | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC,
+            Mode::empty(),
+        )?;
+        if !is_same_file(&fstat(&found)?, self.stat) {
             return Err(Errno::ESTALE);
         }
-        Ok(File::from(file))
+        path_resolution::reopen_regular(found, OFlag::O_RDONLY)?.ok_or(Errno::ESTALE)
     }
 }
 

@@ -3,12 +3,15 @@
 //! With `RESOLVE_IN_ROOT` and `RESOLVE_BENEATH`, `openat2(2)` fails with `EAGAIN` if the path contains `..`, also in the
 //! target of a symbolic link, and anything on the host is renamed or mounted during the call. On a host that starts
 //! containers this is common, so every confined path is opened with [`openat2`] of this crate.
+//! [`reopen_regular`] opens what was found only if it is a regular file.
 
-use std::os::fd::{AsFd, OwnedFd};
+use std::fs::File;
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 
 use nix::NixPath;
 use nix::errno::Errno;
-use nix::fcntl::OpenHow;
+use nix::fcntl::{OFlag, OpenHow, open};
+use nix::sys::stat::{Mode, SFlag, fstat};
 
 /// A directory in which every attempt fails is treated as an attack.
 const ATTEMPTS_MAX: usize = 1000;
@@ -24,12 +27,25 @@ pub fn openat2<P: NixPath + ?Sized>(directory: impl AsFd, path: &P, how: OpenHow
     Err(Errno::EAGAIN)
 }
 
+/// Opens a file that was found with `O_PATH`; returns `None` if it is not a regular file.
+///
+/// Images and containers can have device nodes anywhere. Opening some devices has effects, and the device rules of a
+/// container do not apply to the process that looks at its files.
+pub fn reopen_regular(found: impl AsFd, flags: OFlag) -> nix::Result<Option<File>> {
+    if SFlag::from_bits_truncate(fstat(&found)?.st_mode) & SFlag::S_IFMT != SFlag::S_IFREG {
+        return Ok(None);
+    }
+    let path = format!("/proc/self/fd/{}", found.as_fd().as_raw_fd());
+    // Without `O_NONBLOCK`, the holder of a lease could delay the call.
+    Ok(Some(open(path.as_str(), flags | OFlag::O_NONBLOCK | OFlag::O_CLOEXEC, Mode::empty())?.into()))
+}
+
 #[cfg(test)]
 mod tests {
-    use std::fs::{self, File};
+    use std::fs;
     use std::sync::atomic::{AtomicBool, Ordering};
 
-    use nix::fcntl::{OFlag, ResolveFlag};
+    use nix::fcntl::ResolveFlag;
 
     use super::*;
 
@@ -66,5 +82,18 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let root = File::open(dir.path()).unwrap();
         assert_eq!(openat2(&root, "missing", confined()).unwrap_err(), Errno::ENOENT);
+    }
+
+    #[test]
+    fn only_regular_files_are_opened() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("file"), "text").unwrap();
+        // Opening a pipe without a reader for writing would fail.
+        nix::unistd::mkfifo(&dir.path().join("pipe"), Mode::S_IRWXU).unwrap();
+        let root = File::open(dir.path()).unwrap();
+        let reopen = |name, flags| reopen_regular(openat2(&root, name, confined()).unwrap(), flags).unwrap();
+
+        assert_eq!(std::io::read_to_string(reopen("file", OFlag::O_RDONLY).unwrap()).unwrap(), "text");
+        assert!(reopen("pipe", OFlag::O_WRONLY).is_none());
     }
 }
