@@ -150,13 +150,31 @@ fn privileges(node: &Node) -> Result<Privileges, Problem> {
                 privileges.seccomp = Some(Seccomp { mode: "unconfined".into(), ..Seccomp::default() });
             }
             "apparmor:unconfined" => privileges.app_armor = Some(AppArmor { mode: "disabled".into() }),
+            "apparmor:docker-default" => privileges.app_armor = Some(AppArmor { mode: "default".into() }),
+            // Containers have no SELinux labels anyway.
+            "label:disable" => {}
             _ => {
                 return Err(option.problem(format!(
-                    "unsupported security option {text:?}: there are no-new-privileges, seccomp=unconfined and \
-                     apparmor=unconfined"
+                    "unsupported security option {text:?}: there are no-new-privileges, seccomp=unconfined, \
+                     apparmor=unconfined, apparmor=docker-default and label=disable"
                 )));
             }
         }
     }
     Ok(privileges)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::fixture::stack;
+
+    #[test]
+    fn default_apparmor_profile_and_disabled_labels_are_accepted() {
+        let file = "services: {a: {image: x, security_opt: ['label:disable', apparmor=docker-default]}}";
+
+        let stack = stack(&[("compose.yaml", file)]).unwrap();
+
+        let spec = serde_json::to_value(&stack.services[0].spec).unwrap();
+        assert_eq!(spec["TaskTemplate"]["ContainerSpec"]["Privileges"]["AppArmor"]["Mode"], "default");
+    }
 }
