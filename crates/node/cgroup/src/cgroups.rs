@@ -70,6 +70,12 @@ impl Hierarchies {
         Ok(Hierarchies(hierarchies(&table)))
     }
 
+    /// Returns `true` if the host has cgroup version 2 only.
+    pub fn is_unified(&self) -> bool {
+        let root = self.cgroups(Path::new("/"));
+        root.version_1().is_empty() && root.version_2().is_some()
+    }
+
     /// Returns the container's cgroups.
     pub fn cgroups(&self, path: &Path) -> Cgroups {
         let relative_path = path.strip_prefix("/").unwrap_or(path);

@@ -148,7 +148,7 @@ fn inherit_cpuset(cgroup: &Cgroup<'_>, name: &str) -> Result<(), String> {
     Ok(())
 }
 
-fn create_cgroup(dir: &Path) -> Result<(), String> {
+pub(crate) fn create_cgroup(dir: &Path) -> Result<(), String> {
     fs::create_dir_all(dir).map_err(|error| format!("create cgroup {}: {error}", dir.display()))
 }
 

@@ -69,6 +69,18 @@ impl Cgroups {
             },
         }
     }
+
+    /// Reads the current CPU limit as a number of CPUs; `None` if there is none.
+    pub fn cpu_limit(&self) -> Option<f64> {
+        let read = |dir: &Path, file: &str| fs::read_to_string(dir.join(file)).ok();
+        let text = match self.controller_dir("cpu") {
+            Some(dir) => read(dir, "cpu.cfs_quota_us")? + &read(dir, "cpu.cfs_period_us")?,
+            None => read(self.unified_dir()?, "cpu.max")?,
+        };
+        // The quota of an unlimited cgroup is `-1` or `max`.
+        let mut numbers = text.split_whitespace().map(|number| number.parse::<u32>().ok());
+        Some(f64::from(numbers.next()??) / f64::from(numbers.next()??))
+    }
 }
 
 fn set_all<'a>(dir: &Path, settings: impl Iterator<Item = &'a Setting>, apply: Apply) -> Result<(), String> {
@@ -281,12 +293,12 @@ fn cpu_max(resources: &Resources) -> Option<String> {
 }
 
 /// Converts version 1 CPU shares (2 to 262144) into a version 2 weight (1 to 10000).
-fn cpu_weight(shares: u64) -> u64 {
+pub(crate) fn cpu_weight(shares: u64) -> u64 {
     1 + (shares.clamp(2, 262_144) - 2) * 9_999 / 262_142
 }
 
 /// Converts a version 1 blkio weight (10 to 1000) into a version 2 weight (1 to 10000).
-fn io_weight(weight: &u16) -> u16 {
+pub(crate) fn io_weight(weight: &u16) -> u16 {
     let weight = u32::from(*weight).clamp(10, 1_000);
     u16::try_from(1 + (weight - 10) * 9_999 / 990).unwrap_or(10_000)
 }

@@ -156,6 +156,7 @@ pub fn build(input: &SpecInput<'_>) -> Result<Spec, Error> {
         stdin_once: config.stdin_once,
         console: settings.console,
         stop_signal: command::stop_signal(config)?,
+        stop_timeout_seconds: config.stop_timeout,
         log: settings.log.options.clone(),
         discard_log: settings.log.discard,
         labels: config.labels.clone(),

@@ -3,14 +3,18 @@
 use shim::{MountKind, Spec};
 use tokio::task::spawn_blocking;
 
-use crate::Error;
 use crate::containers::join_result;
+use crate::{Error, RuntimeOptions, apparmor};
 
-/// Validates a spec, including its paths, and returns a copy of it.
-pub(crate) async fn validate(spec: &Spec) -> Result<Spec, Error> {
-    let spec = spec.clone();
+/// Validates a spec, including its paths, and returns it with the defaults of the host.
+pub(crate) async fn validate(spec: &Spec, options: &RuntimeOptions) -> Result<Spec, Error> {
+    let spec = options.apply(spec.clone());
     // The source of a bind mount may be on an NFS server that does not respond.
-    join_result(spawn_blocking(move || check(&spec).map(|()| spec)).await)
+    let task = spawn_blocking(move || {
+        check(&spec)?;
+        apparmor::reload_if_missing(&spec).map(|()| spec)
+    });
+    join_result(task.await)
 }
 
 fn check(spec: &Spec) -> Result<(), Error> {

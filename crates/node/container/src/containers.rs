@@ -21,8 +21,9 @@ use crate::entry::{ContainerEntry, EXIT_TIMEOUT, LINES_MAX};
 use crate::log::LogQuery;
 use crate::pause::{is_paused, resume_if_paused, unpauses};
 use crate::recovery::{DirectoryContent, ShimSearch, find_shim, inspect_directory};
+use crate::shim_binary::ShimBinary;
 use crate::shim_monitor::{KILL_TIMEOUT, determine_exit};
-use crate::{Error, Exit, LogLine, Phase, Signal, Spec, Status};
+use crate::{Error, Exit, LogLine, Phase, RuntimeOptions, Signal, Spec, Status};
 
 /// The name prefix of directories that are being deleted; no ID can start with a dot.
 const TRASH_PREFIX: &str = ".trash-";
@@ -35,9 +36,9 @@ pub struct Config {
     /// The directory of the shims' sockets. It should have a short path, since a socket address is limited to 107
     /// bytes.
     pub run: PathBuf,
-    /// The command that reaches [`crate::shim_main`]; the container's directory is appended.
+    /// The command that reaches [`crate::shim_main`]; its arguments are appended.
     pub shim: Vec<OsString>,
-    /// The parent of the containers' cgroups, such as `drover`.
+    /// The parent of the containers' cgroups, such as `drover`, or `system.slice` with the systemd driver.
     pub cgroup_parent: String,
 }
 
@@ -60,6 +61,8 @@ pub struct Containers {
 
 pub(crate) struct Shared {
     pub config: Config,
+    pub options: RuntimeOptions,
+    pub shim_binary: ShimBinary,
     table: Mutex<BTreeMap<String, Arc<ContainerEntry>>>,
     /// The IDs of containers that cannot be used, with the reasons.
     unreadable: Mutex<BTreeMap<String, String>>,
@@ -72,11 +75,18 @@ impl Containers {
     /// Recovers the existing containers, and removes the remains of interrupted operations. Containers with an
     /// unreadable record are kept, and listed by [`Containers::unreadable`].
     pub async fn open(config: Config) -> Result<Containers, Error> {
+        Containers::open_with(config, RuntimeOptions::default()).await
+    }
+
+    /// Does the same as [`Containers::open`], with the options of a host.
+    pub async fn open_with(config: Config, options: RuntimeOptions) -> Result<Containers, Error> {
         for dir in [&config.root, &config.run] {
             fs::create_dir_all(dir).map_err(Error::io("create directory", dir))?;
         }
         let shared = Shared {
+            shim_binary: ShimBinary::new(&config.shim),
             config,
+            options,
             table: Mutex::default(),
             unreadable: Mutex::default(),
             trash: AtomicU64::new(u64::from(std::process::id()) << 32),
@@ -152,6 +162,11 @@ impl Containers {
         }
         let this = self.clone();
         join_result(tokio::spawn(async move { this.remove_inner(&entry).await }).await)
+    }
+
+    /// Returns the options of the host.
+    pub fn options(&self) -> &RuntimeOptions {
+        &self.shared.options
     }
 
     /// Returns all containers, sorted by ID.
@@ -306,13 +321,14 @@ impl Containers {
     }
 
     /// Updates the record if the sockets have another directory now, so that the next shim listens where this process
-    /// connects.
+    /// connects, or if the cgroup driver or parent have changed.
     fn with_current_paths(&self, launch: LaunchConfig) -> LaunchConfig {
-        let paths = self.paths(&launch.spec.id);
-        if paths == launch.paths {
+        let Spec { id, cgroup_parent, .. } = &launch.spec;
+        let (paths, cgroup) = (self.paths(id), self.cgroup(id, cgroup_parent));
+        if paths == launch.paths && cgroup == launch.cgroup {
             return launch;
         }
-        let launch = LaunchConfig { paths, ..launch };
+        let launch = LaunchConfig { paths, cgroup, ..launch };
         if let Err(error) = launch.write() {
             tracing::warn!(%error, "write {}", launch.paths.launch().display());
         }
@@ -342,7 +358,7 @@ impl Containers {
     /// Returns the cgroup of a container. An empty parent selects that of the configuration.
     pub(crate) fn cgroup(&self, id: &str, parent: &str) -> PathBuf {
         let parent = if parent.is_empty() { &self.shared.config.cgroup_parent } else { parent };
-        Path::new("/").join(parent).join(id)
+        self.options().cgroup_driver.cgroup(parent, id)
     }
 }
 

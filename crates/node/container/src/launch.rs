@@ -1,17 +1,17 @@
 //! Starts shims and waits until their containers are created.
 
-use std::ffi::OsString;
 use std::fs::{self, DirBuilder, OpenOptions};
 use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::DirBuilderExt;
 use std::os::unix::net::UnixStream;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::time::timeout;
 
+use crate::shim_binary::ShimBinary;
 use crate::shim_monitor::{ShimConnection, watch_process, write_missing_exit};
 use crate::{Error, Exit, Spec};
 use shim::paths::{ContainerPaths, LaunchConfig};
@@ -82,11 +82,9 @@ pub(crate) struct SpawnedShim {
 }
 
 /// Executes the shim.
-pub(crate) fn spawn(program: &[OsString], paths: &ContainerPaths) -> Result<SpawnedShim, Error> {
-    let [executable, args @ ..] = program else {
-        return Err(Error::InvalidSpec { reason: "no shim program is configured".into() });
-    };
-    let io_error = |doing| Error::io(doing, executable);
+pub(crate) fn spawn(binary: &ShimBinary, paths: &ContainerPaths) -> Result<SpawnedShim, Error> {
+    let io_error = |doing| Error::io(doing, binary.path());
+    let (mut command, _mount) = binary.command().map_err(io_error("create a read-only mount of"))?;
     let (control, shim_end) = UnixStream::pair().map_err(io_error("create a socket for"))?;
     control.set_nonblocking(true).map_err(io_error("create a socket for"))?;
     let stderr_path = paths.shim_stderr();
@@ -96,8 +94,7 @@ pub(crate) fn spawn(program: &[OsString], paths: &ContainerPaths) -> Result<Spaw
         .open(&stderr_path)
         .map_err(Error::io("open", &stderr_path))?;
     // The environment is cleared, since the container's init process is a fork of the shim and would expose it.
-    let child = Command::new(executable)
-        .args(args)
+    let child = command
         .arg(&paths.dir)
         .env_clear()
         .stdin(OwnedFd::from(shim_end))

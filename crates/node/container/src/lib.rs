@@ -9,6 +9,7 @@
 //! This crate does not pull or unpack images (it gets the directories of layers), does not configure networks (it
 //! gets the path of a network namespace), and knows nothing of clusters, services or tasks.
 
+mod apparmor;
 mod attach;
 mod changes;
 mod check;
@@ -23,19 +24,23 @@ mod layer;
 mod lifecycle;
 mod log;
 mod mountpoints;
+mod options;
 mod pause;
 mod recovery;
 mod rootfs;
+mod shim_binary;
 mod shim_monitor;
 mod stats;
 mod update;
 
-pub use cgroup::enable_favordynmods as favor_cgroup_moves;
+pub use apparmor::load_default_profile as load_apparmor_profile;
+pub use cgroup::{Driver as CgroupDriver, enable_favordynmods as favor_cgroup_moves, is_slice};
 pub use changes::{Change, ChangeKind};
 pub use containers::{Config, Containers, Removal};
 pub use error::Error;
 pub use in_memory_file::InMemoryFile;
 pub use log::LogQuery;
+pub use options::RuntimeOptions;
 pub use shim::{
     CgroupNamespace, Device, ExecStatus, Exit, InlineFile, IpcNamespace, LogLine, LogOptions, LogStream,
     MASKED_PATHS, Mount, MountKind, ParseSignalError, Phase, PidNamespace, Process, Propagation,

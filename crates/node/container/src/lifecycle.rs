@@ -17,21 +17,21 @@ use crate::{Containers, Error, Phase, Signal, Spec, Started};
 impl Containers {
     /// Defines a container: writes its files, without starting any process.
     pub async fn define(&self, spec: &Spec) -> Result<(), Error> {
-        let (this, launch) = (self.clone(), self.launch(validate(spec).await?));
+        let (this, launch) = (self.clone(), self.launch(validate(spec, self.options()).await?));
         // The operation runs in its own task, so that it is completed even if the caller is cancelled.
         join_result(tokio::spawn(async move { this.define_inner(launch).await }).await)
     }
 
     /// Creates a container: its init process waits before it executes the program, as after `runc create`.
     pub async fn create(&self, spec: &Spec) -> Result<(), Error> {
-        let (this, launch) = (self.clone(), self.launch(validate(spec).await?));
+        let (this, launch) = (self.clone(), self.launch(validate(spec, self.options()).await?));
         join_result(tokio::spawn(async move { this.create_inner(launch).await }).await)
     }
 
     /// Replaces the spec of a container that is not running. An init process that waits for the start is killed,
     /// since it has the old spec.
     pub async fn redefine(&self, spec: &Spec) -> Result<(), Error> {
-        let spec = validate(spec).await?;
+        let spec = validate(spec, self.options()).await?;
         let entry = self.entry(&spec.id)?;
         let _guard = entry.prepare_lock.lock().await;
         if matches!(*entry.state.phase.borrow(), Phase::Running(_) | Phase::Paused(_)) {
@@ -94,10 +94,10 @@ impl Containers {
     async fn create_inner(&self, launch: LaunchConfig) -> Result<(), Error> {
         let LaunchConfig { spec, paths, cgroup } = &launch;
         let (spec, paths, cgroup) = (spec.clone(), paths.clone(), cgroup.clone());
-        let shim_command = self.shared.config.shim.clone();
+        let shared = self.shared.clone();
         let task = spawn_blocking(move || {
             create_container_dir(&launch)?;
-            spawn(&shim_command, &launch.paths).inspect_err(|_| delete(launch.paths.dir.clone()))
+            spawn(&shared.shim_binary, &launch.paths).inspect_err(|_| delete(launch.paths.dir.clone()))
         });
         let spawned = join_result(task.await)?;
         match wait_created(spawned, &spec, &paths).await {
@@ -131,10 +131,10 @@ impl Containers {
         // The shim of the previous run may still be cleaning up.
         entry.wait_shim_exit().await?;
         let previous_exit = entry.paths.read_exit();
-        let (shim_command, paths) = (self.shared.config.shim.clone(), entry.paths.clone());
+        let (shared, paths) = (self.shared.clone(), entry.paths.clone());
         let task = spawn_blocking(move || {
             clear_former_run(&paths)?;
-            spawn(&shim_command, &paths)
+            spawn(&shared.shim_binary, &paths)
         });
         let result = match join_result(task.await) {
             Ok(spawned) => wait_created(spawned, &entry.spec(), &entry.paths).await,

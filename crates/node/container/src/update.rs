@@ -1,6 +1,6 @@
 //! Update of resource limits while a container is running.
 
-use cgroup::{Apply, Cgroups, Resources};
+use cgroup::{Apply, Cgroups, Resources, Scope};
 use tokio::task::spawn_blocking;
 
 use crate::{Containers, Error, Spec};
@@ -20,9 +20,14 @@ impl Containers {
             let cgroups =
                 Cgroups::find(&entry.cgroup).map_err(Error::io("find the cgroups of", &entry.id))?;
             if cgroups.exist() {
-                cgroups.set_limits(&spec.resources, Apply::Update).map_err(|reason| {
+                let scope = Scope::of(&entry.cgroup);
+                let set_limits = |resources| {
+                    cgroups.set_limits(resources, Apply::Update)?;
+                    scope.as_ref().map_or(Ok(()), |scope| scope.update(resources))
+                };
+                set_limits(&spec.resources).map_err(|reason| {
                     // The first error is the one to report.
-                    let _ = cgroups.set_limits(&previous.resources, Apply::Update);
+                    let _ = set_limits(&previous.resources);
                     Error::Limits { id: entry.id.clone(), reason }
                 })?;
             }

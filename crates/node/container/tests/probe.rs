@@ -45,6 +45,16 @@ const ATTEMPTS: &[Attempt] = &[
     ("vsock socket", || {
         call(libc::SYS_socket, [libc::AF_VSOCK as c_long, libc::SOCK_STREAM as c_long, 0, 0, 0])
     }),
+    ("crypto socket", || {
+        call(libc::SYS_socket, [libc::AF_ALG as c_long, libc::SOCK_SEQPACKET as c_long, 0, 0, 0])
+    }),
+    ("call of a future kernel", || call(1000, [0; 5])),
+    #[cfg(target_arch = "x86_64")]
+    ("32-bit getpid", || call_i386(20, 0)),
+    #[cfg(target_arch = "x86_64")]
+    ("32-bit keyctl", || call_i386(288, 0)),
+    #[cfg(target_arch = "x86_64")]
+    ("32-bit socket by socketcall", || call_i386(102, 1)),
     ("sethostname", || call(libc::SYS_sethostname, [text(c"x"), 1, 0, 0, 0])),
     ("chroot", || call(libc::SYS_chroot, [text(c"/"), 0, 0, 0, 0])),
     ("chown", || call(libc::SYS_fchownat, [-100, text(c"/tmp"), 0, 0, 0])),
@@ -77,4 +87,20 @@ fn text(text: &'static std::ffi::CStr) -> c_long {
 fn call(number: c_long, [a, b, c, d, e]: [c_long; 5]) -> c_long {
     // SAFETY: pointers are null or point to constants, and a system call that is allowed affects only this process.
     unsafe { libc::syscall(number, a, b, c, d, e) }
+}
+
+/// Makes a system call as an i386 program does, with zero as its second argument.
+#[cfg(target_arch = "x86_64")]
+fn call_i386(number: i32, first: u64) -> c_long {
+    let result: i32;
+    // SAFETY: no memory is passed. The compiler reserves `rbx`, which is restored; old kernels clear `r8` to `r11`.
+    unsafe {
+        std::arch::asm!(
+            "xchg rbx, {first}", "int 0x80", "xchg rbx, {first}",
+            first = inout(reg) first => _, inout("eax") number => result, in("ecx") 0,
+            out("r8") _, out("r9") _, out("r10") _, out("r11") _,
+        );
+    }
+    Errno::set_raw(-result);
+    result.into()
 }

@@ -137,7 +137,12 @@ impl Engine {
             restart_count: record.restart_count,
             driver: "overlay2".to_owned(),
             platform: "linux".to_owned(),
-            app_armor_profile: String::new(),
+            app_armor_profile: self
+                .containers()
+                .spec(&entry.id)
+                .ok()
+                .and_then(|spec| spec.apparmor)
+                .unwrap_or_default(),
             exec_ids: self.running_execs(&entry.id),
             graph_driver: self.graph_driver(&record),
             size_rw: size.as_ref().map(|size| size.writable_layer),

@@ -1,11 +1,9 @@
 //! Validation of a spec before anything is created, with Docker's error messages where it has one.
 
-use std::fs;
-
 use cgroup::DeviceRule;
+use privilege::apparmor::{self, is_confining};
 use privilege::capability::{CapabilitySet, check_capability_names};
 
-use crate::plan::is_confining;
 use crate::prepared_mount::tmpfs_options;
 use crate::{IpcNamespace, MountKind, Spec, Ulimit, UtsNamespace, rlimit};
 
@@ -36,18 +34,16 @@ pub fn check(spec: &Spec) -> Result<(), String> {
     if let Some(adjust) = spec.oom_score_adj.filter(|adjust| !(-1000..=1000).contains(adjust)) {
         return Err(format!("Invalid value {adjust}, range for oom score adj is [-1000, 1000]"));
     }
-    if let Some(profile) = spec.apparmor.as_deref().filter(|name| is_confining(name) && !has_apparmor()) {
+    if let Some(profile) =
+        spec.apparmor.as_deref().filter(|name| is_confining(name) && !apparmor::is_enabled())
+    {
         return Err(format!(
             "AppArmor profile {profile} cannot be used: this host's kernel has no AppArmor; use apparmor=unconfined"
         ));
     }
     let capabilities =
         CapabilitySet::for_container(&spec.capabilities_add, &spec.capabilities_drop, spec.privileged)?;
-    spec.effective_seccomp().filter(capabilities).map(drop)
-}
-
-fn has_apparmor() -> bool {
-    fs::read_to_string("/sys/module/apparmor/parameters/enabled").is_ok_and(|enabled| enabled.trim() == "Y")
+    spec.seccomp_filter(capabilities).map(drop)
 }
 
 fn check_ulimit(limit: &Ulimit) -> Result<(), String> {
@@ -169,7 +165,7 @@ mod tests {
         assert_refused(Spec { seccomp: Seccomp::Profile("{".into()), ..Spec::default() }, "seccomp profile");
         let apparmor = |name: &str| Spec { apparmor: Some(name.into()), ..Spec::default() };
         assert_eq!(check(&apparmor("unconfined")), Ok(()));
-        if !has_apparmor() {
+        if !apparmor::is_enabled() {
             assert_refused(apparmor("own"), "own");
         }
     }

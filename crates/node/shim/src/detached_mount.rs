@@ -127,6 +127,13 @@ impl DetachedMount {
     }
 }
 
+/// Returns a detached read-only mount of a file, which can be executed as `/proc/self/fd/N`.
+pub fn read_only_mount(file: &File) -> io::Result<OwnedFd> {
+    let mount = DetachedMount::of(file, Depth::Top)?;
+    mount.set_attributes(flags::READ_ONLY, Depth::Top)?;
+    Ok(mount.0)
+}
+
 /// Sets attributes of a mount, which may be attached, through its open root directory.
 pub(crate) fn set_attributes(mount: &impl AsRawFd, flags: u64, depth: Depth) -> io::Result<()> {
     change(mount, &MountAttr { set: flags, clear: 0, propagation: 0, user_namespace: 0 }, depth)

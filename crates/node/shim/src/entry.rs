@@ -3,11 +3,11 @@
 //! The shim has a single thread and blocks in `poll(2)`. After the exit of its container it writes the exit status to
 //! disk, removes the cgroups and exits; its mounts disappear with its mount namespace.
 
-use std::ffi::OsString;
+use std::ffi::{CString, OsString};
 use std::io::{self, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use cgroup::Cgroups;
@@ -16,8 +16,8 @@ use crate::paths::ContainerPaths;
 use crate::protocol::Message;
 use crate::{diagnostic, event_loop, kernel, prepare, shim_lock};
 
-/// Runs the shim. The last argument is the container's directory, and standard input is the control connection to the
-/// daemon.
+/// Runs the shim. The arguments are the path of this binary, which earlier daemons omit, and the container's directory.
+/// Standard input is the control connection to the daemon.
 ///
 /// Must be called before any thread is started.
 pub fn shim_main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
@@ -32,7 +32,11 @@ pub fn shim_main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
 
 fn run(args: impl IntoIterator<Item = OsString>) -> io::Result<()> {
     let missing = || io::Error::new(io::ErrorKind::InvalidInput, "no container directory was given");
-    let dir = args.into_iter().last().map(PathBuf::from).ok_or_else(missing)?;
+    let mut args: Vec<PathBuf> = args.into_iter().map(PathBuf::from).collect();
+    let dir = args.pop().ok_or_else(missing)?;
+    // `/proc/self/exe` is on a detached mount, which cannot be mounted again for `docker-init`.
+    let binary =
+        args.pop().inspect(|binary| set_process_name(binary)).unwrap_or_else(|| "/proc/self/exe".into());
     let mut control = detach()?;
     // Containers in the host's PID namespace must not reach the host through `/proc/PID` of the shim.
     kernel::forbid_tracing()?;
@@ -41,7 +45,7 @@ fn run(args: impl IntoIterator<Item = OsString>) -> io::Result<()> {
     }
     let launch = ContainerPaths { dir, socket: PathBuf::new() }.read_launch()?;
 
-    let prepared = match prepare::prepare(&launch) {
+    let prepared = match prepare::prepare(&launch, &binary) {
         Ok(prepared) => prepared,
         Err(failure) => {
             // The daemon kills what is left in them.
@@ -59,6 +63,14 @@ fn run(args: impl IntoIterator<Item = OsString>) -> io::Result<()> {
             diagnostic::warn(format_args!("clean up {}: {error}", cgroup.display()));
         }
     })
+}
+
+/// Names this process after its binary, instead of the number of the descriptor that it was executed from.
+fn set_process_name(binary: &Path) {
+    if let Some(name) = binary.file_name().and_then(|name| CString::new(name.as_encoded_bytes()).ok()) {
+        // The name is only for `ps` and `top`.
+        let _ = nix::sys::prctl::set_name(&name);
+    }
 }
 
 /// Starts a new session and redirects standard input and output to `/dev/null`.

@@ -4,24 +4,25 @@ use std::fs::{self, File};
 use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::net::{UnixListener, UnixStream};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use cgroup::{Cgroups, JoinableCgroups, Pidfd};
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
-use crate::children::Children;
 use crate::control_client::ControlClient;
 use crate::entry::send_message;
 use crate::exec::{ExecEventSource, ExecProcesses, Reply};
 use crate::exec_start::ExecTarget;
+use crate::output_throttle::OutputThrottle;
 use crate::paths::{self, LaunchConfig};
 use crate::prepare::PreparedContainer;
 use crate::protocol::{Failure, Message, Request, setup_failure};
 use crate::recorder::Recorder;
 use crate::setup_channel::SetupMonitor;
+use crate::signal_watch::{SignalWatch, reap_children};
 use crate::stdio_relay::{StdinClose, StdioRelay, StreamEventSource};
-use crate::{Exit, PidNamespace, Process, Started, Streams, TerminalSize, diagnostic, kernel};
+use crate::{Exit, PidNamespace, Process, Signal, Started, Streams, TerminalSize, diagnostic, kernel};
 
 /// The time that processes have to exit after SIGKILL.
 pub(crate) const KILL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -30,7 +31,9 @@ struct Shim {
     launch: LaunchConfig,
     cgroups: Cgroups,
     joinable: JoinableCgroups,
-    children: Children,
+    signals: SignalWatch,
+    /// The time at which a container that the shim is stopping is killed.
+    kill_at: Option<Instant>,
     pid: i32,
     process: Pidfd,
     started: Option<Started>,
@@ -43,6 +46,7 @@ struct Shim {
     clients: Vec<(u64, ControlClient)>,
     clients_count: u64,
     stdio_relay: StdioRelay,
+    throttle: OutputThrottle,
     recorder: Recorder,
     execs: ExecProcesses,
 }
@@ -62,7 +66,8 @@ pub(crate) fn run(launch: LaunchConfig, prepared: PreparedContainer, control: Un
         launch,
         cgroups,
         joinable,
-        children: Children::watch()?,
+        signals: SignalWatch::new()?,
+        kill_at: None,
         pid,
         process,
         started: None,
@@ -73,6 +78,7 @@ pub(crate) fn run(launch: LaunchConfig, prepared: PreparedContainer, control: Un
         clients: Vec::new(),
         clients_count: 0,
         stdio_relay: StdioRelay::new(ends, input_ends)?,
+        throttle: OutputThrottle::new(),
         recorder,
         execs: ExecProcesses::default(),
     };
@@ -87,7 +93,7 @@ pub(crate) fn run(launch: LaunchConfig, prepared: PreparedContainer, control: Un
 /// A source of events.
 #[derive(Clone, Copy, Debug)]
 enum EventSource {
-    Children,
+    Signals,
     Listener,
     Client(usize),
     Stdio(StreamEventSource),
@@ -113,7 +119,12 @@ impl Shim {
         while code.is_none() {
             for (source, events) in self.wait()? {
                 match source {
-                    EventSource::Children => code = self.reap(),
+                    EventSource::Signals => {
+                        if self.signals.take_stop_request() {
+                            self.begin_stop();
+                        }
+                        code = self.reap();
+                    }
                     EventSource::Listener => {
                         while let Ok((stream, _)) = self.listener.accept() {
                             self.add_client(stream)?;
@@ -127,6 +138,10 @@ impl Shim {
                     }
                 }
             }
+            if self.kill_at.take_if(|at| *at <= Instant::now()).is_some() {
+                // Fails only if the container has exited.
+                let _ = self.process.signal(libc::SIGKILL);
+            }
             self.clients.retain(|(_, client)| !client.is_disconnected);
             self.stdio_relay.sweep();
             self.execs.sweep();
@@ -134,23 +149,26 @@ impl Shim {
         self.end(code.unwrap_or_default())
     }
 
-    /// Blocks until there are events.
+    /// Blocks until there are events, or a timer expires.
     fn wait(&self) -> io::Result<Vec<(EventSource, PollFlags)>> {
         let watched =
-            [(EventSource::Children, self.children.as_fd()), (EventSource::Listener, self.listener.as_fd())];
+            [(EventSource::Signals, self.signals.as_fd()), (EventSource::Listener, self.listener.as_fd())];
         let watched = watched.map(|(source, fd)| (source, PollFd::new(fd, PollFlags::POLLIN)));
         let clients = self.clients.iter().enumerate();
         let clients = clients
             .map(|(n, (_, client))| (EventSource::Client(n), PollFd::new(client.as_fd(), client.interest())));
-        let streams = self.stdio_relay.poll_fds().map(|(stream, fd)| (EventSource::Stdio(stream), fd));
+        let paused_until = self.throttle.paused_until();
+        let streams = self.stdio_relay.poll_fds().filter(|_| paused_until.is_none());
+        let streams = streams.map(|(stream, fd)| (EventSource::Stdio(stream), fd));
         let execs = self
             .execs
             .poll_fds()
             .map(|((number, exec_source), fd)| (EventSource::Exec(number, exec_source), fd));
         let (sources, mut fds): (Vec<EventSource>, Vec<PollFd<'_>>) =
             watched.into_iter().chain(clients).chain(streams).chain(execs).unzip();
+        let deadline = paused_until.into_iter().chain(self.kill_at).min();
         loop {
-            match poll(&mut fds, PollTimeout::NONE) {
+            match poll(&mut fds, deadline.map_or(PollTimeout::NONE, timeout_until)) {
                 Err(Errno::EINTR) => continue,
                 Err(errno) => return Err(errno.into()),
                 Ok(_) => break,
@@ -161,10 +179,23 @@ impl Shim {
         Ok(events.filter(|(_, flags)| !flags.is_empty()).collect())
     }
 
+    /// Stops the container as the daemon would: with its stop signal, and with SIGKILL after its stop timeout.
+    fn begin_stop(&mut self) {
+        if self.kill_at.is_some() {
+            return;
+        }
+        let spec = &self.launch.spec;
+        let signal = self.started.map_or(Signal::KILL, |_| spec.stop_signal.unwrap_or(Signal::TERM));
+        if let Err(error) = self.process.signal(signal.number()).and_then(|()| self.cgroups.thaw()) {
+            diagnostic::warn(format_args!("stop {}: {error}", spec.id));
+        }
+        self.kill_at = Some(Instant::now() + spec.shutdown_timeout());
+    }
+
     /// Reaps children; returns the exit code of the container's init process if it has exited.
     fn reap(&mut self) -> Option<i32> {
         let mut init_exit_code = None;
-        for (pid, code) in self.children.reap() {
+        for (pid, code) in reap_children() {
             if pid == self.pid {
                 init_exit_code = Some(code);
             } else if self.execs.record_exit(pid, code) {
@@ -179,6 +210,7 @@ impl Shim {
         let mut has_grown = false;
         let recorder = &mut self.recorder;
         self.stdio_relay.handle(stream, events, &mut |kind, bytes| has_grown |= recorder.record(kind, bytes));
+        self.throttle.account(&self.cgroups);
         if has_grown {
             for (_, client) in self.clients.iter_mut().filter(|(_, client)| client.watches_log) {
                 client.notify_log_growth();
@@ -331,7 +363,7 @@ impl Shim {
                     self.launch.spec.id
                 ));
             }
-            for (pid, code) in self.children.reap() {
+            for (pid, code) in reap_children() {
                 self.execs.record_exit(pid, code);
             }
             self.execs.mark_killed();
@@ -355,4 +387,10 @@ impl Shim {
         };
         Exit { code, oom_killed, finished_at: SystemTime::now(), error }
     }
+}
+
+/// Returns the timeout of `poll(2)` for a deadline, rounded up.
+fn timeout_until(deadline: Instant) -> PollTimeout {
+    let remaining = deadline.saturating_duration_since(Instant::now()) + Duration::from_millis(1);
+    PollTimeout::try_from(remaining).unwrap_or(PollTimeout::MAX)
 }

@@ -23,7 +23,6 @@ use crate::{diagnostic, kernel};
 /// The path in the container, as in Docker.
 pub(crate) const PATH: &str = "/sbin/docker-init";
 const NAME: &str = "docker-init";
-const OWN_BINARY: &str = "/proc/self/exe";
 /// Whether this binary can be executed in any container.
 const IS_STATIC: bool = cfg!(target_feature = "crt-static");
 
@@ -51,13 +50,13 @@ pub fn init_main(mut args: impl Iterator<Item = OsString>) -> ExitCode {
 }
 
 /// Takes this binary as something to be placed in a container, if it can be executed there.
-pub(crate) fn init_mount() -> Result<Option<PreparedMount>, String> {
+pub(crate) fn init_mount(binary: &Path) -> Result<Option<PreparedMount>, String> {
     if !IS_STATIC {
         return Ok(None);
     }
     let failed = |error: io::Error| format!("place {PATH}: {error}");
-    let tree = DetachedMount::of(&prepared_mount::open(Path::new(OWN_BINARY)).map_err(failed)?, Depth::Top)
-        .map_err(failed)?;
+    let tree =
+        DetachedMount::of(&prepared_mount::open(binary).map_err(failed)?, Depth::Top).map_err(failed)?;
     tree.set_propagation(libc::MS_PRIVATE, Depth::Top).map_err(failed)?;
     tree.set_attributes(flags::READ_ONLY | flags::NO_SUID | flags::NO_DEV, Depth::Top).map_err(failed)?;
     Ok(Some(PreparedMount { target: PATH.into(), mountpoint_type: MountpointType::File, tree }))

@@ -97,8 +97,10 @@ pub(crate) fn open_in_root(root: &File, path: &std::path::Path, flags: c_int) ->
 pub(crate) fn load_filter(program: &[sock_filter]) -> io::Result<()> {
     let program = sock_fprog { len: program.len() as u16, filter: program.as_ptr().cast_mut() };
     let set_filter = libc::SECCOMP_SET_MODE_FILTER;
+    // Before Linux 5.16, a filter otherwise disables speculative store bypass, which slows programs down; as in runc.
+    let flags = libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
     // SAFETY: the program outlives the call, and the kernel only reads it.
-    check(unsafe { libc::syscall(libc::SYS_seccomp, set_filter, 0, &raw const program) })?;
+    check(unsafe { libc::syscall(libc::SYS_seccomp, set_filter, flags, &raw const program) })?;
     Ok(())
 }
 

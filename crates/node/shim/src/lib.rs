@@ -19,7 +19,6 @@
 
 mod attached_client;
 mod check;
-mod children;
 mod control_client;
 mod credentials;
 mod detached_mount;
@@ -38,6 +37,7 @@ pub mod log;
 mod masked_paths;
 mod mounts;
 mod namespaces;
+mod output_throttle;
 pub mod paths;
 mod plan;
 mod prepare;
@@ -52,6 +52,7 @@ mod setup;
 mod setup_channel;
 pub mod shim_lock;
 mod signal;
+mod signal_watch;
 mod spawn;
 mod spec;
 mod status;
@@ -63,10 +64,11 @@ mod user;
 
 pub use cgroup::Resources;
 pub use check::check;
+pub use detached_mount::read_only_mount;
 pub use entry::shim_main;
 pub use init::{init_main, is_init};
 pub use log::{LogLine, LogStream};
-pub use privilege::Seccomp;
+pub use privilege::{Seccomp, apparmor};
 pub use process::{ExecStatus, Process, Streams, TerminalSize};
 pub use signal::{ParseSignalError, Signal};
 pub use spec::{

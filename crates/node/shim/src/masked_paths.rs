@@ -42,6 +42,15 @@ pub(crate) fn mask(paths: &[&str]) -> Result<(), String> {
     paths.iter().try_for_each(|path| hide(path).map_err(|error: io::Error| format!("mask {path}: {error}")))
 }
 
+/// Returns the directories with the thermal throttling counters of the CPUs in `cpus`; virtual machines have none.
+pub(crate) fn thermal_counters(cpus: &Path) -> Vec<String> {
+    let paths = (0..).map(|number| cpus.join(format!("cpu{number}"))).take_while(|cpu| cpu.exists());
+    let paths = paths.map(|cpu| cpu.join("thermal_throttle"));
+    // The first CPU is always online, and has the counters if any has.
+    let has_counters = cpus.join("cpu0/thermal_throttle").exists();
+    paths.take_while(|_| has_counters).map(|path| path.display().to_string()).collect()
+}
+
 fn open_existing(path: &str) -> io::Result<Option<File>> {
     match open(Path::new(path)) {
         Ok(file) => Ok(Some(file)),
@@ -49,5 +58,23 @@ fn open_existing(path: &str) -> io::Result<Option<File>> {
             Ok(None)
         }
         Err(error) => Err(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn thermal_counters_of_all_cpus_are_found() {
+        let cpus = tempfile::tempdir().unwrap();
+        let create = |path: &str| std::fs::create_dir_all(cpus.path().join(path)).unwrap();
+        ["cpu0", "cpu1", "cpufreq"].into_iter().for_each(create);
+        assert_eq!(thermal_counters(cpus.path()), [""; 0]);
+
+        create("cpu0/thermal_throttle");
+
+        let expected = [0, 1].map(|number| format!("{}/cpu{number}/thermal_throttle", cpus.path().display()));
+        assert_eq!(thermal_counters(cpus.path()), expected);
     }
 }

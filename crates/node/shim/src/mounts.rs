@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use cgroup::{Cgroup, Cgroups};
 use nix::mount::{MsFlags, mount};
 use nix::sched::CloneFlags;
+use nix::unistd::symlinkat;
 
 use crate::detached_mount::{Depth, DetachedMount, flags};
 use crate::kernel::open_in_root;
@@ -40,6 +41,12 @@ pub(crate) fn mount_defaults(
     shm: Option<&DetachedMount>,
 ) -> Result<(), String> {
     let has_mount = |target: &str| spec.mounts.iter().any(|mount| mount.target == Path::new(target));
+    // A symbolic link of the image could put them below another mount, whose files would then pass for the kernel's.
+    for dir in ["/dev", "/proc", "/sys"] {
+        open_in_root(root, Path::new(dir), libc::O_PATH | libc::O_DIRECTORY | libc::O_NOFOLLOW).map_err(
+            |error| format!("{dir} of the image must be a directory, not a symbolic link: {error}"),
+        )?;
+    }
     let safe = MsFlags::MS_NOSUID | MsFlags::MS_NOEXEC;
     let flags = MsFlags::MS_NOSUID | MsFlags::MS_STRICTATIME;
     mount_in_root(root, "/dev", |target| mount_new("tmpfs", target, flags, "mode=755,size=65536k"))?;
@@ -139,6 +146,13 @@ fn mount_sysfs(root: &File, spec: &Spec, cgroups: &Cgroups) -> Result<(), String
         fs::create_dir_all(dir).map_err(|error| format!("create cgroup {}: {error}", dir.display()))?;
         let Some(name) = mount.file_name() else { continue };
         bind(&cgroup_dir, Path::new(name), dir, flags)?;
+        // Controllers that share a hierarchy, as in `cpu,cpuacct`, are looked for by their own names too.
+        for controller in
+            name.to_str().filter(|name| name.contains(',')).into_iter().flat_map(|name| name.split(','))
+        {
+            symlinkat(name, &cgroup_dir, controller)
+                .map_err(|errno| format!("create symbolic link {CGROUP}/{controller}: {errno}"))?;
+        }
     }
     mount_in_root(root, CGROUP, |target| remount(target, flags))
 }

@@ -38,6 +38,8 @@ pub(crate) struct ProcessPlan<'a> {
 pub(crate) struct ContainerPlan<'a> {
     pub namespaces: Namespaces,
     pub masked_paths: Vec<&'a str>,
+    /// Masks the thermal throttling counters of all CPUs too, as Docker does: they reveal the load of the host.
+    pub masks_thermal_counters: bool,
     pub read_only_paths: Vec<&'a str>,
     /// Makes the root mount shared, which mounts that propagate to the host expect.
     pub is_root_shared: bool,
@@ -52,7 +54,7 @@ impl ProcessPlan<'_> {
             spec,
             env: environment(spec, &user.home),
             capabilities: ProcessCapabilities { bounding, effective },
-            seccomp_filter: spec.effective_seccomp().filter(bounding)?,
+            seccomp_filter: spec.seccomp_filter(bounding)?,
             user,
         })
     }
@@ -63,6 +65,7 @@ impl ContainerPlan<'_> {
         ContainerPlan {
             namespaces: Namespaces::of(spec, cgroups),
             masked_paths: paths_or_default(spec.masked_paths.as_deref(), MASKED_PATHS, spec),
+            masks_thermal_counters: spec.masked_paths.is_none() && !spec.privileged,
             read_only_paths: paths_or_default(spec.read_only_paths.as_deref(), READ_ONLY_PATHS, spec),
             is_root_shared: spec
                 .mounts
@@ -88,11 +91,6 @@ fn environment(spec: &Spec, home: &str) -> Vec<String> {
     let mut env: Vec<String> = pairs.filter(|pair| names.insert(pair.split('=').next())).cloned().collect();
     env.reverse();
     env
-}
-
-/// Returns `true` if the name is that of an AppArmor profile, and does not mean "no profile".
-pub(crate) fn is_confining(profile: &str) -> bool {
-    !matches!(profile, "" | "unconfined")
 }
 
 /// Returns the paths of the spec, by default Docker's; privileged containers have no default.

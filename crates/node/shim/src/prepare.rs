@@ -3,11 +3,13 @@
 
 use std::fs::{self, File};
 use std::os::unix::net::UnixListener;
+use std::path::Path;
 
-use cgroup::{Cgroups, JoinableCgroups, Pidfd};
+use cgroup::{Cgroups, JoinableCgroups, Pidfd, Scope};
 use nix::sys::wait::waitpid;
 use nix::unistd::Pid;
 
+use crate::event_loop::KILL_TIMEOUT;
 use crate::paths::LaunchConfig;
 use crate::plan::{ContainerPlan, ProcessPlan};
 use crate::protocol::{Failure, setup_failure};
@@ -30,9 +32,12 @@ pub(crate) struct PreparedContainer {
     pub joinable: JoinableCgroups,
 }
 
-/// Creates the container, up to the execution of its program.
-pub(crate) fn prepare(launch: &LaunchConfig) -> Result<PreparedContainer, Failure> {
+/// Creates the container, up to the execution of its program. `binary` is the path of this binary.
+pub(crate) fn prepare(launch: &LaunchConfig, binary: &Path) -> Result<PreparedContainer, Failure> {
     let spec = &launch.spec;
+    // systemd creates the scope while the mounts are prepared. The shim kills its container before systemd does.
+    let scope = Scope::of(&launch.cgroup)
+        .map(|scope| scope.start(&spec.resources, spec.shutdown_timeout() + KILL_TIMEOUT));
     // The exec processes inherit it too.
     kernel::join_new_keyring().map_err(|error| {
         setup_failure(format!(
@@ -41,7 +46,7 @@ pub(crate) fn prepare(launch: &LaunchConfig) -> Result<PreparedContainer, Failur
     })?;
     let mut prepared_mounts = prepared_mount::prepare_mounts(&spec.mounts).map_err(setup_failure)?;
     if spec.init {
-        prepared_mounts.extend(init::init_mount().map_err(setup_failure)?);
+        prepared_mounts.extend(init::init_mount(binary).map_err(setup_failure)?);
     }
     let shm = mounts::shared_memory(&spec.ipc).map_err(setup_failure)?;
     let nodes = devices::nodes(spec).map_err(setup_failure)?;
@@ -65,6 +70,7 @@ pub(crate) fn prepare(launch: &LaunchConfig) -> Result<PreparedContainer, Failur
     device_nodes::create(&rootfs, &nodes).map_err(setup_failure)?;
     rootfs::make_dir(&rootfs, spec.cwd.as_ref()).map_err(setup_failure)?;
     drop((early, shm));
+    scope.map_or(Ok(()), |scope| scope.enter(&cgroups)).map_err(setup_failure)?;
     let joinable = JoinableCgroups::create(&cgroups, &spec.resources, &devices).map_err(setup_failure)?;
     create_init(launch, &process, rootfs, late, cgroups, joinable)
 }

@@ -6,7 +6,7 @@
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io;
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt, symlink};
 use std::path::{Component, Path, PathBuf};
 
 use nix::errno::Errno;
@@ -20,8 +20,12 @@ use crate::kernel::open_in_root;
 use crate::paths::ContainerPaths;
 use crate::{Spec, init};
 
-/// Space for what the container appends to its inline files.
-const SCRATCH_BYTES: usize = 1 << 20;
+/// Space for what the container appends to its inline files, such as a blocklist in `/etc/hosts`. It counts as memory of
+/// the container.
+const SCRATCH_BYTES: usize = 64 << 20;
+/// The file by which programs recognize a container.
+const DOCKERENV: &str = "/.dockerenv";
+const MTAB: &str = "/etc/mtab";
 const PAGE_BYTES: usize = 4096;
 /// The maximum number of symbolic links in a path, as in the kernel (`MAXSYMLINKS`).
 const LINKS_MAX: usize = 40;
@@ -33,7 +37,8 @@ pub(crate) fn unshare_mounts() -> Result<(), String> {
         .map_err(|errno| format!("change the propagation of the host's mounts: {errno}"))
 }
 
-/// Mounts a tmpfs for the shim's temporary files, and creates the inline files' mount points in the lowest layer.
+/// Mounts a tmpfs for the shim's temporary files, and creates the lowest layer: the inline files' mount points, and
+/// the files that Docker adds to each container.
 ///
 /// Directories on disk would cost a dozen inodes at each start, and their removal afterwards.
 pub(crate) fn mount_scratch(paths: &ContainerPaths, spec: &Spec) -> Result<(), String> {
@@ -47,7 +52,7 @@ pub(crate) fn mount_scratch(paths: &ContainerPaths, spec: &Spec) -> Result<(), S
     for dir in [paths.rootfs(), paths.files(), paths.mountpoints()] {
         new_dir(&dir)?;
     }
-    for dir in ["dev", "proc", "sys"] {
+    for dir in ["dev", "etc", "proc", "sys"] {
         new_dir(&paths.mountpoints().join(dir))?;
     }
     // Symbolic links of the image can be ignored: its own files hide those of the lowest layer.
@@ -57,7 +62,15 @@ pub(crate) fn mount_scratch(paths: &ContainerPaths, spec: &Spec) -> Result<(), S
     if spec.init {
         create_mountpoint(&paths.mountpoints(), Path::new(init::PATH))?;
     }
-    Ok(())
+    create_mountpoint(&paths.mountpoints(), Path::new(DOCKERENV))?;
+    // A mount on the link would end up in `/proc`.
+    let mut targets =
+        spec.mounts.iter().map(|mount| &mount.target).chain(spec.files.iter().map(|file| &file.target));
+    if targets.any(|target| target.starts_with(MTAB)) {
+        return Ok(());
+    }
+    symlink("/proc/mounts", paths.mountpoints().join(&MTAB[1..]))
+        .map_err(|error| format!("create {MTAB}: {error}"))
 }
 
 /// Creates an empty file as a mount point, unless something exists at this path.

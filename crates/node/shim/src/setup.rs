@@ -12,10 +12,11 @@ use nix::sched::{CloneFlags, setns};
 use nix::sys::prctl::set_no_new_privs;
 use nix::sys::stat::{Mode, umask};
 use nix::unistd::{chdir, getcwd, setsid};
+use privilege::apparmor::is_confining;
 
 use crate::detached_mount::{Depth, flags, set_attributes};
 use crate::init::ForkRole;
-use crate::plan::{ContainerPlan, ProcessPlan, is_confining};
+use crate::plan::{ContainerPlan, ProcessPlan};
 use crate::prepared_mount::PreparedMount;
 use crate::protocol::{Failure, setup_failure};
 use crate::setup_channel::SetupReporter;
@@ -28,6 +29,7 @@ use crate::{
 /// The files through which `/proc` of the host changes the calling process.
 const OOM_SCORE_ADJ: &str = "/proc/self/oom_score_adj";
 const APPARMOR_EXEC: &str = "/proc/self/attr/apparmor/exec";
+const CPUS: &str = "/sys/devices/system/cpu";
 /// The mask of new files, as in runc.
 const UMASK: Mode = Mode::from_bits_truncate(0o022);
 
@@ -84,7 +86,9 @@ fn enter_container(setup: InitSetup<'_>) -> Result<(), Failure> {
             .map_err(failed("make the root file system read-only"))?;
     }
     masked_paths::make_read_only(&container.read_only_paths).map_err(setup_failure)?;
-    masked_paths::mask(&container.masked_paths).map_err(setup_failure)?;
+    let counters = container.masks_thermal_counters.then(|| masked_paths::thermal_counters(Path::new(CPUS)));
+    let masked = container.masked_paths.iter().copied().chain(counters.iter().flatten().map(String::as_str));
+    masked_paths::mask(&masked.collect::<Vec<_>>()).map_err(setup_failure)?;
     mounts::attach_all(&root, &late_mounts).map_err(setup_failure)
 }
 
@@ -130,7 +134,12 @@ fn begin(spec: &Spec, joinable: &JoinableCgroups) -> Result<(), Failure> {
         fs::write(OOM_SCORE_ADJ, adjust.to_string()).map_err(failed("set oom_score_adj"))?;
     }
     if let Some(profile) = spec.apparmor.as_deref().filter(|profile| is_confining(profile)) {
-        fs::write(APPARMOR_EXEC, format!("exec {profile}")).map_err(failed("set the AppArmor profile"))?;
+        fs::write(APPARMOR_EXEC, format!("exec {profile}")).map_err(|error| match error.kind() {
+            std::io::ErrorKind::NotFound => setup_failure(format!(
+                "the AppArmor profile {profile} is not loaded: load it with apparmor_parser, or use apparmor=unconfined"
+            )),
+            _ => setup_failure(format!("set the AppArmor profile {profile}: {error}")),
+        })?;
     }
     umask(UMASK);
     Ok(())
@@ -149,8 +158,7 @@ fn create_session(spec: &Spec) -> Result<(), Failure> {
 ///
 /// Closing them on `execve` would be too late: with a directory of the host among them, an image whose program is
 /// `/proc/self/fd/N/../../bin/sh` would execute the host's, and could then overwrite it through `/proc/self/exe`.
-/// Drover's own binary cannot be overwritten like that, since the shim executes it as long as the container exists
-/// (`ETXTBSY`).
+/// Drover's own binary cannot be overwritten like that, since the shim is executed from a read-only mount.
 fn close_descriptors(reporter: &SetupReporter) -> Result<(), Failure> {
     kernel::close_all_except(reporter).map_err(failed("close descriptors"))
 }

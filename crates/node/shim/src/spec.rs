@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use cgroup::Resources;
-use privilege::Seccomp;
+use privilege::capability::CapabilitySet;
+use privilege::{Seccomp, SocketRestriction, apparmor};
 use serde::{Deserialize, Serialize};
 
 use crate::{Signal, TerminalSize};
@@ -63,7 +65,7 @@ pub struct Spec {
     pub pid: PidNamespace,
     pub uts: UtsNamespace,
     pub cgroup_namespace: CgroupNamespace,
-    /// The parent of the container's cgroup; empty for the one that all containers of the daemon share.
+    /// The parent of the container's cgroup, a path or a systemd slice; empty for that of the daemon.
     pub cgroup_parent: String,
     /// The size of `/dev/shm`; `None` means 64 MiB.
     pub shm_bytes: Option<u64>,
@@ -82,7 +84,7 @@ pub struct Spec {
     pub seccomp: Seccomp,
     /// Sets `no_new_privs`: programs cannot gain privileges, such as by set-user-ID files.
     pub no_new_privileges: bool,
-    /// The AppArmor profile; `None` and `unconfined` mean no profile.
+    /// The AppArmor profile; `unconfined` means none. The daemon replaces `None` by the default one, if any.
     pub apparmor: Option<String>,
     /// Paths that are hidden; `None` means [`MASKED_PATHS`].
     pub masked_paths: Option<Vec<String>>,
@@ -106,6 +108,8 @@ pub struct Spec {
     pub console: Option<TerminalSize>,
     /// The default signal for stopping the container; `None` means `SIGTERM`.
     pub stop_signal: Option<Signal>,
+    /// The time between the stop signal and SIGKILL when the host shuts down; `None` means 10 s, negative unlimited.
+    pub stop_timeout_seconds: Option<i64>,
     pub log: LogOptions,
     /// Writes no log: only attached clients receive the output.
     pub discard_log: bool,
@@ -114,9 +118,21 @@ pub struct Spec {
 }
 
 impl Spec {
-    /// Returns the effective seccomp profile.
-    pub(crate) fn effective_seccomp(&self) -> &Seccomp {
-        if self.privileged { &Seccomp::Unconfined } else { &self.seccomp }
+    /// Compiles the seccomp filter for processes with these capabilities; `None` if they have none.
+    pub(crate) fn seccomp_filter(
+        &self,
+        capabilities: CapabilitySet,
+    ) -> Result<Option<Vec<libc::sock_filter>>, String> {
+        let is_restricted = self.apparmor.as_deref().is_some_and(apparmor::restricts_sockets);
+        let sockets = if is_restricted { SocketRestriction::AppArmor } else { SocketRestriction::None };
+        if self.privileged { Ok(None) } else { self.seccomp.filter(capabilities, sockets) }
+    }
+
+    /// Returns the time that the container has to exit when the host shuts down. That must not take forever, so that
+    /// an unlimited timeout becomes systemd's default.
+    pub(crate) fn shutdown_timeout(&self) -> Duration {
+        let seconds = self.stop_timeout_seconds.map_or(10, |seconds| u32::try_from(seconds).unwrap_or(90));
+        Duration::from_secs(seconds.into())
     }
 }
 

@@ -4,6 +4,9 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+use nix::fcntl::OFlag;
+use path_resolution::reopen_regular;
+
 use crate::kernel::open_in_root;
 
 /// The credentials of a process.
@@ -30,12 +33,11 @@ pub(crate) fn look_up(root: &File, user: &str, groups: &[String]) -> Result<User
 }
 
 fn database(root: &File, path: &str) -> io::Result<String> {
-    let file = match open_in_root(root, Path::new(path), libc::O_RDONLY | libc::O_NONBLOCK) {
-        Ok(file) if file.metadata()?.is_file() => file,
-        Ok(_) => return Ok(String::new()),
+    let found = match open_in_root(root, Path::new(path), libc::O_PATH) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(String::new()),
-        Err(error) => return Err(error),
+        found => found?,
     };
+    let Some(file) = reopen_regular(&found, OFlag::O_RDONLY)? else { return Ok(String::new()) };
     let mut bytes = Vec::new();
     file.take(DATABASE_BYTES_MAX).read_to_end(&mut bytes)?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())

@@ -80,6 +80,7 @@ fn config(assignment: &TaskAssignment, host: &Host, node: NodeId) -> Config {
         working_dir: spec.dir.clone(),
         labels: labels(assignment, node),
         stop_signal: spec.stop_signal.clone(),
+        stop_timeout: spec.stop_grace_period.map(|grace| grace.as_secs_f64().ceil() as i64),
         ..Config::default()
     }
 }

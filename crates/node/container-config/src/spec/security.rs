@@ -32,7 +32,7 @@ pub(super) fn parse_options(config: &HostConfig) -> Result<Security, Error> {
             ("seccomp", Some("builtin" | "default")) => security.seccomp = Seccomp::Default,
             ("seccomp", Some(profile)) => security.seccomp = Seccomp::Profile(profile.to_owned()),
             ("apparmor", Some(profile)) => security.apparmor = Some(profile.to_owned()),
-            // SELinux labels have no effect on a host without SELinux, as in Docker.
+            // Containers have no SELinux labels, as in Docker without `selinux-enabled`.
             ("label", Some(_)) => {}
             ("writable-cgroups", Some(_)) => {
                 return Err(Error::invalid("writable-cgroups is not supported: use --privileged"));

@@ -31,8 +31,10 @@ async fn run_and_remove(containers: Containers, spec: container::Spec) -> Result
 }
 
 pub fn two_hundred_containers_leave_nothing_behind(host: &TestHost) {
-    let (mounts_before, descriptors_before) = (mounts(), descriptors());
     let containers = host.handle();
+    // The first container opens the mount of the shims' binary, which stays open.
+    host.runtime.block_on(run_and_remove(containers.clone(), host.script("first", "true"))).unwrap();
+    let (mounts_before, descriptors_before) = (mounts(), descriptors());
 
     host.runtime.block_on(async {
         for batch in 0..MANY / AT_ONCE {

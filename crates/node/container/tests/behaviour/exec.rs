@@ -7,7 +7,7 @@ use container::{Error, ExecStatus, Process, Signal, Spec, Streams, TerminalSize}
 
 use crate::host::{TEST_TIMEOUT, TestHost, text_of, wait_until};
 
-fn shell(script: &str) -> Process {
+pub(super) fn shell(script: &str) -> Process {
     let args = ["sh", "-c", script].map(String::from).to_vec();
     Process { args, streams: Streams { stdout: true, stderr: true, stdin: false }, ..Process::default() }
 }

@@ -29,6 +29,7 @@ const OF_VERSION_2: &[Test] = tests![
     stats::processes_are_listed_with_the_pids_of_the_host,
     self::stats_agree_with_the_cgroup,
     self::own_cgroup_is_read_only_and_the_root_of_its_namespace,
+    self::privileged_container_nests_cgroups_in_its_own_and_leaves_none,
     self::limit_without_its_controller_is_refused,
     cleanup::two_hundred_containers_leave_nothing_behind,
 ];
@@ -104,6 +105,17 @@ fn own_cgroup_is_read_only_and_the_root_of_its_namespace(host: &TestHost) {
 
     assert!(output.contains("\n0::/\nown\n"), "{output}");
     assert_eq!(output.matches("Read-only file system").count(), 2, "{output}");
+}
+
+fn privileged_container_nests_cgroups_in_its_own_and_leaves_none(host: &TestHost) {
+    let script = "cd /sys/fs/cgroup; busybox mkdir -p a/b; echo $$ > a/b/cgroup.procs; grep ^0: /proc/1/cgroup; sleep 1000";
+    host.run(&container::Spec { privileged: true, ..host.script("nest", script) });
+    host.wait_for_log("nest", "0::/a/b\n");
+    assert_eq!(cgroups(&format!("{}/nest/a/b", host.cgroup_parent())).len(), 1);
+
+    host.remove("nest");
+
+    host.assert_clean();
 }
 
 fn limit_without_its_controller_is_refused(host: &TestHost) {

@@ -16,6 +16,8 @@ mod namespaces;
 mod pause;
 mod records;
 mod security;
+mod shim;
+mod standard_files;
 mod stats;
 mod stopped;
 mod streams;
@@ -83,6 +85,14 @@ pub const TESTS: &[Test] = tests![
     files::changes_are_those_of_docker_diff,
     in_memory_files::in_memory_files_are_visible_only_in_the_container,
     in_memory_files::in_memory_files_are_removed_without_a_container,
+    shim::shim_is_executed_from_a_read_only_mount,
+    shim::containers_start_after_the_binary_was_replaced,
+    shim::terminated_shim_stops_its_container_with_its_signal_and_timeout,
+    shim::cpu_limit_of_a_container_applies_to_its_logging,
+    standard_files::dockerenv_and_mtab_exist_outside_the_writable_layer,
+    standard_files::mtab_can_be_mounted_over,
+    standard_files::hosts_file_holds_a_blocklist_and_exec_works_when_it_is_full,
+    standard_files::image_with_a_link_for_a_kernel_file_system_is_refused,
     security::dangerous_system_calls_are_refused,
     security::privileged_container_may_use_all_system_calls,
     security::custom_seccomp_profile_is_applied,
@@ -98,6 +108,8 @@ pub const TESTS: &[Test] = tests![
     namespaces::host_name_and_domain_name_are_set,
     namespaces::cgroup_namespace_can_be_configured,
     namespaces::ulimits_and_oom_score_are_set,
+    namespaces::soft_limit_for_open_files_is_moderate,
+    namespaces::refused_ulimit_is_named,
     namespaces::swap_quota_and_weight_are_set_in_the_cgroup,
     namespaces::child_killed_for_memory_is_reported,
     mounts::mounts_nest_in_any_order,
@@ -134,6 +146,7 @@ pub const TESTS: &[Test] = tests![
     stopped::concurrent_starts_start_a_container_once,
     records::containers_with_unreadable_records_are_kept,
     records::running_container_without_a_record_runs_until_it_is_removed,
+    records::stopped_containers_move_to_a_new_cgroup_parent_and_running_ones_stay,
     records::start_is_recorded_even_without_its_time,
     records::containers_can_be_used_after_the_data_root_was_moved,
     full_disk::containers_survive_a_full_disk,

@@ -148,7 +148,11 @@ pub fn swap_quota_and_weight_are_set_in_the_cgroup(host: &TestHost) {
         dirs.iter().find_map(|dir| fs::read_to_string(dir.join(name)).ok()).unwrap().trim().to_owned()
     };
     assert_eq!(read("memory.memsw.limit_in_bytes"), (96 << 20).to_string());
-    assert_eq!(read("memory.soft_limit_in_bytes"), (32 << 20).to_string());
+    // Recent kernels accept the soft limit of version 1 and ignore it, which the parent cgroup shows.
+    let mut of_parent = dirs.iter().map(|dir| dir.with_file_name("memory.soft_limit_in_bytes"));
+    let of_parent = of_parent.find(|file| file.exists()).unwrap();
+    fs::write(&of_parent, (32 << 20).to_string()).unwrap();
+    assert_eq!(read("memory.soft_limit_in_bytes"), fs::read_to_string(of_parent).unwrap().trim());
     assert_eq!(read("memory.swappiness"), "7");
     assert!(read("memory.oom_control").starts_with("oom_kill_disable 1"));
     assert_eq!((read("cpu.cfs_quota_us"), read("cpu.cfs_period_us")), ("20000".into(), "50000".into()));
@@ -164,4 +168,23 @@ pub fn child_killed_for_memory_is_reported(host: &TestHost) {
     assert!(exit.oom_killed && output.contains("went on"), "{exit:?} {output}");
     assert_eq!(exit.code, 3);
     assert!(!host.output(&host.script("modest", "true")).0.oom_killed);
+}
+
+pub fn soft_limit_for_open_files_is_moderate(host: &TestHost) {
+    use nix::sys::resource::{Resource, getrlimit};
+    let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
+
+    let (_, output) = host.output(&host.script("default", "ulimit -Sn; ulimit -Hn"));
+
+    assert_eq!(output, format!("{}\n{hard}\n", hard.min(65_536)));
+}
+
+pub fn refused_ulimit_is_named(host: &TestHost) {
+    let ulimits = vec![Ulimit { name: "nofile".into(), soft: 1, hard: u64::MAX }];
+
+    let created =
+        host.runtime.block_on(host.handle().create(&Spec { ulimits, ..host.script("greedy", "true") }));
+
+    let error = created.unwrap_err().to_string();
+    assert!(error.contains("set ulimit nofile=1:-1") && error.contains("hard limit"), "{error}");
 }

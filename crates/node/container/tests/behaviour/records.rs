@@ -87,3 +87,22 @@ pub fn containers_can_be_used_after_the_data_root_was_moved(host: &TestHost) {
     host.start("moved");
     assert_eq!((host.wait("moved").code, host.log_text("moved").as_str()), (0, "words\n"));
 }
+
+pub fn stopped_containers_move_to_a_new_cgroup_parent_and_running_ones_stay(host: &TestHost) {
+    host.run(&host.script("running", "sleep 1000"));
+    host.define(&host.script("stopped", "sleep 1000"));
+    let (old, new) = (host.cgroup_parent(), format!("{}-new", host.cgroup_parent()));
+
+    host.drop_handle();
+    let config = container::Config { cgroup_parent: new.clone(), ..config(host.dir.path()) };
+    *host.containers.borrow_mut() = host.runtime.block_on(Containers::open(config)).unwrap();
+    host.start("stopped");
+
+    for (id, parent) in [("running", &old), ("stopped", &new)] {
+        let cgroups = fs::read_to_string(format!("/proc/{}/cgroup", host.pid(id))).unwrap();
+        assert!(cgroups.contains(&format!(":/{parent}/{id}\n")), "{cgroups}");
+        host.runtime.block_on(host.handle().pause(id)).unwrap();
+        host.remove(id);
+    }
+    crate::host::cgroups(&new).iter().for_each(|dir| fs::remove_dir(dir).unwrap());
+}

@@ -33,17 +33,20 @@ pub fn dangerous_system_calls_are_refused(host: &TestHost) {
     let root = run_probe(host, &probe(host, "root"));
     let user = run_probe(host, &Spec { user: "web".into(), ..probe(host, "user") });
 
+    let expected = |name: &str| match name {
+        "32-bit getpid" => "done",
+        "call of a future kernel" => "ENOSYS",
+        _ => "EPERM",
+    };
     for (name, outcome) in &root {
-        let expected: &[&str] = match name.as_str() {
-            name if OF_ROOT.contains(&name) => &["done"],
-            // PID 1 is the probe itself, which cannot trace itself.
-            "ptrace a stranger" => &["EPERM"],
-            _ => &["EPERM"],
-        };
-        assert!(expected.contains(&outcome.as_str()), "{name} of root: {outcome} {root:?}");
+        assert_eq!(
+            outcome,
+            if OF_ROOT.contains(&name.as_str()) { "done" } else { expected(name) },
+            "{name} of root"
+        );
     }
     for (name, outcome) in &user {
-        assert_eq!(outcome, "EPERM", "{name} of a user");
+        assert_eq!(outcome, expected(name), "{name} of a user");
     }
 }
 

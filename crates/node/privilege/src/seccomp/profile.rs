@@ -5,27 +5,19 @@
 
 use std::collections::BTreeMap;
 
-use libc::{BPF_JA, BPF_JEQ, BPF_JGE, BPF_JGT, BPF_JMP, sock_filter};
+use libc::sock_filter;
 use serde::Deserialize;
 
-use super::names::syscall_number;
-use super::{
-    ALLOW, ARCH_OFFSET, ARGS_OFFSET, ERRNO, NR_OFFSET, OWN_ARCH, RET_EPERM, and, instruction, jump, load, ret,
-};
+use super::abi::Architecture;
+use super::policy::{ALLOW, Comparison, ERRNO, LOG, Operator, Policy, TRACE};
+use super::program;
 use crate::capability::CapabilitySet;
 
 /// The longest program that the kernel accepts (`BPF_MAXINSNS`).
 const INSTRUCTIONS_MAX: usize = 4096;
-/// On x86-64, system calls of the x32 ABI have this bit set (`__X32_SYSCALL_BIT`).
-const X32_SYSCALL_BIT: u32 = 0x4000_0000;
 const ARGUMENTS: u32 = 6;
 
-#[cfg(target_arch = "x86_64")]
-const OWN_NAME: &str = "amd64";
-#[cfg(target_arch = "aarch64")]
-const OWN_NAME: &str = "arm64";
-
-/// The fields of a profile that this compiler evaluates. System calls of foreign architectures are always refused.
+/// The fields of a profile that this compiler evaluates.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Profile {
@@ -33,7 +25,20 @@ struct Profile {
     default_action: String,
     default_errno_ret: Option<u32>,
     #[serde(default)]
+    architectures: Option<Vec<String>>,
+    #[serde(default)]
+    arch_map: Option<Vec<ArchitectureGroup>>,
+    #[serde(default)]
     syscalls: Option<Vec<Rule>>,
+}
+
+/// The further interfaces that a profile covers on the hosts of one architecture.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ArchitectureGroup {
+    architecture: String,
+    #[serde(default)]
+    sub_architectures: Option<Vec<String>>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -63,7 +68,7 @@ struct Condition {
     min_kernel: Option<String>,
 }
 
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Argument {
     index: u32,
@@ -80,14 +85,7 @@ pub(super) struct RuleContext {
     pub capabilities: CapabilitySet,
     /// The major and minor version of the kernel.
     pub kernel: (u32, u32),
-}
-
-/// The actions for one system call.
-#[derive(Debug, Default)]
-struct SyscallActions {
-    /// Argument conditions with their actions, in the order of the profile.
-    conditional: Vec<(Vec<Argument>, u32)>,
-    unconditional: Option<u32>,
+    pub architecture: &'static Architecture,
 }
 
 /// Compiles a profile into a BPF program.
@@ -96,13 +94,14 @@ pub(super) fn compile(text: &str, context: RuleContext) -> Result<Vec<sock_filte
         serde_json::from_str(text).map_err(|error| format!("decoding seccomp profile failed: {error}"))?;
     let errno = profile.default_errno_ret;
     let default = action(&profile.default_action, errno)?;
-    let mut calls: BTreeMap<u32, SyscallActions> = BTreeMap::new();
+    let includes_32_bit = includes_32_bit(&profile, context.architecture);
+    let mut policy = Policy { default, calls: BTreeMap::new(), includes_32_bit };
     for rule in profile.syscalls.iter().flatten() {
         if applies(rule, context)? {
-            add_rule(rule, errno, &mut calls)?;
+            add_rule(rule, errno, &mut policy)?;
         }
     }
-    let program = assemble(default, &calls)?;
+    let program = program::compile(policy, context.architecture);
     if program.len() > INSTRUCTIONS_MAX {
         let length = program.len();
         return Err(format!(
@@ -112,6 +111,12 @@ pub(super) fn compile(text: &str, context: RuleContext) -> Result<Vec<sock_filte
     Ok(program)
 }
 
+fn includes_32_bit(profile: &Profile, host: &Architecture) -> bool {
+    let groups = profile.arch_map.iter().flatten().filter(|group| group.architecture == host.native.name);
+    let mapped = groups.flat_map(|group| group.sub_architectures.iter().flatten());
+    profile.architectures.iter().flatten().chain(mapped).any(|name| name == host.compat.name)
+}
+
 fn action(name: &str, errno: Option<u32>) -> Result<u32, String> {
     let data = errno.unwrap_or(libc::EPERM as u32) & 0xffff;
     Ok(match name {
@@ -119,8 +124,8 @@ fn action(name: &str, errno: Option<u32>) -> Result<u32, String> {
         "SCMP_ACT_KILL_PROCESS" => 0x8000_0000,
         "SCMP_ACT_TRAP" => 0x0003_0000,
         "SCMP_ACT_ERRNO" => ERRNO | data,
-        "SCMP_ACT_TRACE" => 0x7ff0_0000 | data,
-        "SCMP_ACT_LOG" => 0x7ffc_0000,
+        "SCMP_ACT_TRACE" => TRACE | data,
+        "SCMP_ACT_LOG" => LOG,
         "SCMP_ACT_ALLOW" => ALLOW,
         other => return Err(format!("invalid seccomp profile: action {other:?} is not supported")),
     })
@@ -135,8 +140,9 @@ fn applies(rule: &Rule, context: RuleContext) -> Result<bool, String> {
     let none = Condition::default();
     let (includes, excludes) =
         (rule.includes.as_ref().unwrap_or(&none), rule.excludes.as_ref().unwrap_or(&none));
-    let includes_own_arch =
-        |arches: &Option<Vec<String>>| arches.as_ref().map(|names| names.iter().any(|n| n == OWN_NAME));
+    let includes_own_arch = |arches: &Option<Vec<String>>| {
+        arches.as_ref().map(|names| names.iter().any(|n| n == context.architecture.name))
+    };
     let list = |names: &Option<Vec<String>>| names.clone().unwrap_or_default();
 
     let is_included = list(&includes.caps).iter().all(|name| capabilities.contains(name))
@@ -157,193 +163,64 @@ pub(super) fn parse_kernel_version(version: &str) -> Result<(u32, u32), String> 
     }
 }
 
-fn add_rule(
-    rule: &Rule,
-    default_errno: Option<u32>,
-    calls: &mut BTreeMap<u32, SyscallActions>,
-) -> Result<(), String> {
+fn add_rule<'a>(rule: &'a Rule, default_errno: Option<u32>, policy: &mut Policy<'a>) -> Result<(), String> {
     let names = rule.names.as_deref().unwrap_or_default();
     if !rule.name.is_empty() && !names.is_empty() {
         return Err("use either 'name' or 'names'".into());
     }
     let action = action(&rule.action, rule.errno_ret.or(default_errno))?;
-    let args = rule.args.as_deref().unwrap_or_default();
-    if let Some(invalid) = args.iter().find(|arg| arg.index >= ARGUMENTS) {
-        return Err(format!("invalid seccomp profile: a system call has no argument {}", invalid.index));
-    }
+    let args = rule.args.iter().flatten().map(comparison).collect::<Result<Vec<_>, _>>()?;
     // As in runc, conditions on the same argument are alternatives.
-    let repeats = |arg: &Argument| args.iter().filter(|other| other.index == arg.index).count() > 1;
-    let alternatives = match args {
+    let repeats = |arg: &Comparison| args.iter().filter(|other| other.index == arg.index).count() > 1;
+    let alternatives = match args.as_slice() {
         [] => Vec::new(),
-        args if args.iter().any(repeats) => args.iter().map(|arg| vec![arg.clone()]).collect(),
+        args if args.iter().any(repeats) => args.iter().map(|arg| vec![*arg]).collect(),
         args => vec![args.to_vec()],
     };
+    // Unknown names are no error: profiles list system calls of all architectures and of newer kernels.
     for name in names.iter().chain([&rule.name]) {
-        // Profiles list system calls of all architectures and of newer kernels.
-        let Some(number) = syscall_number(name) else { continue };
-        let actions = calls.entry(number).or_default();
         if args.is_empty() {
-            actions.unconditional.get_or_insert(action);
+            policy.add(name, action);
         }
-        actions.conditional.extend(alternatives.iter().map(|args| (args.clone(), action)));
+        let conditional = alternatives.iter().map(|args| (args.clone(), action));
+        policy.calls.entry(name).or_default().conditional.extend(conditional);
     }
     Ok(())
 }
 
-fn assemble(default: u32, calls: &BTreeMap<u32, SyscallActions>) -> Result<Vec<sock_filter>, String> {
-    let is_open = matches!(default & 0xffff_0000, ALLOW | 0x7ffc_0000 | 0x7ff0_0000);
-    let foreign = if is_open { RET_EPERM } else { default };
-    let mut program = vec![load(ARCH_OFFSET), jump(BPF_JEQ, OWN_ARCH, 1, 0), ret(foreign), load(NR_OFFSET)];
-    program.extend([jump(BPF_JGE, X32_SYSCALL_BIT, 0, 1), ret(foreign)]);
-    for (number, actions) in calls.iter().filter(|(_, actions)| !actions.conditional.is_empty()) {
-        let mut body = Vec::new();
-        for (args, action) in &actions.conditional {
-            body.extend(compile_rule(args, *action)?);
-        }
-        body.push(ret(actions.unconditional.unwrap_or(default)));
-        program.extend([jump(BPF_JEQ, *number, 1, 0), skip(body.len())]);
-        program.extend(body);
+fn comparison(arg: &Argument) -> Result<Comparison, String> {
+    let Argument { index, value, value_two, ref op } = *arg;
+    if index >= ARGUMENTS {
+        return Err(format!("invalid seccomp profile: a system call has no argument {index}"));
     }
-    for (first, last, action) in ranges(default, calls) {
-        // The ranges are in ascending order: a number below this range is in a gap.
-        program.extend([
-            jump(BPF_JGE, first, 1, 0),
-            ret(default),
-            jump(BPF_JGE, last + 1, 1, 0),
-            ret(action),
-        ]);
-    }
-    program.push(ret(default));
-    Ok(program)
-}
-
-/// Merges consecutive system calls with the same action into ascending ranges.
-fn ranges(default: u32, calls: &BTreeMap<u32, SyscallActions>) -> Vec<(u32, u32, u32)> {
-    let mut merged: Vec<(u32, u32, u32)> = Vec::new();
-    for (number, actions) in calls {
-        let SyscallActions { conditional, unconditional: Some(action) } = actions else { continue };
-        if !conditional.is_empty() || *action == default {
-            continue;
-        }
-        match merged.last_mut() {
-            Some((_, last, last_action)) if *number == *last + 1 && action == last_action => *last = *number,
-            _ => merged.push((*number, *number, *action)),
-        }
-    }
-    merged
-}
-
-fn skip(instructions: usize) -> sock_filter {
-    instruction(BPF_JMP | BPF_JA, u32::try_from(instructions).unwrap_or(u32::MAX), 0, 0)
-}
-
-/// A symbolic jump target.
-#[derive(Clone, Copy)]
-enum JumpTarget {
-    Next,
-    /// The end of this comparison: the argument matches.
-    Matched,
-    /// The end of the rule: it does not apply.
-    Mismatch,
-}
-
-/// An instruction with symbolic jump targets.
-enum SymbolicInstruction {
-    Plain(sock_filter),
-    Compare { test: u32, value: u32, if_true: JumpTarget, if_false: JumpTarget },
-}
-
-/// Compiles a rule: returns the action if all arguments match, falls through otherwise.
-fn compile_rule(args: &[Argument], action: u32) -> Result<Vec<sock_filter>, String> {
-    let tests = args.iter().map(comparison).collect::<Result<Vec<_>, _>>()?;
-    let total: usize = tests.iter().map(Vec::len).sum::<usize>() + 1;
-    let mut program = Vec::with_capacity(total);
-    for test in tests {
-        let test_end = program.len() + test.len();
-        for step in test {
-            let position = program.len() + 1;
-            let distance = |target: JumpTarget| match target {
-                JumpTarget::Next => 0,
-                JumpTarget::Matched => test_end - position,
-                JumpTarget::Mismatch => total - position,
-            };
-            program.push(match step {
-                SymbolicInstruction::Plain(instruction) => instruction,
-                SymbolicInstruction::Compare { test, value, if_true, if_false } => {
-                    // A rule has at most six arguments with six instructions each, which an 8-bit jump offset can
-                    // skip.
-                    jump(test, value, distance(if_true) as u8, distance(if_false) as u8)
-                }
-            });
-        }
-    }
-    program.push(ret(action));
-    Ok(program)
-}
-
-/// Compiles a comparison of a 64-bit argument, which BPF can only load in two 32-bit halves.
-fn comparison(arg: &Argument) -> Result<Vec<SymbolicInstruction>, String> {
-    use JumpTarget::{Matched, Mismatch, Next};
-
-    let low_at = ARGS_OFFSET + 8 * arg.index;
-    let halves = |value: u64| ((value >> 32) as u32, value as u32);
-    let (high, low) = halves(arg.value);
-    let load = |offset| SymbolicInstruction::Plain(load(offset));
-    let is = |test, value, if_true, if_false| SymbolicInstruction::Compare { test, value, if_true, if_false };
-    let ordered = |above: (JumpTarget, JumpTarget), last: (u32, JumpTarget, JumpTarget)| {
-        vec![
-            load(low_at + 4),
-            is(if matches!(above.0, Matched) { BPF_JGT } else { BPF_JGE }, high, above.0, above.1),
-            is(BPF_JEQ, high, Next, Mismatch),
-            load(low_at),
-            is(last.0, low, last.1, last.2),
-        ]
-    };
-    Ok(match arg.op.as_str() {
-        "SCMP_CMP_EQ" => {
-            vec![
-                load(low_at + 4),
-                is(BPF_JEQ, high, Next, Mismatch),
-                load(low_at),
-                is(BPF_JEQ, low, Next, Mismatch),
-            ]
-        }
-        "SCMP_CMP_NE" => {
-            vec![
-                load(low_at + 4),
-                is(BPF_JEQ, high, Next, Matched),
-                load(low_at),
-                is(BPF_JEQ, low, Mismatch, Next),
-            ]
-        }
-        "SCMP_CMP_GT" => ordered((Matched, Next), (BPF_JGT, Next, Mismatch)),
-        "SCMP_CMP_GE" => ordered((Matched, Next), (BPF_JGE, Next, Mismatch)),
-        "SCMP_CMP_LT" => ordered((Next, Matched), (BPF_JGE, Mismatch, Next)),
-        "SCMP_CMP_LE" => ordered((Next, Matched), (BPF_JGT, Mismatch, Next)),
-        "SCMP_CMP_MASKED_EQ" => {
-            let (high_data, low_data) = halves(arg.value_two);
-            vec![
-                load(low_at + 4),
-                SymbolicInstruction::Plain(and(high)),
-                is(BPF_JEQ, high_data, Next, Mismatch),
-                load(low_at),
-                SymbolicInstruction::Plain(and(low)),
-                is(BPF_JEQ, low_data, Next, Mismatch),
-            ]
-        }
+    let (operator, value) = match op.as_str() {
+        "SCMP_CMP_EQ" => (Operator::Equal { mask: u64::MAX }, value),
+        "SCMP_CMP_MASKED_EQ" => (Operator::Equal { mask: value }, value_two),
+        "SCMP_CMP_NE" => (Operator::NotEqual, value),
+        "SCMP_CMP_GT" => (Operator::Greater, value),
+        "SCMP_CMP_GE" => (Operator::GreaterOrEqual, value),
+        "SCMP_CMP_LT" => (Operator::Less, value),
+        "SCMP_CMP_LE" => (Operator::LessOrEqual, value),
         other => return Err(format!("invalid seccomp profile: operator {other:?} is not supported")),
-    })
+    };
+    Ok(Comparison { index, operator, value })
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::abi::{AMD64, HOST};
+    use super::super::policy::{RET_ENOSYS, RET_EPERM};
     use super::super::tests::Call;
     use super::*;
 
     const EINVAL: u32 = ERRNO | 22;
 
     fn circumstances() -> RuleContext {
-        RuleContext { capabilities: CapabilitySet::for_container(&[], &[], false).unwrap(), kernel: (5, 10) }
+        RuleContext {
+            capabilities: CapabilitySet::for_container(&[], &[], false).unwrap(),
+            kernel: (5, 10),
+            architecture: HOST,
+        }
     }
 
     fn compiled(rules: &str) -> Vec<sock_filter> {
@@ -443,6 +320,46 @@ mod tests {
         assert_eq!(verdict(Call::new(libc::SYS_fchmod)), RET_EPERM);
         assert_eq!(verdict(Call::new(libc::SYS_fchmod | 0x4000_0000)), RET_EPERM);
         assert_eq!(verdict(Call { arch: 0x4000_0003, ..Call::new(15) }), RET_EPERM);
+    }
+
+    #[test]
+    fn calls_that_are_newer_than_the_profile_are_not_implemented() {
+        let rules = r#"{"names":["read","openat2"],"action":"SCMP_ACT_ALLOW"}"#;
+        let open = format!(r#"{{"defaultAction":"SCMP_ACT_ALLOW","syscalls":[{rules}]}}"#);
+
+        check(rules, Call::new(libc::SYS_close_range), RET_EPERM);
+        check(rules, Call::new(libc::SYS_faccessat2), RET_ENOSYS);
+        assert_eq!(Call::new(libc::SYS_faccessat2).verdict(&compile(&open, circumstances()).unwrap()), ALLOW);
+    }
+
+    #[test]
+    fn rules_apply_to_32_bit_programs_if_the_profile_lists_them() {
+        let verdict = |architectures: &str, name, argument| {
+            let text = format!(
+                r#"{{"defaultAction":"SCMP_ACT_ALLOW",{architectures},"syscalls":[
+                {{"names":["bind","shmget"],"action":"SCMP_ACT_ERRNO","errnoRet":22}},
+                {{"names":["socket"],"action":"SCMP_ACT_ERRNO","errnoRet":22,"args":[{{"index":0,"value":40,"op":"SCMP_CMP_EQ"}}]}}]}}"#
+            );
+            let program = compile(&text, RuleContext { architecture: &AMD64, ..circumstances() }).unwrap();
+            Call::named(&AMD64.compat, name, argument).verdict(&program)
+        };
+        let listed = r#""architectures":["SCMP_ARCH_X86_64","SCMP_ARCH_X86"]"#;
+        let mapped =
+            r#""archMap":[{"architecture":"SCMP_ARCH_X86_64","subArchitectures":["SCMP_ARCH_X86"]}]"#;
+
+        assert_eq!(verdict(r#""architectures":["SCMP_ARCH_X86_64"]"#, "read", 0), RET_EPERM);
+        for (name, argument, expected) in [
+            ("read", 0, ALLOW),
+            ("socket", 2, ALLOW),
+            ("socket", 1 << 32 | 40, EINVAL),
+            // The operations socket, bind and connect, and shmget with a version.
+            ("socketcall", 1, EINVAL),
+            ("socketcall", 2, EINVAL),
+            ("socketcall", 3, ALLOW),
+            ("ipc", 1 << 16 | 23, EINVAL),
+        ] {
+            assert_eq!([listed, mapped].map(|text| verdict(text, name, argument)), [expected; 2], "{name}");
+        }
     }
 
     #[test]
