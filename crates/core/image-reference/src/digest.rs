@@ -1,87 +1,162 @@
-//! SHA-256 digests, which identify images, layers and blobs.
+//! Digests, which identify images, layers and blobs.
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use sha2::{Digest as _, Sha256};
+use sha2::{Digest as _, Sha256, Sha512};
 
-/// A SHA-256 digest, displayed as `sha256:<64 hex digits>`.
+/// A digest, displayed as `sha256:<64 hex digits>` or `sha512:<128 hex digits>`.
+///
+/// Content that Drover creates has SHA-256 digests, and only those are used between nodes. SHA-512 occurs in images of
+/// other tools.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Digest([u8; 32]);
+pub struct Digest(Hash);
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+enum Hash {
+    Sha256([u8; 32]),
+    Sha512([u8; 64]),
+}
 
 /// An error of parsing a digest.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ParseError {
     #[error("invalid digest {0:?}: expected sha256 followed by a colon and 64 hex digits")]
     Malformed(String),
-    /// The algorithm is known, but not SHA-256.
-    #[error("unsupported digest algorithm in {0:?}: only sha256 is supported")]
+    /// The algorithm is known, but not implemented.
+    #[error("unsupported digest algorithm in {0:?}: use sha256")]
     Unsupported(String),
 }
 
 impl Digest {
-    /// Computes the digest of a byte slice.
+    /// Computes the SHA-256 digest of a byte slice.
     pub fn of(bytes: &[u8]) -> Self {
-        Self(Sha256::digest(bytes).into())
+        Self(Hash::Sha256(Sha256::digest(bytes).into()))
     }
 
     /// Returns the digest of the data that was written to a hasher.
     pub fn from_hasher(hasher: Sha256) -> Self {
-        Self(hasher.finalize().into())
+        Self(Hash::Sha256(hasher.finalize().into()))
     }
 
-    /// Returns the digest with these 32 bytes, or `None` if there are fewer or more.
+    /// Returns the SHA-256 digest with these 32 bytes, or `None` if there are fewer or more.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        bytes.try_into().ok().map(Self)
+        bytes.try_into().ok().map(Hash::Sha256).map(Self)
     }
 
-    /// Returns the 32 bytes.
-    pub fn as_bytes(&self) -> &[u8; 32] {
-        &self.0
+    /// Parses the 64 lower-case hex digits of a SHA-256 digest.
+    pub fn from_hex(text: &str) -> Option<Self> {
+        decode_hex(text).map(Hash::Sha256).map(Self)
     }
 
-    /// Returns the 64 hex digits, without the algorithm.
+    /// Parses a digest, and refuses other algorithms than SHA-256.
+    pub fn parse_sha256(text: &str) -> Result<Self, ParseError> {
+        let digest: Self = text.parse()?;
+        if digest.is_sha256() { Ok(digest) } else { Err(ParseError::Unsupported(text.to_owned())) }
+    }
+
+    pub fn is_sha256(&self) -> bool {
+        matches!(self.0, Hash::Sha256(_))
+    }
+
+    /// Returns the name of the algorithm, such as `sha256`.
+    pub fn algorithm(&self) -> &'static str {
+        match self.0 {
+            Hash::Sha256(_) => "sha256",
+            Hash::Sha512(_) => "sha512",
+        }
+    }
+
+    /// Returns a digester with the algorithm of this digest, to verify content.
+    pub fn digester(&self) -> Digester {
+        match self.0 {
+            Hash::Sha256(_) => Digester::default(),
+            Hash::Sha512(_) => Digester(Hasher::Sha512(Box::default())),
+        }
+    }
+
+    /// Computes the digest of a byte slice with the algorithm of this digest.
+    pub fn recompute(&self, bytes: &[u8]) -> Self {
+        let mut digester = self.digester();
+        digester.update(bytes);
+        digester.finish()
+    }
+
+    /// Returns the bytes, without the algorithm.
+    pub fn as_bytes(&self) -> &[u8] {
+        match &self.0 {
+            Hash::Sha256(bytes) => bytes,
+            Hash::Sha512(bytes) => bytes,
+        }
+    }
+
+    /// Returns the hex digits, without the algorithm.
     pub fn hex(&self) -> String {
-        hex::encode(self.0)
+        hex::encode(self.as_bytes())
     }
 
     /// Returns the first 12 hex digits, the short form of ids in the CLI.
     pub fn short(&self) -> String {
-        hex::encode(&self.0[..6])
+        hex::encode(&self.as_bytes()[..6])
+    }
+}
+
+/// Computes the digest of a stream; by default with SHA-256.
+#[derive(Debug, Clone)]
+pub struct Digester(Hasher);
+
+#[derive(Debug, Clone)]
+enum Hasher {
+    Sha256(Sha256),
+    Sha512(Box<Sha512>),
+}
+
+impl Default for Digester {
+    fn default() -> Self {
+        Self(Hasher::Sha256(Sha256::new()))
+    }
+}
+
+impl Digester {
+    pub fn update(&mut self, bytes: &[u8]) {
+        match &mut self.0 {
+            Hasher::Sha256(hasher) => hasher.update(bytes),
+            Hasher::Sha512(hasher) => hasher.update(bytes),
+        }
     }
 
-    /// Parses 64 lower-case hex digits.
-    pub fn from_hex(text: &str) -> Option<Self> {
-        let is_lower_hex = |byte: u8| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte);
-        if text.len() != 64 || !text.bytes().all(is_lower_hex) {
-            return None;
+    pub fn finish(self) -> Digest {
+        match self.0 {
+            Hasher::Sha256(hasher) => Digest::from_hasher(hasher),
+            Hasher::Sha512(hasher) => Digest(Hash::Sha512(hasher.finalize().into())),
         }
-        let mut bytes = [0; 32];
-        hex::decode_to_slice(text, &mut bytes).ok()?;
-        Some(Self(bytes))
     }
+}
+
+fn decode_hex<const N: usize>(text: &str) -> Option<[u8; N]> {
+    let mut bytes = [0; N];
+    hex::decode_to_slice(text, &mut bytes).ok()?;
+    (!text.bytes().any(|byte| byte.is_ascii_uppercase())).then_some(bytes)
 }
 
 impl FromStr for Digest {
     type Err = ParseError;
 
     fn from_str(text: &str) -> Result<Self, ParseError> {
-        let malformed = || ParseError::Malformed(text.to_owned());
-        let (algorithm, hex) = text.split_once(':').ok_or_else(malformed)?;
-        if matches!(algorithm, "sha512" | "sha384" | "blake3") {
-            return Err(ParseError::Unsupported(text.to_owned()));
-        }
-        if algorithm != "sha256" {
-            return Err(malformed());
-        }
-        Self::from_hex(hex).ok_or_else(malformed)
+        let hash = match text.split_once(':') {
+            Some(("sha256", hex)) => decode_hex(hex).map(Hash::Sha256),
+            Some(("sha512", hex)) => decode_hex(hex).map(Hash::Sha512),
+            Some(("sha384" | "blake3", _)) => return Err(ParseError::Unsupported(text.to_owned())),
+            Some(_) | None => None,
+        };
+        hash.map(Self).ok_or_else(|| ParseError::Malformed(text.to_owned()))
     }
 }
 
 impl fmt::Display for Digest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "sha256:{}", self.hex())
+        write!(f, "{}:{}", self.algorithm(), self.hex())
     }
 }
 
@@ -125,6 +200,20 @@ mod tests {
         for text in ["", "sha256", "sha256:", "sha256:zz", &format!("sha256:{}", "A".repeat(64)), "md5:00"] {
             assert!(matches!(text.parse::<Digest>(), Err(ParseError::Malformed(_))), "{text}");
         }
-        assert!(matches!("sha512:00".parse::<Digest>(), Err(ParseError::Unsupported(_))));
+        assert!(matches!("blake3:00".parse::<Digest>(), Err(ParseError::Unsupported(_))));
+    }
+
+    #[test]
+    fn sha512_digest_verifies_content_with_its_algorithm() {
+        let text = "sha512:cf83e1357eefb8bdf1542850d66d8007d620e4050b5715dc83f4a921d36ce9ce\
+                    47d0d13c5d85f2b0ff8318d2877eec2f63b931bd47417a81a538327af927da3e";
+
+        let digest: Digest = text.parse().unwrap();
+
+        assert_eq!(digest.to_string(), text);
+        assert_eq!(digest.recompute(b""), digest);
+        assert_ne!(digest.recompute(b"x"), digest);
+        assert!(matches!(Digest::parse_sha256(text), Err(ParseError::Unsupported(_))));
+        assert!(matches!(text[..71].parse::<Digest>(), Err(ParseError::Malformed(_))));
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! * [`Reference`]: the name of an image, parsed by the grammar of the distribution project and normalized as in Docker.
 //! * [`RepositoryName`] and [`Tag`]: the parts of such a name within a registry.
-//! * [`Digest`]: the SHA-256 digest that identifies content.
+//! * [`Digest`]: the digest that identifies content.
 //! * [`familiar`], [`familiar_name`] and [`without_digest`]: short forms for lists, where any text may stand.
 //!
 //! It only parses, compares and formats: it never contacts a registry, and does not know which images exist.
@@ -13,6 +13,6 @@ mod digest;
 mod reference;
 mod repository_name;
 
-pub use digest::{Digest, ParseError as DigestError};
+pub use digest::{Digest, Digester, ParseError as DigestError};
 pub use reference::{Error as ReferenceError, Reference, familiar, familiar_name, without_digest};
 pub use repository_name::{InvalidName, RepositoryName, Tag};

@@ -352,7 +352,7 @@ mod tests {
         refuse(&"ab".repeat(32), Error::LooksLikeId("ab".repeat(32)));
         refuse("https://x/Y", Error::Uppercase("/x/Y".into()));
         refuse(&format!("registry.example/{}", "b".repeat(256)), Error::TooLong);
-        refuse("nginx@sha512:00", Error::DigestAlgorithm);
+        refuse("nginx@blake3:00", Error::DigestAlgorithm);
         assert_eq!(
             "Nginx".parse::<Reference>().unwrap_err().to_string(),
             "invalid reference format: repository name (library/Nginx) must be lowercase"

@@ -55,7 +55,7 @@ impl ManifestReferenceId {
 
     fn of_name(name: &str) -> Self {
         let digest = Digest::of(name.as_bytes());
-        let half = digest.as_bytes().first_chunk().expect("a digest has 32 bytes");
+        let half = digest.as_bytes().first_chunk().expect("a digest has at least 32 bytes");
         Self::from_bits(u128::from_be_bytes(*half))
     }
 }

@@ -56,7 +56,7 @@ fn visit_digests(value: &Value, visit: &mut dyn FnMut(Digest, &Map<String, Value
                 match (name.as_str(), value) {
                     // `blobSum` is the field of Docker's first manifest format.
                     ("digest" | "blobSum", Value::String(text)) => {
-                        if let Ok(digest) = text.parse() {
+                        if let Ok(digest) = Digest::parse_sha256(text) {
                             visit(digest, fields);
                         }
                     }
@@ -142,8 +142,19 @@ pub(crate) fn check(content_type: Option<&str>, manifest: &[u8]) -> Result<Manif
     };
     if has_known_type(&media_type) {
         check_type(&media_type, &fields.media_type, manifest)?;
+        check_algorithms(manifest)?;
     }
-    Ok(ManifestRecord { media_type, subject: fields.subject.map(|subject| subject.digest) })
+    let subject = fields.subject.map(|subject| subject.digest).filter(Digest::is_sha256);
+    Ok(ManifestRecord { media_type, subject })
+}
+
+/// Refuses references to content that this registry cannot have, as it stores content by SHA-256.
+fn check_algorithms(manifest: &[u8]) -> Result<(), String> {
+    let document: Value = serde_json::from_slice(manifest).map_err(|error| error.to_string())?;
+    let lists = ["layers", "manifests"].into_iter().filter_map(|name| document[name].as_array());
+    let descriptors = lists.flatten().chain([&document["config"], &document["subject"]]);
+    let mut digests = descriptors.filter_map(|descriptor| descriptor["digest"].as_str());
+    digests.try_for_each(|text| Digest::parse_sha256(text).map(drop).map_err(|error| error.to_string()))
 }
 
 /// Refuses a manifest that could be read both as an image and as an index, as clients would disagree about its content.
@@ -165,6 +176,15 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn manifest_with_sha512_references_is_refused() {
+        let index = |digest: String| json!({ "schemaVersion": 2, "manifests": [{ "digest": digest }] });
+        let check = |digest: String| check(None, index(digest).to_string().as_bytes()).map(drop);
+
+        assert_eq!(check(Digest::of(b"").to_string()), Ok(()));
+        assert!(check(format!("sha512:{}", "0".repeat(128))).unwrap_err().contains("use sha256"));
+    }
 
     #[test]
     fn references_of_all_formats_are_found() {

@@ -93,7 +93,7 @@ pub(crate) async fn handle(
 }
 
 fn parse_digest(text: &str) -> Result<Digest, ApiError> {
-    let parsed = text.parse::<Digest>();
+    let parsed = Digest::parse_sha256(text);
     parsed.map_err(|error| ApiError::new(ErrorCode::DigestInvalid, error.to_string()))
 }
 

@@ -36,7 +36,7 @@ pub(super) async fn start(
     }
     let UploadQuery { digest, mount } = parse_query(&parts.uri)?;
     // An invalid digest starts an upload, as the specification demands.
-    if let Some(digest) = mount.and_then(|text| text.parse().ok())
+    if let Some(digest) = mount.and_then(|text| parse_digest(&text).ok())
         && registry.find(digest).await?.is_some()
     {
         return Ok(respond::created(repository, "blobs", digest));
