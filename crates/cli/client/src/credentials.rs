@@ -50,9 +50,12 @@ pub fn for_image(image: &str) -> RegistryAuth {
     image.parse::<Reference>().map(|reference| for_registry(reference.registry())).unwrap_or_default()
 }
 
-/// Returns the credentials for a registry. A configuration file that cannot be read counts as empty.
+/// Returns the credentials for a registry. `DOCKER_AUTH_CONFIG`, which CI systems set, takes precedence over the
+/// configuration file. If either cannot be read, it counts as empty.
 pub fn for_registry(registry: &str) -> RegistryAuth {
-    ConfigFile::load_user().map(|file| lookup(&file, registry)).unwrap_or_default()
+    let variable = std::env::var("DOCKER_AUTH_CONFIG").ok().and_then(|text| ConfigFile::parse(&text).ok());
+    let from_variable = variable.and_then(|config| lookup_in_auths(&config, &registry_key(registry)));
+    from_variable.or_else(|| Some(lookup(&ConfigFile::load_user()?, registry))).unwrap_or_default()
 }
 
 /// Returns the key under which a registry's credentials are stored.
@@ -67,7 +70,7 @@ pub fn registry_key(registry: &str) -> String {
 pub fn store(auth: &RegistryAuth) -> Result<CredentialStore, Error> {
     let mut file = ConfigFile::load_user_for_update()?;
     let key = &auth.serveraddress;
-    let Some(name) = file.helper_of(host_of(key)) else {
+    let Some(name) = file.helper_of(key) else {
         let secret = STANDARD.encode(format!("{}:{}", auth.username, auth.password));
         file.set(key, Some((secret, auth.identitytoken.clone())));
         return file.write().map(|path| CredentialStore::File(path.to_owned()));
@@ -88,10 +91,10 @@ pub fn erase(registry: &str) -> Result<bool, Error> {
     let mut file = ConfigFile::load_user_for_update()?;
     let key = registry_key(registry);
     let is_stored = !lookup(&file, registry).is_anonymous();
-    if let Some(name) = file.helper_of(host_of(&key)).filter(|_| is_stored) {
+    if let Some(name) = file.helper_of(&key).filter(|_| is_stored) {
         credential_helper::erase(&name, &key)?;
     }
-    for key in key_variants(&key) {
+    for key in keys_of(&file, &key) {
         file.set(&key, None);
     }
     file.write()?;
@@ -100,7 +103,7 @@ pub fn erase(registry: &str) -> Result<bool, Error> {
 
 fn lookup(file: &ConfigFile, registry: &str) -> RegistryAuth {
     let key = registry_key(registry);
-    if let Some(name) = file.helper_of(host_of(&key)) {
+    if let Some(name) = file.helper_of(&key) {
         let credential = credential_helper::get(&name, &key).ok().flatten();
         if let Some((username, secret)) = credential {
             return match username.as_str() {
@@ -113,28 +116,24 @@ fn lookup(file: &ConfigFile, registry: &str) -> RegistryAuth {
             };
         }
     }
-    let entry = key_variants(&key).into_iter().find_map(|key| Some((file.get(&key)?, key)));
-    let Some(((auth, identitytoken), serveraddress)) = entry else { return RegistryAuth::default() };
-    let pair = STANDARD.decode(auth).ok().and_then(|pair| String::from_utf8(pair).ok()).unwrap_or_default();
-    let (username, password) = pair.trim_end_matches('\0').split_once(':').unwrap_or_default();
-    if username.is_empty() && identitytoken.is_empty() {
-        return RegistryAuth::default();
-    }
-    RegistryAuth {
-        username: username.to_owned(),
-        password: password.to_owned(),
-        serveraddress,
-        identitytoken,
-        registrytoken: String::new(),
-    }
+    lookup_in_auths(file, &key).unwrap_or_default()
 }
 
-/// Returns the keys under which a registry may be stored in the file.
-fn key_variants(key: &str) -> Vec<String> {
-    match key {
-        DOCKER_HUB => vec![DOCKER_HUB.to_owned()],
-        host => vec![host.to_owned(), format!("https://{host}"), format!("http://{host}")],
-    }
+/// Returns the credentials that a file has itself.
+fn lookup_in_auths(file: &ConfigFile, key: &str) -> Option<RegistryAuth> {
+    // Entries are empty if a helper has their credentials.
+    let is_set = |auth: &RegistryAuth| {
+        [&auth.username, &auth.identitytoken, &auth.registrytoken].iter().any(|text| !text.is_empty())
+    };
+    keys_of(file, key).into_iter().filter_map(|key| file.get(&key)).find(is_set)
+}
+
+/// Returns the keys of a file that stand for a registry, with any scheme and path. The exact one is the first.
+fn keys_of(file: &ConfigFile, key: &str) -> Vec<String> {
+    let mut keys: Vec<String> =
+        file.auth_keys().filter(|other| registry_key(other) == key).cloned().collect();
+    keys.sort_by_key(|other| other != key);
+    keys
 }
 
 /// Returns the host of a registry's address.
@@ -160,6 +159,26 @@ mod tests {
         assert_eq!(lookup(&file, "docker.io").username, "hub");
         assert!(lookup(&file, "other.example").is_anonymous());
         assert_eq!(lookup(&ConfigFile::parse("").unwrap(), "docker.io").to_header(), "e30=");
+    }
+
+    #[test]
+    fn entries_are_found_in_all_forms() {
+        for (registry, entries) in [
+            ("a.lan:5000", r#""a.lan:5000": {"username": "u", "password": "p"}"#),
+            ("a.lan:5000", r#""https://a.lan:5000/v1/": {"auth": "dTpw"}"#),
+            ("a.lan", r#""a.lan": {}, "http://a.lan/": {"auth": "dTpw"}"#),
+            ("z.lan", r#""https://z.lan": {"auth": "eDp5"}, "z.lan": {"auth": "dTpw"}"#),
+            ("docker.io", r#""docker.io": {"auth": "dTpw"}"#),
+        ] {
+            let file = ConfigFile::parse(&format!("\u{feff}{{\"auths\": {{{entries}}}}}")).unwrap();
+
+            let auth = lookup(&file, registry);
+
+            assert_eq!((auth.username.as_str(), auth.password.as_str()), ("u", "p"), "{entries}");
+            assert!(lookup(&file, "a.lan:5001").is_anonymous(), "{entries}");
+        }
+        let token = ConfigFile::parse(r#"{"auths": {"a.lan": {"registrytoken": "t"}}}"#).unwrap();
+        assert_eq!(lookup(&token, "a.lan").registrytoken, "t");
     }
 
     #[test]

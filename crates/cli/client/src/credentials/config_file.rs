@@ -4,10 +4,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use atomic_file::SyncMode;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use engine_json::RegistryAuth;
 use serde::Serialize as _;
 use serde_json::{Map, Value, json};
 
-use super::Error;
+use super::{Error, registry_key};
 
 /// The user's configuration file, `~/.docker/config.json`. Settings that Drover does not know are preserved.
 #[derive(Debug, Clone)]
@@ -39,6 +42,8 @@ impl ConfigFile {
     }
 
     pub(super) fn parse(text: &str) -> serde_json::Result<Self> {
+        // Some editors write a byte order mark.
+        let text = text.trim_start_matches('\u{feff}');
         let fields = if text.trim().is_empty() { Map::new() } else { serde_json::from_str(text)? };
         Ok(Self { path: PathBuf::new(), fields })
     }
@@ -49,17 +54,32 @@ impl ConfigFile {
     }
 
     /// Returns the credential helper of a registry, if one is configured.
-    pub(super) fn helper_of(&self, host: &str) -> Option<String> {
-        let host_helper =
-            self.fields.get("credHelpers").and_then(|helpers| helpers.get(host)).and_then(Value::as_str);
-        host_helper.or_else(|| self.string("credsStore")).filter(|name| !name.is_empty()).map(str::to_owned)
+    pub(super) fn helper_of(&self, registry: &str) -> Option<String> {
+        let key = registry_key(registry);
+        let helpers = self.fields.get("credHelpers").and_then(Value::as_object);
+        let other_form =
+            || helpers?.iter().find(|(other, _)| registry_key(other) == key).map(|(_, name)| name);
+        let own = helpers.and_then(|helpers| helpers.get(&key)).or_else(other_form).and_then(Value::as_str);
+        own.or_else(|| self.string("credsStore")).filter(|name| !name.is_empty()).map(str::to_owned)
     }
 
-    /// Returns the encoded user and password and the identity token of a registry.
-    pub(super) fn get(&self, key: &str) -> Option<(String, String)> {
+    /// Returns the keys of `auths`.
+    pub(super) fn auth_keys(&self) -> impl Iterator<Item = &String> {
+        self.fields.get("auths").and_then(Value::as_object).into_iter().flat_map(Map::keys)
+    }
+
+    /// Returns the credentials below a key of `auths`. The encoded user and password take precedence over plain ones.
+    pub(super) fn get(&self, key: &str) -> Option<RegistryAuth> {
         let entry = self.fields.get("auths")?.get(key)?;
         let text = |name: &str| entry.get(name).and_then(Value::as_str).unwrap_or_default().to_owned();
-        Some((text("auth"), text("identitytoken")))
+        let pair = STANDARD.decode(text("auth").trim()).ok().and_then(|pair| String::from_utf8(pair).ok());
+        let (username, password) =
+            match pair.as_deref().and_then(|pair| pair.trim_end_matches('\0').split_once(':')) {
+                Some((username, password)) => (username.to_owned(), password.to_owned()),
+                None => (text("username"), text("password")),
+            };
+        let (identitytoken, registrytoken) = (text("identitytoken"), text("registrytoken"));
+        Some(RegistryAuth { username, password, serveraddress: key.to_owned(), identitytoken, registrytoken })
     }
 
     /// Sets or removes the encoded user and password and the identity token of a registry.
@@ -122,7 +142,7 @@ mod tests {
             .unwrap();
         let mut file = ConfigFile::load(path.clone()).unwrap();
 
-        file.set("b", Some(("Yg==".into(), "token".into())));
+        file.set("b", Some(("dTpw".into(), "token".into())));
         file.set("a", None);
         file.write().unwrap();
 
@@ -130,7 +150,8 @@ mod tests {
         assert_eq!(loaded.string("psFormat"), Some("x"));
         assert_eq!(loaded.string("detachKeys"), Some("ctrl-a"));
         assert_eq!(loaded.get("a"), None);
-        assert_eq!(loaded.get("b"), Some(("Yg==".into(), "token".into())));
+        let auth = loaded.get("b").unwrap();
+        assert_eq!([auth.username, auth.password, auth.identitytoken], ["u", "p", "token"]);
         assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
         assert_eq!(std::fs::read_dir(path.parent().unwrap()).unwrap().count(), 1);
     }
@@ -155,5 +176,7 @@ mod tests {
         assert_eq!(file.helper_of("a.example").as_deref(), Some("one"));
         assert_eq!(file.helper_of("b.example").as_deref(), Some("all"));
         assert_eq!(ConfigFile::parse("{}").unwrap().helper_of("a"), None);
+        let hub = ConfigFile::parse(r#"{"credHelpers":{"https://index.docker.io/v1/":"hub"}}"#).unwrap();
+        assert_eq!(hub.helper_of("docker.io").as_deref(), Some("hub"));
     }
 }
