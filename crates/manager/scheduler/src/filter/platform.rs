@@ -46,10 +46,10 @@ impl Filter for Platforms {
 
 fn is_compatible(requested: &Platform, available: &Platform) -> bool {
     let has_os = requested.os.is_empty() || requested.os.eq_ignore_ascii_case(&available.os);
-    let is_any_architecture = requested.architecture.is_empty();
-    has_os
-        && (is_any_architecture
-            || architecture(&requested.architecture) == architecture(&available.architecture))
+    let (requested, available) =
+        (architecture(&requested.architecture), architecture(&available.architecture));
+    // All amd64 processors run programs for 386, but not all arm64 processors those for arm.
+    has_os && (requested.is_empty() || requested == available || (requested == "386" && available == "amd64"))
 }
 
 /// Returns the canonical name of an architecture.

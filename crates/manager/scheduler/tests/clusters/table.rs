@@ -281,6 +281,7 @@ mod filtering {
         let error = "unsupported platform on 1 node";
         refuses("", "arch=aarch64", "platform=linux/arm64", error);
         refuses("arch=aarch64", "", "platform=linux/amd64", error);
+        refuses("arch=aarch64", "", "platform=linux/386", error);
         refuses("", "os=windows", "platform=windows/", error);
         refuses("", "arch=s390x", "platform=linux/s390x platform=linux/arm64", error);
         refuses("blank", "", "platform=/", error);
