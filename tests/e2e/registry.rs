@@ -2,7 +2,9 @@
 
 use std::fs;
 
-use crate::support::{DockerRegistry, Lab, Service, box_archive, broken_archives};
+use serde_json::json;
+
+use crate::support::{DockerRegistry, Lab, Service, box_archive, broken_archives, eventually};
 
 #[test]
 fn every_host_pulls_from_a_registry() {
@@ -32,6 +34,47 @@ fn every_host_pulls_from_a_registry() {
     images_of_one_name_are_told_apart(&lab, dir.path());
     broken_archives_are_refused(&lab, dir.path());
     lab.wait_until_clean();
+}
+
+#[test]
+fn images_of_docker_hub_come_from_a_mirror_and_info_shows_the_settings() {
+    let lab = Lab::start("mirror", 1, 0);
+    let dir = tempfile::tempdir().unwrap();
+    let mirror = format!("{}:5001", lab.address("m1"));
+    let _registry = DockerRegistry::start(&lab, "m1", &mirror, dir.path());
+    let source = format!("docker-archive:{}", box_archive(dir.path()).display());
+    let push = format!(
+        "skopeo --insecure-policy copy --dest-tls-verify=false {source} docker://{mirror}/library/box:1"
+    );
+    lab.sh("m1", &push).success();
+    // Nothing listens at the proxy, so that only the exceptions can be reached.
+    let proxy = "http://user:secret@127.0.0.1:9";
+    let settings = json!({
+        "registry-mirrors": [format!("http://{mirror}")],
+        "insecure-registries": ["192.0.2.0/24", "registry.invalid:5000"],
+        "proxies": { "http-proxy": proxy, "https-proxy": proxy, "no-proxy": mirror },
+    });
+    fs::write(lab.host_dir("m1").join("daemon.json"), settings.to_string()).unwrap();
+    lab.run_lab("kill", &["--daemon", "m1"]).success();
+    lab.run_lab("start", &["m1"]).success();
+    eventually(60, "the manager leads", || lab.leader("m1"));
+
+    let service = Service::create(&lab, "m1", "box", "box:1 sleep 1000");
+
+    service.wait_until_running(1);
+    lab.drover("m1", "service inspect box").prints(&["box:1@sha256:"]);
+    lab.docker("m1", "pull box:2").fails_with(&["through the proxy http://xxxxx:xxxxx@127.0.0.1:9"]);
+    for client in ["docker", "drover"] {
+        let info = lab.run_program("m1", client, "info").prints(&[
+            "HTTPS Proxy: http://xxxxx:xxxxx@127.0.0.1:9\n",
+            &format!("No Proxy: {mirror}\n"),
+            "  registry.invalid:5000\n",
+            "  192.0.2.0/24\n",
+            &format!("Registry Mirrors:\n  http://{mirror}/\n"),
+        ]);
+        assert!(!info.contains("secret"), "{info}");
+    }
+    service.remove();
 }
 
 fn unknown_images_are_refused(lab: &Lab) {

@@ -7,6 +7,7 @@ mod image;
 mod log;
 mod monitoring;
 mod network;
+mod registry_info;
 mod swarm;
 mod system;
 mod volume;

@@ -102,7 +102,7 @@ impl System for Engine {
             live_restore_enabled: true,
             warnings: (!warnings.is_empty()).then_some(warnings),
             security_options: words(&["name=seccomp,profile=builtin"]),
-            ..json::Info::default()
+            ..super::registry_info::describe(self.images.registry_config())
         }
     }
 

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use archive::{LayerSink, Observer, Root};
 use registry::image_config::{ConfigFile, HistoryEntry, ImageConfig};
 use registry::manifest::parse_json;
-use registry::{Digest, Platform, Reference};
+use registry::{Digest, Digester, Platform, Reference};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
@@ -160,7 +160,8 @@ impl ImageStore {
                 Root::open(upper)?.pack_layer(mtime_max, &mut sink)?;
                 sink.0.flush().map_err(archive::Error::Write)
             });
-            let unpacked = unpack::layer(reader, files, skeleton, self.inner.config.limits);
+            let unpacked =
+                unpack::layer(reader, Digester::default(), files, skeleton, self.inner.config.limits);
             match (unpacked, packing.join()) {
                 (Ok(unpacked), Ok(Ok(()))) => Ok(unpacked),
                 // If unpacking has failed, packing has too, because nobody reads any more.
@@ -291,7 +292,7 @@ impl LayerSink for LayerHasher {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::Config;
+    use crate::config::Config;
 
     #[tokio::test]
     async fn equal_staged_images_end_independently() {

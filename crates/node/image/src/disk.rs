@@ -32,6 +32,12 @@ pub(crate) fn create_directory(path: &Path) -> Result<(), Error> {
     fs::create_dir_all(path).map_err(disk_error("create directory", path))
 }
 
+/// Writes everything in the file system of a directory to disk.
+pub(crate) fn sync_file_system(path: &Path) -> Result<(), Error> {
+    let directory = fs::File::open(path).map_err(disk_error("open", path))?;
+    nix::unistd::syncfs(&directory).map_err(|errno| disk_error("sync", path)(errno.into()))
+}
+
 /// Reads a file. Returns `None` if it does not exist.
 pub(crate) fn read_if_present(path: &Path) -> Result<Option<Vec<u8>>, Error> {
     match fs::read(path) {

@@ -59,6 +59,9 @@ pub enum Error {
     /// The image's manifest and configuration are inconsistent, or exceed a limit.
     #[error("image {name} is invalid: {reason}")]
     InvalidImage { name: String, reason: String },
+    /// The manifest describes something else than an image.
+    #[error("{name} is not a container image, but an artifact of the type {media_type}")]
+    Artifact { name: String, media_type: String },
     /// A change instruction of an import is invalid.
     #[error(transparent)]
     Change(#[from] registry::errors::ChangeError),
@@ -120,6 +123,7 @@ impl Error {
             | Self::PushByDigest
             | Self::LayerDigestMismatch { .. }
             | Self::InvalidImage { .. }
+            | Self::Artifact { .. }
             | Self::Change(_)
             | Self::Reference(_)
             | Self::Document(_) => ErrorKind::Invalid,
@@ -169,6 +173,7 @@ fn registry_error_kind(error: &registry::Error) -> ErrorKind {
         | RegistryError::Interrupted { .. }
         | RegistryError::UnexpectedResponse { .. } => ErrorKind::Unavailable,
         RegistryError::UntrustedCertificate { .. }
+        | RegistryError::ClientCertificateRequired { .. }
         | RegistryError::Corrupt { .. }
         | RegistryError::UnencryptedUrl { .. } => ErrorKind::Invalid,
         RegistryError::ReadCertificates { .. }

@@ -1,4 +1,4 @@
-//! Downloads of files that builds need, with the certificates and time limits for registries.
+//! Downloads of files that builds need, with the proxies, certificates and time limits for registries.
 
 use registry::{FileDownload, FileDownloadError};
 
@@ -7,6 +7,6 @@ use crate::store::ImageStore;
 impl ImageStore {
     /// Requests a file from an HTTP server.
     pub async fn download_file(&self, url: &str) -> Result<FileDownload, FileDownloadError> {
-        FileDownload::start(url, &self.inner.registry).await
+        FileDownload::start(url, self.registry_config()).await
     }
 }

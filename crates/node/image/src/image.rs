@@ -36,7 +36,7 @@ pub struct Image {
     /// The last time a container was created from the image, or the time at which it was added to the store.
     pub used_at: Option<SystemTime>,
     /// The directories of the unpacked layers, from the topmost to the lowest, for overlayfs's `lowerdir`. They are
-    /// unique, and there is at least one.
+    /// unique, and there is at least one. One of them may only have the metadata of directories.
     pub layers: Vec<PathBuf>,
     /// Ordered from the lowest layer to the topmost.
     pub history: Vec<HistoryEntry>,

@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use archive::{EntryKind, TarReader, TrailingData};
+use registry::image_config::ConfigFile;
 use registry::manifest::{self, DOCUMENT_BYTES_MAX, Descriptor, Document, parse_json};
-use registry::{Digest, Platform, Reference};
+use registry::{Digest, ManifestSearch, Platform, Reference};
 use serde::Deserialize;
 
 use crate::disk::StagingDirectory;
@@ -17,8 +18,6 @@ use crate::unpack::{self, CountingReader, LimitedReader, Limits, decompress};
 
 /// Limit for chains of links in an archive.
 const LINKS_MAX: usize = 8;
-/// Limit for nested indexes.
-const INDEX_DEPTH_MAX: usize = 4;
 
 /// An error of reading an image archive.
 #[derive(Debug, thiserror::Error)]
@@ -47,6 +46,13 @@ pub(crate) struct ArchivedImage {
     pub(crate) config: Vec<u8>,
     /// Ordered from the lowest layer to the topmost.
     pub(crate) layers: Vec<SpooledFile>,
+}
+
+/// The content of an entry of an index.
+enum OciEntry {
+    Image(ArchivedImage),
+    Index(Vec<Descriptor>),
+    Artifact,
 }
 
 /// The location of an archive's file.
@@ -153,40 +159,73 @@ impl Spool {
         let Document::Index(entries) = Document::parse("index.json", &self.document("index.json")?)? else {
             return Err(Error::NoImages);
         };
-        let is_other = |entry: &&Descriptor| {
-            entry.platform.as_ref().is_some_and(|platform| !host.can_run(&platform.platform()))
-        };
-        let is_attestation =
-            |entry: &&Descriptor| entry.annotations.contains_key("vnd.docker.reference.type");
-        let matching: Vec<&Descriptor> =
-            entries.iter().filter(|entry| !is_other(entry) && !is_attestation(entry)).collect();
-        if matching.is_empty() && !entries.is_empty() {
-            return Err(Error::NoPlatform(host.clone()));
+        let is_native =
+            |entry: &&Descriptor| entry.known_platform().is_none_or(|platform| host.can_run(&platform));
+        let mut images = Vec::new();
+        // Unlike those of nested indexes, these entries are separate images.
+        for entry in entries.iter().filter(|entry| entry.may_be_image()).filter(is_native) {
+            let image = match self.oci_entry(entry)? {
+                OciEntry::Image(image) => Some(image),
+                OciEntry::Index(nested) => {
+                    let image = self.select_image(host, nested)?;
+                    if image.is_none() {
+                        tracing::warn!(index = %entry.digest, "skipping an index without an image for {host}");
+                    }
+                    image
+                }
+                OciEntry::Artifact => None,
+            };
+            images.extend(
+                image.map(|image| ArchivedImage { names: image_name(entry).into_iter().collect(), ..image }),
+            );
         }
-        matching.into_iter().map(|entry| self.oci_image(entry, host, 0)).collect()
+        // One for a compatible architecture is better than none.
+        if images.is_empty() && !entries.is_empty() {
+            images.push(self.select_image(host, entries)?.ok_or_else(|| Error::NoPlatform(host.clone()))?);
+        }
+        Ok(images)
     }
 
-    fn oci_image(&self, entry: &Descriptor, host: &Platform, depth: usize) -> Result<ArchivedImage, Error> {
-        let names = image_name(entry).into_iter().collect();
-        let manifest = match Document::parse(&entry.digest.to_string(), &self.blob(entry)?)? {
-            Document::Manifest(manifest) => manifest,
-            Document::Index(_) if depth >= INDEX_DEPTH_MAX => return Err(Error::NoPlatform(host.clone())),
-            Document::Index(entries) => {
-                let selected =
-                    host.select_manifest(&entries).ok_or_else(|| Error::NoPlatform(host.clone()))?;
-                let inner = self.oci_image(selected, host, depth + 1)?;
-                return Ok(ArchivedImage { names, ..inner });
+    /// Returns the best image of an index for this host.
+    fn select_image(
+        &self,
+        host: &Platform,
+        entries: Vec<Descriptor>,
+    ) -> Result<Option<ArchivedImage>, Error> {
+        let mut search = ManifestSearch::new(host, entries);
+        while let Some(entry) = search.next() {
+            match self.oci_entry(&entry)? {
+                OciEntry::Image(image) => {
+                    let config: ConfigFile = parse_json("image configuration", &image.config)?;
+                    if search.accepts(&entry, &config.platform()) {
+                        return Ok(Some(image));
+                    }
+                }
+                OciEntry::Index(nested) => search.add(nested),
+                OciEntry::Artifact => {}
             }
+        }
+        Ok(None)
+    }
+
+    fn oci_entry(&self, entry: &Descriptor) -> Result<OciEntry, Error> {
+        let manifest = match Document::parse(&entry.digest.to_string(), &self.blob(entry)?)? {
+            Document::Index(entries) => return Ok(OciEntry::Index(entries)),
+            Document::Manifest(manifest) if manifest.is_artifact() => return Ok(OciEntry::Artifact),
+            Document::Manifest(manifest) => manifest,
         };
-        let layers: Result<Vec<SpooledFile>, Error> =
-            manifest.layers.iter().map(|layer| self.find(&blob_name(layer.digest))).collect();
-        Ok(ArchivedImage { names, config: self.blob(&manifest.config)?, layers: layers? })
+        let config = self.blob(&manifest.config)?;
+        let parsed: ConfigFile = parse_json("image configuration", &config)?;
+        let layers = manifest.rootfs_layers(parsed.rootfs.diff_ids.len());
+        let layers =
+            layers.iter().map(|layer| self.find(&blob_name(layer.digest))).collect::<Result<_, _>>()?;
+        Ok(OciEntry::Image(ArchivedImage { names: image_name(entry).into_iter().collect(), config, layers }))
     }
 
     fn blob(&self, descriptor: &Descriptor) -> Result<Vec<u8>, Error> {
         let name = blob_name(descriptor.digest);
         let bytes = self.document(&name)?;
-        let actual = Digest::of(&bytes);
+        let actual = descriptor.digest.recompute(&bytes);
         if actual == descriptor.digest { Ok(bytes) } else { Err(Error::Damaged { name, actual }) }
     }
 
@@ -241,8 +280,9 @@ fn write_file(path: &Path, stream: &mut impl Read, buffer: &mut [u8]) -> Result<
     }
 }
 
-fn blob_name(digest: Digest) -> String {
-    format!("blobs/sha256/{}", digest.hex())
+/// Returns the path of a blob in an OCI image layout.
+pub(crate) fn blob_name(digest: Digest) -> String {
+    format!("blobs/{}/{}", digest.algorithm(), digest.hex())
 }
 
 /// Resolves the target of a symbolic link. Targets outside the archive do not match any file.

@@ -3,33 +3,18 @@
 use bytes::Bytes;
 use futures_util::TryStreamExt;
 use registry::image_config::ConfigFile;
-use registry::manifest::{
-    DOCUMENT_BYTES_MAX, Descriptor, Document, Manifest, OCI_CONFIG, media_type_of, parse_json,
-};
-use registry::{Access, Auth, Digest, Platform, Reference, Repository};
+use registry::manifest::{DOCUMENT_BYTES_MAX, Descriptor, Document, Manifest, parse_json};
+use registry::{Auth, Digest, ManifestSearch, Platform, PullSource, Reference};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
-use tokio::sync::OnceCell;
 
 use crate::error::Error;
-use crate::peers::{ContentSource, Fallback};
+use crate::peers::{self, ContentSource, Fallback};
 use crate::store::{ImageStore, UnpackTasks};
-
-/// Metadata of an image in a registry, as in the Engine API's `/distribution/NAME/json`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DistributionInfo {
-    /// The media type of the manifest or index.
-    pub media_type: String,
-    /// The digest of the manifest or index.
-    pub digest: Digest,
-    /// The size of the manifest or index.
-    pub size_bytes: u64,
-    pub platforms: Vec<Platform>,
-}
 
 /// An image that is being pulled.
 pub(crate) struct ImageSource {
-    pub(crate) registry: ImageRegistry,
+    pub(crate) registry: PullSource,
     /// The digest by which the image is known: that of the index if there is one, else of the manifest or, for images
     /// that were never in a registry, of the configuration.
     pub(crate) digest: Digest,
@@ -56,26 +41,6 @@ impl LayerSource {
     }
 }
 
-/// The registry of an image. The connection is only opened if other nodes lack content.
-pub(crate) struct ImageRegistry {
-    pub(crate) name: Reference,
-    auth: Option<Auth>,
-    config: registry::Config,
-    repository: OnceCell<Repository>,
-}
-
-impl ImageRegistry {
-    fn new(name: &Reference, auth: Option<&Auth>, config: &registry::Config) -> Self {
-        let (name, auth, config) = (name.clone(), auth.cloned(), config.clone());
-        Self { name, auth, config, repository: OnceCell::new() }
-    }
-
-    pub(crate) async fn repository(&self) -> Result<&Repository, registry::Error> {
-        let connect = || Repository::connect(&self.name, Access::Pull, self.auth.as_ref(), &self.config);
-        self.repository.get_or_try_init(connect).await
-    }
-}
-
 /// The top-level fields by which an image configuration differs from a manifest.
 #[derive(Deserialize)]
 struct DocumentKind {
@@ -93,16 +58,12 @@ impl ImageStore {
         auth: Option<&Auth>,
         platform: Option<&Platform>,
     ) -> Result<ImageSource, Error> {
-        let registry = ImageRegistry::new(name, auth, &self.inner.registry);
+        let registry = PullSource::new(name, auth, self.registry_config());
         if let Some(digest) = name.digest() {
-            let document = match self.read_from_nodes(digest).await {
-                Some(document) => document,
-                None => registry.repository().await?.get_manifest(None).await?.0,
-            };
+            let document = self.read_manifest(&registry, digest).await?;
             return self.resolve_document(registry, document, digest, platform).await;
         }
-        let resolved = async { registry.repository().await?.get_manifest(None).await };
-        match resolved.await {
+        match registry.get_manifest(None).await {
             Ok((document, digest)) => self.resolve_document(registry, document, digest, platform).await,
             Err(error) => {
                 let Some(id) = self.inner.config.peers.find_image(name).await else {
@@ -115,41 +76,9 @@ impl ImageStore {
         }
     }
 
-    /// Returns the digest of an image, and the platforms for which it is available. If the registry does not help, this
-    /// is the id of the image on this node or another.
-    pub async fn inspect_distribution(
-        &self,
-        name: &Reference,
-        auth: Option<&Auth>,
-    ) -> Result<DistributionInfo, Error> {
-        let registry = ImageRegistry::new(name, auth, &self.inner.registry);
-        let error = match describe_in_registry(&registry).await {
-            Ok(info) => return Ok(info),
-            Err(error) => error,
-        };
-        if let Some(image) = self.find(&name.to_string()) {
-            let (digest, platforms) = (image.id, vec![image.platform]);
-            let media_type = OCI_CONFIG.to_owned();
-            return Ok(DistributionInfo { media_type, digest, size_bytes: image.size_bytes, platforms });
-        }
-        let id = match name.digest() {
-            Some(digest) => Some(digest),
-            None => self.inner.config.peers.find_image(name).await,
-        };
-        let Some(id) = id else { return Err(error) };
-        let config = self.read_from_nodes(id).await.filter(|bytes| is_image_config(bytes)).ok_or(error)?;
-        let parsed: ConfigFile = parse_json("image configuration", &config)?;
-        Ok(DistributionInfo {
-            media_type: OCI_CONFIG.to_owned(),
-            digest: id,
-            size_bytes: config.len() as u64,
-            platforms: vec![parsed.platform()],
-        })
-    }
-
     /// Reads a manifest or configuration from another node, and verifies it.
-    async fn read_from_nodes(&self, digest: Digest) -> Option<Bytes> {
-        let mut request = self.inner.config.peers.request(digest, Fallback::None);
+    pub(crate) async fn read_from_nodes(&self, digest: Digest) -> Option<Bytes> {
+        let mut request = peers::request(&*self.inner.config.peers, digest, Fallback::None);
         loop {
             let mut stream = match request.next_source().await {
                 ContentSource::Node(content) => content.stream,
@@ -170,40 +99,55 @@ impl ImageStore {
 
     async fn resolve_document(
         &self,
-        registry: ImageRegistry,
+        registry: PullSource,
         document: Bytes,
         digest: Digest,
         platform: Option<&Platform>,
     ) -> Result<ImageSource, Error> {
-        let name = registry.name.familiar();
+        let name = registry.name().familiar();
         if is_image_config(&document) {
-            return self.complete_source(registry, digest, None, None, (digest, document), platform);
+            return self.complete_source(registry, digest, None, None, document, platform);
         }
-        let (index, manifest, bytes) = match Document::parse(&name, &document)? {
-            Document::Manifest(manifest) => (None, manifest, document),
-            Document::Index(manifests) => {
-                let (manifest, bytes) = self.select_manifest(&registry, &manifests, platform).await?;
-                (Some(document), manifest, bytes)
+        let (index, manifest, config) = match Document::parse(&name, &document)? {
+            Document::Manifest(manifest) => {
+                let config = self.read_config(&registry, &manifest).await?;
+                if manifest.is_artifact() && !is_image_config(&config) {
+                    return Err(Error::Artifact { name, media_type: manifest.config.media_type });
+                }
+                (None, (manifest, document), config)
+            }
+            Document::Index(entries) => {
+                let (manifest, config) = self.select_manifest(&registry, entries, platform).await?;
+                (Some(document), manifest, config)
             }
         };
-        let config = match self.read_from_nodes(manifest.config.digest).await {
-            Some(config) => config,
-            None => registry.repository().await?.get_small_blob(&manifest.config).await?.into(),
-        };
-        let id = manifest.config.digest;
-        self.complete_source(registry, digest, index, Some((manifest, bytes)), (id, config), platform)
+        self.complete_source(registry, digest, index, Some(manifest), config, platform)
+    }
+
+    async fn read_manifest(&self, registry: &PullSource, digest: Digest) -> Result<Bytes, Error> {
+        match self.read_from_nodes(digest).await {
+            Some(manifest) => Ok(manifest),
+            None => Ok(registry.get_manifest(Some(digest)).await?.0),
+        }
+    }
+
+    async fn read_config(&self, registry: &PullSource, manifest: &Manifest) -> Result<Bytes, Error> {
+        match self.read_from_nodes(manifest.config.digest).await {
+            Some(config) => Ok(config),
+            None => Ok(registry.get_small_blob(&manifest.config).await?.into()),
+        }
     }
 
     fn complete_source(
         &self,
-        registry: ImageRegistry,
+        registry: PullSource,
         digest: Digest,
         index: Option<Bytes>,
         manifest: Option<(Manifest, Bytes)>,
-        (id, config): (Digest, Bytes),
+        config: Bytes,
         platform: Option<&Platform>,
     ) -> Result<ImageSource, Error> {
-        let name = registry.name.familiar();
+        let name = registry.name().familiar();
         let parsed: ConfigFile = parse_json("image configuration", &config)?;
         let actual = parsed.platform();
         // An index has the platform beside the manifest, which was selected by it.
@@ -214,7 +158,9 @@ impl ImageStore {
         let diff_ids = parsed.rootfs.diff_ids;
         self.check_layer_count(&name, diff_ids.len())?;
         let (blobs, manifest) = match manifest {
-            Some((manifest, bytes)) => (manifest.layers.into_iter().map(Some).collect(), Some(bytes)),
+            Some((manifest, bytes)) => {
+                (manifest.rootfs_layers(diff_ids.len()).into_iter().map(Some).collect(), Some(bytes))
+            }
             None => (vec![None; diff_ids.len()], None),
         };
         if diff_ids.len() != blobs.len() {
@@ -225,28 +171,35 @@ impl ImageStore {
         }
         let layers = diff_ids.into_iter().zip(blobs).map(|(diff_id, blob)| LayerSource { diff_id, blob });
         let (layers, unpack_tasks) = (layers.collect(), UnpackTasks::default());
+        // The id is a SHA-256 digest, whatever algorithm the manifest uses.
+        let id = Digest::of(&config);
         Ok(ImageSource { registry, digest, index, manifest, id, config, layers, unpack_tasks })
     }
 
+    /// Returns the best manifest of an index, and its configuration.
     async fn select_manifest(
         &self,
-        registry: &ImageRegistry,
-        manifests: &[Descriptor],
+        registry: &PullSource,
+        entries: Vec<Descriptor>,
         platform: Option<&Platform>,
-    ) -> Result<(Manifest, Bytes), Error> {
+    ) -> Result<((Manifest, Bytes), Bytes), Error> {
         let platform = platform.cloned().unwrap_or_else(Platform::host);
-        let selected = platform.select_manifest(manifests);
-        let selected =
-            selected.ok_or_else(|| Error::NoMatchingPlatform { platform: platform.to_string() })?;
-        let name = registry.name.familiar();
-        let bytes = match self.read_from_nodes(selected.digest).await {
-            Some(bytes) => bytes,
-            None => registry.repository().await?.get_manifest(Some(selected.digest)).await?.0,
-        };
-        match Document::parse(&name, &bytes)? {
-            Document::Manifest(manifest) => Ok((manifest, bytes)),
-            Document::Index(_) => Err(invalid_image(&name, "its index points at another index")),
+        let mut search = ManifestSearch::new(&platform, entries);
+        while let Some(entry) = search.next() {
+            let bytes = self.read_manifest(registry, entry.digest).await?;
+            match Document::parse(&registry.name().familiar(), &bytes)? {
+                Document::Index(nested) => search.add(nested),
+                Document::Manifest(manifest) if manifest.is_artifact() => {}
+                Document::Manifest(manifest) => {
+                    let config = self.read_config(registry, &manifest).await?;
+                    let parsed: ConfigFile = parse_json("image configuration", &config)?;
+                    if search.accepts(&entry, &parsed.platform()) {
+                        return Ok(((manifest, bytes), config));
+                    }
+                }
+            }
         }
+        Err(Error::NoMatchingPlatform { platform: platform.to_string() })
     }
 
     pub(crate) fn check_layer_count(&self, name: &str, count: usize) -> Result<(), Error> {
@@ -261,25 +214,7 @@ impl ImageStore {
     }
 }
 
-async fn describe_in_registry(registry: &ImageRegistry) -> Result<DistributionInfo, Error> {
-    let repository = registry.repository().await?;
-    let (bytes, digest) = repository.get_manifest(None).await?;
-    let platforms = match Document::parse(&registry.name.familiar(), &bytes)? {
-        Document::Index(manifests) => {
-            let platforms = manifests.iter().filter_map(|manifest| manifest.platform.as_ref());
-            platforms.map(|json| json.platform()).filter(|platform| platform.os != "unknown").collect()
-        }
-        Document::Manifest(manifest) => {
-            let config = repository.get_small_blob(&manifest.config).await?;
-            let config: ConfigFile = parse_json("image configuration", &config)?;
-            vec![config.platform()]
-        }
-    };
-    let size_bytes = bytes.len() as u64;
-    Ok(DistributionInfo { media_type: media_type_of(&bytes), digest, size_bytes, platforms })
-}
-
-fn is_image_config(document: &[u8]) -> bool {
+pub(crate) fn is_image_config(document: &[u8]) -> bool {
     let kind = serde_json::from_slice::<DocumentKind>(document);
     kind.is_ok_and(|kind| kind.rootfs.is_some() && kind.schema_version.is_none())
 }

@@ -1,7 +1,7 @@
 //! Import of a root file system as an image with one layer (`docker import`).
 
 use registry::image_config::{HistoryEntry, ImageConfig};
-use registry::{Digest, Platform, Reference};
+use registry::{Digest, Digester, Platform, Reference};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 use tokio::io::AsyncRead;
@@ -41,8 +41,9 @@ impl ImageStore {
             let staging = images.inner.layers.create_staging()?;
             let (files, skeleton) =
                 (staging.path().join(layers::FS_DIRECTORY), staging.path().join(layers::SKELETON_FILE));
-            let unpacked = unpack::layer(root, &files, &skeleton, images.inner.config.limits)
-                .map_err(|source| Error::Unpack { what: "the imported archive".to_owned(), source })?;
+            let unpacked =
+                unpack::layer(root, Digester::default(), &files, &skeleton, images.inner.config.limits)
+                    .map_err(|source| Error::Unpack { what: "the imported archive".to_owned(), source })?;
             let (layer, pin) = images.inner.layers.commit(staging, unpacked, None)?;
             let created = OffsetDateTime::now_utc().format(&Rfc3339).unwrap_or_default();
             let entry = HistoryEntry {

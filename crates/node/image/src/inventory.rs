@@ -33,7 +33,8 @@ pub struct TaggedImage {
 impl ImageStore {
     /// Returns the content that [`read_content`](Self::read_content) finds.
     pub fn inventory(&self) -> Inventory {
-        let layers = self.inner.layers.sizes().into_keys();
+        // The protocol between nodes has only SHA-256.
+        let layers = self.inner.layers.sizes().into_keys().filter(Digest::is_sha256);
         let state = self.inner.lock_state();
         let documents = state.configs.keys().chain(&state.manifests).copied();
         let tables = state.index.tables();

@@ -1,7 +1,7 @@
 //! The unpacked layers on disk, which images share.
 //!
 //! `layers/NUMBER/fs` is a lower directory of overlayfs. Next to it are `skeleton`, from which the tar stream is
-//! reassembled, and `layer.json`. The directories have short names because the options of a mount, with all lower
+//! reassembled, `layer.json`, and sometimes `parents` ([`crate::parent_directories`]). The directories have short names because the options of a mount, with all lower
 //! directories, must fit into one page.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -10,14 +10,14 @@ use std::io::{self, Write};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-use registry::Digest;
+use registry::{Digest, Digester};
 use serde::{Deserialize, Serialize};
-use sha2::{Digest as _, Sha256};
 use tokio::sync::watch;
 
 use crate::disk::{self, StagingDirectory, disk_error};
 use crate::layer_blob;
 pub(crate) use crate::layer_blob::LayerBlob;
+use crate::parent_directories::ParentDirectories;
 use crate::tar_split;
 use crate::unpack::UnpackedLayer;
 
@@ -45,6 +45,7 @@ pub(crate) struct Layer {
     pub(crate) tar_bytes: u64,
     /// The known blobs with the content of this layer; the most recent one is the last.
     pub(crate) blobs: Vec<LayerBlob>,
+    pub(crate) parents: Arc<ParentDirectories>,
 }
 
 impl Layer {
@@ -54,9 +55,9 @@ impl Layer {
 
     /// Reassembles the tar stream from which the layer was unpacked. Fails at the end if its digest differs.
     pub(crate) fn write_tar(&self, out: impl Write) -> io::Result<()> {
-        let mut hashing = HashingWriter { out, hasher: Sha256::new() };
+        let mut hashing = HashingWriter { out, digester: self.diff_id.digester() };
         self.reassemble(&mut hashing)?;
-        if Digest::from_hasher(hashing.hasher) == self.diff_id {
+        if hashing.digester.finish() == self.diff_id {
             return Ok(());
         }
         let text = format!(
@@ -73,7 +74,7 @@ impl Layer {
     }
 
     fn record(&self) -> Vec<u8> {
-        let Self { diff_id, directory: _, size_bytes, tar_bytes, blobs } = self.clone();
+        let Self { diff_id, directory: _, size_bytes, tar_bytes, blobs, parents: _ } = self.clone();
         let record = LayerRecord { diff_id, size_bytes, tar_bytes, blobs };
         serde_json::to_vec(&record).expect("a record of digests and numbers is always JSON")
     }
@@ -81,13 +82,13 @@ impl Layer {
 
 struct HashingWriter<W> {
     out: W,
-    hasher: Sha256,
+    digester: Digester,
 }
 
 impl<W: Write> Write for HashingWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let count = self.out.write(bytes)?;
-        self.hasher.update(&bytes[..count]);
+        self.digester.update(&bytes[..count]);
         Ok(count)
     }
 
@@ -162,7 +163,10 @@ impl Layers {
                 continue;
             };
             let LayerRecord { diff_id, size_bytes, tar_bytes, blobs } = record;
-            state.layers.insert(diff_id, Layer { diff_id, directory: path, size_bytes, tar_bytes, blobs });
+            let parents = Arc::new(ParentDirectories::open(&path));
+            state
+                .layers
+                .insert(diff_id, Layer { diff_id, directory: path, size_bytes, tar_bytes, blobs, parents });
         }
         Ok(Self { directory, staging, state: Mutex::new(state), changes })
     }
@@ -223,7 +227,7 @@ impl Layers {
         let UnpackedLayer { diff_id, tar_bytes, size_bytes } = unpacked;
         let blobs = blob.into_iter().collect();
         let directory = staging.path().to_owned();
-        let mut layer = Layer { diff_id, directory, size_bytes, tar_bytes, blobs };
+        let mut layer = Layer { diff_id, directory, size_bytes, tar_bytes, blobs, parents: Arc::default() };
         let path = layer.directory.join(RECORD_FILE);
         fs::write(&path, layer.record()).map_err(disk_error("write", &path))?;
         // The pin comes first, so that the layer is never without protection from removal.
@@ -267,9 +271,7 @@ impl Layers {
         if diff_ids.iter().all(|diff_id| !unsynced.contains(diff_id)) {
             return Ok(());
         }
-        let path = &self.directory;
-        let directory = fs::File::open(path).map_err(disk_error("open", path))?;
-        nix::unistd::syncfs(&directory).map_err(|errno| disk_error("sync", path)(errno.into()))?;
+        disk::sync_file_system(&self.directory)?;
         self.lock_state().unsynced.retain(|diff_id| !unsynced.contains(diff_id));
         Ok(())
     }

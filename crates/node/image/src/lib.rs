@@ -13,7 +13,9 @@
 mod build_cache;
 mod byte_stream;
 mod commit;
+mod config;
 mod disk;
+mod distribution;
 mod embedded;
 mod error;
 mod file_download;
@@ -27,6 +29,7 @@ mod inventory;
 mod layer_blob;
 mod layers;
 mod load;
+mod parent_directories;
 mod peers;
 mod progress;
 mod pull;
@@ -43,22 +46,24 @@ mod usage;
 pub use build_cache::{BuildCacheUsage, CachedStep};
 pub use byte_stream::{ByteStream, Content};
 pub use commit::{ImageContent, LayerTransfer, PinnedLayer, StagedImage};
+pub use config::Config;
+pub use distribution::DistributionInfo;
 pub use error::{Error, ErrorKind};
 pub use image::Image;
 pub use image_gc::Watermark;
-pub use image_source::DistributionInfo;
 pub use import::ImportOptions;
 pub use inventory::{Inventory, TaggedImage};
 pub use load::LoadedImage;
 pub use peers::{ContentRequest, ContentSource, Fallback, NoPeers, NoRequest, Peers};
 pub use progress::{Progress, ProgressDetail, ProgressReporter, PushResult};
+pub use registry::Config as RegistryConfig;
 pub use registry::image_config::{Healthcheck, HistoryEntry, ImageConfig};
 pub use registry::{
-    Auth, ConfigBuilder, Digest, FileDownload, FileDownloadError, Login, Platform, Reference, join_path,
-    shell_command,
+    Auth, ConfigBuilder, Digest, FileDownload, FileDownloadError, InsecureRegistry, Login, Mirror, Platform,
+    Reference, join_path, shell_command,
 };
 pub use remove::{Force, ImageUse, LabelFilter, PruneFilter, PruneResult, PruneScope, Removed};
-pub use store::{Config, ImageStore};
+pub use store::ImageStore;
 pub use unpack::{Limits, decompress};
 pub use usage::{ImageUsage, Usage};
 

@@ -17,6 +17,11 @@ pub trait Peers: Debug + Send + Sync {
     async fn find_image(&self, name: &Reference) -> Option<Digest>;
 }
 
+/// Asks other nodes for content, unless their protocol cannot name it: it has only SHA-256.
+pub(crate) fn request(peers: &dyn Peers, digest: Digest, fallback: Fallback) -> Box<dyn ContentRequest> {
+    if digest.is_sha256() { peers.request(digest, fallback) } else { Box::new(NoRequest(fallback)) }
+}
+
 /// What this host does if no other node has the content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fallback {

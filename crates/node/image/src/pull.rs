@@ -3,7 +3,8 @@
 use std::time::{Duration, Instant};
 
 use futures_util::{FutureExt, TryStreamExt};
-use registry::{Auth, Download, Login, Platform, Reference};
+use registry::manifest::Descriptor;
+use registry::{Auth, Download, Login, Platform, Reference, Repository};
 use tokio::sync::Semaphore;
 
 use crate::byte_stream::{self, ChunkSender, Content};
@@ -11,7 +12,7 @@ use crate::error::Error;
 use crate::image::Image;
 use crate::image_source::{ImageSource, LayerSource};
 use crate::layers::{self, Layer, LayerBlob, Pin};
-use crate::peers::{ContentRequest, ContentSource, Fallback};
+use crate::peers::{self, ContentRequest, ContentSource, Fallback};
 use crate::progress::{ProgressDetail, ProgressReporter};
 use crate::store::{ImageStore, NewImage, no_such_image, run_blocking};
 use crate::unpack;
@@ -54,7 +55,7 @@ impl ImageStore {
 
     /// Verifies credentials with a registry: `host[:port]`, or empty for Docker Hub.
     pub async fn login(&self, server: &str, auth: &Auth) -> Result<Login, Error> {
-        Ok(registry::login(server, auth, &self.inner.registry).await?)
+        Ok(registry::login(server, auth, self.registry_config()).await?)
     }
 
     async fn fetch_layers(
@@ -101,7 +102,7 @@ impl ImageStore {
         }
         let _request = requests.acquire().await.map_err(|_closed| Error::Canceled)?;
         let fallback = if layer.blob.is_some() { Fallback::Registry } else { Fallback::None };
-        let mut request = self.inner.config.peers.request(diff_id, fallback);
+        let mut request = peers::request(&*self.inner.config.peers, diff_id, fallback);
         let layer = self.transfer(source, layer, &mut *request, reporter).await?;
         request.complete();
         let size = ProgressDetail { current: layer.tar_bytes, total: layer.tar_bytes };
@@ -135,16 +136,48 @@ impl ImageStore {
                     }
                 }
                 (ContentSource::Registry | ContentSource::Missing, Some(blob)) => {
-                    let repository = source.registry.repository().await?;
-                    let download = repository.download(blob);
-                    let receive = |out| forward_download(download, out, layer, blob.size, reporter);
-                    return self.unpack_received(source, layer, receive).await;
+                    return self.download(source, layer, blob, reporter).await;
                 }
                 (ContentSource::Registry | ContentSource::Missing, None) => {
-                    return Err(no_such_image(&source.registry.name.to_string()));
+                    return Err(no_such_image(&source.registry.name().to_string()));
                 }
             }
         }
+    }
+
+    /// Downloads a layer from a mirror or its registry, or else from the URLs in its descriptor.
+    async fn download(
+        &self,
+        source: &ImageSource,
+        layer: &LayerSource,
+        blob: &Descriptor,
+        reporter: &ProgressReporter,
+    ) -> Result<Layer, Error> {
+        let download = |repository| self.download_from(repository, source, layer, blob, reporter);
+        let mut result = source.registry.try_each(download, Error::is_local).await;
+        let needs_other_source =
+            |result: &Result<Layer, Error>| result.as_ref().is_err_and(|error| !error.is_local());
+        if needs_other_source(&result) {
+            for external in source.registry.external_sources(blob).await? {
+                result = self.download_from(&external, source, layer, blob, reporter).await;
+                if !needs_other_source(&result) {
+                    break;
+                }
+            }
+        }
+        result
+    }
+
+    async fn download_from(
+        &self,
+        repository: &Repository,
+        source: &ImageSource,
+        layer: &LayerSource,
+        blob: &Descriptor,
+        reporter: &ProgressReporter,
+    ) -> Result<Layer, Error> {
+        let receive = |out| forward_download(repository.download(blob), out, layer, blob.size, reporter);
+        self.unpack_received(source, layer, receive).await
     }
 
     /// Unpacks a layer while it is received. The transferred layer is never written to disk.
@@ -159,7 +192,7 @@ impl ImageStore {
     {
         let (sender, reader) = byte_stream::reader();
         let (images, diff_id, blob) = (self.clone(), layer.diff_id, registry_blob(source, layer));
-        let description = format!("layer {} of {}", layer.short_id(), source.registry.name.familiar());
+        let description = format!("layer {} of {}", layer.short_id(), source.registry.name().familiar());
         let unpacking =
             source.unpack_tasks.run(move || images.unpack_layer(reader, diff_id, &description, blob));
         let (received, unpacked) = tokio::join!(receive(sender), unpacking);
@@ -179,8 +212,9 @@ impl ImageStore {
         let staging = self.inner.layers.create_staging()?;
         let (files, skeleton) =
             (staging.path().join(layers::FS_DIRECTORY), staging.path().join(layers::SKELETON_FILE));
-        let unpacked = unpack::layer(compressed, &files, &skeleton, self.inner.config.limits)
-            .map_err(|source| Error::Unpack { what: description.to_owned(), source })?;
+        let unpacked =
+            unpack::layer(compressed, diff_id.digester(), &files, &skeleton, self.inner.config.limits)
+                .map_err(|source| Error::Unpack { what: description.to_owned(), source })?;
         if unpacked.diff_id != diff_id {
             let (expected, actual) = (diff_id.to_string(), unpacked.diff_id.to_string());
             return Err(Error::LayerDigestMismatch { name: description.to_owned(), expected, actual });
@@ -207,7 +241,7 @@ impl ImageStore {
 
 /// Describes the layer's blob in the registry of the image.
 fn registry_blob(source: &ImageSource, layer: &LayerSource) -> Option<LayerBlob> {
-    Some(LayerBlob::from_pull(layer.blob.as_ref()?, &source.registry.name))
+    Some(LayerBlob::from_pull(layer.blob.as_ref()?, source.registry.name()))
 }
 
 /// Forwards the content of another node to the unpacking thread. The digest of the layer is verified there.

@@ -9,7 +9,9 @@ use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
-use registry::manifest::{DOCKER_MANIFEST, Descriptor, Document, OCI_CONFIG, OCI_MANIFEST, media_type_of};
+use registry::manifest::{
+    DOCKER_CONFIG, DOCKER_MANIFEST, Descriptor, Document, OCI_CONFIG, OCI_MANIFEST, media_type_of,
+};
 use registry::{Access, Auth, Blob, BlobSource, Digest, Reference, Repository};
 use serde_json::json;
 
@@ -21,9 +23,6 @@ use crate::layers::{Layer, LayerBlob, Pin};
 use crate::progress::{ProgressDetail, ProgressReporter, PushResult};
 use crate::store::{ImageStore, blob_path, manifest_path, no_such_image, run_blocking};
 
-const DOCKER_CONFIG: &str = "application/vnd.docker.container.image.v1+json";
-/// Limit for parallel uploads; the default of Docker.
-const UPLOADS_MAX: usize = 5;
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
 /// An image that is being pushed.
@@ -90,7 +89,7 @@ impl ImageStore {
         auth: Option<&Auth>,
         reporter: &ProgressReporter,
     ) -> Result<PushResult, Error> {
-        let repository = Repository::connect(name, Access::Push, auth, &self.inner.registry).await?;
+        let repository = Repository::connect(name, Access::Push, auth, self.registry_config()).await?;
         let blobs = self.push_layers(&repository, &outgoing, reporter).await?;
         if !repository.has_blob(outgoing.id).await? {
             repository.upload_blob(&outgoing.config).await?;
@@ -141,7 +140,8 @@ impl ImageStore {
         for layer in outgoing.layers.iter().rev() {
             reporter.report_status(Some(&layer.diff_id.short()), "Preparing").await;
         }
-        for layer in unique_layers.values().skip(UPLOADS_MAX) {
+        let uploads_max = self.inner.config.parallel_uploads.max(1);
+        for layer in unique_layers.values().skip(uploads_max) {
             reporter.report_status(Some(&layer.diff_id.short()), "Waiting").await;
         }
         // The compiler cannot prove that the future is `Send` unless it is boxed.
@@ -150,7 +150,7 @@ impl ImageStore {
             .map(|layer| self.push_layer(repository, layer, reporter).boxed())
             .collect();
         let pushed_blobs: BTreeMap<Digest, LayerBlob> =
-            stream::iter(pushes).buffer_unordered(UPLOADS_MAX).try_collect().await?;
+            stream::iter(pushes).buffer_unordered(uploads_max).try_collect().await?;
         let blobs = outgoing.layers.iter().filter_map(|layer| pushed_blobs.get(&layer.diff_id).cloned());
         Ok(blobs.collect())
     }

@@ -12,6 +12,7 @@ use tokio_util::io::SyncIoBridge;
 use crate::disk::disk_error;
 use crate::error::Error;
 use crate::image::Image;
+use crate::image_archive::blob_name;
 use crate::index::Tables;
 use crate::layers::{Layer, Pin};
 use crate::store::{ImageStore, blob_path, no_such_image, resolve_image, run_blocking};
@@ -156,10 +157,6 @@ fn index_entries(one: &ImageToSave, digest: Digest, size: u64) -> Vec<Descriptor
     named.collect()
 }
 
-fn blob_name(digest: Digest) -> String {
-    format!("blobs/sha256/{}", digest.hex())
-}
-
 fn append<W: Write>(archive: &mut tar::Builder<W>, name: &str, bytes: &[u8]) -> io::Result<()> {
     let mut header = build_header(bytes.len() as u64);
     archive.append_data(&mut header, name, bytes)
@@ -179,7 +176,12 @@ fn build_header(size: u64) -> tar::Header {
 /// Reassembles the layer's tar stream directly into the archive. Its size is known from unpacking.
 fn append_layer<W: Write>(archive: &mut tar::Builder<W>, layer: &Layer) -> io::Result<()> {
     let mut header = build_header(layer.tar_bytes);
-    header.set_path(blob_name(layer.diff_id))?;
+    let path = blob_name(layer.diff_id);
+    // The name of a SHA-512 digest is too long for the header.
+    if header.set_path(&path).is_err() {
+        archive.append_pax_extensions([("path", path.as_bytes())])?;
+        header.set_path(layer.diff_id.short())?;
+    }
     header.set_cksum();
     let out = archive.get_mut();
     out.write_all(header.as_bytes())?;

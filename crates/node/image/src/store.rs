@@ -15,14 +15,14 @@ use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
 
 use crate::build_cache::BuildCache;
+use crate::config::Config;
 use crate::disk::{self, disk_error};
 use crate::error::Error;
 use crate::image::Image;
 use crate::index::{ImageRecord, Index, Tables};
 use crate::layers::{Layer, Layers, Pin};
-use crate::peers::{NoPeers, Peers};
+use crate::parent_directories;
 use crate::timestamp;
-use crate::unpack::Limits;
 
 /// The lower directory of images without layers.
 const EMPTY_LAYER: &str = "empty";
@@ -34,54 +34,6 @@ const MANIFESTS: &str = "manifests";
 /// The resolution of the time of last use. It serves to compare images that were last used days ago.
 const LAST_USE_RESOLUTION_MS: u64 = 60_000;
 
-/// The configuration of the image store and its registry client.
-#[derive(Debug, Clone)]
-pub struct Config {
-    /// The directory of the store, which is locked against use by other processes.
-    pub root: PathBuf,
-    /// Registries (`host` or `host:port`) that may be contacted over plain HTTP. Loopback addresses always may.
-    pub insecure_registries: Vec<String>,
-    /// PEM files with additional certificate authorities, for all registries.
-    pub extra_roots: Vec<PathBuf>,
-    /// Directories in which `HOST[:PORT]/*.crt` are additional certificate authorities for that registry only.
-    pub certificate_directories: Vec<PathBuf>,
-    /// The time after which a transfer that makes almost no progress is aborted.
-    pub stall_timeout: Duration,
-    pub limits: Limits,
-    /// Limit for layers that are fetched and unpacked in parallel, over all pulls. The default is Docker's, 3.
-    pub parallel_layers: usize,
-    /// The other nodes of the cluster, whose images are used before those of registries.
-    pub peers: Arc<dyn Peers>,
-}
-
-impl Default for Config {
-    fn default() -> Self {
-        let registry::Config { insecure_registries, extra_roots, certificate_directories, stall_timeout } =
-            registry::Config::default();
-        Self {
-            root: PathBuf::from("/var/lib/drover/images"),
-            insecure_registries,
-            extra_roots,
-            certificate_directories,
-            stall_timeout,
-            limits: Limits::default(),
-            parallel_layers: 3,
-            peers: Arc::new(NoPeers),
-        }
-    }
-}
-
-impl Config {
-    fn registry(&self) -> registry::Config {
-        registry::Config {
-            insecure_registries: self.insecure_registries.clone(),
-            extra_roots: self.extra_roots.clone(),
-            certificate_directories: self.certificate_directories.clone(),
-            stall_timeout: self.stall_timeout,
-        }
-    }
-}
-
 /// A handle on the images in one root directory. Clones share the same store.
 #[derive(Debug, Clone)]
 pub struct ImageStore {
@@ -91,7 +43,6 @@ pub struct ImageStore {
 #[derive(Debug)]
 pub(crate) struct Inner {
     pub(crate) config: Config,
-    pub(crate) registry: registry::Config,
     pub(crate) layers: Arc<Layers>,
     pub(crate) layer_permits: Arc<tokio::sync::Semaphore>,
     pub(crate) staging: PathBuf,
@@ -158,7 +109,6 @@ impl ImageStore {
         let images = Self {
             inner: Arc::new(Inner {
                 layer_permits: Arc::new(tokio::sync::Semaphore::new(config.parallel_layers.max(1))),
-                registry: config.registry(),
                 config,
                 layers: Arc::new(layers),
                 staging,
@@ -169,6 +119,11 @@ impl ImageStore {
         };
         images.remove_unreferenced_blocking()?;
         Ok(images)
+    }
+
+    /// Returns the configuration of the registry client.
+    pub fn registry_config(&self) -> &registry::Config {
+        &self.inner.config.registry
     }
 
     /// Returns all images, sorted by id. Unreadable ones are included with the readable part of their metadata;
@@ -335,8 +290,12 @@ impl ImageStore {
     /// contain a layer twice. The upper one then hides everything in the lower one, which can therefore be omitted.
     fn lower_directories(&self, lowest_first: &[Layer]) -> Vec<PathBuf> {
         let mut seen = BTreeSet::new();
-        let topmost_first = lowest_first.iter().rev().filter(|layer| seen.insert(layer.diff_id));
-        let mut directories: Vec<PathBuf> = topmost_first.map(Layer::files).collect();
+        let mut corrections = parent_directories::find(lowest_first);
+        let mut directories = Vec::new();
+        for (position, layer) in lowest_first.iter().enumerate().rev() {
+            directories.extend(corrections.take_if(|(above, _)| *above == position).map(|(_, path)| path));
+            directories.extend(seen.insert(layer.diff_id).then(|| layer.files()));
+        }
         if directories.is_empty() {
             directories.push(self.inner.config.root.join(EMPTY_LAYER));
         }
@@ -347,6 +306,7 @@ impl ImageStore {
     pub(crate) fn register(&self, new_image: NewImage<'_>) -> Result<(Image, bool), Error> {
         let NewImage { id, config, manifest, index, references, pins } = new_image;
         let parsed: ConfigFile = parse_json("image configuration", config)?;
+        parent_directories::prepare(&self.inner.layers, &parsed.rootfs.diff_ids)?;
         self.inner.layers.sync(&parsed.rootfs.diff_ids)?;
         let mut state = self.inner.lock_state();
         // An unreadable configuration is written again.

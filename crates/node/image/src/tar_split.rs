@@ -100,31 +100,76 @@ impl<W: Write> Observer for SkeletonWriter<W> {
     }
 }
 
+/// A part of a skeleton.
+enum Record {
+    Segment(Vec<u8>),
+    FileContent { path: Vec<u8>, size: u64 },
+}
+
+/// Reads the next record of a decompressed skeleton. Returns `None` at its end.
+fn read_record(skeleton: &mut impl Read) -> io::Result<Option<Record>> {
+    let mut kind = [0];
+    if skeleton.read(&mut kind)? == 0 {
+        return Ok(None);
+    }
+    let mut length = [0; 4];
+    skeleton.read_exact(&mut length)?;
+    let length = u32::from_le_bytes(length) as usize;
+    if length > SEGMENT_BYTES_MAX {
+        return Err(corrupt());
+    }
+    let mut bytes = vec![0; length];
+    skeleton.read_exact(&mut bytes)?;
+    match kind[0] {
+        SEGMENT => Ok(Some(Record::Segment(bytes))),
+        FILE_CONTENT => {
+            let mut size = [0; 8];
+            skeleton.read_exact(&mut size)?;
+            Ok(Some(Record::FileContent { path: bytes, size: u64::from_le_bytes(size) }))
+        }
+        _ => Err(corrupt()),
+    }
+}
+
 /// Reassembles the original stream from a skeleton and the files in `directory`.
 pub(crate) fn reassemble(skeleton: impl Read, directory: &Path, mut out: impl Write) -> io::Result<()> {
     let mut skeleton = BufReader::new(DeflateDecoder::new(skeleton));
     let root = File::open(directory)?;
-    loop {
-        let mut kind = [0];
-        if skeleton.read(&mut kind)? == 0 {
-            return Ok(());
-        }
-        let mut length = [0; 4];
-        skeleton.read_exact(&mut length)?;
-        let length = u32::from_le_bytes(length) as usize;
-        if length > SEGMENT_BYTES_MAX {
-            return Err(corrupt());
-        }
-        let mut bytes = vec![0; length];
-        skeleton.read_exact(&mut bytes)?;
-        match kind[0] {
-            SEGMENT => out.write_all(&bytes)?,
-            FILE_CONTENT => {
-                let mut size = [0; 8];
-                skeleton.read_exact(&mut size)?;
-                copy_content(&root, OsStr::from_bytes(&bytes), u64::from_le_bytes(size), &mut out)?;
+    while let Some(record) = read_record(&mut skeleton)? {
+        match record {
+            Record::Segment(bytes) => out.write_all(&bytes)?,
+            Record::FileContent { path, size } => {
+                copy_content(&root, OsStr::from_bytes(&path), size, &mut out)?
             }
-            _ => return Err(corrupt()),
+        }
+    }
+    Ok(())
+}
+
+/// A reader of the original stream with zeros for the content of files, which lists the entries without reading files.
+pub(crate) struct HeaderStream<R> {
+    skeleton: BufReader<DeflateDecoder<R>>,
+    record: Box<dyn Read>,
+}
+
+impl<R: Read> HeaderStream<R> {
+    pub(crate) fn new(skeleton: R) -> Self {
+        Self { skeleton: BufReader::new(DeflateDecoder::new(skeleton)), record: Box::new(io::empty()) }
+    }
+}
+
+impl<R: Read> Read for HeaderStream<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        loop {
+            let count = self.record.read(buffer)?;
+            if count > 0 || buffer.is_empty() {
+                return Ok(count);
+            }
+            self.record = match read_record(&mut self.skeleton)? {
+                Some(Record::Segment(bytes)) => Box::new(io::Cursor::new(bytes)),
+                Some(Record::FileContent { size, .. }) => Box::new(io::repeat(0).take(size)),
+                None => return Ok(0),
+            };
         }
     }
 }

@@ -19,14 +19,23 @@ pub(crate) enum Challenge {
 impl Challenge {
     /// Selects one of several challenges: `Bearer` is preferred to `Basic`.
     pub(crate) fn select<'a>(headers: impl IntoIterator<Item = &'a str>) -> Option<Self> {
-        let all: Vec<Self> = headers.into_iter().flat_map(parse).collect();
+        let parsed = headers.into_iter().flat_map(parse);
+        let all: Vec<Self> =
+            parsed.filter_map(|(scheme, parameters)| challenge_of(&scheme, &parameters)).collect();
         let bearer = all.iter().find(|challenge| matches!(challenge, Self::Bearer { .. }));
         bearer.or(all.first()).cloned()
     }
 }
 
-/// Parses `Scheme key="value",key=value, Scheme …`. Malformed parts are skipped.
-fn parse(header: &str) -> Vec<Challenge> {
+/// Returns the scopes that the challenges require for the refused request.
+pub(crate) fn required_scopes<'a>(headers: impl IntoIterator<Item = &'a str>) -> Vec<String> {
+    let parameters = headers.into_iter().flat_map(parse).flat_map(|(_, parameters)| parameters);
+    let lists: Vec<String> = parameters.filter(|(key, _)| key == "scope").map(|(_, list)| list).collect();
+    lists.iter().flat_map(|list| list.split_whitespace()).map(str::to_owned).collect()
+}
+
+/// Parses `Scheme key="value",key=value, Scheme …` into schemes with their parameters. Malformed parts are skipped.
+fn parse(header: &str) -> Vec<(String, Vec<(String, String)>)> {
     let mut challenges: Vec<(String, Vec<(String, String)>)> = Vec::new();
     for part in split_outside_quotes(header) {
         let part = part.trim();
@@ -47,7 +56,7 @@ fn parse(header: &str) -> Vec<Challenge> {
             parameters.push((key.to_ascii_lowercase(), unquote(value)));
         }
     }
-    challenges.into_iter().filter_map(|(scheme, parameters)| challenge_of(&scheme, &parameters)).collect()
+    challenges
 }
 
 fn challenge_of(scheme: &str, parameters: &[(String, String)]) -> Option<Challenge> {

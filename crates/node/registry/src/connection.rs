@@ -1,19 +1,23 @@
 //! HTTP connections to a registry: the choice between HTTPS and plain HTTP, and authentication.
 
+use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use http_client::{Tls, Verification, is_loopback, split_port};
 use reqwest::header::{AUTHORIZATION, HeaderValue, WWW_AUTHENTICATE};
-use reqwest::{Client, RequestBuilder, Response, StatusCode};
+use reqwest::{Client, RequestBuilder, Response, StatusCode, Url};
 
 use crate::auth::Auth;
-use crate::challenge::Challenge;
+use crate::certificates;
+use crate::challenge::{self, Challenge};
 use crate::config::Config;
-use crate::error::Error;
+use crate::error::{Error, RequestContext};
+use crate::insecure_registry::Listing;
 use crate::request_error::{self, RequestError};
+use crate::retry::{RetryPolicy, RetryState};
 use crate::token::{TokenCache, TokenRequest, TokenResponse};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Limit for a response of the token server; tokens have a few kilobytes.
 const TOKEN_RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// The registry of Docker Hub has another host name than the one in references.
@@ -24,57 +28,136 @@ const DOCKER_HUB: (&str, &str) = ("docker.io", "registry-1.docker.io");
 pub(crate) struct Connection {
     pub(crate) http: Client,
     /// `https://host:port`, without a trailing slash.
-    pub(crate) base: String,
+    base: String,
     pub(crate) stall_timeout: Duration,
-    /// The TLS error after which the client fell back to plain HTTP.
-    pub(crate) tls_error: Option<String>,
-    pub(crate) auth: Auth,
+    retry_policy: RetryPolicy,
+    auth: Auth,
     auth_state: Mutex<AuthState>,
 }
 
 #[derive(Debug, Default)]
 struct AuthState {
     challenge: Option<Challenge>,
+    /// The scopes that the registry required in addition to those of a request.
+    extra_scopes: BTreeMap<Vec<String>, Vec<String>>,
     tokens: TokenCache,
 }
 
-impl Connection {
-    /// Connects to a registry, and returns the connection with the error of its first request, if any. Falls back to
-    /// plain HTTP if the HTTPS connection fails and [`Config`] allows it.
-    pub(crate) async fn open(
-        registry: &str,
-        auth: &Auth,
-        config: &Config,
-    ) -> Result<(Self, Option<RequestError>), Error> {
-        let mut connection = Self::with_scheme("https", registry, auth, config)?;
-        let failure = match connection.ping().await {
-            Ok(()) => return Ok((connection, None)),
-            Err(failure) => failure,
+/// The server of a connection.
+#[derive(Debug)]
+pub(crate) struct Endpoint {
+    /// `host[:port]`, as in the list of insecure registries and in `certs.d`.
+    pub(crate) registry: String,
+    base: String,
+    /// The base URL for plain HTTP, if HTTPS does not work.
+    fallback: Option<String>,
+    listing: Listing,
+}
+
+impl Endpoint {
+    /// Returns the endpoint of the registry in a reference.
+    pub(crate) async fn of_registry(registry: &str, config: &Config) -> Self {
+        let host = if registry == DOCKER_HUB.0 { DOCKER_HUB.1 } else { registry };
+        let listing = match registry == DOCKER_HUB.0 {
+            // As in Docker, no entry of the list makes it insecure.
+            true => Listing::NotListed,
+            false => Listing::of(registry, &config.insecure_registries).await,
         };
-        let tls_failure = match &failure {
-            RequestError::Transport(error) if error.is_connect() => root_cause(error),
-            _ => return Ok((connection, Some(failure))),
-        };
-        if !config.allows_http(registry) {
-            return Ok((connection, Some(failure)));
-        }
-        connection = Self::with_scheme("http", registry, auth, config)?;
-        connection.tls_error = Some(tls_failure);
-        let failure = connection.ping().await.err();
-        Ok((connection, failure))
+        let allows_http = listing != Listing::NotListed || is_loopback(split_port(host).0);
+        let fallback = allows_http.then(|| format!("http://{host}"));
+        Self { registry: registry.to_owned(), base: format!("https://{host}"), fallback, listing }
     }
 
-    fn with_scheme(scheme: &str, registry: &str, auth: &Auth, config: &Config) -> Result<Self, Error> {
-        let http = http_client(registry, config)?;
-        let host = if registry == DOCKER_HUB.0 { DOCKER_HUB.1 } else { registry };
+    /// Returns an endpoint whose scheme is known.
+    pub(crate) async fn of_url(registry: &str, url: &str, config: &Config) -> Self {
+        let listing = Listing::of(registry, &config.insecure_registries).await;
+        Self {
+            registry: registry.to_owned(),
+            base: url.trim_end_matches('/').to_owned(),
+            fallback: None,
+            listing,
+        }
+    }
+
+    fn client(&self, config: &Config) -> Result<Client, Error> {
+        let registry = &self.registry;
+        let tls = Tls {
+            verification: match self.listing {
+                Listing::NotListed => Verification::Required,
+                Listing::Listed | Listing::ListedAt(_) => Verification::Skipped,
+            },
+            trusted: certificates::trusted(registry, config)?,
+            client_certificates: certificates::of_client(registry, config)?,
+        };
+        let mut builder = http_client::builder(&config.proxies, tls);
+        if let Listing::ListedAt(addresses) = &self.listing {
+            builder = builder.resolve_to_addrs(split_port(registry).0, addresses);
+        }
+        builder.build().map_err(|source| Error::Client { registry: registry.clone(), source })
+    }
+}
+
+impl Connection {
+    /// Prepares a connection, without sending a request.
+    pub(crate) fn new(
+        endpoint: &Endpoint,
+        auth: &Auth,
+        retry_policy: RetryPolicy,
+        config: &Config,
+    ) -> Result<Self, Error> {
         Ok(Self {
-            http,
-            base: format!("{scheme}://{host}"),
+            http: endpoint.client(config)?,
+            base: endpoint.base.clone(),
             stall_timeout: config.stall_timeout,
-            tls_error: None,
+            retry_policy,
             auth: auth.clone(),
             auth_state: Mutex::default(),
         })
+    }
+
+    /// Finds the scheme and the authentication challenge of a registry, with retries.
+    pub(crate) async fn open(
+        &mut self,
+        endpoint: &Endpoint,
+        context: &mut RequestContext,
+    ) -> Result<(), Error> {
+        let mut attempts = self.retry_state();
+        loop {
+            let Err(failure) = self.select_scheme(endpoint).await else { return Ok(()) };
+            // As for Docker and containerd, it is enough if the registry serves repositories.
+            if let RequestError::ErrorStatus(response) = &failure
+                && matches!(response.status, StatusCode::NOT_FOUND | StatusCode::FORBIDDEN)
+            {
+                context.lacks_api_root = response.status == StatusCode::NOT_FOUND;
+                return Ok(());
+            }
+            attempts.back_off(context.to_error(failure)).await?;
+        }
+    }
+
+    pub(crate) fn retry_state(&self) -> RetryState {
+        RetryState::new(self.retry_policy)
+    }
+
+    /// Tries HTTPS, and then plain HTTP if that is allowed. If both fail, the scheme that the server speaks is kept, and
+    /// its error returned.
+    async fn select_scheme(&mut self, endpoint: &Endpoint) -> Result<(), RequestError> {
+        self.base.clone_from(&endpoint.base);
+        let Err(failure) = self.ping().await else { return Ok(()) };
+        let Some(fallback) = &endpoint.fallback else { return Err(failure) };
+        let speaks_tls = match &failure {
+            RequestError::Transport(error) if error.is_connect() => http_client::tls_error(error)
+                .is_some_and(|error| !matches!(error, rustls::Error::InvalidMessage(_))),
+            RequestError::Stalled(_) => return Err(failure),
+            _ => true,
+        };
+        self.base.clone_from(fallback);
+        let result = self.ping().await;
+        if result.is_err() && speaks_tls {
+            self.base.clone_from(&endpoint.base);
+            return Err(failure);
+        }
+        result
     }
 
     /// Requests `/v2/`, whose response contains the authentication challenge.
@@ -103,22 +186,31 @@ impl Connection {
         if response.status() != StatusCode::UNAUTHORIZED {
             return request_error::check_status(response, self.stall_timeout).await;
         }
-        let had_token = self.lock_auth_state().tokens.get(scopes, Instant::now()).is_some();
+        let used_scopes = self.with_extra_scopes(scopes);
+        let had_token = self.lock_auth_state().tokens.get(&used_scopes, Instant::now()).is_some();
         let has_new_challenge = self.update_challenge(&response);
-        if !has_new_challenge && !had_token {
+        let has_new_scopes = self.update_extra_scopes(scopes, &response);
+        if !has_new_challenge && !has_new_scopes && !had_token {
             return request_error::check_status(response, self.stall_timeout).await;
         }
-        self.lock_auth_state().tokens.remove(scopes);
+        self.lock_auth_state().tokens.remove(&used_scopes);
         let request = self.authorize(build(&self.http), scopes).await?;
         request_error::check_status(self.send_with_timeout(request).await?, self.stall_timeout).await
     }
 
-    /// Adds the `Authorization` header that the registry requires.
+    /// Adds the `Authorization` header that the registry requires, unless the request is for another server.
     pub(crate) async fn authorize(
         &self,
         request: RequestBuilder,
         scopes: &[String],
     ) -> Result<RequestBuilder, RequestError> {
+        let (client, request) = request.build_split();
+        let request = request.map_err(RequestError::Transport)?;
+        let is_for_registry = is_same_server(&self.base, request.url());
+        let request = RequestBuilder::from_parts(client, request);
+        if !is_for_registry {
+            return Ok(request);
+        }
         let auth = &self.auth;
         let challenge = self.lock_auth_state().challenge.clone();
         let token = match challenge {
@@ -132,7 +224,7 @@ impl Connection {
                 self.token(&TokenRequest {
                     realm: &realm,
                     service: service.as_deref(),
-                    scopes,
+                    scopes: &self.with_extra_scopes(scopes),
                     is_login: false,
                 })
                 .await?
@@ -188,14 +280,35 @@ impl Connection {
 
     /// Stores the challenge of a response. Returns `true` if it differs from the previous one.
     fn update_challenge(&self, response: &Response) -> bool {
-        let headers = response.headers().get_all(WWW_AUTHENTICATE);
-        let challenge = Challenge::select(headers.iter().filter_map(|value| value.to_str().ok()));
+        let challenge = Challenge::select(self.challenge_headers(response));
         let mut state = self.lock_auth_state();
         let has_changed = challenge.is_some() && challenge != state.challenge;
         if has_changed {
             state.challenge = challenge;
         }
         has_changed
+    }
+
+    /// Stores the scopes that a response requires beside those of its request. Returns `true` if they have changed.
+    fn update_extra_scopes(&self, scopes: &[String], response: &Response) -> bool {
+        let mut extra = challenge::required_scopes(self.challenge_headers(response));
+        extra.retain(|scope| !scopes.contains(scope));
+        !extra.is_empty()
+            && self.lock_auth_state().extra_scopes.insert(scopes.to_vec(), extra.clone()) != Some(extra)
+    }
+
+    fn with_extra_scopes(&self, scopes: &[String]) -> Vec<String> {
+        let state = self.lock_auth_state();
+        scopes.iter().chain(state.extra_scopes.get(scopes).into_iter().flatten()).cloned().collect()
+    }
+
+    /// Returns the challenges of a response. Those of other servers, such as blob stores, are ignored: they could name
+    /// any token server, which would get the password.
+    fn challenge_headers<'a>(&self, response: &'a Response) -> Vec<&'a str> {
+        if !is_same_server(&self.base, response.url()) {
+            return Vec::new();
+        }
+        response.headers().get_all(WWW_AUTHENTICATE).iter().filter_map(|value| value.to_str().ok()).collect()
     }
 
     /// Sends a request, and waits for the response headers.
@@ -212,22 +325,51 @@ impl Connection {
     }
 }
 
-/// Creates a client that trusts the certificate authorities for a host.
-pub(crate) fn http_client(host: &str, config: &Config) -> Result<Client, Error> {
-    // Fails if the process already has a default provider, which is then used.
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    Client::builder()
-        .tls_certs_merge(config.certificates_for(host)?)
-        .connect_timeout(CONNECT_TIMEOUT)
-        .user_agent(concat!("drover/", env!("CARGO_PKG_VERSION")))
-        .build()
-        .map_err(|source| Error::Client { registry: host.to_owned(), source })
+/// Returns `host[:port]` of a URL, without credentials and without the default port.
+pub(crate) fn host_and_port(url: &Url) -> String {
+    let host = url.host_str().unwrap_or_default();
+    url.port().map_or_else(|| host.to_owned(), |port| format!("{host}:{port}"))
 }
 
-fn root_cause(error: &reqwest::Error) -> String {
-    let mut deepest: &dyn std::error::Error = error;
-    while let Some(next) = deepest.source() {
-        deepest = next;
+/// Returns `true` if a URL has the host and port of the registry, or is its default port with TLS instead of without.
+fn is_same_server(base: &str, url: &Url) -> bool {
+    Url::parse(base).is_ok_and(|base| {
+        let is_as_secure = base.scheme() == url.scheme() || url.scheme() == "https";
+        is_as_secure && base.host() == url.host() && base.port() == url.port()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_loopback_and_listed_registries_may_use_http() {
+        let list = ["registry.lan:5000", "10.0.0.7", "docker.io"].map(|entry| entry.parse().unwrap());
+        let config = Config { insecure_registries: list.into(), ..Config::default() };
+
+        for (registries, expected) in [
+            ("localhost localhost:5000 127.0.0.1:5000 127.9.9.9 [::1]:5000", true),
+            ("registry.lan:5000 10.0.0.7 10.0.0.7:80", true),
+            ("registry.lan docker.io localhost.example 127.example 10.0.0.70", false),
+        ] {
+            for registry in registries.split(' ') {
+                let endpoint = Endpoint::of_registry(registry, &config).await;
+                assert_eq!(endpoint.fallback.is_some(), expected, "{registry}");
+            }
+        }
     }
-    deepest.to_string()
+
+    #[test]
+    fn other_hosts_ports_and_plain_http_are_other_servers() {
+        for (base, url, expected) in [
+            ("https://a.lan", "https://A.lan:443/v2/x", true),
+            ("http://a.lan", "https://a.lan/v2/x", true),
+            ("https://a.lan", "http://a.lan/v2/x", false),
+            ("https://a.lan", "https://a.lan:5000/", false),
+            ("https://a.lan", "https://blobs.a.lan/", false),
+        ] {
+            assert_eq!(is_same_server(base, &url.parse().unwrap()), expected, "{base} {url}");
+        }
+    }
 }

@@ -3,14 +3,13 @@
 use bytes::Bytes;
 use reqwest::header::{CONTENT_RANGE, RANGE};
 use reqwest::{Response, StatusCode};
-use sha2::{Digest as _, Sha256};
 
-use crate::Digest;
 use crate::error::Error;
 use crate::manifest::Descriptor;
 use crate::repository::Repository;
 use crate::retry::RetryState;
 use crate::stall_detector::StallDetector;
+use crate::{Digest, Digester};
 
 /// After this many bytes in one response, the limit of attempts starts again.
 const PROGRESS_BYTES_MIN: u64 = 256 << 10;
@@ -23,7 +22,7 @@ pub struct Download<'a> {
     digest: Digest,
     total: u64,
     received: u64, // in all responses
-    hasher: Sha256,
+    digester: Digester,
     body: Option<ResponseBody>,
     retry: RetryState,
 }
@@ -43,9 +42,9 @@ impl<'a> Download<'a> {
             digest: descriptor.digest,
             total: descriptor.size,
             received: 0,
-            hasher: Sha256::new(),
+            digester: descriptor.digest.digester(),
             body: None,
-            retry: RetryState::default(),
+            retry: repository.connection.retry_state(),
         }
     }
 
@@ -98,7 +97,7 @@ impl<'a> Download<'a> {
 
     /// Requests the blob, or its remaining part with a `Range` header.
     async fn request_rest(&self) -> Result<ResponseBody, Error> {
-        let url = self.repository.url(&format!("blobs/{}", self.digest));
+        let url = self.repository.blob_url(self.digest);
         let offset = self.received;
         let response = self
             .repository
@@ -120,7 +119,7 @@ impl<'a> Download<'a> {
         if self.received > self.total {
             return Err(self.size_mismatch("longer"));
         }
-        self.hasher.update(&chunk);
+        self.digester.update(&chunk);
         Ok(chunk)
     }
 
@@ -128,7 +127,7 @@ impl<'a> Download<'a> {
         if self.received < self.total {
             return Err(self.size_mismatch("shorter"));
         }
-        let actual = Digest::from_hasher(std::mem::take(&mut self.hasher));
+        let actual = std::mem::take(&mut self.digester).finish();
         if actual != self.digest {
             return Err(self.repository.corrupt(self.digest, format!("it has {actual}")));
         }

@@ -1,11 +1,12 @@
 //! The error type of the crate. Where Docker has a message for an error, it is the same.
 
-use std::path::PathBuf;
+use std::time::Duration;
 
+use http_client::{Proxies, ProxyUrl};
 use reqwest::StatusCode;
+use rustls::AlertDescription;
 
 use crate::auth::Auth;
-use crate::connection::Connection;
 use crate::request_error::{ErrorResponse, RequestError};
 use crate::{Digest, Reference};
 
@@ -47,14 +48,20 @@ pub enum Error {
         reason: String,
     },
     /// The rate limit of the registry is exceeded.
-    #[error("toomanyrequests: {registry}: {reason}; wait, or log in for a higher limit")]
+    #[error("toomanyrequests: {registry}: {reason}; wait{}, or log in for a higher limit", format_wait(*.retry_after))]
     TooManyRequests {
         registry: String,
         /// The registry's message.
         reason: String,
+        retry_after: Option<Duration>,
     },
-    #[error("cannot reach registry {registry}; check its name, the network and its certificate")]
-    Unreachable { registry: String, source: reqwest::Error },
+    #[error("cannot reach registry {registry}{}; check its name, the network and its certificate", format_proxy(.proxy.as_deref()))]
+    Unreachable {
+        registry: String,
+        /// The proxy of the request, without its credentials.
+        proxy: Option<String>,
+        source: reqwest::Error,
+    },
     /// The registry accepted the connection, but sends no data.
     #[error(
         "registry {registry} stalled: received no data for {name} within {seconds} s; check whether it is overloaded, and try again"
@@ -68,11 +75,20 @@ pub enum Error {
     },
     /// The registry's certificate is not trusted.
     #[error(
-        "registry {registry} has a certificate that is not trusted ({reason}); put its CA certificate into /etc/drover/certs.d/{registry}/ca.crt"
+        "registry {registry} has a certificate that is not trusted ({reason}); it has to be current and have the name of the registry as a subjectAltName, and it or its CA certificate has to be in /etc/drover/certs.d/{registry}/ca.crt"
     )]
     UntrustedCertificate {
         registry: String,
         /// The reason of the TLS library.
+        reason: String,
+    },
+    /// The registry requires a client certificate, and got none or another one.
+    #[error(
+        "registry {registry} requires a client certificate that it trusts ({reason}); put one into /etc/drover/certs.d/{registry}/client.cert, and its key into client.key"
+    )]
+    ClientCertificateRequired {
+        registry: String,
+        /// The TLS alert.
         reason: String,
     },
     /// The token server or an upload has an `http` URL, so that the credentials would be sent in plain text.
@@ -110,28 +126,39 @@ pub enum Error {
         /// The HTTP status; 0 if the response was successful, but invalid.
         status: u16,
         reason: String,
+        retry_after: Option<Duration>,
     },
     /// The HTTP client could not be created.
     #[error("prepare the connection to registry {registry}")]
     Client { registry: String, source: reqwest::Error },
     /// A certificate file could not be read.
-    #[error("read certificates from {}", .path.display())]
-    ReadCertificates { path: PathBuf, source: std::io::Error },
+    #[error(transparent)]
+    ReadCertificates(#[from] http_client::FileError),
+}
+
+fn format_wait(retry_after: Option<Duration>) -> String {
+    retry_after.map(|time| format!(" {} s", time.as_secs())).unwrap_or_default()
+}
+
+fn format_proxy(proxy: Option<&str>) -> String {
+    proxy.map(|proxy| format!(" through the proxy {proxy}")).unwrap_or_default()
 }
 
 impl Error {
     /// Returns `true` if a retry may succeed.
     pub(crate) fn is_transient(&self) -> bool {
         match self {
-            Self::Interrupted { .. } => true,
+            Self::Interrupted { .. } | Self::TooManyRequests { .. } => true,
             Self::Unreachable { source, .. } => !source.is_connect() && !source.is_builder(),
-            Self::UnexpectedResponse { status, .. } => *status >= 500,
+            Self::UnexpectedResponse { status, .. } => {
+                *status >= 500 || *status == StatusCode::REQUEST_TIMEOUT.as_u16()
+            }
             Self::AccessDenied { .. }
             | Self::PushDenied { .. }
             | Self::Unauthorized { .. }
             | Self::ManifestUnknown { .. }
             | Self::NameUnknown { .. }
-            | Self::TooManyRequests { .. }
+            | Self::ClientCertificateRequired { .. }
             | Self::Stalled { .. }
             | Self::UntrustedCertificate { .. }
             | Self::UnencryptedUrl { .. }
@@ -140,6 +167,15 @@ impl Error {
             | Self::Client { .. }
             | Self::ReadCertificates { .. } => false,
         }
+    }
+
+    /// Returns the time that the registry asked to wait.
+    pub(crate) fn retry_after(&self) -> Option<Duration> {
+        let (Self::TooManyRequests { retry_after, .. } | Self::UnexpectedResponse { retry_after, .. }) = self
+        else {
+            return None;
+        };
+        *retry_after
     }
 
     /// Returns `true` for connection errors. They are worth a retry if the registry was reachable before.
@@ -166,22 +202,25 @@ pub(crate) struct RequestContext {
     pub(crate) image: String,
     access: Access,
     is_anonymous: bool,
-    tls_error: Option<String>,
+    proxies: Proxies,
+    /// Whether `/v2/` was not found, so that the server may not be a registry.
+    pub(crate) lacks_api_root: bool,
 }
 
 impl RequestContext {
-    pub(crate) fn image(name: &Reference, access: Access, auth: &Auth) -> Self {
+    pub(crate) fn image(name: &Reference, access: Access, auth: &Auth, proxies: &Proxies) -> Self {
         Self {
             registry: name.registry().to_owned(),
             repository: name.familiar_name(),
             image: name.familiar(),
             access,
             is_anonymous: auth.is_anonymous(),
-            tls_error: None,
+            proxies: proxies.clone(),
+            lacks_api_root: false,
         }
     }
 
-    pub(crate) fn login(registry: &str, auth: &Auth) -> Self {
+    pub(crate) fn login(registry: &str, auth: &Auth, proxies: &Proxies) -> Self {
         let registry = registry.to_owned();
         Self {
             repository: registry.clone(),
@@ -189,38 +228,44 @@ impl RequestContext {
             registry,
             access: Access::Pull,
             is_anonymous: auth.is_anonymous(),
-            tls_error: None,
+            proxies: proxies.clone(),
+            lacks_api_root: false,
         }
-    }
-
-    pub(crate) fn with_connection(self, connection: &Connection) -> Self {
-        Self { tls_error: connection.tls_error.clone(), ..self }
     }
 
     pub(crate) fn to_error(&self, failure: RequestError) -> Error {
         let registry = self.registry.clone();
         match failure {
-            RequestError::Transport(source) => {
-                match certificate_error(&source).or_else(|| self.https_only_error(&source)) {
-                    Some(reason) => Error::UntrustedCertificate { registry, reason },
-                    None => Error::Unreachable { registry, source },
-                }
-            }
+            RequestError::Transport(source) => self.transport_error(source),
             RequestError::Stalled(stall_timeout) => self.stalled(stall_timeout),
             RequestError::UnencryptedUrl(url) => Error::UnencryptedUrl { registry, url },
             RequestError::InvalidResponse(reason) => {
-                Error::UnexpectedResponse { registry, status: 0, reason }
+                Error::UnexpectedResponse { registry, status: 0, reason, retry_after: None }
             }
             RequestError::ErrorStatus(response) => self.response_error(response),
         }
     }
 
-    /// Returns the original TLS error if the fallback to plain HTTP reached a server that speaks only HTTPS.
-    fn https_only_error(&self, error: &reqwest::Error) -> Option<String> {
-        self.tls_error.clone().filter(|_| !error.is_connect())
+    fn transport_error(&self, source: reqwest::Error) -> Error {
+        let registry = self.registry.clone();
+        match http_client::tls_error(&source) {
+            Some(rustls::Error::InvalidCertificate(reason)) => {
+                Error::UntrustedCertificate { registry, reason: reason.to_string() }
+            }
+            Some(rustls::Error::AlertReceived(
+                alert @ (AlertDescription::CertificateRequired
+                | AlertDescription::BadCertificate
+                | AlertDescription::CertificateExpired
+                | AlertDescription::UnknownCA),
+            )) => Error::ClientCertificateRequired { registry, reason: format!("{alert:?}") },
+            Some(_) | None => {
+                let proxy = source.url().and_then(|url| self.proxies.select(url)).map(ProxyUrl::to_string);
+                Error::Unreachable { registry, proxy, source }
+            }
+        }
     }
 
-    pub(crate) fn stalled(&self, stall_timeout: std::time::Duration) -> Error {
+    pub(crate) fn stalled(&self, stall_timeout: Duration) -> Error {
         let (registry, name) = (self.registry.clone(), self.image.clone());
         Error::Stalled { registry, name, seconds: stall_timeout.as_secs() }
     }
@@ -230,7 +275,7 @@ impl RequestContext {
     }
 
     fn response_error(&self, response: ErrorResponse) -> Error {
-        let ErrorResponse { status, code, message: reason } = response;
+        let ErrorResponse { status, code, message: reason, retry_after } = response;
         let (registry, name) = (self.registry.clone(), self.repository.clone());
         match (code.as_str(), status) {
             ("DENIED", _) | ("", StatusCode::FORBIDDEN) => self.access_denied(format!("denied: {reason}")),
@@ -240,15 +285,16 @@ impl RequestContext {
             ("UNAUTHORIZED", _) | ("", StatusCode::UNAUTHORIZED) => Error::Unauthorized { registry, reason },
             ("NAME_UNKNOWN", _) => Error::NameUnknown { name, reason },
             ("TOOMANYREQUESTS", _) | (_, StatusCode::TOO_MANY_REQUESTS) => {
-                Error::TooManyRequests { registry, reason }
+                Error::TooManyRequests { registry, reason, retry_after }
+            }
+            ("", StatusCode::NOT_FOUND) if self.lacks_api_root => {
+                let reason = "it has no registry API at /v2/; check its name and port".to_owned();
+                Error::UnexpectedResponse { registry, status: status.as_u16(), reason, retry_after }
             }
             ("MANIFEST_UNKNOWN" | "NOT_FOUND", _) | ("", StatusCode::NOT_FOUND) => {
                 Error::ManifestUnknown { name: self.image.clone(), reason }
             }
-            (_, StatusCode::BAD_REQUEST) if self.tls_error.is_some() => {
-                Error::UntrustedCertificate { registry, reason: self.tls_error.clone().unwrap_or_default() }
-            }
-            (_, _) => Error::UnexpectedResponse { registry, status: status.as_u16(), reason },
+            (_, _) => Error::UnexpectedResponse { registry, status: status.as_u16(), reason, retry_after },
         }
     }
 
@@ -259,18 +305,4 @@ impl RequestContext {
             Access::Push => Error::PushDenied { name, reason },
         }
     }
-}
-
-/// Returns the reason if the registry's certificate was rejected.
-fn certificate_error(error: &reqwest::Error) -> Option<String> {
-    let mut cause: Option<&(dyn std::error::Error + 'static)> = Some(error);
-    while let Some(error) = cause {
-        if let Some(rustls::Error::InvalidCertificate(reason)) = error.downcast_ref() {
-            return Some(reason.to_string());
-        }
-        // `source` of an `io::Error` skips the error that it wraps.
-        let wrapped = error.downcast_ref::<std::io::Error>().and_then(std::io::Error::get_ref);
-        cause = wrapped.map(|inner| inner as &(dyn std::error::Error + 'static)).or_else(|| error.source());
-    }
-    None
 }

@@ -1,14 +1,16 @@
-//! Downloads of files from any HTTP server, with the certificates and time limits for registries.
+//! Downloads of files from any HTTP server, with the proxies, trusted certificates and time limits for registries.
 
 use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
+use http_client::Tls;
 use percent_encoding::percent_decode_str;
 use reqwest::header::LAST_MODIFIED;
 use reqwest::{Response, StatusCode, Url};
 
+use crate::certificates;
 use crate::config::Config;
-use crate::connection;
+use crate::connection::host_and_port;
 use crate::error::Error;
 use crate::stall_detector::StallDetector;
 
@@ -42,9 +44,7 @@ impl FileDownload {
     pub async fn start(url: &str, config: &Config) -> Result<Self, FileDownloadError> {
         let invalid = |reason: String| FileDownloadError::InvalidUrl { url: url.to_owned(), reason };
         let parsed = Url::parse(url).map_err(|error| invalid(error.to_string()))?;
-        let host = parsed.host_str().unwrap_or_default();
-        let host = parsed.port().map_or_else(|| host.to_owned(), |port| format!("{host}:{port}"));
-        let http = connection::http_client(&host, config)?;
+        let http = client(&host_and_port(&parsed), config)?;
         // Errors and logs need not have the password.
         let mut shown = parsed.clone();
         let _no_host = shown.set_password(None);
@@ -86,6 +86,13 @@ impl FileDownload {
         let time = httpdate::parse_http_date(header).ok()?;
         time.duration_since(UNIX_EPOCH).ok().map(|time| time.as_secs())
     }
+}
+
+/// Creates a client that always verifies certificates and has none itself: those settings are only for registries.
+fn client(host: &str, config: &Config) -> Result<reqwest::Client, Error> {
+    let tls = Tls { trusted: certificates::trusted(host, config)?, ..Tls::default() };
+    let client = http_client::builder(&config.proxies, tls).build();
+    client.map_err(|source| Error::Client { registry: host.to_owned(), source })
 }
 
 fn request_error(url: &Url, error: reqwest::Error) -> FileDownloadError {

@@ -2,7 +2,8 @@
 //!
 //! A [`Reference`] is the name of an image, a [`Digest`] identifies content, and a [`Repository`] downloads and uploads
 //! manifests and blobs. Downloads are verified against their digest while they are streamed. Interrupted transfers are
-//! resumed, and stalled ones are aborted after a timeout.
+//! resumed, and stalled ones are aborted after a timeout. A [`PullSource`] tries mirrors before the registry, and a
+//! [`ManifestSearch`] finds the image for a platform in an index.
 //!
 //! A [`FileDownload`] reads a file from any other HTTP server, for builds.
 //!
@@ -11,6 +12,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod auth;
+mod certificates;
 mod challenge;
 mod config;
 mod config_builder;
@@ -19,9 +21,13 @@ mod download;
 mod error;
 mod file_download;
 pub mod image_config;
+mod insecure_registry;
 mod login;
 pub mod manifest;
+mod manifest_search;
+mod mirror;
 mod platform;
+mod pull_source;
 mod repository;
 mod request_error;
 mod retry;
@@ -35,9 +41,13 @@ pub use config_builder::{ConfigBuilder, join_path, shell_command};
 pub use download::Download;
 pub use error::{Access, Error};
 pub use file_download::{FileDownload, FileDownloadError};
-pub use image_reference::{Digest, Reference};
+pub use image_reference::{Digest, Digester, Reference};
+pub use insecure_registry::InsecureRegistry;
 pub use login::{Login, login};
+pub use manifest_search::ManifestSearch;
+pub use mirror::Mirror;
 pub use platform::Platform;
+pub use pull_source::PullSource;
 pub use repository::Repository;
 pub use upload::{Blob, BlobSource};
 

@@ -3,9 +3,10 @@
 use crate::auth::Auth;
 use crate::challenge::Challenge;
 use crate::config::Config;
-use crate::connection::Connection;
+use crate::connection::{Connection, Endpoint};
 use crate::error::{Error, RequestContext};
 use crate::request_error::RequestError;
+use crate::retry::RetryPolicy;
 use crate::token::TokenRequest;
 
 /// The result of a successful login.
@@ -28,21 +29,28 @@ impl std::fmt::Debug for Login {
 /// `server` is `host[:port]`, or a URL as Docker's configuration files contain it.
 pub async fn login(server: &str, auth: &Auth, config: &Config) -> Result<Login, Error> {
     let registry = registry_host(server);
-    let context = RequestContext::login(&registry, auth);
-    let (connection, failure) = Connection::open(&registry, auth, config).await?;
-    let context = context.with_connection(&connection);
-    if let Some(failure) = failure {
-        return Err(context.to_error(failure));
+    let mut context = RequestContext::login(&registry, auth, &config.proxies);
+    let endpoint = Endpoint::of_registry(&registry, config).await;
+    let mut connection = Connection::new(&endpoint, auth, RetryPolicy::DEFAULT, config)?;
+    connection.open(&endpoint, &mut context).await?;
+    let mut attempts = connection.retry_state();
+    loop {
+        match authenticate(&connection).await {
+            Ok(login) => return Ok(login),
+            Err(failure) => attempts.back_off(context.to_error(failure)).await?,
+        }
     }
-    let translate = |failure: RequestError| context.to_error(failure);
+}
+
+async fn authenticate(connection: &Connection) -> Result<Login, RequestError> {
     let mut identity_token = None;
     if let Some(Challenge::Bearer { realm, service }) = connection.challenge() {
         let request =
             TokenRequest { realm: &realm, service: service.as_deref(), scopes: &[], is_login: true };
-        identity_token = connection.request_token(&request).await.map_err(translate)?.into_refresh_token();
+        identity_token = connection.request_token(&request).await?.into_refresh_token();
     }
     let url = connection.url("/v2/");
-    connection.send(&[], |http| http.get(&url)).await.map_err(translate)?;
+    connection.send(&[], |http| http.get(&url)).await?;
     Ok(Login { status: "Login Succeeded".to_owned(), identity_token })
 }
 

@@ -15,6 +15,7 @@ pub const OCI_INDEX: &str = "application/vnd.oci.image.index.v1+json";
 pub const OCI_CONFIG: &str = "application/vnd.oci.image.config.v1+json";
 pub const OCI_LAYER_TAR: &str = "application/vnd.oci.image.layer.v1.tar";
 pub const DOCKER_MANIFEST: &str = "application/vnd.docker.distribution.manifest.v2+json";
+pub const DOCKER_CONFIG: &str = "application/vnd.docker.container.image.v1+json";
 pub const DOCKER_LIST: &str = "application/vnd.docker.distribution.manifest.list.v2+json";
 
 /// Limit for the size of a manifest, index or configuration. Most registries reject manifests above 4 MiB.
@@ -29,7 +30,10 @@ pub struct Descriptor {
     pub digest: Digest,
     #[serde(default)]
     pub size: u64,
-    /// Set for the entries of an index.
+    /// Other locations of the content.
+    #[serde(default, deserialize_with = "null_is_default", skip_serializing_if = "Vec::is_empty")]
+    pub urls: Vec<String>,
+    /// Optional in the entries of an index.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub platform: Option<PlatformJson>,
     #[serde(default, deserialize_with = "null_is_default", skip_serializing_if = "BTreeMap::is_empty")]
@@ -39,14 +43,31 @@ pub struct Descriptor {
 impl Descriptor {
     /// Creates a descriptor without platform and annotations.
     pub fn new(media_type: &str, digest: Digest, size: u64) -> Self {
-        Self { media_type: media_type.into(), digest, size, platform: None, annotations: BTreeMap::new() }
+        let (urls, annotations) = (Vec::new(), BTreeMap::new());
+        Self { media_type: media_type.into(), digest, size, urls, platform: None, annotations }
+    }
+
+    /// Returns `true` if this entry of an index may lead to an image. Attestations and unknown media types do not.
+    pub fn may_be_image(&self) -> bool {
+        let is_known =
+            matches!(self.media_type.as_str(), "" | OCI_MANIFEST | OCI_INDEX | DOCKER_MANIFEST | DOCKER_LIST);
+        let is_attestation = self.annotations.contains_key("vnd.docker.reference.type")
+            || self.platform.as_ref().is_some_and(|platform| platform.os == "unknown");
+        is_known && !is_attestation
+    }
+
+    /// Returns the platform of this entry of an index, unless it is absent or empty.
+    pub fn known_platform(&self) -> Option<Platform> {
+        self.platform.as_ref().map(PlatformJson::platform).filter(Platform::is_known)
     }
 }
 
 /// A platform in the JSON format of an index.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlatformJson {
+    #[serde(default)]
     pub architecture: String,
+    #[serde(default)]
     pub os: String,
     /// The variant of the architecture, such as `v8`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -87,6 +108,28 @@ pub struct Manifest {
     pub layers: Vec<Descriptor>,
 }
 
+impl Manifest {
+    /// Returns `true` for artifacts, such as signatures and Helm charts. Old tools wrote no or a generic media type.
+    pub fn is_artifact(&self) -> bool {
+        let media_type = self.config.media_type.as_str();
+        !matches!(media_type, "" | "application/octet-stream" | OCI_CONFIG | DOCKER_CONFIG)
+    }
+
+    /// Returns the layers of the root file system, of which the configuration lists `count`. If the manifest has more,
+    /// those of unknown media types are ignored.
+    pub fn rootfs_layers(self, count: usize) -> Vec<Descriptor> {
+        let is_layer = |layer: &Descriptor| {
+            let prefixes = ["application/vnd.oci.image.layer.", "application/vnd.docker.image.rootfs."];
+            prefixes.iter().any(|prefix| layer.media_type.starts_with(prefix))
+        };
+        if self.layers.len() > count {
+            self.layers.into_iter().filter(is_layer).collect()
+        } else {
+            self.layers
+        }
+    }
+}
+
 /// An error of parsing a manifest, index or configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -118,7 +161,19 @@ struct AnyDocument {
     media_type: String,
     config: Option<Descriptor>,
     layers: Option<Vec<Descriptor>>,
+    #[serde(default, deserialize_with = "index_entries")]
     manifests: Option<Vec<Descriptor>>,
+}
+
+/// Deserializes the entries of an index. Those with digests of other algorithms are skipped, as the rest may be usable.
+fn index_entries<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<Descriptor>>, D::Error> {
+    let Some(entries) = Option::<Vec<serde_json::Value>>::deserialize(deserializer)? else { return Ok(None) };
+    let has_other_algorithm = |entry: &serde_json::Value| {
+        let digest = entry["digest"].as_str().and_then(|digest| digest.split_once(':'));
+        digest.is_some_and(|(algorithm, _)| !matches!(algorithm, "sha256" | "sha512"))
+    };
+    let usable = entries.into_iter().filter(|entry| !has_other_algorithm(entry));
+    usable.map(serde_json::from_value).collect::<Result<_, _>>().map(Some).map_err(serde::de::Error::custom)
 }
 
 impl Document {

@@ -1,9 +1,11 @@
-//! Platforms, and the selection of a manifest from an index.
+//! Platforms, and their compatibility.
 
 use std::fmt;
 use std::str::FromStr;
 
-use crate::manifest::Descriptor;
+/// Architectures whose processors also run programs of another one, with its highest variant.
+const COMPATIBLE_ARCHITECTURES: &[(&str, &str, Option<&str>)] =
+    &[("amd64", "386", None), ("arm64", "arm", Some("v8"))];
 
 /// The platform of an image: `os/architecture[/variant]`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,36 +36,71 @@ impl Platform {
         Self { os: "linux".into(), architecture: architecture.into(), variant: variant.map(str::to_owned) }
     }
 
-    /// Returns how far the variant of `other` is below this one, or `None` if its programs cannot run on this platform.
-    fn variant_distance(&self, other: &Platform) -> Option<u32> {
-        if self.os != other.os || self.architecture != other.architecture {
-            return None;
-        }
-        let generation = |platform: &Platform, default: u32| {
-            let text = platform.variant.as_deref().filter(|text| !text.is_empty());
-            text.map_or(Some(default), |text| text.trim_start_matches('v').parse().ok())
-        };
-        let default = match self.architecture.as_str() {
-            "arm64" => 8,
-            "arm" => 7,
-            _ => 1,
-        };
-        generation(self, default)?.checked_sub(generation(other, default)?)
+    /// Returns `true` unless the platform is empty, as in some configurations and indexes.
+    pub fn is_known(&self) -> bool {
+        !self.architecture.is_empty()
     }
 
-    /// Returns `true` if an image for `other` can run on this platform.
+    /// Returns `true` if `other` has the architecture of this platform, in a variant that runs here.
     pub fn can_run(&self, other: &Platform) -> bool {
         self.variant_distance(other).is_some()
     }
 
-    /// Selects the best match from the manifests of an index.
-    pub fn select_manifest<'a>(&self, manifests: &'a [Descriptor]) -> Option<&'a Descriptor> {
-        let rated = manifests.iter().filter_map(|manifest| {
-            let distance = self.variant_distance(&manifest.platform.as_ref()?.platform())?;
-            Some((distance, manifest))
-        });
-        rated.min_by_key(|(distance, _)| *distance).map(|(_, manifest)| manifest)
+    /// Returns how well an image for `other` suits this platform, or `None` if it cannot run. 0 is an exact match; lower
+    /// variants follow, and then compatible architectures.
+    pub(crate) fn distance(&self, other: &Platform) -> Option<u64> {
+        if let Some(distance) = self.variant_distance(other) {
+            return Some(distance.into());
+        }
+        let (_, architecture, variant) =
+            COMPATIBLE_ARCHITECTURES.iter().find(|(own, ..)| *own == self.architecture)?;
+        let compatible = Self {
+            os: self.os.clone(),
+            architecture: (*architecture).to_owned(),
+            variant: variant.map(str::to_owned),
+        };
+        Some((1 << u32::BITS) + u64::from(compatible.variant_distance(other)?))
     }
+
+    /// Returns how far the variant of `other` is below this one, or `None` if it is above or of another architecture.
+    fn variant_distance(&self, other: &Platform) -> Option<u32> {
+        let is_same_architecture =
+            normalize_architecture(&self.architecture) == normalize_architecture(&other.architecture);
+        if !self.os.eq_ignore_ascii_case(&other.os) || !is_same_architecture {
+            return None;
+        }
+        if self.variant == other.variant {
+            return Some(0);
+        }
+        self.variant_level()?.checked_sub(other.variant_level()?)
+    }
+
+    /// Returns the variant as a number that can be compared: 802 for `v8.2`, 900 for `power9`.
+    fn variant_level(&self) -> Option<u32> {
+        let default = match normalize_architecture(&self.architecture).as_str() {
+            "arm64" | "ppc64le" => "8",
+            "arm" => "7",
+            "riscv64" => "20",
+            _ => "1",
+        };
+        let variant = self.variant.as_deref().filter(|text| !text.is_empty()).unwrap_or(default);
+        let number =
+            variant.trim_start_matches(|letter: char| letter.is_ascii_alphabetic()).trim_end_matches("u64");
+        let (major, minor) = number.split_once('.').unwrap_or((number, "0"));
+        Some(u32::from(major.parse::<u8>().ok()?) * 100 + u32::from(minor.parse::<u8>().ok()?))
+    }
+}
+
+/// Returns the name that Go has for an architecture.
+fn normalize_architecture(name: &str) -> String {
+    match name.to_ascii_lowercase().as_str() {
+        "x86_64" | "x86-64" => "amd64",
+        "i386" => "386",
+        "aarch64" => "arm64",
+        "armhf" => "arm",
+        other => other,
+    }
+    .to_owned()
 }
 
 impl fmt::Display for Platform {
@@ -93,12 +130,7 @@ impl FromStr for Platform {
             [os, architecture, variant] => (os, architecture, Some((*variant).to_owned())),
             [] | [_] | [_, _, _, ..] => return Err(ParseError(text.to_owned())),
         };
-        let architecture = match architecture.to_ascii_lowercase().as_str() {
-            "x86_64" | "x86-64" => "amd64".to_owned(),
-            "aarch64" => "arm64".to_owned(),
-            "armhf" => "arm".to_owned(),
-            other => other.to_owned(),
-        };
+        let architecture = normalize_architecture(architecture);
         Ok(Self { os: os.to_ascii_lowercase(), architecture, variant })
     }
 }
@@ -106,24 +138,13 @@ impl FromStr for Platform {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Digest;
-    use crate::manifest::PlatformJson;
 
     fn check(host: &str, offered: &str, expected: Option<&str>) {
         let host: Platform = host.parse().unwrap();
-        let manifests: Vec<Descriptor> = offered
-            .split(' ')
-            .map(|text| {
-                let platform = text.parse::<Platform>().unwrap();
-                let mut descriptor = Descriptor::new("x", Digest::of(text.as_bytes()), 1);
-                descriptor.platform = Some(PlatformJson::from(&platform));
-                descriptor
-            })
-            .collect();
+        let rated =
+            offered.split(' ').filter_map(|text| Some((host.distance(&text.parse().unwrap())?, text)));
 
-        let chosen = host.select_manifest(&manifests).map(|found| found.digest);
-
-        assert_eq!(chosen, expected.map(|text| Digest::of(text.as_bytes())), "{host} of {offered}");
+        assert_eq!(rated.min().map(|(_, text)| text), expected, "{host} of {offered}");
     }
 
     #[test]
@@ -135,6 +156,17 @@ mod tests {
         check("linux/arm/v7", "linux/arm/v5 linux/arm/v6", Some("linux/arm/v6"));
         check("linux/arm/v6", "linux/arm/v7 linux/arm/v5", Some("linux/arm/v5"));
         check("linux/amd64", "linux/amd64/v3 linux/amd64", Some("linux/amd64"));
+        check("linux/arm64/v8", "linux/arm64/v9 linux/arm64/v8.2 linux/arm64/v8.0", Some("linux/arm64/v8.0"));
+        check("linux/ppc64le", "linux/ppc64le/power9 linux/ppc64le/power8", Some("linux/ppc64le/power8"));
+        check("linux/riscv64", "linux/riscv64/rva20u64", Some("linux/riscv64/rva20u64"));
+    }
+
+    #[test]
+    fn compatible_architecture_is_the_last_choice() {
+        check("linux/amd64", "linux/arm64 linux/386", Some("linux/386"));
+        check("linux/amd64/v3", "linux/386 linux/amd64", Some("linux/amd64"));
+        check("linux/arm64", "linux/arm/v6 linux/arm/v7 linux/386", Some("linux/arm/v7"));
+        check("linux/386", "linux/amd64", None);
     }
 
     #[test]

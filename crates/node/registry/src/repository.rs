@@ -2,18 +2,19 @@
 
 use bytes::Bytes;
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
-use reqwest::{RequestBuilder, Response, StatusCode};
+use reqwest::{RequestBuilder, Response, StatusCode, Url};
 
 use crate::auth::Auth;
 use crate::config::Config;
-use crate::connection::Connection;
+use crate::connection::{Connection, Endpoint, host_and_port};
 use crate::download::Download;
 use crate::error::{Access, Error, RequestContext};
 use crate::manifest::{
     DOCKER_LIST, DOCKER_MANIFEST, DOCUMENT_BYTES_MAX, Descriptor, OCI_INDEX, OCI_MANIFEST,
 };
+use crate::mirror::Mirror;
 use crate::request_error::{self, RequestError};
-use crate::retry::RetryState;
+use crate::retry::RetryPolicy;
 use crate::{Digest, Reference};
 
 /// A repository, with the connection to its registry.
@@ -23,6 +24,8 @@ pub struct Repository {
     pub(crate) context: RequestContext,
     name: Reference,
     scope: String,
+    /// The URL of the only blob, if the server is not a registry.
+    blob_url: Option<String>,
 }
 
 impl Repository {
@@ -33,19 +36,63 @@ impl Repository {
         auth: Option<&Auth>,
         config: &Config,
     ) -> Result<Self, Error> {
+        let retry_policy = match access {
+            Access::Pull => {
+                RetryPolicy { attempts_max: config.download_attempts_max, ..RetryPolicy::DEFAULT }
+            }
+            Access::Push => RetryPolicy::DEFAULT,
+        };
         let auth = auth.cloned().unwrap_or_default();
-        let context = RequestContext::image(name, access, &auth);
-        let (connection, failure) = Connection::open(name.registry(), &auth, config).await?;
-        let context = context.with_connection(&connection);
-        if let Some(failure) = failure {
-            return Err(context.to_error(failure));
-        }
+        let endpoint = Endpoint::of_registry(name.registry(), config).await;
+        let connection = Connection::new(&endpoint, &auth, retry_policy, config)?;
+        let context = RequestContext::image(name, access, &auth, &config.proxies);
+        Self::new(name, access, connection, context).open(&endpoint).await
+    }
+
+    /// Connects to a mirror of the registry of an image, without credentials: they are those for the registry.
+    pub(crate) async fn connect_to_mirror(
+        name: &Reference,
+        mirror: &Mirror,
+        config: &Config,
+    ) -> Result<Self, Error> {
+        let endpoint = Endpoint::of_url(mirror.host(), &mirror.to_string(), config).await;
+        Self::anonymous(name, &endpoint, RetryPolicy::MIRROR, config)?.open(&endpoint).await
+    }
+
+    /// Prepares the download of a blob from one of the `urls` of its descriptor, without credentials.
+    pub(crate) async fn for_blob_url(name: &Reference, url: &Url, config: &Config) -> Result<Self, Error> {
+        let endpoint = Endpoint::of_url(&host_and_port(url), url.as_str(), config).await;
+        let retry_policy = RetryPolicy { attempts_max: config.download_attempts_max, ..RetryPolicy::DEFAULT };
+        Ok(Self {
+            blob_url: Some(url.to_string()),
+            ..Self::anonymous(name, &endpoint, retry_policy, config)?
+        })
+    }
+
+    fn anonymous(
+        name: &Reference,
+        endpoint: &Endpoint,
+        retry_policy: RetryPolicy,
+        config: &Config,
+    ) -> Result<Self, Error> {
+        let auth = Auth::default();
+        let mut context = RequestContext::image(name, Access::Pull, &auth, &config.proxies);
+        context.registry.clone_from(&endpoint.registry);
+        Ok(Self::new(name, Access::Pull, Connection::new(endpoint, &auth, retry_policy, config)?, context))
+    }
+
+    fn new(name: &Reference, access: Access, connection: Connection, context: RequestContext) -> Self {
         let actions = match access {
             Access::Pull => "pull",
             Access::Push => "pull,push",
         };
         let scope = format!("repository:{}:{actions}", name.repository());
-        Ok(Self { connection, context, name: name.clone(), scope })
+        Self { connection, context, name: name.clone(), scope, blob_url: None }
+    }
+
+    async fn open(mut self, endpoint: &Endpoint) -> Result<Self, Error> {
+        self.connection.open(endpoint, &mut self.context).await?;
+        Ok(self)
     }
 
     /// Returns the reference that was passed to [`connect`](Repository::connect).
@@ -61,7 +108,7 @@ impl Repository {
         let reference =
             requested.map_or_else(|| self.name.tag().unwrap_or("latest").to_owned(), |it| it.to_string());
         let url = self.url(&format!("manifests/{reference}"));
-        let mut attempts = RetryState::default();
+        let mut attempts = self.connection.retry_state();
         let bytes = loop {
             let response = self.send(|http| http.get(&url).header(ACCEPT, &accepted)).await;
             match self.read_manifest(response).await {
@@ -69,7 +116,7 @@ impl Repository {
                 Err(error) => attempts.back_off(self.name_digest(error, requested)).await?,
             }
         };
-        let actual = Digest::of(&bytes);
+        let actual = requested.map_or_else(|| Digest::of(&bytes), |digest| digest.recompute(&bytes));
         match requested {
             Some(requested) if requested != actual => {
                 Err(self.corrupt(requested, format!("it has {actual}")))
@@ -100,7 +147,7 @@ impl Repository {
         let digest = Digest::of(bytes);
         let url = self.url(&format!("manifests/{}", self.name.tag().unwrap_or("latest")));
         let body = Bytes::copy_from_slice(bytes);
-        let mut attempts = RetryState::default();
+        let mut attempts = self.connection.retry_state();
         loop {
             let request =
                 |http: &reqwest::Client| http.put(&url).header(CONTENT_TYPE, media_type).body(body.clone());
@@ -131,8 +178,8 @@ impl Repository {
 
     /// Returns `true` if the repository has a blob.
     pub async fn has_blob(&self, digest: Digest) -> Result<bool, Error> {
-        let url = self.url(&format!("blobs/{digest}"));
-        let mut attempts = RetryState::default();
+        let url = self.blob_url(digest);
+        let mut attempts = self.connection.retry_state();
         loop {
             let scopes = std::slice::from_ref(&self.scope);
             match self.connection.send(scopes, |http| http.head(&url)).await {
@@ -147,6 +194,10 @@ impl Repository {
 
     pub(crate) fn corrupt(&self, digest: Digest, reason: String) -> Error {
         self.context.corrupt(digest, reason)
+    }
+
+    pub(crate) fn blob_url(&self, digest: Digest) -> String {
+        self.blob_url.clone().unwrap_or_else(|| self.url(&format!("blobs/{digest}")))
     }
 
     /// Returns the URL of a path in this repository.

@@ -16,7 +16,6 @@ use crate::Digest;
 use crate::error::Error;
 use crate::repository::Repository;
 use crate::request_error::{self, RequestError};
-use crate::retry::RetryState;
 use crate::stall_detector::BYTES_PER_TIMEOUT_MIN;
 
 /// Content to upload. It can be read repeatedly, and returns the same bytes each time.
@@ -72,7 +71,7 @@ impl Repository {
     /// After a connection error, the upload is resumed at the offset that the registry reports. Registries that discard
     /// interrupted uploads, such as Docker's own, get the blob again from its start.
     pub async fn upload_blob(&self, content: &dyn BlobSource) -> Result<Blob, Error> {
-        let mut attempts = RetryState::default();
+        let mut attempts = self.connection.retry_state();
         let mut session = None;
         loop {
             match self.upload_once(content, &mut session).await {

@@ -9,6 +9,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use dataplane::Dataplane;
+use http_client::{Proxies, Tls};
 use ingress::Span;
 use tokio::task::spawn_blocking;
 
@@ -43,7 +44,10 @@ impl TraceExporter {
     /// Creates an exporter. The endpoint is the base URL of the collector, usually with port 4318.
     pub fn new(endpoint: &str, hostname: String) -> Result<Self, Error> {
         let url = traces_url(endpoint)?;
-        let client = reqwest::Client::builder().timeout(TIMEOUT).build().map_err(Error::Client)?;
+        let client = http_client::builder(&Proxies::default(), Tls::default())
+            .timeout(TIMEOUT)
+            .build()
+            .map_err(Error::Client)?;
         Ok(Self { url, hostname, client })
     }
 

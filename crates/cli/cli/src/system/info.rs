@@ -42,6 +42,15 @@ impl Page {
         self.0.push_str(&format!("{}{name}:{space}{value}\n", " ".repeat(depth)));
     }
 
+    /// Adds a heading with its items, if there are any.
+    fn list<'a>(&mut self, name: &str, items: impl IntoIterator<Item = &'a String>) {
+        let lines: String = items.into_iter().map(|item| format!("  {item}\n")).collect();
+        if !lines.is_empty() {
+            self.line(1, name, "");
+            self.0.push_str(&lines);
+        }
+    }
+
     fn daemon(&mut self, info: &Info) {
         self.line(1, "Containers", info.containers);
         self.line(2, "Running", info.containers_running);
@@ -134,16 +143,23 @@ impl Page {
         self.line(1, "ID", &info.id);
         self.line(1, "Docker Root Dir", &info.docker_root_dir);
         self.line(1, "Debug Mode", info.debug);
-        if !info.labels.is_empty() {
-            self.line(1, "Labels", "");
-            info.labels.iter().for_each(|label| self.0.push_str(&format!("  {label}\n")));
+        let proxies = [
+            ("HTTP Proxy", &info.http_proxy),
+            ("HTTPS Proxy", &info.https_proxy),
+            ("No Proxy", &info.no_proxy),
+        ];
+        for (name, value) in proxies.into_iter().filter(|(_, value)| !value.is_empty()) {
+            self.line(1, name, value);
         }
+        self.list("Labels", &info.labels);
         self.line(1, "Experimental", info.experimental_build);
-        let insecure = &info.registry_config.insecure_registry_cidrs;
-        if !insecure.is_empty() {
-            self.line(1, "Insecure Registries", "");
-            insecure.iter().for_each(|registry| self.0.push_str(&format!("  {registry}\n")));
-        }
+        let registries = &info.registry_config;
+        let hosts = registries.index_configs.iter().filter(|(_, index)| index["Secure"] == false);
+        self.list(
+            "Insecure Registries",
+            hosts.map(|(name, _)| name).chain(&registries.insecure_registry_cidrs),
+        );
+        self.list("Registry Mirrors", registries.mirrors.iter().flatten());
         self.line(1, "Live Restore Enabled", info.live_restore_enabled);
     }
 }

@@ -41,9 +41,9 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
     // rule excludes.
     (&["libc"], &["cgroup", "privilege", "shim", "archive", "netlink", "network", "image"]),
     (&["rtnetlink"], &["netlink"]),
-    (&["reqwest"], &["registry", "trace-export"]),
-    (&["rcgen"], &["identity", "image", "registry"]),
-    (&["x509-parser"], &["identity"]),
+    (&["reqwest"], &["http-client", "registry", "trace-export"]),
+    (&["rcgen"], &["identity", "http-client", "image", "registry"]),
+    (&["x509-parser"], &["identity", "http-client"]),
     (&["axum"], &["docker-api", "registry-server"]),
     (&["imbl"], &["store", "wire"]),
     (&["clap"], &["flags", "container-cli", "cli", "drover", "xtask"]),

@@ -6,6 +6,8 @@ use lzma_rust2::XzReader;
 use ruzstd::decoding::{FrameDecoder, StreamingDecoder};
 
 const ZSTD: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
+/// Limit for the window of a zstd stream: that of `zstd --long=31`. Memory is only allocated as the window fills.
+const ZSTD_WINDOW_BYTES_MAX: u64 = 2 << 30;
 const XZ_BUFFER_BYTES: usize = 64 << 10;
 /// Limit for the memory of an xz stream, whose header determines it. Level 9 needs 64 MiB.
 const XZ_MEMORY_MIB_MAX: u32 = 257;
@@ -104,8 +106,10 @@ fn next_frame<R: Read>(mut reader: R) -> io::Result<Option<State<R>>> {
         }
         return Ok(Some(State::Between(reader)));
     }
-    let frame = StreamingDecoder::new(Cursor::new(magic).chain(reader)).map_err(|error| {
-        io::Error::new(io::ErrorKind::InvalidData, format!("corrupt zstd stream: {error}"))
+    let frame =
+        StreamingDecoder::new_with_max_window_size(Cursor::new(magic).chain(reader), ZSTD_WINDOW_BYTES_MAX);
+    let frame = frame.map_err(|error| {
+        io::Error::new(io::ErrorKind::InvalidData, format!("cannot decode the zstd stream: {error}"))
     })?;
     Ok(Some(State::Inside(Box::new(frame))))
 }
@@ -171,6 +175,17 @@ mod tests {
                 assert!(read.is_err(), "{length} of {} bytes", packed.len());
             }
         }
+    }
+
+    #[test]
+    fn zstd_windows_of_up_to_2_gib_are_accepted() {
+        // A header with the size of the window, and one raw block of 2 bytes.
+        let frame = |window_log: u8| [&ZSTD[..], &[0, (window_log - 10) << 3, 0x11, 0, 0], b"ok"].concat();
+
+        check(&[frame(27), frame(31)].concat(), b"okok");
+        let error = decompress(&*frame(32)).unwrap().read_to_end(&mut Vec::new()).unwrap_err();
+
+        assert!(error.to_string().contains("4294967296"), "{error}");
     }
 
     #[test]

@@ -36,6 +36,22 @@ impl Default for Limits {
     }
 }
 
+impl Limits {
+    /// Returns the limits for layers up to a size, whatever their compression ratio. Those for archives and entries
+    /// grow with it.
+    pub fn for_layer_size(bytes_max: u64) -> Self {
+        let default = Self::default();
+        let factor = bytes_max.div_ceil(default.layer_bytes_max).max(1);
+        Self {
+            layer_bytes_max: bytes_max,
+            archive_bytes_max: default.archive_bytes_max.saturating_mul(factor),
+            entries_max: default.entries_max.saturating_mul(factor),
+            ratio_free_bytes: bytes_max.max(default.ratio_free_bytes),
+            ..default
+        }
+    }
+}
+
 /// A reader that counts bytes, with a shared counter.
 pub(crate) struct CountingReader<R> {
     inner: R,

@@ -15,8 +15,7 @@ use std::path::{Path, PathBuf};
 use archive::{Entry, EntryKind, TarReader, TrailingData};
 use nix::errno::Errno;
 use nix::sys::stat::SFlag;
-use registry::Digest;
-use sha2::{Digest as _, Sha256};
+use registry::{Digest, Digester};
 
 pub use self::compression::decompress;
 pub use self::limits::Limits;
@@ -24,9 +23,11 @@ pub(crate) use self::limits::{CountingReader, LimitedReader};
 use self::tree::{EntryLocation, Tree};
 use crate::tar_split;
 
+/// The attribute by which a directory of overlayfs hides the content of lower layers.
+pub(crate) const OPAQUE_XATTR: &str = "trusted.overlay.opaque";
 const OPAQUE: &str = ".wh..wh..opq";
 const AUFS_PREFIX: &str = ".wh..wh.";
-const WHITEOUT_PREFIX: &str = ".wh.";
+pub(crate) const WHITEOUT_PREFIX: &str = ".wh.";
 /// `PATH_MAX` of Linux.
 const PATH_BYTES_MAX: usize = 4096;
 const COPY_BYTES: usize = 128 << 10;
@@ -47,11 +48,17 @@ pub enum Error {
         path: PathBuf,
         depth_max: usize,
     },
-    #[error("the archive unpacks to more than {bytes_max} bytes; raise the limit if you trust it")]
+    #[error(
+        "the archive unpacks to more than {bytes_max} bytes; if you trust it, raise max-layer-size of the daemon"
+    )]
     TooManyBytes { bytes_max: u64 },
-    #[error("the archive has more than {entries_max} entries; raise the limit if you trust it")]
+    #[error(
+        "the archive has more than {entries_max} entries; if you trust it, raise max-layer-size of the daemon"
+    )]
     TooManyEntries { entries_max: u64 },
-    #[error("the archive unpacks to more than {ratio_max} times its size; raise the limit if you trust it")]
+    #[error(
+        "the archive unpacks to more than {ratio_max} times its size; if you trust it, set max-layer-size of the daemon"
+    )]
     CompressionRatio { ratio_max: u64 },
     #[error("read archive")]
     Read(#[source] io::Error),
@@ -100,6 +107,7 @@ pub(crate) struct UnpackedLayer {
 /// Reads `compressed` up to its end, so that a digest over it is complete.
 pub(crate) fn layer(
     compressed: impl Read + Send,
+    digester: Digester,
     directory: &Path,
     skeleton_path: &Path,
     limits: Limits,
@@ -109,6 +117,7 @@ pub(crate) fn layer(
         let decompressed = decompress(&mut compressed).map_err(Error::from_io)?;
         unpack_tar(
             LimitedReader::new(decompressed, count, limits.layer_bytes_max, limits),
+            digester,
             directory,
             skeleton_path,
             limits,
@@ -120,11 +129,12 @@ pub(crate) fn layer(
 
 fn unpack_tar(
     decompressed: impl Read,
+    digester: Digester,
     directory: &Path,
     skeleton_path: &Path,
     limits: Limits,
 ) -> Result<UnpackedLayer, Error> {
-    let mut decompressed = HashingReader { inner: decompressed, hasher: Sha256::new(), count: 0 };
+    let mut decompressed = HashingReader { inner: decompressed, digester, count: 0 };
     let skeleton = tar_split::NamedFile::create(skeleton_path).map_err(Error::from_io)?;
     let mut unpacking = LayerUnpacker {
         stream: TarReader::with_observer(&mut decompressed, tar_split::SkeletonWriter::new(skeleton)),
@@ -136,23 +146,19 @@ fn unpack_tar(
     unpacking.run(limits)?;
     let LayerUnpacker { stream, size_bytes, .. } = unpacking;
     stream.observer.finish().map_err(Error::from_io)?;
-    Ok(UnpackedLayer {
-        diff_id: Digest::from_hasher(decompressed.hasher),
-        tar_bytes: decompressed.count,
-        size_bytes,
-    })
+    Ok(UnpackedLayer { diff_id: decompressed.digester.finish(), tar_bytes: decompressed.count, size_bytes })
 }
 
 struct HashingReader<R> {
     inner: R,
-    hasher: Sha256,
+    digester: Digester,
     count: u64,
 }
 
 impl<R: Read> Read for HashingReader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.inner.read(buffer)?;
-        self.hasher.update(&buffer[..count]);
+        self.digester.update(&buffer[..count]);
         self.count += count as u64;
         Ok(count)
     }
@@ -194,7 +200,7 @@ impl<R: Read, W: Write> LayerUnpacker<R, W> {
         if name == OPAQUE.as_bytes() {
             let directory = path.parent().unwrap_or(Path::new("")).to_owned();
             self.tree.locate(&path)?;
-            return set_opaque(&self.tree.locate(&directory)?);
+            return self.tree.locate(&directory)?.set_opaque();
         }
         if name.starts_with(AUFS_PREFIX.as_bytes()) {
             return Ok(());
@@ -216,7 +222,7 @@ impl<R: Read, W: Write> LayerUnpacker<R, W> {
             None => self
                 .tree
                 .create_replacing(&location, |location| location.create_special_file(SFlag::S_IFCHR, (0, 0))),
-            Some(SFlag::S_IFDIR) => set_opaque(&location),
+            Some(SFlag::S_IFDIR) => location.set_opaque(),
             Some(_) => Ok(()),
         }
     }
@@ -273,7 +279,7 @@ impl<R: Read, W: Write> LayerUnpacker<R, W> {
             Err(Errno::EEXIST) => {
                 let was_whiteout = location.is_whiteout()?;
                 self.tree.create_replacing(location, EntryLocation::create_directory)?;
-                if was_whiteout { set_opaque(location) } else { Ok(()) }
+                if was_whiteout { location.set_opaque() } else { Ok(()) }
             }
             Err(errno) => Err(Error::from_errno(location.path())(errno)),
         }
@@ -315,11 +321,6 @@ impl<R: Read, W: Write> LayerUnpacker<R, W> {
         }
         location.set_time(time)
     }
-}
-
-fn set_opaque(location: &EntryLocation) -> Result<(), Error> {
-    let set = location.set_xattr(b"trusted.overlay.opaque", b"y");
-    set.map_err(|source| Error::Write { path: location.path().to_owned(), source })
 }
 
 /// Sets an extended attribute, except those of overlayfs: a redirect could show one file of a layer under another's

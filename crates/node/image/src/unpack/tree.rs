@@ -15,7 +15,7 @@ use nix::sys::stat::{FchmodatFlags, Mode, SFlag, UtimensatFlags};
 use nix::sys::time::TimeSpec;
 use nix::unistd::{Gid, Uid};
 
-use super::Error;
+use super::{Error, OPAQUE_XATTR};
 
 /// Limit for nested directories, so that their removal does not exhaust the file descriptors.
 const DEPTH_MAX: usize = 256;
@@ -64,11 +64,10 @@ impl Tree {
             return Ok(Rc::clone(fd));
         }
         let fd = match self.resolve(path) {
-            Err(Errno::ENOENT) => self.create_directories(path)?,
-            other => other.map_err(Error::from_errno(&self.root_path.join(path)))?,
+            Err(Errno::ENOENT | Errno::ENOTDIR) => self.create_directories(path)?,
+            other => Rc::new(other.map_err(Error::from_errno(&self.root_path.join(path)))?),
         };
         self.check_depth(&fd, path)?;
-        let fd = Rc::new(fd);
         self.last_parent = Some((path.to_owned(), Rc::clone(&fd)));
         Ok(fd)
     }
@@ -81,30 +80,29 @@ impl Tree {
         path_resolution::openat2(&self.root, path, how)
     }
 
-    fn create_directories(&self, path: &Path) -> Result<OwnedFd, Error> {
-        let mut parent_path = PathBuf::new();
-        let mut fd = None;
-        for name in path.components() {
-            let current = parent_path.join(name);
-            let failed = Error::from_errno(&self.root_path.join(&current));
-            let result = match self.resolve(&current) {
-                Err(Errno::ENOENT) => {
-                    let parent = fd.as_ref().unwrap_or(&*self.root);
-                    let name = name.as_os_str();
-                    nix::sys::stat::mkdirat(parent, name, Mode::from_bits_truncate(0o755))
-                        .map_err(&failed)?;
-                    // The umask may have cleared some bits.
-                    let mode = Mode::from_bits_truncate(0o755);
-                    nix::sys::stat::fchmodat(parent, name, mode, FchmodatFlags::FollowSymlink)
-                        .map_err(&failed)?;
-                    self.resolve(&current)
-                }
-                other => other,
-            };
-            fd = Some(result.map_err(&failed)?);
-            parent_path = current;
+    /// Creates the directories of a path that have no entries. What they inherit from lower layers depends on the image.
+    fn create_directories(&mut self, path: &Path) -> Result<Rc<OwnedFd>, Error> {
+        let (mut current, mut parent) = (PathBuf::new(), Rc::clone(&self.root));
+        for name in path {
+            current.push(name);
+            let location =
+                EntryLocation { parent, name: name.to_owned(), path: self.root_path.join(&current) };
+            let mut resolved = self.resolve(&current);
+            let replaces_whiteout = matches!(resolved, Err(Errno::ENOTDIR)) && location.is_whiteout()?;
+            if replaces_whiteout {
+                self.remove(&location)?;
+            }
+            if replaces_whiteout || matches!(resolved, Err(Errno::ENOENT)) {
+                location.create_directory().map_err(location.write_error())?;
+                location.set_mode(0o755)?;
+                resolved = self.resolve(&current);
+            }
+            if replaces_whiteout {
+                location.set_opaque()?;
+            }
+            parent = Rc::new(resolved.map_err(location.write_error())?);
         }
-        fd.ok_or_else(|| Error::from_errno(&self.root_path)(Errno::EINVAL))
+        Ok(parent)
     }
 
     /// Checks the depth of the resolved path. Through symbolic links, directories can be nested deeper than the longest
@@ -145,7 +143,7 @@ impl Tree {
 }
 
 impl EntryLocation {
-    fn write_error(&self) -> impl Fn(Errno) -> Error {
+    fn write_error(&self) -> impl Fn(Errno) -> Error + use<> {
         Error::from_errno(&self.path)
     }
 
@@ -218,6 +216,11 @@ impl EntryLocation {
 
     pub(super) fn set_xattr(&self, name: &[u8], value: &[u8]) -> io::Result<()> {
         xattr::set(proc_path(&self.parent, Some(&self.name)), OsStr::from_bytes(name), value)
+    }
+
+    pub(super) fn set_opaque(&self) -> Result<(), Error> {
+        self.set_xattr(OPAQUE_XATTR.as_bytes(), b"y")
+            .map_err(|source| Error::Write { path: self.path.clone(), source })
     }
 
     pub(super) fn path(&self) -> &Path {

@@ -3,11 +3,15 @@
 #![allow(clippy::unwrap_used, reason = "a test stops where it fails")]
 
 mod archive;
+mod certificates;
 mod disk_usage;
 mod embedded;
 mod import;
 mod killed;
+mod mirrors;
 mod names;
+mod oci_formats;
+mod parent_directories;
 mod peers;
 mod pull;
 mod push;

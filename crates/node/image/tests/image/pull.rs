@@ -196,7 +196,7 @@ async fn tls_registry_is_trusted_by_its_own_authority_alone() {
     let roots = directory.path().join("ca.pem");
     fs::write(&roots, authority_pem).unwrap();
 
-    let trusting = TestStore::open_with(|config| config.extra_roots = vec![roots]).await;
+    let trusting = TestStore::open_with(|config| config.registry.extra_roots = vec![roots]).await;
     let strange = TestStore::open().await;
     let image = pull(&trusting, &name(&registry, "web:1")).await.unwrap();
     let error = pull(&strange, &name(&registry, "web:1")).await.unwrap_err();

@@ -203,3 +203,55 @@ async fn upload_does_not_continue_where_anyone_can_read_the_password() {
     assert!(matches!(error, Error::UnencryptedUrl { .. }), "{error:?}");
     assert!(!fake.requests().iter().any(|request| request.starts_with("PATCH")), "{:?}", fake.requests());
 }
+
+#[tokio::test]
+async fn upload_to_another_server_gets_no_credentials() {
+    let storage = FakeRegistry::start(|_| async { respond(202, &[("location", "/upload")], "") }).await;
+    let location = format!("http://{}/upload", storage.address);
+    let fake = FakeRegistry::start(move |request: Request<Incoming>| {
+        let started =
+            (request.method() == Method::POST).then(|| respond(202, &[("location", &location)], ""));
+        async move { if let Some(response) = started { response } else { with_tokens(request).await } }
+    })
+    .await;
+    let (name, auth) = (fake.name("web:1"), user("secret"));
+    let repository = Repository::connect(&name, Access::Push, Some(&auth), &FakeRegistry::config()).await;
+
+    repository.unwrap().upload_blob(&Bytes::from_static(b"layer")).await.unwrap();
+
+    let requests = storage.requests();
+    assert!(requests.len() == 2 && requests.iter().all(|request| request.ends_with(" -")), "{requests:?}");
+}
+
+#[tokio::test]
+async fn challenge_of_a_redirect_target_gets_no_password() {
+    let storage = FakeRegistry::start(with_tokens).await;
+    let location = format!("http://{}/blob", storage.address);
+    let fake = FakeRegistry::start(move |request: Request<Incoming>| {
+        let status = if request.uri().path() == "/v2/" { 200 } else { 307 };
+        std::future::ready(respond(status, &[("location", &location)], ""))
+    })
+    .await;
+
+    document(&fake, Some(&user("secret"))).await.unwrap_err();
+
+    assert_eq!(storage.requests(), ["GET /blob -"]);
+}
+
+#[tokio::test]
+async fn token_has_the_scope_of_the_challenge() {
+    let fake = FakeRegistry::start(|request: Request<Incoming>| async move {
+        let host = request.headers()["host"].to_str().unwrap();
+        let challenge =
+            format!(r#"Bearer realm="http://{host}/token",scope="repository:cache/team/web:pull""#);
+        match (request.uri().query(), request.headers().get("authorization")) {
+            (Some(query), _) if query.contains("cache%2Fteam") => respond(200, &[], r#"{"token":"wide"}"#),
+            (Some(_), _) => respond(200, &[], r#"{"token":"narrow"}"#),
+            (None, Some(token)) if token == "Bearer wide" => respond(200, &[], DOCUMENT),
+            (None, _) => respond(401, &[("www-authenticate", &challenge)], ""),
+        }
+    })
+    .await;
+
+    assert_eq!(document(&fake, None).await.unwrap(), 2, "the second token serves all further requests");
+}

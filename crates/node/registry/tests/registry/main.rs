@@ -5,4 +5,6 @@
 mod credentials;
 mod fake;
 mod files;
+mod proxies;
+mod retries;
 mod transfer;

@@ -1,6 +1,8 @@
 //! Builders for layers and archives, a registry process, and temporary stores.
 
+pub mod certificate;
 pub mod proxy;
+pub mod static_registry;
 
 use std::fs;
 use std::io::{Read, Write};
@@ -30,6 +32,13 @@ impl TestStore {
         let mut config = Config { root: directory.path().join("images"), ..Config::default() };
         change(&mut config);
         Self { images: ImageStore::open(config).await.unwrap(), directory }
+    }
+
+    /// Opens the store again with the default configuration, as after a restart.
+    pub async fn reopen(self) -> Self {
+        let config = Config { root: self.root(), ..Config::default() };
+        drop(self.images);
+        Self { images: ImageStore::open(config).await.unwrap(), directory: self.directory }
     }
 
     pub fn root(&self) -> PathBuf {
@@ -192,6 +201,8 @@ pub enum RegistryMode<'a> {
     Plain,
     /// TLS with this certificate and key, in PEM.
     Tls(&'a str, &'a str),
+    /// TLS as above, for clients with a certificate of this authority.
+    MutualTls(&'a str, &'a str, &'a str),
     /// Basic authentication with this htpasswd line.
     Password(&'a str),
 }
@@ -209,7 +220,7 @@ impl Registry {
         });
         match mode {
             RegistryMode::Plain => {}
-            RegistryMode::Tls(certificate, key) => {
+            RegistryMode::Tls(certificate, key) | RegistryMode::MutualTls(certificate, key, _) => {
                 fs::write(path.join("cert.pem"), certificate).unwrap();
                 fs::write(path.join("key.pem"), key).unwrap();
                 config["http"]["tls"] =
@@ -219,6 +230,10 @@ impl Registry {
                 fs::write(path.join("htpasswd"), line).unwrap();
                 config["auth"] = json!({"htpasswd": {"realm": "test", "path": path.join("htpasswd")}});
             }
+        }
+        if let RegistryMode::MutualTls(_, _, authority) = mode {
+            fs::write(path.join("clients.pem"), authority).unwrap();
+            config["http"]["tls"]["clientcas"] = json!([path.join("clients.pem")]);
         }
         fs::write(path.join("config.yml"), config.to_string()).unwrap();
         let process = Command::new("/usr/bin/docker-registry")
