@@ -27,7 +27,6 @@ const WITHOUT_EFFECT: &[&str] = &[
     "iptables",
     "ipv6",
     "log-format",
-    "max-concurrent-uploads",
     "network-control-plane-mtu",
     "oom-score-adjust",
     "pidfile",
