@@ -267,7 +267,7 @@ async fn assemble(
     let (network, volumes) = open_network_and_volumes(config).await?;
     let locals = LocalNetworks::open(config.data_root.join("networks"), network.clone());
     let dataplane = dataplane_handle(config, DATAPLANE_SOCKET, host.cpus as usize)?;
-    let names = DnsServer::new(network.clone(), dataplane.clone());
+    let names = DnsServer::new(network.clone(), dataplane.clone(), config.dns.defaults.clone());
     let overlays = Overlays::new(network.clone());
     let dependencies = engine::Dependencies {
         containers,

@@ -18,8 +18,6 @@ const WITHOUT_EFFECT: &[&str] = &[
     "firewall-backend",
     "fixed-cidr",
     "fixed-cidr-v6",
-    "host-gateway-ip",
-    "host-gateway-ips",
     "init-path",
     "ip-forward",
     "ip-masq",

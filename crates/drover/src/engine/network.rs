@@ -19,7 +19,8 @@ impl NodeNetworks for Engine {
     async fn report_networks(&self) -> Result<Vec<NetworkReport>, ApiError> {
         let (Some(dispatcher), Some(control)) = (self.member.dispatcher(), self.member.membership().control)
         else {
-            let own_report = network_report::report(&self.host.hostname, &self.engine).await;
+            let own_report =
+                network_report::report(&self.host.hostname, &self.engine, &self.member.port_failures()).await;
             return Ok(vec![own_report.map_err(ApiError::internal)?]);
         };
         let responses = dispatcher.network_reports(identity::random_id()).await;

@@ -3,6 +3,7 @@
 mod command;
 mod files;
 mod log;
+mod resolv_conf;
 mod resources;
 mod security;
 mod settings;
@@ -19,8 +20,9 @@ use crate::Error;
 use crate::mounts::{Mount, MountSource, Submounts};
 
 pub use command::{args, command_line, merge_image_config};
-pub use files::{ExtraHost, resolv_conf_with_embedded_dns};
+pub use files::ExtraHost;
 pub use log::{LOG_DRIVERS, LogSettings};
+pub use resolv_conf::{DnsDefaults, resolv_conf_with_embedded_dns};
 pub use resources::{resources, ulimit};
 pub use settings::HostSettings;
 
@@ -91,6 +93,8 @@ pub struct HostFiles {
     pub hosts: String,
     /// The contents of `/etc/resolv.conf`.
     pub resolv_conf: String,
+    /// The settings of the daemon, which take precedence over that file.
+    pub dns_defaults: DnsDefaults,
 }
 
 /// Builds the runtime specification of a container.
@@ -239,7 +243,7 @@ mod tests {
         let mut host_config = HostConfig::default();
         change(&mut config, &mut host_config);
         let mounts = mounts::resolve(&config, &host_config, &[]).unwrap();
-        let host = HostFiles { hostname: "node".into(), hosts: "host's".into(), resolv_conf: String::new() };
+        let host = HostFiles { hostname: "node".into(), hosts: "host's".into(), ..HostFiles::default() };
         let volumes = [("db".to_owned(), PathBuf::from("/volumes/db/_data"))].into();
         let network_namespace = match host_config.network_mode.as_str() {
             "host" => NetworkNamespace::Host,

@@ -51,6 +51,7 @@ pub use attach::AttachOptions;
 pub use commit::CommitOptions;
 pub use container::{Cpu as CpuStats, Memory as MemoryStats, Network as NetworkStats, Stats, TerminalSize};
 pub use container_config::health::{Health, ProbeResult, Status as HealthStatus};
+pub use container_config::spec::DnsDefaults;
 pub use engine::{Config, Dependencies, Engine};
 pub use error::{Error, ErrorKind};
 pub use events::{Action, EventReceiver, EventSubject, Events, PrunedObjects};

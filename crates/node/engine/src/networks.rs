@@ -9,16 +9,14 @@ use std::sync::{Arc, PoisonError};
 use async_trait::async_trait;
 use container_config::check::{NetworkMode, check_can_connect, on_network};
 use container_config::endpoints::{self, GatewayCandidate};
-use container_config::spec;
+use container_config::spec::{self, DnsDefaults, DnsServers};
 use container_json::{EndpointSettings, NetworkConnect, NetworkDisconnect};
 use network::{GATEWAY_NETWORK, LocalAttachment, LocalEndpoint};
 
 use crate::container_network::ContainerNetwork;
-use crate::engine::run_blocking;
 use crate::events::Action;
 use crate::lifecycle::LifecycleState;
 use crate::record::{Origin, Record};
-use crate::start::host_files;
 use crate::table::ContainerEntry;
 use crate::{Engine, Error, ErrorKind};
 
@@ -34,8 +32,11 @@ pub struct NamedEndpoint {
 #[async_trait]
 pub trait ContainerDns: Send + Sync + 'static {
     /// Starts the DNS server for a container, with the names of its current networks; repeated calls update them.
-    /// `servers` are the upstream servers, or the host's if empty.
+    /// `servers` are the upstream servers, or the daemon's or the host's if empty.
     async fn serve_container(&self, container: &str, servers: Vec<IpAddr>) -> Result<(), String>;
+
+    /// Returns the daemon's settings for containers that have none of their own.
+    fn defaults(&self) -> DnsDefaults;
 
     /// Stops the DNS server for a container.
     fn stop_container(&self, container: &str);
@@ -150,19 +151,26 @@ impl Engine {
         })
     }
 
-    /// Starts the embedded DNS server for a container on its networks, and publishes the container's own names.
+    /// Returns `true` if a container with these servers of its own reaches no DNS server but the embedded one.
+    pub async fn needs_embedded_dns(&self, own_servers: &[String]) -> bool {
+        own_servers.is_empty() && self.host_files().await.has_only_loopback_dns()
+    }
+
+    /// Starts the embedded DNS server for a container that needs it, and publishes the container's own names.
     pub(crate) async fn start_dns(
         &self,
         record: &Record,
         networks: &[ContainerNetwork],
-    ) -> Result<(), Error> {
-        if networks.iter().any(ContainerNetwork::has_dns) {
+    ) -> Result<DnsServers, Error> {
+        let is_embedded = networks.iter().any(ContainerNetwork::has_dns)
+            || self.needs_embedded_dns(&record.host_config.dns).await;
+        if is_embedded {
             let servers = record.host_config.dns.iter().filter_map(|server| server.parse().ok()).collect();
             let result = self.dns().serve_container(&record.id, servers).await;
             result.map_err(|text| Error::new(ErrorKind::Internal, text))?;
         }
         self.update_dns(networks);
-        Ok(())
+        Ok(if is_embedded { DnsServers::Embedded } else { DnsServers::Configured })
     }
 
     /// Updates the DNS names of networks from their current containers.
@@ -315,8 +323,8 @@ impl Engine {
             // The user has mounted a file of their own.
             return;
         }
-        let host = run_blocking(host_files).await;
-        let text = spec::resolv_conf_with_embedded_dns(&record.host_config, &host.resolv_conf);
+        let host = self.host_files().await;
+        let text = spec::resolv_conf_with_embedded_dns(&record.host_config, &host);
         let write = move |root: &File| {
             archive::Root::from_directory(root)?.overwrite(Path::new(FILE), text.as_bytes())
         };

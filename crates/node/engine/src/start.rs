@@ -10,11 +10,10 @@ use container_config::check::{NetworkMode, peer_container};
 use container_config::mounts::MountSource;
 use container_config::ports;
 use container_config::restart::UserAction;
-use container_config::spec::{self, DnsServers, HostFiles, NetworkNamespace, SpecInput};
+use container_config::spec::{self, DnsDefaults, DnsServers, HostFiles, NetworkNamespace, SpecInput};
 use engine_json::Time;
 use network::{Attachment, Bridge, GATEWAY_NETWORK, LocalAttachment, LocalAttachmentStatus};
 
-use crate::container_network::ContainerNetwork;
 use crate::create::prepare_bind_source;
 use crate::engine::{json_time, run_blocking};
 use crate::events::Action;
@@ -125,9 +124,8 @@ impl Engine {
         let config = &record.host_config;
         let image = self.find_image(&record.image_id)?;
         let (engine, owned_record) = (self.clone(), record.clone());
-        let (volumes, host) =
-            run_blocking(move || Ok::<_, Error>((engine.acquire_volumes(&owned_record)?, host_files())))
-                .await?;
+        let volumes = run_blocking(move || engine.acquire_volumes(&owned_record)).await?;
+        let host = self.host_files().await;
         let images = self.mounted_image_layers(record)?;
         let input = SpecInput {
             id: &record.id,
@@ -143,6 +141,12 @@ impl Engine {
             host: &host,
         };
         Ok(spec::build(&input)?)
+    }
+
+    /// Returns the settings that containers inherit from the host and from the daemon.
+    pub(crate) async fn host_files(&self) -> HostFiles {
+        let dns_defaults = self.dns().defaults();
+        run_blocking(move || read_host_files(dns_defaults)).await
     }
 
     /// Acquires all volumes, and returns their directories by name.
@@ -193,10 +197,7 @@ impl Engine {
             (LocalAttachmentStatus::default(), DnsServers::Configured);
         if let Some(plan) = plan {
             network_status = self.attach_networks(record, &plan).await?;
-            if plan.networks.iter().any(ContainerNetwork::has_dns) {
-                dns_servers = DnsServers::Embedded;
-            }
-            self.start_dns(record, &plan.networks).await?;
+            dns_servers = self.start_dns(record, &plan.networks).await?;
         }
         let egress_interface = network_status
             .interfaces
@@ -327,11 +328,12 @@ fn port_in_use_message(record: &Record, port: &str) -> String {
 }
 
 /// Reads the host's settings that containers inherit; missing files are treated as empty.
-pub(crate) fn host_files() -> HostFiles {
+fn read_host_files(dns_defaults: DnsDefaults) -> HostFiles {
     let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
     HostFiles {
         hostname: read("/proc/sys/kernel/hostname").trim().to_owned(),
         hosts: read("/etc/hosts"),
         resolv_conf: read("/etc/resolv.conf"),
+        dns_defaults,
     }
 }

@@ -14,12 +14,11 @@ use image::Image;
 use network::AttachmentStatus;
 
 use crate::create::name_anonymous_volumes;
-use crate::engine::{json_time, run_blocking};
+use crate::engine::json_time;
 use crate::events::Action;
 use crate::lifecycle::{Lifecycle, LifecycleState};
 use crate::record::{Origin, Record, Stage};
 use crate::remove::RemoveOptions;
-use crate::start::host_files;
 use crate::table::ContainerEntry;
 use crate::{Engine, Error};
 
@@ -96,9 +95,10 @@ impl Engine {
         };
         let entry = Arc::new(ContainerEntry::new(record, Lifecycle::default()));
         let network_namespace = match attached {
-            Some(AttachmentStatus { namespace, interface, .. }) => {
+            Some(AttachmentStatus { namespace, interface, resolver, .. }) => {
                 let gateway = interface.map_or_else(|| self.gateway(), |interface| interface.gateway);
-                NetworkNamespace::Private { namespace, addresses, gateway, dns: DnsServers::Configured }
+                let dns = if resolver.is_some() { DnsServers::Embedded } else { DnsServers::Configured };
+                NetworkNamespace::Private { namespace, addresses, gateway, dns }
             }
             None => NetworkNamespace::Host,
         };
@@ -137,7 +137,7 @@ impl Engine {
             InMemoryFile { target, ..file }
         });
         let in_memory_mounts = self.containers().create_in_memory_files(&record.id, files.collect()).await?;
-        let (host, images) = (run_blocking(host_files).await, self.mounted_image_layers(&record)?);
+        let (host, images) = (self.host_files().await, self.mounted_image_layers(&record)?);
         let build_spec = |mounts: &[Mount], network_namespace: NetworkNamespace| {
             let spec = spec::build(&SpecInput {
                 id: &record.id,

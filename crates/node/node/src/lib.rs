@@ -192,6 +192,11 @@ impl Member {
         self.parts.overlays.in_use()
     }
 
+    /// Returns the published ports of the cluster on which this host cannot listen.
+    pub fn port_failures(&self) -> Vec<model::PortFailure> {
+        self.parts.overlays.port_failures()
+    }
+
     /// Stops the node; containers keep running.
     pub async fn stop(&self) {
         if let Some(active) = self.active.lock().await.take() {

@@ -10,7 +10,7 @@ use container_config::spec::{ExtraHost, HostSettings, LogSettings, ulimit};
 use container_json::Config;
 use image::Image;
 use model::{
-    AppArmor, ContainerSpec, Dns, GenericResource, HostDevice, Limits, NodeId, PredefinedNetwork, Privileges,
+    AppArmor, ContainerSpec, GenericResource, HostDevice, Limits, NodeId, PredefinedNetwork, Privileges,
     Reservations, TaskSpec, host_devices, is_privileged,
 };
 
@@ -42,8 +42,7 @@ pub fn build(input: ContainerInput<'_>) -> Result<engine::TaskContainer, contain
     let ContainerInput { assignment, id, image, host, node, files, attached } = input;
     let overlays = assignment.task.addresses.iter().map(|address| address.address);
     let on_bridge = attached.as_ref().and_then(|attached| attached.bridge_address);
-    let has_resolver = attached.as_ref().is_some_and(|attached| attached.resolver.is_some());
-    let settings = settings(assignment, has_resolver)?;
+    let settings = settings(assignment)?;
     Ok(engine::TaskContainer {
         id: id.to_owned(),
         name: assignment.container_name(),
@@ -112,10 +111,7 @@ fn labels(assignment: &TaskAssignment, node: NodeId) -> BTreeMap<String, String>
     labels
 }
 
-fn settings(
-    assignment: &TaskAssignment,
-    has_resolver: bool,
-) -> Result<HostSettings, container_config::Error> {
+fn settings(assignment: &TaskAssignment) -> Result<HostSettings, container_config::Error> {
     let TaskSpec { container, resources: requirements, log_driver, .. } = &assignment.spec.task;
     // All fields are named, so that a new one is not forgotten here.
     let ContainerSpec {
@@ -125,7 +121,7 @@ fn settings(
         init,
         read_only,
         hosts,
-        dns: resolver_config,
+        dns,
         sysctls,
         capability_add,
         capability_drop,
@@ -156,7 +152,7 @@ fn settings(
         groups: groups.clone(),
         read_only: *read_only,
         extra_hosts: extra_hosts(hosts)?,
-        dns: dns(resolver_config.clone().unwrap_or_default(), has_resolver),
+        dns: dns.clone().unwrap_or_default(),
         devices: devices(labels),
         resources: resources(requirements.clone().unwrap_or_default()),
         ulimits: ulimits.iter().map(|limit| ulimit(&limit.name, limit.soft, limit.hard)).collect(),
@@ -196,18 +192,6 @@ fn extra_hosts(lines: &[String]) -> Result<Vec<ExtraHost>, container_config::Err
         words.map(move |name| ExtraHost::new(name, address))
     });
     entries.collect()
-}
-
-/// Returns the resolver configuration of a container. The DNS server of this host forwards queries to the nameservers
-/// in the spec.
-fn dns(mut dns: Dns, has_resolver: bool) -> Dns {
-    if has_resolver {
-        dns.nameservers = vec![network::RESOLVER.to_string()];
-        if !dns.options.iter().any(|option| option.starts_with("ndots:")) {
-            dns.options.push("ndots:0".to_owned());
-        }
-    }
-    dns
 }
 
 fn devices(labels: &BTreeMap<String, String>) -> Vec<Device> {

@@ -11,6 +11,7 @@ use agent::{EndpointDelta, NamedService, OverlayChange, ServiceEndpoint};
 use async_trait::async_trait;
 use dataplane::{Dataplane, FdStore};
 use dns::{Client, Server, Upstream, Zone};
+use engine::DnsDefaults;
 use engine_json::container_id;
 use model::{Attachment, NetworkId, PortSpec, ServiceId};
 use network::{AttachmentStatus, Network, RESOLVER, Resolver, ResolverSockets};
@@ -25,6 +26,7 @@ const SHORT_ID_LENGTH: usize = 12;
 pub struct DnsServer {
     network: Network,
     server: Server,
+    defaults: Arc<DnsDefaults>,
     /// Holds the DNS sockets of containers while there is no daemon.
     fd_store: FdStore,
     /// Containers of an earlier process that wait until the zones of their overlays are set. Before that, the answer
@@ -36,11 +38,12 @@ pub struct DnsServer {
 
 impl DnsServer {
     /// Creates the server over the network of this host. `dataplane` stores its sockets.
-    pub fn new(network: Network, dataplane: Dataplane) -> Self {
+    pub fn new(network: Network, dataplane: Dataplane, defaults: DnsDefaults) -> Self {
         let server = Server::new(dns::Config::default());
         Self {
             network,
             server,
+            defaults: Arc::new(defaults),
             fd_store: FdStore::new(dataplane),
             pending: Arc::default(),
             overlay_services: Arc::default(),
@@ -129,8 +132,7 @@ impl DnsServer {
         self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Answers the DNS queries of a container. Other names are forwarded: to the servers that the user configured,
-    /// from inside the container, or to those of the host if the container has a default route.
+    /// Answers the DNS queries of a container. Other names are forwarded: see [`Upstream::select`].
     pub async fn serve(
         &self,
         id: &str,
@@ -169,7 +171,7 @@ impl DnsServer {
     fn client(&self, id: &str, attached: &AttachmentStatus, resolver: &Resolver) -> Client {
         let local = self.network.local_attachments().remove(id).unwrap_or_default();
         let has_default_route = attached.bridge_address.is_some() || local.default_route_network.is_some();
-        let upstream = upstream(&resolver.servers, has_default_route);
+        let upstream = upstream(&resolver.servers, &self.defaults.nameservers, has_default_route);
         let overlays = attached.overlays.iter().map(|overlay| overlay.network_id.clone());
         let locals = local.interfaces.into_iter().map(|interface| interface.network);
         Client { networks: overlays.chain(locals).collect(), upstream }
@@ -233,6 +235,10 @@ impl engine::ContainerDns for DnsServer {
         DnsServer::serve(self, container, &attached, &resolver).await
     }
 
+    fn defaults(&self) -> DnsDefaults {
+        DnsDefaults::clone(&self.defaults)
+    }
+
     fn stop_container(&self, container: &str) {
         DnsServer::stop_serving(self, container);
     }
@@ -250,10 +256,10 @@ impl engine::ContainerDns for DnsServer {
 }
 
 /// Returns the upstream servers for names outside the zones.
-fn upstream(servers: &[IpAddr], has_default_route: bool) -> Upstream {
+fn upstream(servers: &[IpAddr], defaults: &[IpAddr], has_default_route: bool) -> Upstream {
     // A query to the resolver's own address from inside the container would be a loop.
     let servers: Vec<IpAddr> = servers.iter().copied().filter(|server| *server != RESOLVER).collect();
-    Upstream::select(&servers, &[], has_default_route)
+    Upstream::select(&servers, defaults, has_default_route)
 }
 
 /// Parses the configured nameservers, and ignores those that are not IP addresses.

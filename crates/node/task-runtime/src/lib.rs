@@ -20,6 +20,7 @@ mod inspect;
 pub mod network_report;
 mod networks;
 mod overlays;
+mod port_failures;
 mod volumes;
 
 use std::sync::Arc;
@@ -34,7 +35,7 @@ use bytes::Bytes;
 use engine::{Engine, Health, HealthStatus};
 use engine_json::{RegistryAuth, container_id};
 use image::{Auth, ImageStore, ProgressReporter, Reference};
-use model::{MountKind, NodeDescription, PublishMode, PublishedPort, TaskId};
+use model::{MountKind, NodeDescription, PortFailure, PublishMode, PublishedPort, TaskId};
 use network::{Attachment, HostPort, OverlayAddress, mac_of};
 use tokio::sync::watch;
 
@@ -218,7 +219,8 @@ impl agent::Runtime for Runtime {
     }
 
     async fn report_networks(&self) -> Result<Bytes, RuntimeError> {
-        let report = network_report::report(&self.host.hostname, &self.engine).await;
+        let port_failures = self.networks.port_failures().borrow().clone();
+        let report = network_report::report(&self.host.hostname, &self.engine, &port_failures).await;
         let report = serde_json::to_vec(&report.map_err(RuntimeError::new)?);
         report.map(Bytes::from).map_err(|error| runtime_error(&error))
     }
@@ -229,6 +231,10 @@ impl agent::Runtime for Runtime {
 
     fn volumes(&self) -> watch::Receiver<Vec<String>> {
         self.engine.volume_names()
+    }
+
+    fn port_failures(&self) -> watch::Receiver<Vec<PortFailure>> {
+        self.networks.port_failures()
     }
 }
 
@@ -311,6 +317,9 @@ impl Runtime {
                 .wait_for_network(&network_id, NETWORKS_DEADLINE)
                 .await
                 .map_err(RuntimeError::new)?;
+            if !network.ingress {
+                self.networks.wait_for_service(network.id, assignment.task.service).await;
+            }
             overlays.push(OverlayAddress {
                 network_id,
                 address: address.address,
@@ -322,7 +331,8 @@ impl Runtime {
         let isolated =
             !assignment.networks.is_empty() && assignment.networks.iter().all(|network| network.internal);
         let dns = assignment.spec.task.container.dns.clone().unwrap_or_default();
-        let resolver = (!overlays.is_empty()).then(|| dns_server::parse_resolver(&dns.nameservers));
+        let has_resolver = !overlays.is_empty() || self.engine.needs_embedded_dns(&dns.nameservers).await;
+        let resolver = has_resolver.then(|| dns_server::parse_resolver(&dns.nameservers));
         let attachment = Attachment { overlays, egress: !isolated, host_ports };
         self.networks.attach(id, &attachment, resolver).await.map_err(RuntimeError::new)
     }

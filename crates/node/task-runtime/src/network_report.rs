@@ -3,20 +3,38 @@
 use container_json::{NetworkReport, NetworkReportItem};
 use engine::Engine;
 use engine_json::Time;
+use model::PortFailure;
 use network::{RepairHistory, Report, Subject};
 
 use crate::error_chain;
 
 /// Checks everything that the kernel holds for this host's networks. An error says what cannot be checked.
-pub async fn report(node: &str, engine: &Engine) -> Result<NetworkReport, String> {
+pub async fn report(
+    node: &str,
+    engine: &Engine,
+    port_failures: &[PortFailure],
+) -> Result<NetworkReport, String> {
     let network = engine.network();
     let parts = network.report().await.map_err(|error| error_chain::format(&error))?;
     Ok(NetworkReport {
         node: node.to_owned(),
         revision: network.revision(),
         error: String::new(),
-        parts: parts.into_iter().map(|report| part(report, engine)).collect(),
+        parts: parts
+            .into_iter()
+            .map(|report| part(report, engine))
+            .chain(port_failures.iter().map(port_part))
+            .collect(),
     })
+}
+
+fn port_part(failure: &PortFailure) -> NetworkReportItem {
+    NetworkReportItem {
+        kind: "port".to_owned(),
+        name: format!("{}/{}", failure.port, failure.protocol.as_str()),
+        differences: vec![format!("cannot listen: {}; {}", failure.error, failure.remedy())],
+        ..NetworkReportItem::default()
+    }
 }
 
 fn part(Report { subject, differences, history }: Report, engine: &Engine) -> NetworkReportItem {

@@ -6,14 +6,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent::{EndpointDelta, NetworkChange, NetworkState, OverlayChange};
-use dataplane::Dataplane;
+use dataplane::{Dataplane, ListenFailure};
 use ingress::{AppProtocol, Backend, ProxyVersion, Table, TcpPort, Transport};
-use model::{AttachmentId, ForwardingMode, NetworkId, Protocol, ProxyProtocolVersion, ServiceId};
+use model::{
+    AttachmentId, ForwardingMode, NetworkId, PortFailure, Protocol, ProxyProtocolVersion, ServiceId,
+};
 use network::{Attachment, AttachmentStatus, Ipv4Net, Network, Overlay, Peer, Resolver, VirtualIp, mac_of};
 use tokio::sync::{Mutex, watch};
 
 use super::DnsServer;
-use crate::error_chain;
+use crate::{clock, error_chain, port_failures};
 
 /// The range of the nodes' own addresses on the ingress network, so that they take none from its subnet. RFC 2544
 /// reserves it for benchmarks, so that it is not in use on the public internet.
@@ -22,6 +24,12 @@ const NODE_SUBNET: (Ipv4Addr, u8) = (Ipv4Addr::new(198, 18, 0, 0), 15);
 /// Timeout for a network to be applied again that was removed with its last container. Managers have already assigned
 /// it for the next one.
 const REAPPLY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Timeout for the name of a task's service. It never comes if the service has left the network meanwhile.
+const SERVICE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The interval at which ports that could not be opened are checked.
+const PORT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The networks and published ports of this node.
 #[derive(Clone)]
@@ -34,13 +42,31 @@ pub struct Networks {
     applied: watch::Sender<BTreeSet<String>>,
     /// The applied networks, as objects of the cluster.
     cluster_networks: watch::Sender<Vec<model::Network>>,
+    /// The services whose names and virtual IPs are applied.
+    services: watch::Sender<BTreeSet<(NetworkId, ServiceId)>>,
+    /// Written while `serves_ports` is locked, so that an older result never replaces a newer one.
+    port_failures: watch::Sender<Vec<PortFailure>>,
 }
 
 impl Networks {
     /// Creates the handle over the networks, the DNS server and the proxy of published ports.
     pub fn new(network: Network, dns_server: DnsServer, dataplane: Dataplane) -> Self {
         let (applied, cluster_networks) = (watch::channel(BTreeSet::new()).0, watch::channel(Vec::new()).0);
-        Self { network, dns_server, dataplane, serves_ports: Arc::default(), applied, cluster_networks }
+        Self {
+            network,
+            dns_server,
+            dataplane,
+            serves_ports: Arc::default(),
+            applied,
+            cluster_networks,
+            services: watch::Sender::default(),
+            port_failures: watch::Sender::default(),
+        }
+    }
+
+    /// Returns the published ports on which this node cannot listen, now and after each change.
+    pub fn port_failures(&self) -> watch::Receiver<Vec<PortFailure>> {
+        self.port_failures.subscribe()
     }
 
     /// Returns the applied networks, as objects of the cluster.
@@ -82,6 +108,15 @@ impl Networks {
                 "network {network_id} was not applied on this node within {} s: see the daemon's log for why",
                 deadline.as_secs()
             )),
+        }
+    }
+
+    /// Waits until the name of a service is applied on a network, so that a task can resolve it at its start.
+    pub async fn wait_for_service(&self, network: NetworkId, service: ServiceId) {
+        let mut services = self.services.subscribe();
+        let applied = services.wait_for(|services| services.contains(&(network, service)));
+        if tokio::time::timeout(SERVICE_TIMEOUT, applied).await.is_err() {
+            tracing::debug!(%network, %service, "starting a task whose service has no name on its network");
         }
     }
 
@@ -192,6 +227,7 @@ impl Networks {
         self.network.apply(&overlays).await.map_err(|error| error_chain::format(&error))?;
         self.network.set_revision(state.revision);
         self.cluster_networks.send_replace(state.networks.clone());
+        self.services.send_replace(named_services(&state));
         self.applied.send_replace(overlays.iter().map(|overlay| overlay.network_id.clone()).collect());
         self.publish(&state).await
     }
@@ -205,11 +241,11 @@ impl Networks {
             self.network.apply_deltas(deltas).await.map_err(|error| error_chain::format(&error))?;
         }
         let ports: Vec<_> = ports.iter().filter_map(|(port, backends)| port_delta(*port, backends)).collect();
-        if !ports.is_empty() && *self.serves_ports.lock().await {
+        let serves_ports = self.serves_ports.lock().await;
+        if !ports.is_empty() && *serves_ports {
             let dataplane = self.dataplane.clone();
             let result = run_blocking(move || dataplane.apply_deltas(ports)).await?;
-            // Ports that could not be opened were reported when the table was applied.
-            result.map_err(|error| error_chain::format(&error))?;
+            self.set_port_failures(result.map_err(|error| error_chain::format(&error))?);
         }
         self.network.set_revision(revision);
         Ok(())
@@ -225,6 +261,7 @@ impl Networks {
                 run_blocking(move || dataplane.stop()).await?;
             }
             self.network.set_service_ports(BTreeSet::new());
+            self.set_port_failures(Vec::new());
             return Ok(());
         };
         let network = ingress_overlay.id.to_string();
@@ -234,10 +271,40 @@ impl Networks {
         self.network.set_service_ports(service_ports(&table));
         let applied = run_blocking(move || dataplane.apply(&network, namespace.into_file(), table)).await?;
         *serves_ports = true;
-        for problem in applied.map_err(|error| error_chain::format(&error))? {
-            tracing::warn!(port = problem.port, error = %problem.error, "a port cannot be published on this node");
-        }
+        self.set_port_failures(applied.map_err(|error| error_chain::format(&error))?);
         Ok(())
+    }
+
+    fn set_port_failures(&self, reported: Vec<ListenFailure>) {
+        let known = self.port_failures.borrow().clone();
+        let now = clock::now();
+        let failures = port_failures::update(&known, reported, now);
+        if failures == known {
+            return;
+        }
+        for PortFailure { port, error, .. } in failures.iter().filter(|failure| failure.since == now) {
+            tracing::warn!(port, %error, "a port cannot be published on this node");
+        }
+        self.port_failures.send_replace(failures);
+        if known.is_empty() {
+            tokio::spawn(self.clone().poll_port_failures());
+        }
+    }
+
+    /// Updates the port failures until there are none: the data plane retries by itself, and announces no success.
+    async fn poll_port_failures(self) {
+        loop {
+            tokio::time::sleep(PORT_CHECK_INTERVAL).await;
+            let serves_ports = self.serves_ports.lock().await;
+            if !*serves_ports || self.port_failures.borrow().is_empty() {
+                return;
+            }
+            let dataplane = self.dataplane.clone();
+            // A process that does not answer is restarted by its handle.
+            if let Ok(Ok(reported)) = run_blocking(move || dataplane.apply_deltas(Vec::new())).await {
+                self.set_port_failures(reported);
+            }
+        }
     }
 
     /// Removes all networks and published ports of the cluster.
@@ -248,6 +315,8 @@ impl Networks {
             tracing::warn!(error, "cannot stop serving published ports");
         }
         self.network.set_service_ports(BTreeSet::new());
+        self.set_port_failures(Vec::new());
+        self.services.send_replace(BTreeSet::new());
         self.applied.send_replace(BTreeSet::new());
         self.cluster_networks.send_replace(Vec::new());
         self.dns_server.set_overlays(&[]);
@@ -260,6 +329,11 @@ impl Networks {
 /// Runs blocking work on a thread for it.
 async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, String> {
     tokio::task::spawn_blocking(work).await.map_err(|error| error_chain::format(&error))
+}
+
+fn named_services(state: &NetworkState) -> BTreeSet<(NetworkId, ServiceId)> {
+    let overlays = state.overlays.iter();
+    overlays.flat_map(|overlay| overlay.services.iter().map(|service| (overlay.id, service.id))).collect()
 }
 
 fn overlay(overlay: &agent::Overlay) -> Result<Overlay, String> {

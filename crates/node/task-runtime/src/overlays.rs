@@ -88,6 +88,14 @@ impl Overlays {
         }
     }
 
+    /// Returns the published ports of the cluster on which this host cannot listen.
+    pub fn port_failures(&self) -> Vec<model::PortFailure> {
+        match &*self.access.borrow() {
+            ClusterAccess::Active(cluster) => cluster.networks.port_failures().borrow().clone(),
+            ClusterAccess::Unknown | ClusterAccess::Inactive => Vec::new(),
+        }
+    }
+
     /// Releases the attachments of containers that no longer exist, periodically and forever. These containers exited
     /// unnoticed, or while no manager was reachable.
     pub async fn release_unused_forever(&self) -> std::convert::Infallible {

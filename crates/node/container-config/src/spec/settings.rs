@@ -8,8 +8,9 @@ use container_json::{DeviceMapping, HostConfig};
 use engine_json::Labels;
 use model::Dns;
 
-use super::files::{self, ExtraHost};
+use super::files::ExtraHost;
 use super::log::LogSettings;
+use super::resolv_conf;
 use super::{resources, security, terminal_size};
 use crate::{Error, check};
 
@@ -68,7 +69,7 @@ impl HostSettings {
             groups: config.group_add.clone(),
             read_only: config.readonly_rootfs,
             extra_hosts: config.extra_hosts.iter().map(|text| text.parse()).collect::<Result<_, _>>()?,
-            dns: files::dns(config),
+            dns: resolv_conf::requested(config),
             ipc: ipc(&config.ipc_mode),
             pid: if config.pid_mode == "host" { PidNamespace::Host } else { PidNamespace::Private },
             uts: if config.uts_mode == "host" { UtsNamespace::Host } else { UtsNamespace::Private },

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use async_trait::async_trait;
 use dns::{Client, Server, Upstream, Zone};
-use engine::NamedEndpoint;
+use engine::{DnsDefaults, NamedEndpoint};
 use network::{Network, Resolver};
 
 /// The DNS server for containers.
@@ -32,6 +32,10 @@ impl engine::ContainerDns for TestDns {
         let nobody_is_asked = std::sync::Arc::new(|| Ok(()));
         let sockets = (sockets.udp, sockets.tcp);
         self.server.serve(container, client, sockets, nobody_is_asked).map_err(|error| error.to_string())
+    }
+
+    fn defaults(&self) -> DnsDefaults {
+        DnsDefaults::default()
     }
 
     fn stop_container(&self, container: &str) {

@@ -64,16 +64,14 @@ fn host() -> Host {
 fn inspect_shows_the_settings_of_the_container() {
     for task in [EVERYTHING, UNCONFINED, r#"{"ContainerSpec": {"Image": "alpine"}}"#] {
         let assignment = parse_assignment(task);
-        for has_resolver in [false, true] {
-            let settings = settings(&assignment, has_resolver).unwrap();
-            let config = config(&assignment, &host(), NodeId::from_bits(1));
+        let settings = settings(&assignment).unwrap();
+        let config = config(&assignment, &host(), NodeId::from_bits(1));
 
-            let shown: HostConfig = inspect::host_config(&assignment, &settings);
+        let shown: HostConfig = inspect::host_config(&assignment, &settings);
 
-            assert_eq!(HostSettings::parse(&shown).unwrap(), settings, "{task}");
-            let own = mounts::resolve_for_task(&config, mounts(&assignment).unwrap()).unwrap();
-            assert_eq!(mounts::resolve(&config, &shown, &[]).unwrap(), own, "{task}");
-        }
+        assert_eq!(HostSettings::parse(&shown).unwrap(), settings, "{task}");
+        let own = mounts::resolve_for_task(&config, mounts(&assignment).unwrap()).unwrap();
+        assert_eq!(mounts::resolve(&config, &shown, &[]).unwrap(), own, "{task}");
     }
 }
 
@@ -82,7 +80,7 @@ fn invalid_settings_are_refused_with_dockers_error_messages() {
     let refused = |container: &str| {
         let assignment =
             parse_assignment(&format!(r#"{{"ContainerSpec": {{"Image": "alpine", {container}}}}}"#));
-        let settings = settings(&assignment, false).map(drop);
+        let settings = settings(&assignment).map(drop);
         settings.and_then(|()| mounts(&assignment).map(drop)).unwrap_err().message().to_owned()
     };
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use agent::NetworkChange;
 use dns::{LookupResult, QueryKind, look_up};
+use futures_util::FutureExt;
 use model::{AttachmentId, NetworkId, NodeId, ServiceId, TaskId};
 use network::{Attachment, OverlayAddress, mac_of};
 use nix::mount::{MntFlags, umount2};
@@ -87,7 +88,7 @@ fn other_names_are_forwarded_to_configured_servers_or_those_of_the_host() {
         (&[resolver], true, Upstream::Host),
         (&[resolver], false, Upstream::Disabled),
     ] {
-        assert_eq!(upstream(servers, has_way_out), expected, "{servers:?}");
+        assert_eq!(upstream(servers, &[], has_way_out), expected, "{servers:?}");
     }
 }
 
@@ -131,7 +132,7 @@ impl Host {
             log_level: "info".into(),
             trace_ratio: 0.0,
         });
-        let dns_server = DnsServer::new(network.clone(), dataplane.clone());
+        let dns_server = DnsServer::new(network.clone(), dataplane.clone(), DnsDefaults::default());
         (Networks::new(network, dns_server.clone(), dataplane), dns_server)
     }
 }
@@ -183,6 +184,19 @@ async fn attaching_waits_until_a_removed_network_is_applied_again() {
     assert!(early.is_err(), "{early:?}");
     assert!(attaching.await.is_ok());
     networks.detach("c1").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_task_waits_for_the_name_of_its_service_on_an_existing_network() {
+    let host = Host::new();
+    let (networks, _dns_server) = host.open();
+    networks.apply(state(1, vec![], vec![])).await.unwrap();
+
+    let mut waiting = std::pin::pin!(networks.wait_for_service(BACK, WEB));
+    let early = waiting.as_mut().now_or_never();
+    networks.apply(state(2, vec![service(Some(VIRTUAL))], vec![])).await.unwrap();
+
+    assert_eq!((early, waiting.now_or_never()), (None, Some(())));
 }
 
 /// Queries the addresses of `name` inside a container. Returns the last byte of each, or the response code.

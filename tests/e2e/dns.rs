@@ -1,0 +1,87 @@
+//! DNS in containers: the names of services, and the daemon's settings.
+
+use crate::support::{BackgroundProcess, Client, Lab, Service, eventually};
+
+/// The only server is on the host's loopback interface, like that of systemd-resolved.
+const SETTINGS: &str = r#"{"dns": ["127.0.0.54"], "dns-search": ["corp.test"], "dns-opts": ["timeout:3"],
+    "host-gateway-ip": "192.0.2.7"}"#;
+/// That server. It answers each query with the address 192.0.2.9.
+const SERVER: &str = r#"use IO::Socket::INET;
+    my $socket = IO::Socket::INET->new(LocalAddr => "127.0.0.54:53", Proto => "udp") || die;
+    while ($socket->recv(my $message, 512)) {
+        substr($message, 2, 6) = pack("n3", 0x8180, 1, 1);
+        $socket->send($message . pack("n3NnC4", 0xc00c, 1, 1, 5, 4, 192, 0, 2, 9));
+    }"#;
+
+#[test]
+fn containers_resolve_services_and_use_the_settings_of_the_daemon() {
+    let lab = Lab::start("dns", 1, 0);
+    let _server = BackgroundProcess::start(lab.command_on("m1", &["perl", "-e", SERVER]));
+    lab.run_lab("kill", &["--daemon", "m1"]).success();
+    std::fs::write(lab.host_dir("m1").join("daemon.json"), SETTINGS).unwrap();
+    lab.run_lab("start", &["m1"]).success();
+    let [drover, _] = Client::both(&lab, "m1");
+    drover.load("busybox");
+    let create = "network create --driver overlay --attachable --subnet 10.79.0.0/24 net";
+    eventually(30, "the manager is back", || drover.run(create).into_result());
+    drover.run("run -d --name probe --network net busybox sleep 1000").success();
+
+    a_service_without_tasks_resolves_and_refuses_connections(drover);
+    tasks_resolve_their_service_at_their_start(&lab, drover);
+    services_have_srv_records(drover);
+    containers_and_tasks_get_the_defaults(&lab, drover);
+    builds_get_the_defaults(&lab);
+}
+
+fn a_service_without_tasks_resolves_and_refuses_connections(drover: Client<'_>) {
+    drover.run("service create --detach --name idle --network net --replicas 0 busybox sleep 1000").success();
+
+    drover.wait_for_output(20, "exec probe nslookup -type=a idle.", "Address: 10.79.0.");
+    drover.wait_for_output(20, "exec probe nc -w 5 idle 80", "Connection refused");
+}
+
+fn tasks_resolve_their_service_at_their_start(lab: &Lab, drover: Client<'_>) {
+    let flags = "--network net --replicas 3 --publish name=http,target=80-81,published=8080-8081";
+    let script = "nslookup -type=a own. | grep -c Address:.10.79; exec sleep 1000";
+
+    Service::create(lab, "m1", "own", &format!("{flags} busybox sh -c '{script}'")).wait_until_running(3);
+
+    eventually(20, "each task has found the virtual IP", || {
+        let logs = drover.run("service logs --raw own").into_result()?;
+        if logs.lines().eq(["1"; 3]) { Ok(()) } else { Err(logs) }
+    });
+}
+
+fn services_have_srv_records(drover: Client<'_>) {
+    drover.run("exec probe nslookup -type=srv _http._tcp.own.").prints(&["100 80 own.net", "100 81 own.net"]);
+    for slot in 1..=3 {
+        let query = "exec probe nslookup -type=srv _9100._tcp.tasks.own.";
+        drover.wait_for_output(20, query, &format!("100 9100 own.{slot}."));
+    }
+}
+
+fn containers_and_tasks_get_the_defaults(lab: &Lab, drover: Client<'_>) {
+    let script = "cat /etc/resolv.conf /etc/hosts; nslookup -type=a db.corp.test.";
+    let expected = ["search corp.test", "timeout:3", "192.0.2.7\tup", "192.0.2.9"];
+    drover.run("network create local").success();
+
+    for network in ["bridge", "local", "net", "host"] {
+        let flags = format!("--network {network} --add-host up:host-gateway");
+        drover.run(&format!("run --rm {flags} busybox sh -c '{script}'")).prints(&expected);
+    }
+    for (name, flags) in [("plain", ""), ("overlay", "--network net")] {
+        let command = format!("busybox sh -c '{script}; exec sleep 1000'");
+        Service::create(lab, "m1", name, &format!("{flags} --host up:host-gateway {command}"));
+        drover.wait_for_output(30, &format!("service logs --raw {name}"), "192.0.2.9");
+        drover.run(&format!("service logs --raw {name}")).prints(&expected);
+    }
+    drover
+        .run("run --rm --dns 192.0.2.1 --dns-search . busybox cat /etc/resolv.conf")
+        .prints(&["nameserver 192.0.2.1\noptions timeout:3"]);
+}
+
+fn builds_get_the_defaults(lab: &Lab) {
+    let dockerfile = r"FROM busybox\nRUN nslookup -type=a db.corp.test. | grep 192.0.2.9\n";
+
+    lab.sh("m1", &format!("printf '{dockerfile}' | drover build -")).success();
+}
