@@ -45,7 +45,8 @@ fn containers_pass_a_firewall_that_drops_what_is_left() {
         // As firewalld does: the chain of the default zone rejects, and several rules lead to it.
         "nft 'add table inet firewalld; add chain inet firewalld zones; add chain inet firewalld public; \
          add chain inet firewalld pass { type filter hook forward priority 10; }; \
-         add rule inet firewalld pass ct state established,related accept; add rule inet firewalld pass jump zones; \
+         add rule inet firewalld pass ct state established,related accept; \
+         add rule inet firewalld pass ct status dnat accept; add rule inet firewalld pass jump zones; \
          add rule inet firewalld pass reject; add rule inet firewalld zones iifname u0 goto public; \
          add rule inet firewalld zones goto public; add rule inet firewalld public reject'",
     ] {
