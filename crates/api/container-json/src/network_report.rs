@@ -21,7 +21,7 @@ pub struct NetworkReport {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct NetworkReportItem {
-    /// `host`, `network` or `container`.
+    /// `host`, `network`, `container`, or `port` for a published port on which the host cannot listen.
     pub kind: String,
     /// The ID of the network or container.
     #[serde(rename = "ID")]
