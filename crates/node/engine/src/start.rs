@@ -136,7 +136,7 @@ impl Engine {
             volumes: &volumes,
             images: &images,
             pid_peer: peer_container(&config.pid_mode).map(|name| self.peer_pid(name)).transpose()?,
-            ipc_peer: peer_container(&config.ipc_mode).map(|name| self.peer_pid(name)).transpose()?,
+            ipc_peer: peer_container(&config.ipc_mode).map(|name| self.ipc_peer_pid(name)).transpose()?,
             network_namespace: self.set_up_network(record).await?,
             host: &host,
         };
@@ -255,6 +255,16 @@ impl Engine {
                 Err(Error::conflict(format!("cannot join network of a non running container: {id}")))
             }
         }
+    }
+
+    /// Returns the PID of a container whose IPC namespace is to be joined, which must permit that.
+    fn ipc_peer_pid(&self, name: &str) -> Result<i32, Error> {
+        if matches!(self.entry(name)?.record().host_config.ipc_mode.as_str(), "private" | "none") {
+            return Err(Error::invalid(format!(
+                "cannot join the IPC namespace of container {name}: non-shareable IPC; create it with --ipc shareable"
+            )));
+        }
+        self.peer_pid(name)
     }
 
     /// Releases the networks and volumes of a run.

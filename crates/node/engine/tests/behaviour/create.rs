@@ -120,3 +120,15 @@ pub fn programs_run_as_they_are_told(host: &TestHost) {
     }
     assert_eq!(host.inspect("box").state.exit_code, 5);
 }
+
+pub fn only_shareable_ipc_namespaces_can_be_joined(host: &TestHost) {
+    let ipc = |mode: &str| json!({ "HostConfig": { "IpcMode": mode } });
+    host.run("private", "sleep 1000", json!({}));
+    host.run("shareable", "sleep 1000", ipc("shareable"));
+    host.create("intruder", "true", ipc("container:private"));
+
+    host.run("guest", "true", ipc("container:shareable"));
+    let error = host.block_on(host.engine().start("intruder")).unwrap_err();
+
+    assert!(error.message().ends_with("create it with --ipc shareable"), "{error}");
+}

@@ -25,6 +25,7 @@ pub const TESTS: &[Test] = &[
         create::what_cannot_be_started_stays_created_and_says_why,
     ),
     ("programs_run_as_they_are_told", create::programs_run_as_they_are_told),
+    ("only_shareable_ipc_namespaces_can_be_joined", create::only_shareable_ipc_namespaces_can_be_joined),
     ("new_volumes_are_filled_from_the_image", mounts::new_volumes_are_filled_from_the_image),
     ("nocopy_and_subpath_are_kept_to", mounts::nocopy_and_subpath_are_kept_to),
     ("volumes_without_names_go_with_their_container", mounts::volumes_without_names_go_with_their_container),
