@@ -59,6 +59,7 @@ pub async fn run(mut config: Config) -> anyhow::Result<()> {
     require_root()?;
     let kernel = Kernel::read(config.data_root_target.as_ref().unwrap_or(&config.data_root));
     config.warnings.extend(kernel.check()?);
+    crate::runtime::prepare_host(&mut config);
     for warning in &config.warnings {
         tracing::warn!("{warning}");
     }
@@ -256,13 +257,6 @@ async fn assemble(
     let own_binary = std::env::current_exe().context("find this program")?;
     let name = embedded_image::NAME.parse().context("name the embedded image")?;
     images.install_embedded(&name, &own_binary).await.context("install the embedded image")?;
-    match container::favor_cgroup_moves() {
-        Ok(true) => {}
-        Ok(false) => tracing::info!("no cgroup v2 hierarchy is mounted; containers start a little slower"),
-        Err(error) => {
-            tracing::warn!(%error, "cannot enable the mount option favordynmods for cgroup v2; containers start a little slower")
-        }
-    }
     let containers = open_containers(config).await?;
     let (network, volumes) = open_network_and_volumes(config).await?;
     let locals = LocalNetworks::open(config.data_root.join("networks"), network.clone());
@@ -328,14 +322,13 @@ async fn assemble(
 
 pub async fn open_containers(config: &Config) -> anyhow::Result<Containers> {
     let own_binary = std::env::current_exe().context("find this program")?;
-    Containers::open(container::Config {
+    let containers = container::Config {
         root: config.data_root.join("containers"),
         run: config.exec_root.join("c"),
         shim: vec![own_binary.into(), "shim".into()],
         cgroup_parent: config.runtime.cgroup_parent.clone(),
-    })
-    .await
-    .context("open the containers")
+    };
+    Containers::open_with(containers, config.runtime.options.clone()).await.context("open the containers")
 }
 
 /// Returns the handle of a process that outlives the daemon, with the name of its socket.

@@ -9,6 +9,7 @@ mod lab_command;
 mod listeners;
 mod manual;
 mod registry;
+mod runtime;
 mod service_manager;
 mod socket_group;
 mod teardown;

@@ -53,6 +53,7 @@ impl System for Engine {
         let generic: Vec<_> = self.host.generic_resources.iter().map(json::GenericResource::from).collect();
         let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>();
         let warnings: Vec<_> = self.warnings.iter().map(|warning| format!("WARNING: {warning}")).collect();
+        let runtime = self.engine.containers().options();
         json::Info {
             id: self.host.hostname.clone(),
             containers: containers.len() as u64,
@@ -77,7 +78,7 @@ impl System for Engine {
             ipv4_forwarding: true,
             system_time: json::Time::from(task_runtime::clock::now()).to_string(),
             logging_driver: self.engine.defaults().log_driver().into(),
-            cgroup_driver: "cgroupfs".into(),
+            cgroup_driver: runtime.cgroup_driver.name().into(),
             cgroup_version: if std::path::Path::new("/sys/fs/cgroup/cgroup.controllers").exists() {
                 "2"
             } else {
@@ -101,7 +102,7 @@ impl System for Engine {
             init_binary: "docker-init".into(),
             live_restore_enabled: true,
             warnings: (!warnings.is_empty()).then_some(warnings),
-            security_options: words(&["name=seccomp,profile=builtin"]),
+            security_options: crate::runtime::security_options(runtime),
             ..super::registry_info::describe(self.images.registry_config())
         }
     }
