@@ -107,7 +107,7 @@ fn write(piece: ChunkPart<'_>, chunking: Chunking, out: &mut Vec<u8>) {
         (_, Chunking::Decoded) => {}
         (ChunkPart::Begin(size), Chunking::Kept) => out.extend_from_slice(format!("{size:x}\r\n").as_bytes()),
         (ChunkPart::End, Chunking::Kept) => out.extend_from_slice(b"\r\n"),
-        (ChunkPart::Last, Chunking::Kept) => out.extend_from_slice(b"0\r\n\r\n"),
+        (ChunkPart::Trailer(bytes), Chunking::Kept) => out.extend_from_slice(bytes),
     }
 }
 
@@ -146,13 +146,33 @@ mod tests {
     }
 
     #[test]
-    fn chunks_go_on_without_extensions_and_trailers() {
+    fn chunks_go_on_without_extensions() {
         check("5\r\nhello\r\n0\r\n\r\n", "5\r\nhello\r\n0\r\n\r\n", "hello", 0);
         check("5\r\nhello\r\n1\r\n!\r\n0\r\n\r\nGET /", "5\r\nhello\r\n1\r\n!\r\n0\r\n\r\n", "hello!", 5);
         check("0\r\n\r\n", "0\r\n\r\n", "", 0);
         check("5;a=\"b\"\r\nhello\r\n0;c\r\n\r\n", "5\r\nhello\r\n0\r\n\r\n", "hello", 0);
-        check("5\r\nhello\r\n0\r\nA: b\r\nC: d\r\n\r\nx", "5\r\nhello\r\n0\r\n\r\n", "hello", 1);
         check("2\r\n\r\n\r\n0\r\n\r\n", "2\r\n\r\n\r\n0\r\n\r\n", "\r\n", 0);
+    }
+
+    #[test]
+    fn trailer_fields_are_forwarded_unless_they_belong_in_the_header() {
+        let body = "2\r\nhi\r\n0\r\nA: b\r\nX-Amz-Checksum-Crc32:c\r\nEmpty:\r\n\r\n";
+        check(&format!("{body}x"), body, "hi", 1);
+        check(
+            "0\r\nTransfer-Encoding: chunked\r\nA: b\r\ncontent-length: 1\r\nX-Forwarded-For: c\r\n\r\n",
+            "0\r\nA: b\r\n\r\n",
+            "",
+            0,
+        );
+    }
+
+    #[test]
+    fn any_number_of_chunks_may_have_extensions() {
+        let input = format!("1;signature={}\r\nx\r\n", "0".repeat(64)).repeat(1000) + "0\r\n\r\n";
+
+        let forwarded = pass(Body::chunked(Chunking::Decoded), input.as_bytes(), 4096);
+
+        assert_eq!(forwarded, Ok((vec![b'x'; 1000], 0)));
     }
 
     #[test]
@@ -179,6 +199,10 @@ mod tests {
             "0\r\nA: b\n",
             "0\r\n A: b\r\n",
             "0\r\n\rX",
+            "0\r\n: b\r\n",
+            "0\r\nA\r\n",
+            "0\r\nGET / HTTP/1.1\r\n",
+            "0\r\nA-Name-Of-More-Than-17-Bytes : b\r\n",
         ] {
             for step in [1, 2, 100] {
                 assert!(
@@ -246,6 +270,15 @@ mod tests {
             let mut body = Body::chunked(Chunking::Kept);
             prop_assert_eq!(body.consume(&output, &mut Vec::new()), Ok(Consumed::Unchanged(output.len())));
             prop_assert!(body.is_done());
+        }
+
+        #[test]
+        fn trailer_fields_arrive_however_they_are_cut(
+            fields in "(Y[a-z-]{0,24}:[ -~]{0,10}\r\n){0,4}",
+            step in 1..40usize,
+        ) {
+            let input = format!("1\r\nx\r\n0\r\n{fields}\r\n").into_bytes();
+            prop_assert_eq!(pass(Body::chunked(Chunking::Kept), &input, step), Ok((input, 0)));
         }
 
         #[test]

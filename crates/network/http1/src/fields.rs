@@ -15,6 +15,8 @@ pub(crate) enum HeaderKind {
     Upgrade,
     /// Meant for the next recipient only (RFC 9110 §7.6.1).
     HopByHop,
+    /// Hop-by-hop too, but it tells whether the client reads trailer fields.
+    Te,
     Expect,
     Forwarded,
     ForwardedFor,
@@ -24,13 +26,16 @@ pub(crate) enum HeaderKind {
     EndToEnd,
 }
 
-fn kind_of(name: &str) -> HeaderKind {
+/// The length of the longest name whose role is not [`HeaderKind::EndToEnd`].
+pub(crate) const KNOWN_NAME_BYTES_MAX: usize = 17;
+
+pub(crate) fn kind_of(name: &str) -> HeaderKind {
     // By length first, which rules out most fields without a comparison.
     let candidates: &[(&str, HeaderKind)] = match name.len() {
-        2 => &[("te", HeaderKind::HopByHop)],
+        2 => &[("te", HeaderKind::Te)],
         4 => &[("host", HeaderKind::Host)],
         6 => &[("expect", HeaderKind::Expect)],
-        7 => &[("upgrade", HeaderKind::Upgrade), ("trailer", HeaderKind::HopByHop)],
+        7 => &[("upgrade", HeaderKind::Upgrade)],
         9 => &[("forwarded", HeaderKind::Forwarded)],
         10 => &[("connection", HeaderKind::Connection), ("keep-alive", HeaderKind::HopByHop)],
         14 => &[("content-length", HeaderKind::ContentLength), ("http2-settings", HeaderKind::HopByHop)],

@@ -28,4 +28,4 @@ pub use request::{Request, Version, is_valid_host, read_request};
 pub use response::{Response, ResponseContext, read_response};
 
 /// The limit of header fields; browsers send some thirty.
-pub const FIELDS_MAX: usize = 100;
+pub const FIELDS_MAX: usize = 256;

@@ -21,6 +21,8 @@ pub struct Request {
     pub version: Version,
     /// The client's connection may carry more requests.
     pub keeps_alive: bool,
+    /// The backend's connection may carry more requests.
+    pub keeps_backend: bool,
     /// The client offers to switch to another protocol.
     pub offers_upgrade: bool,
     /// The method is HEAD: the response has no body, whatever its head says.
@@ -62,21 +64,24 @@ pub fn read_request(
     let kinds = HeaderKinds::of(headers);
     let info = HeaderInfo::of(headers, &kinds, version)?;
     let target = RequestTarget::of(method, target)?;
-    let host = target.host.map_or(info.host, |host| Some(host.as_bytes())).unwrap_or_default();
-    if !is_valid_host(host) {
+    let host = target.host.map(str::as_bytes).or(info.host);
+    if !host.is_none_or(is_valid_host) {
         return Err(RequestError::Malformed("invalid Host"));
     }
-    let offers_upgrade = info.options.upgrade && info.upgrade.is_some() && version == Version::Http11;
-    let offers_upgrade = offers_upgrade && info.length == BodyLength::default();
+    let offers_upgrade = info.options.upgrade && info.has_upgrade && version == Version::Http11;
 
-    target.write(method, out);
-    // Written even if it is empty, as HTTP/1.1 requires it.
-    write_field("Host", host, out);
+    // HTTP/1.1 requires a host, and servers such as nginx reject an empty one.
+    let forwarded_version = if host.is_some() { Version::Http11 } else { Version::Http10 };
+    target.write(method, forwarded_version, out);
+    if let Some(host) = host {
+        write_field("Host", host, out);
+    }
     write_fields(headers, &kinds, &info, version, out);
-    write_forwarded(caller, host, headers, &kinds, out);
-    if let Some(protocol) = info.upgrade.filter(|_| offers_upgrade) {
-        out.extend_from_slice(b"Connection: upgrade\r\n");
-        write_field("Upgrade", protocol, out);
+    write_forwarded(caller, host.unwrap_or_default(), headers, &kinds, out);
+    if offers_upgrade {
+        write_upgrade(headers, &kinds, out);
+    } else if info.accepts_trailers && version == Version::Http11 {
+        out.extend_from_slice(b"Connection: te\r\nTE: trailers\r\n");
     }
     out.extend_from_slice(b"\r\n");
 
@@ -86,9 +91,16 @@ pub fn read_request(
         Version::Http10 => info.options.keep_alive && !info.options.close,
         Version::Http11 => !info.options.close,
     };
-    let is_idempotent = matches!(method, "GET" | "HEAD" | "OPTIONS" | "TRACE" | "PUT" | "DELETE");
-    let is_head = method == "HEAD";
-    Ok(Some(Request { head_bytes, body, version, keeps_alive, offers_upgrade, is_head, is_idempotent }))
+    Ok(Some(Request {
+        head_bytes,
+        body,
+        version,
+        keeps_alive,
+        keeps_backend: forwarded_version == Version::Http11,
+        offers_upgrade,
+        is_head: method == "HEAD",
+        is_idempotent: matches!(method, "GET" | "HEAD" | "OPTIONS" | "TRACE" | "PUT" | "DELETE"),
+    }))
 }
 
 const BARE_LF: RequestError = RequestError::Malformed("bare LF in the header");
@@ -109,9 +121,9 @@ struct HeaderInfo<'h> {
     length: BodyLength,
     options: ConnectionOptions,
     host: Option<&'h [u8]>,
-    /// The protocols of `Upgrade`, except for HTTP/2: that is hop-by-hop, and a backend that accepted it would
-    /// receive requests past all checks.
-    upgrade: Option<&'h [u8]>,
+    /// An `Upgrade` field can be forwarded.
+    has_upgrade: bool,
+    accepts_trailers: bool,
 }
 
 impl<'h> HeaderInfo<'h> {
@@ -124,7 +136,8 @@ impl<'h> HeaderInfo<'h> {
             length: BodyLength::default(),
             options: ConnectionOptions::default(),
             host: None,
-            upgrade: None,
+            has_upgrade: false,
+            accepts_trailers: false,
         };
         for (kind, header) in kinds.with(headers) {
             match kind {
@@ -138,11 +151,10 @@ impl<'h> HeaderInfo<'h> {
                     return Err(RequestError::Malformed("more than one Host"));
                 }
                 HeaderKind::Host => info.host = Some(header.value),
-                HeaderKind::Upgrade => {
-                    let is_http2 = |item: &[u8]| item.to_ascii_lowercase().starts_with(b"h2");
-                    if info.upgrade.is_none() && !list_elements(header.value).any(is_http2) {
-                        info.upgrade = Some(header.value);
-                    }
+                HeaderKind::Upgrade => info.has_upgrade |= can_forward_upgrade(header.value),
+                HeaderKind::Te => {
+                    info.accepts_trailers |=
+                        list_elements(header.value).any(|item| item.eq_ignore_ascii_case(b"trailers"));
                 }
                 HeaderKind::HopByHop
                 | HeaderKind::Expect
@@ -189,8 +201,12 @@ impl<'t> RequestTarget<'t> {
         Ok(RequestTarget { host: Some(host), slash, path })
     }
 
-    fn write(&self, method: &str, out: &mut Vec<u8>) {
-        for part in [method, " ", self.slash, self.path, " HTTP/1.1\r\n"] {
+    fn write(&self, method: &str, version: Version, out: &mut Vec<u8>) {
+        let end = match version {
+            Version::Http10 => " HTTP/1.0\r\n",
+            Version::Http11 => " HTTP/1.1\r\n",
+        };
+        for part in [method, " ", self.slash, self.path, end] {
             out.extend_from_slice(part.as_bytes());
         }
     }
@@ -200,6 +216,21 @@ impl<'t> RequestTarget<'t> {
 /// agree on its end.
 pub fn is_valid_host(host: &[u8]) -> bool {
     host.iter().all(|byte| byte.is_ascii_alphanumeric() || b"-._~%!$&'()*+;=:[]".contains(byte))
+}
+
+/// Returns `true` unless the protocols include HTTP/2: a backend that accepted it would receive requests past all
+/// checks.
+fn can_forward_upgrade(protocols: &[u8]) -> bool {
+    !list_elements(protocols).any(|item| item.to_ascii_lowercase().starts_with(b"h2"))
+}
+
+fn write_upgrade(headers: &[Header<'_>], kinds: &HeaderKinds, out: &mut Vec<u8>) {
+    out.extend_from_slice(b"Connection: upgrade\r\n");
+    for (kind, header) in kinds.with(headers) {
+        if kind == HeaderKind::Upgrade && can_forward_upgrade(header.value) {
+            write_field("Upgrade", header.value, out);
+        }
+    }
 }
 
 fn write_fields(
@@ -216,6 +247,7 @@ fn write_fields(
             | HeaderKind::Host
             | HeaderKind::Upgrade
             | HeaderKind::HopByHop
+            | HeaderKind::Te
             | HeaderKind::Forwarded
             | HeaderKind::ForwardedFor => false,
             // Required for the message, even if the client lists them in `Connection`.
@@ -296,7 +328,7 @@ mod tests {
         );
         check(
             "GET / HTTP/1.1|hOST:h|proxy-connection: keep-alive|Trailer: a|x: \t y \t",
-            "GET / HTTP/1.1|Host: h|x: y",
+            "GET / HTTP/1.1|Host: h|Trailer: a|x: y",
         );
         // A client cannot remove the fields that the message needs.
         check(
@@ -364,8 +396,36 @@ mod tests {
                 check(&format!("GET / HTTP/1.1|Host: h|{incomplete_upgrade}"), "GET / HTTP/1.1|Host: h");
             assert!(!request.offers_upgrade);
         }
-        let with_body = "POST / HTTP/1.1|Host: h|Connection: upgrade|Upgrade: websocket|Content-Length: 1";
-        assert!(!check(with_body, "POST / HTTP/1.1|Host: h|Content-Length: 1").offers_upgrade);
+    }
+
+    #[test]
+    fn upgrade_may_have_a_body_and_several_fields() {
+        for length in ["Content-Length: 0", "Content-Length: 2", "Transfer-Encoding: chunked"] {
+            let request = check(
+                &format!(
+                    "POST / HTTP/1.1|Host: h|Connection: Upgrade|Upgrade: a|Upgrade: h2c|Upgrade: b|{length}"
+                ),
+                &format!("POST / HTTP/1.1|Host: h|{length}|Connection: upgrade|Upgrade: a|Upgrade: b"),
+            );
+            assert!(request.offers_upgrade);
+        }
+    }
+
+    #[test]
+    fn backend_learns_that_the_client_accepts_trailers() {
+        check(
+            "GET / HTTP/1.1|Host: h|Connection: TE|TE: gzip, Trailers",
+            "GET / HTTP/1.1|Host: h|Connection: te|TE: trailers",
+        );
+        check("GET / HTTP/1.0|Host: h|TE: trailers", "GET / HTTP/1.1|Host: h");
+    }
+
+    #[test]
+    fn request_without_a_host_stays_http_1_0() {
+        let (request, out) = read("OPTIONS / HTTP/1.0\r\n\r\n").unwrap().unwrap();
+
+        assert!(out.starts_with("OPTIONS / HTTP/1.0\r\n") && !out.contains("Host"), "{out}");
+        assert!(!request.keeps_backend);
     }
 
     #[test]

@@ -64,6 +64,7 @@ pub fn read_response(
     let head_bytes = match parsing {
         Ok(Status::Complete(bytes)) => bytes,
         Ok(Status::Partial) => return Ok(None),
+        Err(httparse::Error::TooManyHeaders) => return Err(ResponseError("too many header fields")),
         Err(_) => return Err(ResponseError("malformed header")),
     };
     if has_bare_lf(&input[..head_bytes]) {
@@ -129,6 +130,7 @@ impl HeaderInfo {
                 HeaderKind::Host
                 | HeaderKind::Upgrade
                 | HeaderKind::HopByHop
+                | HeaderKind::Te
                 | HeaderKind::Expect
                 | HeaderKind::Forwarded
                 | HeaderKind::ForwardedFor
@@ -173,10 +175,12 @@ impl HeaderInfo {
     ) {
         // Interim responses and those without content have no length (RFC 9110 §8.6, RFC 9112 §6.1).
         let has_end = status >= 200 && status != 204;
+        // "Switching Protocols" and "Upgrade Required" (RFC 9110 §7.8).
+        let names_protocols = status == 101 || status == 426;
         for (kind, header) in kinds.with(headers) {
             let is_forwarded = match kind {
-                HeaderKind::Connection | HeaderKind::HopByHop => false,
-                HeaderKind::Upgrade => status == 101,
+                HeaderKind::Connection | HeaderKind::HopByHop | HeaderKind::Te => false,
+                HeaderKind::Upgrade => names_protocols,
                 HeaderKind::TransferEncoding => has_end && reply.version == Version::Http11,
                 HeaderKind::ContentLength => has_end,
                 HeaderKind::Host
@@ -193,7 +197,7 @@ impl HeaderInfo {
                 write_field(header.name, header.value, out);
             }
         }
-        if status == 101 {
+        if names_protocols {
             out.extend_from_slice(b"Connection: upgrade\r\n");
         }
     }
@@ -339,6 +343,22 @@ mod tests {
         assert_eq!(out, "HTTP/1.1 101 S|Upgrade: websocket|Sec-A: b|Connection: upgrade");
         assert!(response.is_upgrade() && !response.is_interim());
         assert!(read("HTTP/1.1 101 S|Upgrade: websocket|Connection: Upgrade", &PLAIN).is_err());
+    }
+
+    #[test]
+    fn required_upgrade_and_announced_trailers_are_forwarded() {
+        check(
+            "HTTP/1.1 426 U|Upgrade: websocket|Connection: Upgrade|Trailer: a|Transfer-Encoding: chunked",
+            &PLAIN,
+            "HTTP/1.1 426 U|Upgrade: websocket|Trailer: a|Transfer-Encoding: chunked|Connection: upgrade",
+            "c stays stays",
+        );
+    }
+
+    #[test]
+    fn response_may_have_many_fields() {
+        let lines = format!("HTTP/1.1 204 N{}", "|Set-Cookie: a=b".repeat(200));
+        check(&lines, &PLAIN, &lines, "0 stays stays");
     }
 
     #[test]

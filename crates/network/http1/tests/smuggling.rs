@@ -54,7 +54,7 @@ fn check_head(out: &[u8]) {
         let name =
             line.split_once(": ").unwrap_or_else(|| panic!("no field: {line:?}")).0.to_ascii_lowercase();
         lengths += usize::from(name == "content-length" || name == "transfer-encoding");
-        assert!(!["keep-alive", "te", "trailer", "proxy-connection"].contains(&name.as_str()), "{text:?}");
+        assert!(!["keep-alive", "te", "proxy-connection"].contains(&name.as_str()), "{text:?}");
     }
     assert!(lengths <= 1, "{text:?}");
 }
