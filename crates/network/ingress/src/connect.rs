@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use nix::errno::Errno;
-use socket2::SockRef;
+use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 
@@ -18,6 +18,9 @@ use crate::port::Port;
 
 /// The backoff after all backends have refused.
 const REFUSED_BACKOFF: Duration = Duration::from_millis(20);
+/// The idle time before TCP keepalive probes on HTTP connections to backends, and their interval.
+const KEEPALIVE: TcpKeepalive =
+    TcpKeepalive::new().with_time(Duration::from_secs(20)).with_interval(Duration::from_secs(10));
 
 /// The timeouts and limits of connecting; see [`Config`](crate::Config).
 #[derive(Debug, Clone)]
@@ -57,7 +60,7 @@ pub(crate) async fn connect_with_failover(
         let next = first.take().or_else(further);
         let is_next = next.is_some();
         if let Some(counted) = next {
-            attempts.push(attempt(counted, policy));
+            attempts.push(attempt(counted, port, policy));
         } else if attempts.is_empty() {
             if outcome != ConnectError::Refused || began.elapsed() >= policy.refused {
                 return Err(outcome);
@@ -84,15 +87,17 @@ pub(crate) async fn connect_with_failover(
 /// Connects to one backend, which is ejected as soon as it is slow.
 async fn attempt(
     counted: BackendGuard,
+    port: &Port,
     policy: &ConnectPolicy,
 ) -> Result<(BackendGuard, TcpStream), ConnectError> {
     let connecting = connect(counted.backend().address);
     tokio::pin!(connecting);
-    let mut connected = timeout(policy.attempt_delay, &mut connecting).await;
+    let limit = port.timeouts.connect.or(policy.attempt_delay + policy.attempt_timeout);
+    let mut connected = timeout(policy.attempt_delay.min(limit), &mut connecting).await;
     let is_slow = connected.is_err();
     if is_slow {
         counted.record_failure(policy.ejection_time);
-        connected = timeout(policy.attempt_timeout, connecting).await;
+        connected = timeout(limit.saturating_sub(policy.attempt_delay), connecting).await;
     }
     match connected {
         Ok(Ok(server)) => {
@@ -111,13 +116,20 @@ async fn attempt(
 
 /// Connects to a backend and delays the last ACK of the handshake, so that it goes with the first data: one packet
 /// less. Without data to send, [`acknowledge`] has to be called.
-pub(crate) async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
+async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
     socket.set_nodelay(true)?;
     // TCP keepalive ends connections to backends whose node has died.
     socket.set_keepalive(true)?;
     SockRef::from(&socket).set_tcp_quickack(false)?;
     socket.connect(address).await
+}
+
+/// Makes a request without a timeout fail within two minutes if the node of its backend dies, and not within the
+/// kernel's default of two hours.
+pub(crate) fn shorten_keepalive(server: &TcpStream) {
+    // An error shows up in the next read.
+    let _ = SockRef::from(server).set_tcp_keepalive(&KEEPALIVE);
 }
 
 /// Sends the ACK that [`connect`] has delayed.

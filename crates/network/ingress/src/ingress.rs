@@ -15,6 +15,7 @@ use crate::connect::ConnectPolicy;
 use crate::datagram;
 use crate::http;
 use crate::ports::Ports;
+use crate::timeouts::UNLIMITED;
 use crate::tracer::Tracer;
 use crate::worker::{Command, WorkerThread};
 use crate::worker_pool::WorkerPool;
@@ -29,7 +30,7 @@ const THREADS_MAX: usize = 8;
 /// A function that runs on each worker thread before its first connection.
 pub type ThreadStart = Arc<dyn Fn() -> io::Result<()> + Send + Sync>;
 
-/// The configuration of the proxy.
+/// The configuration of the proxy. Ports may have [`Timeouts`](crate::Timeouts) of their own.
 #[derive(Clone)]
 pub struct Config {
     /// The number of worker threads, each with listeners of its own.
@@ -87,10 +88,12 @@ impl Default for Config {
             flow_idle: Duration::from_secs(60),
             // Each also has a connection to a backend: twice as many descriptors.
             connections_max: 32 * 1024,
-            idle_timeout: Duration::from_secs(75),
+            // Longer than load balancers keep their connections (up to 15 minutes): they have to close first, or their
+            // requests may meet a closed connection. Idle connections are evicted if others need the room.
+            idle_timeout: Duration::from_secs(60 * 60),
             head_timeout: Duration::from_secs(15),
-            // Longer than the keep-alive interval of any common event stream.
-            stall_timeout: Duration::from_secs(300),
+            // Deadlines belong to the client; TCP keepalive detects peers that have vanished.
+            stall_timeout: UNLIMITED,
         }
     }
 }

@@ -34,6 +34,7 @@ mod read_buffer;
 mod splice;
 mod stream;
 mod table;
+mod timeouts;
 mod timer;
 mod trace_context;
 mod tracer;
@@ -46,6 +47,6 @@ pub use http_metrics::HttpCounters;
 pub use ingress::{Config, Error, Ingress};
 pub use table::{
     AppProtocol, Backend, EndpointDelta, ListenError, ListeningSockets, ProxyVersion, PublishedPort, Table,
-    TcpPort, Transport,
+    TcpPort, Timeouts, Transport,
 };
 pub use tracer::Span;

@@ -10,8 +10,10 @@ use crate::backend::{BackendGuard, PoolMember};
 use crate::backend_registry::BackendRegistry;
 use crate::http_metrics::HttpMetrics;
 use crate::p2c::{Candidate, TriedBackends, choose};
+use crate::timeouts::PortTimeouts;
 use crate::{
-    AppProtocol, Backend, BackendCounters, EndpointDelta, PortCounters, PublishedPort, TcpPort, Transport,
+    AppProtocol, Backend, BackendCounters, EndpointDelta, PortCounters, PublishedPort, TcpPort, Timeouts,
+    Transport,
 };
 
 /// The number and the transport protocol of a port.
@@ -24,12 +26,14 @@ pub(crate) struct PortConfig {
     /// The name of the service, for metrics and traces.
     pub(crate) service: String,
     pub(crate) backends: Vec<Backend>,
+    pub(crate) timeouts: Timeouts,
 }
 
 /// A published port, shared by all worker threads.
 #[derive(Debug)]
 pub(crate) struct Port {
     pub(crate) key: PortKey,
+    pub(crate) timeouts: PortTimeouts,
     registry: Arc<BackendRegistry>,
     snapshot: RwLock<Arc<PortSnapshot>>,
     /// Notified of every new snapshot.
@@ -67,14 +71,20 @@ pub(crate) struct PortGuard {
 impl PortConfig {
     /// Returns the TCP and the UDP port of one number.
     pub(crate) fn of(number: u16, published: PublishedPort) -> impl Iterator<Item = (PortKey, PortConfig)> {
-        let PublishedPort { tcp, udp, tcp_service, udp_service } = published;
+        let PublishedPort { tcp, udp, tcp_service, udp_service, tcp_timeouts, udp_timeouts } = published;
         let tcp = tcp.map(|tcp| {
             let TcpPort { carries: protocol, backends } = tcp;
-            ((number, Transport::Tcp), PortConfig { protocol, service: tcp_service, backends })
+            (
+                (number, Transport::Tcp),
+                PortConfig { protocol, service: tcp_service, backends, timeouts: tcp_timeouts },
+            )
         });
         let udp = udp.map(|backends| {
             let protocol = AppProtocol::Bytes;
-            ((number, Transport::Udp), PortConfig { protocol, service: udp_service, backends })
+            (
+                (number, Transport::Udp),
+                PortConfig { protocol, service: udp_service, backends, timeouts: udp_timeouts },
+            )
         });
         tcp.into_iter().chain(udp)
     }
@@ -84,6 +94,7 @@ impl Port {
     pub(crate) fn new(key: PortKey, config: PortConfig, registry: Arc<BackendRegistry>) -> Port {
         let port = Port {
             key,
+            timeouts: PortTimeouts::default(),
             registry,
             snapshot: RwLock::new(Arc::new(PortSnapshot {
                 protocol: config.protocol,
@@ -103,6 +114,7 @@ impl Port {
 
     /// Replaces the backends; one that stays keeps its counters and connections.
     pub(crate) fn replace(&self, config: PortConfig) {
+        self.timeouts.set(config.timeouts);
         let previous = self.snapshot();
         let mut previous_members: BTreeMap<&Backend, &Arc<PoolMember>> =
             previous.members.iter().map(|member| (&member.backend, member)).collect();
@@ -143,7 +155,7 @@ impl Port {
     pub(crate) fn end(&self) {
         let last = self.snapshot();
         let service = last.service.clone();
-        self.replace(PortConfig { protocol: last.protocol, service, backends: Vec::new() });
+        self.install(PortSnapshot { protocol: last.protocol, service, members: Box::new([]) }, &last.members);
     }
 
     /// Returns a receiver that is notified of every new snapshot.
@@ -257,6 +269,7 @@ mod tests {
             protocol: AppProtocol::Bytes,
             service: String::new(),
             backends: ports.iter().map(backend).collect(),
+            timeouts: Timeouts::default(),
         }
     }
 

@@ -6,6 +6,7 @@ use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -28,6 +29,24 @@ pub struct PublishedPort {
     pub tcp_service: String,
     #[serde(default)]
     pub udp_service: String,
+    #[serde(default)]
+    pub tcp_timeouts: Timeouts,
+    #[serde(default)]
+    pub udp_timeouts: Timeouts,
+}
+
+/// The timeouts of a port. `None` stands for the default of the [`Config`](crate::Config), and zero for no limit.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Timeouts {
+    /// The time that a backend has to accept a connection.
+    pub connect: Option<Duration>,
+    /// The time that the head of an HTTP request may take.
+    pub header: Option<Duration>,
+    /// The time that an HTTP connection may be without a request, or a UDP flow without a datagram.
+    pub idle: Option<Duration>,
+    /// The time that an HTTP request may be without a byte in either direction.
+    pub stream_idle: Option<Duration>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

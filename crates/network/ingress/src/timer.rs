@@ -126,6 +126,14 @@ impl Timer {
         })
     }
 
+    /// Creates a timer for a request that is in progress.
+    pub(crate) fn work(delay: Duration) -> Timer {
+        // The port matters for idle connections only.
+        let mut timer = Timer::idle(0, delay);
+        timer.set_work(delay);
+        timer
+    }
+
     /// Resets the timer, for a request that is in progress.
     pub(crate) fn set_work(&mut self, delay: Duration) {
         self.set(delay, Kind::Work);

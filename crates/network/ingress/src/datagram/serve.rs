@@ -60,12 +60,18 @@ pub(crate) async fn serve(
     let flows = Mutex::new(FlowTable::new(bounds.flows_max));
     let served = Arc::new(UdpPort { port, socket, offload, bounds, born: Instant::now(), flows });
     let closing = CloseGuard(served.clone());
-    let mut interval = tokio::time::interval((bounds.idle / 4).max(Duration::from_millis(10)));
+    let mut interval = served.expiry_interval();
     loop {
         tokio::select! {
             received = served.socket.receive(|received| served.forward(received)) => received?,
             changed = changes.changed() => match changed {
-                Ok(()) => served.detach_draining(),
+                Ok(()) => {
+                    served.detach_draining();
+                    let current = served.expiry_interval();
+                    if current.period() != interval.period() {
+                        interval = current;
+                    }
+                }
                 Err(_) => break,
             },
             _ = interval.tick() => served.expire_idle(),
@@ -153,9 +159,18 @@ impl UdpPort {
         }
     }
 
+    fn idle_timeout(&self) -> Duration {
+        self.port.timeouts.idle.or(self.bounds.idle)
+    }
+
+    /// Returns the interval at which idle flows are looked for.
+    fn expiry_interval(&self) -> tokio::time::Interval {
+        tokio::time::interval((self.idle_timeout() / 4).max(Duration::from_millis(10)))
+    }
+
     fn expire_idle(&self) {
         let now_ms = self.now_ms();
-        let idle_ms = self.bounds.idle.as_millis() as u64;
+        let idle_ms = self.idle_timeout().as_millis() as u64;
         drop(self.flows().take_if(|flow| flow.backend_socket.idle_ms(now_ms) >= idle_ms));
     }
 

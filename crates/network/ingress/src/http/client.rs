@@ -83,17 +83,6 @@ impl ClientConnection {
             }
         }
     }
-
-    /// Ready if the client has closed its side or aborted the connection. `Pending` while it waits, or if it has sent
-    /// more data.
-    pub(crate) fn poll_closed(&self, context: &mut Context<'_>) -> Poll<()> {
-        let mut byte = [0];
-        let mut buffer = tokio::io::ReadBuf::new(&mut byte);
-        match self.stream.poll_peek(context, &mut buffer) {
-            Poll::Ready(Ok(0) | Err(_)) => Poll::Ready(()),
-            Poll::Ready(Ok(_)) | Poll::Pending => Poll::Pending,
-        }
-    }
 }
 
 impl RequestParser {

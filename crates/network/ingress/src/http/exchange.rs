@@ -3,18 +3,20 @@
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
-use http1::{Request, ResponseContext};
+use http1::{Request, Response, ResponseContext};
 use tokio::net::TcpStream;
 
 use super::client::ClientConnection;
 use super::connection_pool::{self, Retry};
+use super::half_close::HalfCloseWatch;
 use super::local_reply::{Persistence, ProxyError, send_local_reply};
 use super::observation::Observation;
 use super::request_stream::{self, RequestStream};
 use super::response_stream::{self, ResponseStream};
 use crate::backend::BackendGuard;
-use crate::connect::{ConnectError, connect_with_failover};
+use crate::connect::{ConnectError, connect_with_failover, shorten_keepalive};
 use crate::p2c::TriedBackends;
 use crate::port::Port;
 use crate::stream::{BufferedData, RelayEnd, RetryBuffer, relay};
@@ -64,8 +66,7 @@ pub(crate) async fn exchange(
                 return exchange.refuse(problem).await;
             }
         };
-        timer.set_work(state.timeouts.stall);
-        let ended = exchange.run(&mut connection, state, timer).await;
+        let ended = exchange.run(&mut connection, state.timeouts.of(port).stall, timer).await;
         if ended == Outcome::BackendClosed && exchange.prepare_retry() {
             selector.record_disconnect(&connection, state);
             continue;
@@ -119,7 +120,10 @@ impl BackendSelector {
         match Box::pin(connect_with_failover(port, Some(counted), &mut self.tried, &state.connect_policy))
             .await
         {
-            Ok((counted, server)) => Ok(BackendConnection { counted, server, is_reused: false }),
+            Ok((counted, server)) => {
+                shorten_keepalive(&server);
+                Ok(BackendConnection { counted, server, is_reused: false })
+            }
             Err(_) if self.has_broken => Err(ProxyError::BackendClosed),
             Err(ConnectError::TimedOut) => Err(ProxyError::BackendTimeout),
             Err(ConnectError::Refused | ConnectError::NoBackend) => Err(ProxyError::Unreachable),
@@ -152,8 +156,8 @@ struct Exchange<'c> {
 /// The outcome of a request on one backend.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Outcome {
-    /// The client received the response.
-    Done { is_all_sent: bool },
+    /// The client received the response. The backend's connection is writable if it has the whole request and no FIN.
+    Done { is_writable: bool },
     /// The client closed its connection.
     ClientClosed,
     /// The request has a malformed body.
@@ -171,12 +175,14 @@ impl Exchange<'_> {
     async fn run(
         &mut self,
         connection: &mut BackendConnection,
-        state: &WorkerState,
+        stall_timeout: Duration,
         timer: &mut Timer,
     ) -> Outcome {
         let Exchange { client, request, keeps_alive, request_stream, response_stream, observation: _ } = self;
         let BackendConnection { counted, server, .. } = connection;
         let (mut is_sending, mut is_all_sent) = (true, false);
+        let mut half_close = HalfCloseWatch::default();
+        timer.set_work(stall_timeout);
         poll_fn(|context| {
             let (mut sent, mut received) = (0, 0);
             if is_sending {
@@ -206,11 +212,22 @@ impl Exchange<'_> {
             if sent + received > 0 {
                 counted.count_in(sent);
                 counted.count_out(received);
-                timer.set_work(state.timeouts.stall);
+                timer.set_work(stall_timeout);
             }
             match passed {
                 Poll::Pending => {}
-                Poll::Ready(Ok(())) => return Poll::Ready(Outcome::Done { is_all_sent }),
+                // The body of the request precedes the new protocol (RFC 9110 §7.8).
+                Poll::Ready(Ok(()))
+                    if is_sending && response_stream.response().is_some_and(Response::is_upgrade) => {}
+                Poll::Ready(Ok(())) => {
+                    return Poll::Ready(Outcome::Done {
+                        is_writable: is_all_sent && !half_close.is_forwarded(),
+                    });
+                }
+                // The backend has taken the FIN for a cancellation, which is neither a failure nor to be retried.
+                Poll::Ready(Err(response_stream::Fault::Server)) if half_close.is_forwarded() => {
+                    return Poll::Ready(Outcome::ClientClosed);
+                }
                 Poll::Ready(Err(response_stream::Fault::Client)) => {
                     return Poll::Ready(Outcome::ClientClosed);
                 }
@@ -221,9 +238,7 @@ impl Exchange<'_> {
                     return Poll::Ready(Outcome::BadResponse(reason));
                 }
             }
-            // A client that asked for a single response may half-close its connection and still read.
-            let waits = !is_sending && request.keeps_alive && !response_stream.has_begun();
-            if waits && client.poll_closed(context).is_ready() {
+            if !is_sending && half_close.poll(client, request, server, context).is_ready() {
                 return Poll::Ready(Outcome::ClientClosed);
             }
             timer.poll(context).map(|()| Outcome::TimedOut)
@@ -248,7 +263,9 @@ impl Exchange<'_> {
             self.observation.set_status(response.status);
         }
         match ended {
-            Outcome::Done { is_all_sent } => self.release_connections(is_all_sent, connection).await,
+            Outcome::Done { is_writable } => self.release_connections(is_writable, connection).await,
+            // A client that still reads must not take a partial response for complete.
+            Outcome::ClientClosed if self.response_stream.has_sent_to_client() => Disposition::Reset,
             Outcome::ClientClosed => Disposition::Close,
             Outcome::BadBody => self.refuse(ProxyError::BadBody).await,
             Outcome::BackendClosed => self.refuse(ProxyError::BackendClosed).await,
@@ -258,8 +275,8 @@ impl Exchange<'_> {
     }
 
     /// Releases both connections after a response: to a tunnel, to the pool, or for the next request.
-    async fn release_connections(self, is_all_sent: bool, connection: BackendConnection) -> Disposition {
-        let Exchange { client, request_stream, response_stream, observation, .. } = self;
+    async fn release_connections(self, is_writable: bool, connection: BackendConnection) -> Disposition {
+        let Exchange { client, request, request_stream, response_stream, observation, .. } = self;
         // What follows on an upgraded connection does not belong to the request.
         drop(observation);
         let Some(response) = response_stream.response().copied() else { return Disposition::Reset };
@@ -280,7 +297,7 @@ impl Exchange<'_> {
                 RelayEnd::Aborted | RelayEnd::Retryable(_) => Disposition::Reset,
             };
         }
-        if response.keeps_alive && is_all_sent && rest.is_empty() {
+        if request.keeps_backend && response.keeps_alive && is_writable && rest.is_empty() {
             connection_pool::put(connection.counted.member(), connection.server);
         }
         match (response.keeps_client, request_stream.is_fully_read()) {

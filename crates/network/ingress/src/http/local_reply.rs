@@ -25,6 +25,8 @@ pub(crate) enum ProxyError {
     Unreachable,
     /// A backend accepted the request and closed the connection.
     BackendClosed,
+    /// Backends refused the HTTP/2 stream again and again.
+    BackendRefused,
     /// A backend sent a response that cannot be forwarded.
     BadResponse(&'static str),
     /// No backend answered in time.
@@ -45,7 +47,10 @@ impl ProxyError {
             ProxyError::BadBody => 400,
             ProxyError::RequestTimeout => 408,
             ProxyError::NoBackend => 503,
-            ProxyError::Unreachable | ProxyError::BackendClosed | ProxyError::BadResponse(_) => 502,
+            ProxyError::Unreachable
+            | ProxyError::BackendClosed
+            | ProxyError::BackendRefused
+            | ProxyError::BadResponse(_) => 502,
             ProxyError::BackendTimeout => 504,
         }
     }
@@ -72,6 +77,7 @@ impl ProxyError {
             ProxyError::NoBackend => "no replica of the service is ready\n".to_owned(),
             ProxyError::Unreachable => "no replica of the service accepts connections\n".to_owned(),
             ProxyError::BackendClosed => "the replica closed the connection before it answered\n".to_owned(),
+            ProxyError::BackendRefused => "the replica refused the request\n".to_owned(),
             ProxyError::BadResponse(reason) => format!("the replica sent an invalid response: {reason}\n"),
             ProxyError::BackendTimeout => "the replica did not answer in time\n".to_owned(),
         }

@@ -3,6 +3,7 @@
 mod client;
 mod connection_pool;
 mod exchange;
+mod half_close;
 mod http2;
 mod idle_connections;
 mod local_reply;
@@ -15,6 +16,8 @@ pub(crate) use idle_connections::close_expired;
 pub(crate) use session::serve;
 
 use std::time::Duration;
+
+use crate::port::Port;
 
 /// Closes expired idle connections to backends, and those to draining ones.
 pub(crate) fn trim_backends() {
@@ -38,4 +41,15 @@ pub(crate) struct Timeouts {
     pub(crate) head: Duration,
     /// The time that a request may take without a byte in either direction.
     pub(crate) stall: Duration,
+}
+
+impl Timeouts {
+    /// Returns the timeouts of a port, with these as defaults.
+    fn of(self, port: &Port) -> Timeouts {
+        Timeouts {
+            idle: port.timeouts.idle.or(self.idle),
+            head: port.timeouts.header.or(self.head),
+            stall: port.timeouts.stream_idle.or(self.stall),
+        }
+    }
 }

@@ -13,7 +13,7 @@ use crate::read_buffer::{self, ReadBudget};
 use crate::splice::{self, FillResult, Pipe};
 
 /// The limit of a response head.
-const HEAD_BYTES_MAX: usize = 64 * 1024;
+pub(super) const HEAD_BYTES_MAX: usize = 64 * 1024;
 
 /// Bodies up to this size are copied behind their head: one plain write costs less than a vectored one.
 const COALESCED_BYTES_MAX: usize = 8 * 1024;

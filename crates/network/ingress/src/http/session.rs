@@ -49,14 +49,15 @@ enum WaitResult {
 /// Spawns the task that serves a client until its connection ends.
 pub(crate) fn serve(stream: TcpStream, address: SocketAddr, guard: ConnectionGuard, state: Arc<WorkerState>) {
     // A client that sends nothing has the same time as one with a slow head.
-    let timer = Timer::idle(guard.port_guard.port().key.0, state.timeouts.head);
+    let port = guard.port_guard.port();
+    let timer = Timer::idle(port.key.0, state.timeouts.of(port).head);
     begin(Session { client: ClientConnection::new(stream, address), timer }, guard, state);
 }
 
 /// Spawns a task for an idle connection that has become readable.
 pub(super) fn resume(connection: IdleConnection, state: &Arc<WorkerState>) {
     let IdleConnection { stream, address, is_http1, mut timer, guard } = connection;
-    timer.set_idle(state.timeouts.head);
+    timer.set_idle(state.timeouts.of(guard.port_guard.port()).head);
     // A connection that cannot be registered with the runtime is broken.
     if let Ok(stream) = TcpStream::from_std(stream) {
         let mut client = ClientConnection::new(stream, address);
@@ -78,7 +79,7 @@ fn begin(mut session: Session, guard: ConnectionGuard, state: Arc<WorkerState>) 
 impl Session {
     async fn serve(&mut self, port: &Arc<Port>, state: &Arc<WorkerState>) -> SessionEnd {
         loop {
-            let next = match self.wait_for_event(state).await {
+            let next = match self.wait_for_event(state.timeouts.of(port).head).await {
                 WaitResult::Next(next) => Some(next),
                 WaitResult::TimedOut => None,
                 WaitResult::Inactive => return SessionEnd::Inactive,
@@ -86,7 +87,7 @@ impl Session {
             if Box::pin(self.handle(next, port, state)).await.is_none() {
                 return SessionEnd::Closed;
             }
-            self.timer.set_idle(state.timeouts.idle);
+            self.timer.set_idle(state.timeouts.of(port).idle);
         }
     }
 
@@ -115,7 +116,7 @@ impl Session {
                 exchange(client, request, head, port, state, timer).await
             }
             Some(ClientEvent::Http2) => {
-                Box::pin(http2::serve(&mut self.client, port, state)).await;
+                Box::pin(http2::serve(&mut self.client, port, state, &mut self.timer)).await;
                 Disposition::Close
             }
             Some(ClientEvent::Closed) => Disposition::Close,
@@ -137,16 +138,16 @@ impl Session {
     }
 
     /// Waits for a request. A connection with an incomplete head is among the first to be evicted.
-    async fn wait_for_event(&mut self, state: &WorkerState) -> WaitResult {
+    async fn wait_for_event(&mut self, head_timeout: Duration) -> WaitResult {
         let Session { client, timer } = self;
         if let Some(next) = client.next_pipelined() {
             return WaitResult::Next(next);
         }
         if !client.parser.buffered.is_empty() {
-            timer.set_idle(state.timeouts.head);
+            timer.set_idle(head_timeout);
         }
         poll_fn(|context| {
-            if let Poll::Ready(next) = client.poll_next(context, || timer.set_idle(state.timeouts.head)) {
+            if let Poll::Ready(next) = client.poll_next(context, || timer.set_idle(head_timeout)) {
                 return Poll::Ready(WaitResult::Next(next));
             }
             if timer.poll(context).is_ready() {

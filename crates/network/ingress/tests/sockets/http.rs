@@ -214,7 +214,7 @@ fn bodies_of_any_kind_and_size_pass_both_ways() {
         for part in request.body.as_bytes().chunks(70_000) {
             answer += &format!("{:x};extension\r\n{}\r\n", part.len(), std::str::from_utf8(part).unwrap());
         }
-        Some(answer + "0\r\nTrailer: x\r\n\r\n")
+        Some(answer + "0\r\n\r\n")
     });
     let port = publish(&ingress, &[backend]);
     let mut client = Client::new(port);
@@ -500,6 +500,81 @@ fn upgraded_connection_is_a_tunnel() {
     stream.shutdown(Shutdown::Write).unwrap();
     assert_eq!(stream.read(&mut [0; 1]).unwrap(), 0);
     assert_eq!(wait(ingress.drained(&task(early_responder), DEADLINE)), 0);
+}
+
+#[test]
+fn body_of_an_upgrade_request_precedes_the_new_protocol() {
+    let ingress = start();
+    // Switches before it has the body, and then echoes everything.
+    let backend = backend(|mut stream| {
+        while line(&mut stream) != "\r" {}
+        stream.write_all(b"HTTP/1.1 101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n").unwrap();
+        let _ = std::io::copy(&mut stream.try_clone().unwrap(), &mut stream);
+    });
+    let port = publish(&ingress, &[backend]);
+
+    for (length, sent, forwarded) in [
+        ("Content-Length: 0", "", ""),
+        ("Content-Length: 2", "{}", "{}"),
+        // The extension is removed only if the bytes are taken for the body.
+        ("Transfer-Encoding: chunked", "2;a\r\n{}\r\n0\r\n\r\n", "2\r\n{}\r\n0\r\n\r\n"),
+    ] {
+        let mut stream = connect(port);
+        write!(
+            stream,
+            "POST / HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n{length}\r\n\r\n"
+        )
+        .unwrap();
+        assert_eq!(line(&mut stream), "HTTP/1.1 101 UPGRADED\r");
+        while line(&mut stream) != "\r" {}
+
+        stream.write_all(format!("{sent}tunnel").as_bytes()).unwrap();
+        stream.shutdown(Shutdown::Write).unwrap();
+
+        assert_eq!(std::io::read_to_string(stream).unwrap(), format!("{forwarded}tunnel"));
+    }
+}
+
+#[test]
+fn client_that_closes_its_sending_side_gets_its_responses() {
+    let ingress = start();
+    let after_the_fin = backend(|mut stream| {
+        stream.read_to_end(&mut Vec::new()).unwrap();
+        stream.write_all(ok("a").as_bytes()).unwrap();
+    });
+
+    for (backend, requests) in [(named("a"), 1), (named("a"), 3), (after_the_fin, 1)] {
+        let mut stream = connect(publish(&ingress, &[backend]));
+        stream.write_all(GET.repeat(requests).as_bytes()).unwrap();
+        stream.shutdown(Shutdown::Write).unwrap();
+
+        assert_eq!(std::io::read_to_string(stream).unwrap(), ok("a").repeat(requests));
+    }
+}
+
+#[test]
+fn silent_response_ends_when_its_client_has_left() {
+    let ingress = start();
+    let silent = backend(|mut stream| {
+        stream.set_read_timeout(None).unwrap();
+        while line(&mut stream) != "\r" {}
+        stream.write_all(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n").unwrap();
+        let _ = stream.read_to_end(&mut Vec::new());
+    });
+    let port = publish(&ingress, &[silent]);
+    let [mut closing, mut resetting] = [connect(port), connect(port)];
+    closing.write_all(GET.as_bytes()).unwrap();
+    resetting.write_all(b"GET / HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n").unwrap();
+    resetting.shutdown(Shutdown::Write).unwrap();
+    for stream in [&mut closing, &mut resetting] {
+        while line(stream) != "\r" {}
+    }
+
+    SockRef::from(&resetting).set_linger(Some(Duration::ZERO)).unwrap();
+    drop((closing, resetting));
+
+    eventually("nothing in flight", || ingress.in_flight(&task(silent)) == 0);
+    assert_eq!(counters(&ingress, port).backends[0].failed, 0);
 }
 
 #[test]

@@ -22,12 +22,12 @@ fn table(port: u16, backends: &[SocketAddr]) -> Table {
     support::table(port, AppProtocol::Http, backends)
 }
 
-fn publish(ingress: &Ingress, backends: &[SocketAddr]) -> u16 {
+pub fn publish(ingress: &Ingress, backends: &[SocketAddr]) -> u16 {
     support::publish(ingress, |port| table(port, backends))
 }
 
 /// Starts a backend of either HTTP version. Returns its address and the number of connections it has accepted.
-fn serve<F, A>(is_http2: bool, answer: F) -> (SocketAddr, Arc<AtomicUsize>)
+pub fn serve<F, A>(is_http2: bool, answer: F) -> (SocketAddr, Arc<AtomicUsize>)
 where
     F: Fn(Request<Incoming>) -> A + Clone + Send + 'static,
     A: Future<Output = Response<Full<Bytes>>> + Send + 'static,
@@ -62,7 +62,7 @@ where
 }
 
 /// Starts a backend that answers with its name and the request that it received.
-fn echo_request(is_http2: bool, name: &'static str) -> SocketAddr {
+pub fn echo_request(is_http2: bool, name: &'static str) -> SocketAddr {
     let answer = move |request: Request<Incoming>| async move {
         let (parts, body) = request.into_parts();
         let body = body.collect().await.unwrap().to_bytes();
@@ -77,9 +77,9 @@ fn echo_request(is_http2: bool, name: &'static str) -> SocketAddr {
     serve(is_http2, answer).0
 }
 
-type Sent = Full<Bytes>;
+pub type Sent = Full<Bytes>;
 
-async fn client(port: u16) -> SendRequest<Sent> {
+pub async fn client(port: u16) -> SendRequest<Sent> {
     let stream = tokio::net::TcpStream::connect(("127.0.0.1", port)).await.unwrap();
     let handshake = hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(stream));
     let (sender, connection) = handshake.await.unwrap();
@@ -87,11 +87,11 @@ async fn client(port: u16) -> SendRequest<Sent> {
     sender
 }
 
-fn get(path: &str) -> Request<Sent> {
+pub fn get(path: &str) -> Request<Sent> {
     Request::get(format!("http://shop:80{path}")).body(Full::default()).unwrap()
 }
 
-async fn ask(client: &mut SendRequest<Sent>, request: Request<Sent>) -> (StatusCode, HeaderMap, String) {
+pub async fn ask(client: &mut SendRequest<Sent>, request: Request<Sent>) -> (StatusCode, HeaderMap, String) {
     let response = tokio::time::timeout(DEADLINE, client.send_request(request)).await.unwrap().unwrap();
     let (parts, body) = response.into_parts();
     let body = body.collect().await.unwrap().to_bytes();

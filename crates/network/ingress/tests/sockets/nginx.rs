@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
+use crate::http2;
 use crate::support::{self, DEADLINE, connect, publish, start, table};
 use ingress::{AppProtocol, ProxyVersion};
 
@@ -97,24 +98,49 @@ fn nginx_sees_requests_as_a_proxy_should_make_them() {
 
 #[test]
 fn nginx_that_speaks_http2_is_spoken_to_so() {
-    use http_body_util::{BodyExt, Empty};
-    use hyper_util::rt::{TokioExecutor, TokioIo};
-
     let server = "location / { return 200 \"$server_protocol $host $http_x_forwarded_for\"; }";
     let nginx = Nginx::start("multiplexed", "http2", server);
     let ingress = start();
     let backends = [nginx.address];
     let port = publish(&ingress, |port| table(port, AppProtocol::Http, &backends));
 
-    let body = support::wait(async {
-        let stream = tokio::net::TcpStream::connect(("127.0.0.1", port)).await.unwrap();
-        let handshake = hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(stream));
-        let (mut sender, connection) = handshake.await.unwrap();
-        tokio::spawn(connection);
-        let request = http::Request::get("http://shop/").body(Empty::<bytes::Bytes>::new()).unwrap();
-        let response = sender.send_request(request).await.unwrap();
-        response.into_body().collect().await.unwrap().to_bytes()
-    });
+    let (_, _, body) =
+        support::wait(async { http2::ask(&mut http2::client(port).await, http2::get("/")).await });
 
     assert_eq!(body, "HTTP/2.0 shop 127.0.0.1");
+}
+
+#[test]
+fn requests_above_the_goaway_of_nginx_are_repeated() {
+    let upstream = http2::echo_request(false, "upstream");
+    let server = format!(
+        "keepalive_requests 3; http2_max_concurrent_streams 8; location / {{ proxy_pass http://{upstream}; }}"
+    );
+    let nginx = Nginx::start("goaway", "http2", &server);
+    let ingress = start();
+    let port = http2::publish(&ingress, &[nginx.address]);
+
+    support::wait(async {
+        let client = http2::client(port).await;
+        let calls = (0..40).map(|number| {
+            let (mut client, sent) = (client.clone(), format!("<{number}>").repeat(number * 10));
+            async move {
+                let request = http::Request::post("http://shop/").body(sent.clone().into()).unwrap();
+                let (status, _, received) = http2::ask(&mut client, request).await;
+                assert!(status == 200 && received.ends_with(&format!("\n{sent}")), "{status} {received}");
+            }
+        });
+        futures_util::future::join_all(calls).await;
+    });
+}
+
+#[test]
+fn nginx_serves_an_http_1_0_request_without_a_host() {
+    let nginx = Nginx::start("no-host", "", "location / { return 200 ok; }");
+    let ingress = start();
+    let port = http2::publish(&ingress, &[nginx.address]);
+
+    let (_, answer) = ask(port, "GET / HTTP/1.0\r\n\r\n");
+
+    assert!(answer.starts_with("HTTP/1.1 200 OK\r\n") && answer.ends_with("\r\n\r\nok"), "{answer}");
 }

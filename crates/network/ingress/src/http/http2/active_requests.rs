@@ -1,10 +1,14 @@
 //! A counter of active requests on one HTTP/2 connection.
 
+use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use tokio::sync::Notify;
+
+use crate::timeouts::UNLIMITED;
+use crate::timer::Timer;
 
 /// The number of active requests on a connection.
 #[derive(Default)]
@@ -26,13 +30,18 @@ impl ActiveRequests {
         ActiveRequestGuard(self.0.clone())
     }
 
-    /// Waits until there was no request for `delay`.
-    pub(super) async fn idle(&self, delay: Duration) {
+    /// Waits until there was no request for the current `delay`, or until the idle connection is evicted.
+    pub(super) async fn idle(&self, timer: &mut Timer, delay: impl Fn() -> Duration) {
         loop {
             if self.0.count.load(Ordering::Relaxed) > 0 {
-                self.0.changed.notified().await;
-            } else if tokio::time::timeout(delay, self.0.changed.notified()).await.is_err() {
-                return;
+                timer.set_work(UNLIMITED);
+            } else {
+                timer.set_idle(delay());
+            }
+            tokio::select! {
+                biased;
+                () = self.0.changed.notified() => {}
+                () = poll_fn(|context| timer.poll(context)) => return,
             }
         }
     }

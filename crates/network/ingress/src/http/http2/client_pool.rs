@@ -2,38 +2,20 @@
 
 use std::cell::RefCell;
 use std::collections::HashMap;
-use std::future::Future;
-use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-use http::{Request, Response};
-use http_body_util::{Either, Empty};
-use hyper::body::Incoming;
-use hyper::client::conn::{TrySendError, http1, http2};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
+use super::backend_connection::Http2Connection;
+use super::sender::{Http1Connection, Sender};
 use crate::backend::{HttpVersion, PoolMember};
-use crate::http::client::PREFACE;
 use crate::http::connection_pool::{AGE_MAX_WITHOUT_RETRY, Retry};
 
-/// The limit of the idle time of an HTTP/1 connection.
+/// The limit of the idle time of a connection, except for the first one of HTTP/2.
 const AGE_MAX: Duration = Duration::from_secs(30);
-/// The time that a backend has to show whether it supports HTTP/2.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
-/// An empty SETTINGS frame (RFC 9113 §6.5).
-const EMPTY_SETTINGS_FRAME: &[u8] = &[0, 0, 0, 4, 0, 0, 0, 0, 0];
-const SETTINGS: u8 = 4;
-/// The flow-control windows for data from a backend, per request and per connection.
-const WINDOW_BYTES: u32 = 256 * 1024;
-const CONNECTION_WINDOW_BYTES: u32 = 4 * 1024 * 1024;
-
-/// The body of a request to a backend.
-pub(super) type Outgoing = Either<Incoming, Empty<Bytes>>;
+/// The time for which a backend that has not answered the version probe is presumed to speak HTTP/1.
+const PRESUMPTION_TIME: Duration = Duration::from_secs(1);
 
 thread_local! {
     static SENDERS: RefCell<HashMap<u64, Senders>> = RefCell::default();
@@ -42,116 +24,89 @@ thread_local! {
 /// The connections to one backend.
 struct Senders {
     member: Arc<PoolMember>,
-    /// An HTTP/2 connection, which carries any number of concurrent requests.
-    shared: Option<http2::SendRequest<Outgoing>>,
-    /// HTTP/1 connections, which carry one request at a time; the most recently used one is last.
-    idle: Vec<(http1::SendRequest<Outgoing>, Instant)>,
-    /// Held while connecting, unless the backend is known to speak HTTP/1 only: others may share the new connection.
-    connect_lock: Arc<Mutex<()>>,
+    /// HTTP/2 connections; a further one is opened when all are at the backend's limit of streams.
+    shared: Vec<Http2Connection>,
+    /// HTTP/1 connections; the most recently used one is last.
+    idle: Vec<(Http1Connection, Instant)>,
+    /// Held while connecting, unless the backend speaks HTTP/1: others may share the new connection.
+    connect_lock: Arc<Mutex<LastConnect>>,
+    /// The time at which the backend last closed a version probe without an answer.
+    probe_failed_at: Option<Instant>,
 }
 
-/// A connection that accepts a request.
-pub(super) enum Sender {
-    Http1(http1::SendRequest<Outgoing>),
-    Http2(http2::SendRequest<Outgoing>),
+/// The outcome of the last attempt to connect to a backend.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum LastConnect {
+    #[default]
+    Succeeded,
+    Failed,
 }
 
-impl Sender {
-    /// Takes an open connection out of the pool, or shares one. Without a retry, an HTTP/1 connection must have been
-    /// used just before, so that the backend is not about to close it.
-    pub(super) fn take(member: &PoolMember, retry: Retry) -> Option<Sender> {
-        let age_max = if retry == Retry::Allowed { AGE_MAX } else { AGE_MAX_WITHOUT_RETRY };
-        SENDERS.with_borrow_mut(|senders| {
-            let senders = senders.get_mut(&member.id)?;
-            senders.shared.take_if(|sender| sender.is_closed());
-            if let Some(sender) = &senders.shared {
-                return Some(Sender::Http2(sender.clone()));
-            }
-            // The most recently used one is last; older ones stay for requests that may be repeated.
-            while let Some((sender, _)) = senders.idle.pop_if(|(_, since)| since.elapsed() < age_max) {
-                if sender.is_ready() {
-                    return Some(Sender::Http1(sender));
-                }
-            }
-            None
-        })
-    }
-
-    /// Performs the HTTP handshake on a new connection.
-    pub(super) async fn handshake(
-        member: &Arc<PoolMember>,
-        stream: TcpStream,
-        http_version: HttpVersion,
-    ) -> Result<Sender, hyper::Error> {
-        let io = TokioIo::new(stream);
-        match http_version {
-            HttpVersion::Http1 => {
-                let (sender, connection) = http1::handshake(io).await?;
-                // The task ends with the last request, or when the sender is dropped.
-                tokio::spawn(connection);
-                Ok(Sender::Http1(sender))
-            }
-            HttpVersion::Http2 => {
-                let (sender, connection) = http2::Builder::new(TokioExecutor::new())
-                    .timer(TokioTimer::new())
-                    .initial_stream_window_size(WINDOW_BYTES)
-                    .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-                    .keep_alive_interval(Duration::from_secs(20))
-                    .keep_alive_timeout(Duration::from_secs(10))
-                    .handshake(io)
-                    .await?;
-                tokio::spawn(connection);
-                keep(member, |senders| senders.shared = Some(sender.clone()));
-                Ok(Sender::Http2(sender))
+/// Takes an open connection out of the pool, or shares one. Without a retry, an HTTP/1 connection must have been
+/// used just before, so that the backend is not about to close it.
+pub(super) fn take(member: &PoolMember, retry: Retry, http_version: HttpVersion) -> Option<Sender> {
+    let age_max = if retry == Retry::Allowed { AGE_MAX } else { AGE_MAX_WITHOUT_RETRY };
+    SENDERS.with_borrow_mut(|senders| {
+        let senders = senders.get_mut(&member.id)?;
+        if http_version == HttpVersion::Http2 {
+            return senders.shared.iter_mut().find_map(Http2Connection::reserve).map(Sender::Http2);
+        }
+        // The most recently used one is last; older ones stay for requests that may be repeated.
+        while let Some((sender, _)) = senders.idle.pop_if(|(_, since)| since.elapsed() < age_max) {
+            if sender.is_ready() {
+                return Some(Sender::Http1(sender));
             }
         }
-    }
+        None
+    })
+}
 
-    pub(super) fn http_version(&self) -> HttpVersion {
-        match self {
-            Sender::Http1(_) => HttpVersion::Http1,
-            Sender::Http2(_) => HttpVersion::Http2,
+/// Adds an HTTP/2 connection to the pool.
+pub(super) fn share(member: &Arc<PoolMember>, connection: Http2Connection) {
+    keep(member, |senders| {
+        senders.shared.retain_mut(Http2Connection::is_open);
+        senders.shared.push(connection);
+    });
+}
+
+/// Returns an HTTP/1 connection to the pool, once its response has ended.
+pub(super) fn put_back(member: Arc<PoolMember>, mut sender: Http1Connection) {
+    tokio::spawn(async move {
+        if sender.ready().await.is_ok() {
+            keep(&member, |senders| senders.idle.push((sender, Instant::now())));
         }
-    }
+    });
+}
 
-    pub(super) async fn send(
-        &mut self,
-        request: Request<Outgoing>,
-    ) -> Result<Response<Incoming>, TrySendError<Request<Outgoing>>> {
-        match self {
-            Sender::Http1(sender) => sender.try_send_request(request).await,
-            Sender::Http2(sender) => sender.try_send_request(request).await,
-        }
-    }
+/// Records that a backend has closed a version probe without an answer.
+pub(super) fn record_failed_probe(member: &Arc<PoolMember>) {
+    keep(member, |senders| senders.probe_failed_at = Some(Instant::now()));
+}
 
-    /// Returns the connection to the pool, once its response has ended.
-    pub(super) fn put_back(self, member: Arc<PoolMember>) {
-        let Sender::Http1(mut sender) = self else { return };
-        tokio::spawn(async move {
-            if sender.ready().await.is_ok() {
-                keep(&member, |senders| senders.idle.push((sender, Instant::now())));
-            }
-        });
-    }
+/// Returns `true` if a version probe has failed so recently that it is not repeated yet.
+pub(super) fn has_probe_failed(member: &PoolMember) -> bool {
+    SENDERS.with_borrow(|senders| senders.get(&member.id).is_some_and(Senders::has_probe_failed))
 }
 
 impl Senders {
     fn new(member: &Arc<PoolMember>) -> Senders {
-        Senders { member: member.clone(), shared: None, idle: Vec::new(), connect_lock: Arc::default() }
+        let (shared, idle) = (Vec::new(), Vec::new());
+        Senders { member: member.clone(), shared, idle, connect_lock: Arc::default(), probe_failed_at: None }
+    }
+
+    fn has_probe_failed(&self) -> bool {
+        self.probe_failed_at.is_some_and(|since| since.elapsed() < PRESUMPTION_TIME)
     }
 }
 
 /// Waits for the right to connect to a backend: a burst of requests opens a single connection if that can carry them
-/// all. Returns `None` if the backend speaks HTTP/1, where each request needs a connection.
-pub(super) async fn lock_connect(member: &Arc<PoolMember>) -> Option<OwnedMutexGuard<()>> {
-    if member.http_version() == Some(HttpVersion::Http1) {
-        return None;
-    }
+/// all.
+pub(super) async fn lock_connect(member: &Arc<PoolMember>) -> OwnedMutexGuard<LastConnect> {
     let connect_lock = SENDERS.with_borrow_mut(|senders| {
         let senders = senders.entry(member.id).or_insert_with(|| Senders::new(member));
         senders.connect_lock.clone()
     });
-    Some(connect_lock.lock_owned().await)
+    connect_lock.lock_owned().await
 }
 
 fn keep(member: &Arc<PoolMember>, keep: impl FnOnce(&mut Senders)) {
@@ -168,10 +123,11 @@ fn keep(member: &Arc<PoolMember>, keep: impl FnOnce(&mut Senders)) {
 pub(crate) fn trim() {
     SENDERS.with_borrow_mut(|senders| {
         senders.retain(|_, senders| {
-            senders.shared.take_if(|sender| sender.is_closed());
+            senders.shared.retain_mut(Http2Connection::is_open);
+            while senders.shared.len() > 1 && senders.shared.pop_if(|last| last.is_idle(AGE_MAX)).is_some() {}
             senders.idle.retain(|(sender, since)| sender.is_ready() && since.elapsed() < AGE_MAX);
-            let is_used = Arc::strong_count(&senders.connect_lock) > 1;
-            let is_empty = senders.shared.is_none() && senders.idle.is_empty() && !is_used;
+            let is_used = Arc::strong_count(&senders.connect_lock) > 1 || senders.has_probe_failed();
+            let is_empty = senders.shared.is_empty() && senders.idle.is_empty() && !is_used;
             !senders.member.is_draining() && !is_empty
         });
     });
@@ -182,33 +138,10 @@ pub(crate) fn clear() {
     SENDERS.take();
 }
 
-/// Detects the version of HTTP that a backend speaks, on a separate connection: an HTTP/2 server answers the preface
-/// with its SETTINGS, others with an error or not at all. No request is lost by that.
-pub(super) async fn detect_http_version(
-    member: &PoolMember,
-    connect: impl Future<Output = io::Result<TcpStream>>,
-) -> io::Result<HttpVersion> {
-    if let Some(version) = member.http_version() {
-        return Ok(version);
-    }
-    let mut stream = connect.await?;
-    let probe = async {
-        stream.write_all(&[PREFACE, EMPTY_SETTINGS_FRAME].concat()).await?;
-        let mut frame = [0; EMPTY_SETTINGS_FRAME.len()];
-        stream.read_exact(&mut frame).await?;
-        io::Result::Ok(frame)
-    };
-    let found = match tokio::time::timeout(PROBE_TIMEOUT, probe).await {
-        // The first frame has to be SETTINGS. A length of 64 KiB or more would be the text of another protocol.
-        Ok(Ok([0, _, _, SETTINGS, _, 0, 0, 0, 0])) => HttpVersion::Http2,
-        Ok(_) | Err(_) => HttpVersion::Http1,
-    };
-    member.set_http_version(found);
-    Ok(found)
-}
-
 #[cfg(test)]
 mod tests {
+    use tokio::net::TcpStream;
+
     use super::*;
     use crate::Backend;
 
@@ -225,7 +158,7 @@ mod tests {
 
         keep(&member, |senders| senders.idle.push((sender, since)));
 
-        assert!(Sender::take(&member, Retry::Forbidden).is_none());
-        assert!(Sender::take(&member, Retry::Allowed).is_some());
+        assert!(take(&member, Retry::Forbidden, HttpVersion::Http1).is_none());
+        assert!(take(&member, Retry::Allowed, HttpVersion::Http1).is_some());
     }
 }

@@ -1,8 +1,8 @@
 //! Conversion of header fields between HTTP/1.1 and HTTP/2. Pure.
 
 use http::header::{
-    CONNECTION, CONTENT_LENGTH, COOKIE, FORWARDED, HOST, HeaderMap, HeaderName, HeaderValue, TE,
-    TRANSFER_ENCODING, UPGRADE,
+    CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, FORWARDED, HOST, HeaderMap, HeaderName, HeaderValue,
+    TE, TRANSFER_ENCODING, UPGRADE,
 };
 use http::request::Parts;
 use http::uri::{Authority, PathAndQuery, Scheme};
@@ -22,6 +22,12 @@ pub(super) fn host(parts: &Parts) -> Option<Authority> {
     let named = || parts.headers.get(HOST)?.to_str().ok()?.parse().ok();
     let host = parts.uri.authority().cloned().or_else(named)?;
     http1::is_valid_host(host.as_str().as_bytes()).then_some(host)
+}
+
+/// Returns `true` for a gRPC call, which needs HTTP/2. gRPC-Web does not.
+pub(super) fn is_grpc(parts: &Parts) -> bool {
+    let content_type = parts.headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes).unwrap_or_default();
+    matches!(content_type.strip_prefix(b"application/grpc"), Some([] | [b'+' | b';', ..]))
 }
 
 /// Removes the fields of the client's connection, and adds `Forwarded` and `X-Forwarded-*` as for HTTP/1.
@@ -54,7 +60,10 @@ pub(super) fn convert(parts: &mut Parts, host: &Authority, http_version: HttpVer
         HttpVersion::Http1 => {
             parts.version = Version::HTTP_11;
             parts.uri = Uri::from(path);
-            parts.headers.remove(TE);
+            // Its only valid value in HTTP/2 is `trailers`.
+            if parts.headers.contains_key(TE) {
+                parts.headers.insert(CONNECTION, HeaderValue::from_static("te"));
+            }
             if let Ok(host) = HeaderValue::from_str(host.as_str()) {
                 parts.headers.insert(HOST, host);
             }
@@ -129,9 +138,11 @@ mod tests {
             HttpVersion::Http1,
             "/a?b",
             &[
+                ("connection", "te"),
                 ("cookie", "a=1; b=2"),
                 ("forwarded", "for=\"[fd00::1]\";host=\"shop:80\";proto=http"),
                 ("host", "shop:80"),
+                ("te", "trailers"),
                 ("x-forwarded-for", "1.1.1.1, fd00::1"),
                 ("x-forwarded-host", "shop:80"),
                 ("x-forwarded-proto", "http"),
@@ -149,6 +160,15 @@ mod tests {
                 ("x-forwarded-proto", "https"),
             ],
         );
+    }
+
+    #[test]
+    fn grpc_is_recognized_by_its_content_type() {
+        let types = ["application/grpc", "application/grpc+proto", "application/grpc-web", "text/plain"];
+
+        let found = types.map(|content_type| is_grpc(&request(&[("content-type", content_type)])));
+
+        assert_eq!(found, [true, true, false, false]);
     }
 
     #[test]

@@ -1,85 +1,119 @@
 //! One HTTP/2 request and its response: selection of a backend, retries, and forwarding.
 
-use std::convert::Infallible;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use http::request::Parts;
 use http::uri::Authority;
 use http::{Method, Request, Response, StatusCode, Version};
-use http_body_util::{Either, Empty, Full};
+use http_body_util::{Either, Full};
 use http1::{ClientInfo, RequestError};
-use hyper::body::{Body, Frame, Incoming, SizeHint};
-use tokio::time::timeout;
+use hyper::body::{Body, Incoming};
 
 use super::active_requests::ActiveRequestGuard;
-use super::client_pool::{Outgoing, Sender, detect_http_version, lock_connect};
-use super::fields::{add_forwarded, convert, host, remove_hop_by_hop};
-use crate::backend::BackendGuard;
-use crate::connect::{connect, connect_with_failover};
+use super::client_pool::{self, LastConnect};
+use super::fields::{add_forwarded, convert, host, is_grpc, remove_hop_by_hop};
+use super::request_body::RequestBody;
+use super::response_body::{BackendBody, ResponseBody};
+use super::sender::{SendError, Sender};
+use super::stream_timer::StreamTimer;
+use super::version_probe::detect_http_version;
+use crate::backend::{BackendGuard, HttpVersion, PoolMember};
+use crate::connect::{connect_with_failover, shorten_keepalive};
 use crate::http::connection_pool::Retry;
 use crate::http::local_reply::ProxyError;
 use crate::http::observation::Observation;
 use crate::p2c::TriedBackends;
 use crate::port::Port;
-use crate::worker_state::{ActiveGuard, WorkerState};
+use crate::worker_state::WorkerState;
+
+/// The limit of attempts for a request. It is high because a burst of requests needs many connections if the backend
+/// serves only a few on each.
+const ATTEMPTS_MAX: u32 = 256;
+/// The number of refusals after which a backend that refuses is not asked again, and the backoff that each adds.
+const REFUSALS_MAX: u32 = 5;
+const REFUSAL_BACKOFF: Duration = Duration::from_millis(10);
 
 /// The body of a response: a backend's, or that of a local reply.
-type ProxyResponse = Either<TrackedBody, Full<Bytes>>;
+type ProxyResponse = Either<ResponseBody, Full<Bytes>>;
 
-/// Serves one request.
+/// Serves one request. An error resets the client's stream with its code.
 pub(super) async fn forward(
     request: Request<Incoming>,
     caller: ClientInfo,
     port: Arc<Port>,
     state: Arc<WorkerState>,
     counted: ActiveRequestGuard,
-) -> Result<Response<ProxyResponse>, Infallible> {
+) -> Result<Response<ProxyResponse>, h2::Error> {
     let busy = state.begin();
     let (mut parts, body) = request.into_parts();
     let span = state.tracer.begin_http2(&mut parts);
     let mut observation = Observation::begin(port.clone(), &state.tracer, span);
-    let request = Request::from_parts(parts, body);
-    let answered = match PendingRequest::new(request, &caller) {
-        Ok(exchange) => exchange.serve(&port, &state).await,
-        Err(problem) => Err(problem),
+    let timer = StreamTimer::start(state.timeouts.of(&port).stall);
+    let body = (!body.is_end_stream()).then(|| RequestBody::new(body, timer.clone()));
+    let answered = match PendingRequest::new(parts, body, &caller) {
+        Ok(request) => request.serve(&port, &state, &timer).await,
+        Err(problem) => Err(Failure::Local(problem)),
     };
-    Ok(match answered {
+    match answered {
         Ok((response, guard)) => {
             let (mut parts, body) = response.into_parts();
+            timer.restart();
             observation.set_status(parts.status.as_u16());
             observation.set_task(&guard.backend().task);
             remove_hop_by_hop(&mut parts.headers);
             parts.version = Version::HTTP_2;
-            Response::from_parts(
-                parts,
-                Either::Left(TrackedBody { body, _held: (guard, busy, counted, observation) }),
-            )
+            let body = ResponseBody { body, timer, _held: (guard, busy, counted, observation) };
+            Ok(Response::from_parts(parts, Either::Left(body)))
         }
-        Err(problem) => {
+        Err(Failure::Reset(reason)) => {
+            observation.set_status(ProxyError::BackendClosed.status());
+            Err(reason.into())
+        }
+        Err(Failure::Cancelled) => Err(h2::Reason::CANCEL.into()),
+        Err(Failure::Local(problem)) => {
             if !matches!(problem, ProxyError::Refused(_)) {
                 port.count_refused();
             }
             observation.set_status(problem.status());
-            local_reply(problem)
+            Ok(local_reply(problem))
         }
-    })
+    }
+}
+
+/// The reason for which the client gets no response of a backend.
+enum Failure {
+    Local(ProxyError),
+    /// The backend has reset the stream.
+    Reset(h2::Reason),
+    /// The client has reset the stream.
+    Cancelled,
 }
 
 /// A request that has not been answered yet.
 struct PendingRequest {
     parts: Parts,
     host: Authority,
-    body: Option<Incoming>,
-    is_idempotent: bool,
+    body: Option<RequestBody>,
+    tried: TriedBackends,
+}
+
+/// A connection to the backend that serves a request.
+struct BackendConnection {
+    counted: BackendGuard,
+    sender: Sender,
+    /// It was opened for another request.
+    is_reused: bool,
 }
 
 impl PendingRequest {
-    fn new(request: Request<Incoming>, caller: &ClientInfo) -> Result<PendingRequest, ProxyError> {
-        let (mut parts, body) = request.into_parts();
+    fn new(
+        mut parts: Parts,
+        body: Option<RequestBody>,
+        caller: &ClientInfo,
+    ) -> Result<PendingRequest, ProxyError> {
         if parts.method == Method::CONNECT {
             let error = RequestError::NotImplemented("CONNECT is not supported");
             return Err(ProxyError::Refused(error));
@@ -87,95 +121,143 @@ impl PendingRequest {
         let host =
             host(&parts).ok_or(ProxyError::Refused(RequestError::Malformed("missing or invalid host")))?;
         add_forwarded(&mut parts, caller, &host);
-        let is_idempotent = parts.method.is_idempotent();
-        Ok(PendingRequest {
-            parts,
-            host,
-            body: Some(body).filter(|body| !body.is_end_stream()),
-            is_idempotent,
-        })
+        Ok(PendingRequest { parts, host, body, tried: TriedBackends::default() })
     }
 
-    /// Sends the request to one backend after another until one answers.
+    /// Sends the request until a backend answers, or until it is not safe or not possible to repeat it.
     async fn serve(
         mut self,
         port: &Port,
         state: &WorkerState,
-    ) -> Result<(Response<Incoming>, BackendGuard), ProxyError> {
-        let (mut tried, mut problem, mut has_body) =
-            (TriedBackends::default(), ProxyError::NoBackend, self.body.is_some());
-        while let Some(counted) = port.pick(&mut tried) {
-            let Some((counted, mut sender)) = self.sender(counted, port, &mut tried, state).await else {
+        timer: &StreamTimer,
+    ) -> Result<(Response<BackendBody>, BackendGuard), Failure> {
+        const TIMED_OUT: Failure = Failure::Local(ProxyError::BackendTimeout);
+        let (has_body, ejection_time) = (self.body.is_some(), state.connect_policy.ejection_time);
+        let (mut problem, mut refusals, mut is_pool_stale) = (ProxyError::NoBackend, 0, false);
+        for _ in 0..ATTEMPTS_MAX {
+            let Some(counted) = port.pick(&mut self.tried) else { break };
+            let connection = match self.pooled(counted.member()) {
+                Some(sender) => Some(BackendConnection { counted, sender, is_reused: true }),
+                // Boxed, as the future is large and rarely needed.
+                None => timer.limit(Box::pin(self.connect(counted, port, state))).await.ok_or(TIMED_OUT)?,
+            };
+            let Some(BackendConnection { counted, sender, is_reused }) = connection else {
                 problem = ProxyError::Unreachable;
                 continue;
             };
-            let member = counted.member().clone();
-            let request = self.request(&sender);
-            match timeout(state.timeouts.stall, sender.send(request)).await {
-                Ok(Ok(response)) => {
+            let mut parts = self.parts.clone();
+            convert(&mut parts, &self.host, sender.http_version());
+            let error = match timer.limit(sender.send(counted.member(), parts, &mut self.body)).await {
+                Some(Ok(response)) => {
                     counted.record_success();
-                    sender.put_back(member);
                     return Ok((response, counted));
                 }
-                Ok(Err(mut failed)) => {
-                    problem = ProxyError::BackendClosed;
-                    if let Some(unsent) = failed.take_message() {
-                        if let Either::Left(body) = unsent.into_body() {
-                            self.body = Some(body);
-                        }
-                    } else if has_body || !self.is_idempotent {
-                        break;
-                    }
-                    counted.record_failure(state.connect_policy.ejection_time);
+                Some(Err(error)) => error,
+                None => {
+                    counted.record_failure(ejection_time);
+                    return Err(TIMED_OUT);
                 }
-                Err(_) => {
-                    counted.record_failure(state.connect_policy.ejection_time);
-                    return Err(ProxyError::BackendTimeout);
+            };
+            problem = if error == SendError::Refused {
+                ProxyError::BackendRefused
+            } else {
+                ProxyError::BackendClosed
+            };
+            let can_repeat = self.body.as_mut().map_or(!has_body, RequestBody::rewind);
+            match error {
+                SendError::Reset(reason) => return Err(Failure::Reset(reason)),
+                SendError::Cancelled => return Err(Failure::Cancelled),
+                _ if !can_repeat => break,
+                SendError::Closed if !self.parts.method.is_idempotent() => break,
+                SendError::Unprocessed => self.tried.forget(counted.member().id),
+                // The backend may have closed an idle connection, which says nothing about another one.
+                SendError::Closed if is_reused && !is_pool_stale => {
+                    is_pool_stale = true;
+                    self.tried.forget(counted.member().id);
                 }
+                SendError::Refused if refusals < REFUSALS_MAX => {
+                    self.tried.forget(counted.member().id);
+                    tokio::time::sleep(REFUSAL_BACKOFF * refusals).await;
+                    refusals += 1;
+                }
+                SendError::Closed | SendError::Refused => counted.record_failure(ejection_time),
             }
-            has_body = self.body.is_some();
         }
-        Err(problem)
+        Err(Failure::Local(problem))
+    }
+
+    /// Returns the version for a backend that has not answered a version probe.
+    fn presumed_version(&self) -> HttpVersion {
+        if is_grpc(&self.parts) { HttpVersion::Http2 } else { HttpVersion::Http1 }
+    }
+
+    /// Returns the version for a backend; `None` if it has to be probed.
+    fn http_version(&self, member: &PoolMember) -> Option<HttpVersion> {
+        member
+            .http_version()
+            .or_else(|| client_pool::has_probe_failed(member).then(|| self.presumed_version()))
+    }
+
+    /// Returns an open connection to a backend.
+    fn pooled(&self, member: &PoolMember) -> Option<Sender> {
+        let can_repeat = self.parts.method.is_idempotent() && self.body.is_none();
+        let retry = if can_repeat { Retry::Allowed } else { Retry::Forbidden };
+        client_pool::take(member, retry, member.http_version().unwrap_or_else(|| self.presumed_version()))
     }
 
     /// Returns a connection to the given backend, or to another if that accepts none.
-    async fn sender(
-        &self,
+    async fn connect(
+        &mut self,
         counted: BackendGuard,
         port: &Port,
-        tried: &mut TriedBackends,
         state: &WorkerState,
-    ) -> Option<(BackendGuard, Sender)> {
-        let can_repeat = self.is_idempotent && self.body.is_none();
-        let retry = if can_repeat { Retry::Allowed } else { Retry::Forbidden };
-        if let Some(sender) = Sender::take(counted.member(), retry) {
-            return Some((counted, sender));
+    ) -> Option<BackendConnection> {
+        // With HTTP/1 each request needs a connection of its own.
+        if self.http_version(counted.member()) == Some(HttpVersion::Http1) {
+            return self.open(counted, port, state).await;
         }
-        let was_ejected = counted.is_ejected();
-        let connect_guard = lock_connect(counted.member()).await;
-        if connect_guard.is_some()
-            && let Some(sender) = Sender::take(counted.member(), retry)
-        {
-            return Some((counted, sender));
+        let (id, was_ejected) = (counted.member().id, counted.is_ejected());
+        let mut last_connect = client_pool::lock_connect(counted.member()).await;
+        if let Some(sender) = self.pooled(counted.member()) {
+            return Some(BackendConnection { counted, sender, is_reused: true });
         }
         // An earlier request that held the lock may have found out that the backend refuses.
-        if !was_ejected && counted.is_ejected() {
+        if *last_connect == LastConnect::Failed && !was_ejected && counted.is_ejected() {
             return None;
         }
-        let (counted, stream) =
-            connect_with_failover(port, Some(counted), tried, &state.connect_policy).await.ok()?;
-        let member = counted.member();
-        let http_version = detect_http_version(member, connect(counted.backend().address)).await.ok()?;
-        let sender = Sender::handshake(member, stream, http_version).await.ok()?;
-        Some((counted, sender))
+        let opened = self.open(counted, port, state).await;
+        let is_reached = opened.as_ref().is_some_and(|opened| opened.counted.member().id == id);
+        *last_connect = if is_reached { LastConnect::Succeeded } else { LastConnect::Failed };
+        opened
     }
 
-    /// Builds the request for a connection, and moves the body into it.
-    fn request(&mut self, sender: &Sender) -> Request<Outgoing> {
-        let mut parts = self.parts.clone();
-        convert(&mut parts, &self.host, sender.http_version());
-        let body = self.body.take().map_or_else(|| Either::Right(Empty::new()), Either::Left);
-        Request::from_parts(parts, body)
+    /// Opens a new connection, after a version probe if need be.
+    async fn open(
+        &mut self,
+        mut counted: BackendGuard,
+        port: &Port,
+        state: &WorkerState,
+    ) -> Option<BackendConnection> {
+        let mut probed = None;
+        loop {
+            let connecting =
+                connect_with_failover(port, Some(counted), &mut self.tried, &state.connect_policy);
+            let stream;
+            (counted, stream) = connecting.await.ok()?;
+            shorten_keepalive(&stream);
+            let member = counted.member();
+            let is_probed = probed == Some(member.id);
+            if let Some(version) = self.http_version(member).or(is_probed.then(|| self.presumed_version())) {
+                let sender = Sender::handshake(member, stream, version).await?;
+                return Some(BackendConnection { counted, sender, is_reused: false });
+            }
+            // The probe ends before the next connection begins: some servers serve one at a time.
+            match detect_http_version(stream).await {
+                Some(version) => member.set_http_version(version),
+                None => client_pool::record_failed_probe(member),
+            }
+            probed = Some(member.id);
+        }
     }
 }
 
@@ -184,30 +266,4 @@ fn local_reply(problem: ProxyError) -> Response<ProxyResponse> {
     *response.status_mut() = StatusCode::from_u16(problem.status()).unwrap_or(StatusCode::BAD_GATEWAY);
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
     response
-}
-
-/// The body of a backend's response. The request counts as active until the body is dropped.
-pub(super) struct TrackedBody {
-    body: Incoming,
-    _held: (BackendGuard, ActiveGuard, ActiveRequestGuard, Observation<Arc<Port>>),
-}
-
-impl Body for TrackedBody {
-    type Data = Bytes;
-    type Error = hyper::Error;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
-        Pin::new(&mut self.body).poll_frame(context)
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
-    }
 }

@@ -1,0 +1,64 @@
+//! Watches an HTTP/1 client that waits for its response.
+//!
+//! A client that has left and one that has only closed its sending side both send a FIN. The proxy cannot tell them
+//! apart, so it passes the FIN on and lets the backend decide, as it would without a proxy.
+
+use std::net::Shutdown;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use http1::Request;
+use socket2::SockRef;
+use tokio::io::ReadBuf;
+use tokio::net::TcpStream;
+
+use super::client::ClientConnection;
+use crate::timer::Timer;
+
+/// The delay of a FIN, so that backends that abort requests on it can still send quick responses. Also the interval at
+/// which the client's connection is checked for an error afterwards.
+const DELAY: Duration = Duration::from_secs(1);
+
+/// The watch over a client whose request was forwarded completely.
+#[derive(Default)]
+pub(super) struct HalfCloseWatch {
+    /// Runs once the connection is readable. It stays so, and reports no further events.
+    timer: Option<Timer>,
+    is_forwarded: bool,
+}
+
+impl HalfCloseWatch {
+    /// Returns `true` if the sending side of the backend's connection was closed.
+    pub(super) fn is_forwarded(&self) -> bool {
+        self.is_forwarded
+    }
+
+    /// Ready if the client's connection is broken: it was reset, or TCP keepalive has failed.
+    pub(super) fn poll(
+        &mut self,
+        client: &ClientConnection,
+        request: &Request,
+        server: &TcpStream,
+        context: &mut Context<'_>,
+    ) -> Poll<()> {
+        let peek = |context: &mut Context<'_>| client.stream.poll_peek(context, &mut ReadBuf::new(&mut [0]));
+        if self.timer.is_none() && ready!(peek(context)).is_err() {
+            return Poll::Ready(());
+        }
+        let timer = self.timer.get_or_insert_with(|| Timer::work(DELAY));
+        loop {
+            ready!(timer.poll(context));
+            timer.set_work(DELAY);
+            if !matches!(client.stream.take_error(), Ok(None)) {
+                return Poll::Ready(());
+            }
+            // A FIN after `Connection: close`, or after further requests, is no sign that the client has left.
+            let may_have_left = request.keeps_alive && client.parser.buffered.is_empty();
+            if may_have_left && !self.is_forwarded && matches!(peek(context), Poll::Ready(Ok(0))) {
+                // An error shows up in the next read.
+                let _ = SockRef::from(server).shutdown(Shutdown::Write);
+                self.is_forwarded = true;
+            }
+        }
+    }
+}

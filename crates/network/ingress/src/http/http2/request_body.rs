@@ -1,0 +1,90 @@
+//! The body of an HTTP/2 request, with a buffer for retries.
+
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use hyper::body::{Body, Frame, Incoming};
+
+use super::stream_timer::StreamTimer;
+
+/// The limit of the retry buffer, as in gRPC for Go. A backend that does not process a request is sent no more than its
+/// initial flow-control window, which is 64 KiB in nginx.
+const RETRY_BUFFER_BYTES_MAX: usize = 256 * 1024;
+/// The size as which smaller frames count.
+const FRAME_BYTES_MIN: usize = 256;
+
+/// The body of a request. It can be read again as long as it is short.
+pub(super) struct RequestBody {
+    client: Incoming,
+    timer: StreamTimer,
+    /// All frames that were read from the client, as long as the body `is_replayable`.
+    frames: Vec<Frame<Bytes>>,
+    /// The index of the next frame in `frames`.
+    next: usize,
+    buffered_bytes: usize,
+    is_replayable: bool,
+}
+
+impl RequestBody {
+    pub(super) fn new(client: Incoming, timer: StreamTimer) -> RequestBody {
+        RequestBody { client, timer, frames: Vec::new(), next: 0, buffered_bytes: 0, is_replayable: true }
+    }
+
+    /// Starts again from the beginning. Returns `false` if that was discarded.
+    pub(super) fn rewind(&mut self) -> bool {
+        self.next = 0;
+        self.is_replayable
+    }
+
+    /// Discards the frames that were read, and keeps no further ones.
+    pub(super) fn discard_retry_buffer(&mut self) {
+        self.is_replayable = false;
+        self.frames.drain(..self.next);
+        self.next = 0;
+    }
+
+    fn keep(&mut self, frame: &Frame<Bytes>) {
+        self.buffered_bytes += frame.data_ref().map_or(0, Bytes::len).max(FRAME_BYTES_MIN);
+        if self.buffered_bytes > RETRY_BUFFER_BYTES_MAX {
+            return self.discard_retry_buffer();
+        }
+        self.frames.push(copy(frame));
+        self.next += 1;
+    }
+}
+
+/// Copies a frame; its data is shared.
+fn copy(frame: &Frame<Bytes>) -> Frame<Bytes> {
+    match frame.trailers_ref() {
+        Some(trailers) => Frame::trailers(trailers.clone()),
+        None => Frame::data(frame.data_ref().cloned().unwrap_or_default()),
+    }
+}
+
+impl Body for RequestBody {
+    type Data = Bytes;
+    type Error = hyper::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
+        if let Some(frame) = self.frames.get(self.next).map(copy) {
+            self.next += 1;
+            return Poll::Ready(Some(Ok(frame)));
+        }
+        let polled = ready!(Pin::new(&mut self.client).poll_frame(context));
+        self.timer.restart();
+        if let Some(Ok(frame)) = &polled
+            && self.is_replayable
+        {
+            self.keep(frame);
+        }
+        Poll::Ready(polled)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.next == self.frames.len() && self.client.is_end_stream()
+    }
+}

@@ -1,0 +1,54 @@
+//! The body of a backend's response to an HTTP/2 client.
+
+use std::error::Error;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use bytes::Bytes;
+use http_body_util::Either;
+use hyper::body::{Body, Frame, Incoming, SizeHint};
+
+use super::active_requests::ActiveRequestGuard;
+use super::backend_connection::Download;
+use super::stream_timer::StreamTimer;
+use crate::backend::BackendGuard;
+use crate::http::observation::Observation;
+use crate::port::Port;
+use crate::worker_state::ActiveGuard;
+
+/// The body that a backend sends over HTTP/1 or HTTP/2.
+pub(super) type BackendBody = Either<Incoming, Download>;
+
+/// The body of a backend's response. The request counts as active until the body is dropped.
+pub(super) struct ResponseBody {
+    pub(super) body: BackendBody,
+    pub(super) timer: StreamTimer,
+    pub(super) _held: (BackendGuard, ActiveGuard, ActiveRequestGuard, Observation<Arc<Port>>),
+}
+
+impl Body for ResponseBody {
+    type Data = Bytes;
+    /// If it is an error of HTTP/2, hyper resets the client's stream with the same code.
+    type Error = Box<dyn Error + Send + Sync>;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
+        let polled = Pin::new(&mut self.body).poll_frame(context);
+        if polled.is_ready() {
+            self.timer.restart();
+            return polled;
+        }
+        self.timer.poll(context).map(|()| Some(Err(h2::Error::from(h2::Reason::CANCEL).into())))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
