@@ -45,7 +45,22 @@ fn requests_contain_the_client_address(lab: &Lab) {
         if load.requests() >= 50 { Ok(()) } else { Err(load.requests().to_string()) }
     });
     load.stop().assert_no_failures();
+    a_label_sets_a_timeout(lab);
     web.remove();
+}
+
+fn a_label_sets_a_timeout(lab: &Lab) {
+    let [_, docker] = Client::both(lab, "m1");
+    let update = "service update --detach web --label-add drover.port.8080.header_timeout";
+    docker.run(&format!("{update}=soon")).fails_with(&["soon", "30s"]);
+
+    docker.run(&format!("{update}=200ms")).success();
+
+    eventually(20, "a silent client is closed long before the default timeout", || {
+        let mut stream = TcpStream::connect((lab.address("w1"), 8081)).map_err(|error| error.to_string())?;
+        stream.set_read_timeout(Some(Duration::from_secs(3))).unwrap();
+        stream.read_to_end(&mut Vec::new()).map_err(|error| error.to_string())
+    });
 }
 
 fn connections_contain_the_client_address(lab: &Lab) {

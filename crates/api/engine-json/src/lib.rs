@@ -64,8 +64,8 @@ pub use image::{
 };
 pub use meta::{Labels, ObjectVersion};
 pub use model::{
-    Condition, DEPENDS_ON_LABEL, DEVICES_LABEL, HostDevice, PRIVILEGED_LABEL, SecretData, SecretKind,
-    dependencies, port_label,
+    Condition, DEPENDS_ON_LABEL, DEVICES_LABEL, HostDevice, PORT_TIMEOUT_NAMES, PRIVILEGED_LABEL, SecretData,
+    SecretKind, dependencies, port_label,
 };
 pub use mount::{BindOptions, ImageOptions, Mount, TmpfsOptions, VolumeOptions};
 pub use network::{

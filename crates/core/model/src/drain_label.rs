@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::{Invalid, Labels};
+use crate::{Invalid, Labels, label_duration};
 
 /// The label with the timeout, such as `500ms`, `30s` or `5m`.
 pub const DRAIN_TIMEOUT_LABEL: &str = "drover.drain.timeout";
@@ -12,29 +12,17 @@ const DEFAULT: Duration = Duration::from_secs(10);
 /// Returns the drain timeout: the longest time that a stopping task gets to finish its open connections and requests.
 /// Zero stops it as soon as it receives no new ones.
 pub fn drain_timeout(labels: &Labels) -> Duration {
-    labels.get(DRAIN_TIMEOUT_LABEL).and_then(|value| parse_duration(value)).unwrap_or(DEFAULT)
+    labels.get(DRAIN_TIMEOUT_LABEL).and_then(|value| label_duration::parse(value)).unwrap_or(DEFAULT)
 }
 
 /// Validates the label.
 pub(crate) fn validate(labels: &Labels) -> Result<(), Invalid> {
     match labels.get(DRAIN_TIMEOUT_LABEL) {
-        Some(value) if parse_duration(value).is_none() => Err(Invalid::because(format!(
-            "invalid value {value:?} of the label {DRAIN_TIMEOUT_LABEL}: use a whole number of ms, s or m, such as 30s"
+        Some(value) if label_duration::parse(value).is_none() => Err(Invalid::because(format!(
+            "invalid value {value:?} of the label {DRAIN_TIMEOUT_LABEL}: use {}",
+            label_duration::SYNTAX
         ))),
         Some(_) | None => Ok(()),
-    }
-}
-
-fn parse_duration(text: &str) -> Option<Duration> {
-    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(digits);
-    let number: u32 = number.parse().ok()?;
-    match unit {
-        "ms" => Some(Duration::from_millis(number.into())),
-        "s" => Some(Duration::from_secs(number.into())),
-        "m" => Some(Duration::from_secs(u64::from(number) * 60)),
-        "" if number == 0 => Some(Duration::ZERO),
-        _ => None,
     }
 }
 
@@ -56,7 +44,8 @@ mod tests {
             ("1.5s", None),
             ("-1s", None),
             ("99999999999s", None),
-            ("1h", None),
+            ("1h30m", Some(5_400_000)),
+            ("1m30", None),
         ];
 
         for (value, expected) in cases {

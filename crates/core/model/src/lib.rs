@@ -16,6 +16,7 @@ mod endpoint;
 mod host_label;
 mod id;
 mod invalid;
+mod label_duration;
 mod manifest_reference;
 mod meta;
 mod mount;
@@ -61,7 +62,7 @@ pub use node::{
     Plugin, PortFailure, Role, TlsInfo,
 };
 pub use placement::{Constraint, Operator, Placement};
-pub use port_label::{ForwardingMode, ProxyProtocolVersion, port_label};
+pub use port_label::{ForwardingMode, PORT_TIMEOUT_NAMES, PortTimeouts, ProxyProtocolVersion, port_label};
 pub use resources::{GenericResource, Limits, Reservations, ReservedResources, Resources};
 pub use restart::{RestartCondition, RestartPolicy};
 pub use secret::{Secret, SecretData, SecretKind, SecretMount, SecretSpec};

@@ -1,7 +1,9 @@
 //! Options of published ports for the ingress proxy. They are stored in service labels, so that any client can set
 //! them.
 
-use crate::{EndpointSpec, Invalid, Labels, PortSpec, Protocol, PublishMode};
+use std::time::Duration;
+
+use crate::{EndpointSpec, Invalid, Labels, PortSpec, Protocol, PublishMode, label_duration};
 
 /// The prefix of all port labels.
 const PREFIX: &str = "drover.port.";
@@ -9,6 +11,13 @@ const PREFIX: &str = "drover.port.";
 const APP_PROTOCOL: &str = "app_protocol";
 /// The suffix of the label for the PROXY protocol.
 const PROXY_PROTOCOL: &str = "proxy_protocol";
+const CONNECT_TIMEOUT: &str = "connect_timeout";
+const HEADER_TIMEOUT: &str = "header_timeout";
+const IDLE_TIMEOUT: &str = "idle_timeout";
+const STREAM_IDLE_TIMEOUT: &str = "stream_idle_timeout";
+/// The suffixes of the labels for [`PortTimeouts`].
+pub const PORT_TIMEOUT_NAMES: [&str; 4] =
+    [CONNECT_TIMEOUT, HEADER_TIMEOUT, IDLE_TIMEOUT, STREAM_IDLE_TIMEOUT];
 
 /// The way the ingress proxy forwards the traffic of a published port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -29,6 +38,32 @@ pub enum ProxyProtocolVersion {
     V1,
     /// The binary format.
     V2,
+}
+
+/// The timeouts of a published port. `None` stands for the default of the ingress proxy, and zero for no limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct PortTimeouts {
+    /// The time that a task has to accept a connection.
+    pub connect: Option<Duration>,
+    /// The time that the header of an HTTP request may take.
+    pub header: Option<Duration>,
+    /// The time that an HTTP connection may be without a request, or a UDP flow without a datagram.
+    pub idle: Option<Duration>,
+    /// The time that an HTTP request may be without a byte in either direction.
+    pub stream_idle: Option<Duration>,
+}
+
+impl PortTimeouts {
+    /// Returns the timeouts that the service's labels specify for a port; invalid labels are ignored.
+    pub fn from_labels(labels: &Labels, target: u16) -> Self {
+        let timeout = |name| label_duration::parse(labels.get(&port_label(target, name))?);
+        Self {
+            connect: timeout(CONNECT_TIMEOUT),
+            header: timeout(HEADER_TIMEOUT),
+            idle: timeout(IDLE_TIMEOUT),
+            stream_idle: timeout(STREAM_IDLE_TIMEOUT),
+        }
+    }
 }
 
 impl ForwardingMode {
@@ -77,16 +112,22 @@ pub(crate) fn validate(labels: &Labels, endpoint: &EndpointSpec) -> Result<(), I
     for (label, value) in labels.range(PREFIX.to_owned()..) {
         let Some(rest) = label.strip_prefix(PREFIX) else { break };
         let parts = rest.split_once('.').and_then(|(target, name)| Some((target.parse().ok()?, name)));
-        let Some((target, APP_PROTOCOL | PROXY_PROTOCOL)) = parts else {
+        let is_known =
+            |name| [APP_PROTOCOL, PROXY_PROTOCOL].contains(name) || PORT_TIMEOUT_NAMES.contains(name);
+        let Some((target, name)) = parts.as_ref().filter(|(_, name)| is_known(name)).copied() else {
             return Err(Invalid::because(format!(
-                "unknown label {label}: ports have {PREFIX}TARGET.{APP_PROTOCOL} and {PREFIX}TARGET.{PROXY_PROTOCOL}"
+                "unknown label {label}: ports have {PREFIX}TARGET.NAME with the names {APP_PROTOCOL}, \
+                 {PROXY_PROTOCOL}, {}",
+                PORT_TIMEOUT_NAMES.join(", ")
             )));
         };
         let mode = ForwardingMode::parse(labels, target)?;
         let is_proxied =
             |port: &&PortSpec| port.protocol == Protocol::Tcp && port.mode == PublishMode::Ingress;
         let ports: Vec<&PortSpec> = endpoint.ports.iter().filter(|port| port.target == target).collect();
-        if mode != ForwardingMode::Bytes
+        if PORT_TIMEOUT_NAMES.contains(&name) {
+            validate_timeout(target, name, value, mode, &ports)?;
+        } else if mode != ForwardingMode::Bytes
             && !ports.iter().any(is_proxied)
             && let Some(port) = ports.first()
         {
@@ -97,6 +138,35 @@ pub(crate) fn validate(labels: &Labels, endpoint: &EndpointSpec) -> Result<(), I
         }
     }
     Ok(())
+}
+
+/// Validates a timeout, which has to apply to one of the ports with its target if there are any.
+fn validate_timeout(
+    target: u16,
+    name: &str,
+    value: &str,
+    mode: ForwardingMode,
+    ports: &[&PortSpec],
+) -> Result<(), Invalid> {
+    if label_duration::parse(value).is_none() {
+        return Err(refused(target, name, value, &format!("{}, or 0 for no limit", label_duration::SYNTAX)));
+    }
+    let has =
+        |protocol| ports.iter().any(|port| port.protocol == protocol && port.mode == PublishMode::Ingress);
+    let is_http = has(Protocol::Tcp) && mode == ForwardingMode::Http;
+    let (applies, scope) = match name {
+        CONNECT_TIMEOUT => (has(Protocol::Tcp), "tcp ports"),
+        IDLE_TIMEOUT => (is_http || has(Protocol::Udp), "udp ports and ports with app_protocol=http"),
+        _ => (is_http, "ports with app_protocol=http"),
+    };
+    if applies || ports.is_empty() {
+        return Ok(());
+    }
+    Err(Invalid::because(format!(
+        "the label {} is for {scope} that are published with ingress mode, and port {target} is not: remove the \
+         label, or change the port",
+        port_label(target, name)
+    )))
 }
 
 #[cfg(test)]
@@ -135,6 +205,20 @@ mod tests {
     }
 
     #[test]
+    fn labels_set_the_timeouts_of_their_port() {
+        let labels = labels(
+            "80.connect_timeout=1s 80.header_timeout=1m30s 80.stream_idle_timeout=0 81.idle_timeout=1h",
+        );
+        let seconds = |seconds| Some(Duration::from_secs(seconds));
+
+        let timeouts = [80, 81].map(|target| PortTimeouts::from_labels(&labels, target));
+
+        let first =
+            PortTimeouts { connect: seconds(1), header: seconds(90), idle: None, stream_idle: seconds(0) };
+        assert_eq!(timeouts, [first, PortTimeouts { idle: seconds(3600), ..PortTimeouts::default() }]);
+    }
+
+    #[test]
     fn labels_that_make_no_sense_are_refused() {
         let endpoint = EndpointSpec {
             ports: vec![
@@ -152,6 +236,10 @@ mod tests {
             "7.proxy_protocol=v1",
             "53.app_protocol=tcp",
             "443.app_protocol=http",
+            "80.connect_timeout=10s",
+            "53.idle_timeout=5m",
+            "7.idle_timeout=5m",
+            "80.app_protocol=http 80.header_timeout=1m 80.idle_timeout=0 80.stream_idle_timeout=1h",
         ] {
             assert_eq!(validate(&labels(valid), &endpoint), Ok(()), "{valid}");
         }
@@ -164,6 +252,16 @@ mod tests {
             ("80.app_protocol=http 80.proxy_protocol=v1", "port 80 cannot have both"),
             ("53.app_protocol=http", "port 53/udp is not"),
             ("90.proxy_protocol=v2", "port 90/tcp is not"),
+            (
+                "80.connect_timeout=10",
+                "invalid value \"10\" of the label drover.port.80.connect_timeout: use whole",
+            ),
+            ("7.idle_timeout=-1s", "or 0 for no limit"),
+            ("80.idle_timeout=1s", "is for udp ports and ports with app_protocol=http"),
+            ("80.stream_idle_timeout=1s", "is for ports with app_protocol=http"),
+            ("53.connect_timeout=1s", "is for tcp ports"),
+            ("90.connect_timeout=1s", "published with ingress mode, and port 90 is not"),
+            ("80.timeout=1s", "header_timeout, idle_timeout"),
             ("80.nope=1", "unknown label drover.port.80.nope"),
             ("x.app_protocol=http", "unknown label drover.port.x.app_protocol"),
             ("99999.app_protocol=http", "unknown label"),

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use model::{
-    Attachment, ForwardingMode, Labels, NetworkId, NodeId, PortSpec, Protocol, Secret, SecretId, ServiceId,
-    Spec, SpecId, Subnet, Task, TaskId, Timestamp,
+    Attachment, ForwardingMode, Labels, NetworkId, NodeId, PortSpec, PortTimeouts, Protocol, Secret,
+    SecretId, ServiceId, Spec, SpecId, Subnet, Task, TaskId, Timestamp,
 };
 
 /// The complete assignments of a node, by key. Clones share all data, so that the journal and the runtime each have
@@ -149,6 +149,7 @@ pub struct AssignedPort {
     /// The name of the service; empty if the manager did not send it.
     pub service_name: String,
     pub forwarding_mode: ForwardingMode,
+    pub timeouts: PortTimeouts,
 }
 
 /// The DNS names of a service in a network.
@@ -268,6 +269,7 @@ mod tests {
                 service,
                 service_name: "web".into(),
                 forwarding_mode,
+                timeouts: PortTimeouts::default(),
             })
         };
         parts.iter().map(port).map(|item| (item.key(), item)).collect()
@@ -362,6 +364,7 @@ mod tests {
                     service,
                     service_name: "web".into(),
                     forwarding_mode: ForwardingMode::Http,
+                    timeouts: PortTimeouts::default(),
                 }),
                 AssignmentItem::Service(AssignedService {
                     network,

@@ -7,8 +7,8 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{
-    Attachment, EndpointMode, ForwardingMode, NetworkId, NodeId, NodeState, Protocol, PublishMode, SecretId,
-    ServiceId, Spec, SpecId, Task, TaskId, TaskState,
+    Attachment, EndpointMode, ForwardingMode, NetworkId, NodeId, NodeState, PortTimeouts, Protocol,
+    PublishMode, SecretId, ServiceId, Spec, SpecId, Task, TaskId, TaskState,
 };
 use placeholder::{Placeholders, TaskContext};
 use store::{Difference, Object, View};
@@ -386,6 +386,7 @@ impl<'a> NodeView<'a> {
                         service: service.id,
                         service_name,
                         forwarding_mode,
+                        timeouts: PortTimeouts::from_labels(&service.spec.labels, target),
                     };
                     ports.entry((published, protocol)).or_insert(port);
                 }

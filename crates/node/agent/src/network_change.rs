@@ -196,7 +196,7 @@ impl<'a> NetworkContext<'a> {
 mod tests {
     use std::collections::BTreeSet;
 
-    use model::{ForwardingMode, TaskId};
+    use model::{ForwardingMode, PortTimeouts, TaskId};
     use proptest::prelude::*;
     use wire::assignment::{AssignedPort, AssignedService};
 
@@ -264,6 +264,7 @@ mod tests {
                 service,
                 service_name: String::new(),
                 forwarding_mode: traffic,
+                timeouts: PortTimeouts::default(),
             })
         };
         let fixed = [network(INGRESS, true), network(BACK, false)].into_iter();

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 
 use model::{
-    Attachment, ForwardingMode, Ipam, IpamPool, Meta, NetworkId, NetworkSpec, NodeId, PortSpec, Protocol,
-    ServiceId, Subnet, TaskId,
+    Attachment, ForwardingMode, Ipam, IpamPool, Meta, NetworkId, NetworkSpec, NodeId, PortSpec, PortTimeouts,
+    Protocol, ServiceId, Subnet, TaskId,
 };
 use wire::assignment::{
     AssignedEndpoint, AssignedNetwork, AssignedNode, AssignedPort, AssignedService, AssignmentItem,
@@ -97,6 +97,7 @@ pub struct PublishedPort {
     /// The name of the service; empty if it is unknown.
     pub service: String,
     pub forwarding_mode: ForwardingMode,
+    pub timeouts: PortTimeouts,
     pub backends: Vec<Backend>,
 }
 
@@ -260,6 +261,7 @@ fn ports(items: &AssignmentItems, endpoints: &[&AssignedEndpoint]) -> Vec<Publis
             protocol: port.protocol,
             service: port.service_name.clone(),
             forwarding_mode: port.forwarding_mode,
+            timeouts: port.timeouts,
             backends: backends(port),
         })
         .collect()
@@ -344,6 +346,7 @@ mod tests {
                 service: WEB,
                 service_name: "web".into(),
                 forwarding_mode: ForwardingMode::Http,
+                timeouts: PortTimeouts::default(),
             }),
         ];
         NetworkState::from_items(HERE, 9, &items.into_iter().map(|item| (item.key(), item)).collect())

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use agent::{EndpointDelta, NetworkChange, NetworkState, OverlayChange};
 use dataplane::{Dataplane, ListenFailure};
-use ingress::{AppProtocol, Backend, ProxyVersion, Table, TcpPort, Transport};
+use ingress::{AppProtocol, Backend, ProxyVersion, Table, TcpPort, Timeouts, Transport};
 use model::{
-    AttachmentId, ForwardingMode, NetworkId, PortFailure, Protocol, ProxyProtocolVersion, ServiceId,
+    AttachmentId, ForwardingMode, NetworkId, PortFailure, PortTimeouts, Protocol, ProxyProtocolVersion,
+    ServiceId,
 };
 use network::{Attachment, AttachmentStatus, Ipv4Net, Network, Overlay, Peer, Resolver, VirtualIp, mac_of};
 use tokio::sync::{Mutex, watch};
@@ -413,10 +414,12 @@ fn table(state: &NetworkState) -> Table {
             Protocol::Tcp => {
                 published.tcp = Some(TcpPort { carries: app_protocol(port.forwarding_mode), backends });
                 published.tcp_service.clone_from(&port.service);
+                published.tcp_timeouts = timeouts(port.timeouts);
             }
             Protocol::Udp => {
                 published.udp = Some(backends);
                 published.udp_service.clone_from(&port.service);
+                published.udp_timeouts = timeouts(port.timeouts);
             }
             // Rejected when the service is created.
             Protocol::Sctp => {}
@@ -450,6 +453,11 @@ fn port_delta(
     let [removed, added] =
         [&backends.removed, &backends.added].map(|endpoints| endpoints.iter().map(backend).collect());
     Some(ingress::EndpointDelta { port, transport, removed, added })
+}
+
+fn timeouts(timeouts: PortTimeouts) -> Timeouts {
+    let PortTimeouts { connect, header, idle, stream_idle } = timeouts;
+    Timeouts { connect, header, idle, stream_idle }
 }
 
 fn app_protocol(forwarding_mode: ForwardingMode) -> AppProtocol {

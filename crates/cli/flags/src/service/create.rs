@@ -83,7 +83,7 @@ pub struct CreateFlags {
     placement_pref: Vec<String>,
     /// Publish a port, `PUBLISHED:TARGET[/PROTOCOL]` or `published=,target=,protocol=,mode=`, with `app_protocol=http`
     /// to balance HTTP requests individually, or `proxy_protocol=v1` or `v2` to send a PROXY protocol header with the
-    /// client's address
+    /// client's address. Timeouts: `connect_timeout=`, `header_timeout=`, `idle_timeout=`, `stream_idle_timeout=`
     #[arg(short, long, value_name = "PORT", value_parser = Ports::parse)]
     publish: Vec<Ports>,
     /// Mount a secret as a file, `NAME` or `source=,target=,uid=,gid=,mode=`

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use crate::text::split_commas;
 use crate::{InvalidFlag, Result, refuse};
-use engine_json::PortConfig;
+use engine_json::{PORT_TIMEOUT_NAMES, PortConfig};
 
 /// The proxy options of a port with their values. Each is also the name of the label that stores it.
 const PROXY_OPTIONS: [(&str, &[&str]); 2] =
@@ -21,7 +21,7 @@ pub(crate) struct Ports {
 
 impl Ports {
     /// Parses one `--publish`: `[PUBLISHED:]TARGET[/PROTOCOL]`, or
-    /// `published=,target=,protocol=,mode=,name=,app_protocol=,proxy_protocol=`. Both accept ranges.
+    /// `published=,target=,protocol=,mode=,name=,app_protocol=,proxy_protocol=` and timeouts. Both accept ranges.
     pub(crate) fn parse(text: &str) -> Result<Self> {
         if text.contains('=') {
             return parse_long(text);
@@ -31,8 +31,9 @@ impl Ports {
 }
 
 /// Returns the names of the labels that may hold proxy options of a target port.
-pub(crate) fn label_names(target: u32) -> [String; PROXY_OPTIONS.len()] {
-    PROXY_OPTIONS.map(|(name, _)| label(target, name))
+pub(crate) fn label_names(target: u32) -> impl Iterator<Item = String> {
+    let names = PROXY_OPTIONS.map(|(name, _)| name).into_iter().chain(PORT_TIMEOUT_NAMES);
+    names.map(move |name| label(target, name))
 }
 
 fn label(target: u32, name: &str) -> String {
@@ -59,6 +60,10 @@ fn parse_long(text: &str) -> Result<Ports> {
             "target" => targets = number_or_range(value, "target")?,
             "published" => published = Some(number_or_range(value, "published")?),
             "name" => config.name = value.to_owned(),
+            // The manager validates the value.
+            key if PORT_TIMEOUT_NAMES.contains(&key) => {
+                traffic_labels.push((key.to_owned(), value.to_owned()))
+            }
             key => {
                 let Some((name, words)) = PROXY_OPTIONS.iter().find(|(name, _)| *name == key) else {
                     return refuse(format!("invalid field key: {key}"));
@@ -67,7 +72,7 @@ fn parse_long(text: &str) -> Result<Ports> {
                     let words = words.join("' or '");
                     return refuse(format!("invalid {name} value ({value}): must be either '{words}'"));
                 }
-                traffic_labels.push((*name, value.to_owned()));
+                traffic_labels.push((key.to_owned(), value.to_owned()));
             }
         }
     }
@@ -187,6 +192,7 @@ mod tests {
                 "published=80,target=8080,app_protocol=http",
                 "80:8080/tcp/ingress drover.port.8080.app_protocol=http",
             ),
+            ("target=90,connect_timeout=9s", "0:90/tcp/ingress drover.port.90.connect_timeout=9s"),
             ("proxy_protocol=v2,target=90", "0:90/tcp/ingress drover.port.90.proxy_protocol=v2"),
         ] {
             assert_eq!(describe_ports(text).as_deref(), Ok(expected), "{text}");

@@ -3,15 +3,15 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
-use model::{ForwardingMode, ProxyProtocolVersion, Timestamp};
+use model::{ForwardingMode, PortTimeouts, ProxyProtocolVersion, Timestamp};
 
 use crate::assignment::{
     AssignedEndpoint, AssignedNetwork, AssignedNode, AssignedPort, AssignedService, Assignment,
     AssignmentItem, ItemKey,
 };
 use crate::field::{
-    Choice, convert_enum, convert_list, convert_message, convert_number, convert_required, required,
-    to_messages,
+    Choice, convert_enum, convert_list, convert_message, convert_number, convert_optional, convert_required,
+    required, to_messages,
 };
 use crate::{Error, pb};
 
@@ -269,13 +269,19 @@ impl TryFrom<pb::AssignedNode> for AssignedNode {
 
 impl From<&AssignedPort> for pb::AssignedPort {
     fn from(port: &AssignedPort) -> Self {
-        let AssignedPort { published, protocol, target, service, service_name, forwarding_mode } = port;
+        let AssignedPort { published, protocol, target, service, service_name, forwarding_mode, timeouts } =
+            port;
+        let PortTimeouts { connect, header, idle, stream_idle } = timeouts;
         Self {
             published: (*published).into(),
             protocol: pb::Protocol::from(*protocol).into(),
             target: (*target).into(),
             service: Some((*service).into()),
             service_name: service_name.clone(),
+            connect_timeout: connect.as_ref().map(Into::into),
+            header_timeout: header.as_ref().map(Into::into),
+            idle_timeout: idle.as_ref().map(Into::into),
+            stream_idle_timeout: stream_idle.as_ref().map(Into::into),
             traffic: match forwarding_mode {
                 ForwardingMode::Bytes => pb::PortTraffic::Bytes,
                 ForwardingMode::Http => pb::PortTraffic::Http,
@@ -291,8 +297,18 @@ impl TryFrom<pb::AssignedPort> for AssignedPort {
     type Error = Error;
 
     fn try_from(port: pb::AssignedPort) -> Result<Self, Error> {
-        let pb::AssignedPort { published, protocol, target, service, service_name, traffic: forwarding_mode } =
-            port;
+        let pb::AssignedPort {
+            published,
+            protocol,
+            target,
+            service,
+            service_name,
+            traffic: forwarding_mode,
+            connect_timeout,
+            header_timeout,
+            idle_timeout,
+            stream_idle_timeout,
+        } = port;
         Ok(Self {
             published: convert_number(published, "published")?,
             protocol: convert_enum(protocol, "protocol")?,
@@ -300,6 +316,12 @@ impl TryFrom<pb::AssignedPort> for AssignedPort {
             service: convert_required(service, "service")?,
             service_name,
             forwarding_mode: convert_enum(forwarding_mode, "traffic")?,
+            timeouts: PortTimeouts {
+                connect: convert_optional(connect_timeout, "connect_timeout")?,
+                header: convert_optional(header_timeout, "header_timeout")?,
+                idle: convert_optional(idle_timeout, "idle_timeout")?,
+                stream_idle: convert_optional(stream_idle_timeout, "stream_idle_timeout")?,
+            },
         })
     }
 }

@@ -60,14 +60,18 @@ pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
         ForwardingMode::ProxyProtocol(ProxyProtocolVersion::V1),
         ForwardingMode::ProxyProtocol(ProxyProtocolVersion::V2),
     ]);
-    let port = (any::<u16>(), protocol, any::<u16>(), service_id(), forwarding_mode).prop_map(
-        |(published, protocol, target, service, forwarding_mode)| assignment::AssignedPort {
-            published,
-            protocol,
-            target,
-            service,
-            service_name: format!("service-{published}"),
-            forwarding_mode,
+    let timeouts = [(); 4].map(|()| maybe(span()));
+    let port = (any::<u16>(), protocol, any::<u16>(), service_id(), forwarding_mode, timeouts).prop_map(
+        |(published, protocol, target, service, forwarding_mode, [connect, header, idle, stream_idle])| {
+            assignment::AssignedPort {
+                published,
+                protocol,
+                target,
+                service,
+                service_name: format!("service-{published}"),
+                forwarding_mode,
+                timeouts: PortTimeouts { connect, header, idle, stream_idle },
+            }
         },
     );
     prop_oneof![
