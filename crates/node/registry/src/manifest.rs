@@ -103,7 +103,7 @@ pub enum Document {
 /// The manifest of one image.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Manifest {
-    pub config: Descriptor,
+    pub config: Box<Descriptor>,
     /// Ordered from the lowest layer to the topmost.
     pub layers: Vec<Descriptor>,
 }
@@ -159,7 +159,7 @@ struct AnyDocument {
     schema_version: u64,
     #[serde(default)]
     media_type: String,
-    config: Option<Descriptor>,
+    config: Option<Box<Descriptor>>,
     layers: Option<Vec<Descriptor>>,
     #[serde(default, deserialize_with = "index_entries")]
     manifests: Option<Vec<Descriptor>>,
