@@ -130,6 +130,7 @@ impl Config {
         let resources = file.parse("node-generic-resources", resources, |texts| generic_resources(&texts))?;
         let labels = file.parse_list("labels", args.labels, |label| parse_key_value(&label))?;
         let registry_port = file.value("registry-port", args.registry_port)?.unwrap_or(REGISTRY_PORT_DEFAULT);
+        let registries = RegistryConfig::read(args.registries, &mut file)?;
         Ok(Self {
             file: source.map(|(path, _)| path),
             data_root,
@@ -141,12 +142,12 @@ impl Config {
             generic_resources: resources.unwrap_or_default(),
             registry_port: Some(registry_port).filter(|port| *port != 0),
             watermark: watermark.with_context(|| file.locate("image-gc-high-threshold"))?,
-            monitoring: MonitoringConfig::read(args.monitoring, &mut file, dockerd)?,
+            monitoring: MonitoringConfig::read(args.monitoring, &mut file, dockerd, registries.proxies())?,
             container_defaults: containers::read(args.containers, &mut file)?,
             runtime: RuntimeConfig::read(args.runtime, &mut file)?,
             networks: NetworkConfig::read(args.networks, &mut file)?,
             dns: DnsConfig::read(args.dns, &mut file)?,
-            registries: RegistryConfig::read(args.registries, &mut file)?,
+            registries,
             warnings: file.finish()?,
         })
     }

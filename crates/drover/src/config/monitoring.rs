@@ -1,6 +1,8 @@
 //! Settings for the log of the daemon, metrics and traces.
 
 use anyhow::{Context, bail, ensure};
+use http_client::Proxies;
+use trace_export::Endpoint;
 use tracing_subscriber::EnvFilter;
 
 use super::file::Owner;
@@ -41,14 +43,19 @@ pub struct MonitoringConfig {
 /// The export of traces.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TraceConfig {
-    /// The URL of an OpenTelemetry collector.
-    pub endpoint: String,
+    /// An OpenTelemetry collector.
+    pub endpoint: Endpoint,
     /// The share of requests that begin a trace.
     pub sample_ratio: f64,
 }
 
 impl MonitoringConfig {
-    pub fn read(args: MonitoringArgs, file: &mut ConfigFile, dockerd: Dockerd) -> anyhow::Result<Self> {
+    pub fn read(
+        args: MonitoringArgs,
+        file: &mut ConfigFile,
+        dockerd: Dockerd,
+        proxies: &Proxies,
+    ) -> anyhow::Result<Self> {
         if file.owner() == Owner::Docker
             && dockerd == Dockerd::Present
             && file.take::<String>("metrics-addr")?.is_some()
@@ -67,8 +74,10 @@ impl MonitoringConfig {
         let default_level = if file.switch("debug", false)? { "debug" } else { "info" };
         Ok(Self {
             metrics_addr: file.parse("metrics-addr", args.metrics_addr, metrics_addr)?.flatten(),
-            traces: endpoint
-                .map(|endpoint| TraceConfig { endpoint, sample_ratio: sample_ratio.unwrap_or(1.0) }),
+            traces: endpoint.map(|url| TraceConfig {
+                endpoint: Endpoint { url, proxies: proxies.clone() },
+                sample_ratio: sample_ratio.unwrap_or(1.0),
+            }),
             log_level: file
                 .parse("log-level", args.log_level, log_level)?
                 .flatten()
@@ -114,7 +123,12 @@ mod tests {
     use super::*;
 
     fn read(json: &str) -> anyhow::Result<MonitoringConfig> {
-        MonitoringConfig::read(MonitoringArgs::default(), &mut ConfigFile::from_json(json), Dockerd::Absent)
+        MonitoringConfig::read(
+            MonitoringArgs::default(),
+            &mut ConfigFile::from_json(json),
+            Dockerd::Absent,
+            &Proxies::default(),
+        )
     }
 
     #[test]
@@ -149,7 +163,13 @@ mod tests {
     fn metrics_address_of_a_running_dockerd_is_not_used() {
         let mut file = ConfigFile::from_json(r#"{"metrics-addr": ":9323"}"#).with_owner(Owner::Docker);
 
-        let config = MonitoringConfig::read(MonitoringArgs::default(), &mut file, Dockerd::Present).unwrap();
+        let config = MonitoringConfig::read(
+            MonitoringArgs::default(),
+            &mut file,
+            Dockerd::Present,
+            &Proxies::default(),
+        )
+        .unwrap();
 
         assert_eq!((config.metrics_addr, file.finish().unwrap().len()), (None, 1));
     }

@@ -104,6 +104,10 @@ impl RegistryConfig {
         })
     }
 
+    pub fn proxies(&self) -> &Proxies {
+        &self.client.proxies
+    }
+
     /// Returns the configuration of the image store, without its directory and its peers.
     pub fn image_config(&self) -> image::Config {
         image::Config {

@@ -33,6 +33,14 @@ pub enum Error {
     Refused { url: String, status: reqwest::StatusCode, message: String },
 }
 
+/// A collector, and the way to it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Endpoint {
+    /// The base URL of the collector, usually with port 4318.
+    pub url: String,
+    pub proxies: Proxies,
+}
+
 /// An exporter to one collector.
 pub struct TraceExporter {
     url: String,
@@ -41,10 +49,9 @@ pub struct TraceExporter {
 }
 
 impl TraceExporter {
-    /// Creates an exporter. The endpoint is the base URL of the collector, usually with port 4318.
-    pub fn new(endpoint: &str, hostname: String) -> Result<Self, Error> {
-        let url = traces_url(endpoint)?;
-        let client = http_client::builder(&Proxies::default(), Tls::default())
+    pub fn new(endpoint: &Endpoint, hostname: String) -> Result<Self, Error> {
+        let url = traces_url(&endpoint.url)?;
+        let client = http_client::builder(&endpoint.proxies, Tls::default())
             .timeout(TIMEOUT)
             .build()
             .map_err(Error::Client)?;
@@ -99,7 +106,33 @@ fn traces_url(endpoint: &str) -> Result<String, Error> {
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::{AsyncBufReadExt, BufReader};
+    use tokio::net::TcpListener;
+
     use super::*;
+
+    #[tokio::test]
+    async fn collector_is_reached_through_the_proxy_unless_it_is_on_loopback() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let proxies = Proxies { http: address.parse().ok(), ..Proxies::default() };
+
+        // Requests to a proxy have the whole URL.
+        for (host, target) in [("collector.invalid", "http://collector.invalid/v1/traces"), (&address, PATH)]
+        {
+            let endpoint = Endpoint { url: format!("http://{host}"), proxies: proxies.clone() };
+            let exporter = TraceExporter::new(&endpoint, "m1".to_owned()).unwrap();
+            let receive = async {
+                let mut line = String::new();
+                BufReader::new(listener.accept().await.unwrap().0).read_line(&mut line).await.unwrap();
+                line
+            };
+
+            let (_unanswered, line) = tokio::join!(exporter.export(&[]), receive);
+
+            assert_eq!(line, format!("POST {target} HTTP/1.1\r\n"));
+        }
+    }
 
     #[test]
     fn endpoints_are_accepted_with_and_without_the_path() {
