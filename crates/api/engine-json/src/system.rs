@@ -152,7 +152,7 @@ pub struct RegistryConfig {
     pub insecure_registry_cidrs: Vec<String>,
     /// Settings by name.
     pub index_configs: BTreeMap<String, serde_json::Value>,
-    /// Always absent.
+    /// The mirrors of Docker Hub.
     pub mirrors: Option<Vec<String>>,
 }
 
