@@ -6,13 +6,16 @@ NAME ?= lab
 
 .NOTPARALLEL:
 
-.PHONY: help build demo test test-affected test-pure check fmt clippy tidy deny bench clean-lab root packages-demo packages-test packages-bench
+.PHONY: help build package demo test test-vm test-affected test-pure check fmt clippy tidy deny bench clean-lab root packages-package packages-demo packages-test packages-vm packages-bench
 
 help: ## Show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
 
 build: ## Build the static release binary and print its path
 	@$(CARGO) xtask dist
+
+package: packages-package ## Build the Debian package and the container image, and print their paths
+	@$(CARGO) xtask package
 
 demo: root packages-demo ## Show a cluster of five hosts on this machine, and leave it up
 	@$(CARGO) xtask demo --name $(NAME)
@@ -24,6 +27,9 @@ check: fmt clippy tidy test-pure ## What to run before a commit; no root
 
 test: root packages-test ## Run every check and test; needs root
 	@$(CARGO) xtask test
+
+test-vm: root packages-vm ## Test the package in an emulated machine with systemd and cgroup v2; needs root
+	@$(CARGO) xtask vm
 
 test-affected: root packages-test ## Run the tests that a change in CRATE can make fail; needs root
 	@$(CARGO) xtask test --affected-by $(CRATE)
@@ -57,6 +63,12 @@ test-pure:
 
 root:
 	@test "$$(id -u)" = 0 || { echo "error: this makes network namespaces, mounts and containers, which only root may: run it as root" >&2; exit 1; }
+
+packages-package:
+	@./deploy/packages.sh cc=build-essential dpkg-deb=dpkg busybox-static ca-certificates
+
+packages-vm: packages-package
+	@./deploy/packages.sh qemu-system-x86_64=qemu-system-x86 mmdebstrap=mmdebstrap mke2fs=e2fsprogs docker=docker.io
 
 packages-demo:
 	@./deploy/packages.sh cc=build-essential ip=iproute2 curl=curl

@@ -16,7 +16,7 @@ use docker_api::{Access, Listener};
 use futures_util::StreamExt;
 use identity::Tunnel;
 use image::ImageStore;
-use kernel_check::Kernel;
+use kernel_check::{Kernel, TooOld};
 use local_network::LocalNetworks;
 use network::Network;
 use nix::errno::Errno;
@@ -57,8 +57,7 @@ const PRIVATE_RUN_DIRS: &[&str] = &["c", "net"];
 /// Runs the daemon until it gets a stop signal. Containers keep running without it.
 pub async fn run(mut config: Config) -> anyhow::Result<()> {
     require_root()?;
-    let kernel = Kernel::read(config.data_root_target.as_ref().unwrap_or(&config.data_root));
-    config.warnings.extend(kernel.check()?);
+    config.warnings.extend(check_kernel(&config)?);
     crate::runtime::prepare_host(&mut config);
     for warning in &config.warnings {
         tracing::warn!("{warning}");
@@ -155,6 +154,11 @@ pub fn require_root() -> anyhow::Result<()> {
         );
     }
     Ok(())
+}
+
+/// Returns a warning for each feature that the kernel lacks.
+pub fn check_kernel(config: &Config) -> Result<Vec<String>, TooOld> {
+    Kernel::read(config.data_root_target.as_ref().unwrap_or(&config.data_root)).check()
 }
 
 fn create_data_root(config: &Config) -> anyhow::Result<()> {

@@ -24,7 +24,7 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use config::{Config, Tls};
 
-/// The exit status for an invalid configuration, as in sysexits.h.
+/// The exit status for an invalid configuration or an old kernel, after which systemd does not restart the daemon.
 const EXIT_CONFIG: u8 = 64;
 
 /// A container orchestrator for several hosts, in one binary.
@@ -44,7 +44,7 @@ enum Command {
     Client(cli::Command),
     /// Run the daemon of this host
     Daemon {
-        /// Checks the configuration, and exits.
+        /// Checks the configuration and the kernel, and exits.
         #[arg(long)]
         validate: bool,
         #[command(flatten)]
@@ -126,7 +126,7 @@ fn validate(config: Config) -> anyhow::Result<()> {
     if let Tls::Files(files) = &config.api.tls {
         tls_connections::acceptor(files)?;
     }
-    for warning in &config.warnings {
+    for warning in config.warnings.iter().chain(&daemon::check_kernel(&config)?) {
         eprintln!("WARNING: {warning}");
     }
     println!("configuration OK");
@@ -145,7 +145,7 @@ fn exit_code(result: anyhow::Result<()>) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("drover: {error:#}");
-            ExitCode::FAILURE
+            if error.is::<kernel_check::TooOld>() { ExitCode::from(EXIT_CONFIG) } else { ExitCode::FAILURE }
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The tasks of this repository, run as `cargo xtask COMMAND`: checks of its rules, release builds, the demo, test
+//! The tasks of this repository, run as `cargo xtask COMMAND`: checks of its rules, release builds, packages, the demo, test
 //! images, tests and benchmarks.
 //!
 //! It has few dependencies, so that it is built in seconds, and links no crate that it checks: it runs the `drover`
@@ -9,9 +9,11 @@ mod demo;
 mod dist;
 mod http;
 mod image;
+mod package;
 mod program;
 mod test;
 mod tidy;
+mod vm;
 mod workspace;
 
 use std::process::ExitCode;
@@ -31,6 +33,10 @@ enum Command {
     Tidy,
     /// Build the static release binary and print its path
     Dist(dist::Arguments),
+    /// Build the Debian package and the container image, and print their paths
+    Package(dist::Arguments),
+    /// Test the packages in a virtual machine with systemd and cgroup v2; needs root
+    Vm(vm::Arguments),
     /// Demonstrate a cluster of five hosts on this machine, and its recovery from failures
     Demo(demo::Arguments),
     /// Build the images of tests/images and print the paths of their archives
@@ -46,6 +52,8 @@ fn main() -> ExitCode {
     let result = match Arguments::parse().command {
         Command::Tidy => tidy::run(&workspace::root()),
         Command::Dist(arguments) => dist::run(arguments).map(drop),
+        Command::Package(arguments) => package::run(arguments).map(drop),
+        Command::Vm(arguments) => vm::run(arguments),
         Command::Demo(arguments) => demo::run(arguments),
         Command::Image(arguments) => image::run(arguments),
         Command::Test(arguments) => test::run(&arguments),

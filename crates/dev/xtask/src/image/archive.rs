@@ -5,13 +5,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result};
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::recipe::Recipe;
 use crate::program;
 
 /// Writes the archive of an image with these layers, lowest first. The file is replaced atomically.
-pub fn write(recipe: &Recipe, layers: &[PathBuf], staging_dir: &Path, path: &Path) -> Result<()> {
+pub fn write(name: &str, config: &Value, layers: &[PathBuf], staging_dir: &Path, path: &Path) -> Result<()> {
     let dir = staging_dir.join("archive");
     fs::create_dir(&dir).with_context(|| format!("create {}", dir.display()))?;
     let mut names = Vec::new();
@@ -27,15 +26,14 @@ pub fn write(recipe: &Recipe, layers: &[PathBuf], staging_dir: &Path, path: &Pat
         "architecture": architecture(),
         "os": "linux",
         "created": created(),
-        "config": recipe.config,
+        "config": config,
         "rootfs": {"type": "layers", "diff_ids": ids},
         "history": history,
     });
     fs::write(dir.join("config.json"), config.to_string()).context("write the configuration")?;
     let config = format!("{}.json", sha256(&dir.join("config.json"))?);
     fs::rename(dir.join("config.json"), dir.join(&config)).context("name the configuration")?;
-    let manifest =
-        json!([{"Config": config, "RepoTags": [format!("{}:latest", recipe.name)], "Layers": names}]);
+    let manifest = json!([{"Config": config, "RepoTags": [format!("{name}:latest")], "Layers": names}]);
     fs::write(dir.join("manifest.json"), manifest.to_string()).context("write the manifest")?;
     let staged_archive = staging_dir.join("image.tar");
     program::output(Command::new("tar").arg("-C").arg(&dir).arg("-cf").arg(&staged_archive).arg("."))?;
@@ -65,7 +63,7 @@ fn created() -> &'static str {
 }
 
 /// Returns the architecture by Go's name, as image configurations have it.
-fn architecture() -> &'static str {
+pub fn architecture() -> &'static str {
     match std::env::consts::ARCH {
         "x86_64" => "amd64",
         "aarch64" => "arm64",

@@ -4,7 +4,7 @@
 //! contains files to add, and `setup.sh` completes the root file system. A built image is cached until its recipe
 //! changes.
 
-mod archive;
+pub mod archive;
 mod recipe;
 
 use std::path::{Path, PathBuf};
@@ -90,7 +90,7 @@ fn assemble(recipe: &Recipe, dir: &Path, staging_dir: &Path, path: &Path) -> Res
     script.args(&recipe.packages);
     program::output(&mut script)?;
     let layers = if recipe.has_base { vec![base, layer] } else { vec![layer] };
-    archive::write(recipe, &layers, staging_dir, path)
+    archive::write(&recipe.name, &recipe.config, &layers, staging_dir, path)
 }
 
 /// Returns the directory of the base layer, Debian's smallest root file system with apt. It is built once.

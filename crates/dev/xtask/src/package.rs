@@ -1,0 +1,55 @@
+//! `cargo xtask package`: builds the Debian package and the container image of the daemon.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, Result};
+use serde_json::json;
+
+use crate::image::archive;
+use crate::{dist, program, workspace};
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// The files that were built.
+pub struct Packages {
+    pub debian: PathBuf,
+    /// An archive for `docker load`.
+    pub image: PathBuf,
+}
+
+/// Builds the binary and its packages, and prints their paths.
+pub fn run(arguments: dist::Arguments) -> Result<Packages> {
+    let (dir, compression) = if arguments.quick { ("package-quick", "none") } else { ("package", "xz") };
+    let binary = dist::run(arguments)?;
+    let dir = workspace::target_dir()?.join(dir);
+    if dir.exists() {
+        fs::remove_dir_all(&dir).with_context(|| format!("remove {}", dir.display()))?;
+    }
+    fs::create_dir_all(&dir).with_context(|| format!("create {}", dir.display()))?;
+    let architecture = archive::architecture();
+    let packages = Packages {
+        debian: dir.join(format!("drover_{VERSION}_{architecture}.deb")),
+        image: dir.join(format!("drover-image_{VERSION}_{architecture}.tar")),
+    };
+    let mut build = Command::new(workspace::root().join("deploy/debian/build.sh"));
+    program::run(build.arg(&binary).arg(&packages.debian).args([VERSION, compression]))?;
+    build_image(&binary, &dir.join("staging"), &packages.image)?;
+    println!("{}\n{}", packages.debian.display(), packages.image.display());
+    Ok(packages)
+}
+
+fn build_image(binary: &Path, staging_dir: &Path, path: &Path) -> Result<()> {
+    let root = staging_dir.join("root");
+    program::run(Command::new(workspace::root().join("deploy/image/root.sh")).arg(binary).arg(&root))?;
+    let config = json!({
+        "Entrypoint": ["/usr/bin/entrypoint.sh"],
+        "Env": ["PATH=/usr/bin:/bin"],
+        // The layers of containers cannot be on the overlayfs of this container.
+        "Volumes": {"/var/lib/drover": {}},
+        "Labels": {"org.opencontainers.image.title": "Drover", "org.opencontainers.image.version": VERSION},
+    });
+    archive::write("drover", &config, &[root], staging_dir, path)?;
+    fs::remove_dir_all(staging_dir).with_context(|| format!("remove {}", staging_dir.display()))
+}

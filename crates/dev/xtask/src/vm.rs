@@ -1,0 +1,31 @@
+//! `cargo xtask vm`: tests the packages on Debian with systemd, cgroup v2 and AppArmor, in QEMU. The scripts are in
+//! `tests/vm`.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::{Context, Result};
+
+use crate::{dist, image, package, program, workspace};
+
+/// Flags of the test.
+#[derive(Debug, clap::Args)]
+pub struct Arguments {
+    /// The Debian release
+    #[arg(long, default_value = "bookworm")]
+    suite: String,
+    /// Test the release build instead of the unoptimized one
+    #[arg(long)]
+    release: bool,
+    /// Files of checks; by default all in tests/vm/checks
+    checks: Vec<PathBuf>,
+}
+
+pub fn run(arguments: Arguments) -> Result<()> {
+    crate::demo::require_root()?;
+    let packages = package::run(dist::Arguments { quick: !arguments.release })?;
+    let busybox = image::build("busybox", false).context("build image busybox")?;
+    let mut run = Command::new(workspace::root().join("tests/vm/run.sh"));
+    run.arg(workspace::target_dir()?.join("vm")).arg(arguments.suite);
+    program::run(run.args([packages.debian, packages.image, busybox]).args(arguments.checks))
+}

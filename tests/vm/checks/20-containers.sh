@@ -1,0 +1,59 @@
+# Containers and their limits.
+
+test_limits_are_applied_and_updated() {
+    docker run --detach --name limited --memory 64m --pids-limit 20 --cpus 0.5 --cpuset-cpus 0 busybox sleep 1000
+    local cgroup
+    cgroup=$(cgroup_of limited)
+
+    expect_eq "$(cd "$cgroup" && echo $(cat memory.max pids.max cpu.max cpuset.cpus))" "67108864 20 50000 100000 0"
+    docker update --memory 96m --memory-swap 96m limited
+    expect_eq "$(cd "$cgroup" && echo $(cat memory.max memory.swap.max))" "100663296 0"
+    expect_contains "$(docker stats --no-stream --format '{{.MemUsage}}' limited)" "/ 96MiB"
+    expect_eq "$(docker inspect --format '{{.HostConfig.LogConfig.Config}}' limited)" "map[max-file:2 max-size:10m]"
+    docker rm --force limited
+    test ! -e "$cgroup"
+}
+
+test_paused_container_is_frozen() {
+    docker run --detach --name paused busybox sleep 1000
+    local events
+    events=$(cgroup_of paused)/cgroup.events
+
+    docker pause paused
+    expect_contains "$(cat "$events")" "frozen 1"
+    docker unpause paused
+    expect_eq "$(docker exec paused echo running)" running
+    docker rm --force paused
+}
+
+test_container_that_exceeds_its_memory_is_killed() {
+    expect_failure docker run --name oom --memory 20m --memory-swap 20m busybox tail /dev/zero
+
+    expect_eq "$(docker inspect --format '{{.State.OOMKilled}} {{.State.ExitCode}}' oom)" "true 137"
+    docker rm oom
+}
+
+test_only_granted_devices_can_be_opened() {
+    local numbers
+    numbers=$(tr : ' ' </sys/block/vda/dev)
+    docker run --detach --name devices --device /dev/vdb:/dev/granted:r busybox sleep 1000
+    systemctl daemon-reload
+
+    expect_eq "$(docker exec devices sh -c 'head -c 512 /dev/granted | wc -c')" 512
+    expect_contains "$(docker exec devices sh -c ': >/dev/granted' 2>&1)" "not permitted"
+    expect_contains "$(docker exec devices sh -c "mknod /dev/other b $numbers && head -c 1 /dev/other" 2>&1)" "not permitted"
+    docker rm --force devices
+}
+
+test_image_of_the_daemon_runs_containers() {
+    docker load --input /mnt/drover.tar
+    docker run --detach --name inner --privileged --volume /mnt/busybox.tar:/busybox.tar:ro drover
+    wait_for docker exec inner drover info
+
+    docker exec inner drover load --input /busybox.tar
+    expect_eq "$(docker exec inner drover run --rm --memory 32m busybox cat /sys/fs/cgroup/memory.max)" 33554432
+    docker stop -t 60 inner
+    expect_eq "$(docker inspect --format '{{.State.ExitCode}}' inner)" 0
+    docker rm --volumes inner
+    docker rmi drover
+}

@@ -1,0 +1,38 @@
+#!/bin/bash
+# Runs checks in a Debian machine: run.sh CACHE SUITE PACKAGE DAEMON_IMAGE BUSYBOX_IMAGE [CHECKS…]
+# QEMU emulates the processor, so that this needs no KVM. KERNEL_ARGUMENTS is added to the kernel's command line.
+set -euo pipefail
+
+readonly TIME_LIMIT=40m
+here=$(cd "$(dirname "$0")" && pwd)
+machine=$1/$2
+if ! [ -e "$machine/disk" ] || ! cmp -s "$here/disk.sh" "$machine/disk.sh"; then
+    echo "building the disk of Debian $2"
+    "$here/disk.sh" "$2" "$machine"
+    cp "$here/disk.sh" "$machine/"
+fi
+
+work=$(mktemp -d -p "$1")
+trap 'rm -rf "$work"' EXIT
+mkdir -p "$work/files/checks"
+cp "$here/guest.sh" "$here/assertions.sh" "$work/files/"
+cp "$3" "$work/files/drover.deb"
+cp "$4" "$work/files/drover.tar"
+cp "$5" "$work/files/busybox.tar"
+cp "$(command -v docker)" "$work/files/docker"
+shift 5
+[ $# -gt 0 ] || set -- "$here"/checks/*.sh
+# All other checks need the package.
+cp "$here/checks/10-installation.sh" "$work/files/checks/"
+cp "$@" "$work/files/checks/"
+mke2fs -q -t ext4 -d "$work/files" "$work/files.disk" 1G >/dev/null
+
+# Changes of the disk go to a temporary file.
+TMPDIR=$work timeout --foreground "$TIME_LIMIT" qemu-system-x86_64 -accel tcg,thread=multi -cpu max -smp 2 -m 3G \
+    -nodefaults -display none -serial stdio -nic none -device virtio-rng-pci \
+    -kernel "$machine/kernel" -initrd "$machine/initrd" \
+    -append "root=/dev/vda rw console=ttyS0 quiet loglevel=2 systemd.show_status=0 mitigations=off panic=-1 ${KERNEL_ARGUMENTS:-}" \
+    -drive "file=$machine/disk,format=raw,if=virtio,snapshot=on" \
+    -drive "file=$work/files.disk,format=raw,if=virtio,readonly=on" \
+    </dev/null | sed -u 's/\r//g' | tee "$machine/console.log"
+grep -Eq '^vm: [1-9][0-9]* passed, 0 failed$' "$machine/console.log"
