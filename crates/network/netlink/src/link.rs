@@ -22,6 +22,8 @@ pub struct Link {
     /// The interface index, unique in its namespace.
     pub index: u32,
     pub name: String,
+    /// The type of a virtual link, such as `bridge`; empty for others.
+    pub kind: String,
     pub mtu: u32,
     /// The MAC address; `None` for links without one of six bytes.
     pub mac: Option<Mac>,
@@ -73,6 +75,7 @@ pub fn links(socket: &Socket) -> Result<Vec<Link>, Error> {
     const IFLA_MASTER: u16 = 10;
     const IFLA_LINKINFO: u16 = 18;
     const IFLA_IFALIAS: u16 = 20;
+    const IFLA_INFO_KIND: u16 = 1;
     const IFF_UP: u32 = 1;
     let mut found = Vec::new();
     let request = list_request(RouteNetlinkMessage::GetLink(LinkMessage::default()));
@@ -82,6 +85,7 @@ pub fn links(socket: &Socket) -> Result<Vec<Link>, Error> {
         let mut link = Link {
             index,
             name: String::new(),
+            kind: String::new(),
             mtu: 0,
             mac: None,
             alias: None,
@@ -100,7 +104,8 @@ pub fn links(socket: &Socket) -> Result<Vec<Link>, Error> {
                 IFLA_MASTER => link.master = u32_at(value, 0),
                 IFLA_LINK => link.peer = u32_at(value, 0),
                 IFLA_LINKINFO => {
-                    link.vxlan = vxlan_identity(value);
+                    link.kind = field(value, IFLA_INFO_KIND).map(text).unwrap_or_default();
+                    link.vxlan = if link.kind == "vxlan" { vxlan_identity(value) } else { None };
                     link.port = port(value).unwrap_or_default();
                 }
                 _ => {}
@@ -147,7 +152,6 @@ fn is_up(socket: &Socket, name: &str) -> Result<bool, Error> {
 
 /// Parses the VXLAN attributes of `IFLA_LINKINFO`; returns `None` for other links.
 fn vxlan_identity(description: &[u8]) -> Option<VxlanConfig> {
-    const IFLA_INFO_KIND: u16 = 1;
     const IFLA_INFO_DATA: u16 = 2;
     const IFLA_VXLAN_ID: u16 = 1;
     const IFLA_VXLAN_LOCAL: u16 = 4;
@@ -155,9 +159,6 @@ fn vxlan_identity(description: &[u8]) -> Option<VxlanConfig> {
     const IFLA_VXLAN_PROXY: u16 = 11;
     const IFLA_VXLAN_PORT: u16 = 15;
     const IFLA_VXLAN_LOCAL6: u16 = 17;
-    if text(field(description, IFLA_INFO_KIND)?) != "vxlan" {
-        return None;
-    }
     let data = field(description, IFLA_INFO_DATA)?;
     let local = field(data, IFLA_VXLAN_LOCAL).or_else(|| field(data, IFLA_VXLAN_LOCAL6))?;
     let port = <[u8; 2]>::try_from(field(data, IFLA_VXLAN_PORT)?).ok()?;

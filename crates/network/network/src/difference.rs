@@ -334,6 +334,7 @@ mod tests {
             }),
         };
         let near_link = Link {
+            kind: "veth".into(),
             index: 5,
             name: "eth0".into(),
             mtu: 1450,

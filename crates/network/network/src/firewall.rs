@@ -11,11 +11,12 @@ use std::sync::{MutexGuard, PoisonError};
 use netlink::link::links;
 use netlink::route::addresses;
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, socket};
-use packet_filter::{ForwardPolicy, InputPort, iptables_legacy};
+use packet_filter::{FORWARDING_KINDS, ForwardPolicy, InputPort, iptables_legacy};
 
 use crate::container::LOOPBACK_INDEX;
 use crate::difference::{Action, CheckResult, Subject};
 use crate::host::Host;
+use crate::namespace::set_sysctl;
 use crate::{Bridge, Difference, Error, LocalDriver, LocalNetwork, Protocol};
 
 impl Host {
@@ -119,6 +120,19 @@ impl Host {
                 "cannot remove the rules of a removed bridge from the host's firewall"
             );
         }
+    }
+
+    /// Turns forwarding off if it was off before, unless links of other software rely on it by now. Without the rule
+    /// that drops packets of other links, the host would be a router.
+    pub(crate) fn restore_forwarding(&self) -> Result<(), Error> {
+        let path = &self.paths.forwarding_was_off;
+        if !path.exists() {
+            return Ok(());
+        }
+        if !links(&self.socket)?.iter().any(|link| FORWARDING_KINDS.contains(&link.kind.as_str())) {
+            set_sysctl("net/ipv4/ip_forward", "0")?;
+        }
+        fs::remove_file(path).map_err(Error::file("remove", path))
     }
 
     fn bridge_names(&self) -> Vec<String> {

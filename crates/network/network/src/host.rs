@@ -500,10 +500,7 @@ impl Host {
             batch.remove_link("remove a bridge", link::by_name(bridge.name()));
         }
         result = result.and(batch.send(&self.socket, "this host").map_err(Error::from));
-        if self.paths.forwarding_was_off.exists() {
-            let path = &self.paths.forwarding_was_off;
-            result = result.and(fs::remove_file(path).map_err(Error::file("remove", path)));
-        }
+        result = result.and(self.restore_forwarding());
         for dir in [&self.paths.namespaces, &self.paths.overlays, &self.paths.records] {
             if let Err(source) = fs::remove_dir_all(dir) {
                 result = result.and(Err(Error::file("remove", dir)(source)));

@@ -305,7 +305,7 @@ impl Network {
 
     /// Removes all networks of the host; the handle must not be used afterwards.
     ///
-    /// Forwarding stays on, as other software may rely on it by then.
+    /// Forwarding is turned off again if it was off, and no bridge or tunnel of other software exists.
     pub async fn destroy(&self) -> Result<(), Error> {
         let host = self.host.clone();
         let operation = move || host.destroy_locals().and(host.destroy());

@@ -9,7 +9,7 @@ use crate::{Bridge, bridge_rules};
 
 /// The types of links whose traffic is forwarded even if the host is not a router: bridges of virtual
 /// machines and containers, and tunnels, rely on forwarding, which is now on.
-const FORWARDING_KINDS: [&str; 3] = ["bridge", "tun", "wireguard"];
+pub const FORWARDING_KINDS: [&str; 3] = ["bridge", "tun", "wireguard"];
 
 /// The settings of the rules for the host's own bridges.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -27,7 +27,7 @@ mod virtual_ip;
 
 pub use bridge::Bridge;
 pub use firewall::Firewall;
-pub use host_bridges::HostRules;
+pub use host_bridges::{FORWARDING_KINDS, HostRules};
 pub use input::InputPort;
 pub use local::LocalBridge;
 pub use protocol::Protocol;

@@ -179,6 +179,19 @@ fn host_is_no_router_unless_it_was_one() {
 }
 
 #[test]
+fn forwarding_ends_with_the_networks_unless_other_software_relies_on_it() {
+    for (other_software, expected) in [("true", "0"), ("ip link add virbr0 type bridge", "1")] {
+        let lab = lab_with_a_far_host(0);
+        let one = lab.open(1);
+        lab.run_on(1, other_software);
+
+        wait(one.destroy()).unwrap();
+
+        assert_eq!(lab.run_on(1, "cat /proc/sys/net/ipv4/ip_forward").trim(), expected);
+    }
+}
+
+#[test]
 fn host_is_a_router_for_as_long_as_its_settings_say_so() {
     let lab = lab_with_a_far_host(0);
 
