@@ -6,7 +6,7 @@ NAME ?= lab
 
 .NOTPARALLEL:
 
-.PHONY: help build package demo test test-vm test-affected test-pure check fmt clippy tidy deny bench clean-lab root packages-package packages-demo packages-test packages-vm packages-bench
+.PHONY: help build package demo test test-vm test-arm64 test-affected test-pure check fmt clippy tidy deny bench clean-lab root packages-package packages-demo packages-test packages-vm packages-arm64 packages-bench
 
 help: ## Show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
@@ -30,6 +30,9 @@ test: root packages-test ## Run every check and test; needs root
 
 test-vm: root packages-vm ## Test the package in an emulated machine with systemd and cgroup v2; needs root
 	@$(CARGO) xtask vm
+
+test-arm64: packages-arm64 ## Build for arm64, and run the pure tests under qemu-user
+	@CARGO="$(CARGO)" ./tests/arm64.sh model store orchestrator allocator scheduler explanation wire engine-json privilege
 
 test-affected: root packages-test ## Run the tests that a change in CRATE can make fail; needs root
 	@$(CARGO) xtask test --affected-by $(CRATE)
@@ -69,6 +72,9 @@ packages-package:
 
 packages-vm: packages-package
 	@./deploy/packages.sh qemu-system-x86_64=qemu-system-x86 mmdebstrap=mmdebstrap mke2fs=e2fsprogs docker=docker.io
+
+packages-arm64:
+	@./deploy/packages.sh cc=build-essential aarch64-linux-gnu-gcc=gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-aarch64=qemu-user
 
 packages-demo:
 	@./deploy/packages.sh cc=build-essential ip=iproute2 curl=curl

@@ -20,8 +20,11 @@ mount --make-rshared /
 # cgroup.type, and is left as it is.
 if [ -e /sys/fs/cgroup/cgroup.type ]; then
     mkdir -p /sys/fs/cgroup/daemon
-    # Some of them have exited meanwhile.
-    for pid in $(cat /sys/fs/cgroup/cgroup.procs); do echo "$pid" >/sys/fs/cgroup/daemon/cgroup.procs || true; done 2>/dev/null
+    # Once they are enabled, `exec` joins this shell's cgroup. Until then, it may add processes at any time.
+    for _ in $(seq 100); do
+        for pid in $(cat /sys/fs/cgroup/cgroup.procs); do echo "$pid" >/sys/fs/cgroup/daemon/cgroup.procs || true; done
+        if sed 's/[^ ][^ ]*/+&/g' /sys/fs/cgroup/cgroup.controllers >/sys/fs/cgroup/cgroup.subtree_control; then break; fi
+    done 2>/dev/null
 fi
 
 # This shell stays PID 1: it reaps the shims that have exited, and stops the containers at the end.

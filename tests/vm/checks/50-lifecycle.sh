@@ -77,7 +77,8 @@ test_removal_stops_everything_and_keeps_the_data() {
     expect_failure pgrep --list-full --full 'drover|sleep 100000'
     expect_eq "$(ls /sys/class/net | xargs)" "eth0 lo"
     expect_eq "$(nft list tables)" ""
-    expect_failure grep drover /proc/mounts
+    expect_failure grep drover /proc/mounts /sys/kernel/security/apparmor/profiles
+    expect_eq "$(sysctl -n net.ipv4.ip_forward)" 0
     expect_eq "$(find /run /sys/fs/cgroup -maxdepth 2 \( -name '*drover*' -o -name docker.sock \))" ""
 
     # The data is found without the configuration of Docker too.

@@ -86,11 +86,7 @@ impl RegistryConfig {
         let uploads = count("max-concurrent-uploads", args.max_concurrent_uploads)?;
         let RegistryArgs { http_proxy, https_proxy, no_proxy, .. } = args;
         let client = image::RegistryConfig {
-            insecure_registries: file.parse_list(
-                "insecure-registries",
-                args.insecure_registries,
-                parse_entry,
-            )?,
+            insecure_registries: read_insecure_registries(args.insecure_registries, file)?,
             mirrors: file.parse_list("registry-mirrors", args.registry_mirrors, parse_entry)?,
             proxies: read_proxies(ProxyKeys { http_proxy, https_proxy, no_proxy }, file, environment)?,
             download_attempts_max: attempts.unwrap_or(default.registry.download_attempts_max),
@@ -118,6 +114,18 @@ impl RegistryConfig {
             ..image::Config::default()
         }
     }
+}
+
+/// An invalid entry is only a warning: it matches no registry, and earlier versions started with it.
+fn read_insecure_registries<T>(flags: Vec<String>, file: &mut ConfigFile) -> anyhow::Result<Vec<T>>
+where
+    T: std::str::FromStr<Err: std::error::Error + Send + Sync + 'static>,
+{
+    const KEY: &str = "insecure-registries";
+    let entries = file.parse_list(KEY, flags, Ok)?.into_iter().map(parse_entry);
+    Ok(entries
+        .filter_map(|entry| entry.map_err(|error| file.warn(KEY, &format!("{error:#}"))).ok())
+        .collect())
 }
 
 /// Parses an entry of a list. An error names it, without the credentials that it may have.
@@ -233,6 +241,16 @@ mod tests {
     }
 
     #[test]
+    fn invalid_insecure_registry_is_a_warning() {
+        let json = r#"{"insecure-registries": ["10.0.0.0/33", "a.lan"]}"#;
+
+        let (config, warnings) = read(json, RegistryArgs::default(), &[]).unwrap();
+
+        assert_eq!(config.registry.insecure_registries, ["a.lan".parse().unwrap()]);
+        assert!(warnings[0].contains(r#""10.0.0.0/33": expected HOST, HOST:PORT or"#), "{warnings:?}");
+    }
+
+    #[test]
     fn invalid_variable_is_a_warning() {
         let (_, warnings) = read("{}", RegistryArgs::default(), &[("HTTPS_PROXY", "ftp://a")]).unwrap();
 
@@ -244,7 +262,6 @@ mod tests {
         for (json, expected) in [
             (r#"{"registry-mirrors": ["a.lan"]}"#, r#""registry-mirrors": "a.lan": expected a URL such as"#),
             (r#"{"registry-mirrors": ["https://u:secret@a.lan"]}"#, "without credentials"),
-            (r#"{"insecure-registries": ["10.0.0.0/33"]}"#, r#""10.0.0.0/33": expected HOST, HOST:PORT or"#),
             (
                 r#"{"proxies": {"http-proxy": "ftp://u:secret@a"}}"#,
                 r#""proxies": http-proxy: expected a URL"#,
