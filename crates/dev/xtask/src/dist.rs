@@ -54,7 +54,10 @@ pub fn build(quick: bool, target_args: &[&str]) -> Result<PathBuf> {
     // RUSTFLAGS would replace the flags of `.cargo/config.toml`.
     build.env_remove("RUSTFLAGS").env_remove("CARGO_ENCODED_RUSTFLAGS");
     let messages = program::output(build.stderr(Stdio::inherit()))?;
-    let executable = |line| Some(serde_json::from_str::<Value>(line).ok()?["executable"].as_str()?.into());
+    let executable = |line| {
+        let message: Value = serde_json::from_str(line).ok()?;
+        message["executable"].as_str().filter(|_| message["target"]["kind"][0] != "test").map(PathBuf::from)
+    };
     messages
         .lines()
         .find_map(executable)

@@ -34,7 +34,7 @@ enum Command {
     /// Build the static release binary and print its path
     Dist(dist::Arguments),
     /// Build the Debian package and the container image, and print their paths
-    Package(dist::Arguments),
+    Package,
     /// Test the packages in a virtual machine with systemd and cgroup v2; needs root
     Vm(vm::Arguments),
     /// Demonstrate a cluster of five hosts on this machine, and its recovery from failures
@@ -52,7 +52,7 @@ fn main() -> ExitCode {
     let result = match Arguments::parse().command {
         Command::Tidy => tidy::run(&workspace::root()),
         Command::Dist(arguments) => dist::run(arguments).map(drop),
-        Command::Package(arguments) => package::run(arguments).map(drop),
+        Command::Package => package::run(),
         Command::Vm(arguments) => vm::run(arguments),
         Command::Demo(arguments) => demo::run(arguments),
         Command::Image(arguments) => image::run(arguments),

@@ -19,10 +19,24 @@ pub struct Packages {
     pub image: PathBuf,
 }
 
-/// Builds the binary and its packages, and prints their paths.
-pub fn run(arguments: dist::Arguments) -> Result<Packages> {
-    let (dir, compression) = if arguments.quick { ("package-quick", "none") } else { ("package", "xz") };
-    let binary = dist::run(arguments)?;
+/// Builds the release binary and its packages, and prints their paths.
+pub fn run() -> Result<()> {
+    let packages = build_release()?;
+    println!("{}\n{}", packages.debian.display(), packages.image.display());
+    Ok(())
+}
+
+pub fn build_release() -> Result<Packages> {
+    build(&dist::run(dist::Arguments::default())?, "package", "xz")
+}
+
+/// Builds uncompressed packages of the unoptimized binary.
+pub fn build_quick() -> Result<Packages> {
+    // With a test among the targets, dependencies have the features of `make test`, and are not compiled again.
+    build(&dist::build(true, &["--workspace", "--bin", "drover", "--test", "e2e"])?, "package-quick", "none")
+}
+
+fn build(binary: &Path, dir: &str, compression: &str) -> Result<Packages> {
     let dir = workspace::target_dir()?.join(dir);
     if dir.exists() {
         fs::remove_dir_all(&dir).with_context(|| format!("remove {}", dir.display()))?;
@@ -34,9 +48,8 @@ pub fn run(arguments: dist::Arguments) -> Result<Packages> {
         image: dir.join(format!("drover-image_{VERSION}_{architecture}.tar")),
     };
     let mut build = Command::new(workspace::root().join("deploy/debian/build.sh"));
-    program::run(build.arg(&binary).arg(&packages.debian).args([VERSION, compression]))?;
-    build_image(&binary, &dir.join("staging"), &packages.image)?;
-    println!("{}\n{}", packages.debian.display(), packages.image.display());
+    program::run(build.arg(binary).arg(&packages.debian).args([VERSION, compression]))?;
+    build_image(binary, &dir.join("staging"), &packages.image)?;
     Ok(packages)
 }
 

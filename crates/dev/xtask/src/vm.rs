@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 
-use crate::{dist, image, package, program, workspace};
+use crate::{image, package, program, workspace};
 
 /// Flags of the test.
 #[derive(Debug, clap::Args)]
@@ -23,7 +23,7 @@ pub struct Arguments {
 
 pub fn run(arguments: Arguments) -> Result<()> {
     crate::demo::require_root()?;
-    let packages = package::run(dist::Arguments { quick: !arguments.release })?;
+    let packages = if arguments.release { package::build_release()? } else { package::build_quick()? };
     let busybox = image::build("busybox", false).context("build image busybox")?;
     let mut run = Command::new(workspace::root().join("tests/vm/run.sh"));
     run.arg(workspace::target_dir()?.join("vm")).arg(arguments.suite);

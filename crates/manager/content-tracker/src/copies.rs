@@ -36,7 +36,7 @@ fn copies_of(view: &View, tracker: &Tracker, service: &Service) -> Vec<ImageCopy
     let mut candidates: Vec<NodeId> = tracker.nodes().filter(|node| !holders.contains(node)).collect();
     candidates.retain(|node| view.node(*node).is_some_and(|node| can_keep(node, holder)));
     // The same node each time, and another one for each image.
-    candidates.sort_by_key(|node| Digest::of(&[&digest.as_bytes()[..], &node.bits().to_be_bytes()].concat()));
+    candidates.sort_by_key(|node| Digest::of(&[digest.as_bytes(), &node.bits().to_be_bytes()].concat()));
     let missing = COPIES - holders.len();
     let nodes = holders.into_iter().chain(candidates.into_iter().take(missing));
     nodes.map(|node| ImageCopy { node, service: service.id, image: image.clone() }).collect()
