@@ -51,7 +51,7 @@ pub enum BlobError {
     #[error("there is no upload {0}")]
     UnknownUpload(String),
     #[error("the content has the digest {actual}, but {expected} was expected")]
-    DigestMismatch { expected: Digest, actual: Digest },
+    DigestMismatch { expected: Box<Digest>, actual: Box<Digest> },
     #[error("copy {digest} from another node")]
     Copy { digest: Digest, source: io::Error },
     #[error("read the manifest {digest}")]

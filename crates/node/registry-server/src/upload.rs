@@ -231,7 +231,7 @@ impl Upload {
             self.is_temporary = true;
             let actual = Digest::from_hasher(self.progress.hasher.clone());
             if actual != expected {
-                return Err(BlobError::DigestMismatch { expected, actual });
+                return Err(BlobError::DigestMismatch { expected: expected.into(), actual: actual.into() });
             }
             self.store.publish(&self.file, &self.path, expected)
         })
