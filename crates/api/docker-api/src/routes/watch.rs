@@ -89,7 +89,8 @@ impl StateReader {
             tokio::select! {
                 changed = self.views.changed() => changed.ok()?,
                 Ok(()) = self.statuses.changed() => {}
-                Ok(()) = self.applied.changed() => {}
+                // The wait marks the value as seen, but it is yet to be sent.
+                Ok(()) = self.applied.changed() => self.applied.mark_changed(),
                 () = tokio::time::sleep_until(keep_alive) => {}
             }
             tokio::time::sleep_until(self.sent_at + INTERVAL_MIN).await;
@@ -123,4 +124,31 @@ fn leader(status: &Status) -> Option<String> {
 
 fn milliseconds() -> i64 {
     Time::now().nanoseconds() / 1_000_000
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn applied_version_is_sent_when_nothing_else_changes() {
+        let (_views, views) = watch::channel(View::default());
+        let (_statuses, statuses) = watch::channel(Status {
+            raft_id: 1,
+            role: consensus::Role::Follower,
+            term: 1,
+            leader: None,
+            applied: 0,
+            members: [].into(),
+            removed: [].into(),
+            stopped: None,
+        });
+        let (applied_by_all, applied) = watch::channel(0);
+        let (view, sent_at) = (View::default(), Instant::now());
+        let mut reader = StateReader { views, view, statuses, leader: None, applied, sent_at, first: None };
+
+        applied_by_all.send_replace(7);
+
+        assert_eq!(reader.next_change().await.unwrap().applied_version, Some(7));
+    }
 }
