@@ -4,8 +4,8 @@ use control::find;
 use engine_json::{Labels, NetworkCreate, SecretSpec, ServiceSpec, container_id, decode};
 use http::Method;
 use model::{
-    AppArmor, ContainerSpec, MountKind, PredefinedNetwork, Seccomp, SecretKind, TaskSpec, User, host_devices,
-    is_privileged,
+    AppArmor, ContainerSpec, MountKind, PredefinedNetwork, Seccomp, SecretKind, TaskSpec, User, cdi_devices,
+    host_devices, is_privileged,
 };
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
@@ -181,7 +181,8 @@ impl DeployScope<'_> {
 fn check_host_access(task: &TaskSpec) -> Result<(), ApiError> {
     let container = &task.container;
     let privileges = container.privileges.clone().unwrap_or_default();
-    let has_devices = !host_devices(&container.labels).is_ok_and(|devices| devices.is_empty());
+    let has_devices = !host_devices(&container.labels).is_ok_and(|devices| devices.is_empty())
+        || !cdi_devices(&container.labels).is_empty();
     let mounts_host = container.mounts.iter().any(|mount| match &mount.kind {
         MountKind::Bind(_) => true,
         // The options can name a path of the host.
@@ -296,6 +297,7 @@ mod tests {
             })),
             json!({ "Labels": { "drover.privileged": "true" } }),
             json!({ "Labels": { "drover.devices": "/dev/sda" } }),
+            json!({ "Labels": { "drover.devices": "nvidia.com/gpu=all" } }),
             json!({ "CapabilityAdd": ["CAP_SYS_ADMIN"] }),
             json!({ "Privileges": { "Seccomp": { "Mode": "unconfined" } } }),
             json!({ "Privileges": { "AppArmor": { "Mode": "disabled" } } }),

@@ -65,7 +65,7 @@ pub use image::{
 pub use meta::{Labels, ObjectVersion};
 pub use model::{
     Condition, DEPENDS_ON_LABEL, DEVICES_LABEL, HostDevice, PORT_TIMEOUT_NAMES, PRIVILEGED_LABEL, SecretData,
-    SecretKind, dependencies, port_label,
+    SecretKind, dependencies, is_cdi_name, port_label,
 };
 pub use mount::{BindOptions, ImageOptions, Mount, TmpfsOptions, VolumeOptions};
 pub use network::{
@@ -94,7 +94,8 @@ pub use swarm_spec::{
     TaskDefaults,
 };
 pub use system::{
-    Commit, Component, Info, Peer, PlatformName, Plugins, RegistryConfig, Runtime, SwarmInfo, Version, ping,
+    Commit, Component, DiscoveredDevice, Info, Peer, PlatformName, Plugins, RegistryConfig, Runtime,
+    SwarmInfo, Version, ping,
 };
 pub use task::{ContainerStatus, PortStatus, Task, TaskStatus, container_id};
 pub use task_spec::{Placement, Preference, RestartPolicy, SpreadOver, TaskSpec};

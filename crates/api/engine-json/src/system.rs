@@ -130,7 +130,19 @@ pub struct Info {
     pub security_options: Vec<String>,
     #[serde(rename = "CDISpecDirs")]
     pub cdi_spec_dirs: Vec<String>,
+    #[serde(skip_serializing_if = "empty")]
+    pub discovered_devices: Vec<DiscoveredDevice>,
     pub warnings: Option<Vec<String>>,
+}
+
+/// A device that containers can request.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct DiscoveredDevice {
+    /// The device driver, such as `cdi`.
+    pub source: String,
+    #[serde(rename = "ID")]
+    pub id: String,
 }
 
 /// The available drivers, by type.

@@ -7,7 +7,7 @@ use crate::{Invalid, Labels};
 
 /// The label that is `true` for privileged containers.
 pub const PRIVILEGED_LABEL: &str = "drover.privileged";
-/// The label that lists devices, separated by commas, each in the format of [`HostDevice`].
+/// The label that lists devices, separated by commas, each a [`HostDevice`] or the name of a CDI device.
 pub const DEVICES_LABEL: &str = "drover.devices";
 
 /// A host device that is available in a container.
@@ -52,10 +52,25 @@ pub fn is_privileged(labels: &Labels) -> bool {
     labels.get(PRIVILEGED_LABEL).is_some_and(|value| value == "true")
 }
 
+/// Returns `true` for a name of the Container Device Interface, `VENDOR/CLASS=NAME`, and `false` for a path.
+pub fn is_cdi_name(text: &str) -> bool {
+    let parts = text.split_once('/').and_then(|(vendor, rest)| Some((vendor, rest.split_once('=')?)));
+    parts.is_some_and(|(vendor, (class, name))| ![vendor, class, name].contains(&""))
+}
+
 /// Returns the host devices of containers with these labels.
 pub fn host_devices(labels: &Labels) -> Result<Vec<HostDevice>, Invalid> {
+    listed_devices(labels).filter(|device| !is_cdi_name(device)).map(str::parse).collect()
+}
+
+/// Returns the names of the CDI devices of containers with these labels.
+pub fn cdi_devices(labels: &Labels) -> Vec<String> {
+    listed_devices(labels).filter(|device| is_cdi_name(device)).map(str::to_owned).collect()
+}
+
+fn listed_devices(labels: &Labels) -> impl Iterator<Item = &str> {
     let device_list = labels.get(DEVICES_LABEL).map(String::as_str).unwrap_or_default();
-    device_list.split(',').filter(|device| !device.is_empty()).map(str::parse).collect()
+    device_list.split(',').filter(|device| !device.is_empty())
 }
 
 /// Validates the labels.
@@ -107,6 +122,8 @@ mod tests {
             (PRIVILEGED_LABEL, "yes", Some("drover.privileged: use true or false")),
             (DEVICES_LABEL, "/dev/fuse,/dev/kvm:rw", None),
             (DEVICES_LABEL, "", None),
+            (DEVICES_LABEL, "nvidia.com/gpu=0:1,/dev/fuse", None),
+            (DEVICES_LABEL, "nvidia.com/gpu=", Some("nvidia.com/gpu= is not an absolute path")),
             (DEVICES_LABEL, "/dev/fuse,kvm", Some("drover.devices: kvm is not an absolute path")),
         ] {
             let labels: Labels = [(label.to_owned(), value.to_owned())].into();

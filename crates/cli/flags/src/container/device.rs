@@ -4,7 +4,7 @@ use crate::text::{number, pair, split_commas};
 use crate::{InvalidFlag, Result, refuse};
 use clap::Args;
 use container_json::{DeviceMapping, DeviceRequest, Resources, ThrottleDevice, WeightDevice};
-use engine_json::HostDevice;
+use engine_json::{HostDevice, is_cdi_name};
 use format::size;
 
 /// Flags for devices.
@@ -13,7 +13,7 @@ pub(crate) struct DeviceFlags {
     /// Block IO weight of a device, `DEVICE:WEIGHT`
     #[arg(long, value_name = "DEVICE:WEIGHT", value_parser = weight)]
     blkio_weight_device: Vec<WeightDevice>,
-    /// Add a host device, `DEVICE[:INSIDE][:rwm]`
+    /// Add a host device, `DEVICE[:INSIDE][:rwm]`, or a CDI device, `VENDOR/CLASS=NAME`
     #[arg(long, value_name = "DEVICE")]
     device: Vec<String>,
     /// Add a rule to the list of devices that the cgroup allows, such as `c 13:* rwm`
@@ -56,14 +56,6 @@ impl DeviceFlags {
         }
         Ok(())
     }
-}
-
-/// Returns `true` if a device is a CDI name, `VENDOR/CLASS=NAME`, and not a path.
-fn is_cdi_name(text: &str) -> bool {
-    !text.starts_with('/')
-        && text
-            .split_once('/')
-            .is_some_and(|(_, rest)| rest.split_once('=').is_some_and(|(_, name)| !name.is_empty()))
 }
 
 /// Parses `DEVICE[:INSIDE][:rwm]`.

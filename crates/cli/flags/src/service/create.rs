@@ -45,7 +45,7 @@ pub struct CreateFlags {
     /// Custom DNS server
     #[arg(long, value_name = "ADDRESS", value_parser = text::address)]
     dns: Vec<String>,
-    /// Add a host device, `DEVICE[:INSIDE][:rwm]`
+    /// Add a host device, `DEVICE[:INSIDE][:rwm]`, or a CDI device, `VENDOR/CLASS=NAME`
     #[arg(long, value_name = "DEVICE", value_parser = host::device)]
     device: Vec<String>,
     /// DNS option

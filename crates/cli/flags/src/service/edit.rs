@@ -42,7 +42,7 @@ pub struct ListFlags {
     /// Remove a label of the containers
     #[arg(long, value_name = "KEY")]
     container_label_rm: Vec<String>,
-    /// Add or update a host device, `DEVICE[:INSIDE][:rwm]`
+    /// Add or update a host device, `DEVICE[:INSIDE][:rwm]`, or a CDI device, `VENDOR/CLASS=NAME`
     #[arg(long, value_name = "DEVICE", value_parser = host::device)]
     device_add: Vec<String>,
     /// Remove a host device

@@ -2,14 +2,16 @@
 //! them.
 
 use crate::{InvalidFlag, Result, refuse};
-use engine_json::{DEVICES_LABEL, HostDevice, Labels, PRIVILEGED_LABEL};
+use engine_json::{DEVICES_LABEL, HostDevice, Labels, PRIVILEGED_LABEL, is_cdi_name};
 
-/// Parses `DEVICE[:INSIDE][:rwm]`.
+/// Parses `DEVICE[:INSIDE][:rwm]`, or the name of a CDI device.
 pub(crate) fn device(text: &str) -> Result<String> {
     if text.contains(',') {
         return refuse(format!("invalid device {text}: its path cannot have a comma"));
     }
-    text.parse::<HostDevice>().map_err(|error| InvalidFlag::new(error.to_string()))?;
+    if !is_cdi_name(text) {
+        text.parse::<HostDevice>().map_err(|error| InvalidFlag::new(error.to_string()))?;
+    }
     Ok(text.to_owned())
 }
 
@@ -22,12 +24,15 @@ pub(crate) fn privilege(labels: &mut Labels, is_privileged: Option<bool>) {
     }
 }
 
-/// Removes and adds host devices, which are identified by their paths on the host.
+/// Removes and adds host devices, which are identified by their paths on the host, or by their CDI names.
 pub(crate) fn devices(labels: &mut Labels, removed: &[String], added: &[String]) {
     if removed.is_empty() && added.is_empty() {
         return;
     }
-    let path = |device: &str| device.split(':').next().unwrap_or_default().to_owned();
+    let path = |device: &str| match device.split_once(':') {
+        Some((path, _)) if !is_cdi_name(device) => path.to_owned(),
+        Some(_) | None => device.to_owned(),
+    };
     let current = labels.remove(DEVICES_LABEL).unwrap_or_default();
     let is_kept = |device: &&str| {
         !device.is_empty() && !removed.iter().chain(added).any(|other| path(other) == path(device))
