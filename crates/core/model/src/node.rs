@@ -36,6 +36,16 @@ impl Node {
         names.filter(|name| !name.is_empty()).map(str::to_owned).next().unwrap_or_else(|| self.id.to_string())
     }
 
+    /// Returns `true` if this is the entry of a host that left the cluster and joined it again as `other`: a newer node
+    /// with the same hostname and address.
+    pub fn has_rejoined_as(&self, other: &Self) -> bool {
+        let hostnames = self.description.as_ref().zip(other.description.as_ref());
+        self.meta.created_at < other.meta.created_at
+            && self.status.address.is_some()
+            && self.status.address == other.status.address
+            && hostnames.is_some_and(|(own, other)| own.hostname == other.hostname)
+    }
+
     /// Returns `true` if the node has reported a volume with this name.
     pub fn has_volume(&self, name: &str) -> bool {
         self.description.as_ref().is_some_and(|description| {
@@ -192,6 +202,17 @@ pub struct Platform {
     pub architecture: String,
     /// Empty means any.
     pub os: String,
+}
+
+impl Platform {
+    /// Returns the name that images use for an architecture, which the kernel may name differently.
+    pub fn canonical_architecture(name: &str) -> String {
+        match name.to_ascii_lowercase().as_str() {
+            "x86_64" => "amd64".into(),
+            "aarch64" => "arm64".into(),
+            other => other.into(),
+        }
+    }
 }
 
 /// The container engine of a node.

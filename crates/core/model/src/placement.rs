@@ -54,6 +54,9 @@ impl Constraint {
     pub fn matches(&self, node: &Node) -> bool {
         let is_equal = match self.key.to_ascii_lowercase().as_str() {
             "node.ip" => has_address(node, &self.value),
+            "node.platform.arch" => node_attribute::attribute_value(&self.key, node).map(|value| {
+                Platform::canonical_architecture(&value) == Platform::canonical_architecture(&self.value)
+            }),
             _ => node_attribute::attribute_value(&self.key, node)
                 .map(|value| value.eq_ignore_ascii_case(&self.value)),
         };

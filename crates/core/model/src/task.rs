@@ -21,7 +21,7 @@ pub struct Task {
     pub spec_version: SpecVersion,
     /// The slot number, from 1, or from 0 in a job; 0 if the mode has no slots. Written by: `orchestrator`.
     pub slot: u32,
-    /// Written by: `orchestrator`.
+    /// Written by: `orchestrator`, and by `scheduler` when it preempts the task for its replacement.
     pub desired_state: TaskState,
     /// Absent until assigned. Written by: `scheduler`.
     pub node: Option<NodeId>,

@@ -50,6 +50,17 @@ pub fn differences(before: &View, after: &View) -> Vec<Difference> {
     found
 }
 
+/// Returns the differences of nodes, services, networks, secrets and configs. The cost does not depend on the number of
+/// tasks that were written.
+pub fn named_object_differences(before: &View, after: &View) -> Vec<Difference> {
+    let mut found = Vec::new();
+    collect(before.nodes.differences(&after.nodes), &mut found);
+    collect(before.services.differences(&after.services), &mut found);
+    collect(before.networks.differences(&after.networks), &mut found);
+    collect(before.secrets.differences(&after.secrets), &mut found);
+    found
+}
+
 fn collect<'a, V: 'a>(
     differences: impl IntoIterator<Item = RowDifference<'a, V>>,
     found: &mut Vec<Difference>,

@@ -31,7 +31,7 @@ mod wakeups;
 mod samples;
 
 pub use change::{Change, Conflict};
-pub use diff::{Difference, differences};
+pub use diff::{Difference, differences, named_object_differences};
 pub use draft::Draft;
 pub use env::Env;
 pub use object::{Key, Object};

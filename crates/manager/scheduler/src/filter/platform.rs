@@ -30,8 +30,9 @@ impl Filter for Platforms {
 
     fn explain(&self, _: &View, request: &SchedulingRequest, node: &Candidate) -> Reason {
         let Some(description) = &node.node.description else { return Reason::no_description() };
-        let format_platform =
-            |platform: &Platform| format!("{}/{}", platform.os, architecture(&platform.architecture));
+        let format_platform = |platform: &Platform| {
+            format!("{}/{}", platform.os, Platform::canonical_architecture(&platform.architecture))
+        };
         let requested: Vec<String> = request.platforms.iter().map(format_platform).collect();
         Reason::new(
             format!(
@@ -46,17 +47,10 @@ impl Filter for Platforms {
 
 fn is_compatible(requested: &Platform, available: &Platform) -> bool {
     let has_os = requested.os.is_empty() || requested.os.eq_ignore_ascii_case(&available.os);
-    let (requested, available) =
-        (architecture(&requested.architecture), architecture(&available.architecture));
+    let (requested, available) = (
+        Platform::canonical_architecture(&requested.architecture),
+        Platform::canonical_architecture(&available.architecture),
+    );
     // All amd64 processors run programs for 386, but not all arm64 processors those for arm.
     has_os && (requested.is_empty() || requested == available || (requested == "386" && available == "amd64"))
-}
-
-/// Returns the canonical name of an architecture.
-fn architecture(name: &str) -> String {
-    match name.to_ascii_lowercase().as_str() {
-        "x86_64" | "amd64" => "amd64".into(),
-        "aarch64" | "arm64" => "arm64".into(),
-        other => other.into(),
-    }
 }
