@@ -180,4 +180,8 @@ impl registry_server::Peers for OtherNodes {
             ContentSource::Registry | ContentSource::Missing => None,
         }
     }
+
+    async fn announce(&self) {
+        self.0.announce().await;
+    }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use identity::Tls;
-use image::{Digest, Inventory, Reference, TaggedImage};
+use image::{Digest, Inventory, TaggedImage};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_stream::StreamMap;
@@ -31,9 +31,20 @@ const REPORT_DELAY: Duration = Duration::from_millis(100);
 
 /// An operation of a request or query.
 pub(crate) enum Command {
-    Request { request: pb::ContentRequest, source: oneshot::Sender<SourceKind> },
-    End { id: u64, content: Option<Digest> },
-    FindImage { name: Reference, image: oneshot::Sender<Option<Digest>> },
+    Request {
+        request: pb::ContentRequest,
+        source: oneshot::Sender<SourceKind>,
+    },
+    End {
+        id: u64,
+        content: Option<Digest>,
+    },
+    FindImage {
+        name: String,
+        image: oneshot::Sender<Option<Digest>>,
+    },
+    /// Reports the content now, without [`REPORT_DELAY`].
+    ReportInventory,
 }
 
 /// The state of the session loop.
@@ -54,7 +65,7 @@ pub(crate) struct SessionLoop {
 #[derive(Default)]
 pub(crate) struct Requests {
     content: BTreeMap<u64, (pb::ContentRequest, oneshot::Sender<SourceKind>)>,
-    images: BTreeMap<u64, (Reference, oneshot::Sender<Option<Digest>>)>,
+    images: BTreeMap<u64, (String, oneshot::Sender<Option<Digest>>)>,
     last_query: u64,
 }
 
@@ -122,22 +133,30 @@ impl SessionLoop {
                         // The leader learns it from the command.
                         reported.digests.insert(*digest);
                     }
-                    send(&outbox, self.requests.start(command)).await?;
+                    match self.requests.start(command) {
+                        Some(report) => send(&outbox, report).await?,
+                        None => self.report_changes(&outbox, &mut reported).await?,
+                    }
                 }
                 Some(_) = tokio_stream::StreamExt::next(&mut changes) => {
                     report_at = report_at.or(Some(Instant::now() + REPORT_DELAY));
                 }
                 () = wait_until(report_at) => {
                     report_at = None;
-                    let current = provider::inventory(&self.providers);
-                    let change = difference(&reported, &current);
-                    if change != pb::ContentInventory::default() {
-                        send(&outbox, Report::Inventory(change)).await?;
-                    }
-                    reported = current;
+                    self.report_changes(&outbox, &mut reported).await?;
                 }
             }
         }
+    }
+
+    async fn report_changes(&self, outbox: &Outbox, reported: &mut Inventory) -> Result<(), Status> {
+        let current = provider::inventory(&self.providers);
+        let change = difference(reported, &current);
+        if change != pb::ContentInventory::default() {
+            send(outbox, Report::Inventory(change)).await?;
+        }
+        *reported = current;
+        Ok(())
     }
 
     fn handle(&mut self, notice: Notice) {
@@ -166,9 +185,10 @@ impl SessionLoop {
 }
 
 impl Requests {
-    /// Records a command, and returns its message.
-    fn start(&mut self, command: Command) -> Report {
-        match command {
+    /// Records a command, and returns its message; `None` stands for the inventory.
+    fn start(&mut self, command: Command) -> Option<Report> {
+        Some(match command {
+            Command::ReportInventory => return None,
             Command::Request { request, source } => {
                 self.content.insert(request.id, (request.clone(), source));
                 Report::Request(request)
@@ -179,11 +199,11 @@ impl Requests {
             }
             Command::FindImage { name, image } => {
                 self.last_query += 1;
-                let query = pb::ImageNameQuery { id: self.last_query, name: name.to_string() };
+                let query = pb::ImageNameQuery { id: self.last_query, name: name.clone() };
                 self.images.insert(query.id, (name, image));
                 Report::Query(query)
             }
-        }
+        })
     }
 
     /// Returns the messages of all unanswered requests.
@@ -191,8 +211,8 @@ impl Requests {
         self.content.retain(|_, (_, source)| !source.is_closed());
         self.images.retain(|_, (_, image)| !image.is_closed());
         let content = self.content.values().map(|(request, _)| Report::Request(request.clone()));
-        let query = |(id, (name, _)): (&u64, &(Reference, _))| {
-            Report::Query(pb::ImageNameQuery { id: *id, name: name.to_string() })
+        let query = |(id, (name, _)): (&u64, &(String, _))| {
+            Report::Query(pb::ImageNameQuery { id: *id, name: name.clone() })
         };
         content.chain(self.images.iter().map(query)).collect()
     }

@@ -24,6 +24,9 @@ pub trait Peers: Send + Sync {
     ///
     /// If the registry only needs to know that the content exists, it drops the stream without reading it.
     async fn fetch(&self, digest: Digest) -> Option<BlobContent>;
+
+    /// Waits until other nodes can fetch the content that this node has now.
+    async fn announce(&self);
 }
 
 /// The peers of a host without a cluster, which never have any content.
@@ -35,4 +38,6 @@ impl Peers for NoPeers {
     async fn fetch(&self, _digest: Digest) -> Option<BlobContent> {
         None
     }
+
+    async fn announce(&self) {}
 }

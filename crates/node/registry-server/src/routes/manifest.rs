@@ -114,6 +114,8 @@ async fn put(
         check_references(registry, repository, &manifest).await?;
     }
     registry.blobs.write(manifest).await?;
+    // Whoever sees the tag must find its content.
+    registry.peers.announce().await;
     registry.tags.put_manifest(repository, digest, record, tag.as_ref()).await?;
     let mut response = respond::created(repository, "manifests", digest);
     if let Some(subject) = subject {

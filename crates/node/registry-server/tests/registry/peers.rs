@@ -8,8 +8,9 @@ use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use image_reference::Digest;
 use registry_server::{BlobContent, ManifestRecord, Peers, Tags};
+use tokio::sync::Notify;
 
-use crate::support::{TestRegistry, content, image_of};
+use crate::support::{DEADLINE, TestRegistry, content, image_of};
 
 /// Other nodes with some blobs, which they send in small chunks.
 struct FakePeers(BTreeMap<Digest, Bytes>);
@@ -21,6 +22,44 @@ impl Peers for FakePeers {
         let chunks: Vec<_> = content.chunks(10_000).map(|chunk| Ok(Bytes::copy_from_slice(chunk))).collect();
         Some(BlobContent { size_bytes: content.len() as u64, stream: stream::iter(chunks).boxed() })
     }
+
+    async fn announce(&self) {}
+}
+
+/// A leader that hears of content when the test allows it.
+#[derive(Default)]
+struct SlowLeader {
+    is_asked: Notify,
+    may_answer: Notify,
+}
+
+#[async_trait]
+impl Peers for SlowLeader {
+    async fn fetch(&self, _digest: Digest) -> Option<BlobContent> {
+        None
+    }
+
+    async fn announce(&self) {
+        self.is_asked.notify_one();
+        self.may_answer.notified().await;
+    }
+}
+
+#[tokio::test]
+async fn tag_appears_only_after_other_nodes_can_find_its_content() {
+    let leader = Arc::new(SlowLeader::default());
+    let registry = TestRegistry::start_with_peers(leader.clone()).await;
+
+    let during_announcement = async {
+        tokio::time::timeout(DEADLINE, leader.is_asked.notified()).await.unwrap();
+        let state = (registry.blobs().len(), registry.get("/v2/shop/manifests/1").await.status);
+        leader.may_answer.notify_one();
+        state
+    };
+    let (_, state) = tokio::join!(registry.push_image("shop", "1", b"layer"), during_announcement);
+
+    assert_eq!(state, (3, 404));
+    assert_eq!(registry.get("/v2/shop/manifests/1").await.status, 200);
 }
 
 #[tokio::test]
