@@ -118,3 +118,30 @@ fn teardown_ends_what_outlives_the_daemon_and_keeps_the_data() {
     eventually(60, "the container runs again", || lab.docker("m1", "exec kept echo").into_result());
     eventually(60, "the service answers again", || lab.sh("m1", "curl -sf 127.0.0.1:8080").into_result());
 }
+
+#[test]
+fn clients_see_a_version_that_they_accept_and_an_id_that_outlives_the_daemon() {
+    let lab = start("identity");
+    let info = |field: &str| lab.docker("m1", &format!("info --format {{{{.{field}}}}}")).success();
+    let id = info("ID");
+
+    restart_with(&lab, "{}");
+
+    assert_eq!((id.len(), info("ID")), (36, id));
+    assert!(info("ServerVersion").starts_with("28.2.2+drover."));
+    assert_eq!(info("IndexServerAddress"), "https://index.docker.io/v1/");
+}
+
+#[test]
+fn plain_tcp_beyond_loopback_needs_a_confirmation() {
+    let lab = Lab::start_with("plaintcp", 1, 0, &["--no-init"]);
+    let dir = lab.host_dir("m1").display().to_string();
+    let validate = |flags: &str| {
+        let files = format!("--config-file {dir}/daemon.json --data-root {dir}/data");
+        lab.drover("m1", &format!("daemon --validate {files} {flags}"))
+    };
+
+    validate("--listen tcp://0.0.0.0:2375").fails_with(&["root privileges", "--tlsverify=false"]);
+    validate("--listen tcp://0.0.0.0:2375 --tlsverify=false").prints(&["configuration OK"]);
+    validate("--listen tcp://127.0.0.1:2375").prints(&["configuration OK"]);
+}

@@ -38,7 +38,7 @@ use crate::config::{Config, LOCK_FILE, Listen};
 use crate::engine::Engine;
 use crate::listeners::Listeners;
 use crate::registry::{self, NodeRegistry};
-use crate::{service_manager, tls_connections};
+use crate::{engine_id, service_manager, tls_connections, unauthenticated_api};
 
 /// Timeout for the lock of a directory that another daemon holds.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -64,6 +64,8 @@ pub async fn run(mut config: Config) -> anyhow::Result<()> {
     }
     create_data_root(&config)?;
     let _lock = lock_directory(&config.data_root, LOCK_FILE, "--data-root").await?;
+    unauthenticated_api::record(&config.api.unconfirmed_addresses, &config.data_root)?;
+    let engine_id = engine_id::read_or_create(&config.data_root);
     // The directory may be shared with other programs, so that its own mode is not changed.
     create_private_dirs(&config.exec_root, PRIVATE_RUN_DIRS)?;
     let mut terminate = signal(SignalKind::terminate()).context("listen for the stop signal")?;
@@ -80,7 +82,7 @@ pub async fn run(mut config: Config) -> anyhow::Result<()> {
         store_lock.is_ok().then(|| dataplane_handle(&config, SOCKET_STORE_SOCKET, 1)).transpose()?;
     let mut listeners = Listeners::open(&config.api, socket_store).await?;
     let (api_connections, connections_of_managers) = mpsc::channel(CONNECTIONS_CAPACITY);
-    let (engine, network, registry) = assemble(&config, api_connections).await?;
+    let (engine, network, registry) = assemble(&config, engine_id, api_connections).await?;
     let engine = Arc::new(engine);
     let (stop, stopped) = watch::channel(false);
     let mut serving = JoinSet::new();
@@ -247,6 +249,7 @@ pub async fn lock_directory(dir: &Path, name: &str, flag: &str) -> anyhow::Resul
 
 async fn assemble(
     config: &Config,
+    id: String,
     api_connections: mpsc::Sender<Tunnel>,
 ) -> anyhow::Result<(Engine, Network, Option<NodeRegistry>)> {
     let host = Host::detect(config.hostname.clone(), config.labels.clone(), config.generic_resources.clone());
@@ -309,6 +312,7 @@ async fn assemble(
     let data_root = config.data_root.display().to_string();
     let audit_log = Arc::new(AuditLog::new(config.data_root.join("audit.log")));
     let engine = Engine {
+        id,
         host,
         data_root,
         warnings: config.warnings.clone(),

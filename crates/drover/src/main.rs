@@ -5,6 +5,7 @@ mod config;
 mod daemon;
 mod docker_socket;
 mod engine;
+mod engine_id;
 mod lab_command;
 mod listeners;
 mod manual;
@@ -14,6 +15,7 @@ mod service_manager;
 mod socket_group;
 mod teardown;
 mod tls_connections;
+mod unauthenticated_api;
 mod whoami;
 
 use std::ffi::OsStr;

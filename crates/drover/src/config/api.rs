@@ -1,5 +1,6 @@
 //! Where the Engine API is served, and to whom.
 
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
@@ -7,6 +8,7 @@ use anyhow::{Context, bail};
 use super::file::Owner;
 use super::{ConfigFile, with_host};
 use crate::docker_socket::{self, Dockerd};
+use crate::unauthenticated_api;
 
 /// The socket at which clients look by default.
 pub const SOCKET_DEFAULT: &str = "/run/drover.sock";
@@ -20,8 +22,9 @@ pub struct ApiArgs {
     #[arg(long = "listen", value_name = "ADDRESS")]
     listen: Vec<String>,
     /// Serves tcp:// addresses over TLS, for clients with a certificate of --tlscacert, or else of the cluster.
-    #[arg(long)]
-    tlsverify: bool,
+    /// =false confirms plain TCP beyond localhost.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    tlsverify: Option<bool>,
     /// The CA of clients, who get full access.
     #[arg(long, value_name = "FILE")]
     tlscacert: Option<PathBuf>,
@@ -44,6 +47,8 @@ pub struct ApiArgs {
 pub struct ApiConfig {
     pub listen: Vec<Listen>,
     pub tls: Tls,
+    /// The addresses beyond loopback without TLS, unless that is confirmed.
+    pub unconfirmed_addresses: Vec<String>,
     /// The group of the Unix sockets, by name or number.
     pub group: Option<String>,
     /// Serves the socket of Docker too.
@@ -79,7 +84,9 @@ pub struct TlsFiles {
 
 impl ApiConfig {
     pub fn read(args: ApiArgs, file: &mut ConfigFile, dockerd: Dockerd) -> anyhow::Result<Self> {
-        let tls = read_tls(&args, file)?;
+        let chosen_tls = read_tls(&args, file)?;
+        let is_exposed = |address: &str| chosen_tls.is_none() && !is_loopback(address);
+        let tls = chosen_tls.clone().unwrap_or(Tls::Off);
         let port = if tls == Tls::Off { PORT_DEFAULT } else { TLS_PORT_DEFAULT };
         let is_of_file = args.listen.is_empty();
         let mut listen = file.parse_list("hosts", args.listen, |address| parse_listen(&address, port))?;
@@ -92,6 +99,13 @@ impl ApiConfig {
                 file.warn("hosts", "not used, since dockerd serves these addresses");
                 listen.clear();
             }
+            listen.retain(|address| match address {
+                Listen::Tcp(address) if is_exposed(address) => {
+                    file.warn("hosts", &unauthenticated_api::refusal(address));
+                    false
+                }
+                Listen::Tcp(_) | Listen::Unix(_) => true,
+            });
             listen.insert(0, default_socket.clone());
         }
         if listen.is_empty() {
@@ -103,43 +117,68 @@ impl ApiConfig {
             file.take::<String>("group")?;
             let docker_socket = file.value("docker-socket", args.docker_socket)? == Some(true);
             listen.extend(listen.is_empty().then_some(default_socket));
-            return Ok(Self { listen, tls, group: Some("0".to_owned()), docker_socket });
+            return Ok(Self {
+                listen,
+                tls,
+                unconfirmed_addresses: Vec::new(),
+                group: Some("0".to_owned()),
+                docker_socket,
+            });
         }
         let docker_socket = file.value("docker-socket", args.docker_socket)?.unwrap_or(true)
             && dockerd == Dockerd::Absent
             && listen.contains(&default_socket)
             && !listen.iter().any(is_docker_socket);
-        Ok(Self { listen, tls, group: file.value("group", args.group)?, docker_socket })
+        let unconfirmed_addresses = listen.iter().filter_map(|address| match address {
+            Listen::Tcp(address) => is_exposed(address).then(|| address.clone()),
+            Listen::Unix(_) => None,
+        });
+        let unconfirmed_addresses = unconfirmed_addresses.collect();
+        Ok(Self {
+            listen,
+            tls,
+            unconfirmed_addresses,
+            group: file.value("group", args.group)?,
+            docker_socket,
+        })
     }
 }
 
 /// As in Docker, TLS verifies clients unless `tlsverify` is `false`. Certificates alone enable it too: the flag for it
-/// may have been in the unit of dockerd.
-fn read_tls(args: &ApiArgs, file: &mut ConfigFile) -> anyhow::Result<Tls> {
+/// may have been in the unit of dockerd. Returns `None` if TLS is neither enabled nor disabled.
+fn read_tls(args: &ApiArgs, file: &mut ConfigFile) -> anyhow::Result<Option<Tls>> {
     let mut path = |key, flag: &Option<PathBuf>| {
         anyhow::Ok(file.value(key, flag.clone())?.filter(|path| !path.as_os_str().is_empty()))
     };
     let (client_ca, certificate, key) =
         (path("tlscacert", &args.tlscacert)?, path("tlscert", &args.tlscert)?, path("tlskey", &args.tlskey)?);
     let has_files = client_ca.is_some() || certificate.is_some() || key.is_some();
-    let verify = file.value("tlsverify", args.tlsverify.then_some(true))?;
-    if !file.take("tls")?.unwrap_or(has_files) && verify != Some(true) {
-        return Ok(Tls::Off);
+    let verify = file.value("tlsverify", args.tlsverify)?;
+    let tls: Option<bool> = file.take("tls")?;
+    if !tls.unwrap_or(has_files) && verify != Some(true) {
+        return Ok(tls.or(verify).map(|_| Tls::Off));
     }
     if !has_files {
-        return Ok(Tls::Cluster);
+        return Ok(Some(Tls::Cluster));
     }
     let missing = |key: &str| {
         format!("{}: missing; set it to a PEM file, or remove the other tls keys", file.locate(key))
     };
-    Ok(Tls::Files(TlsFiles {
+    Ok(Some(Tls::Files(TlsFiles {
         certificate: certificate.with_context(|| missing("tlscert"))?,
         key: key.with_context(|| missing("tlskey"))?,
         client_ca: match verify {
             Some(false) => None,
             Some(true) | None => Some(client_ca.with_context(|| missing("tlscacert"))?),
         },
-    }))
+    })))
+}
+
+/// Returns `true` if only this host can reach `HOST:PORT`.
+fn is_loopback(address: &str) -> bool {
+    let by_name =
+        |_| address.rsplit_once(':').is_some_and(|(host, _)| host.eq_ignore_ascii_case("localhost"));
+    address.parse::<SocketAddr>().map_or_else(by_name, |address| address.ip().to_canonical().is_loopback())
 }
 
 /// Parses an address in the forms of dockerd.
@@ -236,6 +275,22 @@ mod tests {
         assert_eq!(tls(&format!(r#"{server}, "tls": true, "tlsverify": false"#)), files(None));
         assert!(tls(&format!(r#"{server}, "tls": true"#)).unwrap_err().contains(r#""tlscacert": missing"#));
         assert!(tls(r#""tlscacert": "a""#).unwrap_err().contains(r#""tlscert": missing"#));
+    }
+
+    #[test]
+    fn plain_tcp_beyond_loopback_needs_a_confirmation() {
+        let hosts =
+            r#""hosts": ["tcp://localhost", "tcp://127.0.0.2", "tcp://[::1]", "tcp://:1", "tcp://m1:2"]"#;
+        let api = |keys: &str, owner| read(&format!("{{{hosts}{keys}}}"), owner, Dockerd::Absent).unwrap();
+
+        assert_eq!(api("", Owner::Drover).unconfirmed_addresses, ["0.0.0.0:1", "m1:2"]);
+        for keys in [r#", "tls": false"#, r#", "tlsverify": false"#, r#", "tlsverify": true"#] {
+            assert_eq!(api(keys, Owner::Drover).unconfirmed_addresses, [""; 0], "{keys}");
+            assert_eq!(api(keys, Owner::Docker).listen.len(), 6, "{keys}");
+        }
+        // Docker's file never prevents the start.
+        let of_docker = api("", Owner::Docker);
+        assert_eq!((of_docker.listen.len(), of_docker.unconfirmed_addresses.len()), (4, 0));
     }
 
     #[test]

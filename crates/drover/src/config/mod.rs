@@ -131,12 +131,14 @@ impl Config {
         let labels = file.parse_list("labels", args.labels, |label| parse_key_value(&label))?;
         let registry_port = file.value("registry-port", args.registry_port)?.unwrap_or(REGISTRY_PORT_DEFAULT);
         let registries = RegistryConfig::read(args.registries, &mut file)?;
+        let api = ApiConfig::read(args.api, &mut file, dockerd)?;
+        crate::unauthenticated_api::check(&api.unconfirmed_addresses, &data_root)?;
         Ok(Self {
             file: source.map(|(path, _)| path),
             data_root,
             data_root_target,
             exec_root,
-            api: ApiConfig::read(args.api, &mut file, dockerd)?,
+            api,
             hostname: file.value("hostname", args.hostname)?,
             labels: labels.into_iter().collect(),
             generic_resources: resources.unwrap_or_default(),

@@ -29,6 +29,7 @@ use crate::audit::AuditLog;
 
 /// The operations of this host, for the Engine API.
 pub struct Engine {
+    pub id: String,
     pub host: Host,
     /// The data directory, as shown by `docker info`.
     pub data_root: String,

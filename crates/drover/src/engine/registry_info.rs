@@ -4,6 +4,8 @@ use engine_json as json;
 use image::{InsecureRegistry, RegistryConfig};
 use serde_json::json;
 
+/// The key under which clients store the credentials for Docker Hub.
+const DOCKER_HUB: &str = "https://index.docker.io/v1/";
 /// The networks whose registries may always use plain HTTP.
 const LOOPBACK: [&str; 2] = ["::1/128", "127.0.0.0/8"];
 
@@ -29,6 +31,7 @@ pub(super) fn describe(config: &RegistryConfig) -> json::Info {
     }
     let proxies = &config.proxies;
     json::Info {
+        index_server_address: DOCKER_HUB.to_owned(),
         registry_config: registries,
         http_proxy: proxies.http.as_ref().map(ToString::to_string).unwrap_or_default(),
         https_proxy: proxies.https.as_ref().map(ToString::to_string).unwrap_or_default(),

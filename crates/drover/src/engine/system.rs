@@ -13,29 +13,36 @@ use task_runtime::host::VERSION;
 
 /// The name of the only runtime.
 const RUNTIME: &str = "drover";
+/// The release of Docker with the same API version. Clients compare the version of the server with Docker's.
+const DOCKER_VERSION: &str = "28.2.2";
 
 #[async_trait]
 impl System for Engine {
     fn version(&self) -> json::Version {
         let api = (json::ApiVersion::CURRENT.to_string(), json::ApiVersion::MIN.to_string());
+        let build_time = build_time().unwrap_or_default();
         // Docker's client reads the server's version from these details, not from the fields beside them.
         let details = [
             ("ApiVersion", api.0.as_str()),
             ("MinAPIVersion", api.1.as_str()),
+            ("BuildTime", build_time.as_str()),
             ("Os", "linux"),
             ("Arch", architecture()),
             ("KernelVersion", self.host.kernel.as_str()),
             ("Experimental", "false"),
         ];
-        let own = json::Component {
+        let engine = json::Component {
             name: "Engine".into(),
-            version: VERSION.into(),
+            version: server_version(),
             details: details.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
         };
+        let own =
+            json::Component { name: "Drover".into(), version: VERSION.into(), ..json::Component::default() };
         json::Version {
             platform: json::PlatformName { name: format!("Drover {VERSION}") },
-            components: vec![own],
-            version: VERSION.into(),
+            components: vec![engine, own],
+            version: server_version(),
+            build_time,
             api_version: api.0,
             min_api_version: api.1,
             os: "linux".into(),
@@ -55,7 +62,7 @@ impl System for Engine {
         let warnings: Vec<_> = self.warnings.iter().map(|warning| format!("WARNING: {warning}")).collect();
         let runtime = self.engine.containers().options();
         json::Info {
-            id: self.host.hostname.clone(),
+            id: self.id.clone(),
             containers: containers.len() as u64,
             containers_running: running,
             containers_paused: paused,
@@ -95,7 +102,7 @@ impl System for Engine {
             docker_root_dir: self.data_root.clone(),
             name: self.host.hostname.clone(),
             labels: self.host.labels.iter().map(|(key, value)| format!("{key}={value}")).collect(),
-            server_version: VERSION.into(),
+            server_version: server_version(),
             // Containers are run by this binary; there is no other runtime.
             runtimes: [(RUNTIME.to_owned(), json::Runtime { path: RUNTIME.into() })].into(),
             default_runtime: RUNTIME.into(),
@@ -131,6 +138,17 @@ impl System for Engine {
     async fn login(&self, auth: json::RegistryAuth) -> Result<json::LoginResponse, ApiError> {
         self.log_in(&auth).await
     }
+}
+
+/// Returns Docker's version with Drover's as build metadata, which comparisons of versions ignore.
+fn server_version() -> String {
+    format!("{DOCKER_VERSION}+drover.{VERSION}")
+}
+
+/// Returns the modification time of this program, which packages preserve. A time in the binary would make builds
+/// differ.
+fn build_time() -> Option<String> {
+    Some(json::Time::from(std::fs::metadata("/proc/self/exe").ok()?.modified().ok()?).to_string())
 }
 
 /// Returns the CPU architecture by Go's name for it, as Docker prints it.
