@@ -6,6 +6,7 @@
 //! * `audit` records changes.
 //! * `deploy_scope` and `read_only` limit what users of a role may do. Each route declares its role.
 //! * `forward` sends requests for containers of other nodes to these.
+//! * `ignored_input` reports fields and parameters that have no effect.
 //! * `routes` has one file per kind of object; `hijack` upgrades connections to raw streams.
 //!
 //! It makes no decisions, and has no state of its own.
@@ -17,6 +18,8 @@ mod deploy_scope;
 mod error;
 mod forward;
 mod hijack;
+mod ignored_input;
+mod json_array;
 mod name_pattern;
 mod read_only;
 mod request;

@@ -9,6 +9,7 @@ use model::UserRole;
 use serde_json::Value;
 
 use crate::error::{ApiError, Status};
+use crate::json_array::{self, StreamedArray};
 
 const MASK: &str = "***";
 /// The ends of paths whose responses are endless. They contain no secrets.
@@ -32,22 +33,27 @@ pub(crate) fn check(method: &Method, path: &str, role: UserRole) -> Result<(), A
 pub(crate) async fn mask_response(
     path: &str,
     response: Response,
-    is_visible: impl Fn(&Labels) -> bool,
+    is_visible: impl Fn(&Labels) -> bool + Send + 'static,
 ) -> Response {
     let content_type = response.headers().get(header::CONTENT_TYPE);
     let is_json = content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/json"));
     if !is_json || STREAMS.iter().any(|end| path.ends_with(end)) {
         return response;
     }
+    let mask_object = move |object: &mut Value| {
+        if !is_visible(&labels_of(object)) {
+            mask(object);
+        }
+    };
+    if response.extensions().get::<StreamedArray>().is_some() {
+        return response.map(|body| json_array::map(body, mask_object));
+    }
     let (mut parts, body) = response.into_parts();
     let masked = body.collect().await.map_err(|error| error.to_string()).and_then(|body| {
         let mut value = serde_json::from_slice(&body.to_bytes()).map_err(|error| error.to_string())?;
         match &mut value {
-            Value::Array(objects) => {
-                objects.iter_mut().filter(|object| !is_visible(&labels_of(object))).for_each(mask);
-            }
-            object if is_visible(&labels_of(object)) => {}
-            object => mask(object),
+            Value::Array(objects) => objects.iter_mut().for_each(mask_object),
+            object => mask_object(object),
         }
         serde_json::to_vec(&value).map_err(|error| error.to_string())
     });
@@ -123,15 +129,17 @@ mod tests {
     #[tokio::test]
     async fn own_objects_are_not_masked() {
         let service = |stack: &str| json!({ "Spec": { "Labels": { "stack": stack }, "Env": ["A=b"] } });
-        let response = respond::ok(&json!([service("own"), service("other")]));
-
-        let is_visible = |labels: &Labels| labels.get("stack").is_some_and(|stack| stack == "own");
-        let masked = mask_response("/services", response, is_visible).await;
-
-        let body = masked.into_body().collect().await.unwrap().to_bytes();
-        let mut expected = json!([service("own"), service("other")]);
+        let services = [service("own"), service("other")];
+        let mut expected = json!(services);
         expected[1]["Spec"]["Env"] = json!(["A=***"]);
-        assert_eq!(serde_json::from_slice::<Value>(&body).unwrap(), expected);
+
+        for response in [respond::ok(&services), json_array::respond(services.into_iter())] {
+            let is_visible = |labels: &Labels| labels.get("stack").is_some_and(|stack| stack == "own");
+            let masked = mask_response("/services", response, is_visible).await;
+
+            let body = masked.into_body().collect().await.unwrap().to_bytes();
+            assert_eq!(serde_json::from_slice::<Value>(&body).unwrap(), expected);
+        }
     }
 
     #[test]

@@ -14,12 +14,12 @@ use futures_util::{StreamExt, stream};
 use http::request::Parts;
 use http::{HeaderMap, Uri, header};
 use http_body_util::{BodyExt, Limited};
-use serde::de::DeserializeOwned;
 use tokio::runtime::Handle;
 
 use crate::backend::{Backend, ByteStream, ContainerEngine, LocalState};
 use crate::error::{ApiError, Status};
 use crate::forward::NodeClient;
+use crate::ignored_input::{IgnoredInput, RequestBody};
 use crate::shared_body::DRAIN_TIMEOUT;
 
 /// Limit of a JSON body. A service's spec fits a log entry of 1 MiB; twice that leaves room for white space.
@@ -88,15 +88,19 @@ impl<S: Send + Sync> FromRequestParts<S> for Name {
     }
 }
 
-/// The query parameters.
+/// The query parameters. Those that a handler does not read are reported as ignored.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Query(BTreeMap<String, Vec<String>>);
+pub(crate) struct Query {
+    values: BTreeMap<String, Vec<String>>,
+    ignored: IgnoredInput,
+}
 
 impl<S: Send + Sync> FromRequestParts<S> for Query {
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ApiError> {
-        Self::from_uri(&parts.uri)
+        let ignored = parts.extensions.get::<IgnoredInput>().cloned().unwrap_or_default();
+        Ok(Self { ignored, ..Self::from_uri(&parts.uri)? })
     }
 }
 
@@ -106,7 +110,7 @@ impl Query {
             .map_err(|error| ApiError::bad_request(format!("invalid query: {error}")))?;
         let mut query = Self::default();
         for (name, value) in pairs.0 {
-            query.0.entry(name).or_default().push(value);
+            query.values.entry(name).or_default().push(value);
         }
         Ok(query)
     }
@@ -118,7 +122,13 @@ impl Query {
 
     /// Returns all values of a parameter.
     pub fn all(&self, name: &str) -> &[String] {
-        self.0.get(name).map_or(&[], Vec::as_slice)
+        self.ignored.mark_read(name);
+        self.values.get(name).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the names of all parameters.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.values.keys().map(String::as_str)
     }
 
     /// Returns a parameter as a number; `None` if it is absent.
@@ -179,19 +189,41 @@ impl Query {
 /// A JSON body.
 pub(crate) struct Json<T>(pub T);
 
-impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for Json<T> {
+impl<T: RequestBody, S: Send + Sync> FromRequest<S> for Json<T> {
     type Rejection = ApiError;
 
     async fn from_request(request: Request<Body>, _: &S) -> Result<Self, ApiError> {
-        let content_type = content_type(request.headers());
-        let bytes = read_json_body(request.into_body()).await?;
-        if !bytes.is_empty() && !is_json(&content_type) {
-            return Err(ApiError::bad_request(format!(
-                "unsupported Content-Type header ({content_type}): must be 'application/json'"
-            )));
-        }
-        Ok(Self(engine_json::decode(&bytes)?))
+        let (parts, body) = request.into_parts();
+        decode_body(&parts, &read_json_body(body).await?).map(Self)
     }
+}
+
+/// A JSON body that may be empty, which stands for the default.
+pub(crate) struct OptionalJson<T>(pub T);
+
+impl<T: RequestBody + Default, S: Send + Sync> FromRequest<S> for OptionalJson<T> {
+    type Rejection = ApiError;
+
+    async fn from_request(request: Request<Body>, _: &S) -> Result<Self, ApiError> {
+        let (parts, body) = request.into_parts();
+        let bytes = read_json_body(body).await?;
+        if bytes.is_empty() { Ok(Self(T::default())) } else { decode_body(&parts, &bytes).map(Self) }
+    }
+}
+
+fn decode_body<T: RequestBody>(parts: &Parts, bytes: &[u8]) -> Result<T, ApiError> {
+    let content_type = content_type(&parts.headers);
+    if !bytes.is_empty() && !is_json(&content_type) {
+        return Err(ApiError::bad_request(format!(
+            "unsupported Content-Type header ({content_type}): must be 'application/json'"
+        )));
+    }
+    let body = engine_json::decode(bytes)?;
+    if let Some(ignored) = parts.extensions.get::<IgnoredInput>() {
+        let version = parts.extensions.get::<Version>().map_or(ApiVersion::CURRENT, |version| version.0);
+        ignored.check_body(&body, bytes, version)?;
+    }
+    Ok(body)
 }
 
 /// Reads a body of limited size.

@@ -74,6 +74,13 @@ pub(crate) fn progress(records: impl Stream<Item = Progress> + Send + 'static) -
     stream("application/json", records.map(|record| record.to_line().into()))
 }
 
+/// Adds a `Warning` header (RFC 7234).
+pub(crate) fn add_warning(response: &mut Response, warning: &str) {
+    if let Ok(value) = header::HeaderValue::try_from(format!("299 drover {warning:?}")) {
+        response.headers_mut().append(header::WARNING, value);
+    }
+}
+
 pub(crate) fn typed(status: StatusCode, content_type: &'static str, body: Body) -> Response {
     let mut response = Response::new(body);
     *response.status_mut() = status;

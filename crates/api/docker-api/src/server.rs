@@ -162,7 +162,9 @@ impl Api {
         Ok(match user.role {
             UserRole::Admin => response,
             UserRole::Deploy => {
-                let is_visible = |labels: &_| is_about_objects(&path) && scope.includes(labels);
+                let (view, has_labels) = (view.clone(), is_about_objects(&path));
+                let is_visible =
+                    move |labels: &_| has_labels && DeployScope { view: &view, user: &user }.includes(labels);
                 read_only::mask_response(&path, response, is_visible).await
             }
             UserRole::View => read_only::mask_response(&path, response, |_| false).await,

@@ -1,5 +1,6 @@
 //! Images made from containers (`docker commit`, steps of builds).
 
+use container_config::spec::merge_image_config;
 use container_json::Config;
 use image::{HistoryEntry, Image, ImageConfig, ImageContent, LayerTransfer, PinnedLayer, Reference};
 
@@ -11,6 +12,8 @@ use engine_json::Time;
 #[derive(Debug, Clone, Default)]
 pub struct CommitOptions {
     pub name: Option<Reference>,
+    /// Settings that replace those of the container, as its settings replace those of its image.
+    pub config: Config,
     pub author: String,
     pub comment: String,
     /// Dockerfile instructions that change the configuration.
@@ -31,6 +34,12 @@ impl Engine {
         let record = entry.record().clone();
         let parent = self.find_image(&record.image_id)?;
         let mut config = image_config(&record.config);
+        if options.config != Config::default() {
+            let on_build =
+                if options.config.on_build.is_empty() { &config.on_build } else { &options.config.on_build };
+            let changed = Config { on_build: on_build.clone(), ..options.config };
+            config = image_config(&merge_image_config(changed, &config)?);
+        }
         config.apply_changes(&options.changes).map_err(|error| Error::invalid(error.to_string()))?;
 
         let is_paused_here = options.pause

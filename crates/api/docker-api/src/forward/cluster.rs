@@ -10,7 +10,7 @@ use engine_json::Event;
 use futures_util::future::join_all;
 use futures_util::stream::{self, BoxStream, StreamExt};
 use http::response::Parts;
-use http::{HeaderValue, Method, Uri, header};
+use http::{Method, Uri};
 use http_body_util::BodyExt;
 use model::{Node, NodeId, NodeState};
 use serde_json::Value;
@@ -100,9 +100,7 @@ impl Forwarder {
             }
         };
         for warning in warnings {
-            if let Ok(value) = HeaderValue::try_from(format!("299 drover {warning:?}")) {
-                response.headers_mut().append(header::WARNING, value);
-            }
+            respond::add_warning(&mut response, &warning);
         }
         response
     }

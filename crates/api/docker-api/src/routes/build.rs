@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 
 use super::route_roles::Routes;
 use crate::error::ApiError;
-use crate::request::{App, Query, RouteResult, body_stream};
+use crate::request::{App, OptionalJson, Query, RouteResult, body_stream};
 use crate::respond;
 
 /// The header with the credentials of all registries.
@@ -125,8 +125,11 @@ async fn prune(State(app): State<App>, query: Query) -> RouteResult {
     Ok(respond::ok(&app.backend.prune_build_cache(filters).await?))
 }
 
-/// The body with a configuration is ignored, as clients send that of the container or none.
-async fn commit(State(app): State<App>, query: Query) -> RouteResult {
+async fn commit(
+    State(app): State<App>,
+    query: Query,
+    OptionalJson(config): OptionalJson<container_json::Config>,
+) -> RouteResult {
     let name = match (query.text("repo"), query.text("tag")) {
         ("", _) => None,
         (repository, "") => Some(parse::<Reference>(repository)?),
@@ -134,6 +137,7 @@ async fn commit(State(app): State<App>, query: Query) -> RouteResult {
     };
     let options = CommitOptions {
         name,
+        config,
         author: query.text("author").to_owned(),
         comment: query.text("comment").to_owned(),
         changes: query.all("changes").iter().flat_map(|changes| changes.lines()).map(str::to_owned).collect(),

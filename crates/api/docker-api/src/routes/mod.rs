@@ -36,9 +36,10 @@ mod volume_move;
 mod watch;
 mod web_ui;
 
-use axum::Router;
+use axum::{Router, middleware};
 
 use crate::error::ApiError;
+use crate::ignored_input;
 use crate::request::App;
 
 pub(crate) use route_roles::RouteRoles;
@@ -50,7 +51,7 @@ pub(crate) use web_ui::ClientRole;
 pub(crate) fn router(app: App) -> (Router, RouteRoles) {
     let (router, roles) = all().into_parts();
     let router = router.fallback(unsupported::unknown).method_not_allowed_fallback(unsupported::unknown);
-    (router.with_state(app), roles)
+    (router.layer(middleware::from_fn(ignored_input::report)).with_state(app), roles)
 }
 
 fn all() -> Routes {

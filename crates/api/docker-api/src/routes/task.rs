@@ -1,6 +1,7 @@
 //! Routes for tasks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use axum::extract::State;
 use control::find;
@@ -11,7 +12,7 @@ use store::View;
 use super::route_roles::Routes;
 use crate::error::ApiError;
 use crate::request::{App, Name, Query, RouteResult};
-use crate::respond;
+use crate::{json_array, respond};
 
 pub(super) fn routes() -> Routes {
     Routes::default().get(UserRole::View, "/tasks", list).get(UserRole::View, "/tasks/{id}", inspect)
@@ -31,13 +32,20 @@ async fn list(State(app): State<App>, query: Query) -> RouteResult {
     ])?;
     let filter = TaskFilter::read(&view, &filters)?;
     let wait_reasons = explanation::waiting_services(&view, json::Time::now().into());
-    let tasks: Vec<json::Task> = view
-        .tasks()
-        .filter_map(|task| Some((task, view.spec(task.spec_id())?)))
-        .filter(|(task, spec)| filter.matches(&view, task, spec))
-        .map(|(task, spec)| task_json(&view, task, spec, &wait_reasons))
-        .collect();
-    Ok(respond::ok(&tasks))
+    let is_match =
+        |task: &&Arc<Task>| view.spec(task.spec_id()).is_some_and(|spec| filter.matches(&view, task, spec));
+    let tasks: Vec<Arc<Task>> = match filter.service_ids(&view) {
+        Some(ids) => {
+            let of_services = ids.into_iter().flat_map(|id| view.tasks_of_service(id));
+            let mut tasks: Vec<_> = of_services.filter(is_match).cloned().collect();
+            tasks.sort_unstable_by_key(|task| task.id);
+            tasks
+        }
+        None => view.tasks().filter(is_match).cloned().collect(),
+    };
+    let to_json =
+        move |task: Arc<Task>| Some(task_json(&view, &task, view.spec(task.spec_id())?, &wait_reasons));
+    Ok(json_array::respond(tasks.into_iter().filter_map(to_json)))
 }
 
 async fn inspect(State(app): State<App>, Name(id): Name) -> RouteResult {
@@ -96,6 +104,12 @@ impl<'a> TaskFilter<'a> {
             nodes: filters.has("node").then(|| filters.values("node").iter().map(node).collect()),
             up_to_date: filters.flag("_up-to-date")?,
         })
+    }
+
+    /// Returns the services if the filter names existing ones only, so that their index can be used.
+    fn service_ids(&self, view: &View) -> Option<BTreeSet<ServiceId>> {
+        let existing = |id: &String| Some(view.service(id.parse().ok()?)?.id);
+        self.services.as_ref()?.iter().map(existing).collect()
     }
 
     fn matches(&self, view: &View, task: &Task, spec: &Spec) -> bool {

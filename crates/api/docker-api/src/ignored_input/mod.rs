@@ -1,0 +1,133 @@
+//! Warnings about input that has no effect: fields of bodies and query parameters.
+//!
+//! Each becomes a `Warning` header. Those about fields are also added to the warnings in the body of the response, if
+//! it has any, since clients print these.
+//!
+//! * `rules` lists the fields of Docker's API that are ignored or refused, by the type of the request.
+//! * `fields` finds them in a body, and those that its type does not have.
+//! * Query parameters are ignored if the handler has not read them.
+
+mod fields;
+mod rules;
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use engine_json::ApiVersion;
+use http::header;
+use http_body_util::BodyExt;
+use serde_json::Value;
+
+use crate::error::{ApiError, Status};
+use crate::request::Query;
+use crate::respond;
+use fields::{Finding, WARNINGS_MAX, shorten};
+pub(crate) use rules::RequestBody;
+use rules::{Handling, WarningsField};
+
+/// The values with which clients send query parameters that the user has not set.
+const UNSET_VALUES: [&str; 7] = ["", "0", "false", "False", "null", "[]", "{}"];
+
+/// The input of one request that has had no effect so far.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct IgnoredInput(Arc<Mutex<State>>);
+
+#[derive(Debug, Default)]
+struct State {
+    unread_parameters: BTreeSet<String>,
+    fields: Vec<Finding>,
+    warnings_field: Option<WarningsField>,
+}
+
+impl IgnoredInput {
+    /// Records that a query parameter is used.
+    pub fn mark_read(&self, parameter: &str) {
+        self.lock().unread_parameters.remove(parameter);
+    }
+
+    /// Records the ignored fields of a body, which was decoded from `sent`. Fails for fields that are refused.
+    pub fn check_body<T: RequestBody>(
+        &self,
+        body: &T,
+        sent: &[u8],
+        version: ApiVersion,
+    ) -> Result<(), ApiError> {
+        let sent = serde_json::from_slice(sent).unwrap_or_default();
+        let findings = fields::find(body, &sent, version);
+        if let Some(Finding { path, reason, .. }) = findings.iter().find(|it| it.handling == Handling::Refuse)
+        {
+            return Err(ApiError::new(Status::NotImplemented, format!("{path} is not supported: {reason}")));
+        }
+        let mut state = self.lock();
+        state.fields = findings;
+        state.warnings_field = T::WARNINGS_FIELD;
+        Ok(())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Middleware that adds the warnings to a successful response.
+pub(crate) async fn report(mut request: Request, next: Next) -> Response {
+    let query = Query::from_uri(request.uri()).unwrap_or_default();
+    let set_parameters = query.names().filter(|name| !UNSET_VALUES.contains(&query.text(name)));
+    let input = IgnoredInput::default();
+    input.lock().unread_parameters = set_parameters.map(str::to_owned).collect();
+    request.extensions_mut().insert(input.clone());
+    let (method, uri) = (request.method().clone(), request.uri().clone());
+
+    let mut response = next.run(request).await;
+
+    if response.status().is_client_error() || response.status().is_server_error() {
+        return response;
+    }
+    let State { unread_parameters, fields, warnings_field } = std::mem::take(&mut *input.lock());
+    for name in unread_parameters.iter().take(WARNINGS_MAX) {
+        let reason = rules::parameter_reason(uri.path(), name);
+        respond::add_warning(&mut response, &format!("the parameter {} is ignored: {reason}", shorten(name)));
+    }
+    let mut for_user = Vec::new();
+    for Finding { path, handling, reason } in fields {
+        let warning = format!("{path} is ignored: {reason}");
+        respond::add_warning(&mut response, &warning);
+        if handling == Handling::Warn {
+            tracing::info!(%method, path = uri.path(), "{warning}");
+            for_user.push(warning);
+        }
+    }
+    match warnings_field {
+        Some(field) if !for_user.is_empty() => add_to_body(response, field, for_user).await,
+        Some(_) | None => response,
+    }
+}
+
+async fn add_to_body(response: Response, field: WarningsField, warnings: Vec<String>) -> Response {
+    let (mut parts, body) = response.into_parts();
+    let bytes = match body.collect().await {
+        Ok(body) => body.to_bytes(),
+        Err(error) => return ApiError::internal(format!("read the response: {error}")).into_response(),
+    };
+    let Ok(Value::Object(mut object)) = serde_json::from_slice(&bytes) else {
+        return Response::from_parts(parts, Body::from(bytes));
+    };
+    match field {
+        WarningsField::List => {
+            let existing = object.get("Warnings").and_then(Value::as_array).cloned().unwrap_or_default();
+            let all = existing.into_iter().chain(warnings.into_iter().map(Value::from));
+            object.insert("Warnings".to_owned(), all.collect());
+        }
+        WarningsField::Text => {
+            let existing = object.get("Warning").and_then(Value::as_str).filter(|text| !text.is_empty());
+            let all: Vec<_> = existing.map(str::to_owned).into_iter().chain(warnings).collect();
+            object.insert("Warning".to_owned(), all.join("\n").into());
+        }
+    }
+    parts.headers.remove(header::CONTENT_LENGTH);
+    Response::from_parts(parts, Body::from(format!("{}\n", Value::Object(object))))
+}

@@ -1,0 +1,244 @@
+//! The fields and query parameters of Docker's API that have no effect in Drover, with the reasons.
+//!
+//! All other fields take effect, or are refused where they are validated. `tests/request_fields` sends each.
+
+use container_json::{
+    Config, CreateBody, ExecBody, ExecStart, NetworkConnect, NetworkDisconnect, UpdateBody, VolumeBody,
+};
+use engine_json::{
+    ApiVersion, DryRunRequest, InitRequest, JoinRequest, NetworkCreate, NodeSpec, RegistryAuth, SecretSpec,
+    ServiceSpec, SwarmSpec, UnlockKey, UserCreate,
+};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+/// The type of a JSON body.
+pub(crate) trait RequestBody: Serialize + DeserializeOwned {
+    const RULES: &[&[Rule]] = &[];
+    /// The field of the response for warnings.
+    const WARNINGS_FIELD: Option<WarningsField> = None;
+
+    /// Returns all fields that were decoded.
+    fn to_json(&self) -> Value {
+        serde_json::to_value(self).unwrap_or_default()
+    }
+
+    /// Returns what is used of the body in an API version, if that may be less than all.
+    fn for_version(&self, _version: ApiVersion) -> Option<Self> {
+        None
+    }
+}
+
+/// A field without effect.
+#[derive(Debug)]
+pub(crate) struct Rule {
+    /// The end of its path. `*` stands for any key or index, and `$` for the root of the body.
+    pub field: &'static str,
+    pub handling: Handling,
+    pub reason: &'static str,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Handling {
+    /// Clients send the field on their own, so a warning would not help their users.
+    HeaderOnly,
+    Warn,
+    /// Without the field, the result would be another kind of object, or less isolated.
+    Refuse,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum WarningsField {
+    /// `Warnings`, a list.
+    List,
+    /// `Warning`, a text.
+    Text,
+}
+
+const fn header_only(field: &'static str, reason: &'static str) -> Rule {
+    Rule { field, handling: Handling::HeaderOnly, reason }
+}
+
+const fn warn(field: &'static str, reason: &'static str) -> Rule {
+    Rule { field, handling: Handling::Warn, reason }
+}
+
+const fn refuse(field: &'static str, reason: &'static str) -> Rule {
+    Rule { field, handling: Handling::Refuse, reason }
+}
+
+const WINDOWS: &str = "it applies to Windows only";
+const KERNEL_MEMORY: &str = "Linux has dropped this limit; Memory includes the memory of the kernel";
+const DISK_QUOTA: &str = "the root file system of a container has no size limit";
+const OUTPUT: &str = "the daemon sets it; choose addresses in IPAMConfig";
+const FIXED: &str = "it cannot be changed after a container was created";
+const NOT_OF_IMAGES: &str = "images do not have it";
+const CLUSTER_VOLUMES: &str = "a volume belongs to its host";
+
+const MOUNT: &[Rule] = &[
+    warn("Mounts.*.Consistency", "it applies to macOS only; mounts are always consistent"),
+    warn("Mounts.*.ClusterOptions", CLUSTER_VOLUMES),
+];
+
+/// The rules for resource limits, which are in this object.
+macro_rules! resources {
+    ($parent:literal) => {
+        &[
+            warn(concat!($parent, ".CpuCount"), WINDOWS),
+            warn(concat!($parent, ".CpuPercent"), WINDOWS),
+            warn(concat!($parent, ".IOMaximumIOps"), WINDOWS),
+            warn(concat!($parent, ".IOMaximumBandwidth"), WINDOWS),
+            warn(concat!($parent, ".KernelMemory"), KERNEL_MEMORY),
+            warn(concat!($parent, ".KernelMemoryTCP"), KERNEL_MEMORY),
+            warn(concat!($parent, ".DiskQuota"), DISK_QUOTA),
+        ]
+    };
+}
+
+/// The rules for the endpoint in this object. Tools that recreate a container send back what they have inspected.
+macro_rules! endpoint {
+    ($parent:literal) => {
+        &[
+            header_only(concat!($parent, ".EndpointID"), OUTPUT),
+            header_only(concat!($parent, ".Gateway"), OUTPUT),
+            header_only(concat!($parent, ".IPAddress"), OUTPUT),
+            header_only(concat!($parent, ".IPPrefixLen"), OUTPUT),
+            header_only(concat!($parent, ".IPv6Gateway"), OUTPUT),
+            header_only(concat!($parent, ".GlobalIPv6Address"), OUTPUT),
+            header_only(concat!($parent, ".GlobalIPv6PrefixLen"), OUTPUT),
+            header_only(concat!($parent, ".DNSNames"), "the daemon sets it; choose names in Aliases"),
+            header_only(concat!($parent, ".NetworkID"), "the network is named beside the endpoint"),
+        ]
+    };
+}
+
+impl RequestBody for CreateBody {
+    const RULES: &[&[Rule]] = &[
+        &[
+            header_only("$.ArgsEscaped", WINDOWS),
+            header_only("$.HostConfig.ContainerIDFile", "the client writes this file"),
+            refuse("$.HostConfig.Capabilities", "use CapAdd and CapDrop"),
+        ],
+        resources!("$.HostConfig"),
+        endpoint!("$.NetworkingConfig.EndpointsConfig.*"),
+        MOUNT,
+    ];
+    const WARNINGS_FIELD: Option<WarningsField> = Some(WarningsField::List);
+}
+
+impl RequestBody for UpdateBody {
+    const RULES: &[&[Rule]] = &[
+        &[
+            warn("$.CgroupParent", FIXED),
+            warn("$.Devices", FIXED),
+            warn("$.DeviceCgroupRules", FIXED),
+            warn("$.DeviceRequests", FIXED),
+            warn("$.Init", FIXED),
+            warn("$.MemorySwappiness", FIXED),
+            warn("$.OomKillDisable", FIXED),
+            warn("$.Ulimits", FIXED),
+        ],
+        resources!("$"),
+    ];
+    const WARNINGS_FIELD: Option<WarningsField> = Some(WarningsField::List);
+}
+
+/// The body of `POST /commit`. Clients send the inspected configuration of the container.
+impl RequestBody for Config {
+    const RULES: &[&[Rule]] = &[&[
+        header_only("$.Hostname", NOT_OF_IMAGES),
+        header_only("$.Domainname", NOT_OF_IMAGES),
+        header_only("$.AttachStdin", NOT_OF_IMAGES),
+        header_only("$.AttachStdout", NOT_OF_IMAGES),
+        header_only("$.AttachStderr", NOT_OF_IMAGES),
+        header_only("$.Tty", NOT_OF_IMAGES),
+        header_only("$.OpenStdin", NOT_OF_IMAGES),
+        header_only("$.StdinOnce", NOT_OF_IMAGES),
+        header_only("$.Image", NOT_OF_IMAGES),
+        header_only("$.NetworkDisabled", NOT_OF_IMAGES),
+        header_only("$.MacAddress", NOT_OF_IMAGES),
+        header_only("$.StopTimeout", NOT_OF_IMAGES),
+        header_only("$.ArgsEscaped", WINDOWS),
+    ]];
+}
+
+impl RequestBody for ExecBody {
+    const RULES: &[&[Rule]] = &[&[
+        header_only("$.Container", "the path names the container"),
+        header_only("$.Detach", "the request that starts the process decides it"),
+    ]];
+}
+
+impl RequestBody for VolumeBody {
+    const RULES: &[&[Rule]] = &[&[refuse("$.ClusterVolumeSpec", CLUSTER_VOLUMES)]];
+}
+
+impl RequestBody for NetworkCreate {
+    const RULES: &[&[Rule]] = &[&[
+        header_only("$.CheckDuplicate", "names of networks are always unique"),
+        warn("$.IPAM.Options", "the default IPAM driver has no options"),
+    ]];
+    const WARNINGS_FIELD: Option<WarningsField> = Some(WarningsField::Text);
+}
+
+impl RequestBody for NetworkConnect {
+    const RULES: &[&[Rule]] = &[endpoint!("$.EndpointConfig")];
+}
+
+impl RequestBody for ServiceSpec {
+    const RULES: &[&[Rule]] = &[
+        &[
+            warn("$.TaskTemplate.PluginSpec", "only services of containers can be run"),
+            warn("$.TaskTemplate.NetworkAttachmentSpec", "only services of containers can be run"),
+            warn("$.TaskTemplate.Resources.Limits.GenericResources", "these can only be reserved"),
+        ],
+        MOUNT,
+    ];
+    const WARNINGS_FIELD: Option<WarningsField> = Some(WarningsField::List);
+
+    /// Adds the legacy field for networks, which is never serialized.
+    fn to_json(&self) -> Value {
+        let mut json = serde_json::to_value(self).unwrap_or_default();
+        json["Networks"] = serde_json::to_value(&self.networks).unwrap_or_default();
+        json
+    }
+
+    fn for_version(&self, version: ApiVersion) -> Option<Self> {
+        (version < ApiVersion::CURRENT).then(|| {
+            let mut spec = self.clone();
+            engine_json::remove_newer_fields(&mut spec, version);
+            spec
+        })
+    }
+}
+
+impl RequestBody for SecretSpec {
+    const RULES: &[&[Rule]] = &[&[warn("$.Templating.Options", "the driver golang has no options")]];
+}
+
+impl RequestBody for RegistryAuth {
+    const RULES: &[&[Rule]] = &[&[
+        header_only("$.email", "registries no longer use it"),
+        header_only("$.auth", "username and password are used"),
+    ]];
+}
+
+impl RequestBody for DryRunRequest {}
+impl RequestBody for ExecStart {}
+impl RequestBody for InitRequest {}
+impl RequestBody for JoinRequest {}
+impl RequestBody for NetworkDisconnect {}
+impl RequestBody for NodeSpec {}
+impl RequestBody for SwarmSpec {}
+impl RequestBody for UnlockKey {}
+impl RequestBody for UserCreate {}
+
+/// Query parameters without effect: the end of the path, the name and the reason.
+const PARAMETERS: &[(&str, &str, &str)] = &[];
+
+/// Returns why a parameter that was not read has no effect.
+pub(super) fn parameter_reason(path: &str, name: &str) -> &'static str {
+    let listed = PARAMETERS.iter().find(|(end, parameter, _)| path.ends_with(end) && *parameter == name);
+    listed.map_or("this request does not use it", |(_, _, reason)| reason)
+}
