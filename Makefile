@@ -42,6 +42,7 @@ bench: root packages-bench ## Compare with Docker, HAProxy and nginx on this mac
 	@$(CARGO) xtask bench container
 	@$(CARGO) xtask bench build
 	@$(CARGO) xtask bench stack
+	@$(CARGO) xtask bench api
 	@$(CARGO) xtask bench net
 	@$(CARGO) xtask bench cluster
 	@$(CARGO) xtask bench distribution

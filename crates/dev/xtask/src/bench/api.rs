@@ -1,136 +1,209 @@
-//! Engine API requests of the benchmark, the same for Docker and for Drover.
+//! The Engine API under load, compared with dockerd: writes beside other disk I/O, many event streams, a long list.
 
+use std::fs::{self, File};
+use std::io::{BufRead, BufReader, Write};
+use std::os::unix::fs::FileExt;
 use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
-use serde_json::{Value, json};
+use anyhow::{Context, Result, ensure};
 
-use super::side::ADDRESS;
-use super::work_dir::IMAGE;
-use crate::http::{Body, Connection};
+use super::container::runs::median;
+use super::memory::{peak_rss, process_memory, reset_peak_rss};
+use super::scaling::{measure_creates, percentiles};
+use super::side::Side;
+use super::{CommonArguments, Environment, drover, swarm};
 
-/// The newest API version that Docker 20.10 supports.
-const API_VERSION: &str = "/v1.41";
-
-/// A client of one side's Engine API, over one keep-alive connection.
-pub struct EngineClient {
-    socket: PathBuf,
-    connection: Option<Connection<UnixStream>>,
+/// The scale of the benchmark.
+#[derive(Debug, clap::Args)]
+pub struct Arguments {
+    /// How many services without replicas to create in each round
+    #[arg(long, default_value_t = 200)]
+    creates: usize,
+    /// Number of concurrent event streams; the limit of open files must be higher
+    #[arg(long, default_value_t = 5000)]
+    streams: usize,
+    /// Number of tasks in the list, which fit no node
+    #[arg(long, default_value_t = 100_000)]
+    tasks: usize,
+    /// Number of rounds; medians are printed
+    #[arg(long, default_value_t = 5)]
+    rounds: usize,
+    #[command(flatten)]
+    pub setting: CommonArguments,
 }
 
-/// A service with the version that its next update has to name.
-pub struct Service {
-    pub id: String,
-    version: u64,
-    spec: Value,
+/// The concurrent disk I/O overwrites a file of this many blocks, and syncs each.
+const IO_BLOCKS: u64 = 64;
+const IO_BLOCK_BYTES: usize = 4 << 20;
+const TIMEOUT: Duration = Duration::from_secs(600);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A line of the table.
+struct Measurement {
+    label: String,
+    unit: &'static str,
+    value: f64,
 }
 
-impl EngineClient {
-    /// Creates a client of a socket. It connects on first use.
-    pub fn new(socket: PathBuf) -> Self {
-        Self { socket, connection: None }
+impl Measurement {
+    fn time(label: String, time: Duration) -> Self {
+        Self { label, unit: "ms", value: time.as_secs_f64() * 1e3 }
     }
 
-    /// Checks that the daemon responds.
-    pub fn ping(&mut self) -> Result<()> {
-        self.request("GET", "/_ping", &Body::Empty).map(drop)
+    fn memory(label: String, bytes: u64) -> Self {
+        Self { label, unit: "MiB", value: bytes as f64 / f64::from(1 << 20) }
     }
+}
 
-    /// Initializes a cluster of one node.
-    pub fn init(&mut self) -> Result<()> {
-        let address = format!("{ADDRESS}:2377");
-        let body = json!({ "ListenAddr": address, "AdvertiseAddr": ADDRESS, "Spec": {} });
-        self.request("POST", "/swarm/init", &Body::Json(&body.to_string())).map(drop)
+pub fn run(arguments: &Arguments, environment: &Environment<'_>) -> Result<()> {
+    let Environment { work_dir, drover, is_drover_only } = environment;
+    let image = work_dir.image(drover)?;
+    let measure = |side| measure(side, &image, arguments, &work_dir.path().join("io"));
+    let of_swarm = match is_drover_only {
+        true => Vec::new(),
+        false => measure(swarm::start(work_dir)?).context("measure Docker Swarm")?,
+    };
+    let of_drover = measure(drover::start(work_dir, drover)?).context("measure Drover")?;
+
+    println!("\n{:<52} {:>14} {:>14} {:>8}", "", "Docker Swarm", "Drover", "ratio");
+    for (row, Measurement { label, unit, value }) in of_drover.iter().enumerate() {
+        let (other, ratio) = of_swarm.get(row).map_or_else(
+            || ("(not run)".to_owned(), String::new()),
+            |other| (format!("{:.2} {unit}", other.value), format!("{:.1}×", other.value / value)),
+        );
+        println!("{label:<52} {other:>14} {:>14} {ratio:>8}", format!("{value:.2} {unit}"));
     }
+    println!("\nratio: how many times faster or smaller Drover is; medians of {} rounds.", arguments.rounds);
+    Ok(())
+}
 
-    /// Loads an archive written by `docker save`.
-    pub fn load(&mut self, archive: &[u8]) -> Result<()> {
-        self.request("POST", "/images/load?quiet=1", &Body::Tar(archive)).map(drop)
+/// Measures one side, and stops it.
+fn measure(
+    mut side: Side,
+    archive: &[u8],
+    arguments: &Arguments,
+    io_file: &Path,
+) -> Result<Vec<Measurement>> {
+    eprintln!("measuring {} …", side.config.title);
+    side.api.init().context("initialize a cluster")?;
+    side.api.load(archive).context("load the image")?;
+    let image = side.api.image_id()?;
+    let mut rows = Vec::new();
+    rows.extend(creates(&mut side, &image, arguments, "service create")?);
+    rows.extend(with_disk_io(io_file, || {
+        creates(&mut side, &image, arguments, "service create beside disk I/O")
+    })?);
+    rows.extend(event_streams(&mut side, &image, arguments)?);
+    rows.extend(task_list(&mut side, &image, arguments.tasks)?);
+    Ok(rows)
+}
+
+fn creates(side: &mut Side, image: &str, arguments: &Arguments, label: &str) -> Result<[Measurement; 2]> {
+    let (mut p50s, mut p99s) = (Vec::new(), Vec::new());
+    for _ in 0..arguments.rounds {
+        let (p50, p99) = percentiles(&measure_creates(side, image, arguments.creates.max(1))?);
+        p50s.push(p50);
+        p99s.push(p99);
     }
+    Ok([
+        Measurement::time(format!("{label}, p50"), median(p50s)?),
+        Measurement::time(format!("{label}, p99"), median(p99s)?),
+    ])
+}
 
-    /// Returns the id of the image. Services name the image by it, so that neither side asks a registry.
-    pub fn image_id(&mut self) -> Result<String> {
-        let image = self.request_json("GET", &format!("/images/{IMAGE}/json"), &Body::Empty)?;
-        string_field(&image, "Id")
+/// Runs a measurement while a thread writes to the same disk, as a database would.
+fn with_disk_io<T>(path: &Path, measure: impl FnOnce() -> Result<T>) -> Result<T> {
+    let file = File::create(path).with_context(|| format!("create {}", path.display()))?;
+    let is_done = AtomicBool::new(false);
+    let write = || {
+        let block = vec![1; IO_BLOCK_BYTES];
+        (0..IO_BLOCKS).cycle().take_while(|_| !is_done.load(Ordering::Relaxed)).try_for_each(|number| {
+            file.write_all_at(&block, number * IO_BLOCK_BYTES as u64)?;
+            file.sync_all()
+        })
+    };
+    let (measured, written) = thread::scope(|scope| {
+        let writer = scope.spawn(write);
+        let measured = measure();
+        is_done.store(true, Ordering::Relaxed);
+        (measured, writer.join())
+    });
+    written.ok().context("the writer has panicked")?.context("write beside the daemon")?;
+    fs::remove_file(path).with_context(|| format!("remove {}", path.display()))?;
+    measured
+}
+
+/// Measures the memory of open streams, and the time until all have the event of a new service.
+fn event_streams(side: &mut Side, image: &str, arguments: &Arguments) -> Result<[Measurement; 2]> {
+    let before = process_memory(side.pid()).rss;
+    let open = |_| {
+        let mut stream = UnixStream::connect(&side.config.socket)?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
+        stream.write_all(b"GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n")?;
+        let mut stream = BufReader::new(stream);
+        read_until(&mut stream, "200 OK")?;
+        anyhow::Ok(stream)
+    };
+    let streams: Result<Vec<_>> = (0..arguments.streams).map(open).collect();
+    let mut streams = streams.context("open the event streams; see ulimit -n")?;
+    // dockerd subscribes after it has sent the headers.
+    thread::sleep(POLL_INTERVAL);
+    let mut times = Vec::new();
+    for round in 0..arguments.rounds {
+        let started = Instant::now();
+        let id = side.api.create(&format!("watched{round}"), image, 0)?;
+        streams.iter_mut().try_for_each(|stream| read_until(stream, &id))?;
+        times.push(started.elapsed());
     }
+    let memory = process_memory(side.pid()).rss.saturating_sub(before);
+    Ok([
+        Measurement::time(
+            format!("{} event streams, until all have an event", arguments.streams),
+            median(times)?,
+        ),
+        Measurement::memory(format!("{} event streams, added memory", arguments.streams), memory),
+    ])
+}
 
-    /// Creates a service, and returns its id.
-    pub fn create(&mut self, name: &str, image: &str, replicas: usize) -> Result<String> {
-        let body = json!({
-            "Name": name,
-            "TaskTemplate": { "ContainerSpec": { "Image": image, "Init": false } },
-            "Mode": { "Replicated": { "Replicas": replicas } },
-        });
-        let created = self.request_json("POST", "/services/create", &Body::Json(&body.to_string()))?;
-        string_field(&created, "ID")
+fn read_until(stream: &mut BufReader<UnixStream>, text: &str) -> Result<()> {
+    let mut line = String::new();
+    while !line.contains(text) {
+        line.clear();
+        ensure!(stream.read_line(&mut line)? > 0, "an event stream has ended before {text}");
     }
+    Ok(())
+}
 
-    pub fn remove(&mut self, id: &str) -> Result<()> {
-        self.request("DELETE", &format!("/services/{id}"), &Body::Empty).map(drop)
-    }
+/// Measures the first `GET /tasks`: later ones would reuse its memory.
+fn task_list(side: &mut Side, image: &str, count: usize) -> Result<[Measurement; 2]> {
+    side.api.create_unschedulable("many", image, count)?;
+    wait_until_idle(side)?;
+    reset_peak_rss(side.pid())?;
+    let (before, started) = (peak_rss(side.pid())?, Instant::now());
+    let list = side.api.all_tasks()?;
+    let (time, memory) = (started.elapsed(), peak_rss(side.pid())?.saturating_sub(before));
+    let listed: Vec<serde::de::IgnoredAny> =
+        serde_json::from_slice(&list).context("read the list of tasks")?;
+    ensure!(listed.len() == count, "the list has {} of {count} tasks", listed.len());
+    Ok([
+        Measurement::time(format!("list of {count} tasks"), time),
+        Measurement::memory(format!("list of {count} tasks, added peak memory"), memory),
+    ])
+}
 
-    /// Inspects a service.
-    pub fn service(&mut self, id: &str) -> Result<Service> {
-        let service = self.request_json("GET", &format!("/services/{id}"), &Body::Empty)?;
-        let version = service["Version"]["Index"].as_u64().context("the service has no version")?;
-        Ok(Service { id: string_field(&service, "ID")?, version, spec: service["Spec"].clone() })
-    }
-
-    /// Sets the number of replicas of a service.
-    pub fn scale(&mut self, mut service: Service, replicas: usize) -> Result<()> {
-        service.spec["Mode"] = json!({ "Replicated": { "Replicas": replicas } });
-        let path = format!("/services/{}/update?version={}", service.id, service.version);
-        self.request("POST", &path, &Body::Json(&service.spec.to_string())).map(drop)
-    }
-
-    /// Returns the number of running tasks of a service.
-    pub fn count_running_tasks(&mut self, id: &str) -> Result<usize> {
-        // {"service":["ID"]}
-        self.count_running(&format!("%7B%22service%22%3A%5B%22{id}%22%5D%7D"))
-    }
-
-    /// Returns the number of running tasks of a stack.
-    pub fn count_running_tasks_of_stack(&mut self, stack: &str) -> Result<usize> {
-        // {"label":["com.docker.stack.namespace=STACK"]}
-        let label = format!("com.docker.stack.namespace%3D{stack}");
-        self.count_running(&format!("%7B%22label%22%3A%5B%22{label}%22%5D%7D"))
-    }
-
-    fn count_running(&mut self, filters: &str) -> Result<usize> {
-        let path = format!("/tasks?filters={filters}");
-        let tasks = self.request_json("GET", &path, &Body::Empty)?;
-        let tasks = tasks.as_array().context("the response is not a list of tasks")?;
-        // Docker reports an error for tasks that end because their network is removed: that is no failure to start.
-        let mut desired = tasks.iter().filter(|task| task["DesiredState"] == "running");
-        if let Some(reason) = desired.find_map(|task| task["Status"]["Err"].as_str()) {
-            bail!("a task failed: {reason}");
+/// Waits until a side uses less than a tenth of a core.
+fn wait_until_idle(side: &Side) -> Result<()> {
+    let started = Instant::now();
+    loop {
+        let before = side.config.cgroup.cpu_time()?;
+        thread::sleep(3 * POLL_INTERVAL);
+        if side.config.cgroup.cpu_time()?.saturating_sub(before) < 3 * POLL_INTERVAL / 10 {
+            return Ok(());
         }
-        Ok(tasks.iter().filter(|task| task["Status"]["State"] == "running").count())
+        ensure!(started.elapsed() < TIMEOUT, "the daemon is still busy after {} s", TIMEOUT.as_secs());
     }
-
-    fn request_json(&mut self, method: &str, path: &str, body: &Body<'_>) -> Result<Value> {
-        let body = self.request(method, path, body)?;
-        serde_json::from_slice(&body).with_context(|| format!("read the response to {method} {path}"))
-    }
-
-    fn request(&mut self, method: &str, path: &str, body: &Body<'_>) -> Result<Vec<u8>> {
-        let mut connection = match self.connection.take() {
-            Some(connection) => connection,
-            None => Connection::connect_unix(&self.socket)
-                .with_context(|| format!("connect to {}", self.socket.display()))?,
-        };
-        let response = connection
-            .request(method, &format!("{API_VERSION}{path}"), body)
-            .with_context(|| format!("{method} {path}"))?;
-        if !(200..300).contains(&response.status) {
-            bail!("{method} {path} returned status {}: {}", response.status, response.text());
-        }
-        self.connection = Some(connection);
-        Ok(response.body)
-    }
-}
-
-fn string_field(value: &Value, key: &str) -> Result<String> {
-    value[key].as_str().map(str::to_owned).with_context(|| format!("the response has no {key}: {value}"))
 }

@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use anyhow::{Context, Result};
+
 /// Memory usage in bytes.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct MemoryUsage {
@@ -68,6 +70,17 @@ pub fn process_memory(pid: u32) -> MemoryUsage {
         kibibytes.unwrap_or(0) * 1024
     };
     MemoryUsage { uss: field("Private_Clean") + field("Private_Dirty"), pss: field("Pss"), rss: field("Rss") }
+}
+
+/// Returns the highest resident set size of a process since [`reset_peak_rss`], in bytes.
+pub fn peak_rss(pid: u32) -> Result<u64> {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).context("read the status of a process")?;
+    let value = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB"));
+    Ok(value.and_then(|value| value.parse::<u64>().ok()).context("the status has no VmHWM")? * 1024)
+}
+
+pub fn reset_peak_rss(pid: u32) -> Result<()> {
+    fs::write(format!("/proc/{pid}/clear_refs"), "5").context("reset the peak memory of a process")
 }
 
 /// Returns the PID namespace of a process. Programs in containers have one of their own.

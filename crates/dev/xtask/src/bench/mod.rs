@@ -12,6 +12,7 @@ mod cluster;
 mod container;
 mod distribution;
 mod drover;
+mod engine_client;
 mod idle_memory;
 mod lab_hosts;
 mod memory;
@@ -51,6 +52,8 @@ pub enum Bench {
     Container(container::Arguments),
     /// Build an image of ten steps, cold and cached
     Build(build::Arguments),
+    /// Load the Engine API: writes beside disk I/O, 5,000 event streams, a list of 100,000 tasks
+    Api(api::Arguments),
     /// Deploy stacks from compose files
     Stack(stack::Arguments),
     /// Compare published ports with HAProxy and nginx, virtual IPs and overlays with plain kernel networking
@@ -110,6 +113,9 @@ pub fn run(bench: Bench) -> Result<()> {
         }
         Bench::Build(arguments) => {
             run_in_child(&arguments.setting, |environment| build::run(&arguments, environment))
+        }
+        Bench::Api(arguments) => {
+            run_in_child(&arguments.setting, |environment| api::run(&arguments, environment))
         }
         Bench::Stack(arguments) => {
             run_in_child(&arguments.setting, |environment| stack::run(&arguments, environment))

@@ -52,7 +52,7 @@ pub fn print(
         ("idle manager daemon, resident", mebibytes(idle.manager.rss), 60.0),
         ("idle shim, PSS", mebibytes(drover.full.shims.pss) / drover.full.shim_count.max(1) as f64, 1.5),
         ("all but the containers' programs, private", mebibytes(drover.full.overhead().uss), 50.0),
-        ("release binary", mebibytes(idle.binary), 40.0),
+        ("release binary", mebibytes(idle.binary), mebibytes(crate::dist::SIZE_MAX_BYTES)),
     ];
     for (label, value, target) in targets {
         let verdict = if value < target { "met" } else { "missed" };

@@ -50,7 +50,7 @@ pub fn measure(mut side: Side, archive: &[u8], plan: &ScalingOptions) -> Result<
     let image = side.api.image_id()?;
     thread::sleep(IDLE_TIME);
     let idle = measure_memory(&side).overhead();
-    let creates = measure_creates(&mut side, &image, plan.creates)?;
+    let (create_p50, create_p99) = percentiles(&measure_creates(&mut side, &image, plan.creates)?);
     let id = side.api.create("bench", &image, 1)?;
     wait_for_replicas(&mut side, &id, 1)?;
     let (mut scale_ups, mut scale_downs, mut full) = (Vec::new(), Vec::new(), SideMemory::default());
@@ -66,8 +66,8 @@ pub fn measure(mut side: Side, archive: &[u8], plan: &ScalingOptions) -> Result<
         title: side.config.title,
         up: median(scale_ups),
         down: median(scale_downs),
-        create_p50: creates[creates.len() / 2],
-        create_p99: creates[(creates.len() * 99 / 100).min(creates.len() - 1)],
+        create_p50,
+        create_p99,
         idle,
         full,
         disk: side.config.programs.iter().map(disk).sum(),
@@ -79,7 +79,7 @@ fn measure_memory(side: &Side) -> SideMemory {
 }
 
 /// Creates services without replicas sequentially, and returns the duration of each, sorted.
-fn measure_creates(side: &mut Side, image: &str, count: usize) -> Result<Vec<Duration>> {
+pub fn measure_creates(side: &mut Side, image: &str, count: usize) -> Result<Vec<Duration>> {
     let mut times = Vec::with_capacity(count);
     let mut ids = Vec::with_capacity(count);
     for number in 0..count {
@@ -92,6 +92,11 @@ fn measure_creates(side: &mut Side, image: &str, count: usize) -> Result<Vec<Dur
     }
     times.sort_unstable();
     Ok(times)
+}
+
+/// Returns the median and the 99th percentile of sorted times.
+pub fn percentiles(times: &[Duration]) -> (Duration, Duration) {
+    (times[times.len() / 2], times[times.len() * 99 / 100])
 }
 
 fn scale(side: &mut Side, id: &str, replicas: usize) -> Result<ScaleTimes> {

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 
-use super::api::EngineClient;
 use super::cgroup::Cgroup;
+use super::engine_client::EngineClient;
 use super::work_dir::WorkDir;
 
 /// The advertised address, reserved for documentation (RFC 5737) and assigned to no real host.
@@ -72,6 +72,11 @@ impl Side {
             )
         })?;
         Ok(side)
+    }
+
+    /// Returns the process id of the daemon.
+    pub fn pid(&self) -> u32 {
+        self.child.id()
     }
 
     /// Returns a command that runs in the network namespace of this side.
