@@ -22,7 +22,7 @@ impl Control {
     }
 
     /// Replaces the labels of a secret or config, based on the version that the user has read. Nothing else can be
-    /// changed: `spec` must have the same name, and the same data or none.
+    /// changed: `spec` must have the same name, and the same data and templating or none.
     pub async fn update_secret(
         &self,
         kind: SecretKind,
@@ -32,8 +32,10 @@ impl Control {
     ) -> Result<(), Error> {
         let updated = self.proposer.update(|view| {
             let secret = find::secret(view, kind, name)?;
-            let SecretSpec { name, labels, data: content, is_template: _ } = &spec;
-            let is_same = *name == secret.spec.name && (content.0.is_empty() || *content == secret.spec.data);
+            let SecretSpec { name, labels, data: content, is_template } = &spec;
+            let is_same = *name == secret.spec.name
+                && (content.0.is_empty() || *content == secret.spec.data)
+                && (!is_template || secret.spec.is_template);
             if !is_same {
                 return Err(Error::new(ErrorKind::Invalid, "only updates to Labels are allowed"));
             }

@@ -74,6 +74,9 @@ const DISK_QUOTA: &str = "the root file system of a container has no size limit"
 const OUTPUT: &str = "the daemon sets it; choose addresses in IPAMConfig";
 const FIXED: &str = "it cannot be changed after a container was created";
 const NOT_OF_IMAGES: &str = "images do not have it";
+const BUILDKIT: &str = "it belongs to the protocol of BuildKit";
+const STEP_CONTAINERS: &str = "the containers of steps are always removed";
+const NO_INTERMEDIATE_IMAGES: &str = "builds leave no intermediate images";
 const CLUSTER_VOLUMES: &str = "a volume belongs to its host";
 
 const MOUNT: &[Rule] = &[
@@ -235,7 +238,25 @@ impl RequestBody for UnlockKey {}
 impl RequestBody for UserCreate {}
 
 /// Query parameters without effect: the end of the path, the name and the reason.
-const PARAMETERS: &[(&str, &str, &str)] = &[];
+const PARAMETERS: &[(&str, &str, &str)] = &[
+    ("/build", "rm", STEP_CONTAINERS),
+    ("/build", "forcerm", STEP_CONTAINERS),
+    ("/build", "session", BUILDKIT),
+    ("/build", "buildid", BUILDKIT),
+    ("/build/prune", "all", "every unused step is removed"),
+    ("/images/json", "all", NO_INTERMEDIATE_IMAGES),
+    ("/images/json", "digests", "digests are always listed"),
+    ("/images/json", "identity", "signatures are not verified"),
+    ("", "noprune", NO_INTERMEDIATE_IMAGES),
+    (
+        "/update",
+        "registryAuthFrom",
+        "an update keeps the credentials, and a rollback restores the previous ones",
+    ),
+    ("/tag", "force", "a tag is always moved"),
+    ("/start", "detachKeys", "the keys are those of the request that attaches"),
+    ("/start", "checkpoint-dir", "checkpoints are not supported"),
+];
 
 /// Returns why a parameter that was not read has no effect.
 pub(super) fn parameter_reason(path: &str, name: &str) -> &'static str {
