@@ -21,6 +21,7 @@ use local_network::LocalNetworks;
 use network::Network;
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use node::{Member, NodeParts};
 use node_metrics::NodeMetrics;
 use task_runtime::host::Host;
@@ -57,6 +58,7 @@ const PRIVATE_RUN_DIRS: &[&str] = &["c", "net"];
 /// Runs the daemon until it gets a stop signal. Containers keep running without it.
 pub async fn run(mut config: Config) -> anyhow::Result<()> {
     require_root()?;
+    raise_open_files_limit();
     config.warnings.extend(check_kernel(&config)?);
     crate::runtime::prepare_host(&mut config);
     for warning in &config.warnings {
@@ -156,6 +158,15 @@ pub fn require_root() -> anyhow::Result<()> {
         );
     }
     Ok(())
+}
+
+/// Raises the soft limit to the hard one. Each client and each container takes descriptors, and shells allow only 1,024.
+fn raise_open_files_limit() {
+    let raised = getrlimit(Resource::RLIMIT_NOFILE)
+        .and_then(|(_, hard)| setrlimit(Resource::RLIMIT_NOFILE, hard, hard));
+    if let Err(error) = raised {
+        tracing::warn!(%error, "cannot raise the limit of open files");
+    }
 }
 
 /// Returns a warning for each feature that the kernel lacks.
