@@ -1,5 +1,7 @@
 //! The list of containers, and its filters.
 
+use std::ops::RangeInclusive;
+
 use axum::extract::State;
 use container_json::{Inspect, Summary};
 use engine::{DiskUsageQuery, ErrorKind};
@@ -9,7 +11,7 @@ use model::UserRole;
 
 use super::route_roles::Routes;
 use crate::error::ApiError;
-use crate::name_pattern;
+use crate::name_pattern::NamePatterns;
 use crate::request::{App, Query, RouteResult};
 use crate::respond;
 
@@ -61,6 +63,7 @@ struct ContainerFilter {
     tasks: Option<bool>,
     /// Ids of the images that `ancestor` names.
     images: Vec<String>,
+    names: NamePatterns,
     filters: json::Filters,
 }
 
@@ -70,8 +73,12 @@ impl ContainerFilter {
         for key in ["before", "since"].into_iter().filter(|key| !query.text(key).is_empty()) {
             filters.add(key, query.text(key));
         }
-        check(&filters, "status", &STATES)?;
-        check(&filters, "health", &HEALTHS)?;
+        check(&filters, "status", |state| STATES.contains(&state))?;
+        check(&filters, "health", |health| HEALTHS.contains(&health))?;
+        check(&filters, "exited", |code| code.parse::<i64>().is_ok())?;
+        for key in ["expose", "publish"] {
+            check(&filters, key, |ports| parse_ports(ports).is_some())?;
+        }
         // 0 and below mean all, as `docker ps` writes it.
         let limit = query.number::<i64>("limit")?.and_then(|limit| usize::try_from(limit).ok());
         let limit = limit.filter(|limit| *limit > 0);
@@ -87,6 +94,7 @@ impl ContainerFilter {
             limit: limit.unwrap_or(usize::MAX),
             tasks: filters.flag("is-task")?,
             images,
+            names: NamePatterns::regexes(&filters, "name")?,
             filters,
         })
     }
@@ -95,7 +103,10 @@ impl ContainerFilter {
     fn between(&self, containers: Vec<Summary>) -> Result<Vec<Summary>, ApiError> {
         let position = |key: &str| {
             let Some(name) = self.filters.values(key).first() else { return Ok(None) };
-            let index = containers.iter().position(|container| is_named(container, name));
+            // A name such as `db` takes precedence over the beginning of an id.
+            let by_name = containers.iter().position(|container| is_named(container, name));
+            let index =
+                by_name.or_else(|| containers.iter().position(|container| container.id.starts_with(name)));
             index.map(Some).ok_or_else(|| ApiError::not_found(format!("No such container: {name}")))
         };
         let (before, since) = (position("before")?, position("since")?);
@@ -121,10 +132,16 @@ impl ContainerFilter {
             && self.filters.is_any("isolation", |value| matches!(value, "" | "default"))
             && self.filters.has_labels("label", &container.labels)
             && self.filters.is_any("ancestor", |image| self.comes_from(container, image))
-            && self.filters.is_any("name", |pattern| has_name_like(container, pattern))
+            && self.has_name(container)
             && self.filters.is_any("network", |network| is_on_network(container, network))
             && self.filters.is_any("volume", |volume| mounts(container, volume))
             && self.filters.is_any("publish", |ports| publishes(container, ports))
+    }
+
+    /// Matches a name with and without its leading slash, since users write both.
+    fn has_name(&self, container: &Summary) -> bool {
+        let mut all_forms = container.names.iter().map(String::as_str).chain(names(container));
+        self.names.is_empty() || all_forms.any(|name| self.names.is_match(name))
     }
 
     fn comes_from(&self, container: &Summary, image: &str) -> bool {
@@ -156,8 +173,8 @@ impl ContainerFilter {
     }
 }
 
-fn check(filters: &json::Filters, key: &str, valid_values: &[&str]) -> Result<(), ApiError> {
-    match filters.values(key).iter().find(|value| !valid_values.contains(&value.as_str())) {
+fn check(filters: &json::Filters, key: &str, is_valid: impl Fn(&str) -> bool) -> Result<(), ApiError> {
+    match filters.values(key).iter().find(|value| !is_valid(value)) {
         Some(value) => Err(ApiError::bad_request(format!("invalid filter '{key}={value}'"))),
         None => Ok(()),
     }
@@ -168,14 +185,7 @@ fn names(container: &Summary) -> impl Iterator<Item = &str> {
 }
 
 fn is_named(container: &Summary, name: &str) -> bool {
-    container.id.starts_with(name)
-        || names(container).any(|candidate| candidate == name.trim_start_matches('/'))
-}
-
-/// Matches a name with and without its leading slash, since users write both.
-fn has_name_like(container: &Summary, pattern: &str) -> bool {
-    container.names.iter().any(|name| name_pattern::is_match(pattern, name))
-        || names(container).any(|name| name_pattern::is_match(pattern, name))
+    names(container).any(|candidate| candidate == name.trim_start_matches('/'))
 }
 
 fn is_on_network(container: &Summary, network: &str) -> bool {
@@ -184,7 +194,10 @@ fn is_on_network(container: &Summary, network: &str) -> bool {
 }
 
 fn mounts(container: &Summary, volume: &str) -> bool {
-    container.mounts.iter().any(|mount| mount.name == volume || mount.destination == volume)
+    container.mounts.iter().any(|mount| {
+        let name_or_path = if mount.name.is_empty() { &mount.source } else { &mount.name };
+        name_or_path == volume || mount.destination == volume
+    })
 }
 
 fn publishes(container: &Summary, ports: &str) -> bool {
@@ -194,13 +207,16 @@ fn publishes(container: &Summary, ports: &str) -> bool {
 
 /// Returns `true` if a port such as `80/tcp` matches `80`, `80/tcp` or a range such as `80-90/tcp`.
 fn is_port_in_range(ports: &str, port: &str) -> bool {
+    parse_ports(ports).zip(parse_ports(port)).is_some_and(|((range, protocol), (port, port_protocol))| {
+        port_protocol.eq_ignore_ascii_case(protocol) && range.contains(port.start())
+    })
+}
+
+/// Parses a port or a range of ports, with their protocol.
+fn parse_ports(ports: &str) -> Option<(RangeInclusive<u16>, &str)> {
     let (range, protocol) = ports.split_once('/').unwrap_or((ports, "tcp"));
     let (first, last) = range.split_once('-').unwrap_or((range, range));
-    let (number, port_protocol) = port.split_once('/').unwrap_or((port, "tcp"));
-    let (Ok(first), Ok(last), Ok(number)) = (first.parse::<u16>(), last.parse(), number.parse()) else {
-        return false;
-    };
-    port_protocol.eq_ignore_ascii_case(protocol) && (first..=last).contains(&number)
+    Some((first.parse().ok()?..=last.parse().ok()?, protocol))
 }
 
 #[cfg(test)]

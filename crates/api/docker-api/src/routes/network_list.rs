@@ -9,7 +9,7 @@ use engine_json as json;
 use super::network_lookup::is_predefined;
 use super::network_usage;
 use crate::error::ApiError;
-use crate::name_pattern;
+use crate::name_pattern::NamePatterns;
 use crate::request::{App, Query, RouteResult};
 use crate::respond;
 
@@ -25,9 +25,12 @@ pub(super) async fn list(State(app): State<App>, query: Query) -> RouteResult {
         }
     }
     let dangling = filters.flag("dangling")?;
+    let (names, ids) = (NamePatterns::regexes(&filters, "name")?, NamePatterns::regexes(&filters, "id")?);
     let mut networks = with_usage(&app, filters.is_exactly("scope", "local")).await?;
     networks.retain(|(network, is_used)| {
-        is_wanted(network, &filters)
+        names.is_match(&network.name)
+            && ids.is_match(&network.id)
+            && is_wanted(network, &filters)
             && dangling.is_none_or(|expected| expected != (*is_used || is_predefined(&network.name)))
     });
     let response: Vec<json::NetworkInspect> = networks.into_iter().map(|(network, _)| network).collect();
@@ -69,9 +72,7 @@ async fn with_usage(app: &App, wants_local: bool) -> Result<Vec<(json::NetworkIn
 
 fn is_wanted(network: &json::NetworkInspect, filters: &json::Filters) -> bool {
     let kind = if is_predefined(&network.name) { "builtin" } else { "custom" };
-    filters.is_any("name", |pattern| name_pattern::is_match(pattern, &network.name))
-        && filters.is_any("id", |pattern| name_pattern::is_match(pattern, &network.id))
-        && filters.is_exactly("driver", &network.driver)
+    filters.is_exactly("driver", &network.driver)
         && filters.has_labels("label", &network.labels)
         && filters.is_exactly("scope", &network.scope)
         && filters.is_exactly("type", kind)

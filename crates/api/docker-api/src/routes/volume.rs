@@ -14,7 +14,7 @@ use model::UserRole;
 use super::route_roles::Routes;
 use crate::backend::RemoteVolume;
 use crate::error::ApiError;
-use crate::name_pattern;
+use crate::name_pattern::NamePatterns;
 use crate::request::{App, Json, Name, Query, RouteResult, Version, body_stream};
 use crate::respond;
 
@@ -33,13 +33,14 @@ pub(super) fn routes() -> Routes {
 async fn list(State(app): State<App>, query: Query) -> RouteResult {
     let filters = query.filters(&["dangling", "driver", "label", "name"])?;
     let dangling = filters.flag("dangling")?;
+    let names = NamePatterns::regexes(&filters, "name")?;
     let used = if dangling.is_some() { volumes_in_use(&app).await } else { BTreeSet::new() };
     let mut volumes = app.engine.volumes().await?;
     volumes.retain(|volume| {
         dangling.is_none_or(|expected| expected != used.contains(&volume.name))
             && filters.is_exactly("driver", &volume.driver)
             && filters.has_labels("label", &volume.labels)
-            && filters.is_any("name", |pattern| name_pattern::is_match(pattern, &volume.name))
+            && names.is_match(&volume.name)
     });
     let warnings = volumes.iter().filter_map(|volume| volume.status.get("Error").cloned()).collect();
     Ok(respond::ok(&VolumeList { volumes, warnings }))
@@ -67,7 +68,7 @@ async fn remove(State(app): State<App>, Name(name): Name, query: Query) -> Route
 
 async fn prune(State(app): State<App>, query: Query, Version(version): Version) -> RouteResult {
     let mut filters = query.filters(&["label", "label!", "all"])?;
-    if version < ApiVersion::new(1, 42) && !filters.has("all") {
+    if filters.flag("all")?.is_none() && version < ApiVersion::new(1, 42) {
         filters.add("all", "true");
     }
     Ok(respond::ok(&app.engine.prune_volumes(filters).await?))

@@ -62,6 +62,7 @@ async fn lists_are_narrowed() {
     assert_eq!(listed("is-task", "false").await, "");
     assert_eq!(listed("name", "%5E/?web.1").await, "aaa");
     assert_eq!(listed("name", "%5Eeb").await, "");
+    assert_eq!(listed("name", "%5E(api%7Cweb)%5C%5C.[0-9]").await, "ccc aaa");
     assert_eq!(listed("before", "ccc").await, "aaa");
     assert_eq!(listed("since", "web.1.x").await, "ccc");
     assert_eq!(listed("publish", "8000-8080").await, "ccc");
@@ -71,4 +72,23 @@ async fn lists_are_narrowed() {
     assert_eq!(listed("network", "back").await, "ccc");
     assert_eq!(host.get("/containers/json?before=nope").await.error().0, 404);
     assert_eq!(host.get("/containers/json?size=1").await.json()[0]["SizeRw"], 1000);
+}
+
+#[tokio::test]
+async fn names_take_precedence_over_prefixes_of_ids() {
+    let host = host();
+    host.engine.has_container(container("ddd", "aa", "running", 0));
+
+    assert_eq!(ids(&host.get("/containers/json?since=aa").await.json()), ["ccc", "aaa"]);
+}
+
+#[tokio::test]
+async fn values_that_can_match_nothing_are_refused() {
+    let host = host();
+
+    for key in ["exited", "expose", "publish", "status", "health"] {
+        let error = host.get(&format!("/containers/json?filters=%7B%22{key}%22:[%22x%22]%7D")).await.error();
+
+        assert_eq!(error, (400, format!("invalid filter '{key}=x'")));
+    }
 }
