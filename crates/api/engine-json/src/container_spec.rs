@@ -376,10 +376,23 @@ impl From<model::Seccomp> for Seccomp {
     }
 }
 
+impl Healthcheck {
+    /// Refuses a test of an unknown kind, which would never run.
+    pub fn check_test(&self) -> Result<(), Invalid> {
+        match self.test.first().map(String::as_str) {
+            None | Some("" | "NONE" | "CMD" | "CMD-SHELL") => Ok(()),
+            Some(other) => Err(Invalid::because(format!(
+                "Test in Healthcheck must start with CMD, CMD-SHELL or NONE, not {other:?}"
+            ))),
+        }
+    }
+}
+
 impl TryFrom<Healthcheck> for model::Healthcheck {
     type Error = Invalid;
 
     fn try_from(check: Healthcheck) -> Result<Self, Invalid> {
+        check.check_test()?;
         let Healthcheck { test, interval, timeout, start_period, start_interval, retries } = check;
         let read = |value: i64, name: &str| {
             duration(value, "")

@@ -90,6 +90,7 @@ pub fn merge(user: Option<&Healthcheck>, image: Option<&Healthcheck>) -> Option<
 
 /// Validates the numbers of a health check, with Docker's error messages.
 pub fn validate(check: &Healthcheck) -> Result<(), String> {
+    check.check_test().map_err(|error| error.to_string())?;
     for (name, value) in [
         ("Interval", check.interval),
         ("Timeout", check.timeout),
