@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 use container::{ExecStatus, Process, Spec, Streams, TerminalSize};
 use container_config::spec::terminal_size;
 use container_json::{ExecBody, ExecCreated, ExecInspect, ExecProcess, ExecStart};
-use engine_json::{Channel, Frame};
 use rand::RngCore;
 use tokio::time::timeout;
 
 use crate::events::Action;
+use crate::framing::Framing;
 use crate::lifecycle::LifecycleState;
 use crate::session::{ClientInput, EofAction, Session};
 use crate::table::ContainerEntry;
@@ -47,7 +47,8 @@ impl Engine {
     }
 
     /// Starts the process of an exec instance. Returns a session for the client, or `None` with `detach`. The session
-    /// also reports errors of the execution.
+    /// also reports errors of the execution. `Tty` of the options selects its framing, whether or not the process has a
+    /// terminal.
     pub async fn exec_start(&self, id: &str, options: ExecStart) -> Result<Option<Session>, Error> {
         let exec = self.find_exec(id).await?;
         self.run_to_completion(|engine| async move { engine.exec_start_inner(&exec, &options).await }).await
@@ -60,33 +61,24 @@ impl Engine {
     ) -> Result<Option<Session>, Error> {
         let entry = self.entry(&exec.container).map_err(|_| no_such_exec(&exec.id))?;
         self.check_can_exec(&entry, &exec.container)?;
-        exec.claim_start()?;
-        self.publish_event(
-            &entry,
-            Action::ExecStart(command_line(&exec.body)),
-            [("execID", exec.id.clone())],
-        );
-        let result = self.exec_run(&entry, exec, options).await;
-        match result {
-            Ok(_) if options.detach => Ok(None),
-            Ok(session) => Ok(Some(session)),
-            Err((error, code)) => {
-                exec.set_exited(code);
-                if options.detach {
-                    return Err(error);
-                }
-                // The client's connection is already upgraded to a stream: the error is sent as output, and the exit
-                // code is stored.
-                let message = format!("{}\r\n", error.message()).into_bytes();
-                let tty = exec.body.tty;
-                let message = if tty {
-                    message
-                } else {
-                    Frame { channel: Channel::Stdout, payload: &message }.encode()
-                };
-                Ok(Some(Session::with_message(message, tty)))
+        let result = match exec.claim_start() {
+            Ok(()) => {
+                let action = Action::ExecStart(command_line(&exec.body));
+                self.publish_event(&entry, action, [("execID", exec.id.clone())]);
+                self.exec_run(&entry, exec, options).await.map_err(|(error, code)| {
+                    exec.set_exited(code);
+                    error
+                })
             }
+            Err(error) => Err(error),
+        };
+        if options.detach {
+            return result.map(|_| None);
         }
+        // As in Docker, an attached client gets errors as output. Watchtower starts each process twice, and relies on it.
+        let report =
+            |error: Error| Session::with_message(format!("{}\r\n", error.message()).into_bytes(), true);
+        Ok(Some(result.unwrap_or_else(report).with_framing(Framing::of_tty(options.tty))))
     }
 
     async fn exec_run(

@@ -8,6 +8,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::UnixStream;
 use tokio::net::unix::OwnedWriteHalf;
 
+use crate::framing::{Converter, Framing};
 use crate::logs::Logs;
 use container_config::detach_keys::{ScanResult, Scanner};
 
@@ -24,7 +25,9 @@ pub struct Session {
     message: Vec<u8>,
     process: Option<UnixStream>,
     input: ClientInput,
-    is_raw: bool,
+    /// The format of the logs, the message and the output of the process.
+    source_framing: Framing,
+    client_framing: Framing,
     /// A future to wait for between the end of the output and closing the connection.
     end_event: Option<Pin<Box<dyn Future<Output = ()> + Send + Sync>>>,
     /// Called when the client detaches with the detach keys.
@@ -58,21 +61,26 @@ pub enum EofAction {
 impl Session {
     /// Creates a session with the process at the other end of a socket.
     pub fn new(process: UnixStream, input: ClientInput, is_raw: bool) -> Session {
-        let process = Some(process);
-        Session { logs: None, message: Vec::new(), process, input, is_raw, end_event: None, on_detach: None }
+        Session { process: Some(process), input, ..Session::with_message(Vec::new(), is_raw) }
     }
 
-    /// Returns a session that only sends a message, which must already be framed.
+    /// Returns a session that only sends a message, which must already be framed unless it is raw.
     pub(crate) fn with_message(message: Vec<u8>, is_raw: bool) -> Session {
         Session {
             logs: None,
             message,
             process: None,
             input: ClientInput::Discard,
-            is_raw,
+            source_framing: Framing::of_tty(is_raw),
+            client_framing: Framing::of_tty(is_raw),
             end_event: None,
             on_detach: None,
         }
+    }
+
+    /// Sets the format in which the client gets the output. By default, it is raw if the process has a terminal.
+    pub fn with_framing(self, client_framing: Framing) -> Session {
+        Session { client_framing, ..self }
     }
 
     /// Sends logged output first.
@@ -90,10 +98,9 @@ impl Session {
         Session { on_detach: Some(Box::new(callback)), ..self }
     }
 
-    /// Returns `true` if the output is raw, because the process has a terminal. Otherwise it is multiplexed in
-    /// frames.
+    /// Returns `true` if the output is raw. Otherwise it is multiplexed in frames.
     pub fn is_raw(&self) -> bool {
-        self.is_raw
+        self.client_framing == Framing::Raw
     }
 
     /// Relays data in both directions until the process's output ends or the client disconnects or detaches.
@@ -101,15 +108,16 @@ impl Session {
     /// Dropping the future does not affect the process.
     pub async fn run(self, client: impl AsyncRead + AsyncWrite + Send + Unpin) -> io::Result<()> {
         let (mut from_client, mut to_client) = tokio::io::split(client);
+        let mut converter = Converter::new(self.source_framing, self.client_framing);
         if let Some(mut logs) = self.logs {
             while let Some(chunk) = logs.next().await {
-                to_client.write_all(&chunk).await?;
+                to_client.write_all(&converter.convert(&chunk)?).await?;
             }
         }
-        to_client.write_all(&self.message).await?;
+        to_client.write_all(&converter.convert(&self.message)?).await?;
         if let Some(process) = self.process {
             let (mut from_process, to_process) = process.into_split();
-            let output = copy(&mut from_process, &mut to_client);
+            let output = copy(&mut from_process, &mut to_client, converter);
             let input = self.input.forward(&mut from_client, to_process);
             let mut input = pin!(input);
             tokio::select! {
@@ -136,7 +144,11 @@ impl Session {
 }
 
 /// Copies all data, flushing after every read.
-async fn copy(from: &mut (impl AsyncRead + Unpin), to: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
+async fn copy(
+    from: &mut (impl AsyncRead + Unpin),
+    to: &mut (impl AsyncWrite + Unpin),
+    mut converter: Converter,
+) -> io::Result<()> {
     let mut buffer = vec![0; BUFFER_BYTES];
     loop {
         let length = match from.read(&mut buffer).await {
@@ -147,7 +159,7 @@ async fn copy(from: &mut (impl AsyncRead + Unpin), to: &mut (impl AsyncWrite + U
         if length == 0 {
             return Ok(());
         }
-        to.write_all(&buffer[..length]).await?;
+        to.write_all(&converter.convert(&buffer[..length])?).await?;
         to.flush().await?;
     }
 }

@@ -48,7 +48,14 @@ pub fn commands_say_what_they_do_and_how_they_ended(host: &TestHost) {
     assert_eq!((exec.running, exec.pid), (false, 0));
     assert_eq!(exec.container_id, host.inspect("box").id);
     assert_eq!(exec.process_config.entrypoint, "sh");
-    let error = host.block_on(host.engine().exec_start(&id, ExecStart::default())).err().unwrap();
+    let again = host.block_on(host.engine().exec_start(&id, ExecStart::default())).unwrap().unwrap();
+    assert_eq!(
+        host.attach_client(again).read_to_end(),
+        format!("Error: Exec command {id} has already run\r\n")
+    );
+    assert_eq!(inspect(host, &id).exit_code, Some(7));
+    let detached = ExecStart { detach: true, ..ExecStart::default() };
+    let error = host.block_on(host.engine().exec_start(&id, detached)).err().unwrap();
     assert_eq!(error.message(), format!("Error: Exec command {id} has already run"));
     assert_eq!(host.inspect("box").state.status, "running");
 }
