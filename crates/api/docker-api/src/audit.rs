@@ -70,11 +70,12 @@ impl Client {
 
 /// Returns the operation and the object of a request; `None` for one that is not recorded.
 fn describe(method: &Method, path: &str) -> Option<(String, String)> {
-    let is_terminal = path.ends_with("/terminal");
-    if matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS) && !is_terminal {
+    let is_websocket = path.ends_with("/terminal") || path.ends_with("/attach/ws");
+    if matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS) && !is_websocket {
         return None;
     }
     let path = path.strip_prefix("/drover").unwrap_or(path);
+    let path = path.strip_suffix("/ws").filter(|_| is_websocket).unwrap_or(path);
     let is_exec_start = path.starts_with("/exec/");
     if is_exec_start || UNRECORDED.iter().any(|end| path.ends_with(end)) {
         return None;
@@ -170,6 +171,7 @@ mod tests {
         ] {
             assert_eq!(text(Method::POST, path), expected, "{path}");
         }
+        assert_eq!(text(Method::GET, "/containers/web/attach/ws"), "container attach: web");
         assert_eq!(text(Method::PUT, "/containers/web/archive"), "container copy: web");
         assert_eq!(text(Method::DELETE, "/services/web"), "service remove: web");
         assert_eq!(text(Method::GET, "/services/web"), "");

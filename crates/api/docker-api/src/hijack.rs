@@ -1,5 +1,7 @@
 //! Hijacked connections: `attach` and `exec` upgrade from HTTP to a raw stream.
 
+pub(crate) mod websocket;
+
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;

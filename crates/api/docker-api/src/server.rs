@@ -1,16 +1,19 @@
 //! The HTTP server: listeners, the API version in the path, and the headers of every response.
 
+mod cross_origin;
+mod disconnect;
+
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::body::Body;
+use axum::body::{Body, HttpBody};
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use engine_json::ApiVersion;
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
-use http::{HeaderValue, Method, Uri, header};
+use http::{HeaderValue, Method, StatusCode, Uri, header};
 use hyper::server::conn::http1;
 use hyper_util::rt::TokioIo;
 use model::{User, UserRole};
@@ -31,6 +34,8 @@ use crate::request::{App, Version, read_json_body};
 use crate::routes::{ClientRole, RouteRoles};
 use crate::shared_body::SharedBody;
 use crate::{audit, read_only, respond, routes};
+use cross_origin::Transport;
+use disconnect::DisconnectWatch;
 
 /// The backoff after a failed `accept`, as when no file descriptor is left.
 const ACCEPT_BACKOFF: std::time::Duration = std::time::Duration::from_millis(50);
@@ -52,6 +57,7 @@ pub enum Listener {
 #[derive(Clone)]
 struct Api {
     access: Access,
+    transport: Transport,
     backend: Arc<dyn Backend>,
     router: Router,
     roles: Arc<RouteRoles>,
@@ -71,7 +77,12 @@ pub async fn serve(
     let (router, roles) = routes::router(app);
     let forwarder = (!matches!(access, Access::Forwarded | Access::Metrics))
         .then(|| Forwarder::new(backend.clone(), router.clone(), access));
-    let api = Api { access, backend, router, roles: Arc::new(roles), forwarder };
+    let transport = match listener {
+        Listener::Unix(_) | Listener::Managers(_) => Transport::Private,
+        Listener::Tcp(_) => Transport::Tcp,
+        Listener::Tls(_) | Listener::Users(_) => Transport::Tls,
+    };
+    let api = Api { access, transport, backend, router, roles: Arc::new(roles), forwarder };
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
@@ -80,8 +91,8 @@ pub async fn serve(
             _ = stop.wait_for(|stop| *stop) => break,
         };
         match accepted {
-            Ok((stream, client)) => {
-                connections.spawn(serve_connection(stream, client, api.clone()));
+            Ok(accepted) => {
+                connections.spawn(serve_connection(accepted, api.clone()));
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a connection to the API");
@@ -94,7 +105,7 @@ pub async fn serve(
 
 impl Api {
     async fn route(&self, mut request: Request, client: &Client) -> Response {
-        if let Err(error) = refuse_other_sites(&request) {
+        if let Err(error) = cross_origin::check(&request, self.transport) {
             return error.into_response();
         }
         let role = match self.access {
@@ -183,18 +194,6 @@ impl Api {
     }
 }
 
-/// Refuses requests that a page of another site causes in a web browser, which adds the user's certificate by itself.
-/// Links to this server are allowed.
-fn refuse_other_sites(request: &Request) -> Result<(), ApiError> {
-    let header = |name: &str| request.headers().get(name).map_or(&b""[..], HeaderValue::as_bytes);
-    let is_other_site = matches!(header("sec-fetch-site"), b"cross-site" | b"same-site");
-    let is_link = *request.method() == Method::GET && header("sec-fetch-mode") == b"navigate";
-    if is_other_site && !is_link {
-        return Err(ApiError::new(Status::Forbidden, "pages of other sites have no access"));
-    }
-    Ok(())
-}
-
 /// Returns a user who exists and has the certificate of the connection.
 fn find_user(view: &View, client: &ApiUser) -> Option<User> {
     let user = view.cluster()?.users.get(&client.name)?;
@@ -234,43 +233,54 @@ async fn wait_until_revoked(client: &Client, backend: &dyn Backend) {
     std::future::pending().await
 }
 
-async fn accept(listener: &mut Listener) -> std::io::Result<(Connection, Client)> {
+/// A new connection.
+struct Accepted {
+    stream: Connection,
+    client: Client,
+    /// Without it, the end of the client's input counts as a disconnect.
+    disconnect: Option<DisconnectWatch>,
+}
+
+async fn accept(listener: &mut Listener) -> std::io::Result<Accepted> {
     match listener {
         Listener::Unix(listener) => {
             let (stream, _) = listener.accept().await?;
             let client = stream.peer_cred().map_or(Client::Unknown, Client::Process);
-            Ok((Box::new(stream), client))
+            Ok(Accepted { disconnect: DisconnectWatch::new(&stream), stream: Box::new(stream), client })
         }
         Listener::Tcp(listener) => {
             let (stream, address) = listener.accept().await?;
             stream.set_nodelay(true)?;
-            Ok((Box::new(stream), Client::Remote(address)))
+            let disconnect = DisconnectWatch::new(&stream);
+            Ok(Accepted { stream: Box::new(stream), client: Client::Remote(address), disconnect })
         }
         Listener::Tls(connections) => match connections.next().await {
-            Some((connection, address)) => Ok((connection, Client::Remote(address))),
+            Some((stream, address)) => {
+                Ok(Accepted { stream, client: Client::Remote(address), disconnect: None })
+            }
             None => std::future::pending().await,
         },
         Listener::Users(connections) => match connections.next().await {
-            Some((connection, user)) => Ok((connection, Client::User(user))),
+            Some((stream, user)) => Ok(Accepted { stream, client: Client::User(user), disconnect: None }),
             None => std::future::pending().await,
         },
         Listener::Managers(connections) => match connections.next().await {
-            Some(connection) => Ok((connection, Client::Unknown)),
+            Some(stream) => Ok(Accepted { stream, client: Client::Unknown, disconnect: None }),
             // The node has stopped for good.
             None => std::future::pending().await,
         },
     }
 }
 
-async fn serve_connection(stream: Connection, client: Client, api: Api) {
-    let (revoked_client, backend) = (client.clone(), api.backend.clone());
+async fn serve_connection(accepted: Accepted, api: Api) {
+    let (revoked_client, backend) = (accepted.client.clone(), api.backend.clone());
     tokio::select! {
-        () = serve_requests(stream, client, api) => {}
+        () = serve_requests(accepted, api) => {}
         () = wait_until_revoked(&revoked_client, &*backend) => {}
     }
 }
 
-async fn serve_requests(stream: Connection, client: Client, api: Api) {
+async fn serve_requests(Accepted { stream, client, disconnect }: Accepted, api: Api) {
     let upgrade_task = UpgradeTask::default();
     let handler_upgrade_task = upgrade_task.clone();
     let service = hyper::service::service_fn(move |mut request: http::Request<hyper::body::Incoming>| {
@@ -284,7 +294,7 @@ async fn serve_requests(stream: Connection, client: Client, api: Api) {
             }
             let request = Request::from_parts(parts, Body::new(body.clone()));
             let response = handle_request(request, &client, api).await;
-            if response.status().is_client_error() || response.status().is_server_error() {
+            if needs_drain(&body, &response) {
                 body.drain().await;
             }
             Ok::<_, std::convert::Infallible>(response)
@@ -292,11 +302,35 @@ async fn serve_requests(stream: Connection, client: Client, api: Api) {
     });
     // Names of headers are in title case, as from Docker, for clients that compare them as they are.
     let mut server = http1::Builder::new();
-    server.title_case_headers(true);
-    if let Err(error) = server.serve_connection(TokioIo::new(stream), service).with_upgrades().await {
-        tracing::debug!(%error, "a connection to the Engine API was aborted");
+    server.title_case_headers(true).half_close(disconnect.is_some());
+    let disconnected = async move {
+        match disconnect {
+            Some(disconnect) => disconnect.wait().await,
+            None => std::future::pending().await,
+        }
+    };
+    tokio::select! {
+        biased;
+        served = server.serve_connection(TokioIo::new(stream), service).with_upgrades() => {
+            if let Err(error) = served {
+                tracing::debug!(%error, "a connection to the Engine API was aborted");
+            }
+        }
+        () = disconnected => return,
     }
     upgrade_task.run().await;
+}
+
+/// Returns `true` if the rest of a request has to be read before the response, after which the connection would be closed
+/// under a client that is still writing.
+fn needs_drain(body: &SharedBody, response: &Response) -> bool {
+    let status = response.status();
+    if status.is_client_error() || status.is_server_error() {
+        return true;
+    }
+    // Clients of `attach` may keep a chunked body open for as long as the response lasts.
+    let is_finite = body.size_hint().exact().is_some() || response.body().size_hint().exact().is_some();
+    body.is_unused() && is_finite && status != StatusCode::SWITCHING_PROTOCOLS
 }
 
 async fn handle_request(mut request: Request, client: &Client, api: Api) -> Response {
@@ -348,26 +382,6 @@ fn split_version(path: &str) -> Option<(&str, &str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn pages_of_other_sites_are_refused() {
-        for (method, site, mode, expected) in [
-            (Method::GET, "", "", true),
-            (Method::POST, "same-origin", "cors", true),
-            (Method::GET, "none", "navigate", true),
-            (Method::GET, "cross-site", "navigate", true),
-            (Method::POST, "cross-site", "navigate", false),
-            (Method::POST, "cross-site", "no-cors", false),
-            (Method::GET, "same-site", "websocket", false),
-        ] {
-            let request = Request::builder().method(method.clone()).uri("/");
-            let request = request.header("Sec-Fetch-Site", site).header("Sec-Fetch-Mode", mode);
-
-            let result = refuse_other_sites(&request.body(Body::empty()).unwrap());
-
-            assert_eq!(result.is_ok(), expected, "{method} {site} {mode}");
-        }
-    }
 
     #[test]
     fn versions_come_off_the_path() {

@@ -34,8 +34,13 @@ impl SharedBody {
         self.with_state(|state| state.first = Some(first));
     }
 
+    /// Returns `true` if the handler has dropped the body.
+    pub fn is_unused(&self) -> bool {
+        Arc::strong_count(&self.0) == 1
+    }
+
     /// Drains the body. A client that is still writing when the connection is closed reports a broken pipe, and never
-    /// reads the error response.
+    /// reads the response.
     pub async fn drain(mut self) {
         let rest = async {
             while let Some(Ok(_)) =

@@ -43,6 +43,13 @@ impl Session {
         if self.address.ip().is_loopback() && !self.is_own_name(header(header::HOST)) {
             return Admission::Refused("this name does not stand for the interface of Drover");
         }
+        // Pages on other ports of this computer get the cookie too, and may open a WebSocket.
+        let origin = header(header::ORIGIN);
+        let is_own_origin =
+            origin.split_once("://").is_some_and(|(_, origin)| origin == header(header::HOST));
+        if headers.contains_key(header::UPGRADE) && !origin.is_empty() && !is_own_origin {
+            return Admission::Refused("pages of other sites have no access");
+        }
         let (name, token) = (self.cookie_name(), self.token.as_str());
         let has_token = |text: &str, name: &str, separator: char| {
             let values = text.split(separator).filter_map(|pair| pair.trim().split_once('='));
@@ -103,5 +110,25 @@ mod tests {
         ] {
             assert!(matches!(admit(&session, path, host, cookies), Admission::Refused(_)), "{path} {host}");
         }
+    }
+
+    #[test]
+    fn websockets_of_other_pages_are_refused() {
+        let session = Session::new(([127, 0, 0, 1], 4000).into());
+        let is_allowed = |origin: &str| {
+            let cookie = format!("{}={}", session.cookie_name(), session.token);
+            let headers = [
+                (header::HOST, "127.0.0.1:4000"),
+                (header::COOKIE, &cookie),
+                (header::UPGRADE, "websocket"),
+                (header::ORIGIN, origin),
+            ];
+            let headers = headers.into_iter().map(|(name, value)| (name, value.parse().unwrap())).collect();
+            session.admit(&Uri::from_static("/containers/web/attach/ws"), &headers) == Admission::Allowed
+        };
+
+        assert!(is_allowed("http://127.0.0.1:4000"));
+        assert!(!is_allowed("http://127.0.0.1:8080"));
+        assert!(!is_allowed("null"));
     }
 }

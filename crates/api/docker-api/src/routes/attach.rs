@@ -1,31 +1,53 @@
 //! The routes that connect a client with a container: its process, or a port.
 
 use axum::extract::State;
-use engine::AttachOptions;
+use engine::{AttachOptions, Framing};
+use engine_json::ApiVersion;
 use model::UserRole;
 
 use super::route_roles::Routes;
 use crate::error::ApiError;
 use crate::hijack::Hijack;
-use crate::request::{App, Name, Query, RouteResult};
+use crate::hijack::websocket::{self, MessageKind, WebSocketRequest};
+use crate::request::{App, Name, Query, RouteResult, Version};
 
 pub(super) fn routes() -> Routes {
     Routes::default()
         .post(UserRole::Deploy, "/containers/{id}/attach", attach)
+        .get(UserRole::Deploy, "/containers/{id}/attach/ws", attach_websocket)
         // An extension to Docker's API.
         .post(UserRole::Deploy, "/containers/{id}/forward", forward)
 }
 
 async fn attach(State(app): State<App>, Name(id): Name, query: Query, hijack: Hijack) -> RouteResult {
-    let options = AttachOptions {
+    Ok(hijack.into_response(app.engine.attach_container(&id, attach_options(&query)).await?))
+}
+
+async fn attach_websocket(
+    State(app): State<App>,
+    Name(id): Name,
+    query: Query,
+    Version(version): Version,
+    websocket: WebSocketRequest,
+) -> RouteResult {
+    let mut options = attach_options(&query);
+    if version < ApiVersion::new(1, 42) {
+        (options.stdin, options.stdout, options.stderr) = (true, true, true);
+    }
+    let kind = if version < ApiVersion::new(1, 28) { MessageKind::Text } else { MessageKind::Binary };
+    let session = app.engine.attach_container(&id, options).await?.with_framing(Framing::Raw);
+    Ok(websocket.accept(move |socket| websocket::relay(socket, session, kind)))
+}
+
+fn attach_options(query: &Query) -> AttachOptions {
+    AttachOptions {
         stream: query.flag("stream"),
         stdin: query.flag("stdin"),
         stdout: query.flag("stdout"),
         stderr: query.flag("stderr"),
         logs: query.flag("logs"),
         detach_keys: query.text("detachKeys").to_owned(),
-    };
-    Ok(hijack.into_response(app.engine.attach_container(&id, options).await?))
+    }
 }
 
 async fn forward(State(app): State<App>, Name(id): Name, query: Query, hijack: Hijack) -> RouteResult {

@@ -2,27 +2,23 @@
 
 use std::time::Duration;
 
-use axum::Extension;
 use axum::extract::State;
-use axum::extract::ws::{Message, Utf8Bytes, WebSocket, WebSocketUpgrade};
+use axum::extract::ws::{Message, Utf8Bytes, WebSocket};
 use container_json::{ExecBody, ExecStart};
 use engine::{Session, TerminalSize};
 use model::UserRole;
 use serde::Deserialize;
 use terminal_screen::{ScreenSize, TerminalScreen};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::route_roles::Routes;
 use crate::error::ApiError;
-use crate::hijack::UpgradeTask;
+use crate::hijack::websocket::WebSocketRequest;
 use crate::request::{App, Name, Query, RouteResult};
 
 /// The best shell of the container.
 const SHELL: &str = "if command -v bash >/dev/null 2>&1; then exec bash; else exec sh; fi";
-/// The maximum size of a message from the client: more than anyone pastes.
-const MESSAGE_BYTES_MAX: usize = 1 << 20;
 /// Output within this time is displayed at once.
 const FRAME: Duration = Duration::from_millis(20);
 const BUFFER_BYTES: usize = 64 << 10;
@@ -49,10 +45,8 @@ async fn terminal(
     State(app): State<App>,
     Name(id): Name,
     query: Query,
-    Extension(upgrade_task): Extension<UpgradeTask>,
-    upgrade: Result<WebSocketUpgrade, axum::extract::ws::rejection::WebSocketUpgradeRejection>,
+    websocket: WebSocketRequest,
 ) -> RouteResult {
-    let upgrade = upgrade.map_err(|error| ApiError::bad_request(error.to_string()))?;
     let command = match query.all("cmd") {
         [] => vec!["sh".to_owned(), "-c".to_owned(), SHELL.to_owned()],
         command => command.to_vec(),
@@ -70,18 +64,13 @@ async fn terminal(
     let start = ExecStart { tty: true, ..ExecStart::default() };
     let session = app.engine.start_exec(&exec, start).await?;
     let session = session.ok_or_else(|| ApiError::internal("the process was started detached"))?;
-    let (sender, upgraded) = oneshot::channel();
-    upgrade_task.set(Box::pin(async move {
-        let Ok(socket) = upgraded.await else { return };
+    Ok(websocket.accept(move |socket| async move {
         let mut connection =
             TerminalConnection { app, exec, screen: TerminalScreen::new(SIZE_DEFAULT), socket };
         if let Err(error) = connection.run(session).await {
             tracing::debug!(%error, "a terminal connection was aborted");
         }
-    }));
-    let upgrade = upgrade.max_message_size(MESSAGE_BYTES_MAX);
-    // The client may have left.
-    Ok(upgrade.on_upgrade(async move |socket| drop(sender.send(socket))))
+    }))
 }
 
 /// A web browser that displays the screen of a process.

@@ -9,7 +9,6 @@ use crate::error::{ApiError, Status};
 use crate::request::Name;
 use crate::respond;
 
-const ATTACH: &str = "attaching by a web socket is not supported: use POST /containers/NAME/attach";
 const CHECKPOINTS: &str = "checkpoints are not supported";
 const CLUSTER_VOLUMES: &str = "cluster volumes are not supported: a volume belongs to its host";
 const PLUGINS: &str = "plugins are not supported";
@@ -18,7 +17,6 @@ const BUILDKIT: &str = "BuildKit's protocol is not supported: set DOCKER_BUILDKI
 
 /// Rejected requests: method, path with `*` for one segment, reason.
 const REFUSED: &[(Method, &str, &str)] = &[
-    (Method::GET, "/containers/*/attach/ws", ATTACH),
     (Method::GET, "/containers/*/checkpoints", CHECKPOINTS),
     (Method::POST, "/containers/*/checkpoints", CHECKPOINTS),
     (Method::DELETE, "/containers/*/checkpoints/*", CHECKPOINTS),
@@ -83,7 +81,7 @@ mod tests {
     fn what_docker_does_and_drover_does_not_is_named() {
         let status = |method: Method, path: &str| no_route_error(&method, path).status;
 
-        assert_eq!(status(Method::GET, "/containers/abc/attach/ws"), Status::NotImplemented);
+        assert_eq!(status(Method::GET, "/containers/abc/checkpoints"), Status::NotImplemented);
         assert_eq!(status(Method::POST, "/session"), Status::NotImplemented);
         assert_eq!(status(Method::PUT, "/volumes/abc"), Status::NotImplemented);
         assert_eq!(status(Method::PUT, "/session"), Status::NotFound);

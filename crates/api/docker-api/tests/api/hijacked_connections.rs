@@ -220,6 +220,76 @@ async fn commands_that_cannot_be_are_refused() {
 }
 
 #[tokio::test]
+async fn websockets_carry_input_and_output_without_stream_frames() {
+    let host = host();
+    let open = async |path: &str| {
+        let request = format!(
+            "GET {path} HTTP/1.1\nConnection: Upgrade\nUpgrade: websocket\nSec-WebSocket-Version: 13\n\
+             Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\nOrigin: http://localhost"
+        );
+        RawConnection::open(&host, &request, "").await
+    };
+
+    let mut binary = open("/containers/web/attach/ws?stream=1&stdout=1").await;
+    let mut text = open("/v1.27/containers/web/attach/ws?stream=1").await;
+    let missing = open("/containers/nope/attach/ws").await;
+
+    // A frame of RFC 6455 has its type, its length and its payload. Type 8 closes the connection.
+    assert_eq!(binary.rest().await, b"\x82\x06hello\n\x88\x00");
+    text.exactly(b"\x81\x06hello\n").await;
+    assert!(host.engine.calls()[1].contains("stdin: true, stdout: true, stderr: true"));
+    assert!(missing.head.starts_with("HTTP/1.1 404"), "{}", missing.head);
+    assert_eq!(host.get("/containers/web/attach/ws").await.error().0, 400);
+}
+
+#[tokio::test]
+async fn body_that_no_handler_needs_is_read_before_the_response() {
+    let host = host();
+    let mut stream = UnixStream::connect(&host.socket).await.unwrap();
+    // More than the buffers of the socket and of the server hold.
+    let body = vec![b' '; 4 << 20];
+    let head =
+        format!("POST /containers/web/start HTTP/1.1\r\nHost: d\r\nContent-Length: {}\r\n\r\n", body.len());
+
+    stream.write_all(head.as_bytes()).await.unwrap();
+    stream.write_all(&body).await.unwrap();
+
+    RawConnection { stream, head }.exactly(b"HTTP/1.1 304").await;
+}
+
+#[tokio::test]
+async fn client_that_has_closed_its_direction_gets_a_late_response() {
+    let host = host();
+    let mut wire = RawConnection::open(&host, "POST /containers/web/wait HTTP/1.1", "").await;
+
+    wire.stream.shutdown().await.unwrap();
+    // The server has seen the end of the input when it has answered a later request.
+    host.get("/_ping").await;
+    host.engine.end(7);
+
+    assert!(String::from_utf8(wire.rest().await).unwrap().contains(r#""StatusCode":7"#));
+}
+
+#[tokio::test]
+async fn silent_stream_ends_when_its_client_disconnects() {
+    let host = host();
+    let wire =
+        RawConnection::open(&host, "GET /events?filters=%7B%22type%22:[%22volume%22]%7D HTTP/1.1", "").await;
+    assert_eq!(host.engine.listeners(), 1);
+
+    drop(wire);
+
+    let has_ended = async {
+        while host.engine.listeners() > 0 {
+            // Finds the closed streams. The filter keeps the event from being written to the connection.
+            host.engine.publish(engine_json::Event::default());
+            tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+        }
+    };
+    timeout(TIMEOUT, has_ended).await.expect("the stream is dropped");
+}
+
+#[tokio::test]
 async fn conversations_end_with_the_server() {
     let host = host();
     let request = "POST /containers/web/attach?stream=1&stdin=1&stdout=1 HTTP/1.1";
