@@ -14,6 +14,7 @@ mod daemon_crashes;
 mod daemon_restart;
 mod dns;
 mod docker_client;
+mod engine_api;
 mod first_steps;
 mod global;
 mod image_build;

@@ -1,6 +1,6 @@
 //! The complete description of a container (`docker inspect`).
 
-use engine_json::{Labels, Time};
+use engine_json::{Descriptor, GraphDriver, Time};
 use serde::{Deserialize, Serialize};
 
 use crate::omitempty::{empty, null_if_empty};
@@ -53,14 +53,7 @@ pub struct Inspect {
     pub mounts: Vec<MountPoint>,
     pub config: Config,
     pub network_settings: NetworkSettings,
-}
-
-/// The storage driver and its directories.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-pub struct GraphDriver {
-    /// The directories by their role, such as `LowerDir`.
-    #[serde(serialize_with = "null_if_empty")]
-    pub data: Labels,
-    pub name: String,
+    /// The manifest of the image; `None` if the image has been removed.
+    #[serde(skip_serializing_if = "empty")]
+    pub image_manifest_descriptor: Option<Descriptor>,
 }

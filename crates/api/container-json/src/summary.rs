@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use engine_json::Labels;
+use engine_json::{Descriptor, Labels};
 use serde::{Deserialize, Serialize};
 
 use crate::omitempty::empty;
@@ -20,6 +20,9 @@ pub struct Summary {
     /// The ID of the image.
     #[serde(rename = "ImageID")]
     pub image_id: String,
+    /// The manifest of the image; `None` if the image has been removed.
+    #[serde(skip_serializing_if = "empty")]
+    pub image_manifest_descriptor: Option<Descriptor>,
     pub command: String,
     /// The creation time in seconds since the Unix epoch.
     pub created: i64,

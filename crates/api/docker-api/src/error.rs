@@ -113,12 +113,6 @@ impl From<engine_json::DecodeError> for ApiError {
     }
 }
 
-impl From<engine_json::InvalidAuth> for ApiError {
-    fn from(invalid: engine_json::InvalidAuth) -> Self {
-        Self::bad_request(invalid.to_string())
-    }
-}
-
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         let status = match self.status {

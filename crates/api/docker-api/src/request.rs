@@ -275,10 +275,10 @@ impl Drop for DrainOnDrop {
 pub(crate) struct Auth(pub RegistryAuth);
 
 impl<S: Send + Sync> FromRequestParts<S> for Auth {
-    type Rejection = ApiError;
+    type Rejection = std::convert::Infallible;
 
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ApiError> {
-        Ok(Self(RegistryAuth::from_header(auth_header(parts))?))
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Self::Rejection> {
+        Ok(Self(decode_auth(auth_header(parts)).unwrap_or_default()))
     }
 }
 
@@ -286,13 +286,23 @@ impl<S: Send + Sync> FromRequestParts<S> for Auth {
 pub(crate) struct EncodedAuth(pub Option<model::RegistryAuth>);
 
 impl<S: Send + Sync> FromRequestParts<S> for EncodedAuth {
-    type Rejection = ApiError;
+    type Rejection = std::convert::Infallible;
 
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, ApiError> {
-        let Auth(_readable) = Auth::from_request_parts(parts, state).await?;
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Self::Rejection> {
         let header = auth_header(parts);
-        Ok(Self((!header.is_empty()).then(|| model::RegistryAuth(header.to_owned()))))
+        let is_usable = !header.is_empty() && decode_auth(header).is_some();
+        Ok(Self(is_usable.then(|| model::RegistryAuth(header.to_owned()))))
     }
+}
+
+/// Decodes credentials. As in Docker, unreadable ones count as absent: clients send placeholders where they have none.
+fn decode_auth(header: &str) -> Option<RegistryAuth> {
+    let auth = RegistryAuth::from_header(header).ok();
+    if auth.is_none() {
+        // The error could quote a password.
+        tracing::warn!("ignoring the header X-Registry-Auth, which is not JSON in base64");
+    }
+    auth
 }
 
 fn auth_header(parts: &Parts) -> &str {

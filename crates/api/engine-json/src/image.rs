@@ -1,11 +1,12 @@
 //! Images in the Engine API.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
 use crate::omitempty::empty;
-use crate::{Healthcheck, Labels, Time};
+use crate::{ApiVersion, Healthcheck, Labels, Time};
 
 /// An image in a list.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -29,6 +30,15 @@ pub struct ImageSummary {
     pub shared_size: i64,
     /// Bytes on disk.
     pub size: i64,
+    /// The same as `size`, before API 1.44.
+    #[serde(skip_serializing_if = "empty")]
+    pub virtual_size: Option<i64>,
+    /// The index or manifest to which its names refer.
+    #[serde(skip_serializing_if = "empty")]
+    pub descriptor: Option<Descriptor>,
+    /// Only if requested.
+    #[serde(skip_serializing_if = "empty")]
+    pub manifests: Vec<ImageManifest>,
 }
 
 /// The details of an image.
@@ -48,7 +58,7 @@ pub struct ImageInspect {
     /// The build time in its configuration.
     #[serde(skip_serializing_if = "empty")]
     pub created: String,
-    /// Always empty.
+    /// The version of Docker that built it, if recorded.
     pub docker_version: String,
     pub author: String,
     /// The default configuration of its containers.
@@ -59,10 +69,72 @@ pub struct ImageInspect {
     pub os: String,
     /// Bytes on disk.
     pub size: i64,
+    /// The same as `size`, before API 1.44.
+    #[serde(skip_serializing_if = "empty")]
+    pub virtual_size: Option<i64>,
+    pub graph_driver: GraphDriver,
     #[serde(rename = "RootFS")]
     pub root_fs: RootFs,
     /// Properties that the daemon adds.
     pub metadata: BTreeMap<String, String>,
+    /// The index or manifest to which its names refer.
+    #[serde(skip_serializing_if = "empty")]
+    pub descriptor: Option<Descriptor>,
+    /// Only if requested.
+    #[serde(skip_serializing_if = "empty")]
+    pub manifests: Vec<ImageManifest>,
+}
+
+/// The storage driver of an image or container, and its directories.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct GraphDriver {
+    /// The directories by their role, such as `LowerDir`.
+    pub data: Option<Labels>,
+    pub name: String,
+}
+
+/// The manifest of an image for one platform.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct ImageManifest {
+    /// The digest of the manifest.
+    #[serde(rename = "ID")]
+    pub id: String,
+    pub descriptor: Descriptor,
+    /// Set if this host has all its content.
+    pub available: bool,
+    pub size: ManifestSize,
+    /// Always `image`: attestations are not stored.
+    pub kind: String,
+    pub image_data: ManifestImage,
+}
+
+/// The disk usage of a manifest's content, in bytes.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct ManifestSize {
+    /// What is stored as it was transferred. Layers are only stored unpacked.
+    pub content: i64,
+    pub total: i64,
+}
+
+/// The image that a manifest describes.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct ManifestImage {
+    pub platform: OciPlatform,
+    /// The ids of the containers that use it.
+    pub containers: Vec<String>,
+    pub size: UnpackedSize,
+}
+
+/// The size of an image's layers.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct UnpackedSize {
+    /// Bytes.
+    pub unpacked: i64,
 }
 
 /// The default configuration of an image's containers.
@@ -166,6 +238,9 @@ pub struct Descriptor {
     pub digest: String,
     /// Bytes.
     pub size: i64,
+    /// The platform of a manifest.
+    #[serde(skip_serializing_if = "empty")]
+    pub platform: Option<OciPlatform>,
 }
 
 /// A platform as in OCI: `linux`, `amd64`.
@@ -182,5 +257,31 @@ impl ImageSummary {
     /// Returns the build time.
     pub fn created_at(&self) -> Time {
         model::Timestamp(self.created.saturating_mul(1_000_000_000)).into()
+    }
+
+    /// Adds what clients of an earlier API version expect, and removes what it does not have.
+    pub fn adapt_to(&mut self, version: ApiVersion) {
+        if version < ApiVersion::new(1, 43) && self.repo_tags.is_empty() && self.repo_digests.is_empty() {
+            self.repo_tags.push("<none>:<none>".to_owned());
+            self.repo_digests.push("<none>@<none>".to_owned());
+        }
+        self.virtual_size = (version < ApiVersion::new(1, 44)).then_some(self.size);
+        self.descriptor.take_if(|_| version < ApiVersion::new(1, 48));
+    }
+}
+
+impl ImageInspect {
+    /// Adds what clients of an earlier API version expect, and removes what it does not have.
+    pub fn adapt_to(&mut self, version: ApiVersion) {
+        self.virtual_size = (version < ApiVersion::new(1, 44)).then_some(self.size);
+        self.descriptor.take_if(|_| version < ApiVersion::new(1, 48));
+    }
+}
+
+impl GraphDriver {
+    /// Describes an overlayfs with these lower directories, topmost first.
+    pub fn overlay(layers: &[PathBuf]) -> Self {
+        let lower: Vec<_> = layers.iter().map(|layer| layer.display().to_string()).collect();
+        Self { data: Some([("LowerDir".to_owned(), lower.join(":"))].into()), name: "overlay2".to_owned() }
     }
 }

@@ -59,8 +59,9 @@ pub use event::{Actor, Event};
 pub use explanation::{Explanation, Finding, NodeFinding};
 pub use filters::{Filters, InvalidFilter};
 pub use image::{
-    DeletedImage, Descriptor, Distribution, ImageConfig, ImageHistory, ImageInspect, ImageSummary,
-    ImagesPruned, OciPlatform, RootFs,
+    DeletedImage, Descriptor, Distribution, GraphDriver, ImageConfig, ImageHistory, ImageInspect,
+    ImageManifest, ImageSummary, ImagesPruned, ManifestImage, ManifestSize, OciPlatform, RootFs,
+    UnpackedSize,
 };
 pub use meta::{Labels, ObjectVersion};
 pub use model::{

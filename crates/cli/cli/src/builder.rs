@@ -28,6 +28,9 @@ pub struct Prune {
     /// Do not prompt for confirmation
     #[arg(short, long)]
     force: bool,
+    /// Keep the most recently used steps up to this size, such as `2g`
+    #[arg(long, value_name = "SIZE", value_parser = format::size::parse)]
+    keep_storage: Option<i64>,
 }
 
 impl Command {
@@ -46,6 +49,10 @@ async fn prune(context: &mut Context, arguments: Prune) -> Result<()> {
         return Ok(());
     }
     let route = Route::new("/build/prune").with_filters(&filters);
+    let route = arguments
+        .keep_storage
+        .iter()
+        .fold(route, |route, bytes| route.with("keep-storage", bytes.to_string()));
     let pruned: BuildCachePruned = context.engine.post(route, &serde_json::json!({})).await?;
     print_reclaimed(context, pruned.space_reclaimed)
 }

@@ -100,14 +100,14 @@ pub(crate) async fn create(
     let show = if arguments.quiet { ProgressOutput::Hidden } else { ProgressOutput::Stderr };
     let platform = arguments.platform.as_deref();
     if arguments.pull == "always" {
-        pull(context, &image, platform, show).await?;
+        pull(context, &image.parse()?, platform, show).await?;
     }
     let created = match post(context, arguments, body).await {
         Err(error) if error.is_not_found() && arguments.pull == "missing" => {
             if !arguments.quiet {
                 context.console.write_error_line(&format!("Unable to find image '{image}' locally"));
             }
-            pull(context, &image, platform, show).await?;
+            pull(context, &image.parse()?, platform, show).await?;
             post(context, arguments, body).await
         }
         other => other,
@@ -135,14 +135,13 @@ async fn post(
     context.engine.post(route, body).await
 }
 
-/// Pulls an image.
+/// Pulls an image, or all tags of a repository if the reference has neither a tag nor a digest.
 pub async fn pull(
     context: &mut Context,
-    image: &str,
+    reference: &Reference,
     platform: Option<&str>,
     show: ProgressOutput,
 ) -> Result<()> {
-    let reference: Reference = image.parse()?;
     let version = match reference.digest() {
         Some(digest) => digest.to_string(),
         None => reference.tag().unwrap_or_default().to_owned(),
@@ -151,6 +150,9 @@ pub async fn pull(
     if let Some(platform) = platform {
         route = route.with("platform", platform);
     }
-    let lines = context.engine.post_lines(route.with_registry_auth(credentials::auth_header(image))).await?;
+    let lines = context
+        .engine
+        .post_lines(route.with_registry_auth(credentials::auth_header(&reference.to_string())))
+        .await?;
     progress::show_progress(&mut context.console, lines, show).await.map(drop)
 }

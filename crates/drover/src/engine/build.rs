@@ -59,11 +59,17 @@ impl Builds for Engine {
         Ok(self.engine.commit(container, options).await?.id.to_string())
     }
 
-    async fn prune_build_cache(&self, filters: json::Filters) -> Result<BuildCachePruned, ApiError> {
+    async fn prune_build_cache(
+        &self,
+        filters: json::Filters,
+        kept_bytes: u64,
+    ) -> Result<BuildCachePruned, ApiError> {
         let until = engine::parse_until(&filters)?;
         // Without a filter, nothing was used recently enough to be kept.
         let used_ms_min =
             until.map_or(u64::MAX, |until| u64::try_from(until.nanoseconds() / 1_000_000).unwrap_or(0));
+        let cutoff = if kept_bytes > 0 { self.images.build_cache_cutoff(kept_bytes) } else { u64::MAX };
+        let used_ms_min = used_ms_min.min(cutoff);
         let reclaimed =
             self.images.prune_build_cache(used_ms_min).await.map_err(|error| image_error(&error))?;
         let mounts = self.builder.prune_cache_mounts(used_ms_min).await;

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use container_config::mounts::{Mount, MountSource};
-use image::ImageUse;
+use engine_json::{Descriptor, OciPlatform};
+use image::{Image, ImageStore, ImageUse, Platform};
 
 use crate::record::Record;
 use crate::{Engine, Error};
@@ -21,6 +22,11 @@ impl Engine {
                 .collect::<Vec<_>>()
         });
         uses.collect()
+    }
+
+    /// Describes the manifest of a container's image.
+    pub(crate) fn image_manifest(&self, image_id: &str) -> Option<Descriptor> {
+        manifest_descriptor(self.images(), &self.images().find(image_id)?)
     }
 
     /// Resolves the references of mounted images to IDs, so that a container keeps its images even if tags are moved.
@@ -49,6 +55,28 @@ impl Engine {
         let ids = record.mounts.iter().filter_map(mounted_image);
         ids.map(|id| Ok((id.to_owned(), self.find_image(id)?.layers))).collect()
     }
+}
+
+/// Describes the manifest of an image, with its platform.
+pub fn manifest_descriptor(images: &ImageStore, image: &Image) -> Option<Descriptor> {
+    let descriptor = descriptor_json(images.manifest_descriptor(image)?);
+    Some(Descriptor { platform: Some(platform_json(&image.platform)), ..descriptor })
+}
+
+/// Converts a descriptor for the Engine API.
+pub fn descriptor_json(descriptor: image::Descriptor) -> Descriptor {
+    Descriptor {
+        media_type: descriptor.media_type,
+        digest: descriptor.digest.to_string(),
+        size: i64::try_from(descriptor.size).unwrap_or(i64::MAX),
+        platform: None,
+    }
+}
+
+/// Converts a platform for the Engine API.
+pub fn platform_json(platform: &Platform) -> OciPlatform {
+    let Platform { os, architecture, variant } = platform.clone();
+    OciPlatform { architecture, os, variant: variant.unwrap_or_default() }
 }
 
 fn used_images(record: &Record) -> Vec<String> {

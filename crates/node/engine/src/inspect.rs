@@ -6,10 +6,9 @@ use std::collections::BTreeMap;
 use container_config::mounts::{Mount, MountSource};
 use container_config::{defaults, endpoints, ports, spec};
 use container_json::{
-    EndpointSettings, GraphDriver, Inspect, MountPoint, NetworkSettings, Summary, SummaryHostConfig,
-    SummaryNetworks,
+    EndpointSettings, Inspect, MountPoint, NetworkSettings, Summary, SummaryHostConfig, SummaryNetworks,
 };
-use engine_json::Time;
+use engine_json::{GraphDriver, Time};
 use network::{AttachmentStatus, HostPort, LocalAttachmentStatus};
 
 use crate::file_paths::ContainerFilePaths;
@@ -69,13 +68,17 @@ impl Engine {
         // seconds.
         entries.sort_by_cached_key(|entry| Reverse(entry.record().created));
         let mut list = Vec::with_capacity(entries.len());
+        let mut manifests = BTreeMap::new();
         for entry in entries {
             let size = self.measure_size(&entry, sizes).await;
             let network_status = NetworkStatus {
                 attached: attachments.remove(&entry.id),
                 local: local_attachments.remove(&entry.id).unwrap_or_default(),
             };
-            list.push(self.summary(&entry, &network_status, size));
+            let summary = self.summary(&entry, &network_status, size);
+            let manifest =
+                manifests.entry(summary.image_id.clone()).or_insert_with_key(|id| self.image_manifest(id));
+            list.push(Summary { image_manifest_descriptor: manifest.clone(), ..summary });
         }
         list
     }
@@ -94,6 +97,7 @@ impl Engine {
             names: vec![format!("/{}", record.name)],
             image: self.image_reference(&record),
             image_id: record.image_id.clone(),
+            image_manifest_descriptor: None,
             command: spec::command_line(&record.config),
             created: record.created.nanoseconds().div_euclid(1_000_000_000),
             ports: if is_alive { ports::port_list(&record.config, host_ports) } else { Vec::new() },
@@ -133,6 +137,7 @@ impl Engine {
             path: args.next().unwrap_or_default(),
             args: args.collect(),
             image: record.image_id.clone(),
+            image_manifest_descriptor: self.image_manifest(&record.image_id),
             name: format!("/{}", record.name),
             restart_count: record.restart_count,
             driver: "overlay2".to_owned(),
@@ -181,9 +186,7 @@ impl Engine {
 
     fn graph_driver(&self, record: &Record) -> GraphDriver {
         let layers = self.containers().spec(&record.id).map(|spec| spec.layers).unwrap_or_default();
-        let lower: Vec<_> = layers.iter().map(|layer| layer.display().to_string()).collect();
-        let data = [("LowerDir".to_owned(), lower.join(":"))].into();
-        GraphDriver { data, name: "overlay2".to_owned() }
+        GraphDriver::overlay(&layers)
     }
 
     /// Converts a mount. As in Docker, tmpfs mounts in the short syntax are omitted.

@@ -58,6 +58,7 @@ pub use error::{Error, ErrorKind};
 pub use events::{Action, EventReceiver, EventSubject, Events, PrunedObjects};
 pub use files::{ArchiveChunks, ExtractOptions};
 pub use framing::Framing;
+pub use images::{descriptor_json, manifest_descriptor, platform_json};
 pub use inspect::{DiskUsageQuery, NETWORK_IDS};
 pub use logs::{Logs, LogsOptions};
 pub use metrics::ContainerMetrics;

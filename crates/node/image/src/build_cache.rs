@@ -70,6 +70,14 @@ impl BuildCache {
         disk::write_atomically(&self.path, &json)
     }
 
+    /// Returns the earliest time of last use from which the entries have at most `bytes_max`.
+    fn cutoff(&self, bytes_max: u64, sizes: &BTreeMap<Digest, u64>) -> u64 {
+        let mut kept = Self { path: PathBuf::new(), entries: self.entries.clone() };
+        kept.evict(0, bytes_max, sizes);
+        let evicted = self.entries.iter().filter(|(key, _)| !kept.entries.contains_key(key));
+        evicted.map(|(_, entry)| entry.used_ms.saturating_add(1)).max().unwrap_or(0)
+    }
+
     /// Removes the entries that were not used since `used_ms_min`, and then the least recently used ones until their
     /// layers have at most `bytes_max`. `sizes` has the layers that no image uses.
     fn evict(&mut self, used_ms_min: u64, bytes_max: u64, sizes: &BTreeMap<Digest, u64>) {
@@ -121,6 +129,12 @@ impl ImageStore {
     /// removed layers.
     pub async fn prune_build_cache(&self, used_ms_min: u64) -> Result<u64, Error> {
         self.evict_build_cache(used_ms_min, u64::MAX).await
+    }
+
+    /// Returns the time for [`ImageStore::prune_build_cache`] with which at most `bytes_max` remain.
+    pub fn build_cache_cutoff(&self, bytes_max: u64) -> u64 {
+        let sizes = self.cached_layer_sizes();
+        self.inner.lock_state().build_cache.cutoff(bytes_max, &sizes)
     }
 
     async fn evict_build_cache(&self, used_ms_min: u64, bytes_max: u64) -> Result<u64, Error> {
@@ -182,6 +196,8 @@ mod tests {
         assert_eq!(kept(0, 10), BTreeSet::from([2, 3, 4]));
         assert_eq!(kept(3, 20), BTreeSet::from([3, 4]));
         assert_eq!(kept(u64::MAX, 20), BTreeSet::new());
+        let cache = BuildCache { path: PathBuf::new(), entries };
+        assert_eq!([20, 10, 9].map(|bytes_max| cache.cutoff(bytes_max, &sizes)), [0, 2, 5]);
     }
 
     #[test]

@@ -36,6 +36,13 @@ impl ImageStore {
         run_blocking(move || images.install_blocking(&name, &file)).await
     }
 
+    /// Returns the modification time of an embedded image's program, in nanoseconds since 1970, or `None` for other
+    /// images. The configuration of the image has no real time, so that its id is the same on all hosts.
+    pub fn embedded_modified_ns(&self, id: Digest) -> Option<i128> {
+        let state = self.inner.lock_state();
+        state.index.tables().embedded.values().find(|source| source.id == id).map(|source| source.modified_ns)
+    }
+
     fn install_blocking(&self, name: &Reference, file: &Path) -> Result<Image, Error> {
         let mut program = File::open(file).map_err(disk_error("open", file))?;
         let metadata = program.metadata().map_err(disk_error("read", file))?;

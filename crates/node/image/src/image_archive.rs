@@ -140,6 +140,21 @@ impl Spool {
         Err(Error::NoImages)
     }
 
+    /// Returns only the images for a platform.
+    pub(crate) fn images_of_platform(&self, platform: &Platform) -> Result<Vec<ArchivedImage>, Error> {
+        let is_for_platform = |image: &ArchivedImage| {
+            let config = parse_json::<ConfigFile>("image configuration", &image.config);
+            // An invalid configuration is reported when the image is loaded.
+            config.map_or(true, |config| platform.can_run(&config.platform()))
+        };
+        let mut images: Vec<_> = self.images(platform)?.into_iter().filter(is_for_platform).collect();
+        // If an archive has both lists, only the index has all platforms.
+        if images.is_empty() && self.find("index.json").is_ok() {
+            images.extend(self.oci_images(platform)?.into_iter().filter(is_for_platform));
+        }
+        if images.is_empty() { Err(Error::NoPlatform(platform.clone())) } else { Ok(images) }
+    }
+
     fn docker_images(&self) -> Result<Vec<ArchivedImage>, Error> {
         let manifests: Vec<DockerManifest> = parse_json("manifest.json", &self.document("manifest.json")?)?;
         let images = manifests.into_iter().map(|manifest| {

@@ -14,6 +14,7 @@ mod build_cache;
 mod byte_stream;
 mod commit;
 mod config;
+mod descriptor;
 mod disk;
 mod distribution;
 mod embedded;
@@ -58,6 +59,7 @@ pub use peers::{ContentRequest, ContentSource, Fallback, NoPeers, NoRequest, Pee
 pub use progress::{Progress, ProgressDetail, ProgressReporter, PushResult};
 pub use registry::Config as RegistryConfig;
 pub use registry::image_config::{Healthcheck, HistoryEntry, ImageConfig};
+pub use registry::manifest::Descriptor;
 pub use registry::{
     Auth, ConfigBuilder, Digest, FileDownload, FileDownloadError, InsecureRegistry, Login, Mirror, Platform,
     Reference, join_path, shell_command,

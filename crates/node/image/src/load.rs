@@ -32,12 +32,25 @@ impl ImageStore {
         archive: impl AsyncRead + Send + Unpin + 'static,
         reporter: &ProgressReporter,
     ) -> Result<Vec<LoadedImage>, Error> {
+        self.load_platform(archive, None, reporter).await
+    }
+
+    /// Loads like [`ImageStore::load`], but only the images for a platform, if one is given.
+    pub async fn load_platform(
+        &self,
+        archive: impl AsyncRead + Send + Unpin + 'static,
+        platform: Option<Platform>,
+        reporter: &ProgressReporter,
+    ) -> Result<Vec<LoadedImage>, Error> {
         let archive = SyncIoBridge::new(archive);
         let images = self.clone();
         let (spool, archived) = run_blocking(move || {
             let directory = StagingDirectory::create(&images.inner.staging)?;
             let spool = Spool::read(archive, directory, images.inner.config.limits, &images.inner.layers)?;
-            let archived = spool.images(&Platform::host())?;
+            let archived = match &platform {
+                Some(platform) => spool.images_of_platform(platform)?,
+                None => spool.images(&Platform::host())?,
+            };
             Ok((spool, archived))
         })
         .await?;

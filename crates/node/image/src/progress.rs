@@ -48,7 +48,7 @@ impl ProgressReporter {
         Self(None)
     }
 
-    pub(crate) async fn report_status(&self, id: Option<&str>, status: impl Into<String>) {
+    pub async fn report_status(&self, id: Option<&str>, status: impl Into<String>) {
         if let Some(sender) = &self.0 {
             let id = id.map(str::to_owned);
             let line = Progress { id, status: status.into(), detail: None, pushed: None };

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::{FutureExt, TryStreamExt};
 use registry::manifest::Descriptor;
-use registry::{Auth, Download, Login, Platform, Reference, Repository};
+use registry::{Auth, Download, Login, Platform, PullSource, Reference, Repository};
 use tokio::sync::Semaphore;
 
 use crate::byte_stream::{self, ChunkSender, Content};
@@ -51,6 +51,13 @@ impl ImageStore {
         let outcome = if is_new { "Downloaded newer image for" } else { "Image is up to date for" };
         reporter.report_status(None, format!("Status: {outcome} {}", name.familiar())).await;
         Ok(image)
+    }
+
+    /// Returns the names of all tags that a repository has in its registry.
+    pub async fn remote_tags(&self, name: &Reference, auth: Option<&Auth>) -> Result<Vec<Reference>, Error> {
+        let source = PullSource::new(name, auth, self.registry_config());
+        let tags = source.origin().await?.list_tags().await?;
+        tags.iter().map(|tag| Ok(name.with_tag(tag)?)).collect()
     }
 
     /// Verifies credentials with a registry: `host[:port]`, or empty for Docker Hub.

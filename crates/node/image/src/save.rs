@@ -113,7 +113,7 @@ fn write_archive(selected: &[ImageToSave], out: &mut impl Write) -> io::Result<(
             }
         }
         append(&mut archive, &blob_name(image.image.id), &image.config)?;
-        let manifest = build_manifest(image);
+        let manifest = build_manifest(image.image.id, image.config.len() as u64, &image.layers);
         let digest = Digest::of(&manifest);
         append(&mut archive, &blob_name(digest), &manifest)?;
         docker.push(json!({
@@ -130,13 +130,11 @@ fn write_archive(selected: &[ImageToSave], out: &mut impl Write) -> io::Result<(
     archive.into_inner()?.flush()
 }
 
-fn build_manifest(one: &ImageToSave) -> Vec<u8> {
-    let config = Descriptor::new(OCI_CONFIG, one.image.id, one.config.len() as u64);
-    let layers: Vec<Descriptor> = one
-        .layers
-        .iter()
-        .map(|layer| Descriptor::new(OCI_LAYER_TAR, layer.diff_id, layer.tar_bytes))
-        .collect();
+/// Returns the manifest of an image with uncompressed layers.
+pub(crate) fn build_manifest(id: Digest, config_bytes: u64, layers: &[Layer]) -> Vec<u8> {
+    let config = Descriptor::new(OCI_CONFIG, id, config_bytes);
+    let layers: Vec<Descriptor> =
+        layers.iter().map(|layer| Descriptor::new(OCI_LAYER_TAR, layer.diff_id, layer.tar_bytes)).collect();
     let manifest =
         json!({ "schemaVersion": 2, "mediaType": OCI_MANIFEST, "config": config, "layers": layers });
     manifest.to_string().into_bytes()

@@ -32,6 +32,7 @@ mod repository;
 mod request_error;
 mod retry;
 mod stall_detector;
+mod tag_list;
 mod token;
 mod upload;
 

@@ -46,6 +46,11 @@ impl Platform {
         self.variant_distance(other).is_some()
     }
 
+    /// Returns `true` if a pull for this platform may select an image for `other`, or if `other` is unknown.
+    pub fn accepts(&self, other: &Platform) -> bool {
+        !other.is_known() || self.distance(other).is_some()
+    }
+
     /// Returns how well an image for `other` suits this platform, or `None` if it cannot run. 0 is an exact match; lower
     /// variants follow, and then compatible architectures.
     pub(crate) fn distance(&self, other: &Platform) -> Option<u64> {

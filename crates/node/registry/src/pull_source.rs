@@ -94,8 +94,13 @@ impl PullSource {
                 result => return result,
             }
         }
+        operation(self.origin().await?).await
+    }
+
+    /// Returns the repository on the registry itself. Mirrors may know only the tags that were pulled through them.
+    pub async fn origin(&self) -> Result<&Repository, Error> {
         let connect = || Repository::connect(&self.name, Access::Pull, self.auth.as_ref(), &self.config);
-        operation(self.origin.get_or_try_init(connect).await?).await
+        self.origin.get_or_try_init(connect).await
     }
 
     async fn connect_to_mirror(&self, mirror: &Mirror) -> Option<Repository> {

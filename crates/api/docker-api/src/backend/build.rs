@@ -24,6 +24,10 @@ pub trait Builds: Send + Sync + 'static {
     /// Creates an image from a container, and returns its ID.
     async fn commit(&self, container: &str, options: CommitOptions) -> Result<String, ApiError>;
 
-    /// Removes build steps from the cache. Supports the filter `until`.
-    async fn prune_build_cache(&self, filters: json::Filters) -> Result<BuildCachePruned, ApiError>;
+    /// Removes build steps from the cache, except for the latest ones up to `kept_bytes`. Supports the filter `until`.
+    async fn prune_build_cache(
+        &self,
+        filters: json::Filters,
+        kept_bytes: u64,
+    ) -> Result<BuildCachePruned, ApiError>;
 }

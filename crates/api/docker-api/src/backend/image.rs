@@ -1,6 +1,7 @@
 //! Images on this host and in registries.
 
 use async_trait::async_trait;
+use builder::Platform;
 use engine_json as json;
 
 use crate::backend::{ByteStream, ProgressStream};
@@ -9,20 +10,25 @@ use crate::error::ApiError;
 /// Operations on images on this host and in registries.
 #[async_trait]
 pub trait Images: Send + Sync + 'static {
+    /// Returns the images on this host, newest first, with their shared sizes and manifests.
     async fn images(&self) -> Result<Vec<json::ImageSummary>, ApiError>;
 
-    /// Returns the details of an image on this host.
+    /// Returns the details of an image on this host, with its manifests.
     async fn image(&self, name: &str) -> Result<json::ImageInspect, ApiError>;
+
+    /// Returns the platform of an image on this host. Each has a single one.
+    fn image_platform(&self, name: &str) -> Result<Platform, ApiError>;
 
     /// Returns the build history of an image on this host.
     async fn image_history(&self, name: &str) -> Result<Vec<json::ImageHistory>, ApiError>;
 
-    /// Pulls an image. Failures before the first progress record are an error, later ones are the last record.
+    /// Pulls an image, with all its tags if the name has none. Failures before the first progress record are an error,
+    /// later ones are the last record.
     async fn pull_image(
         &self,
         reference: &str,
         auth: json::RegistryAuth,
-        platform: &str,
+        platform: Option<Platform>,
     ) -> Result<ProgressStream, ApiError>;
 
     /// Pushes an image to its registry, with all its tags if the name has none. Failures are returned as by a pull.
@@ -30,14 +36,23 @@ pub trait Images: Send + Sync + 'static {
         &self,
         reference: &str,
         auth: json::RegistryAuth,
-        platform: &str,
+        platform: Option<Platform>,
     ) -> Result<ProgressStream, ApiError>;
 
-    /// Loads images from an archive.
-    async fn load_images(&self, archive: ByteStream, quiet: bool) -> Result<ProgressStream, ApiError>;
+    /// Loads images from an archive: all, or those for a platform.
+    async fn load_images(
+        &self,
+        archive: ByteStream,
+        platform: Option<Platform>,
+        quiet: bool,
+    ) -> Result<ProgressStream, ApiError>;
 
     /// Saves images to an archive.
-    async fn save_images(&self, names: Vec<String>, platform: &str) -> Result<ByteStream, ApiError>;
+    async fn save_images(
+        &self,
+        names: Vec<String>,
+        platform: Option<Platform>,
+    ) -> Result<ByteStream, ApiError>;
 
     /// Creates an image with one layer from a tree of files.
     async fn import_image(&self, import: ImportRequest, tree: ByteStream)
@@ -82,6 +97,6 @@ pub struct ImportRequest {
     pub message: String,
     /// Dockerfile instructions that change its configuration.
     pub changes: Vec<String>,
-    /// The platform; empty for that of this host.
-    pub platform: String,
+    /// The platform; `None` for that of this host.
+    pub platform: Option<Platform>,
 }

@@ -11,7 +11,7 @@ use engine::CommitOptions;
 use engine_json::{RegistryAuth, Ulimit};
 use http::{HeaderMap, StatusCode};
 use model::UserRole;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 
 use super::route_roles::Routes;
 use crate::error::ApiError;
@@ -30,14 +30,31 @@ pub(super) fn routes() -> Routes {
 }
 
 async fn build(State(app): State<App>, query: Query, headers: HeaderMap, body: Body) -> RouteResult {
-    if query.text("version") == "2" {
-        return Err(ApiError::not_supported(
-            "BuildKit's protocol is not supported: set DOCKER_BUILDKIT=0 to build without it",
-        ));
-    }
+    refuse_unsupported(&query)?;
     let request = build_request(&query, &headers)?;
     let progress = app.backend.build_image(request, body_stream(body), query.flag("q")).await?;
     Ok(respond::progress(progress))
+}
+
+fn refuse_unsupported(query: &Query) -> Result<(), ApiError> {
+    let has_outputs = query.json::<Option<Vec<IgnoredAny>>>("outputs")?.is_some_and(|list| !list.is_empty());
+    let refusals = [
+        (
+            !matches!(query.text("version"), "" | "1"),
+            "BuildKit's protocol is not supported: set DOCKER_BUILDKIT=0 to build without it",
+        ),
+        (query.flag("squash"), "squash is not supported: copy the files into a last stage FROM scratch"),
+        (has_outputs, "outputs is not supported: build an image, and use save or export"),
+        (!query.text("securityopt").is_empty(), "securityopt is not supported in builds"),
+        (
+            !matches!(query.text("isolation"), "" | "default"),
+            "isolation is not supported: Linux has only the value default",
+        ),
+    ];
+    match refusals.into_iter().find(|(is_refused, _)| *is_refused) {
+        Some((_, reason)) => Err(ApiError::not_supported(reason)),
+        None => Ok(()),
+    }
 }
 
 fn build_request(query: &Query, headers: &HeaderMap) -> Result<BuildRequest, ApiError> {
@@ -46,10 +63,6 @@ fn build_request(query: &Query, headers: &HeaderMap) -> Result<BuildRequest, Api
     // `--build-arg NAME` without a value is null if the client has no such variable.
     let build_args: Option<BTreeMap<String, Option<String>>> = query.json("buildargs")?;
     let ulimits: Option<Vec<Ulimit>> = query.json("ulimits")?;
-    let platform = match query.text("platform") {
-        "" => None,
-        text => Some(parse(text)?),
-    };
     Ok(BuildRequest {
         remote: query.text("remote").to_owned(),
         dockerfile: query.text("dockerfile").to_owned(),
@@ -61,10 +74,10 @@ fn build_request(query: &Query, headers: &HeaderMap) -> Result<BuildRequest, Api
             .collect(),
         labels: query.json::<Option<_>>("labels")?.unwrap_or_default(),
         target: query.text("target").to_owned(),
-        platform,
+        platform: query.platform()?,
         no_cache: query.flag("nocache"),
         cache_from: references(&cache_from.unwrap_or_default())?,
-        credentials: credentials(headers)?,
+        credentials: credentials(headers),
         pull: query.flag("pull"),
         network: query.text("networkmode").to_owned(),
         extra_hosts: extra_hosts(query)?,
@@ -99,10 +112,12 @@ fn extra_hosts(query: &Query) -> Result<Vec<String>, ApiError> {
 }
 
 /// Returns the credentials by registry, as references name it.
-fn credentials(headers: &HeaderMap) -> Result<BTreeMap<String, Auth>, ApiError> {
-    let Some(header) = headers.get(REGISTRY_CONFIG) else { return Ok(BTreeMap::new()) };
-    let config = RegistryAuth::by_registry(header.to_str().unwrap_or_default())
-        .map_err(|error| ApiError::bad_request(error.to_string()))?;
+fn credentials(headers: &HeaderMap) -> BTreeMap<String, Auth> {
+    let header = headers.get(REGISTRY_CONFIG).and_then(|header| header.to_str().ok());
+    let config = RegistryAuth::by_registry(header.unwrap_or_default()).unwrap_or_else(|_| {
+        tracing::warn!("ignoring the header X-Registry-Config, which is not JSON in base64");
+        BTreeMap::new()
+    });
     let entry = |(server, auth): (String, RegistryAuth)| {
         let registry = if server == DOCKER_HUB { "docker.io".to_owned() } else { server };
         let auth = Auth {
@@ -113,16 +128,23 @@ fn credentials(headers: &HeaderMap) -> Result<BTreeMap<String, Auth>, ApiError> 
         };
         (registry.trim_start_matches("https://").trim_end_matches('/').to_owned(), auth)
     };
-    Ok(config.into_iter().map(entry).collect())
+    config.into_iter().map(entry).collect()
 }
 
 async fn prune(State(app): State<App>, query: Query) -> RouteResult {
     let filters = query.filters(&["until", "label", "label!"])?;
+    if query.number::<i64>("min-free-space")?.is_some_and(|bytes| bytes > 0) {
+        return Err(ApiError::not_supported("min-free-space is not supported: use max-used-space"));
+    }
+    let mut kept_bytes = 0;
+    for name in ["keep-storage", "reserved-space", "max-used-space"] {
+        kept_bytes = kept_bytes.max(query.number::<i64>(name)?.unwrap_or(0));
+    }
     // `docker system prune` sends its filters here too. Build steps have no labels, so that none matches.
     if !filters.values("label").is_empty() {
         return Ok(respond::ok(&BuildCachePruned::default()));
     }
-    Ok(respond::ok(&app.backend.prune_build_cache(filters).await?))
+    Ok(respond::ok(&app.backend.prune_build_cache(filters, kept_bytes.unsigned_abs()).await?))
 }
 
 async fn commit(

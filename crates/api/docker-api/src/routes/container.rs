@@ -8,6 +8,7 @@ use futures_util::stream;
 use http::StatusCode;
 use model::UserRole;
 
+use super::image::platform;
 use super::route_roles::Routes;
 use crate::error::ApiError;
 use crate::request::{App, Json, Name, Query, RouteResult};
@@ -35,7 +36,9 @@ pub(super) fn routes() -> Routes {
 }
 
 async fn create(State(app): State<App>, query: Query, Json(body): Json<CreateBody>) -> RouteResult {
-    let created = app.engine.create_container(query.text("name"), body).await?;
+    let warning = platform::check_creation(&app, &body.config.image, &query)?;
+    let mut created = app.engine.create_container(query.text("name"), body).await?;
+    created.warnings.extend(warning);
     Ok(respond::json(StatusCode::CREATED, &created))
 }
 

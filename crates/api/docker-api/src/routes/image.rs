@@ -1,5 +1,7 @@
 //! Routes for images on this host and in registries.
 
+pub(super) mod platform;
+
 use axum::body::Body;
 use axum::extract::State;
 use http::{Method, StatusCode, Uri};
@@ -8,7 +10,7 @@ use model::UserRole;
 use super::route_roles::Routes;
 use crate::backend::{ImageRemoveRequest, ImportRequest, ProgressStream};
 use crate::error::ApiError;
-use crate::request::{App, Auth, Name, Query, RouteResult, body_stream};
+use crate::request::{App, Auth, Name, Query, RouteResult, Version, body_stream};
 use crate::respond;
 use crate::routes::unsupported::no_route_error;
 
@@ -30,7 +32,7 @@ async fn create(State(app): State<App>, query: Query, Auth(auth): Auth, body: Bo
         "" => import(&app, &query, body).await?,
         name => {
             let reference = tagged(name, query.text("tag"));
-            app.backend.pull_image(&reference, auth, query.text("platform")).await?
+            app.backend.pull_image(&reference, auth, query.platform()?).await?
         }
     };
     Ok(respond::progress(progress))
@@ -46,22 +48,28 @@ async fn import(app: &App, query: &Query, body: Body) -> Result<ProgressStream, 
         reference: tagged(query.text("repo"), query.text("tag")),
         message: query.text("message").to_owned(),
         changes: query.all("changes").to_vec(),
-        platform: query.text("platform").to_owned(),
+        platform: query.platform()?,
     };
     app.backend.import_image(import, body_stream(body)).await
 }
 
-/// Joins a name with its tag or digest.
+/// Joins a name with a tag or digest, which replaces one of the same kind in the name.
 fn tagged(name: &str, tag: &str) -> String {
+    let (with_tag, digest) = name.split_at(name.find('@').unwrap_or(name.len()));
+    let repository = match with_tag.rsplit_once(':') {
+        Some((repository, tag)) if !tag.contains('/') => repository,
+        Some(_) | None => with_tag,
+    };
     match tag {
-        "" => name.to_owned(),
-        digest if digest.contains(':') => format!("{name}@{digest}"),
-        tag => format!("{name}:{tag}"),
+        // Some clients end the name with a colon if there is no tag.
+        "" => name.trim_end_matches(':').to_owned(),
+        digest if digest.contains(':') => format!("{with_tag}@{digest}"),
+        tag => format!("{repository}:{tag}{digest}"),
     }
 }
 
 async fn load(State(app): State<App>, query: Query, body: Body) -> RouteResult {
-    let progress = app.backend.load_images(body_stream(body), query.flag("quiet")).await?;
+    let progress = app.backend.load_images(body_stream(body), query.platform()?, query.flag("quiet")).await?;
     Ok(respond::progress(progress))
 }
 
@@ -74,7 +82,7 @@ async fn save(State(app): State<App>, query: Query) -> RouteResult {
 }
 
 async fn save_response(app: &App, names: Vec<String>, query: &Query) -> RouteResult {
-    let archive = app.backend.save_images(names, query.text("platform")).await?;
+    let archive = app.backend.save_images(names, query.platform()?).await?;
     Ok(respond::archive("application/x-tar", archive))
 }
 
@@ -89,23 +97,38 @@ async fn dispatch_by_suffix(
     uri: Uri,
     Name(rest): Name,
     query: Query,
+    version: Version,
     Auth(auth): Auth,
 ) -> RouteResult {
     match (&method, rest.rsplit_once('/')) {
-        (&Method::GET, Some((name, "json"))) => Ok(respond::ok(&app.backend.image(name).await?)),
-        (&Method::GET, Some((name, "history"))) => Ok(respond::ok(&app.backend.image_history(name).await?)),
+        (&Method::GET, Some((name, "json"))) => inspect(&app, name, &query, version).await,
+        (&Method::GET, Some((name, "history"))) => {
+            platform::check_image(&app, name, &query)?;
+            Ok(respond::ok(&app.backend.image_history(name).await?))
+        }
         (&Method::POST, Some((name, "tag"))) => tag(&app, name, &query).await,
         (&Method::DELETE, _) => {
+            platform::check_removal(&app, &rest, &query)?;
             let removal = ImageRemoveRequest { force: query.flag("force"), no_prune: query.flag("noprune") };
             Ok(respond::ok(&app.backend.remove_image(&rest, removal).await?))
         }
         (&Method::GET, Some((name, "get"))) => save_response(&app, vec![name.to_owned()], &query).await,
         (&Method::POST, Some((name, "push"))) => {
             let reference = tagged(name, query.text("tag"));
-            Ok(respond::progress(app.backend.push_image(&reference, auth, query.text("platform")).await?))
+            Ok(respond::progress(app.backend.push_image(&reference, auth, query.platform()?).await?))
         }
         (_, _) => Err(no_route_error(&method, uri.path())),
     }
+}
+
+async fn inspect(app: &App, name: &str, query: &Query, Version(version): Version) -> RouteResult {
+    platform::check_image(app, name, query)?;
+    let mut image = app.backend.image(name).await?;
+    if !query.flag("manifests") {
+        image.manifests.clear();
+    }
+    image.adapt_to(version);
+    Ok(respond::ok(&image))
 }
 
 async fn tag(app: &App, name: &str, query: &Query) -> RouteResult {
@@ -121,4 +144,23 @@ async fn tag(app: &App, name: &str, query: &Query) -> RouteResult {
 async fn distribution(State(app): State<App>, Name(rest): Name, Auth(auth): Auth) -> RouteResult {
     let Some(name) = rest.strip_suffix("/json") else { return Err(ApiError::not_found("page not found")) };
     Ok(respond::ok(&app.backend.distribution(name, auth).await?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parameter_replaces_the_tag_or_digest_of_a_name() {
+        for (name, tag, expected) in [
+            ("host:5000/web", "", "host:5000/web"),
+            ("host:5000/web", "2", "host:5000/web:2"),
+            ("host:5000/web:1", "2", "host:5000/web:2"),
+            ("web:", "", "web"),
+            ("web:1@sha256:aa", "sha256:bb", "web:1@sha256:bb"),
+            ("web@sha256:aa", "2", "web:2@sha256:aa"),
+        ] {
+            assert_eq!(tagged(name, tag), expected);
+        }
+    }
 }

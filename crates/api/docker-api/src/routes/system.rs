@@ -10,7 +10,7 @@ use model::{Role, UserRole};
 use super::route_roles::Routes;
 use crate::backend::{DiskUsageRequest, LocalState, Membership};
 use crate::error::ApiError;
-use crate::request::{App, Json, Query, RouteResult};
+use crate::request::{App, Json, Query, RouteResult, Version};
 use crate::respond;
 
 pub(super) fn routes() -> Routes {
@@ -69,7 +69,7 @@ async fn info(State(app): State<App>) -> RouteResult {
     Ok(respond::ok(&info))
 }
 
-async fn disk_usage(State(app): State<App>, query: Query) -> RouteResult {
+async fn disk_usage(State(app): State<App>, query: Query, Version(version): Version) -> RouteResult {
     let kinds = query.all("type");
     let valid_kinds = ["container", "image", "volume", "build-cache"];
     if let Some(unknown) = kinds.iter().find(|kind| !valid_kinds.contains(&kind.as_str())) {
@@ -77,7 +77,9 @@ async fn disk_usage(State(app): State<App>, query: Query) -> RouteResult {
     }
     let is_requested = |kind: &str| kinds.is_empty() || kinds.iter().any(|requested| requested == kind);
     let [containers, images, volumes, build_cache] = valid_kinds.map(is_requested);
-    let usage = app.backend.disk_usage(DiskUsageRequest { images, containers, volumes, build_cache }).await?;
+    let mut usage =
+        app.backend.disk_usage(DiskUsageRequest { images, containers, volumes, build_cache }).await?;
+    usage.images.iter_mut().flatten().for_each(|image| image.adapt_to(version));
     Ok(respond::ok(&usage))
 }
 

@@ -105,7 +105,7 @@ async fn registries_are_asked_by_name() {
     let broken = host.send(Request::get("/distribution/a/json").header("x-registry-auth", "!"), Bytes::new());
 
     assert_eq!(error, (401, "no registry knows registry.local:5000/team/app:1.2".into()));
-    assert_eq!(broken.await.error().0, 400);
+    assert_eq!(broken.await.error(), (401, "no registry knows a".into()));
     assert_eq!(host.get("/distribution/a").await.error().0, 404);
 }
 
@@ -121,7 +121,7 @@ async fn builds_and_commits_pass_their_parameters() {
     let built = host.send(request, Bytes::from_static(b"archive")).await;
     let invalid = host.post("/build?buildargs=x", &json!(null)).await.error();
     let committed = host.post("/commit?container=web&repo=shop&tag=2&changes=USER%207", &json!(null)).await;
-    let pruned = host.post("/build/prune", &json!(null)).await.json();
+    let pruned = host.post("/build/prune?keep-storage=5&min-free-space=0", &json!(null)).await.json();
     let with_label = host.post("/build/prune?filters=%7B%22label%22:[%22a%22]%7D", &json!(null)).await.json();
     let unknown = host.post("/build/prune?filters=%7B%22unused-for%22:[%221h%22]%7D", &json!(null)).await;
 
@@ -135,7 +135,42 @@ async fn builds_and_commits_pass_their_parameters() {
         "build [\"docker.io/library/shop:1\"] d {\"A\": \"b\"} \"web\" true [\"db:10.0.0.1\", \"web:10.0.0.2\"] \
          [(\"docker.io\", \"ann\")] 7 false",
         "commit web Some(\"docker.io/library/shop:2\") [\"USER 7\"] true",
-        "prune build cache {}",
+        "prune build cache {} 5",
     ];
     assert_eq!(host.engine.calls(), expected);
+}
+
+#[tokio::test]
+async fn unsupported_parameters_of_builds_are_refused_by_name() {
+    let host = host();
+
+    for (path, name) in [
+        ("/build?squash=1", "squash"),
+        ("/build?outputs=[%7B%7D]", "outputs"),
+        ("/build?securityopt=a", "securityopt"),
+        ("/build?isolation=hyperv", "isolation"),
+        ("/build/prune?min-free-space=1", "min-free-space"),
+    ] {
+        let (status, message) = host.post(path, &json!(null)).await.error();
+
+        assert!(status == 501 && message.starts_with(name), "{path}: {message}");
+    }
+    assert_eq!(host.post("/build?squash=0&outputs=null&isolation=default", &json!(null)).await.status, 200);
+}
+
+#[tokio::test]
+async fn clients_before_1_44_get_virtual_sizes() {
+    let host = host();
+
+    for (path, pointer) in
+        [("/images/json", "/0"), ("/system/df", "/Images/0"), ("/images/drover/whoami:latest/json", "")]
+    {
+        let image = async |version| {
+            host.get(&format!("/v{version}{path}")).await.json().pointer(pointer).unwrap().clone()
+        };
+
+        let (old, new) = (image("1.41").await, image("1.44").await);
+
+        assert_eq!((old.get("VirtualSize"), new.get("VirtualSize")), (Some(&old["Size"]), None), "{path}");
+    }
 }

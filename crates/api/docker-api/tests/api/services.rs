@@ -348,19 +348,20 @@ async fn a_nodes_spec_is_replaced_based_on_its_version() {
 #[tokio::test]
 async fn credentials_are_kept_for_nodes_and_shown_to_nobody() {
     let host = Host::manager().await;
-    let sent = |auth: &'static str| {
+    let sent = |name: &str, auth: &'static str| {
         let request = Request::post("/services/create").header("content-type", "application/json");
-        host.send(request.header("x-registry-auth", auth), spec("web").to_string())
+        host.send(request.header("x-registry-auth", auth), spec(name).to_string())
     };
 
-    let refused = sent("!").await.error();
-    let created = sent("eyJ1c2VybmFtZSI6InUifQ==").await;
+    let unreadable = sent("public", "!").await;
+    let created = sent("web", "eyJ1c2VybmFtZSI6InUifQ==").await;
 
-    assert_eq!((refused.0, created.status), (400, 201));
+    assert_eq!((unreadable.status, created.status), (201, 201));
     let service = host.cluster().service("web");
     let view = host.cluster().control.view();
     let kept = view.spec(service.spec_id()).unwrap().registry_auth.clone();
     assert_eq!(kept, Some(model::RegistryAuth("eyJ1c2VybmFtZSI6InUifQ==".into())));
+    assert_eq!(view.spec(host.cluster().service("public").spec_id()).unwrap().registry_auth, None);
     let output = host.get("/services/web").await.json().to_string();
     assert!(!output.contains("eyJ1c2"), "{output}");
 }

@@ -24,6 +24,9 @@ pub struct Arguments {
     /// Do not truncate output
     #[arg(long)]
     no_trunc: bool,
+    /// Fail unless the image is for this platform, such as `linux/arm64`
+    #[arg(long, value_name = "PLATFORM")]
+    platform: Option<String>,
     /// Only display ids
     #[arg(short, long)]
     quiet: bool,
@@ -31,6 +34,7 @@ pub struct Arguments {
 
 pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let route = Route::new(format!("/images/{}/history", percent_encode_path(&arguments.image)));
+    let route = arguments.platform.iter().fold(route, |route, platform| route.with("platform", platform));
     let steps: Vec<ImageHistory> = context.engine.get(route).await?;
     let now = context.console.now();
     let rows: Vec<Value> = steps.iter().map(|step| row(step, &arguments, now)).collect();

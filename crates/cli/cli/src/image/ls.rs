@@ -13,7 +13,7 @@ const NONE: &str = "<none>";
 /// Arguments of `image ls` and `images`.
 #[derive(Debug, Args)]
 pub struct Arguments {
-    /// Only images with this name; `*` matches anything
+    /// Only images with this name; `*` matches any text without `/`
     #[arg(value_name = "REPOSITORY[:TAG]")]
     reference: Option<String>,
     /// Show all images, including intermediate images

@@ -17,6 +17,9 @@ pub struct Arguments {
     /// Do not delete untagged parents
     #[arg(long)]
     no_prune: bool,
+    /// Remove only an image for one of these platforms, such as `linux/arm64`
+    #[arg(long, value_name = "PLATFORM", value_delimiter = ',')]
+    platform: Vec<String>,
 }
 
 pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
@@ -28,6 +31,8 @@ pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         if arguments.no_prune {
             route = route.with("noprune", "1");
         }
+        let route =
+            arguments.platform.iter().fold(route, |route, platform| route.with("platforms", platform));
         let response = context.engine.delete(route).await?;
         let deleted: Vec<DeletedImage> = decode(&response).map_err(Error::InvalidResponse)?;
         for DeletedImage { untagged, deleted } in deleted {

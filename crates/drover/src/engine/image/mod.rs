@@ -3,7 +3,7 @@
 mod responses;
 mod transfer;
 
-use ::image::{Auth, Force, LabelFilter, PruneFilter, PruneScope, Reference, Removed};
+use ::image::{Auth, Force, LabelFilter, Platform, PruneFilter, PruneScope, Reference, Removed};
 use async_trait::async_trait;
 use docker_api::backend::{ByteStream, ImageRemoveRequest, Images, ImportRequest, ProgressStream};
 use docker_api::{ApiError, Status};
@@ -21,11 +21,15 @@ pub use transfer::progress;
 #[async_trait]
 impl Images for Engine {
     async fn images(&self) -> Result<Vec<json::ImageSummary>, ApiError> {
-        Ok(responses::list(&self.images))
+        Ok(responses::list(&self.images, &self.engine.images_in_use()))
     }
 
     async fn image(&self, name: &str) -> Result<json::ImageInspect, ApiError> {
-        responses::inspect(&self.images, name)
+        responses::inspect(&self.images, name, &self.engine.images_in_use())
+    }
+
+    fn image_platform(&self, name: &str) -> Result<Platform, ApiError> {
+        Ok(self.images.inspect(name).map_err(|error| image_error(&error))?.platform)
     }
 
     async fn image_history(&self, name: &str) -> Result<Vec<json::ImageHistory>, ApiError> {
@@ -36,7 +40,7 @@ impl Images for Engine {
         &self,
         reference: &str,
         auth: json::RegistryAuth,
-        platform: &str,
+        platform: Option<Platform>,
     ) -> Result<ProgressStream, ApiError> {
         self.transfer().pull(reference, auth, platform).await
     }
@@ -45,16 +49,25 @@ impl Images for Engine {
         &self,
         reference: &str,
         auth: json::RegistryAuth,
-        platform: &str,
+        platform: Option<Platform>,
     ) -> Result<ProgressStream, ApiError> {
         self.transfer().push(reference, auth, platform).await
     }
 
-    async fn load_images(&self, archive: ByteStream, quiet: bool) -> Result<ProgressStream, ApiError> {
-        Ok(self.transfer().load(archive, quiet))
+    async fn load_images(
+        &self,
+        archive: ByteStream,
+        platform: Option<Platform>,
+        quiet: bool,
+    ) -> Result<ProgressStream, ApiError> {
+        Ok(self.transfer().load(archive, platform, quiet))
     }
 
-    async fn save_images(&self, names: Vec<String>, platform: &str) -> Result<ByteStream, ApiError> {
+    async fn save_images(
+        &self,
+        names: Vec<String>,
+        platform: Option<Platform>,
+    ) -> Result<ByteStream, ApiError> {
         self.transfer().save(names, platform)
     }
 

@@ -1,64 +1,104 @@
 //! Images as JSON of the Engine API.
 
-use std::collections::BTreeMap;
-
-use ::image::{Image, ImageStore, Platform, Usage};
+use ::image::{Image, ImageStore, ImageUse, Platform, Usage};
 use container_json::Summary;
 use docker_api::ApiError;
+use engine::{descriptor_json, manifest_descriptor, platform_json};
 use engine_json as json;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 use super::{credentials, image_error, parse};
 
-/// Returns the images, newest first.
-pub fn list(images: &ImageStore) -> Vec<json::ImageSummary> {
-    let mut summaries: Vec<json::ImageSummary> = images.list().iter().map(summary).collect();
+/// Returns the images, newest first, with their shared sizes and manifests.
+pub fn list(images: &ImageStore, uses: &[ImageUse]) -> Vec<json::ImageSummary> {
+    let usage = images.usage();
+    newest_first(images, |image| json::ImageSummary {
+        descriptor: target_descriptor(images, image),
+        manifests: manifests(images, image, uses),
+        ..summary(images, image, &usage)
+    })
+}
+
+/// Returns the images, newest first, with their shared sizes and the number of containers that use them.
+pub fn list_with_usage(
+    images: &ImageStore,
+    usage: &Usage,
+    containers: &[Summary],
+) -> Vec<json::ImageSummary> {
+    newest_first(images, |image| {
+        let summary = summary(images, image, usage);
+        let users = containers.iter().filter(|container| container.image_id == summary.id).count();
+        json::ImageSummary { containers: i64::try_from(users).unwrap_or(i64::MAX), ..summary }
+    })
+}
+
+fn newest_first(
+    images: &ImageStore,
+    describe: impl Fn(&Image) -> json::ImageSummary,
+) -> Vec<json::ImageSummary> {
+    let mut summaries: Vec<json::ImageSummary> = images.list().iter().map(describe).collect();
     summaries.sort_by_key(|image| std::cmp::Reverse(image.created));
     summaries
 }
 
-fn summary(image: &Image) -> json::ImageSummary {
+fn summary(images: &ImageStore, image: &Image, usage: &Usage) -> json::ImageSummary {
     json::ImageSummary {
         containers: -1,
-        created: created(&image.created),
+        created: created(&program_time(images, image).unwrap_or_else(|| image.created.clone())),
         id: image.id.to_string(),
         labels: (!image.config.labels.is_empty()).then(|| image.config.labels.clone()),
-        parent_id: String::new(),
         repo_digests: image.repo_digests.clone(),
         repo_tags: image.repo_tags.clone(),
-        shared_size: -1,
-        size: size(image),
+        shared_size: size(usage.images.get(&image.id).map_or(0, |usage| usage.shared_bytes)),
+        size: size(image.size_bytes),
+        ..json::ImageSummary::default()
     }
+}
+
+/// Returns the time that is shown for the embedded image, in RFC 3339; `None` for other images.
+fn program_time(images: &ImageStore, image: &Image) -> Option<String> {
+    let modified = OffsetDateTime::from_unix_timestamp_nanos(images.embedded_modified_ns(image.id)?);
+    modified.ok()?.format(&Rfc3339).ok()
+}
+
+/// Describes the index or manifest to which the names of an image refer.
+fn target_descriptor(images: &ImageStore, image: &Image) -> Option<json::Descriptor> {
+    images.pulled_descriptor(image).or_else(|| images.manifest_descriptor(image)).map(descriptor_json)
+}
+
+/// Returns the manifests whose content is on this host: that of one platform.
+fn manifests(images: &ImageStore, image: &Image, uses: &[ImageUse]) -> Vec<json::ImageManifest> {
+    let Some(descriptor) = manifest_descriptor(images, image) else { return Vec::new() };
+    let users = uses.iter().filter(|user| user.image == image.id).map(|user| user.container.clone());
+    let unpacked = size(image.size_bytes);
+    vec![json::ImageManifest {
+        id: descriptor.digest.clone(),
+        available: true,
+        size: json::ManifestSize {
+            content: descriptor.size,
+            total: unpacked.saturating_add(descriptor.size),
+        },
+        kind: "image".to_owned(),
+        image_data: json::ManifestImage {
+            platform: platform_json(&image.platform),
+            containers: users.collect(),
+            size: json::UnpackedSize { unpacked },
+        },
+        descriptor,
+    }]
 }
 
 fn created(text: &str) -> i64 {
     OffsetDateTime::parse(text, &Rfc3339).map_or(0, OffsetDateTime::unix_timestamp)
 }
 
-fn size(image: &Image) -> i64 {
-    i64::try_from(image.size_bytes).unwrap_or(i64::MAX)
+fn size(bytes: u64) -> i64 {
+    i64::try_from(bytes).unwrap_or(i64::MAX)
 }
 
-/// Returns the images with their shared size, and the number of containers that use them.
-pub fn list_with_usage(
-    images: &ImageStore,
-    usage: &Usage,
-    containers: &[Summary],
-) -> Vec<json::ImageSummary> {
-    let mut summaries = list(images);
-    for image in &mut summaries {
-        let image_usage = image.id.parse().ok().and_then(|id: ::image::Digest| usage.images.get(&id));
-        let shared = image_usage.map_or(0, |image_usage| image_usage.shared_bytes);
-        image.shared_size = i64::try_from(shared).unwrap_or(i64::MAX);
-        let users = containers.iter().filter(|container| container.image_id == image.id).count();
-        image.containers = i64::try_from(users).unwrap_or(i64::MAX);
-    }
-    summaries
-}
-
-/// Returns the details of an image.
-pub fn inspect(images: &ImageStore, name: &str) -> Result<json::ImageInspect, ApiError> {
+/// Returns the details of an image, with its manifests.
+pub fn inspect(images: &ImageStore, name: &str, uses: &[ImageUse]) -> Result<json::ImageInspect, ApiError> {
     let image = images.inspect(name).map_err(|error| image_error(&error))?;
     let keys = |keys: &[String]| keys.iter().map(|key| (key.clone(), json::EmptyObject {})).collect();
     let config = json::ImageConfig {
@@ -74,22 +114,28 @@ pub fn inspect(images: &ImageStore, name: &str) -> Result<json::ImageInspect, Ap
         stop_signal: image.config.stop_signal.clone(),
         shell: image.config.shell.clone(),
     };
+    let tagged_at = image.tagged_at.and_then(|time| OffsetDateTime::from(time).format(&Rfc3339).ok());
     Ok(json::ImageInspect {
         id: image.id.to_string(),
         repo_tags: image.repo_tags.clone(),
         repo_digests: image.repo_digests.clone(),
-        created: image.created.clone(),
+        comment: image.comment.clone(),
+        created: program_time(images, &image).unwrap_or_else(|| image.created.clone()),
+        docker_version: image.docker_version.clone(),
         author: image.author.clone(),
         config: Some(config),
         architecture: image.platform.architecture.clone(),
         variant: image.platform.variant.clone().unwrap_or_default(),
         os: image.platform.os.clone(),
-        size: size(&image),
+        size: size(image.size_bytes),
+        graph_driver: json::GraphDriver::overlay(&image.layers),
         root_fs: json::RootFs {
             layers: image.diff_ids.iter().map(ToString::to_string).collect(),
             ..json::RootFs::default()
         },
-        metadata: BTreeMap::new(),
+        metadata: tagged_at.map(|time| ("LastTagTime".to_owned(), time)).into_iter().collect(),
+        descriptor: target_descriptor(images, &image),
+        manifests: manifests(images, &image, uses),
         ..json::ImageInspect::default()
     })
 }
@@ -103,12 +149,14 @@ fn healthcheck(check: &::image::Healthcheck) -> json::Healthcheck {
 /// Returns the build history of an image, last step first.
 pub fn history(images: &ImageStore, name: &str) -> Result<Vec<json::ImageHistory>, ApiError> {
     let image = images.inspect(name).map_err(|error| image_error(&error))?;
+    let program_time = program_time(images, &image);
+    let mut sizes = image.layer_sizes_bytes.iter().rev().copied();
     let steps = image.history.iter().rev().enumerate().map(|(index, step)| json::ImageHistory {
         comment: step.comment.clone(),
-        created: created(&step.created),
+        created: created(program_time.as_ref().unwrap_or(&step.created)),
         created_by: step.created_by.clone(),
         id: if index == 0 { image.id.to_string() } else { "<missing>".into() },
-        size: 0,
+        size: if step.empty_layer { 0 } else { sizes.next().map_or(0, size) },
         tags: (index == 0).then(|| image.repo_tags.clone()),
     });
     Ok(steps.collect())
@@ -127,29 +175,23 @@ pub async fn distribution(
         return Ok(distribution_response(
             "application/vnd.oci.image.config.v1+json",
             image.id,
-            size(&image),
+            image.size_bytes,
             [image.platform],
         ));
     }
     let manifest = images.inspect_distribution(&parse(reference)?, credentials(&auth).as_ref()).await;
     let manifest = manifest.map_err(|error| image_error(&error))?;
-    let bytes = i64::try_from(manifest.size_bytes).unwrap_or(i64::MAX);
-    Ok(distribution_response(&manifest.media_type, manifest.digest, bytes, manifest.platforms))
+    Ok(distribution_response(&manifest.media_type, manifest.digest, manifest.size_bytes, manifest.platforms))
 }
 
 fn distribution_response(
     media_type: &str,
     digest: ::image::Digest,
-    size: i64,
+    size_bytes: u64,
     platforms: impl IntoIterator<Item = Platform>,
 ) -> json::Distribution {
-    let platform = |platform: Platform| json::OciPlatform {
-        architecture: platform.architecture,
-        os: platform.os,
-        variant: platform.variant.unwrap_or_default(),
-    };
     json::Distribution {
-        descriptor: json::Descriptor { media_type: media_type.to_owned(), digest: digest.to_string(), size },
-        platforms: platforms.into_iter().map(platform).collect(),
+        descriptor: descriptor_json(::image::Descriptor::new(media_type, digest, size_bytes)),
+        platforms: platforms.into_iter().map(|platform| platform_json(&platform)).collect(),
     }
 }

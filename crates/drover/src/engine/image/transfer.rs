@@ -4,8 +4,8 @@ use std::future::Future;
 use std::sync::Arc;
 
 use ::image::{ImageStore, Platform, ProgressReporter, Reference};
+use docker_api::ApiError;
 use docker_api::backend::{ByteStream, ImportRequest, ProgressStream};
-use docker_api::{ApiError, Status};
 use engine::{Action, EventSubject, Events};
 use engine_json as json;
 use futures_util::StreamExt;
@@ -29,20 +29,35 @@ pub struct Transfer {
 }
 
 impl Transfer {
-    /// Pulls an image. Errors before the first progress record are returned as an error response.
+    /// Pulls an image, or all tags of a repository if no tag is given. Errors before the first progress record are
+    /// returned as an error response.
     pub async fn pull(
         self,
         reference: &str,
         auth: json::RegistryAuth,
-        platform: &str,
+        platform: Option<Platform>,
     ) -> Result<ProgressStream, ApiError> {
-        let (reference, platform) = (parse(reference)?, platform_of(platform)?);
+        let (name, is_repository) = (parse(reference)?, is_name_only(reference));
         run_with_progress(move |reporter| async move {
             let auth = credentials(&auth);
-            let pulled = self.images.pull(&reference, auth.as_ref(), platform.as_ref(), &reporter).await;
-            self.image_gc.trigger();
-            let image = pulled?;
-            self.publish(&image.id.to_string(), &reference, Action::Pull);
+            let tags = if is_repository {
+                self.images.remote_tags(&name, auth.as_ref()).await
+            } else {
+                Ok(Vec::new())
+            };
+            // Without a list, `latest` may still come from a mirror or another node. If not, its error says why.
+            let names = tags.as_deref().ok().filter(|tags| !tags.is_empty());
+            for name in names.unwrap_or(std::slice::from_ref(&name)) {
+                let pulled = self.images.pull(name, auth.as_ref(), platform.as_ref(), &reporter).await;
+                self.image_gc.trigger();
+                self.publish(&pulled?.id.to_string(), name, Action::Pull);
+            }
+            if let Err(error) = tags {
+                let reason = error.error_chain();
+                let warning =
+                    format!("Only the tag latest was pulled, as the tags cannot be listed: {reason}");
+                reporter.report_status(None, warning).await;
+            }
             Ok(())
         })
         .await
@@ -54,10 +69,10 @@ impl Transfer {
         self,
         reference: &str,
         auth: json::RegistryAuth,
-        platform: &str,
+        platform: Option<Platform>,
     ) -> Result<ProgressStream, ApiError> {
-        let (parsed, platform) = (parse(reference)?, platform_of(platform)?);
-        let names = if Reference::parse_normalized(reference).is_ok_and(|name| name.is_name_only()) {
+        let parsed = parse(reference)?;
+        let names = if is_name_only(reference) {
             self.images.repository_tags(&parsed).map_err(|error| image_error(&error))?
         } else {
             vec![parsed]
@@ -76,14 +91,13 @@ impl Transfer {
         .await
     }
 
-    /// Returns an error if the image is not for the requested platform. Each image on this host is for one platform.
     fn check_platform(&self, name: &str, requested: Option<&Platform>) -> Result<(), ApiError> {
         let Some(requested) = requested else { return Ok(()) };
         let image = self.images.inspect(name).map_err(|error| image_error(&error))?;
         if requested.can_run(&image.platform) {
             return Ok(());
         }
-        Err(other_platform_error(name, &image.platform, requested))
+        Err(ApiError::other_platform(name, &image.platform, requested))
     }
 
     fn publish(&self, id: &str, reference: &Reference, action: Action) {
@@ -93,11 +107,11 @@ impl Transfer {
     }
 
     /// Loads images from an archive.
-    pub fn load(self, archive: ByteStream, quiet: bool) -> ProgressStream {
+    pub fn load(self, archive: ByteStream, platform: Option<Platform>, quiet: bool) -> ProgressStream {
         let (reporter, lines) = mpsc::channel(PROGRESS_CHANNEL_CAPACITY);
         let loading = tokio::spawn(async move {
             let reporter = if quiet { ProgressReporter::none() } else { ProgressReporter::new(reporter) };
-            let loaded = self.images.load(StreamReader::new(archive), &reporter).await;
+            let loaded = self.images.load_platform(StreamReader::new(archive), platform, &reporter).await;
             self.image_gc.trigger();
             let loaded = loaded?;
             for image in &loaded {
@@ -129,12 +143,7 @@ impl Transfer {
     pub async fn import(self, import: ImportRequest, tree: ByteStream) -> Result<ProgressStream, ApiError> {
         let ImportRequest { reference, message, changes, platform } = import;
         let name = if reference.is_empty() { None } else { Some(parse(&reference)?) };
-        let import = ::image::ImportOptions {
-            name: name.clone(),
-            message,
-            changes,
-            platform: platform_of(&platform)?,
-        };
+        let import = ::image::ImportOptions { name: name.clone(), message, changes, platform };
         let imported = self.images.import(StreamReader::new(tree), import).await;
         self.image_gc.trigger();
         let image = imported.map_err(|error| image_error(&error))?;
@@ -150,8 +159,7 @@ impl Transfer {
     }
 
     /// Saves images to an archive. A missing image is returned as an error response.
-    pub fn save(self, names: Vec<String>, platform: &str) -> Result<ByteStream, ApiError> {
-        let platform = platform_of(platform)?;
+    pub fn save(self, names: Vec<String>, platform: Option<Platform>) -> Result<ByteStream, ApiError> {
         names.iter().try_for_each(|name| self.check_platform(name, platform.as_ref()))?;
         for name in &names {
             let image = self.images.inspect(name).map_err(|error| image_error(&error))?;
@@ -173,25 +181,8 @@ impl Transfer {
     }
 }
 
-/// Parses the platform of a request: a text, or the JSON that Docker's client sends to push and save.
-fn platform_of(text: &str) -> Result<Option<Platform>, ApiError> {
-    let text = match text {
-        "" => return Ok(None),
-        text if text.starts_with('{') => {
-            let json::OciPlatform { architecture, os, variant } = serde_json::from_str(text)
-                .map_err(|error| ApiError::bad_request(format!("invalid platform {text}: {error}")))?;
-            [os, architecture, variant].join("/").trim_end_matches('/').to_owned()
-        }
-        text => text.to_owned(),
-    };
-    Ok(Some(text.parse().map_err(|error| ApiError::bad_request(format!("{error}")))?))
-}
-
-fn other_platform_error(name: &str, actual: &Platform, requested: &Platform) -> ApiError {
-    let message = format!(
-        "image with reference {name} was found but its platform ({actual}) does not match the specified platform ({requested})"
-    );
-    ApiError::new(Status::NotFound, message)
+fn is_name_only(reference: &str) -> bool {
+    Reference::parse_normalized(reference).is_ok_and(|name| name.is_name_only())
 }
 
 /// Runs a transfer that reports its progress. It continues if the client disconnects, since others may wait for the
@@ -254,25 +245,4 @@ fn bar(current: u64, total: u64) -> String {
     let done = usize::try_from(current.min(total).saturating_mul(WIDTH as u64) / total).unwrap_or(WIDTH);
     let (full, rest) = ("=".repeat(done.saturating_sub(1)), " ".repeat(WIDTH - done));
     format!("[{full}>{rest}] {:.1}MB/{:.1}MB", current as f64 / 1e6, total as f64 / 1e6)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn platforms_are_a_text_or_json() {
-        let platform = |text: &str| platform_of(text).unwrap().map(|platform| platform.to_string());
-
-        assert_eq!(platform(""), None);
-        assert_eq!(platform("linux/arm64").as_deref(), Some("linux/arm64"));
-        assert_eq!(platform(r#"{"architecture":"arm64","os":"linux"}"#).as_deref(), Some("linux/arm64"));
-        assert_eq!(
-            platform(r#"{"architecture":"arm","os":"linux","variant":"v7"}"#).as_deref(),
-            Some("linux/arm/v7")
-        );
-        for invalid in ["linux", "{", r#"{"os":"linux"}"#] {
-            assert_eq!(platform_of(invalid).unwrap_err().status, Status::BadRequest, "{invalid}");
-        }
-    }
 }

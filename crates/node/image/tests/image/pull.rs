@@ -26,6 +26,21 @@ async fn pull(store: &TestStore, name: &Reference) -> Result<image::Image, image
 }
 
 #[tokio::test]
+async fn tags_are_listed_and_pulled_manifests_are_described() {
+    let (registry, store) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
+    registry.push(&sample("one"), "web:1", &[]);
+    registry.push(&sample("two"), "web:2", &[]);
+
+    let tags = store.images.remote_tags(&name(&registry, "web"), None).await.unwrap();
+    let image = pull(&store, &tags[0]).await.unwrap();
+
+    assert_eq!(tags, [name(&registry, "web:1"), name(&registry, "web:2")]);
+    let descriptor = store.images.manifest_descriptor(&image).unwrap();
+    assert!(image.repo_digests[0].ends_with(&descriptor.digest.to_string()));
+    assert_eq!(store.images.pulled_descriptor(&image), Some(descriptor));
+}
+
+#[tokio::test]
 async fn pull_tells_its_progress_and_a_second_one_finds_all_there() {
     let (registry, store) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
     registry.push(&sample("one"), "web:1", &[]);

@@ -38,8 +38,12 @@ impl Builds for FakeEngine {
         Ok("sha256:ab".to_owned())
     }
 
-    async fn prune_build_cache(&self, filters: json::Filters) -> Result<BuildCachePruned, ApiError> {
-        self.record(format!("prune build cache {}", filters.to_json()));
+    async fn prune_build_cache(
+        &self,
+        filters: json::Filters,
+        kept_bytes: u64,
+    ) -> Result<BuildCachePruned, ApiError> {
+        self.record(format!("prune build cache {} {kept_bytes}", filters.to_json()));
         Ok(BuildCachePruned { caches_deleted: Vec::new(), space_reclaimed: 7 })
     }
 }

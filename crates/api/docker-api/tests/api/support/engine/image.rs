@@ -1,6 +1,7 @@
 //! Fake images.
 
 use async_trait::async_trait;
+use builder::Platform;
 use docker_api::backend::{ByteStream, ImageRemoveRequest, Images, ImportRequest, ProgressStream};
 use docker_api::{ApiError, Status};
 use engine_json as json;
@@ -19,6 +20,10 @@ impl Images for FakeEngine {
         Ok(json::ImageInspect { id: image.id, repo_tags: image.repo_tags, ..json::ImageInspect::default() })
     }
 
+    fn image_platform(&self, name: &str) -> Result<Platform, ApiError> {
+        self.found_image(name).map(|_| Platform::host())
+    }
+
     async fn image_history(&self, name: &str) -> Result<Vec<json::ImageHistory>, ApiError> {
         let image = self.found_image(name)?;
         let step = json::ImageHistory { id: image.id, created_by: "COPY / /".into(), ..Default::default() };
@@ -29,9 +34,9 @@ impl Images for FakeEngine {
         &self,
         reference: &str,
         auth: json::RegistryAuth,
-        platform: &str,
+        platform: Option<Platform>,
     ) -> Result<ProgressStream, ApiError> {
-        self.record(format!("pull {reference} {} {platform}", auth.username));
+        self.record(format!("pull {reference} {} {}", auth.username, text(platform)));
         if reference.contains("nowhere") {
             return Err(ApiError::not_found(format!("manifest for {reference} not found")));
         }
@@ -40,7 +45,12 @@ impl Images for FakeEngine {
         Ok(stream::iter(progress).boxed())
     }
 
-    async fn load_images(&self, mut archive: ByteStream, quiet: bool) -> Result<ProgressStream, ApiError> {
+    async fn load_images(
+        &self,
+        mut archive: ByteStream,
+        _: Option<Platform>,
+        quiet: bool,
+    ) -> Result<ProgressStream, ApiError> {
         let mut size = 0;
         while let Some(part) = archive.next().await {
             size += part.map_err(|error| ApiError::internal(error.to_string()))?.len();
@@ -72,7 +82,7 @@ impl Images for FakeEngine {
         &self,
         reference: &str,
         auth: json::RegistryAuth,
-        _: &str,
+        _: Option<Platform>,
     ) -> Result<ProgressStream, ApiError> {
         self.record(format!("push {reference} {}", auth.username));
         self.found_image(reference)?;
@@ -81,8 +91,12 @@ impl Images for FakeEngine {
         Ok(stream::iter(progress).boxed())
     }
 
-    async fn save_images(&self, names: Vec<String>, platform: &str) -> Result<ByteStream, ApiError> {
-        self.record(format!("save {names:?} {platform}"));
+    async fn save_images(
+        &self,
+        names: Vec<String>,
+        platform: Option<Platform>,
+    ) -> Result<ByteStream, ApiError> {
+        self.record(format!("save {names:?} {}", text(platform)));
         for name in &names {
             self.found_image(name)?;
         }
@@ -113,4 +127,8 @@ impl Images for FakeEngine {
         self.record(format!("distribution {reference}"));
         Err(ApiError::new(Status::Unauthorized, format!("no registry knows {reference}")))
     }
+}
+
+fn text(platform: Option<Platform>) -> String {
+    platform.map(|platform| platform.to_string()).unwrap_or_default()
 }
