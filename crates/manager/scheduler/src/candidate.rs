@@ -42,6 +42,21 @@ impl ResourceUsage {
 }
 
 impl Candidate {
+    /// Creates a candidate with this number of active tasks, which takes part in no group yet.
+    pub(crate) fn new(node: Arc<Node>, active: u32) -> Self {
+        let id = node.id;
+        Self {
+            id,
+            node,
+            active,
+            service_tasks: 0,
+            failures: 0,
+            usage: None,
+            is_member: false,
+            indexed_load: active,
+        }
+    }
+
     /// Returns `true` if the node has enough free resources. A node without a description has none.
     pub(crate) fn has_enough(&self, request: &ResourceRequest) -> bool {
         let (Some(node), Some(usage)) = (&self.node.description, &self.usage) else { return false };

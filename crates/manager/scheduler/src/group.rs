@@ -6,6 +6,7 @@ use std::sync::Arc;
 use model::{NodeId, Spec, Timestamp};
 use store::View;
 
+use crate::candidate::Candidate;
 use crate::filter::{FILTERS, Filter, Reason, existing_volumes};
 use crate::history::ServiceHistory;
 use crate::node_set::NodeSet;
@@ -109,6 +110,11 @@ impl TaskGroup {
         }
         node_set.end_group(self.request.service);
         refusals
+    }
+
+    /// Returns `true` if a candidate, whose usage is known, passes all filters.
+    pub(crate) fn accepts(&self, candidate: &Candidate) -> bool {
+        self.filters.iter().all(|filter| filter.check(&self.request, candidate))
     }
 
     /// Assigns a task to a candidate if it passes the filters. For a candidate that has passed before, only filters

@@ -71,3 +71,8 @@ pub(crate) fn holds_resources(task: &Task) -> bool {
     let is_assigned = task.node.is_none() || task.status.state >= TaskState::Assigned;
     is_assigned && !task.status.state.is_terminal()
 }
+
+/// Returns `true` if the reservations of the task are in use, and it is not stopping.
+pub(crate) fn keeps_resources(task: &Task) -> bool {
+    holds_resources(task) && !task.desired_state.is_stop()
+}

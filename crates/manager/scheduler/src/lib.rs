@@ -6,7 +6,7 @@
 //! Nodes are selected by a list of filters. Among the remaining ones, tasks are spread: the next task goes to the
 //! node with the fewest recent failures of the spec, then with the fewest tasks of the service, then with the fewest
 //! tasks in total. The scheduler never moves an assigned task, and it uses reservations, not the measured load of
-//! nodes.
+//! nodes. It shuts a task down only if that task is in the way of its own replacement.
 
 mod candidate;
 mod filter;
@@ -14,6 +14,7 @@ mod group;
 mod history;
 mod named_resources;
 mod node_set;
+mod preemption;
 mod refusal;
 mod request;
 mod spread;
@@ -37,7 +38,21 @@ const CONFIRMED_MESSAGE: &str = "scheduler confirmed task can run on preassigned
 ///
 /// Change tracking is not needed, since the view has an index of pending tasks.
 pub fn plan(draft: &mut Draft, _touched: &Touched, env: &mut Env<'_>) {
-    let now = env.now;
+    loop {
+        schedule(draft, env.now);
+        let victims = preemption::victims(draft.view(), env.now);
+        if victims.is_empty() {
+            return;
+        }
+        // A task that is shut down no longer counts for the limit of replicas per node, so another round follows.
+        let changes: Vec<_> = victims.into_iter().map(|victim| (victim, TaskState::Shutdown)).collect();
+        draft.change_tasks(changes, |task, desired| {
+            task.desired_state.advance_to(desired);
+        });
+    }
+}
+
+fn schedule(draft: &mut Draft, now: Timestamp) {
     let decisions = decide(draft.view(), now);
     draft.change_tasks(decisions, |task, decision| match decision {
         Decision::Assign { node, generic, message } => {

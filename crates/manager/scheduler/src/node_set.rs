@@ -6,7 +6,7 @@ use std::ops::Bound;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use model::{NodeId, ServiceId, SpecId};
+use model::{NodeId, ServiceId, SpecId, Task};
 use store::View;
 
 use crate::candidate::{Candidate, ResourceUsage};
@@ -33,6 +33,8 @@ pub(crate) struct NodeSet<'a> {
     /// The number of tasks assigned in this pass, by service and node.
     assigned: BTreeMap<(ServiceId, NodeId), u32>,
     requirements: BTreeMap<SpecId, ResourceRequest>,
+    /// Selects the tasks whose resources are in use.
+    uses_resources: fn(&Task) -> bool,
 }
 
 /// The number of recent failures and of tasks of a service on a node. Nodes with lower ranks are preferred.
@@ -68,7 +70,13 @@ impl<'a> NodeSet<'a> {
             history: Rc::default(),
             assigned: BTreeMap::new(),
             requirements: BTreeMap::new(),
+            uses_resources: history::holds_resources,
         }
+    }
+
+    /// Returns the nodes as they will be once the tasks that are stopping have ended.
+    pub(crate) fn without_stopping_tasks(view: &'a View) -> Self {
+        Self { uses_resources: history::keeps_resources, ..Self::new(view) }
     }
 
     /// Starts a group. Existing candidates with present or past tasks of the service become members.
@@ -176,7 +184,7 @@ impl<'a> NodeSet<'a> {
         }
         let mut uses = ResourceUsage::default();
         for task in self.view.tasks_on_node(self.candidates[index].id) {
-            if history::holds_resources(task) {
+            if (self.uses_resources)(task) {
                 uses.add(requirements_of(&mut self.requirements, self.view, task.spec_id()));
             }
         }
@@ -191,18 +199,8 @@ impl<'a> NodeSet<'a> {
 
     fn add_candidate(&mut self, id: NodeId) -> Option<usize> {
         let node = Arc::clone(self.view.node(id)?);
-        let active = self.view.load_of(id);
         let index = self.candidates.len();
-        self.candidates.push(Candidate {
-            id,
-            node,
-            active,
-            service_tasks: 0,
-            failures: 0,
-            usage: None,
-            is_member: false,
-            indexed_load: active,
-        });
+        self.candidates.push(Candidate::new(node, self.view.load_of(id)));
         self.indexes.insert(id, index);
         Some(index)
     }

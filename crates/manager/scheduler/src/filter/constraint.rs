@@ -50,7 +50,9 @@ fn constraint_reason(constraint: &Constraint, node: &Node) -> Reason {
             format!("has {key} {address}, and {expression} is asked for")
         }
         None => {
-            return Reason::new(format!("cannot fulfil {expression}: there is no attribute {key}"), change);
+            let help = format!("write node.labels.{key} if it is a label of nodes, or {change}");
+            let help = if key.contains('.') { change } else { help };
+            return Reason::new(format!("cannot fulfil {expression}: there is no attribute {key}"), help);
         }
     };
     let label = key.strip_prefix("node.labels.");
