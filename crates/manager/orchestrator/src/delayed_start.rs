@@ -52,20 +52,22 @@ pub fn delayed_starts(view: &View, service: ServiceId) -> BTreeMap<TaskId, Times
 }
 
 /// Returns the end of a task's restart delay.
+pub(crate) fn delay_end(view: &View, slot: &Slot, task: &Task) -> Timestamp {
+    let delay = slot.before(task.id).first().map(|old| restart_delay(view, old, task));
+    task.meta.created_at.plus(delay.unwrap_or_default())
+}
+
+/// Returns the restart delay of a task that follows `old` in its slot.
 ///
 /// Only a task that replaces an unrequested end of the same version is delayed. Tasks created by an update or an
 /// eviction start immediately.
-pub(crate) fn delay_end(view: &View, slot: &Slot, task: &Task) -> Timestamp {
-    let created_at = task.meta.created_at;
-    match slot.before(task.id).first() {
-        Some(old)
-            if old.spec_version == task.spec_version
-                && old.status.state.is_unrequested_end()
-                && node_loss::loss_of(view, old).is_none() =>
-        {
-            created_at.plus(restart::policy_of(view, old).delay.unwrap_or(RestartPolicy::DELAY_DEFAULT))
-        }
-        Some(_) | None => created_at,
+pub(crate) fn restart_delay(view: &View, old: &Task, task: &Task) -> Duration {
+    let is_restart = old.spec_version == task.spec_version
+        && old.status.state.is_unrequested_end()
+        && node_loss::loss_of(view, old).is_none();
+    match is_restart {
+        true => restart::policy_of(view, old).delay.unwrap_or(RestartPolicy::DELAY_DEFAULT),
+        false => Duration::ZERO,
     }
 }
 

@@ -32,7 +32,14 @@ pub(crate) fn plan(
     restart::plan(&mut service_plan);
     create_missing(&mut service_plan, &selector);
     rollout::plan(&mut service_plan);
+    rollout::complete_without_tasks(&mut service_plan);
     delayed_start::plan(&mut service_plan);
+}
+
+/// Returns the nodes on which a global service or job may start tasks now.
+pub fn eligible_nodes(view: &View, service: &Service) -> BTreeSet<NodeId> {
+    let selector = NodeSelector::new(view, service);
+    view.nodes().filter(|node| selector.can_add_task(node)).map(|node| node.id).collect()
 }
 
 /// Selects the nodes of a global service.

@@ -3,6 +3,7 @@
 //! * [`plan`]: creates tasks and changes their desired states. It also writes the update status of services, and the
 //!   spec when a failed update is rolled back.
 //! * [`delayed_starts`]: returns the tasks whose start is delayed, and until when.
+//! * [`eligible_nodes`]: returns the nodes on which a global service may start tasks.
 //! * [`missing_dependencies`]: returns the services that another one waits for before its first start.
 //!
 //! It never chooses a node or an address, and never writes observed states. All delays are derived from the tasks, so
@@ -32,6 +33,7 @@ use model::{Mode, ServiceId, TaskId, TaskState};
 use store::{Draft, Env, Touched, View};
 
 pub use crate::delayed_start::delayed_starts;
+pub use crate::global::eligible_nodes;
 use crate::scope::Scope;
 pub use crate::startup_dependencies::missing_dependencies;
 

@@ -1,6 +1,7 @@
 //! Restarts: replaces tasks that have ended or whose node is lost.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::{RestartCondition, RestartPolicy, Task, TaskState};
 use store::View;
@@ -32,7 +33,7 @@ pub(crate) fn can_restart(view: &View, slot: &Slot, task: &Task) -> bool {
         RestartCondition::OnFailure if task.status.state == TaskState::Complete => return false,
         RestartCondition::OnFailure | RestartCondition::Any => {}
     }
-    policy.max_attempts == 0 || restart_count(slot, task, &policy) < policy.max_attempts
+    policy.max_attempts == 0 || restart_count(view, slot, task, &policy) < policy.max_attempts
 }
 
 /// Returns the restart policy of the task's spec.
@@ -88,15 +89,23 @@ fn needs_slot_replacement(service_plan: &ServicePlan<'_, '_>, slot: &Slot, task:
 }
 
 /// Returns the number of restarts of this version in the slot, within the policy's window before the task ended.
-fn restart_count(slot: &Slot, task: &Task, policy: &RestartPolicy) -> u64 {
+///
+/// Restart delays are not part of the window. Otherwise a window that is shorter than the delays of all attempts could
+/// never contain them, and a task that always fails would restart forever.
+fn restart_count(view: &View, slot: &Slot, task: &Task, policy: &RestartPolicy) -> u64 {
     let earlier = slot.before(task.id).iter().map(|task| &**task);
     let chain: Vec<&Task> = std::iter::once(task)
         .chain(earlier)
         .take_while(|other| other.spec_version == task.spec_version)
         .collect();
-    let is_within = |restart: &&&Task| {
-        policy.window.is_zero() || task.status.at.duration_since(restart.meta.created_at) < policy.window
-    };
+    // A task can be rejected before its own delay is over.
+    let end = task.status.at.max(delayed_start::delay_end(view, slot, task));
+    let mut delays = Duration::ZERO;
     // The first task of a version is not a restart.
-    chain[..chain.len() - 1].iter().filter(is_within).count() as u64
+    let restarts = chain.iter().zip(&chain[1..]).filter(|(restart, old)| {
+        delays = delays.saturating_add(delayed_start::restart_delay(view, old, restart));
+        let age = end.duration_since(restart.meta.created_at).saturating_sub(delays);
+        policy.window.is_zero() || age < policy.window
+    });
+    restarts.count() as u64
 }

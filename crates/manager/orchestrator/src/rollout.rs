@@ -183,6 +183,23 @@ fn complete(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig, progr
     set_status(service_plan, UpdateStatus { state, completed_at: Some(now), message, ..status });
 }
 
+/// Completes the update of a global service that has no tasks because no node is eligible. Clients wait either for
+/// tasks or for this status.
+pub(crate) fn complete_without_tasks(service_plan: &mut ServicePlan<'_, '_>) {
+    let service = &service_plan.service;
+    let is_awaited = service.previous.is_some() && service.update_status.is_none();
+    // Tasks on paused nodes are not among the slots, and need a rolling update later.
+    if is_awaited
+        && service_plan.slots.iter().next().is_none()
+        && !service_plan.view().tasks_of_service(service.id).any(|task| task.is_live())
+    {
+        let (now, message) = (Some(service_plan.env.now), "update completed: no node is eligible".into());
+        let status =
+            UpdateStatus { state: UpdateState::Completed, started_at: now, completed_at: now, message };
+        set_status(service_plan, status);
+    }
+}
+
 fn set_status(service_plan: &mut ServicePlan<'_, '_>, status: UpdateStatus) {
     Arc::make_mut(&mut service_plan.service).update_status = Some(status);
     service_plan.draft.put(Arc::clone(&service_plan.service));

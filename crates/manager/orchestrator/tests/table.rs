@@ -203,6 +203,23 @@ mod restarting {
     }
 
     #[test]
+    fn attempts_run_out_in_a_window_that_is_shorter_than_their_delays() {
+        for window in ["1s", "2s", "3s"] {
+            runs(
+                &format!("node a | web attempts=2 delay=2s window={window} : 1→a running"),
+                &[
+                    ("web.1 failed", "web.1→a to-shutdown | +web.1 ready"),
+                    ("pass 2s", "web.1 to-running"),
+                    ("pass 0.1s, web.1 @a failed", "web.1→a to-shutdown | +web.1 ready"),
+                    ("pass 2s", "web.1 to-running"),
+                    ("pass 0.1s, web.1 @a failed", "web.1→a to-shutdown"),
+                    ("pass 100s", ""),
+                ],
+            );
+        }
+    }
+
+    #[test]
     fn attempts_of_another_version_do_not_count() {
         plans(
             "node a | web v2 attempts=1 : 1→a failed v2, 1→a failed v1 to-shutdown made=4000s, \
@@ -1196,5 +1213,36 @@ mod depending {
                 ("db.1 running", "web released | web.1 to-running"),
             ],
         );
+    }
+}
+
+mod eligible_nodes {
+    use super::{plans, runs};
+
+    #[test]
+    fn the_update_of_a_global_service_without_nodes_completes() {
+        runs(
+            "node a | web global where=node.labels.rack==r1",
+            &[
+                ("", ""),
+                ("service web global v2 where=node.labels.rack==r1", "web completed"),
+                ("node a label.rack=r1", "+web.0→a running v2"),
+            ],
+        );
+    }
+
+    #[test]
+    fn the_update_of_a_global_service_waits_for_paused_nodes() {
+        plans("node a pause | web global v2 previous=v1 : 0→a running v1", "");
+    }
+
+    #[test]
+    fn architectures_have_the_names_of_the_kernel_and_of_images() {
+        for (constraint, node) in [("==amd64", "a"), ("==aarch64", "b"), ("==ARM64", "b"), ("!=amd64", "b")] {
+            plans(
+                &format!("node a | node b arch=aarch64 | web global where=node.platform.arch{constraint}"),
+                &format!("+web.0→{node} running"),
+            );
+        }
     }
 }
