@@ -1,6 +1,7 @@
 //! Reasons why tasks are not in their desired state.
 
-use model::{NodeId, Timestamp};
+use model::{NodeId, SpecId, Timestamp};
+use store::View;
 
 /// A reason why some tasks, or a whole service, are not in their desired state.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,6 +28,15 @@ pub struct NodeFinding {
     pub reason: String,
     /// A possible remedy.
     pub help: String,
+}
+
+/// Returns the nodes that refuse tasks of a spec.
+pub(crate) fn refusals(view: &View, spec: SpecId, now: Timestamp) -> Vec<NodeFinding> {
+    let found = |scheduler::NodeRefusal { node, reason, help }| {
+        let name = view.node(node).map(|node| node.name()).unwrap_or_default();
+        NodeFinding { node, name, reason, help }
+    };
+    scheduler::refusals(view, spec, now).into_iter().map(found).collect()
 }
 
 /// Adds a finding, or merges its tasks into an equal one.

@@ -1,12 +1,14 @@
 //! Explains why a service is not in its desired state, and what would help.
 //!
 //! * [`explain`]: checks the tasks of a service, and asks the planning stages what each of them waits for.
+//! * [`no_eligible_node_warning`]: says why a global service gets no task.
 //! * [`waiting_services`]: returns the dependencies that services wait for before their first start.
 //! * [`Finding`]: a reason, with all tasks to which it applies.
 //!
 //! It changes nothing, and uses only the cluster state.
 
 mod finding;
+mod global;
 mod port;
 mod task;
 mod update;
@@ -19,6 +21,7 @@ use model::{Mode, NodeId, Service, Task, TaskState, Timestamp};
 use store::View;
 
 pub use finding::{Finding, NodeFinding};
+pub use global::no_eligible_node_warning;
 pub use waiting::waiting_services;
 
 /// The state of a service, with the reasons for missing tasks.
@@ -40,7 +43,10 @@ pub fn explain(view: &View, service: &Service, now: Timestamp) -> Explanation {
         slots.entry((task.slot, node)).or_default().push(task);
     }
     let mut findings: Vec<Finding> =
-        update::finding(service).into_iter().chain(port::finding(view, service)).collect();
+        [update::finding(service), global::finding(view, service, now), port::finding(view, service)]
+            .into_iter()
+            .flatten()
+            .collect();
     let inspector = task::TaskInspector::new(view, service, now);
     for tasks in slots.values_mut() {
         tasks.sort_by_key(|task| {
@@ -61,7 +67,14 @@ pub fn explain(view: &View, service: &Service, now: Timestamp) -> Explanation {
     let desired_count = match &service.spec.mode {
         Mode::Replicated { replicas } => *replicas,
         Mode::ReplicatedJob { total_completions, .. } => *total_completions,
-        Mode::Global | Mode::GlobalJob => slots.len() as u64,
+        Mode::Global | Mode::GlobalJob => {
+            // Nodes that are down, drained or no longer match still have their ended tasks.
+            let eligible = orchestrator::eligible_nodes(view, service);
+            let is_expected = |task: &&Arc<Task>| {
+                !task.desired_state.is_stop() || task.node.is_some_and(|node| eligible.contains(&node))
+            };
+            slots.values().filter(|tasks| tasks.iter().any(is_expected)).count() as u64
+        }
     };
     Explanation { running, desired: desired_count, findings }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use model::{Mode, NodeState, Service, SpecId, Task, TaskId, TaskState, Timestamp};
 use store::View;
 
-use crate::{Finding, NodeFinding, waiting};
+use crate::{Finding, NodeFinding, finding, waiting};
 
 /// The time for which failures are reported after the task runs again. It equals the time for which they affect the
 /// scheduling.
@@ -114,15 +114,10 @@ impl<'a> TaskInspector<'a> {
     }
 
     fn refusals(&self, task: &Task) -> Vec<NodeFinding> {
-        let found = |refusal: scheduler::NodeRefusal| {
-            let scheduler::NodeRefusal { node, reason, help } = refusal;
-            let name = self.view.node(node).map(|node| node.name()).unwrap_or_default();
-            NodeFinding { node, name, reason, help }
-        };
         let mut refusals_by_spec = self.refusals.borrow_mut();
-        let refusals = refusals_by_spec.entry(task.spec_id()).or_insert_with(|| {
-            scheduler::refusals(self.view, task.spec_id(), self.now).into_iter().map(found).collect()
-        });
+        let refusals = refusals_by_spec
+            .entry(task.spec_id())
+            .or_insert_with(|| finding::refusals(self.view, task.spec_id(), self.now));
         // A task of a global service can only run on its own node.
         refusals.iter().filter(|refusal| task.node.is_none_or(|node| node == refusal.node)).cloned().collect()
     }

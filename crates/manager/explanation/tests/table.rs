@@ -142,3 +142,30 @@ fn nodes_that_cannot_listen_on_a_published_port_are_named() {
         ],
     );
 }
+
+#[test]
+fn a_global_service_without_an_eligible_node_names_the_reason_of_each() {
+    let finding = "all no eligible node: no node is available and fulfils its constraints; tasks start as soon as one does";
+    for mode in ["global", "global-job"] {
+        says(
+            &format!("node a | node b drain | web {mode} where=rack==large"),
+            &[
+                "0 of 0",
+                finding,
+                "- a cannot fulfil rack==large: there is no attribute rack",
+                "- b is drained",
+            ],
+        );
+    }
+    says("node a pause | web global v2 : 0→a running v1", &["1 of 1", finding, "- a is paused"]);
+    says("node a pause | web global : 0→a running", &["1 of 1"]);
+}
+
+#[test]
+fn a_global_service_is_not_expected_on_nodes_that_it_has_left() {
+    says(
+        "node a | node b drain | node c down | web global : 0→a running, 0→b shutdown to-shutdown, \
+         0→c running to-shutdown",
+        &["1 of 1"],
+    );
+}
