@@ -48,7 +48,12 @@ fn write_planning(encoder: &mut Encoder, view: &View) {
 
 fn write_nodes(encoder: &mut Encoder, view: &View) {
     let mut family = encoder.family("drover_node_up", MetricType::Gauge, "Whether a node sends heartbeats.");
-    for node in view.nodes() {
+    let mut by_name: BTreeMap<String, Vec<&model::Node>> = BTreeMap::new();
+    view.nodes().for_each(|node| by_name.entry(node.name()).or_default().push(node));
+    // The former entry of a host that has joined again would repeat its series, or report it as down.
+    let is_former =
+        |node: &model::Node| by_name[&node.name()].iter().any(|other| node.has_rejoined_as(other));
+    for node in view.nodes().filter(|node| !is_former(node)) {
         let labels = LabelSet::default()
             .with("node", &node.name())
             .with("role", node.role.as_str())

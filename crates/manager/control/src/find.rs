@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::sync::Arc;
 
-use model::{Network, Node, Secret, SecretKind, Service, Task};
+use model::{Network, Node, NodeState, Secret, SecretKind, Service, Task};
 use store::View;
 
 use crate::{Error, error::ErrorKind};
@@ -19,7 +19,8 @@ pub fn service<'a>(view: &'a View, text: &str) -> Result<&'a Arc<Service>, Error
     find_by_prefix("service", text, view.services(), |service| service.id)
 }
 
-/// Returns the node with this id, hostname or id prefix.
+/// Returns the node with this id, hostname or id prefix. Of several nodes with a name, those that are down and the former
+/// entries of a host that has joined again do not count.
 pub fn node<'a>(view: &'a View, text: &str) -> Result<&'a Arc<Node>, Error> {
     if let Some(found) = text.parse().ok().and_then(|id| view.node(id)) {
         return Ok(found);
@@ -28,7 +29,13 @@ pub fn node<'a>(view: &'a View, text: &str) -> Result<&'a Arc<Node>, Error> {
         node.spec.name == text
             || node.description.as_ref().is_some_and(|description| description.hostname == text)
     };
-    match view.nodes().filter(named).collect::<Vec<_>>()[..] {
+    let mut nodes: Vec<&Arc<Node>> = view.nodes().filter(named).collect();
+    let is_up = |node: &&Arc<Node>| node.status.state != NodeState::Down;
+    if nodes.iter().any(is_up) {
+        nodes.retain(is_up);
+    }
+    let is_current = |node: &&Arc<Node>| !nodes.iter().any(|other| node.has_rejoined_as(other));
+    match nodes.iter().copied().filter(is_current).collect::<Vec<_>>()[..] {
         [] => find_by_prefix("node", text, view.nodes(), |node| node.id),
         [only] => Ok(only),
         ref candidates => Err(ambiguous("node", text, candidates.len())),

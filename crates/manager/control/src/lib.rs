@@ -7,6 +7,7 @@
 //! * [`Attachments`] has those with which nodes attach standalone containers to networks.
 //! * [`ImageRegistry`] has the manifests and tags of the image registry, which all nodes use.
 //! * [`find`] resolves ids, names and id prefixes with Docker's rules.
+//! * [`former_nodes`] returns the former entries of hosts that have joined again.
 //! * [`Error`] is an error for the user, with a kind.
 //!
 //! It never decides where or when something runs, and knows neither HTTP nor JSON.
@@ -19,6 +20,7 @@ mod control;
 mod dry_run;
 mod error;
 pub mod find;
+mod former_node;
 mod image_registry;
 mod network;
 mod network_references;
@@ -37,6 +39,7 @@ pub use cluster::{InitialCluster, Rotation, initial_changes};
 pub use control::Control;
 pub use dry_run::DryRun;
 pub use error::{Error, ErrorKind};
+pub use former_node::{FormerNode, former_nodes};
 pub use image_registry::{ImageRegistry, NewManifest, ReferenceName};
 pub use network::is_used;
 pub use user::NewUserCredentials;

@@ -41,26 +41,40 @@ impl Control {
                     ));
                 }
                 if node.status.state == NodeState::Ready && !force {
-                    return Err(Error::new(
-                        ErrorKind::FailedPrecondition,
-                        format!(
-                            "node {} is not down and can't be removed: stop its daemon first, or remove it with --force",
-                            node.id
-                        ),
-                    ));
+                    return Err(not_down(view, node));
                 }
-                let mut changes = orphaned(view, node.id, now);
-                if let Some(cluster) = view.cluster() {
-                    let mut cluster = (**cluster).clone();
-                    cluster.record_removed_node(node.id, now);
-                    changes.push(Change::Put(cluster.into()));
-                }
-                changes.push(Change::Delete(Key::Node(node.id), node.meta.version));
-                Ok(changes)
+                Ok(removal(view, node, now))
             })
             .await
             .map(|_| ())
     }
+}
+
+/// Returns the error for the removal of a node that is ready. The user may have meant another node with its name.
+fn not_down(view: &View, node: &Node) -> Error {
+    let is_namesake =
+        |other: &&Arc<Node>| other.status.state == NodeState::Down && other.name() == node.name();
+    let namesakes: Vec<String> = view.nodes().filter(is_namesake).map(|other| other.id.to_string()).collect();
+    let remedy = match namesakes.is_empty() {
+        true => "stop its daemon first, or remove it with --force".to_owned(),
+        false => format!("remove the nodes of this name that are down by their ids: {}", namesakes.join(" ")),
+    };
+    Error::new(
+        ErrorKind::FailedPrecondition,
+        format!("node {} is not down and can't be removed: {remedy}", node.id),
+    )
+}
+
+/// Returns the changes that remove a node, orphan its tasks and revoke its certificate.
+pub(crate) fn removal(view: &View, node: &Node, now: model::Timestamp) -> Vec<Change> {
+    let mut changes = orphaned(view, node.id, now);
+    if let Some(cluster) = view.cluster() {
+        let mut cluster = (**cluster).clone();
+        cluster.record_removed_node(node.id, now);
+        changes.push(Change::Put(cluster.into()));
+    }
+    changes.push(Change::Delete(Key::Node(node.id), node.meta.version));
+    changes
 }
 
 /// Refuses the demotion of a manager if the remaining ones would have no quorum.

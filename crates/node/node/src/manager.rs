@@ -101,7 +101,9 @@ impl Manager {
         ));
         loops.spawn(update_managers(proposer.clone(), managers_in));
         loops.spawn(serve(options.listener, options.tls, routes.routes(), stopped));
-        let handle = ManagerHandle { control: Control::new(proposer, clock::now), dispatcher, managers };
+        let control = Control::new(proposer, clock::now);
+        loops.spawn(control.clone().remove_former_nodes());
+        let handle = ManagerHandle { control, dispatcher, managers };
         Ok(Self { handle, stop, tasks: loops })
     }
 

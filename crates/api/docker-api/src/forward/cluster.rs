@@ -167,7 +167,8 @@ impl Forwarder {
                     );
                     return Err(ApiError::new(Status::Unavailable, message));
                 }
-                let node = view.nodes().find(|other| other.name() == *node).map(|node| node.id);
+                let mut up = view.nodes().filter(|other| other.status.state != NodeState::Down);
+                let node = up.find(|other| other.name() == *node).map(|node| node.id);
                 Ok(node.map(|node| Location { node, container: container.clone() }))
             }
             several => {

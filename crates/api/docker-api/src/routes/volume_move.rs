@@ -93,7 +93,9 @@ fn find_source<'a>(
     if !from.is_empty() {
         return Ok(find::node(view, from)?);
     }
-    let nodes: Vec<&Arc<Node>> = view.nodes().filter(|node| node.has_volume(volume)).collect();
+    let owners = || view.nodes().filter(|node| node.has_volume(volume));
+    let is_current = |node: &&Arc<Node>| !owners().any(|other| node.has_rejoined_as(other));
+    let nodes: Vec<&Arc<Node>> = owners().filter(is_current).collect();
     match nodes.as_slice() {
         [] => Err(ApiError::not_found(format!("get {volume}: no such volume"))),
         [node] => Ok(node),

@@ -6,6 +6,7 @@ mod admission;
 mod attachments;
 mod cluster;
 mod find;
+mod former_nodes;
 mod image_registry;
 mod networks;
 mod nodes;

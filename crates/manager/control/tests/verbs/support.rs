@@ -26,6 +26,11 @@ pub struct Cluster {
 impl Cluster {
     /// Initializes a cluster with a single manager.
     pub async fn new() -> Self {
+        Self::with_clock(|| Timestamp(1_000)).await
+    }
+
+    /// Initializes a cluster whose objects get their times from this clock.
+    pub async fn with_clock(clock: fn() -> Timestamp) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let manager = NodeId::from_bits(7 << 100);
         let root = RootCa::generate(SystemTime::now()).unwrap();
@@ -43,7 +48,6 @@ impl Cluster {
         let mut status = raft.status();
         let led = tokio::time::timeout(TIMEOUT, status.wait_for(|status| status.is_leader())).await;
         drop(led.expect("a manager alone leads soon").unwrap());
-        let clock = || Timestamp(1_000);
         let control = Control::new(Proposer::new(raft, clock, entry_bytes_max), clock);
         let cluster = Self { control, manager, _dir: dir };
         cluster.put(control::initial_changes(initial_cluster(&root, manager))).await;
