@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use cluster_monitoring::EventLog;
 use docker_api::backend::{Monitoring, Swarm};
 use model::Timestamp;
 use monitoring_json::UsageReport;
@@ -30,6 +31,10 @@ impl Monitoring for Engine {
 
     fn state_history(&self, since: Timestamp) -> Vec<Arc<str>> {
         self.state_history.since(since)
+    }
+
+    fn cluster_events(&self) -> &EventLog {
+        self.state_history.events()
     }
 
     fn applied_by_all_nodes(&self) -> Option<watch::Receiver<u64>> {

@@ -9,6 +9,7 @@ use monitoring_json::WatchEvent;
 use store::{Difference, Object, View};
 use tokio::sync::watch;
 
+use crate::EventLog;
 use crate::changes::{changes, snapshot};
 
 /// The time that is covered.
@@ -20,10 +21,11 @@ const RESOLUTION: Duration = Duration::from_secs(1);
 /// The limit for all changes. An update of 10,000 tasks takes about 15 MB.
 const BYTES_MAX: usize = 64 << 20;
 
-/// The changes of the cluster state in the last hour, and the restarts since the start of the manager.
+/// The changes of the cluster state in the last hour, its latest events, and the restarts since the start of the manager.
 #[derive(Debug, Default)]
 pub struct StateHistory {
     state: Mutex<State>,
+    events: EventLog,
 }
 
 #[derive(Debug, Default)]
@@ -44,7 +46,16 @@ struct Segment {
 
 impl StateHistory {
     /// Records the states of a manager until it ends.
-    pub async fn record(&self, mut views: watch::Receiver<View>, clock: fn() -> Timestamp) {
+    pub async fn record(&self, views: watch::Receiver<View>, clock: fn() -> Timestamp) {
+        tokio::join!(self.events.record(views.clone(), clock), self.record_changes(views, clock));
+    }
+
+    /// Returns the events of the cluster's objects.
+    pub fn events(&self) -> &EventLog {
+        &self.events
+    }
+
+    async fn record_changes(&self, mut views: watch::Receiver<View>, clock: fn() -> Timestamp) {
         let mut last = views.borrow_and_update().clone();
         self.begin(last.clone(), clock());
         while views.changed().await.is_ok() {

@@ -5,7 +5,7 @@ use engine_json::{Filters, NetworkCreate, NetworkCreated, NetworkInspect, Networ
 use local_network::NetworkDefinition;
 use network::{Bridge, Ipv4Net};
 
-use crate::events::{Action, EventSubject};
+use crate::events::{Action, EventSubject, PrunedObjects};
 use crate::inspect::NETWORK_IDS;
 use crate::prune::parse_until;
 use crate::{Engine, Error, ErrorKind};
@@ -48,6 +48,8 @@ impl Engine {
                 pruned.push(network.name.clone());
             }
         }
+        let attributes = [("reclaimed", "0".to_owned())];
+        self.events().publish(EventSubject::pruned(PrunedObjects::Networks), Action::Prune, attributes);
         Ok(pruned)
     }
 

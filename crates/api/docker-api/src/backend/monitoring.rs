@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use cluster_monitoring::EventLog;
 use model::Timestamp;
 use monitoring_json::UsageReport;
 use node_metrics::UsageQuery;
@@ -19,6 +20,9 @@ pub trait Monitoring: Send + Sync + 'static {
 
     /// Returns the changes of the cluster state since a time, as lines with one `WatchEvent` each.
     fn state_history(&self, since: Timestamp) -> Vec<Arc<str>>;
+
+    /// Returns the events of the cluster's objects, which are recorded while this host is a manager.
+    fn cluster_events(&self) -> &EventLog;
 
     /// Returns a watch on the log index up to which all nodes have applied network changes; `None` on workers.
     fn applied_by_all_nodes(&self) -> Option<watch::Receiver<u64>>;

@@ -1,16 +1,17 @@
 //! The route for events of this host and of the cluster.
 
+use std::sync::Arc;
+
 use axum::extract::State;
 use bytes::Bytes;
 use engine_json as json;
-use futures_util::stream::{self, Fuse, StreamExt};
+use futures_util::stream::{self, BoxStream, StreamExt};
+use futures_util::{FutureExt, future};
 use image_reference::familiar_name;
 use model::UserRole;
-use tokio::time::Instant;
 
-use super::cluster_events::ClusterEvents;
+use super::cluster_events;
 use super::route_roles::Routes;
-use crate::backend::EventStream;
 use crate::request::{App, Query, RouteResult};
 use crate::respond;
 
@@ -39,50 +40,47 @@ pub(super) fn routes() -> Routes {
 }
 
 async fn events(State(app): State<App>, query: Query) -> RouteResult {
-    let filters = query.filters(&FILTERS)?;
-    let until = query.time("until")?;
-    let reader = EventReader {
-        local: app.engine.events(query.time("since")?).fuse(),
-        cluster: ClusterEvents::watch(app),
-        filters,
-        until: until.map(|until| (until, Instant::now() + until.since(json::Time::now()))),
+    let filters = json::Filters::parse(query.text("filters"))?;
+    // Docker ignores unknown filters of events, unlike those of lists, and clients send them.
+    let warning = filters.check(&FILTERS).err().map(|error| format!("{error}: it is ignored"));
+    let (since, until) = (query.time("since")?, query.time("until")?);
+    let is_selected = move |event: &Arc<json::Event>| {
+        let is_late = until.is_some_and(|until| event.time_nano > until.nanoseconds());
+        future::ready(!is_late && matches_filters(event, &filters))
     };
-    Ok(respond::stream("application/json", stream::unfold(reader, next)))
-}
-
-struct EventReader {
-    local: Fuse<EventStream>,
-    cluster: ClusterEvents,
-    filters: json::Filters,
-    until: Option<(json::Time, Instant)>,
-}
-
-async fn next(mut reader: EventReader) -> Option<(Bytes, EventReader)> {
-    let event = match reader.until {
-        // Past events come first, even if `until` is long ago.
-        Some((_, deadline)) => tokio::time::timeout_at(deadline, reader.next_matching()).await.ok()?,
-        None => reader.next_matching().await,
-    };
-    let mut line = serde_json::to_vec(&event).expect("strings and numbers are always JSON");
-    line.push(b'\n');
-    Some((line.into(), reader))
-}
-
-impl EventReader {
-    /// Returns the next event that matches the filters.
-    async fn next_matching(&mut self) -> json::Event {
-        loop {
-            let event = tokio::select! {
-                biased;
-                Some(event) = self.local.next() => event,
-                event = self.cluster.next() => event,
+    let lines = subscribe(&app, since).filter(is_selected).map(|event| encode(&event)).boxed();
+    let lines = match until {
+        Some(until) => {
+            let deadline = tokio::time::Instant::now() + until.since(json::Time::now());
+            // Past events come first, even if `until` is long ago.
+            let next = move |mut lines: BoxStream<'static, Bytes>| async move {
+                let line = tokio::time::timeout_at(deadline, lines.next()).await.ok()??;
+                Some((line, lines))
             };
-            let is_late = self.until.is_some_and(|(until, _)| event.time_nano > until.nanoseconds());
-            if !is_late && matches_filters(&event, &self.filters) {
-                return event;
-            }
+            stream::unfold(lines, next).boxed()
         }
+        None => lines,
+    };
+    let mut response = respond::stream("application/json", lines);
+    if let Some(warning) = warning {
+        respond::add_warning(&mut response, &warning);
     }
+    Ok(response)
+}
+
+/// Returns the known events of this host and of the cluster since a time, ordered by time, and then the new ones.
+fn subscribe(app: &App, since: Option<json::Time>) -> BoxStream<'static, Arc<json::Event>> {
+    let (mut past, cluster) = cluster_events::subscribe(&*app.backend, since);
+    let mut local = app.engine.events(since).map(Arc::new).fuse();
+    past.extend(std::iter::from_fn(|| local.next().now_or_never().flatten()));
+    past.sort_by_key(|event| event.time_nano);
+    stream::iter(past).chain(stream::select(local, cluster)).boxed()
+}
+
+fn encode(event: &json::Event) -> Bytes {
+    let mut line = serde_json::to_vec(event).expect("strings and numbers are always JSON");
+    line.push(b'\n');
+    line.into()
 }
 
 fn matches_filters(event: &json::Event, filters: &json::Filters) -> bool {

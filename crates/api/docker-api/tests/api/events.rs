@@ -78,16 +78,8 @@ async fn a_host_that_becomes_a_manager_begins_to_tell() {
     let mut events = host.lines("/events").await;
     assert_eq!(host.post("/swarm/init", &json!({"ListenAddr": "0.0.0.0:2377"})).await.status, 200);
 
-    // The membership is checked periodically, so that the first services may be missed.
-    let telling = async {
-        loop {
-            let id = host.create(&spec("")).await;
-            if let Ok(event) = tokio::time::timeout(Duration::from_millis(200), events.next()).await {
-                return (id, event.unwrap());
-            }
-        }
-    };
-    let (_, event) = tokio::time::timeout(Duration::from_secs(20), telling).await.expect("events come");
+    host.create(&spec("web")).await;
+    let event = events.next().await.unwrap();
 
     assert_eq!((&event["Type"], &event["Action"]), (&json!("service"), &json!("create")));
 }
@@ -107,4 +99,34 @@ async fn events_of_the_host_and_of_the_cluster_are_one_stream() {
 
     assert_eq!((&first["Type"], &second["Type"]), (&json!("container"), &json!("service")));
     assert_eq!(swarm.next().await.unwrap()["Type"], "service");
+}
+
+#[tokio::test]
+async fn past_events_of_the_host_and_of_the_cluster_are_ordered_by_time() {
+    let host = Host::manager().await;
+    let since = now().0;
+    host.create(&spec("web")).await;
+    let (kind, action) = ("container".into(), "start".into());
+    host.engine.publish(engine_json::Event { kind, action, time_nano: now().0, ..Default::default() });
+    host.post("/secrets/create", &json!({"Name": "key", "Data": "eA=="})).await;
+
+    let seconds = |time: i64| format!("{}.{:09}", time / 1_000_000_000, time % 1_000_000_000);
+    let mut events =
+        host.lines(&format!("/events?since={}&until={}", seconds(since), seconds(now().0))).await;
+
+    for expected in ["service", "container", "secret"] {
+        assert_eq!(events.next().await.unwrap()["Type"], expected);
+    }
+    assert_eq!(events.next().await, None);
+}
+
+#[tokio::test]
+async fn an_unknown_filter_is_ignored_with_a_warning() {
+    let host = Host::manager().await;
+
+    let response = host.get("/events?until=1&filters=%7B%22foo%22:%5B%22bar%22%5D%7D").await;
+
+    assert_eq!(response.status, 200);
+    assert!(response.header("warning").contains("foo"), "{:?}", response.headers);
+    assert_eq!(host.get("/events?filters=%7B").await.error().0, 400);
 }

@@ -179,8 +179,7 @@ async fn a_refused_upload_is_read_to_its_end_so_that_the_client_sees_why() {
 async fn unknown_filters_are_refused_by_name() {
     let host = Host::manager().await;
 
-    for path in ["/services", "/nodes", "/tasks", "/networks", "/events", "/images/json", "/containers/json"]
-    {
+    for path in ["/services", "/nodes", "/tasks", "/networks", "/images/json", "/containers/json"] {
         let response = host.get(&format!("{path}?filters=%7B%22nope%22%3A%5B%22x%22%5D%7D")).await;
         assert_eq!(response.error(), (400, "invalid filter 'nope'".into()), "{path}");
 

@@ -32,7 +32,13 @@ pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
             route = route.with(key, parse_timestamp(text, now)?);
         }
     }
-    let mut lines = context.engine.get_stream(route).await?;
+    let (headers, mut lines) = context.engine.download(route).await?;
+    // Such as `299 drover "TEXT"`, for a filter that the daemon ignores.
+    let warnings =
+        headers.get_all("warning").into_iter().filter_map(|value| value.to_str().ok()?.split_once('"'));
+    for (_, text) in warnings {
+        context.console.write_error_line(&format!("WARNING: {}", text.trim_end_matches('"')));
+    }
     while let Some(raw) = lines.next_json::<Value>().await? {
         let line = match arguments.format.as_deref() {
             None => format_event(&serde_json::from_value(raw)?),

@@ -24,6 +24,7 @@ impl Swarm for FakeEngine {
         };
         inner.membership.state = LocalState::Active;
         inner.membership.node = Some(node);
+        self.record_events(&control);
         inner.membership.control = Some(control);
         Ok(node)
     }

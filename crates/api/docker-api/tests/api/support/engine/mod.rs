@@ -12,6 +12,7 @@ mod volume;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use cluster_monitoring::EventLog;
 use container_json::{ExecInspect, Inspect, Summary, Volume};
 use control::Control;
 use docker_api::backend::{ByteStream, ContainerEngine, LogLine};
@@ -25,6 +26,7 @@ use tokio::sync::{OwnedMutexGuard, mpsc, watch};
 pub struct FakeEngine {
     inner: Mutex<Inner>,
     may_join: Arc<tokio::sync::Mutex<()>>,
+    cluster_events: EventLog,
 }
 
 struct Inner {
@@ -82,7 +84,23 @@ impl FakeEngine {
             audit_records: Vec::new(),
             followers: Vec::new(),
         };
-        Self { inner: Mutex::new(inner), may_join: Arc::default() }
+        let engine =
+            Self { inner: Mutex::new(inner), may_join: Arc::default(), cluster_events: EventLog::default() };
+        engine
+            .inner
+            .lock()
+            .unwrap()
+            .membership
+            .control
+            .iter()
+            .for_each(|control| engine.record_events(control));
+        engine
+    }
+
+    /// Records the events of a cluster, as the daemon of a manager does.
+    fn record_events(&self, control: &Control) {
+        let (log, views) = (self.cluster_events.clone(), control.proposer().views());
+        tokio::spawn(async move { log.record(views, super::now).await });
     }
 
     pub fn with_new_cluster(self, node: NodeId, control: Control) -> Self {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use cluster_monitoring::EventLog;
 use docker_api::backend::{Monitoring, Swarm};
 use model::Timestamp;
 use monitoring_json::{ObjectKind, ObjectUsage, UsagePoint, UsageReport};
@@ -37,6 +38,10 @@ impl Monitoring for FakeEngine {
 
     fn state_history(&self, since: Timestamp) -> Vec<Arc<str>> {
         vec![format!("{{\"Time\":{}}}\n", since.0 / 1_000_000).into(), "{\"Time\":9}\n".into()]
+    }
+
+    fn cluster_events(&self) -> &EventLog {
+        &self.cluster_events
     }
 
     fn applied_by_all_nodes(&self) -> Option<watch::Receiver<u64>> {
