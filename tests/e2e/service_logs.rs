@@ -127,3 +127,21 @@ impl FollowedLog {
         });
     }
 }
+
+#[test]
+fn the_tail_of_a_replica_continues_into_its_former_tasks() {
+    let lab = Lab::start("logtail", 1, 0);
+    let dir = tempfile::tempdir().unwrap();
+    lab.load_on_all_hosts(&box_archive(dir.path()));
+    let command = "sh -c 'echo $V.1; echo $V.2; sleep 1000'";
+    let flags = "--env V=old --stop-grace-period 100ms --update-monitor 100ms";
+    Service::create(&lab, "m1", "talk", &format!("{flags} test/box:1 {command}"));
+    let [drover, docker] = Client::both(&lab, "m1");
+    drover.wait_for_output(30, "service logs talk", "old.2");
+    drover.run("service update --env-add V=new talk").success();
+    drover.wait_for_output(30, "service logs talk", "new.2");
+
+    for (count, expected) in [(1, "new.2"), (3, "old.2\nnew.1\nnew.2"), (9, "old.1\nold.2\nnew.1\nnew.2")] {
+        assert_eq!(docker.run(&format!("service logs --raw --tail {count} talk")).success(), expected);
+    }
+}

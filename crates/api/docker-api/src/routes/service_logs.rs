@@ -1,5 +1,8 @@
 //! Routes for logs of services and tasks, from all nodes.
 
+mod tail;
+
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -9,7 +12,7 @@ use container_json::LogConfig;
 use control::{Control, find};
 use engine_json as json;
 use futures_util::StreamExt;
-use futures_util::stream::{self, SelectAll};
+use futures_util::stream::{self, BoxStream, SelectAll};
 use model::{ServiceId, Task, TaskId, TaskState, UserRole};
 use store::View;
 use tokio::sync::watch;
@@ -118,7 +121,7 @@ struct LogReader {
     has_started: bool,
     /// The tasks that are read, with the details for their lines. Removed tasks are kept.
     details_by_task: BTreeMap<TaskId, String>,
-    lines: SelectAll<ReceiverStream<LogLine>>,
+    lines: SelectAll<BoxStream<'static, LogLine>>,
 }
 
 async fn next(mut reader: LogReader) -> Option<(Bytes, LogReader)> {
@@ -162,14 +165,21 @@ impl LogReader {
         let mut new_tasks = Vec::new();
         for task in tasks.into_iter().filter(|task| has_output(task)) {
             self.details_by_task.entry(task.id).or_insert_with(|| {
-                new_tasks.push(task.id);
+                new_tasks.push(task);
                 task_details(view, task)
             });
         }
-        if !new_tasks.is_empty() {
-            let lines = self.app.backend.task_logs(new_tasks, LogsRequest { tail, ..self.request.clone() });
-            self.lines.push(ReceiverStream::new(lines));
+        if new_tasks.is_empty() {
+            return;
         }
+        let (backend, request) = (&self.app.backend, LogsRequest { tail, ..self.request.clone() });
+        self.lines.push(match tail.filter(|count| *count > 0) {
+            Some(count) => tail::read(Arc::clone(backend), by_slot(view, new_tasks), request, count),
+            None => {
+                let ids = new_tasks.iter().map(|task| task.id).collect();
+                ReceiverStream::new(backend.task_logs(ids, request)).boxed()
+            }
+        });
     }
 
     /// Returns the details of a line. Messages without a task get those of any task, since clients reject lines
@@ -178,6 +188,18 @@ impl LogReader {
         let details = task.and_then(|task| self.details_by_task.get(&task));
         details.or_else(|| self.details_by_task.values().next()).map_or("", String::as_str)
     }
+}
+
+/// Groups tasks by their slot, or by their node in a global service, each from the newest to the oldest.
+fn by_slot(view: &View, mut tasks: Vec<&Arc<Task>>) -> Vec<Vec<Arc<Task>>> {
+    let has_slots =
+        |task: &Task| view.service(task.service).is_some_and(|service| service.spec.mode.has_slots());
+    tasks.sort_by_key(|task| Reverse(task.meta.created_at));
+    let mut slots: BTreeMap<_, Vec<Arc<Task>>> = BTreeMap::new();
+    for task in tasks {
+        slots.entry((task.slot, task.node.filter(|_| !has_slots(task)))).or_default().push(Arc::clone(task));
+    }
+    slots.into_values().collect()
 }
 
 /// Returns the details that precede the lines of a task on request.

@@ -42,7 +42,7 @@ pub struct Arguments {
     /// Show output since a timestamp, or for a duration such as `10m`
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
-    /// Number of lines to show from the end of each task's log
+    /// Number of lines to show from the end of each replica's log
     #[arg(short = 'n', long, value_name = "COUNT", default_value = "all")]
     tail: String,
     /// Show timestamps
