@@ -121,3 +121,27 @@ fn health(lab: &Lab) {
     eventually(10, "it serves", || fetch().into_result());
     web.remove();
 }
+
+#[test]
+fn the_container_of_a_task_has_endpoint_ids_and_survives_a_refused_restart() {
+    let lab = Lab::start("taskcont", 1, 0);
+    lab.docker("m1", "network create --driver overlay back").success();
+    Service::create(&lab, "m1", "web", "--network back drover/whoami").wait_until_running(1);
+    let container = lab.docker("m1", "ps -q").success();
+    let inspect =
+        |format: &str| lab.docker("m1", &format!("inspect --format '{format}' {container}")).success();
+
+    lab.docker("m1", &format!("restart {container}")).fails_with(&["is a task of a service"]);
+
+    assert_eq!(inspect("{{.State.Running}}"), "true");
+    let endpoint = inspect("{{.NetworkSettings.Networks.back.EndpointID}}");
+    assert_eq!(endpoint.len(), 64);
+    lab.docker("m1", "network inspect --verbose --format '{{json .Services}}' back").prints(&[&endpoint]);
+    lab.docker("m1", "network prune --force").success();
+    let [_, docker] = Client::both(&lab, "m1");
+    let events =
+        docker.wait_for_output(10, "events --since 1h --until 0s --filter type=network", "network prune");
+    assert!(events.contains("network create") && events.contains("name=back"), "{events}");
+    let mistyped = lab.drover("m1", "events --until 0s --filter kind=network");
+    assert!(mistyped.is_success() && mistyped.stderr.contains("'kind': it is ignored"), "{mistyped:?}");
+}

@@ -105,6 +105,8 @@ pub struct Agent {
     /// The log revision that all live nodes have applied.
     applied_by_all: watch::Sender<u64>,
     managers: watch::Sender<Vec<String>>,
+    /// The managers in the assignments, with their addresses.
+    manager_nodes: watch::Sender<BTreeMap<NodeId, String>>,
     /// The desired certificate of this node, as sent in the last session.
     desired_certificate: watch::Sender<Option<DesiredCertificate>>,
     preferred: Vec<String>,
@@ -150,6 +152,7 @@ impl Agent {
             applied: watch::channel(0).0,
             applied_by_all: watch::channel(0).0,
             managers: watch::channel(Vec::new()).0,
+            manager_nodes: watch::Sender::default(),
             desired_certificate: watch::channel(None).0,
             preferred: Vec::new(),
             session: None,
@@ -163,6 +166,11 @@ impl Agent {
     /// Returns a watch on the addresses of all known managers.
     pub fn managers(&self) -> watch::Receiver<Vec<String>> {
         self.managers.subscribe()
+    }
+
+    /// Returns a watch on the managers that the cluster has named, with their addresses.
+    pub fn manager_nodes(&self) -> watch::Receiver<BTreeMap<NodeId, String>> {
+        self.manager_nodes.subscribe()
     }
 
     /// Returns a watch on the certificate that this node should have; `None` until a manager has sent it.
@@ -446,14 +454,18 @@ impl Agent {
 
     fn update_managers(&self) {
         let mut managers = self.preferred.clone();
+        let mut nodes = BTreeMap::new();
         for item in self.state.items.values() {
             if let AssignmentItem::Node(node) = item
                 && let Some(address) = &node.manager_address
-                && !managers.contains(address)
             {
-                managers.push(address.clone());
+                nodes.insert(node.id, address.clone());
+                if !managers.contains(address) {
+                    managers.push(address.clone());
+                }
             }
         }
+        self.manager_nodes.send_replace(nodes);
         self.managers.send_if_modified(|current| {
             let differs = *current != managers;
             *current = managers;

@@ -117,6 +117,7 @@ enum MemberStatus {
         node: NodeId,
         address: SocketAddr,
         managers: watch::Receiver<Vec<String>>,
+        manager_nodes: watch::Receiver<dispatcher::ManagerAddresses>,
         manager_status: watch::Receiver<ManagerStatus>,
     },
 }
@@ -159,11 +160,11 @@ impl Member {
                 error,
                 control: None,
             },
-            MemberStatus::Running { node, address, managers, manager_status } => {
+            MemberStatus::Running { node, address, managers, manager_nodes, manager_status } => {
                 let ManagerStatus { role: _, handle, error, has_failed } = manager_status.borrow().clone();
                 let managers = match &handle {
                     Some(handle) => managers_in_group(handle),
-                    None => managers_of_agent(&managers.borrow(), address),
+                    None => managers_of_agent(&managers.borrow(), &manager_nodes.borrow(), address),
                 };
                 Membership {
                     state: if has_failed { LocalState::Error } else { LocalState::Active },
@@ -350,7 +351,14 @@ impl Member {
         let (managers, manager_status) =
             (started.worker.managers.clone(), started.role_controller.watch_status());
         let address = started.addresses.advertise;
-        self.set_status(MemberStatus::Running { node: started.node, address, managers, manager_status });
+        let manager_nodes = started.worker.manager_nodes.clone();
+        self.set_status(MemberStatus::Running {
+            node: started.node,
+            address,
+            managers,
+            manager_nodes,
+            manager_status,
+        });
         *active = Some(started);
     }
 
@@ -390,10 +398,19 @@ fn managers_in_group(handle: &ManagerHandle) -> Vec<(String, String)> {
     managers.iter().map(|(node, address)| (node.to_string(), address.clone())).collect()
 }
 
-/// The agent may still know this node as a manager, from before a demotion.
-fn managers_of_agent(managers: &[String], own_address: SocketAddr) -> Vec<(String, String)> {
-    let others = managers.iter().filter(|manager| **manager != own_address.to_string());
-    others.map(|manager| (String::new(), manager.clone())).collect()
+/// Returns the ids and addresses of the managers of a worker. Until the cluster has named them, there are only the
+/// addresses through which it joined. The agent may still know this node as a manager, from before a demotion.
+fn managers_of_agent(
+    addresses: &[String],
+    nodes: &dispatcher::ManagerAddresses,
+    own_address: SocketAddr,
+) -> Vec<(String, String)> {
+    let mut managers: Vec<(String, String)> = match nodes.is_empty() {
+        true => addresses.iter().map(|address| (String::new(), address.clone())).collect(),
+        false => nodes.iter().map(|(node, address)| (node.to_string(), address.clone())).collect(),
+    };
+    managers.retain(|(_, address)| *address != own_address.to_string());
+    managers
 }
 
 /// Binds the port of the manager.

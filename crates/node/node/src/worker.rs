@@ -7,6 +7,7 @@ use std::time::Duration;
 use agent::{Agent, Connection, DesiredCertificate, Runtime as _};
 use anyhow::Context;
 use content_exchange::{Exchange, ImageToKeep};
+use dispatcher::ManagerAddresses;
 use identity::{AnyManager, Tls};
 use model::NodeId;
 use task_runtime::{Cluster, ClusterAccess, Networks, Overlays, Runtime, clock};
@@ -28,6 +29,8 @@ const KEEP_BACKOFF: Duration = Duration::from_secs(10);
 pub struct Worker {
     /// The managers that the agent knows, as `host:port`.
     pub managers: watch::Receiver<Vec<String>>,
+    /// Those that the cluster has named, by their ids.
+    pub manager_nodes: watch::Receiver<ManagerAddresses>,
     /// The certificate that they expect this node to have.
     pub desired_certificate: watch::Receiver<Option<DesiredCertificate>>,
     runtime: Arc<Runtime>,
@@ -81,6 +84,7 @@ impl Worker {
         let content_exchange = exchange_content(exchange.await, runtime.clone());
         let (stop, stopped) = watch::channel(false);
         let (managers, desired_certificate) = (agent.managers(), agent.desired_certificate());
+        let manager_nodes = agent.manager_nodes();
         let cleanup = overlays.clone();
         let running = tokio::spawn(async move {
             tokio::select! {
@@ -90,7 +94,16 @@ impl Worker {
             }
         });
         let managers_of_parts = parts.managers.clone();
-        Ok(Self { managers, desired_certificate, runtime, overlays, managers_of_parts, stop, running })
+        Ok(Self {
+            managers,
+            manager_nodes,
+            desired_certificate,
+            runtime,
+            overlays,
+            managers_of_parts,
+            stop,
+            running,
+        })
     }
 
     /// Stops the agent; containers keep running.
@@ -104,8 +117,16 @@ impl Worker {
 
     /// Stops the agent, and removes all its tasks.
     pub async fn leave(self) {
-        let Self { managers: _, desired_certificate: _, runtime, overlays, managers_of_parts, stop, running } =
-            self;
+        let Self {
+            managers: _,
+            manager_nodes: _,
+            desired_certificate: _,
+            runtime,
+            overlays,
+            managers_of_parts,
+            stop,
+            running,
+        } = self;
         overlays.set(ClusterAccess::Inactive);
         managers_of_parts.send_replace(None);
         stop.send_replace(true);

@@ -93,6 +93,8 @@ pub fn endpoints(assignment: &TaskAssignment) -> BTreeMap<String, EndpointSettin
         let endpoint = EndpointSettings {
             dns_names: if network.ingress { Vec::new() } else { dns_names(assignment) },
             network_id: id,
+            // As in the verbose description of the network, which managers give.
+            endpoint_id: format!("{:032x}{:032x}", assignment.task.id.bits(), network.id.bits()),
             ip_address: address.address.to_string(),
             ip_prefix_len: network.subnet.prefix,
             mac_address: format_mac(network::mac_of(address.address)),
