@@ -46,3 +46,27 @@ async fn an_image_is_pinned_where_its_registry_answers() {
     assert_eq!(plain.requests[2].1["TaskTemplate"]["ContainerSpec"]["Image"], json!("nginx:2"));
     assert!(plain.err.starts_with("image nginx:2 could not be accessed on a registry to record\n"));
 }
+
+#[tokio::test]
+async fn secrets_and_configs_are_rotated_by_id() {
+    for (kind, field) in [("secret", "Secret"), ("config", "Config")] {
+        let (list, id, name) = (format!("{field}s"), format!("{field}ID"), format!("{field}Name"));
+        let old = json!({&id: "id1", &name: "first", "File": {"Name": "key"}});
+        let service = json!({"ID": "abc", "Version": {"Index": 7},
+            "Spec": {"Name": "web", "TaskTemplate": {"ContainerSpec": {"Image": "nginx", &list: [old]}}}});
+        let mut fake_responses =
+            fake::responses([("GET /services/web", service), ("POST /services/abc/update", json!({}))]);
+        fake_responses.insert(format!("GET /{kind}s"), (200, json!([])));
+        fake_responses
+            .insert(format!("GET /{kind}s #2"), (200, json!([{"ID": "id2", "Spec": {"Name": "second"}}])));
+        let flags = format!("--{kind}-rm id1 --{kind}-add source=id2,target=key --{kind}-add id2");
+
+        let outcome = fake::run(&format!("service update -d {flags} web"), fake_responses).await;
+
+        let sent = outcome.requests.last().unwrap().1["TaskTemplate"]["ContainerSpec"][&list].clone();
+        let summary =
+            |reference: &Value| json!([reference[&id], reference[&name], reference["File"]["Name"]]);
+        let sent: Vec<Value> = sent.as_array().expect(&outcome.err).iter().map(summary).collect();
+        assert_eq!(sent, [json!(["id2", "second", "key"]), json!(["id2", "second", "second"])]);
+    }
+}

@@ -27,7 +27,7 @@ pub struct ListFlags {
     /// Add a config as a file
     #[arg(long, value_name = "CONFIG", value_parser = secret::config)]
     config_add: Vec<ConfigReference>,
-    /// Remove a config
+    /// Remove a config, by name or id
     #[arg(long, value_name = "CONFIG")]
     config_rm: Vec<String>,
     /// Add a constraint
@@ -123,7 +123,7 @@ pub struct ListFlags {
     /// Add a secret as a file
     #[arg(long, value_name = "SECRET", value_parser = secret::secret)]
     secret_add: Vec<SecretReference>,
-    /// Remove a secret
+    /// Remove a secret, by name or id
     #[arg(long, value_name = "SECRET")]
     secret_rm: Vec<String>,
     /// Add or update a sysctl option
@@ -196,9 +196,13 @@ impl ListFlags {
             edit_keyed_list(&mut container.mounts, &self.mount_rm, &self.mount_add, |mount| &mount.target);
             container.mounts.sort_by(|a, b| a.source.cmp(&b.source));
         }
-        container.secrets.retain(|secret| !self.secret_rm.contains(&secret.secret_name));
+        container.secrets.retain(|secret| {
+            !self.secret_rm.contains(&secret.secret_name) && !self.secret_rm.contains(&secret.secret_id)
+        });
         container.secrets.extend(self.secret_add.iter().cloned());
-        container.configs.retain(|config| !self.config_rm.contains(&config.config_name));
+        container.configs.retain(|config| {
+            !self.config_rm.contains(&config.config_name) && !self.config_rm.contains(&config.config_id)
+        });
         container.configs.extend(self.config_add.iter().cloned());
         if !self.ulimit_rm.is_empty() || !self.ulimit_add.is_empty() {
             edit_keyed_list(&mut container.ulimits, &self.ulimit_rm, &self.ulimit_add, |limit| &limit.name);
