@@ -54,3 +54,26 @@ fn wait_until_running_on(web: Service<'_>, hosts: &[&str]) {
             && running.iter().copied().collect::<BTreeSet<_>>() == hosts.iter().copied().collect()
     });
 }
+
+#[test]
+fn a_global_service_without_an_eligible_node_gives_the_reason_and_ends_the_waiting() {
+    let lab = Lab::start("noeligible", 1, 0);
+    let [drover, docker] = Client::both(&lab, "m1");
+    let reason = "has no node.labels.type, and node.labels.type==front is asked for";
+    let flags = "--constraint node.labels.type==front --no-resolve-image drover/whoami";
+
+    let created = drover.run(&format!("service create --name front --mode global {flags}"));
+    let updated = [drover, docker].map(|client| client.run("service update --force front"));
+
+    for output in updated.iter().chain([&created]) {
+        assert!(output.is_success() && output.stderr.contains(reason), "{output:?}");
+    }
+    drover.run("service why front").prints(&["0 of 0 run", reason, "node update --label-add type=front m1"]);
+    drover.run(&format!("service create --mode global-job {flags}")).fails_with(&["no node is eligible"]);
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("compose.yml");
+    let deploy = "{mode: global, placement: {constraints: [node.labels.type==front]}}";
+    std::fs::write(&file, format!("services: {{agent: {{image: drover/whoami, deploy: {deploy}}}}}"))
+        .unwrap();
+    drover.run(&format!("stack deploy --detach=false -c {} idle", file.display())).prints(&["converged"]);
+}

@@ -75,3 +75,21 @@ fn a_failing_update_pauses(lab: &Lab, web: Service<'_>) {
     lab.drover("m1", "service rollback --detach web").success();
     web.wait_until_running(4);
 }
+
+#[test]
+fn start_first_makes_room_for_a_host_port_and_a_requested_rollback_succeeds() {
+    let lab = Lab::start("hostport", 1, 0);
+    let flags = "--publish mode=host,target=8080,published=8200 --update-order start-first --rollback-order start-first \
+                 --update-monitor 200ms --rollback-monitor 200ms drover/whoami";
+    let web = Service::create(&lab, "m1", "web", flags);
+    web.wait_until_running(1);
+
+    lab.drover("m1", "service update --detach --env-add A=1 web").success();
+    wait_for_update(&lab, web, "completed");
+    lab.drover("m1", "service rollback web").prints(&["converged"]);
+
+    lab.drover("m1", "service update --replicas 0 web").success();
+    lab.drover("m1", "service rollback web").success();
+    let (tasks, _) = web.wait_until_running(1);
+    assert_eq!(tasks.len(), 1);
+}

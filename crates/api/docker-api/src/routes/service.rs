@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use axum::extract::State;
-use control::find;
+use control::{Control, find};
 use engine_json as json;
 use http::StatusCode;
-use model::{Mode, NetworkId, NodeState, TaskState, UserRole};
+use model::{Mode, NetworkId, NodeState, ServiceId, TaskState, UserRole};
 use store::View;
 
 use super::network_lookup::{self, FoundNetwork, is_predefined};
@@ -122,8 +122,10 @@ async fn create(
     }
     let mut spec: model::ServiceSpec = spec.try_into()?;
     resolve_networks(&app, &mut spec).await?;
+    let mode = spec.mode.clone();
     let id = control.create_service(spec).await?;
-    let created = json::ServiceCreated { id: id.to_string(), warnings: None };
+    let created =
+        json::ServiceCreated { id: id.to_string(), warnings: placement_warnings(&control, id, &mode).await };
     Ok(respond::json(StatusCode::CREATED, &created))
 }
 
@@ -137,7 +139,8 @@ async fn update(
 ) -> RouteResult {
     let control = app.control()?.with_registry_auth(auth);
     let based_on = query.version("service")?;
-    let id = find::service(&control.linearizable_view().await?, &id)?.id;
+    let (id, mode) = find::service(&control.linearizable_view().await?, &id)
+        .map(|service| (service.id, service.spec.mode.clone()))?;
     match query.text("rollback") {
         "" => {
             let mut spec: model::ServiceSpec = check_spec(spec, version)?.try_into()?;
@@ -147,7 +150,17 @@ async fn update(
         "previous" => control.rollback_service(id, based_on).await?,
         other => return Err(ApiError::bad_request(format!("unrecognized rollback option {other}"))),
     }
-    Ok(respond::ok(&json::ServiceUpdated::default()))
+    Ok(respond::ok(&json::ServiceUpdated { warnings: placement_warnings(&control, id, &mode).await }))
+}
+
+/// Returns a warning if a global service gets no task, since there is then no task either that could show the reason.
+async fn placement_warnings(control: &Control, id: ServiceId, mode: &Mode) -> Option<Vec<String>> {
+    if mode.has_slots() {
+        return None;
+    }
+    let view = control.linearizable_view().await.ok()?;
+    let warning = explanation::no_eligible_node_warning(&view, view.service(id)?, json::Time::now().into())?;
+    Some(vec![warning])
 }
 
 async fn remove(State(app): State<App>, Name(id): Name) -> RouteResult {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 use client::{Console, Context, Route};
-use engine_json::{Explanation, Filters, Node, Service, Task, UpdateConfig};
+use engine_json::{Explanation, Filters, Finding, Node, Service, Task, UpdateConfig};
 
 use super::progress::{LineStatus, Progress, TaskLine, service_progress};
 use super::{ConvergeOptions, fetch};
@@ -14,18 +14,44 @@ use super::{ConvergeOptions, fetch};
 /// The polling interval: half of Docker's, because tasks start within milliseconds.
 const POLL: Duration = Duration::from_millis(100);
 
+/// The state of a finding by which the daemon says that a global service gets no task.
+const NO_ELIGIBLE_NODE: &str = "no eligible node";
+
 /// The state of a service update, as the daemon reports it.
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum UpdateState {
-    InProgress { is_rollback: bool },
+    InProgress,
+    RollingBack,
     Completed,
+}
+
+/// The spec that the user waits for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Goal {
+    /// The submitted one, so that a rollback is a failure.
+    NewSpec,
+    PreviousSpec,
 }
 
 /// Waits until all tasks run and have been stable for the monitor period of the service's update settings, or until the
 /// user interrupts it.
 pub(super) async fn wait(context: &mut Context, name: &str, options: &ConvergeOptions) -> Result<()> {
+    wait_for(context, name, options, Goal::NewSpec).await
+}
+
+/// Waits like [`wait`] for a rollback that the user has requested.
+pub(super) async fn wait_for_rollback(
+    context: &mut Context,
+    name: &str,
+    options: &ConvergeOptions,
+) -> Result<()> {
+    wait_for(context, name, options, Goal::PreviousSpec).await
+}
+
+async fn wait_for(context: &mut Context, name: &str, options: &ConvergeOptions, goal: Goal) -> Result<()> {
     let status_command = format!("drover service ps {name}");
     until_interrupted(context, &status_command, tokio::signal::ctrl_c(), async |context| {
-        poll(context, name, options.quiet).await
+        poll(context, name, options.quiet, goal).await
     })
     .await
 }
@@ -48,22 +74,33 @@ pub(crate) async fn until_interrupted(
     Ok(())
 }
 
-async fn poll(context: &mut Context, name: &str, is_quiet: bool) -> Result<()> {
+async fn poll(context: &mut Context, name: &str, is_quiet: bool, goal: Goal) -> Result<()> {
     let mut display = ProgressDisplay::new(is_quiet);
     let mut stable_since: Option<Instant> = None;
     loop {
         let service = fetch(context, name).await?;
         let monitor = monitor_period(&service);
         let is_verified = stable_since.is_some_and(|since| since.elapsed() >= monitor);
-        let is_rollback = match update_state(&service, stable_since.is_some())? {
-            UpdateState::InProgress { is_rollback } if !is_verified => is_rollback,
-            UpdateState::InProgress { .. } | UpdateState::Completed => {
-                display.set_footer(&mut context.console, &format!("verify: Service {name} converged"))?;
-                warn_of_unavailable_ports(context, &service).await;
-                return Ok(());
-            }
+        let state = update_state(&service, goal)?;
+        let is_done = match state {
+            UpdateState::Completed => is_verified || stable_since.is_none(),
+            UpdateState::InProgress => is_verified,
+            // The old tasks may be stable, but the outcome is that of the rollback.
+            UpdateState::RollingBack => false,
         };
-        let progress = fetch_progress(context, &service, is_rollback).await?;
+        if is_done {
+            display.set_footer(&mut context.console, &format!("verify: Service {name} converged"))?;
+            warn_of_unavailable_ports(context, &service).await;
+            return Ok(());
+        }
+        let Some(progress) = fetch_progress(context, &service, state == UpdateState::RollingBack).await?
+        else {
+            if service.job_status.is_some() {
+                bail!("job {name} cannot run: no node is eligible");
+            }
+            return display
+                .set_footer(&mut context.console, &format!("verify: Service {name} has no eligible node"));
+        };
         display.draw(&mut context.console, &progress)?;
         if progress.is_converged && service.job_status.is_some() {
             return display.set_footer(&mut context.console, "job complete");
@@ -88,32 +125,50 @@ pub(crate) async fn warn_of_unavailable_ports(context: &mut Context, service: &S
     if service.spec.endpoint_spec.as_ref().is_none_or(|endpoint| endpoint.ports.is_empty()) {
         return;
     }
-    let route = Route::new(format!("/drover/services/{}/why", service.id));
-    // The service has converged in any case, and Docker's daemon lacks the route.
-    let Ok(Explanation { name, findings, .. }) = context.engine.get(route).await else { return };
+    let (name, findings) = (&service.spec.name, explain(context, service).await);
     for node in findings.iter().filter(|finding| finding.state == STATE).flat_map(|finding| &finding.nodes) {
         let warning = format!("WARNING: {name}: node {} {}; {}", node.name, node.reason, node.help);
         context.console.write_error_line(&warning);
     }
 }
 
-fn update_state(service: &Service, is_stable: bool) -> Result<UpdateState> {
-    let Some(status) = &service.update_status else {
-        return Ok(UpdateState::InProgress { is_rollback: false });
-    };
+/// Returns `true` if a service is global, and gets no task because no node is eligible. The daemon has given the reasons
+/// as a warning when the service was created or updated.
+pub(crate) async fn has_no_eligible_node(context: &Context, service: &Service, tasks: &[Task]) -> bool {
+    let is_global = service.spec.mode.global.is_some() || service.spec.mode.global_job.is_some();
+    let is_desired = |task: &Task| !matches!(task.desired_state.as_str(), "shutdown" | "remove");
+    is_global
+        && !tasks.iter().any(|task| task.service_id == service.id && is_desired(task))
+        && explain(context, service).await.iter().any(|finding| finding.state == NO_ELIGIBLE_NODE)
+}
+
+/// Returns the daemon's findings about a service; none if it fails, since Docker's daemon lacks the route.
+async fn explain(context: &Context, service: &Service) -> Vec<Finding> {
+    let route = Route::new(format!("/drover/services/{}/why", service.id));
+    context.engine.get::<Explanation>(route).await.map(|explanation| explanation.findings).unwrap_or_default()
+}
+
+fn update_state(service: &Service, goal: Goal) -> Result<UpdateState> {
+    let Some(status) = &service.update_status else { return Ok(UpdateState::InProgress) };
     match status.state.as_str() {
-        "completed" if !is_stable => Ok(UpdateState::Completed),
+        "completed" => Ok(UpdateState::Completed),
         "paused" => bail!("service update paused: {}", status.message),
         "rollback_paused" => bail!("service rollback paused: {}", status.message),
-        "rollback_completed" if !is_stable => bail!("service rolled back: {}", status.message),
-        "rollback_started" => Ok(UpdateState::InProgress { is_rollback: true }),
-        _ => Ok(UpdateState::InProgress { is_rollback: false }),
+        "rollback_completed" if goal == Goal::PreviousSpec => Ok(UpdateState::Completed),
+        "rollback_completed" => bail!("service rolled back: {}", status.message),
+        "rollback_started" => Ok(UpdateState::RollingBack),
+        _ => Ok(UpdateState::InProgress),
     }
 }
 
 /// Returns an error if the last update or rollback of a service failed.
 pub(crate) fn check_update_failure(service: &Service) -> Result<()> {
-    update_state(service, false).map(drop)
+    update_state(service, Goal::NewSpec).map(drop)
+}
+
+/// Returns `true` if a service is returning to its previous spec.
+pub(crate) fn is_rolling_back(service: &Service) -> bool {
+    update_state(service, Goal::NewSpec).is_ok_and(|state| state == UpdateState::RollingBack)
 }
 
 /// Returns the monitor period of a service: the time for which its tasks must stay up.
@@ -123,15 +178,19 @@ pub(crate) fn monitor_period(service: &Service) -> Duration {
     Duration::from_nanos(configured.unwrap_or(UpdateConfig::MONITOR_DEFAULT).unsigned_abs())
 }
 
-async fn fetch_progress(context: &Context, service: &Service, is_rollback: bool) -> Result<Progress> {
+/// Returns the progress of a service, or `None` if it is global and no node is eligible.
+async fn fetch_progress(context: &Context, service: &Service, is_rollback: bool) -> Result<Option<Progress>> {
     let mut filters = Filters::default();
     filters.add("service", &service.id);
     filters.add("_up-to-date", "true");
     let tasks: Vec<Task> = context.engine.get(Route::new("/tasks").with_filters(&filters)).await?;
+    if has_no_eligible_node(context, service, &tasks).await {
+        return Ok(None);
+    }
     let nodes: Vec<Node> = context.engine.get(Route::new("/nodes")).await?;
     let active_nodes: BTreeSet<String> =
         nodes.into_iter().filter(|node| node.status.state != "down").map(|node| node.id).collect();
-    Ok(service_progress(service, &tasks, &active_nodes, is_rollback))
+    Ok(Some(service_progress(service, &tasks, &active_nodes, is_rollback)))
 }
 
 /// A progress display: lines that are redrawn in place on a terminal, and one line per change in a pipe.

@@ -66,6 +66,49 @@ async fn an_update_that_stops_is_an_error() {
 }
 
 #[tokio::test]
+async fn a_requested_rollback_that_completes_is_a_success() {
+    for command in ["service rollback web", "service update --rollback web"] {
+        let status = json!({"State": "rollback_completed", "Message": "rollback completed"});
+
+        let outcome = fake::run(command, cluster(status)).await;
+
+        assert_eq!((outcome.code, outcome.err.as_str()), (0, ""), "{command}");
+    }
+}
+
+#[tokio::test]
+async fn an_update_that_is_rolled_back_is_an_error_even_if_the_old_tasks_are_stable() {
+    let mut fake_responses = cluster(json!({"State": "rollback_started"}));
+    let completed = service(json!({"State": "rollback_completed", "Message": "rollback completed"}));
+    fake_responses.insert("GET /services/web #4".to_owned(), (200, completed));
+
+    let outcome = fake::run("service update --force web", fake_responses).await;
+
+    assert_eq!((outcome.code, outcome.err.as_str()), (1, "service rolled back: rollback completed\n"));
+}
+
+#[tokio::test]
+async fn waiting_for_a_global_service_ends_if_no_node_is_eligible() {
+    let finding =
+        json!({"Tasks": [], "State": "no eligible node", "Since": "2020-01-01T00:00:00Z", "Nodes": []});
+    for (mode, job_status, code) in [("Global", Value::Null, 0), ("GlobalJob", json!({}), 1)] {
+        let mut service = service(Value::Null);
+        (service["Spec"]["Mode"], service["JobStatus"]) = (json!({mode: {}}), job_status);
+        let mut fake_responses = cluster(Value::Null);
+        fake_responses.extend(fake::responses([
+            ("GET /services/abc", service),
+            ("GET /tasks", json!([])),
+            ("GET /drover/services/abc/why", json!({"ID": "abc", "Name": "web", "Findings": [finding]})),
+        ]));
+
+        let outcome = fake::run("service create --no-resolve-image nginx", fake_responses).await;
+
+        assert_eq!(outcome.code, code, "{}", outcome.err);
+        assert!((outcome.out + &outcome.err).contains("eligible"), "{mode}");
+    }
+}
+
+#[tokio::test]
 async fn a_service_that_vanishes_ends_the_waiting() {
     let mut fake_responses = cluster(Value::Null);
     fake_responses.remove("GET /services/abc");

@@ -27,5 +27,5 @@ pub(super) async fn roll_back(context: &mut Context, name: &str, options: &Conve
     if options.is_detached() {
         return Ok(());
     }
-    converge::wait(context, name, options).await
+    converge::wait_for_rollback(context, name, options).await
 }

@@ -9,7 +9,8 @@ use engine_json::{Node, Service, Task};
 
 use super::stack_filter;
 use crate::service::converge::{
-    ProgressDisplay, check_update_failure, monitor_period, until_interrupted, warn_of_unavailable_ports,
+    ProgressDisplay, check_update_failure, has_no_eligible_node, is_rolling_back, monitor_period,
+    until_interrupted, warn_of_unavailable_ports,
 };
 use crate::service::progress::{LineStatus, Progress, TaskLine, service_progress};
 
@@ -57,6 +58,7 @@ async fn poll(context: &mut Context, stack: &str, names: &[String], is_quiet: bo
         if let Some(task) = failing_task(&services, &tasks, &mut failures) {
             return report_failure(context, &services, task).await;
         }
+        let services = without_idle(context, services, &tasks).await?;
         let progress = summary(&services, &tasks, &active);
         display.draw(&mut context.console, &progress)?;
         if let Some(failure) = progress.failure {
@@ -86,6 +88,19 @@ async fn poll(context: &mut Context, stack: &str, names: &[String], is_quiet: bo
     }
 }
 
+/// Leaves out global services for which no node is eligible, since they get no task to wait for.
+async fn without_idle(context: &Context, services: Vec<Service>, tasks: &[Task]) -> Result<Vec<Service>> {
+    let mut awaited = Vec::new();
+    for service in services {
+        if !has_no_eligible_node(context, &service, tasks).await {
+            awaited.push(service);
+        } else if service.job_status.is_some() {
+            bail!("job {} cannot run: no node is eligible", service.spec.name);
+        }
+    }
+    Ok(awaited)
+}
+
 /// Returns the progress of all services, with one line for each.
 fn summary(services: &[Service], tasks: &[Task], nodes: &BTreeSet<String>) -> Progress {
     let mut lines = Vec::new();
@@ -95,6 +110,8 @@ fn summary(services: &[Service], tasks: &[Task], nodes: &BTreeSet<String>) -> Pr
             tasks.iter().filter(|task| task.service_id == service.id).cloned().collect();
         let Progress { overall, lines: of_tasks, is_converged, failure: job_failure } =
             service_progress(service, &service_tasks, nodes, false);
+        // The old tasks may be stable, but the deployment fails once the rollback is complete.
+        let is_converged = is_converged && !is_rolling_back(service);
         converged += usize::from(is_converged);
         let failure_message =
             job_failure.map(|reason| format!("job {} cannot complete: {reason}", service.spec.name));
