@@ -1,6 +1,6 @@
 //! Join tokens, and leaving the cluster.
 
-use crate::support::{Lab, Service, eventually};
+use crate::support::{Client, Lab, Service, eventually};
 
 #[test]
 fn joining_and_leaving_behave_as_in_docker() {
@@ -112,4 +112,29 @@ fn managers_leave(lab: &Lab) {
         "",
         "a new cluster has no services of the former one"
     );
+}
+
+#[test]
+fn a_host_that_joins_again_has_one_entry_unless_its_labels_would_be_lost() {
+    let lab = Lab::start("rejoin", 1, 1);
+    let [drover, docker] = Client::both(&lab, "m1");
+    let id_of = |host| lab.drover(host, "info --format '{{.Swarm.NodeID}}'").success();
+    let token = drover.run("swarm join-token -q worker").success();
+    let former = id_of("w1");
+    drover.run("node update --label-add rack=a w1").success();
+
+    lab.drover("w1", "swarm leave").success();
+    lab.drover("w1", &format!("swarm join --token {token} {}:2377", lab.address("m1"))).success();
+
+    let warning = format!("only its former entry {former} has: label rack=a");
+    docker.wait_for_output(30, "info --format '{{.Swarm.Nodes}} {{.Warnings}}'", &warning);
+    assert_eq!(docker.run("info --format '{{.Swarm.Nodes}}'").success(), "2");
+    assert!(drover.run("node ls").stderr.contains(&warning));
+    assert_eq!(docker.run("node inspect --format '{{.ID}}' w1").success(), id_of("w1"));
+    docker.run("node update --label-add rack=a w1").success();
+    let removals = "events --since 1h --until 0s --filter type=node --filter event=remove";
+    docker.wait_for_output(30, removals, &former);
+    assert_eq!(docker.run("node ls -q").success().lines().count(), 2);
+    let managers = "info --format '{{range .Swarm.RemoteManagers}}{{.NodeID}}{{end}}'";
+    assert_eq!(lab.docker("w1", managers).success(), id_of("m1"));
 }

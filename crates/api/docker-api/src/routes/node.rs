@@ -1,9 +1,11 @@
 //! Routes for nodes.
 
+use std::collections::BTreeMap;
+
 use axum::extract::State;
 use control::find;
 use engine_json as json;
-use model::UserRole;
+use model::{NodeId, UserRole};
 
 use super::route_roles::Routes;
 use crate::error::ApiError;
@@ -30,7 +32,8 @@ async fn list(State(app): State<App>, query: Query) -> RouteResult {
     }
     let view = control.linearizable_view().await?;
     let nodes = view.nodes().filter(|node| matches(node, &filters));
-    Ok(respond::ok(&nodes.map(|node| node_json(&control, node)).collect::<Vec<_>>()))
+    let successors = successors(&view);
+    Ok(respond::ok(&nodes.map(|node| node_json(&control, &successors, node)).collect::<Vec<_>>()))
 }
 
 fn matches(node: &model::Node, filters: &json::Filters) -> bool {
@@ -52,7 +55,7 @@ async fn inspect(State(app): State<App>, Name(id): Name) -> RouteResult {
     let control = app.control()?;
     let view = control.linearizable_view().await?;
     let node = find::node(&view, &id)?;
-    Ok(respond::ok(&node_json(&control, node)))
+    Ok(respond::ok(&node_json(&control, &successors(&view), node)))
 }
 
 async fn update(
@@ -73,8 +76,26 @@ async fn remove(State(app): State<App>, Name(id): Name, query: Query) -> RouteRe
     Ok(respond::empty())
 }
 
+/// Warns of the former entries of hosts that have joined again, and does not count them as nodes. Those of managers
+/// still count, as they do for the quorum.
+pub(super) fn report_former_nodes(info: &mut json::SwarmInfo, view: &store::View) {
+    for former in control::former_nodes(view) {
+        info.nodes -= u64::from(former.node.role == model::Role::Worker);
+        info.warnings.extend(former.warning());
+    }
+}
+
+/// Returns the current entries of hosts that have joined again, by their former ones.
+fn successors(view: &store::View) -> BTreeMap<NodeId, NodeId> {
+    control::former_nodes(view).iter().map(|former| (former.node.id, former.successor.id)).collect()
+}
+
 /// Returns a node as JSON, with its leadership and reachability from the Raft status.
-fn node_json(control: &control::Control, node: &model::Node) -> json::Node {
+fn node_json(
+    control: &control::Control,
+    successors: &BTreeMap<NodeId, NodeId>,
+    node: &model::Node,
+) -> json::Node {
     let status = control.proposer().status();
     let id = node.id.to_string();
     let member = status.members.iter().find(|member| member.node_id == id);
@@ -93,5 +114,9 @@ fn node_json(control: &control::Control, node: &model::Node) -> json::Node {
         .into(),
         addr: member.address.clone(),
     });
-    json::Node::new(node, manager)
+    let mut response = json::Node::new(node, manager);
+    if let Some(successor) = successors.get(&node.id) {
+        response.status.message = format!("joined again as node {successor}");
+    }
+    response
 }

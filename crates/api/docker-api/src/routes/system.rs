@@ -66,6 +66,10 @@ async fn version(State(app): State<App>) -> Response {
 async fn info(State(app): State<App>) -> RouteResult {
     let mut info = app.backend.info().await;
     info.swarm = swarm_info(&app.backend.membership());
+    // Clients print only the general warnings.
+    if !info.swarm.warnings.is_empty() {
+        info.warnings.get_or_insert_default().extend(info.swarm.warnings.clone());
+    }
     Ok(respond::ok(&info))
 }
 
@@ -111,6 +115,7 @@ fn swarm_info(membership: &Membership) -> json::SwarmInfo {
         let view = control.view();
         info.nodes = view.node_count() as u64;
         info.managers = view.nodes().filter(|node| node.role == Role::Manager).count() as u64;
+        super::node::report_former_nodes(&mut info, &view);
         info.cluster =
             view.cluster().map(|cluster| json::ClusterInfo::new(cluster, super::swarm::tls_info(cluster)));
         if info.managers == 2 {

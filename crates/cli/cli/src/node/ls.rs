@@ -44,7 +44,12 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         rows: nodes.iter().map(|node| row(node, &info, is_table)).collect(),
     };
     let output = listing.render(arguments.format.as_deref())?;
-    Ok(context.console.write(&output)?)
+    context.console.write(&output)?;
+    // They explain why a hostname is listed twice.
+    let warnings =
+        info.swarm.warnings.iter().filter(|warning| nodes.iter().any(|node| warning.contains(&node.id)));
+    warnings.filter(|_| is_table).for_each(|warning| context.console.write_error_line(warning));
+    Ok(())
 }
 
 fn row(node: &Node, info: &Info, is_table: bool) -> Value {
