@@ -59,6 +59,7 @@ fn wait_until_running_on(web: Service<'_>, hosts: &[&str]) {
 fn a_global_service_without_an_eligible_node_gives_the_reason_and_ends_the_waiting() {
     let lab = Lab::start("noeligible", 1, 0);
     let [drover, docker] = Client::both(&lab, "m1");
+    drover.wait_for_output(30, "node ls", "Ready");
     let reason = "has no node.labels.type, and node.labels.type==front is asked for";
     let flags = "--constraint node.labels.type==front --no-resolve-image drover/whoami";
 

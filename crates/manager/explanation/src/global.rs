@@ -1,6 +1,6 @@
 //! Global services and jobs for which no node is eligible.
 
-use model::{Service, Timestamp};
+use model::{Availability, Node, NodeState, Service, Task, Timestamp};
 use store::View;
 
 use crate::{Finding, finding};
@@ -14,26 +14,30 @@ pub(crate) fn finding(view: &View, service: &Service, now: Timestamp) -> Option<
     if service.spec.mode.has_slots() || !orchestrator::eligible_nodes(view, service).is_empty() {
         return None;
     }
-    let is_kept =
-        |task: &model::Task| task.spec_version == service.spec_version && !task.desired_state.is_stop();
-    let nodes = finding::refusals(view, service.spec_id(), now);
+    let is_kept = |task: &Task| task.spec_version == service.spec_version && !task.desired_state.is_stop();
     // The tasks on nodes that no longer match may not have been shut down yet.
     let has_task = view.tasks_of_service(service.id).any(|task| {
         let node = task.node.and_then(|node| view.node(node));
         is_kept(task) && node.is_some_and(|node| matches_constraints(service, node))
     });
-    (!has_task).then(|| Finding {
+    // A node that has just joined is ready or down within seconds.
+    let is_joining = |node: &Node| {
+        matches!(node.status.state, NodeState::Unknown | NodeState::Disconnected)
+            && node.spec.availability == Availability::Active
+            && (node.description.is_none() || matches_constraints(service, node))
+    };
+    (!has_task && !view.nodes().any(|node| is_joining(node))).then(|| Finding {
         tasks: Vec::new(),
         state: "no eligible node",
         since: service.meta.updated_at,
         reason: "no node is available and fulfils its constraints; tasks start as soon as one does"
             .to_owned(),
         help: String::new(),
-        nodes,
+        nodes: finding::refusals(view, service.spec_id(), now),
     })
 }
 
-fn matches_constraints(service: &Service, node: &model::Node) -> bool {
+fn matches_constraints(service: &Service, node: &Node) -> bool {
     let constraints =
         service.spec.task.placement.iter().filter_map(|placement| placement.parse_constraints().ok());
     constraints.flatten().all(|constraint| constraint.matches(node))

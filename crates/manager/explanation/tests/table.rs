@@ -159,6 +159,7 @@ fn a_global_service_without_an_eligible_node_names_the_reason_of_each() {
     }
     says("node a pause | web global v2 : 0→a running v1", &["1 of 1", finding, "- a is paused"]);
     says("node a pause | web global : 0→a running", &["1 of 1"]);
+    says("node a unknown | web global", &["0 of 0"]);
 }
 
 #[test]

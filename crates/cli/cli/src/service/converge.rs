@@ -96,10 +96,12 @@ async fn poll(context: &mut Context, name: &str, is_quiet: bool, goal: Goal) -> 
         let Some(progress) = fetch_progress(context, &service, state == UpdateState::RollingBack).await?
         else {
             if service.job_status.is_some() {
-                bail!("job {name} cannot run: no node is eligible");
+                bail!("job {name} cannot run: no node is eligible; see `drover service why {name}`");
             }
-            return display
-                .set_footer(&mut context.console, &format!("verify: Service {name} has no eligible node"));
+            return display.set_footer(
+                &mut context.console,
+                &format!("verify: Service {name} has no eligible node; see `drover service why`"),
+            );
         };
         display.draw(&mut context.console, &progress)?;
         if progress.is_converged && service.job_status.is_some() {
