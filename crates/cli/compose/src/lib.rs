@@ -9,26 +9,22 @@
 //! It opens no file and reads no environment variable: a [`HostEnvironment`] does that. It never connects to a daemon.
 
 mod base_directory;
-mod budget;
 mod convert;
-mod env_file;
 mod extends;
-mod interpolation;
 mod load;
-mod location;
 mod merge;
 mod normalize;
 mod project;
-mod scalar;
 mod schema;
 mod short_syntax;
 mod stack;
-mod yaml;
 
 #[cfg(test)]
 mod fixture;
 #[cfg(test)]
 mod tests;
+
+use compose_syntax::{budget, env_file, interpolation, location, yaml};
 
 pub use load::{HostEnvironment, LoadRequest, load};
 pub use location::{Location, Problem, Problems};

@@ -165,7 +165,8 @@ const TABLE: &[(&str, &[&str])] = &[
         ],
     ),
     ("flags", &["image-reference", "engine-json", "container-json", "format"]),
-    ("compose", &["image-reference", "engine-json", "format", "flags"]),
+    ("compose-syntax", &["format"]),
+    ("compose", &["image-reference", "engine-json", "flags", "compose-syntax"]),
     ("client", &["image-reference", "atomic-file", "engine-json", "format"]),
     (
         "container-cli",

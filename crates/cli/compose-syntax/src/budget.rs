@@ -6,13 +6,13 @@ use std::cell::Cell;
 use crate::location::{Location, Problem};
 
 /// The maximum size of a file. A thousand services of the usual length take half of it.
-pub(crate) const FILE_BYTES_MAX: usize = 1 << 20;
+pub const FILE_BYTES_MAX: usize = 1 << 20;
 /// The maximum size of a project after the expansion of aliases, variables, `extends` and `include`.
 const BYTES_MAX: usize = 32 << 20;
 
 /// The number of bytes by which a project may still grow.
 #[derive(Debug)]
-pub(crate) struct Budget(Cell<usize>);
+pub struct Budget(Cell<usize>);
 
 impl Default for Budget {
     fn default() -> Self {
@@ -22,7 +22,7 @@ impl Default for Budget {
 
 impl Budget {
     /// Deducts a number of bytes, or returns an error if the limit is exceeded.
-    pub(crate) fn deduct(&self, bytes: usize, at: &Location) -> Result<(), Problem> {
+    pub fn deduct(&self, bytes: usize, at: &Location) -> Result<(), Problem> {
         let remaining = self.0.get().checked_sub(bytes).ok_or_else(|| {
             at.problem(format!(
                 "the project exceeds {} MiB here, after the expansion of aliases, variables and other files",

@@ -12,7 +12,7 @@ const KEY_MAX: usize = 1024;
 
 /// The treatment of dollar signs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum DollarEscaping {
+pub enum DollarEscaping {
     /// They are doubled, so that they are literal when variables are interpolated.
     Escaped,
     /// They are unchanged, because they start variables.
@@ -20,7 +20,7 @@ pub(crate) enum DollarEscaping {
 }
 
 /// Returns a value as a YAML document.
-pub(crate) fn write(node: &Node, escaping: DollarEscaping) -> String {
+pub fn write(node: &Node, escaping: DollarEscaping) -> String {
     let mut writer = Writer { out: String::new(), escaping };
     writer.block(node, 0);
     writer.out.trim_start().to_owned()

@@ -14,12 +14,12 @@ pub struct Location {
 
 impl Location {
     /// Returns the start of a file.
-    pub(crate) fn start_of(file: &Arc<str>) -> Self {
+    pub fn start_of(file: &Arc<str>) -> Self {
         Self { file: file.clone(), line: 1, column: 1 }
     }
 
     /// Returns an error or a warning at this location.
-    pub(crate) fn problem(&self, what: impl Into<String>) -> Problem {
+    pub fn problem(&self, what: impl Into<String>) -> Problem {
         Problem { at: self.clone(), what: what.into() }
     }
 }
@@ -63,26 +63,26 @@ impl From<Problem> for Problems {
 
 /// The errors and warnings found in a project, which are collected in order to be reported at once.
 #[derive(Debug, Default)]
-pub(crate) struct Diagnostics {
+pub struct Diagnostics {
     pub errors: Vec<Problem>,
     pub warnings: Vec<Problem>,
 }
 
 impl Diagnostics {
     /// Records an error and returns `None`, so that processing can continue.
-    pub(crate) fn record_error<T>(&mut self, result: Result<T, Problem>) -> Option<T> {
+    pub fn record_error<T>(&mut self, result: Result<T, Problem>) -> Option<T> {
         result.map_err(|problem| self.errors.push(problem)).ok()
     }
 
     /// Records a warning, unless it has already been recorded.
-    pub(crate) fn warn(&mut self, problem: Problem) {
+    pub fn warn(&mut self, problem: Problem) {
         if !self.warnings.contains(&problem) {
             self.warnings.push(problem);
         }
     }
 
     /// Returns the recorded errors, if there are any.
-    pub(crate) fn finish(&mut self) -> Result<(), Problems> {
+    pub fn finish(&mut self) -> Result<(), Problems> {
         if self.errors.is_empty() {
             return Ok(());
         }

@@ -6,7 +6,7 @@ use crate::location::{Location, Problem};
 
 /// A value and its location, which does not matter when values are compared.
 #[derive(Debug, Clone)]
-pub(crate) struct Node {
+pub struct Node {
     pub value: Value,
     pub at: Location,
     pub tag: Tag,
@@ -14,7 +14,7 @@ pub(crate) struct Node {
 
 /// The value of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Value {
+pub enum Value {
     Null,
     Text(Text),
     List(Vec<Node>),
@@ -22,11 +22,11 @@ pub(crate) enum Value {
 }
 
 /// The fields of a mapping, by name.
-pub(crate) type Map = BTreeMap<String, Entry>;
+pub type Map = BTreeMap<String, Entry>;
 
 /// A scalar as it was written. Its type depends on its key.
 #[derive(Debug, Clone)]
-pub(crate) struct Text {
+pub struct Text {
     pub text: String,
     /// `true` if it was quoted, which makes it a string even if it looks like a number.
     pub is_quoted: bool,
@@ -34,7 +34,7 @@ pub(crate) struct Text {
 
 /// A field of a mapping.
 #[derive(Debug, Clone)]
-pub(crate) struct Entry {
+pub struct Entry {
     /// The location of its key.
     pub at: Location,
     pub node: Node,
@@ -42,7 +42,7 @@ pub(crate) struct Entry {
 
 /// The way in which a value is merged with that of an earlier file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) enum Tag {
+pub enum Tag {
     /// The values are merged.
     #[default]
     None,
@@ -56,28 +56,28 @@ pub(crate) enum Tag {
 const NODE_BYTES: usize = 64;
 
 impl Node {
-    pub(crate) fn new(value: Value, at: &Location) -> Self {
+    pub fn new(value: Value, at: &Location) -> Self {
         Self { value, at: at.clone(), tag: Tag::None }
     }
 
     /// Returns a string that is not written in the file in this form.
-    pub(crate) fn text(text: impl Into<String>, at: &Location) -> Self {
+    pub fn text(text: impl Into<String>, at: &Location) -> Self {
         Self::new(Value::Text(Text { text: text.into(), is_quoted: true }), at)
     }
 
     /// Returns a mapping that is not written in the file in this form.
-    pub(crate) fn map<const N: usize>(fields: [(&str, Node); N], at: &Location) -> Self {
+    pub fn map<const N: usize>(fields: [(&str, Node); N], at: &Location) -> Self {
         let entry = |(name, node): (&str, Node)| (name.to_owned(), Entry { at: node.at.clone(), node });
         Self::new(Value::Map(fields.into_iter().map(entry).collect()), at)
     }
 
     /// Returns the value of a field, unless it is null.
-    pub(crate) fn get(&self, name: &str) -> Option<&Node> {
+    pub fn get(&self, name: &str) -> Option<&Node> {
         let node = &self.fields()?.get(name)?.node;
         (node.value != Value::Null).then_some(node)
     }
 
-    pub(crate) fn fields(&self) -> Option<&Map> {
+    pub fn fields(&self) -> Option<&Map> {
         match &self.value {
             Value::Map(map) => Some(map),
             Value::Null | Value::Text(_) | Value::List(_) => None,
@@ -85,21 +85,21 @@ impl Node {
     }
 
     /// Sets a field of a mapping. Other values are not changed.
-    pub(crate) fn set(&mut self, name: &str, node: Node) {
+    pub fn set(&mut self, name: &str, node: Node) {
         if let Value::Map(map) = &mut self.value {
             map.insert(name.to_owned(), Entry { at: node.at.clone(), node });
         }
     }
 
     /// Returns the items of a list. Other values have none.
-    pub(crate) fn items(&self) -> &[Node] {
+    pub fn items(&self) -> &[Node] {
         match &self.value {
             Value::List(items) => items,
             Value::Null | Value::Text(_) | Value::Map(_) => &[],
         }
     }
 
-    pub(crate) fn as_text(&self) -> Option<&str> {
+    pub fn as_text(&self) -> Option<&str> {
         match &self.value {
             Value::Text(text) => Some(&text.text),
             Value::Null | Value::List(_) | Value::Map(_) => None,
@@ -107,12 +107,12 @@ impl Node {
     }
 
     /// Returns an error or a warning at the location of this node.
-    pub(crate) fn problem(&self, what: impl Into<String>) -> Problem {
+    pub fn problem(&self, what: impl Into<String>) -> Problem {
         self.at.problem(what)
     }
 
     /// Returns the approximate memory size of a copy.
-    pub(crate) fn memory_size(&self) -> usize {
+    pub fn memory_size(&self) -> usize {
         let content_size = match &self.value {
             Value::Null => 0,
             Value::Text(text) => text.text.len(),
@@ -125,7 +125,7 @@ impl Node {
     }
 
     /// Returns the kind of value, for error messages.
-    pub(crate) fn kind(&self) -> &'static str {
+    pub fn kind(&self) -> &'static str {
         match &self.value {
             Value::Null => "nothing",
             Value::Text(_) => "a single value",

@@ -12,7 +12,7 @@ use crate::location::{Diagnostics, Location, Problem};
 const DEPTH_MAX: usize = 16;
 
 /// Interpolation with the values that `lookup` returns.
-pub(crate) struct Interpolation<'a> {
+pub struct Interpolation<'a> {
     lookup: &'a dyn Fn(&str) -> Option<String>,
     budget: &'a Budget,
     /// The unset variables for which a warning has been recorded.
@@ -20,17 +20,17 @@ pub(crate) struct Interpolation<'a> {
 }
 
 impl<'a> Interpolation<'a> {
-    pub(crate) fn new(lookup: &'a dyn Fn(&str) -> Option<String>, budget: &'a Budget) -> Self {
+    pub fn new(lookup: &'a dyn Fn(&str) -> Option<String>, budget: &'a Budget) -> Self {
         Self { lookup, budget, unset: RefCell::default() }
     }
 
     /// Returns a variable's value.
-    pub(crate) fn get(&self, name: &str) -> Option<String> {
+    pub fn get(&self, name: &str) -> Option<String> {
         (self.lookup)(name)
     }
 
     /// Interpolates the variables in a text.
-    pub(crate) fn interpolate(
+    pub fn interpolate(
         &self,
         text: &str,
         at: &Location,

@@ -15,7 +15,7 @@ const DEPTH_MAX: usize = 64;
 const MERGE: &str = "<<";
 
 /// Parses the documents of a file. Later ones override earlier ones.
-pub(crate) fn parse(file: &Arc<str>, text: &str, budget: &Budget) -> Result<Vec<Node>, Problem> {
+pub fn parse(file: &Arc<str>, text: &str, budget: &Budget) -> Result<Vec<Node>, Problem> {
     let file_start = Location::start_of(file);
     if text.len() > FILE_BYTES_MAX {
         let size = text.len() as f64 / f64::from(1 << 20);

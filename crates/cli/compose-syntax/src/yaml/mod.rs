@@ -7,6 +7,6 @@ mod node;
 mod parse;
 mod write;
 
-pub(crate) use node::{Entry, Map, Node, Tag, Text, Value};
-pub(crate) use parse::parse;
-pub(crate) use write::{DollarEscaping, write};
+pub use node::{Entry, Map, Node, Tag, Text, Value};
+pub use parse::parse;
+pub use write::{DollarEscaping, write};

@@ -11,7 +11,7 @@ use crate::location::{Diagnostics, Location, Problem};
 
 /// The syntax of an env file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Format {
+pub enum Format {
     /// With quotes, comments and variables.
     Compose,
     /// Without any interpretation of values.
@@ -21,10 +21,10 @@ pub(crate) enum Format {
 const QUOTES: [char; 2] = ['"', '\''];
 
 /// Variables by name; one without a value takes that of the environment.
-pub(crate) type Assignments = BTreeMap<String, Option<String>>;
+pub type Assignments = BTreeMap<String, Option<String>>;
 
 /// Parses an env file. Values may refer to variables of `lookup`, and to those defined above.
-pub(crate) fn parse(
+pub fn parse(
     file: &Arc<str>,
     text: &str,
     format: Format,

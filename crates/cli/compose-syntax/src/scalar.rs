@@ -1,8 +1,8 @@
 //! Conversion of scalars to typed values.
 
+use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use engine_json::Labels;
 use format::{duration, size};
 
 use crate::location::Problem;
@@ -12,7 +12,7 @@ type Read<T> = Result<T, Problem>;
 
 impl Node {
     /// Parses a boolean, in any of YAML's spellings.
-    pub(crate) fn boolean(&self) -> Read<bool> {
+    pub fn boolean(&self) -> Read<bool> {
         let text = self.as_text().unwrap_or_default();
         match text.to_ascii_lowercase().as_str() {
             "true" | "yes" | "on" | "y" => Ok(true),
@@ -22,13 +22,13 @@ impl Node {
     }
 
     /// Parses a number.
-    pub(crate) fn number<T: FromStr>(&self) -> Read<T> {
+    pub fn number<T: FromStr>(&self) -> Read<T> {
         let text = self.as_text().unwrap_or_default();
         text.parse().map_err(|_| self.problem(format!("{text:?} is not a valid number")))
     }
 
     /// Parses a duration, in nanoseconds.
-    pub(crate) fn duration(&self) -> Read<i64> {
+    pub fn duration(&self) -> Read<i64> {
         let text = self.as_text().unwrap_or_default();
         match duration::parse(text) {
             Ok(nanoseconds) if nanoseconds >= 0 => Ok(nanoseconds),
@@ -37,14 +37,14 @@ impl Node {
     }
 
     /// Parses a size, in bytes.
-    pub(crate) fn byte_size(&self) -> Read<i64> {
+    pub fn byte_size(&self) -> Read<i64> {
         let text = self.as_text().unwrap_or_default();
         size::parse(text)
             .map_err(|_| self.problem(format!("{text:?} is not a size: use a value such as 64M or 1G")))
     }
 
     /// Parses a number of CPUs, in billionths.
-    pub(crate) fn nano_cpus(&self) -> Read<i64> {
+    pub fn nano_cpus(&self) -> Read<i64> {
         let text = self.as_text().unwrap_or_default();
         match text.parse::<f64>() {
             Ok(cpus) if (0.0..1e6).contains(&cpus) => Ok((cpus * 1e9).round() as i64),
@@ -53,7 +53,7 @@ impl Node {
     }
 
     /// Parses a file mode: octal if it has a leading 0 or quotes, otherwise decimal.
-    pub(crate) fn mode(&self) -> Read<u32> {
+    pub fn mode(&self) -> Read<u32> {
         let Value::Text(text) = &self.value else { return Err(self.problem("expected a mode")) };
         let octal = text
             .text
@@ -73,7 +73,7 @@ impl Node {
     }
 
     /// Returns the text if it is one of `words`.
-    pub(crate) fn choice(&self, words: &[&str]) -> Read<String> {
+    pub fn choice(&self, words: &[&str]) -> Read<String> {
         let text = self.as_text().unwrap_or_default();
         if words.contains(&text) {
             return Ok(text.to_owned());
@@ -82,38 +82,38 @@ impl Node {
     }
 
     /// Returns the texts of a list.
-    pub(crate) fn words(&self) -> Vec<String> {
+    pub fn words(&self) -> Vec<String> {
         self.items().iter().filter_map(|item| item.as_text().map(str::to_owned)).collect()
     }
 
     /// Returns a mapping as labels; a key without a value gets an empty one.
-    pub(crate) fn labels(&self) -> Labels {
+    pub fn labels(&self) -> BTreeMap<String, String> {
         let value = |node: &Node| node.as_text().unwrap_or_default().to_owned();
         self.fields().into_iter().flatten().map(|(name, entry)| (name.clone(), value(&entry.node))).collect()
     }
 
     /// Parses a field, unless it is missing or null.
-    pub(crate) fn read<T>(&self, name: &str, read: impl Fn(&Node) -> Read<T>) -> Read<Option<T>> {
+    pub fn read<T>(&self, name: &str, read: impl Fn(&Node) -> Read<T>) -> Read<Option<T>> {
         self.get(name).map(read).transpose()
     }
 
     /// Returns the text of a field, which is empty if there is none.
-    pub(crate) fn text_of(&self, name: &str) -> String {
+    pub fn text_of(&self, name: &str) -> String {
         self.get(name).and_then(Node::as_text).unwrap_or_default().to_owned()
     }
 
     /// Returns the texts of a list field.
-    pub(crate) fn words_of(&self, name: &str) -> Vec<String> {
+    pub fn words_of(&self, name: &str) -> Vec<String> {
         self.get(name).map(Node::words).unwrap_or_default()
     }
 
     /// Returns the labels of a mapping field.
-    pub(crate) fn labels_of(&self, name: &str) -> Labels {
+    pub fn labels_of(&self, name: &str) -> BTreeMap<String, String> {
         self.get(name).map(Node::labels).unwrap_or_default()
     }
 
     /// Returns the items of a list field.
-    pub(crate) fn items_of(&self, name: &str) -> &[Node] {
+    pub fn items_of(&self, name: &str) -> &[Node] {
         self.get(name).map(Node::items).unwrap_or_default()
     }
 }
