@@ -34,6 +34,7 @@ mod spec;
 mod status_text;
 mod task;
 mod task_state;
+mod unsupported;
 mod update;
 mod user;
 mod volume_label;
@@ -68,7 +69,7 @@ pub use port_label::{ForwardingMode, PORT_TIMEOUT_NAMES, PortTimeouts, ProxyProt
 pub use resources::{GenericResource, Limits, Reservations, ReservedResources, Resources};
 pub use restart::{RestartCondition, RestartPolicy};
 pub use secret::{Secret, SecretData, SecretKind, SecretMount, SecretSpec};
-pub use service::{Mode, NetworkAttachment, Service, ServiceSpec, TaskSpec};
+pub use service::{Mode, NetworkAttachment, Service, ServiceSpec, TaskSpec, is_host_name};
 pub use spec::{RegistryAuth, Spec, SpecId, SpecVersion};
 pub use status_text::StatusText;
 pub use task::{ContainerStatus, Task, TaskAddress, TaskStatus};

@@ -107,7 +107,7 @@ impl ServiceSpec {
 }
 
 /// Returns `true` if a name can be queried in DNS.
-fn is_host_name(name: &str) -> bool {
+pub fn is_host_name(name: &str) -> bool {
     let is_label = |label: &str| {
         (1..=63).contains(&label.len())
             && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_'))

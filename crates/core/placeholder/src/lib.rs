@@ -3,17 +3,21 @@
 //! * [`TaskContext`]: the task, service and node whose properties placeholders refer to.
 //! * [`Placeholders`]: expands placeholders in the host name, environment variables and mounts of a container, and in
 //!   secrets and configs.
+//! * [`check_service`]: validates the placeholders of a service.
 //!
 //! It is pure, so that managers can validate the placeholders that nodes will expand. Names and functions are
 //! Swarm's.
 
 mod container;
 mod secret;
+mod service;
 
 use std::fmt::Display;
 
 use model::{Labels, NodeDescription, NodeId, Platform, ServiceId, Spec, Task, TaskId};
 use serde_json::{Value, json};
+
+pub use service::check_service;
 
 /// The properties to which placeholders refer.
 #[derive(Debug, Clone, Copy)]

@@ -25,7 +25,6 @@ mod image_registry;
 mod network;
 mod network_references;
 mod node;
-mod placeholder_check;
 mod secret;
 mod service;
 mod unsupported;

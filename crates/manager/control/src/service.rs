@@ -8,10 +8,7 @@ use model::{
 };
 use store::{Change, Key, View};
 
-use crate::{
-    Control, Error, error::ErrorKind, find, network_references, placeholder_check, secret, unsupported,
-    version_check,
-};
+use crate::{Control, Error, error::ErrorKind, find, network_references, secret, unsupported, version_check};
 
 /// The maximum number of replicas of a service, which is the number of tasks that a whole cluster is designed for.
 /// Without a limit, a typing error could create a plan that exceeds the memory of every manager.
@@ -199,7 +196,7 @@ fn find_version(view: &View, id: ServiceId, version: Version) -> Result<&Arc<Ser
 /// Validates a spec by itself and against the state of the cluster, and resolves the names in it.
 fn validate(view: &View, mut spec: ServiceSpec, previous: Option<&Service>) -> Result<ServiceSpec, Error> {
     spec.validate()?;
-    placeholder_check::check(&spec)?;
+    placeholder::check_service(&spec).map_err(|error| Error::new(ErrorKind::Invalid, error.to_string()))?;
     unsupported::check_service(&spec)?;
     match spec.mode {
         Mode::Replicated { replicas: count } | Mode::ReplicatedJob { total_completions: count, .. }

@@ -166,7 +166,7 @@ const TABLE: &[(&str, &[&str])] = &[
     ),
     ("flags", &["image-reference", "engine-json", "container-json", "format"]),
     ("compose-syntax", &["format"]),
-    ("compose", &["image-reference", "engine-json", "flags", "compose-syntax"]),
+    ("compose", &["image-reference", "model", "placeholder", "engine-json", "flags", "compose-syntax"]),
     ("client", &["image-reference", "atomic-file", "engine-json", "format"]),
     (
         "container-cli",

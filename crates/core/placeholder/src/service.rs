@@ -1,12 +1,11 @@
 //! Validation of placeholders in service specs.
 
 use model::{NodeId, Platform, ServiceId, ServiceSpec, TaskId};
-use placeholder::{Placeholders, TaskContext};
 
-use crate::{Error, error::ErrorKind};
+use crate::{Error, Placeholders, TaskContext};
 
 /// Refuses a service with placeholders that no node could expand.
-pub(crate) fn check(spec: &ServiceSpec) -> Result<(), Error> {
+pub fn check_service(spec: &ServiceSpec) -> Result<(), Error> {
     let platform = Platform { architecture: "x86_64".into(), os: "linux".into() };
     let placeholders = Placeholders::new(TaskContext {
         service: ServiceId::from_bits(0),
@@ -19,6 +18,5 @@ pub(crate) fn check(spec: &ServiceSpec) -> Result<(), Error> {
         hostname: "node",
         platform: &platform,
     });
-    let filled = placeholders.expand_container(&spec.task.container).map(drop);
-    filled.map_err(|error| Error::new(ErrorKind::Invalid, error.to_string()))
+    placeholders.expand_container(&spec.task.container).map(drop)
 }

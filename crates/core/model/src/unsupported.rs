@@ -1,0 +1,42 @@
+//! Features of services and networks that Docker accepts and Drover does not support.
+
+use crate::{Invalid, NetworkSpec, Protocol, ServiceSpec};
+
+/// The supported MTUs: from the minimum of IPv4 to the largest one that devices support.
+const MTU_RANGE: std::ops::RangeInclusive<u32> = 576..=65_000;
+
+impl ServiceSpec {
+    /// Returns the reason for refusing a service that uses an unsupported feature.
+    pub fn unsupported_reason(&self) -> Option<String> {
+        let port = self.endpoint.ports.iter().find(|port| port.protocol == Protocol::Sctp)?;
+        Some(format!("port {}/sctp cannot be published: use tcp or udp", port.target))
+    }
+}
+
+impl NetworkSpec {
+    /// Returns the reason for refusing a network of the cluster that uses an unsupported feature.
+    pub fn unsupported_reason(&self) -> Option<String> {
+        if !self.is_overlay() {
+            return Some(format!("the driver of a cluster's network cannot be {}: use overlay", self.driver));
+        }
+        if !matches!(self.ipam.driver.as_str(), "" | "default") {
+            return Some(format!("the ipam driver {} is not supported: use default", self.ipam.driver));
+        }
+        let is_encrypted = self.driver_opts.contains_key("encrypted");
+        is_encrypted
+            .then(|| "--opt encrypted is not supported: traffic between nodes is not encrypted".to_owned())
+    }
+
+    /// Refuses an MTU that an overlay cannot have.
+    pub fn validate_mtu(&self) -> Result<(), Invalid> {
+        match self.driver_opts.get("com.docker.network.driver.mtu") {
+            Some(mtu) if !mtu.parse().is_ok_and(|mtu| MTU_RANGE.contains(&mtu)) => {
+                let (least, most) = (MTU_RANGE.start(), MTU_RANGE.end());
+                Err(Invalid::because(format!(
+                    "com.docker.network.driver.mtu={mtu} must be a number from {least} to {most}"
+                )))
+            }
+            _ => Ok(()),
+        }
+    }
+}
