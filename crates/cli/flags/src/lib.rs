@@ -4,7 +4,7 @@
 //! * [`container`]: the flags of `create`, `run` and `update`, and their conversion to request bodies.
 //! * [`mount::parse`] parses `--mount`, [`ulimit`] resource limits, [`text`] short values, and [`shell_words::split`]
 //!   commands.
-//! * [`env_file`] reads files of environment variables and of labels.
+//! * [`env_file`] reads files of environment variables and of labels; [`encoding`] decodes text files.
 //! * [`InvalidFlag`] is the error for an invalid value.
 //!
 //! It defines no commands, never connects to a daemon, and reads no environment variables by itself.
@@ -12,6 +12,7 @@
 #[cfg(test)]
 mod captured;
 pub mod container;
+pub mod encoding;
 pub mod env_file;
 mod invalid;
 pub mod mount;
