@@ -106,7 +106,12 @@ impl Reader<'_> {
         let length = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(rest.len());
         let (name, rest) = rest.split_at(length);
         if name.is_empty() || name.starts_with(|c: char| c.is_ascii_digit()) {
-            return Err(self.malformed());
+            if is_braced {
+                return Err(self.malformed());
+            }
+            // As in Compose, a dollar sign that starts no variable is literal: `$1`, `$(date)`.
+            self.rest = &self.rest[1..];
+            return self.push(out, "$", depth);
         }
         self.rest = rest;
         if is_braced {
@@ -158,9 +163,9 @@ impl Reader<'_> {
     fn value_without_default(&mut self, name: &str, depth: Nesting) -> String {
         let value = self.variables.get(name);
         if value.is_none() && depth.is_used && self.variables.unset.borrow_mut().insert(name.to_owned()) {
-            self.diagnostics.warn(
-                self.at.problem(format!("the variable {name} is not set: an empty string replaces it")),
-            );
+            self.diagnostics.warn(self.at.problem(format!(
+                "the variable {name} is not set: an empty string replaces it; write $$ for a dollar"
+            )));
         }
         value.unwrap_or_default()
     }
@@ -210,6 +215,7 @@ mod tests {
             ("${NO:-$$}", "$"),
             ("${A:-${NO:?never}}", "a"),
             ("é$A€", "éa€"),
+            ("$ $1 $(date) ${NO:-^a$} $", "$ $1 $(date) ^a$ $"),
         ] {
             assert_eq!(fill(text), (Ok(expected.to_owned()), 0), "{text}");
         }
@@ -223,7 +229,7 @@ mod tests {
             Err("required variable NO is missing a value: set it".to_owned())
         );
         assert_eq!(fill("${EMPTY:?}").0, Err("required variable EMPTY is missing a value".to_owned()));
-        for text in ["$", "$ ", "${", "${A", "${A:", "${A:-", "${A!}", "$1", "${}", "${A:-${A}"] {
+        for text in ["${", "${A", "${A:", "${A:-", "${A!}", "${1}", "${}", "${A:-${A}"] {
             assert!(fill(text).0.unwrap_err().starts_with("invalid variable"), "{text}");
         }
     }

@@ -65,6 +65,11 @@ impl Node {
         Self::new(Value::Text(Text { text: text.into(), is_quoted: true }), at)
     }
 
+    /// Returns a number or a boolean that is not written in the file in this form.
+    pub fn unquoted(value: impl ToString, at: &Location) -> Self {
+        Self::new(Value::Text(Text { text: value.to_string(), is_quoted: false }), at)
+    }
+
     /// Returns a mapping that is not written in the file in this form.
     pub fn map<const N: usize>(fields: [(&str, Node); N], at: &Location) -> Self {
         let entry = |(name, node): (&str, Node)| (name.to_owned(), Entry { at: node.at.clone(), node });

@@ -1,10 +1,11 @@
 //! Construction of nodes from the events of a YAML parser.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use saphyr_parser::{Event, Marker, Parser, ScalarStyle, Tag as Written};
 
+use super::indentation::{self, PADDING, Repaired};
 use super::{Entry, Map, Node, Tag, Text, Value};
 use crate::budget::{Budget, FILE_BYTES_MAX};
 use crate::location::{Location, Problem};
@@ -25,24 +26,56 @@ pub fn parse(file: &Arc<str>, text: &str, budget: &Budget) -> Result<Vec<Node>, 
         )));
     }
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    build(file, text, None, budget)
+}
+
+/// Builds the documents of a text; `padded_lines` is `None` unless its indentation has been repaired.
+fn build(
+    file: &Arc<str>,
+    text: &str,
+    padded_lines: Option<BTreeSet<usize>>,
+    budget: &Budget,
+) -> Result<Vec<Node>, Problem> {
+    let is_repaired = padded_lines.is_some();
     let mut builder = Builder {
         file,
         budget,
+        padded_lines: padded_lines.unwrap_or_default(),
         open_collections: Vec::new(),
         anchors: BTreeMap::new(),
         documents: Vec::new(),
     };
     let mut parser = Parser::new_from_str(text);
     while let Some(next) = parser.next_event() {
-        let (event, span) = next.map_err(|error| builder.location(error.marker()).problem(error.info()))?;
-        builder.handle_event(event, &span.start)?;
+        match next {
+            Ok((event, span)) => builder.handle_event(event, &span.start)?,
+            Err(error) if !is_repaired && indentation::is_repairable(&error) => {
+                let Repaired { text, padded_lines } = indentation::repair(text);
+                return build(file, &text, Some(padded_lines), budget);
+            }
+            Err(error) => {
+                let at = builder.location(error.marker());
+                return Err(no_break_space(text, &at).unwrap_or_else(|| at.problem(error.info())));
+            }
+        }
     }
     Ok(builder.documents)
+}
+
+/// Returns an error for a no-break space after a key, as web pages have them. The parser fails a line later.
+fn no_break_space(text: &str, error: &Location) -> Option<Problem> {
+    (1..).zip(text.lines()).take(error.line).skip(error.line.saturating_sub(2)).find_map(|(line, text)| {
+        let (key, _) = text.split_once(":\u{a0}")?;
+        let at = Location { file: error.file.clone(), line, column: key.chars().count() + 2 };
+        Some(at.problem("a no-break space (U+00A0) follows the colon: replace it with a space"))
+    })
 }
 
 struct Builder<'a> {
     file: &'a Arc<str>,
     budget: &'a Budget,
+    /// The lines whose columns differ from those in the file.
+    padded_lines: BTreeSet<usize>,
     open_collections: Vec<OpenCollection>,
     /// The values that aliases may refer to; `None` while they are incomplete.
     anchors: BTreeMap<usize, Option<Node>>,
@@ -77,7 +110,12 @@ enum Name {
 
 impl Builder<'_> {
     fn location(&self, marker: &Marker) -> Location {
-        Location { file: self.file.clone(), line: marker.line(), column: marker.col() + 1 }
+        let padding = if self.padded_lines.contains(&marker.line()) { PADDING } else { 0 };
+        Location {
+            file: self.file.clone(),
+            line: marker.line(),
+            column: marker.col().saturating_sub(padding) + 1,
+        }
     }
 
     fn handle_event(&mut self, event: Event<'_>, start: &Marker) -> Result<(), Problem> {

@@ -31,12 +31,44 @@ fn places_are_those_of_the_text() {
 }
 
 #[test]
+fn indentation_is_free_inside_brackets_and_quotes() {
+    for (text, same) in [
+        ("a:\n  b: [\n    \"x\"\n  ]\n  c: [\n  ]", "a: {b: [x], c: []}"),
+        ("a:\r\n  b: [\r\n\"x\", z,\r\nw\r\n]\r\n  c: |\r\n    ]\r\n", "a: {b: [x, z, w], c: \"]\\n\"}"),
+        ("a:\n  - b: {\n  c: [\n'd'\n]\n}", "a: [{b: {c: [d]}}]"),
+        ("a:\n  b: \"x\\\"\nz\n\nw\"\n  c: 'it''s\nme'", "a: {b: \"x\\\" z\\nw\", c: it's me}"),
+    ] {
+        assert_eq!(read(text), read(same), "{text}");
+    }
+}
+
+#[test]
+fn repaired_lines_keep_their_columns() {
+    let nodes = read("a:\n  b: [\n \"x\"]").unwrap();
+
+    assert_eq!(nodes[0].get("a").unwrap().items_of("b")[0].at.to_string(), "f:3:2");
+    assert!(read("a:\n  b: \"x\nc: \"z\"").unwrap_err().starts_with("f:2:6: "), "the opening quote is shown");
+}
+
+proptest::proptest! {
+    #[test]
+    fn any_indentation_of_a_flow_sequence_gives_the_same_value(widths in proptest::array::uniform4(0..8_usize)) {
+        let [a, b, c, d] = widths.map(|width| " ".repeat(width));
+
+        let text = format!("k:\n  l:\n    m: [\n{a}\"x\",\n{b}z, 'v\n{c}w'\n{d}]\n    o: p");
+
+        proptest::prop_assert_eq!(read(&text), read("k: {l: {m: [x, z, v w], o: p}}"));
+    }
+}
+
+#[test]
 fn mistakes_are_told_with_their_place() {
     for (text, expected) in [
         ("a: 1\nb: 2\na: 3", "f:3:1: `a` is a duplicate key, which is already defined in line 1"),
         ("a: &a [*a]", "f:1:8: this alias refers to a value that contains it"),
         ("a: !no 1", "f:1:4: unknown tag `!no`: Compose knows `!reset` and `!override`"),
         ("<<: 1", "f:1:5: `<<` takes a mapping or a list of mappings, such as `<<: *default`"),
+        ("a:\u{a0}1\nb: 2", "f:1:3: a no-break space (U+00A0) follows the colon: replace it with a space"),
         ("[a]: 1", "f:1:1: a key is a single value, not a list"),
     ] {
         assert_eq!(read(text).unwrap_err(), expected);

@@ -112,7 +112,11 @@ impl Writer {
             }
             return;
         }
-        let is_safe = is_plain(&escaped) && (!text.is_quoted || !looks_special(&escaped));
+        let is_safe = if text.is_quoted {
+            is_plain(&escaped) && !looks_special(&escaped)
+        } else {
+            is_plain(&escaped) || escaped.parse::<i64>().is_ok()
+        };
         self.out.push_str(&if is_safe { escaped } else { quoted(&escaped) });
         self.out.push('\n');
     }
@@ -145,11 +149,10 @@ fn is_plain(text: &str) -> bool {
 /// Returns `true` if some YAML parser reads a text as a number, a boolean or null.
 fn looks_special(text: &str) -> bool {
     let is_number = text.starts_with(|c: char| c.is_ascii_digit() || c == '.')
-        && text.chars().all(|c| c.is_ascii_hexdigit() || "xo._:+-, TZt".contains(c));
+        && text.chars().all(|c| c.is_ascii_hexdigit() || "xXoO._:+-, TZt".contains(c));
     is_number
         || WORDS.iter().any(|word| text.eq_ignore_ascii_case(word))
-        || text.starts_with(".inf")
-        || text.starts_with(".nan")
+        || [".inf", ".nan"].iter().any(|word| text.eq_ignore_ascii_case(word))
 }
 
 fn quoted(text: &str) -> String {

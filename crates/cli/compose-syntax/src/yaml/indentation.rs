@@ -1,0 +1,82 @@
+//! Repair of lines that are indented less than YAML 1.2 demands, inside brackets and quotes.
+//!
+//! Docker's parser ignores indentation there, and many files have a `]` in the column of its key. Leading spaces have no
+//! meaning in these places, so that adding them changes no value.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use saphyr_parser::{Parser, ScanError};
+
+/// The number of spaces added to a line, which is more than any key is indented.
+pub(super) const PADDING: usize = 128;
+/// The maximum number of bytes parsed in all: each repair parses the text again.
+const PARSED_BYTES_MAX: usize = 16 << 20;
+
+const IN_BRACKETS: [&str; 2] = ["invalid indentation", "invalid indentation in flow construct"];
+const IN_QUOTES: &str = "invalid indentation in quoted scalar";
+
+/// A text to which indentation was added.
+pub(super) struct Repaired {
+    pub text: String,
+    /// The numbers of the lines with [`PADDING`].
+    pub padded_lines: BTreeSet<usize>,
+}
+
+/// Returns `true` if more indentation can resolve the error.
+pub(super) fn is_repairable(error: &ScanError) -> bool {
+    IN_BRACKETS.contains(&error.info()) || error.info() == IN_QUOTES
+}
+
+/// Indents the lines that the parser complains about.
+pub(super) fn repair(original: &str) -> Repaired {
+    let original = original.replace("\r\n", "\n").replace('\r', "\n");
+    let mut repaired = Repaired { text: original.clone(), padded_lines: BTreeSet::new() };
+    let mut before_first_quote = None;
+    let mut parsed_bytes = 0;
+    while let Some(error) = Parser::new_from_str(&repaired.text).find_map(Result::err) {
+        let line = error.marker().line();
+        let mut padded_lines = repaired.padded_lines.clone();
+        if error.info() == IN_QUOTES {
+            before_first_quote.get_or_insert_with(|| padded_lines.clone());
+            padded_lines.extend(continuation_lines(&repaired.text, line, error.marker().col()));
+        } else if is_repairable(&error) {
+            padded_lines.insert(line);
+        }
+        parsed_bytes += original.len() + padded_lines.len() * PADDING;
+        if padded_lines == repaired.padded_lines || parsed_bytes > PARSED_BYTES_MAX {
+            // A missing closing quote is the likely cause, which the error at the opening one shows best.
+            return before_first_quote.map_or(repaired, |lines| pad(&original, lines));
+        }
+        repaired = pad(&original, padded_lines);
+    }
+    repaired
+}
+
+fn pad(original: &str, padded_lines: BTreeSet<usize>) -> Repaired {
+    let mut text = String::new();
+    for (number, line) in (1..).zip(original.split_inclusive('\n')) {
+        if padded_lines.contains(&number) {
+            text.extend(std::iter::repeat_n(' ', PADDING));
+        }
+        text.push_str(line);
+    }
+    Repaired { text, padded_lines }
+}
+
+/// Returns the numbers of the further lines of the quoted scalar that starts at a position.
+fn continuation_lines(text: &str, line: usize, column: usize) -> Range<usize> {
+    let lines = text.split_inclusive('\n').skip(line.saturating_sub(1));
+    let mut chars = lines.flat_map(str::chars).skip(column).peekable();
+    let quote = chars.next();
+    let (mut last, mut is_escaped) = (line, false);
+    while let Some(c) = chars.next() {
+        // Two single quotes stand for one.
+        if Some(c) == quote && !is_escaped && (c == '"' || chars.next_if_eq(&'\'').is_none()) {
+            return line + 1..last + 1;
+        }
+        last += usize::from(c == '\n');
+        is_escaped = c == '\\' && quote == Some('"') && !is_escaped;
+    }
+    0..0
+}
