@@ -3,12 +3,13 @@
 //! * [`load`]: loads the files of a [`LoadRequest`], with their variables, includes, extensions and overrides, as one
 //!   [`Project`], or returns all errors with file, line and column.
 //! * [`Project::stack`]: converts a project to the networks, secrets, configs and services of a [`Stack`], as the
-//!   docker CLI does.
+//!   docker CLI does, and validates them as a manager does.
 //! * [`Key`] and [`documentation`]: the keys of the Compose Specification, and how each is supported.
 //!
 //! It opens no file and reads no environment variable: a [`HostEnvironment`] does that. It never connects to a daemon.
 
 mod base_directory;
+mod canonical;
 mod convert;
 mod extends;
 mod load;
@@ -31,5 +32,5 @@ pub use location::{Location, Problem, Problems};
 pub use project::Project;
 pub use schema::{Key, KeySupport, documentation};
 pub use stack::{
-    FileReference, IMAGE_LABEL, NAMESPACE_LABEL, Network, Secret, SecretContent, Service, Stack,
+    FileReference, IMAGE_LABEL, NAMESPACE_LABEL, Network, ObjectKind, Secret, SecretContent, Service, Stack,
 };

@@ -15,13 +15,16 @@ use crate::merge::merge;
 use crate::normalize::normalize;
 use crate::project::Project;
 use crate::schema::{FILE, ValueSyntax};
-use crate::yaml::{self, Map, Node, Value};
+use crate::yaml::{self, Node, Value};
 
 /// The maximum nesting depth of `include`.
 const INCLUDES_MAX: usize = 16;
 
 /// The cost of parsing a byte, relative to copying it: a file may be included a thousand times.
 const PARSE_COST: usize = 8;
+
+/// The variable with the name of the stack.
+const PROJECT_NAME: &str = "COMPOSE_PROJECT_NAME";
 
 /// Access to the host on which a project is loaded.
 pub trait HostEnvironment {
@@ -46,7 +49,8 @@ pub struct LoadRequest {
     pub profiles: Vec<String>,
     /// The name of its stack, if it is known.
     pub name: Option<String>,
-    /// The directory that must contain all files that compose files refer to; by default, that of the first file.
+    /// The directory that must contain all files that compose files refer to; by default, the Git work tree of the
+    /// first file, or its directory.
     pub root: Option<PathBuf>,
     /// `true` if variables are not interpolated.
     pub keeps_variables: bool,
@@ -56,9 +60,11 @@ pub struct LoadRequest {
 pub fn load(request: &LoadRequest, host: &dyn HostEnvironment) -> Result<Project, Problems> {
     let first = request.files.first().map(|file| normalize_path(&request.dir.join(file)));
     let dir = first.and_then(|file| Some(file.parent()?.to_owned())).unwrap_or_else(|| request.dir.clone());
-    let root =
-        request.root.as_ref().map_or_else(|| dir.clone(), |root| normalize_path(&request.dir.join(root)));
     let home = host.variable("HOME");
+    let root = match &request.root {
+        Some(root) => normalize_path(&request.dir.join(root)),
+        None => work_tree(&dir, home.as_deref(), host).unwrap_or(&dir).to_owned(),
+    };
     let mut loader = Loader {
         host,
         request,
@@ -70,7 +76,11 @@ pub fn load(request: &LoadRequest, host: &dyn HostEnvironment) -> Result<Project
     };
     let env = loader.environment(&request.env_files, &dir, Assignments::new(), None);
     let result = env.and_then(|env| {
-        let scope = Scope { dir, env };
+        let mut scope = Scope { dir, env };
+        if scope.variable(PROJECT_NAME, request, host).is_none() {
+            let name = request.files.iter().rev().find_map(|file| loader.project_name(file, &scope));
+            scope.env.insert(PROJECT_NAME.to_owned(), name);
+        }
         let node = loader.project(&request.files, &scope, &mut Vec::new())?;
         Ok((node, scope))
     });
@@ -78,6 +88,12 @@ pub fn load(request: &LoadRequest, host: &dyn HostEnvironment) -> Result<Project
     loader.diagnostics.finish()?;
     let (node, scope) = loaded.expect("what is missing has been noted as an error");
     Project::new(node, scope, request, loader.root, host, loader.diagnostics)
+}
+
+/// Returns the Git work tree that contains a directory. The home directory does not count: it has the private files.
+fn work_tree<'d>(dir: &'d Path, home: Option<&str>, host: &dyn HostEnvironment) -> Option<&'d Path> {
+    let contains_home = |dir: &Path| Path::new(home.unwrap_or("/")).starts_with(dir);
+    dir.ancestors().take_while(|dir| !contains_home(dir)).find(|dir| host.read(&dir.join(".git"), 0).is_ok())
 }
 
 /// The directory and the variables of a file.
@@ -96,7 +112,7 @@ impl Scope {
         request: &LoadRequest,
         host: &dyn HostEnvironment,
     ) -> Option<String> {
-        let requested_name = || (name == "COMPOSE_PROJECT_NAME").then(|| request.name.clone()).flatten();
+        let requested_name = || (name == PROJECT_NAME).then(|| request.name.clone()).flatten();
         requested_name().or_else(|| host.variable(name)).or_else(|| self.env.get(name).cloned().flatten())
     }
 }
@@ -115,6 +131,18 @@ pub(crate) struct Loader<'a> {
 }
 
 impl Loader<'_> {
+    /// Returns the `name` of a file, which variables of all files can refer to. Errors are reported when it is loaded.
+    fn project_name(&self, file: &Path, scope: &Scope) -> Option<String> {
+        let (file, text) = self.text(&normalize_path(&self.request.dir.join(file)), None).ok()?;
+        let budget = Budget::default();
+        let documents = yaml::parse(&file, &text, &budget).ok()?;
+        let name = documents.iter().rev().find_map(|document| document.get("name"))?;
+        let lookup = |name: &str| scope.variable(name, self.request, self.host);
+        Interpolation::new(&lookup, &budget)
+            .interpolate(name.as_text()?, &name.at, &mut Diagnostics::default())
+            .ok()
+    }
+
     /// Loads files and merges them, with all that they include and extend.
     fn project(
         &mut self,
@@ -154,7 +182,8 @@ impl Loader<'_> {
         for mut node in yaml::parse(&name, &text, &self.budget)? {
             if !self.request.keeps_variables {
                 let lookup = |name: &str| scope.variable(name, self.request, self.host);
-                interpolate(&mut node, &Interpolation::new(&lookup, &self.budget), &mut self.diagnostics);
+                let variables = Interpolation::new(&lookup, &self.budget);
+                interpolate(&mut node, ValueSyntax::Mapping(&FILE), &variables, &mut self.diagnostics);
             }
             let node = normalize(node, ValueSyntax::Mapping(&FILE), &base_dir, &mut self.diagnostics);
             merged = Some(match merged {
@@ -179,12 +208,13 @@ impl Loader<'_> {
                 .problem(format!("the file is larger than {} MiB", FILE_BYTES_MAX >> 20)));
         }
         self.budget.deduct(bytes.len() * PARSE_COST, &at)?;
-        let text = String::from_utf8(bytes)
-            .map_err(|_| Location::start_of(&name).problem("the file is not valid UTF-8"))?;
+        let text = flags::encoding::decode(&bytes).map_err(|error| {
+            Location { file: name.clone(), line: error.line, column: error.column }.problem(error.to_string())
+        })?;
         Ok((name, text))
     }
 
-    /// Merges the files that a file includes. Their definitions must not conflict with its own.
+    /// Merges the files that a file includes. As in Compose, it overrides them, and earlier ones override later ones.
     fn include(&mut self, node: &mut Node, scope: &Scope, chain: &mut Vec<PathBuf>) -> Result<(), Problem> {
         let Some(includes) = take(node, "include") else { return Ok(()) };
         for item in includes.items() {
@@ -211,9 +241,11 @@ impl Loader<'_> {
                 .map(|files| files.items().iter().filter_map(Node::as_text).map(PathBuf::from).collect())
                 .unwrap_or_default();
             let env = self.environment(&env_files, &dir, scope.env.clone(), Some(&item.at))?;
-            let included = self.project(&files, &Scope { dir, env }, chain)?;
+            let mut included = self.project(&files, &Scope { dir, env }, chain)?;
             self.budget.deduct(included.memory_size(), &item.at)?;
-            merge_included(node, included, &item.at)?;
+            take(&mut included, "name");
+            let own = std::mem::replace(node, Node::new(Value::Null, &item.at));
+            *node = merge(included, own, ValueSyntax::Mapping(&FILE));
         }
         Ok(())
     }
@@ -343,7 +375,12 @@ fn is_missing(host: &dyn HostEnvironment, path: &Path) -> bool {
 }
 
 /// Interpolates variables in all scalars, except in extension fields (`x-…`).
-fn interpolate(node: &mut Node, variables: &Interpolation<'_>, diagnostics: &mut Diagnostics) {
+fn interpolate(
+    node: &mut Node,
+    syntax: ValueSyntax,
+    variables: &Interpolation<'_>,
+    diagnostics: &mut Diagnostics,
+) {
     match &mut node.value {
         Value::Null => {}
         Value::Text(text) => {
@@ -352,36 +389,24 @@ fn interpolate(node: &mut Node, variables: &Interpolation<'_>, diagnostics: &mut
                 text.text = interpolated;
             }
         }
-        Value::List(items) => items.iter_mut().for_each(|item| interpolate(item, variables, diagnostics)),
-        Value::Map(map) => {
-            let used = map.iter_mut().filter(|(name, _)| !name.starts_with("x-"));
-            used.for_each(|(_, entry)| interpolate(&mut entry.node, variables, diagnostics));
+        Value::List(items) => {
+            let syntax = syntax.table().map_or(ValueSyntax::Any, ValueSyntax::Mapping);
+            items.iter_mut().for_each(|item| interpolate(item, syntax, variables, diagnostics));
         }
-    }
-}
-
-/// Adds the definitions of an included file. A name must not have two different definitions.
-fn merge_included(node: &mut Node, included: Node, at: &Location) -> Result<(), Problem> {
-    let (Value::Map(own), Value::Map(included)) = (&mut node.value, included.value) else { return Ok(()) };
-    for (kind, mut entry) in included {
-        let Value::Map(theirs) = std::mem::replace(&mut entry.node.value, Value::Map(Map::new())) else {
-            continue;
-        };
-        let Value::Map(ours) = &mut own.entry(kind.clone()).or_insert(entry).node.value else { continue };
-        for (name, entry) in theirs {
-            match ours.get(&name) {
-                Some(existing) if *existing != entry => {
-                    return Err(at.problem(format!(
-                        "{kind}.{name} has conflicting definitions in {} and {}: override it in another file, with -c",
-                        existing.at, entry.at
-                    )));
-                }
-                Some(_) => {}
-                None => drop(ours.insert(name, entry)),
+        Value::Map(map) => {
+            for (name, entry) in map {
+                let syntax = match syntax {
+                    ValueSyntax::Mapping(_) if name.starts_with("x-") => continue,
+                    ValueSyntax::Mapping(table) => {
+                        table.find(name).map_or(ValueSyntax::Any, |key| key.syntax)
+                    }
+                    ValueSyntax::NamedMappings(table) => ValueSyntax::Mapping(table),
+                    _ => ValueSyntax::Any,
+                };
+                interpolate(&mut entry.node, syntax, variables, diagnostics);
             }
         }
     }
-    Ok(())
 }
 
 /// Adds values that a service does not define itself.

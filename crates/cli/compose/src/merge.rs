@@ -26,19 +26,37 @@ pub(crate) fn merge(base: Node, overriding: Node, syntax: ValueSyntax) -> Node {
             Value::Map(pairs)
         }
         (Value::List(base), Value::List(overriding), ValueSyntax::Scalars | ValueSyntax::Paths) => {
-            Value::List(merge_lists(base, overriding, |item| Some(vec![item.as_text()?.to_owned()])))
+            Value::List(merge_lists(
+                base,
+                overriding,
+                |item| Some(vec![item.as_text()?.to_owned()]),
+                ValueSyntax::Any,
+            ))
         }
         (Value::List(base), Value::List(overriding), ValueSyntax::MappingList(table)) => {
-            let field =
-                |item: &Node, key: &str| item.get(key).and_then(Node::as_text).unwrap_or_default().to_owned();
-            let identity = |item: &Node| table.identity.iter().map(|key| field(item, key)).collect();
-            Value::List(merge_lists(base, overriding, |item| {
-                (!table.identity.is_empty()).then(|| identity(item))
-            }))
+            // As in Compose, pools with the same subnet are merged, and other items are replaced.
+            let item_syntax =
+                if table.identity == ["subnet"] { ValueSyntax::Mapping(table) } else { ValueSyntax::Any };
+            Value::List(merge_lists(base, overriding, |item| identity(item, table), item_syntax))
         }
         (_, overriding, _) => overriding,
     };
     Node { value, at, tag: Tag::None }
+}
+
+/// Returns the values that identify an item of a list, unless items of this kind have no identity.
+pub(crate) fn identity(item: &Node, table: &Table) -> Option<Vec<String>> {
+    let value = |key: &&str| {
+        let text = match (*key, item.text_of(key)) {
+            ("target", text) if text.is_empty() => item.text_of("source"),
+            ("protocol", text) if text.is_empty() => "tcp".to_owned(),
+            (_, text) => text,
+        };
+        // The target of a secret is relative to this directory; that of a mount, which has a type, is not.
+        let relative = text.strip_prefix("/run/secrets/").filter(|_| table.find("type").is_none());
+        relative.unwrap_or(&text).trim_end_matches('/').to_owned()
+    };
+    (!table.identity.is_empty()).then(|| table.identity.iter().map(value).collect())
 }
 
 fn tables(mut base: Map, overriding: Map, table: &'static Table) -> Map {
@@ -48,7 +66,12 @@ fn tables(mut base: Map, overriding: Map, table: &'static Table) -> Map {
         base.remove("options");
         base.remove("driver_opts");
     }
-    entries(base, overriding, |name| table.find(name).map_or(ValueSyntax::Any, |key| key.syntax))
+    entries(base, overriding, |name| match table.find(name) {
+        // The soft and the hard value of a limit are replaced together.
+        Some(_) if name == "ulimits" => ValueSyntax::KeyValues,
+        Some(key) => key.syntax,
+        None => ValueSyntax::Any,
+    })
 }
 
 fn entries(mut base: Map, overriding: Map, syntax_of: impl Fn(&str) -> ValueSyntax) -> Map {
@@ -62,17 +85,18 @@ fn entries(mut base: Map, overriding: Map, syntax_of: impl Fn(&str) -> ValueSynt
     base
 }
 
-/// Replaces items that have the same identity, and appends the others.
+/// Merges items that have the same identity, and appends the others.
 fn merge_lists(
     mut base: Vec<Node>,
     overriding: Vec<Node>,
     identity: impl Fn(&Node) -> Option<Vec<String>>,
+    item_syntax: ValueSyntax,
 ) -> Vec<Node> {
     let positions: BTreeMap<Vec<String>, usize> =
         base.iter().enumerate().filter_map(|(at, item)| Some((identity(item)?, at))).collect();
     for item in overriding {
         match identity(&item).and_then(|identity| positions.get(&identity)) {
-            Some(at) => base[*at] = item,
+            Some(at) => base[*at] = merge(base[*at].clone(), item, item_syntax),
             None => base.push(item),
         }
     }

@@ -21,7 +21,9 @@ pub(crate) fn normalize(
     let node = Node { value, at: at.clone(), tag: Tag::None };
     let normalized = match syntax {
         ValueSyntax::Any => Ok(node),
-        ValueSyntax::Scalar => single(node),
+        ValueSyntax::Scalar | ValueSyntax::Number | ValueSyntax::Boolean | ValueSyntax::FileMode => {
+            single(node)
+        }
         ValueSyntax::Path => single(node).map(|node| base_dir.absolute(node)),
         ValueSyntax::PathOrName => single(node).map(|node| match node.as_text() {
             Some(text) if text.starts_with(['.', '/', '~']) => base_dir.absolute(node),
@@ -33,7 +35,7 @@ pub(crate) fn normalize(
         ValueSyntax::Test => test(node),
         ValueSyntax::KeyValues => pairs(node, &['=']),
         ValueSyntax::Hosts => hosts(node),
-        ValueSyntax::Mapping(table) => match mappings(node, table) {
+        ValueSyntax::Mapping(table) => match mappings(node, table, diagnostics) {
             Ok(mut nodes) if nodes.len() == 1 => {
                 Ok(normalize_fields(nodes.remove(0), table, base_dir, diagnostics))
             }
@@ -50,7 +52,7 @@ pub(crate) fn normalize(
                 }
             })
         }),
-        ValueSyntax::MappingList(table) => items(node, table)
+        ValueSyntax::MappingList(table) => items(node, table, diagnostics)
             .map(|node| each(node, |item| normalize_fields(item, table, base_dir, diagnostics))),
     };
     let value = diagnostics.record_error(normalized).map_or(Value::Null, |node| node.value);
@@ -131,18 +133,23 @@ fn hosts(node: Node) -> Result<Node, Problem> {
         });
         return last_problem.map_or(Ok(node), Err);
     }
-    // IPv6 addresses contain colons, so that the first separator counts.
-    let mut node = pairs(node, &['=', ':'])?;
-    if let Value::Map(map) = &mut node.value {
-        for (name, entry) in map {
-            let Some(address) = entry.node.as_text() else {
-                return Err(entry.at.problem(format!("{name:?} has no address: write HOST:ADDRESS")));
-            };
-            let address = Node::text(address.trim_matches(['[', ']']), &entry.at);
-            entry.node = Node::new(Value::List(vec![address]), &entry.at);
+    let Value::List(items) = &node.value else { return Err(expected(&node, "a list of HOST:ADDRESS")) };
+    let mut map = Map::new();
+    for item in items {
+        let Some(text) = item.as_text() else { return Err(expected(item, "HOST:ADDRESS")) };
+        // IPv6 addresses contain colons, so that the first separator counts.
+        let Some((name, address)) = text.split_once(['=', ':']) else {
+            return Err(item.problem(format!("{text:?} has no address: write HOST:ADDRESS")));
+        };
+        let no_addresses =
+            || Entry { at: item.at.clone(), node: Node::new(Value::List(Vec::new()), &item.at) };
+        if let Value::List(addresses) =
+            &mut map.entry(name.to_owned()).or_insert_with(no_addresses).node.value
+        {
+            addresses.push(Node::text(address.trim_matches(['[', ']']), &item.at));
         }
     }
-    Ok(node)
+    Ok(Node::new(Value::Map(map), &node.at))
 }
 
 /// Converts a list of names to a mapping without values.
@@ -154,7 +161,7 @@ fn names(node: Node) -> Result<Node, Problem> {
 }
 
 /// Converts a list of mappings; an item in short syntax may stand for several.
-fn items(node: Node, table: &Table) -> Result<Node, Problem> {
+fn items(node: Node, table: &Table, diagnostics: &mut Diagnostics) -> Result<Node, Problem> {
     let at = node.at.clone();
     let items = match node.value {
         Value::List(items) => items,
@@ -162,16 +169,16 @@ fn items(node: Node, table: &Table) -> Result<Node, Problem> {
     };
     let mut long_items = Vec::new();
     for item in items {
-        long_items.extend(mappings(item, table)?);
+        long_items.extend(mappings(item, table, diagnostics)?);
     }
     Ok(Node::new(Value::List(long_items), &at))
 }
 
 /// Returns the mappings that a value is, or is the short syntax of.
-fn mappings(node: Node, table: &Table) -> Result<Vec<Node>, Problem> {
+fn mappings(node: Node, table: &Table, diagnostics: &mut Diagnostics) -> Result<Vec<Node>, Problem> {
     match (&node.value, table.parse_short) {
         (Value::Map(_), _) => Ok(vec![node]),
-        (Value::Text(text), Some(parse_short)) => parse_short(&text.text, &node.at),
+        (Value::Text(text), Some(parse_short)) => parse_short(&text.text, &node.at, diagnostics),
         _ => Err(expected(&node, "a mapping")),
     }
 }

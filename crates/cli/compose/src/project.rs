@@ -1,12 +1,13 @@
 //! A project: all its files, merged into one.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use crate::canonical::canonical;
 use crate::convert;
 use crate::load::{HostEnvironment, LoadRequest, Scope, field};
 use crate::location::{Diagnostics, Location, Problem, Problems};
-use crate::merge::apply_resets;
+use crate::merge::{apply_resets, identity};
 use crate::schema::{FILE, KeySupport, Table, ValueSyntax};
 use crate::stack::Stack;
 use crate::yaml::{self, Map, Node, Value};
@@ -52,8 +53,12 @@ impl Project {
                     || profiles.contains(EVERY_PROFILE)
                     || service_profiles.iter().any(|profile| profiles.contains(profile))
             });
+            if !request.keeps_variables {
+                remove_missing_dependencies(services, &mut diagnostics);
+            }
         }
         check_support(&node, &FILE, &mut diagnostics);
+        remove_duplicates(&mut node, &FILE, &mut diagnostics);
         diagnostics.finish()?;
         diagnostics.warnings.sort();
         Ok(Self { node, scope, request: request.clone(), root, warnings: diagnostics.warnings })
@@ -76,7 +81,7 @@ impl Project {
         } else {
             yaml::DollarEscaping::Escaped
         };
-        yaml::write(&self.node, escaping)
+        yaml::write(&canonical(&self.node), escaping)
     }
 
     /// Converts the project to a stack with this name.
@@ -91,10 +96,61 @@ fn normalize_external(object: &mut Node) {
     if let Some(name) = external.get("name").filter(|_| object.get("name").is_none()) {
         object.set("name", name.clone());
     }
-    object.set(
-        "external",
-        Node::new(Value::Text(yaml::Text { text: "true".into(), is_quoted: false }), &external.at),
-    );
+    object.set("external", Node::unquoted(true, &external.at));
+}
+
+/// Removes dependencies on services that the project lacks, with a warning: `docker stack deploy` accepts such files.
+fn remove_missing_dependencies(services: &mut Map, diagnostics: &mut Diagnostics) {
+    let names: BTreeSet<String> = services.keys().cloned().collect();
+    for service in services.values_mut() {
+        let Some(Value::Map(dependencies)) =
+            field(&mut service.node, "depends_on").map(|node| &mut node.value)
+        else {
+            continue;
+        };
+        for (name, entry) in dependencies.extract_if(.., |name, _| !names.contains(name)) {
+            if diagnostics.record_error(entry.node.read("required", Node::boolean)).flatten().unwrap_or(true)
+            {
+                diagnostics.warn(entry.at.problem(format!(
+                    "the dependency on `{name}` is ignored, since there is no such service: add it, or ask for its \
+                     profile with --profile"
+                )));
+            }
+        }
+    }
+}
+
+/// Keeps only the last of list items with the same identity, such as mounts with one target, as Compose does.
+fn remove_duplicates(node: &mut Node, table: &'static Table, diagnostics: &mut Diagnostics) {
+    let Value::Map(map) = &mut node.value else { return };
+    for (name, entry) in map {
+        match (table.find(name).map(|key| key.syntax), &mut entry.node.value) {
+            (Some(ValueSyntax::Mapping(table)), _) => remove_duplicates(&mut entry.node, table, diagnostics),
+            (Some(ValueSyntax::NamedMappings(table)), Value::Map(map)) => {
+                map.values_mut().for_each(|entry| remove_duplicates(&mut entry.node, table, diagnostics));
+            }
+            (Some(ValueSyntax::MappingList(table)), Value::List(items)) => {
+                let mut positions = BTreeMap::new();
+                for item in std::mem::take(items) {
+                    let position =
+                        identity(&item, table).map(|key| *positions.entry(key).or_insert(items.len()));
+                    let Some(earlier) = position.and_then(|position| items.get_mut(position)) else {
+                        items.push(item);
+                        continue;
+                    };
+                    if *earlier != item {
+                        let keys = table.identity.join("`, `");
+                        diagnostics.warn(earlier.problem(format!(
+                            "this item of `{name}` is ignored: the one at {} has the same `{keys}`",
+                            item.at
+                        )));
+                    }
+                    *earlier = item;
+                }
+            }
+            _ => {}
+        }
+    }
 }
 
 /// Records a warning for each ignored key, and an error for each unsupported one.
@@ -128,6 +184,9 @@ fn check_support(node: &Node, table: &'static Table, diagnostics: &mut Diagnosti
                 entry.node.items().iter().for_each(|item| check_support(item, table, diagnostics))
             }
             ValueSyntax::Scalar
+            | ValueSyntax::Number
+            | ValueSyntax::Boolean
+            | ValueSyntax::FileMode
             | ValueSyntax::Path
             | ValueSyntax::PathOrName
             | ValueSyntax::Paths

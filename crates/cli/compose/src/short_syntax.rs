@@ -2,11 +2,12 @@
 
 use std::ops::RangeInclusive;
 
-use engine_json::PortConfig;
+use engine_json::{PortConfig, is_cdi_name};
 use flags::service::expand_port_ranges;
 
-use crate::location::{Location, Problem};
-use crate::yaml::Node;
+use crate::load::take;
+use crate::location::{Diagnostics, Location, Problem};
+use crate::yaml::{Node, Value};
 
 type LongSyntax = Result<Vec<Node>, Problem>;
 
@@ -14,41 +15,41 @@ type LongSyntax = Result<Vec<Node>, Problem>;
 const PORT_MAX: u32 = 65_535;
 
 /// `FILE`
-pub(crate) fn path(text: &str, at: &Location) -> LongSyntax {
+pub(crate) fn path(text: &str, at: &Location, _: &mut Diagnostics) -> LongSyntax {
     Ok(vec![Node::map([("path", Node::text(text, at))], at)])
 }
 
 /// `SERVICE`
-pub(crate) fn extended(text: &str, at: &Location) -> LongSyntax {
+pub(crate) fn extended(text: &str, at: &Location, _: &mut Diagnostics) -> LongSyntax {
     Ok(vec![Node::map([("service", Node::text(text, at))], at)])
 }
 
 /// `SECRET` or `CONFIG`
-pub(crate) fn file_reference(text: &str, at: &Location) -> LongSyntax {
+pub(crate) fn file_reference(text: &str, at: &Location, _: &mut Diagnostics) -> LongSyntax {
     Ok(vec![Node::map([("source", Node::text(text, at))], at)])
 }
 
 /// `COUNT`, for both limits
-pub(crate) fn ulimit(text: &str, at: &Location) -> LongSyntax {
+pub(crate) fn ulimit(text: &str, at: &Location, _: &mut Diagnostics) -> LongSyntax {
     Ok(vec![Node::map([("hard", Node::text(text, at)), ("soft", Node::text(text, at))], at)])
 }
 
 /// `all` or a number
-pub(crate) fn gpus(text: &str, at: &Location) -> LongSyntax {
+pub(crate) fn gpus(text: &str, at: &Location, _: &mut Diagnostics) -> LongSyntax {
     Ok(vec![Node::map([("count", Node::text(text, at))], at)])
 }
 
 /// `true` or `false`
-pub(crate) fn external(text: &str, at: &Location) -> LongSyntax {
-    match text {
-        "true" => Ok(vec![Node::map([], at)]),
-        "false" => Ok(vec![Node::new(crate::yaml::Value::Null, at)]),
-        _ => Err(at.problem(format!("`external` is true or false, not {text:?}"))),
-    }
+pub(crate) fn external(text: &str, at: &Location, _: &mut Diagnostics) -> LongSyntax {
+    let is_external = Node::text(text, at).boolean()?;
+    Ok(vec![if is_external { Node::map([], at) } else { Node::new(Value::Null, at) }])
 }
 
-/// `DEVICE[:INSIDE][:rwm]`
-pub(crate) fn device(text: &str, at: &Location) -> LongSyntax {
+/// `DEVICE[:INSIDE][:rwm]`, or a CDI name
+pub(crate) fn device(text: &str, at: &Location, _: &mut Diagnostics) -> LongSyntax {
+    if is_cdi_name(text) {
+        return Ok(vec![Node::map([("source", Node::text(text, at))], at)]);
+    }
     let is_access = |text: &str| !text.is_empty() && text.chars().all(|c| "rwm".contains(c));
     let (source, target, access) = match text.split(':').collect::<Vec<_>>().as_slice() {
         [source] => (*source, *source, "rwm"),
@@ -65,7 +66,7 @@ pub(crate) fn device(text: &str, at: &Location) -> LongSyntax {
 }
 
 /// `[[ADDRESS:]PUBLISHED:]TARGET[/PROTOCOL]`, with ranges
-pub(crate) fn ports(text: &str, at: &Location) -> LongSyntax {
+pub(crate) fn ports(text: &str, at: &Location, _: &mut Diagnostics) -> LongSyntax {
     let refuse = |reason: &str| {
         at.problem(format!(
             "invalid port {text:?}: {reason}; write [PUBLISHED:]TARGET[/PROTOCOL], such as \"8080:80\""
@@ -81,7 +82,7 @@ pub(crate) fn ports(text: &str, at: &Location) -> LongSyntax {
         },
     };
     let targets = range(target).ok_or_else(|| refuse("the target port is not valid"))?;
-    let published = match published.filter(|text| !text.is_empty()) {
+    let published = match published.filter(|text| !is_any_port(text)) {
         None => None,
         Some(text) => Some(range(text).ok_or_else(|| refuse("the published port is not valid"))?),
     };
@@ -90,16 +91,22 @@ pub(crate) fn ports(text: &str, at: &Location) -> LongSyntax {
     };
     let entry = |port: PortConfig| {
         let target = Node::text(port.target_port.to_string(), at);
-        let mut fields = Node::map([("target", target), ("protocol", Node::text(protocol, at))], at);
+        let mut fields =
+            Node::map([("target", target), ("protocol", Node::text(protocol.to_ascii_lowercase(), at))], at);
         if port.published_port != 0 {
             fields.set("published", Node::text(port.published_port.to_string(), at));
         }
         if let Some(address) = address {
-            fields.set("host_ip", Node::text(address, at));
+            fields.set("host_ip", Node::text(address.trim_matches(['[', ']']), at));
         }
         fields
     };
     Ok(ports.into_iter().map(entry).collect())
+}
+
+/// Returns `true` if a published port leaves the choice to the cluster.
+pub(crate) fn is_any_port(published: &str) -> bool {
+    matches!(published, "" | "0")
 }
 
 /// Parses `PORT` or `FIRST-LAST`.
@@ -111,14 +118,19 @@ pub(crate) fn range(text: &str) -> Option<RangeInclusive<u32>> {
 }
 
 /// `[SOURCE:]TARGET[:OPTIONS]`
-pub(crate) fn mount(text: &str, at: &Location) -> LongSyntax {
+pub(crate) fn mount(text: &str, at: &Location, diagnostics: &mut Diagnostics) -> LongSyntax {
+    if is_windows_path(text) {
+        return Err(
+            at.problem(format!("invalid volume `{text}`: it has a Windows path, and nodes run Linux"))
+        );
+    }
     if text.contains(':') && text.split(':').any(str::is_empty) {
         return Err(at.problem(format!("invalid spec: {text}: empty section between colons")));
     }
     let (source, target, options) = match text.split(':').collect::<Vec<_>>().as_slice() {
         [target] => (None, *target, ""),
         [source, target] => (Some(*source), *target, ""),
-        [source, target, options] => (Some(*source), *target, *options),
+        [source, target, options] if !options.contains('/') => (Some(*source), *target, *options),
         _ => return Err(at.problem(format!("invalid volume {text:?}: write [SOURCE:]TARGET[:ro]"))),
     };
     if !target.starts_with('/') {
@@ -133,7 +145,9 @@ pub(crate) fn mount(text: &str, at: &Location) -> LongSyntax {
     for option in options.split(',').filter(|option| !option.is_empty()) {
         match option {
             "ro" => node.set("read_only", Node::text("true", at)),
-            "rw" | "z" | "Z" => {}
+            "rw" => drop(take(&mut node, "read_only")),
+            "z" | "Z" => diagnostics
+                .warn(at.problem(format!("the volume option `{option}` has no effect: files keep the labels that they have"))),
             "nocopy" | "volume-nocopy" => {
                 node.set("volume", Node::map([("nocopy", Node::text("true", at))], at))
             }
@@ -141,10 +155,22 @@ pub(crate) fn mount(text: &str, at: &Location) -> LongSyntax {
             "shared" | "rshared" | "slave" | "rslave" | "private" | "rprivate" => {
                 node.set("bind", Node::map([("propagation", Node::text(option, at))], at));
             }
-            _ => return Err(at.problem(format!("invalid volume {text:?}: there is no option {option:?}"))),
+            _ => diagnostics.warn(at.problem(format!(
+                "the unknown volume option `{option}` is ignored: there are ro, rw, nocopy and propagations such as \
+                 rslave, separated by commas"
+            ))),
         }
     }
     Ok(vec![node])
+}
+
+/// Returns `true` if a mount starts with a drive letter or has backslashes as separators. `c:/data` is the volume `c`.
+fn is_windows_path(mount: &str) -> bool {
+    match mount.as_bytes() {
+        [drive, b':', b'\\', ..] => drive.is_ascii_alphabetic(),
+        [drive, b':', b'/', ..] => drive.is_ascii_alphabetic() && mount[2..].contains(":/"),
+        _ => [".\\", "..\\", "\\\\"].iter().any(|start| mount.starts_with(start)),
+    }
 }
 
 #[cfg(test)]
@@ -152,10 +178,10 @@ mod tests {
     use super::*;
     use crate::yaml::{DollarEscaping, write};
 
-    fn check(read: fn(&str, &Location) -> LongSyntax, text: &str) -> Result<String, String> {
+    fn check(read: crate::schema::ShortSyntax, text: &str) -> Result<String, String> {
         let at = Location::start_of(&"f".into());
         let to_text = |node: &Node| write(node, DollarEscaping::Unescaped).trim_end().replace('\n', " ");
-        let parsed = read(text, &at).map_err(|problem| problem.what)?;
+        let parsed = read(text, &at, &mut Diagnostics::default()).map_err(|problem| problem.what)?;
         Ok(parsed.iter().map(to_text).collect::<Vec<_>>().join(" | "))
     }
 
@@ -165,6 +191,7 @@ mod tests {
             ("80", "protocol: tcp target: \"80\""),
             ("8080:80/udp", "protocol: udp published: \"8080\" target: \"80\""),
             ("127.0.0.1:8080:80", "host_ip: \"127.0.0.1\" protocol: tcp published: \"8080\" target: \"80\""),
+            ("[::1]:0:80/TCP", "host_ip: \"::1\" protocol: tcp target: \"80\""),
             ("127.0.0.1::80", "host_ip: \"127.0.0.1\" protocol: tcp target: \"80\""),
             (
                 "9000-9001:80-81",
@@ -182,6 +209,7 @@ mod tests {
     fn volumes_are_paths_or_names() {
         for (text, expected) in [
             ("/data", "target: /data type: volume"),
+            ("c:/data:ro,rw", "source: c target: /data type: volume"),
             (
                 "site:/data:ro,nocopy",
                 "read_only: \"true\" source: site target: /data type: volume volume:   nocopy: \"true\"",
@@ -190,8 +218,11 @@ mod tests {
         ] {
             assert_eq!(check(mount, text).unwrap(), expected, "{text}");
         }
-        for text in ["a", "a:b", "a:/b:no", "a:/b:c:d"] {
+        for text in ["a", "a:b", "a:/b:/c", "a:/b:c:d"] {
             assert!(check(mount, text).unwrap_err().starts_with("invalid volume"), "{text}");
+        }
+        for text in ["C:\\data:/data", "c:/data:/data", ".\\data:/data", "\\\\host\\share:/data"] {
+            assert!(check(mount, text).unwrap_err().contains("Windows path"), "{text}");
         }
         // An unset variable must not result in an anonymous volume.
         for text in [":/data", "/a:/a:", "a::ro"] {

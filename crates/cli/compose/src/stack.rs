@@ -1,6 +1,10 @@
 //! The objects of a stack, in the format of the Engine API.
 
-use engine_json::{Labels, NetworkCreate, ServiceSpec};
+use std::collections::BTreeMap;
+
+use engine_json::{Driver, Labels, NetworkCreate, SecretData, SecretKind, SecretSpec, ServiceSpec};
+
+use crate::location::{Location, Problem};
 
 /// The label with the name of the stack that an object belongs to.
 pub const NAMESPACE_LABEL: &str = "com.docker.stack.namespace";
@@ -19,6 +23,52 @@ pub struct Stack {
     pub configs: Vec<Secret>,
     /// The services, sorted by name.
     pub services: Vec<Service>,
+    /// The location of each object that the files define, used or not, by its name in the cluster.
+    pub definitions: BTreeMap<(ObjectKind, String), Location>,
+    /// The warnings of the conversion, in addition to those of the project.
+    pub warnings: Vec<Problem>,
+}
+
+impl Stack {
+    /// Returns the location at which the files define an object.
+    pub fn definition(&self, kind: ObjectKind, name: &str) -> Option<&Location> {
+        self.definitions.get(&(kind, name.to_owned()))
+    }
+
+    /// Returns a message about an object, prefixed with its location.
+    pub fn message(&self, kind: ObjectKind, name: &str, text: &str) -> String {
+        self.definition(kind, name).map_or_else(|| text.to_owned(), |at| at.problem(text).to_string())
+    }
+}
+
+/// The kinds of objects that a stack has in the cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ObjectKind {
+    Service,
+    Network,
+    Secret,
+    Config,
+}
+
+impl ObjectKind {
+    /// Returns the name in the singular; with an `s`, it is the key in a compose file and the path in the API.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Service => "service",
+            Self::Network => "network",
+            Self::Secret => "secret",
+            Self::Config => "config",
+        }
+    }
+}
+
+impl From<SecretKind> for ObjectKind {
+    fn from(kind: SecretKind) -> Self {
+        match kind {
+            SecretKind::Secret => Self::Secret,
+            SecretKind::Config => Self::Config,
+        }
+    }
 }
 
 /// A network of a stack.
@@ -47,6 +97,16 @@ pub struct SecretContent {
     pub labels: Labels,
     /// The driver that expands templates; they are not expanded if it is empty.
     pub template_driver: String,
+}
+
+impl SecretContent {
+    /// Returns the spec of a secret or config with this content.
+    pub fn to_spec(&self, name: &str) -> SecretSpec {
+        let Self { data, labels, template_driver } = self.clone();
+        let templating =
+            (!template_driver.is_empty()).then(|| Driver { name: template_driver, options: Labels::new() });
+        SecretSpec { name: name.to_owned(), labels, data: SecretData(data), driver: None, templating }
+    }
 }
 
 impl std::fmt::Debug for SecretContent {

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use crate::fixture::{InMemoryHost, project, request, stack};
-use crate::{LoadRequest, load};
+use crate::{LoadRequest, Stack, load};
 
 /// Loads a project, and returns it as one file, or its errors.
 fn render_project(files: &[(&str, &str)]) -> String {
@@ -56,8 +56,8 @@ services:
     command:
       - three
     dns:
-      - 10.0.0.1
-      - 10.0.0.2
+      - "10.0.0.1"
+      - "10.0.0.2"
     environment:
       A: "1"
       B: "2"
@@ -65,9 +65,10 @@ services:
     logging:
       driver: syslog
     ports:
-      - protocol: tcp
-        published: "82"
-        target: "82"
+      - mode: ingress
+        protocol: tcp
+        published: 82
+        target: 82
     volumes:
       - source: /p/y
         target: /x
@@ -190,6 +191,10 @@ fn mistakes_are_told_with_place_and_advice() {
             "compose.yaml:1:36: /etc/shadow is outside of the project directory /p: to allow it, use --project-root /",
         ),
         ("services: {a: {image: x, env_file: b}}", "compose.yaml:1:36: cannot read /p/b: entity not found"),
+        (
+            "services: {a: {image: x, pre_start: []}}",
+            "compose.yaml:1:26: `pre_start` is not supported: there are no init containers: make it a service, and wait for `service_completed_successfully` with `depends_on`",
+        ),
         ("", "compose.yaml:1:1: the file is empty"),
         ("a: [", "compose.yaml:2:1:"),
     ] {
@@ -258,6 +263,194 @@ fn unset_variable_is_no_volume_without_a_name() {
     assert!(long.contains("the `source` of the volume at /data is empty"), "{long}");
 }
 
+/// Returns the warnings of a file.
+fn warnings(text: &str) -> Vec<String> {
+    project(&[("compose.yaml", text)]).unwrap().warnings().iter().map(ToString::to_string).collect()
+}
+
+#[test]
+fn unknown_volume_options_cause_a_warning() {
+    let file = "services: {a: {image: x, volumes: ['/a:/a:roz', '/b:/b:ro,Z']}}";
+
+    let [unknown, label] = &warnings(file)[..] else { panic!("{:?}", warnings(file)) };
+
+    assert!(
+        unknown.starts_with("compose.yaml:1:36: the unknown volume option `roz` is ignored"),
+        "{unknown}"
+    );
+    assert!(label.contains("`Z` has no effect"), "{label}");
+}
+
+#[test]
+fn a_dependency_on_a_missing_service_is_dropped_with_a_warning() {
+    let file = "services: {a: {image: x, depends_on: {b: , c: , d: {required: false}}}, c: {image: x}}";
+
+    let [warning] = &warnings(file)[..] else { panic!("{:?}", warnings(file)) };
+
+    assert!(warning.starts_with("compose.yaml:1:39: the dependency on `b` is ignored"), "{warning}");
+    let labels = &stack(&[("compose.yaml", file)]).unwrap().services[0].spec.labels;
+    assert_eq!(labels[engine_json::DEPENDS_ON_LABEL], "s_c:service_started");
+}
+
+#[test]
+fn the_last_of_mounts_with_one_target_counts() {
+    let file = "services: {a: {image: x, volumes: ['/a:/a', '/a:/a', '/b:/b', '/c:/b/']}}";
+
+    let mut stack = stack(&[("compose.yaml", file)]).unwrap();
+
+    let mounts = stack.services.remove(0).spec.task_template.container_spec.unwrap().mounts;
+    assert_eq!(mounts.iter().map(|mount| mount.source.as_str()).collect::<Vec<_>>(), ["/a", "/c"]);
+    assert_eq!(
+        warnings(file),
+        [
+            "compose.yaml:1:54: this item of `volumes` is ignored: the one at compose.yaml:1:63 has the same `target`"
+        ]
+    );
+}
+
+#[test]
+fn subnets_limits_and_secrets_are_overridden_by_their_identity() {
+    check(
+        &[
+            (
+                "compose.yaml",
+                "services: {a: {ulimits: {nofile: 2000, nproc: 1}, secrets: [old]}}
+networks: {n: {ipam: {config: [{subnet: 10.7.0.0/24, ip_range: 10.7.0.0/25}]}}}",
+            ),
+            (
+                "compose.override.yaml",
+                "services: {a: {ulimits: {nofile: {soft: 1000}}, secrets: [{source: new, target: /run/secrets/old}]}}
+networks: {n: {ipam: {config: [{subnet: 10.7.0.0/24, gateway: 10.7.0.1}]}}}",
+            ),
+        ],
+        r#"
+networks:
+  "n":
+    ipam:
+      config:
+        - gateway: "10.7.0.1"
+          ip_range: 10.7.0.0/25
+          subnet: 10.7.0.0/24
+services:
+  a:
+    secrets:
+      - source: new
+        target: /run/secrets/old
+    ulimits:
+      nofile: 1000
+      nproc: 1
+"#,
+    );
+}
+
+#[test]
+fn a_file_overrides_those_that_it_includes() {
+    check(
+        &[
+            ("compose.yaml", "include: [a.yaml, b.yaml]\nservices: {web: {user: own}}"),
+            ("a.yaml", "name: a\nservices: {web: {image: a, user: a}}"),
+            ("b.yaml", "services: {web: {image: b, hostname: b}}"),
+        ],
+        "services:\n  web:\n    hostname: b\n    image: a\n    user: own",
+    );
+}
+
+#[test]
+fn files_may_refer_to_others_in_their_git_work_tree() {
+    let load_with = |git: &str, home: &str| {
+        let files = [
+            ("app/compose.yaml", "services: {a: {image: x, env_file: ../.env}}"),
+            (".env", "A=1"),
+            (git, ""),
+        ];
+        let mut host = InMemoryHost::with(&files);
+        host.variables.insert("HOME".into(), home.into());
+        load(&request(&["app/compose.yaml"]), &host).map(drop).map_err(|problems| problems.to_string())
+    };
+
+    assert_eq!(load_with(".git", "/home"), Ok(()));
+    for (git, home) in [("none", "/home"), (".git", "/p"), ("app/.git", "/home")] {
+        assert!(load_with(git, home).unwrap_err().ends_with("use --project-root /p"), "{git} {home}");
+    }
+}
+
+#[test]
+fn only_extension_fields_are_exempt_from_interpolation() {
+    check(
+        &[("compose.yaml", "x-a: ${NO:?}\nservices: {x-ray: {x-b: '${NO:?}', labels: {x-level: $LEVEL}}}")],
+        "services:\n  x-ray:\n    labels:\n      x-level: info",
+    );
+}
+
+#[test]
+fn output_has_the_types_of_the_specification() {
+    let file = "version: '2'
+name: shop-$LEVEL
+services:
+  db: {hostname: $COMPOSE_PROJECT_NAME, depends_on: {web: {condition: service_healthy}, x: }, dns: }
+  web:
+    depends_on: [x]
+    devices: [/dev/a, a.com/b=c]
+    extra_hosts: ['h:10.0.0.1', 'h=[::1]']
+    oom_score_adj: '-5'
+    ports: [{target: 80-81, published: '90-91'}]
+    secrets: [{source: k, mode: '440', uid: 5}]
+    tty: yes
+    volumes: [{target: /a}, {type: tmpfs, target: /t, tmpfs: {size: 1k}}]
+  x: {cap_add: [A, A], command: [a, a, 1]}";
+
+    check(
+        &[("compose.yaml", file)],
+        r#"
+name: shop-info
+services:
+  db:
+    depends_on:
+      web:
+        condition: service_healthy
+      x:
+        condition: service_started
+    hostname: shop-info
+  web:
+    depends_on:
+      - x
+    devices:
+      - /dev/a:/dev/a:rwm
+      - a.com/b=c
+    extra_hosts:
+      - h:10.0.0.1
+      - h:::1
+    oom_score_adj: -5
+    ports:
+      - mode: ingress
+        published: 90
+        target: 80
+      - mode: ingress
+        published: 91
+        target: 81
+    secrets:
+      - mode: 0440
+        source: k
+        uid: "5"
+    tty: true
+    volumes:
+      - target: /a
+        type: volume
+      - target: /t
+        tmpfs:
+          size: 1024
+        type: tmpfs
+  x:
+    cap_add:
+      - A
+    command:
+      - a
+      - a
+      - "1"
+"#,
+    );
+}
+
 #[test]
 fn profiles_say_what_is_left_out() {
     let files = [("compose.yaml", "services: {a: {image: x}, b: {image: x, profiles: [debug]}}")];
@@ -320,7 +513,11 @@ fn what_is_written_reads_as_the_same() {
     let reparsed = project(&[("compose.yaml", &first.to_yaml())]).unwrap();
 
     assert_eq!(reparsed.to_yaml(), first.to_yaml());
-    assert_eq!(reparsed.node, first.node);
+    let objects = |text: &str| Stack {
+        definitions: Default::default(),
+        ..stack(&[("compose.yaml", text), ("key.txt", "k")]).unwrap()
+    };
+    assert_eq!(objects(&first.to_yaml()), objects(RICH));
 }
 
 /// Returns a project with some of the supported keys and their examples.
@@ -349,7 +546,9 @@ proptest! {
 
         let reparsed = project(&[("compose.yaml", &first.to_yaml())]).map_err(|problems| TestCaseError::fail(problems.to_string()))?;
 
-        prop_assert_eq!(&reparsed.node, &first.node, "{}", first.to_yaml());
+        prop_assert_eq!(reparsed.to_yaml(), first.to_yaml());
+        let label = |project: &crate::Project| project.node.get("services")?.get("web")?.get("labels").cloned();
+        prop_assert_eq!(label(&reparsed), label(&first));
     }
 
     #[test]

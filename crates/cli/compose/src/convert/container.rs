@@ -7,7 +7,7 @@ use engine_json::{
 use flags::text::capability;
 use image_reference::familiar;
 
-use super::{Namespace, mount};
+use super::{Namespace, device, mount};
 use crate::location::Problem;
 use crate::yaml::Node;
 
@@ -59,15 +59,7 @@ pub(super) fn log_driver(node: &Node) -> Option<Driver> {
 
 fn labels(node: &Node, namespace: &Namespace<'_>) -> Result<Labels, Problem> {
     let mut labels = namespace.labeled(node.labels_of("labels"));
-    let device = |item: &Node| {
-        let [source, target, access] = ["source", "target", "permissions"].map(|key| item.text_of(key));
-        if source.is_empty() {
-            return Err(item.problem("a device needs its `source`"));
-        }
-        let target = if target.is_empty() { source.clone() } else { target };
-        Ok(format!("{source}:{target}:{}", if access.is_empty() { "rwm" } else { &access }))
-    };
-    let devices: Vec<String> = node.items_of("devices").iter().map(device).collect::<Result<_, _>>()?;
+    let devices = device::devices(node)?;
     if !devices.is_empty() {
         labels.insert(DEVICES_LABEL.into(), devices.join(","));
     }
@@ -130,13 +122,17 @@ fn healthcheck(node: &Node) -> Result<Healthcheck, Problem> {
 fn ulimits(node: &Node) -> Result<Vec<Ulimit>, Problem> {
     let limits = node.get("ulimits").and_then(Node::fields);
     let parse_ulimit = |(name, limit): (&String, &Node)| {
-        let [soft, hard] = ["soft", "hard"].map(|key| limit.read(key, Node::number));
-        match (soft?, hard?) {
-            (Some(soft), Some(hard)) => Ok(Ulimit { name: name.clone(), soft, hard }),
-            _ => Err(limit.problem(format!("the limit {name} needs both `soft` and `hard`"))),
-        }
+        limits_of(limit).map(|(soft, hard)| Ulimit { name: name.clone(), soft, hard })
     };
     limits.into_iter().flatten().map(|(name, entry)| parse_ulimit((name, &entry.node))).collect()
+}
+
+/// Returns the soft and the hard value of a limit; one alone stands for both.
+pub(crate) fn limits_of(limit: &Node) -> Result<(i64, i64), Problem> {
+    let (soft, hard) = (limit.read("soft", Node::number)?, limit.read("hard", Node::number)?);
+    soft.or(hard)
+        .zip(hard.or(soft))
+        .ok_or_else(|| limit.problem("a limit needs a number, or `soft` and `hard`"))
 }
 
 fn privileges(node: &Node) -> Result<Privileges, Problem> {

@@ -12,15 +12,7 @@ use crate::yaml::{Map, Node};
 pub(super) fn label(node: &Node, namespace: &Namespace<'_>) -> Result<Option<String>, Problem> {
     let mut label = Vec::new();
     for (name, entry) in dependencies(node) {
-        let condition = condition(&entry.node)?;
-        if namespace.find("services", name).is_some() {
-            label.push(format!("{}:{condition}", namespace.scoped(name)));
-        } else if entry.node.read("required", Node::boolean)?.unwrap_or(true) {
-            return Err(entry.at.problem(format!(
-                "there is no service `{name}` to depend on: add it, ask for its profile with --profile, or say \
-                 `required: false`"
-            )));
-        }
+        label.push(format!("{}:{}", namespace.scoped(name), condition(&entry.node)?));
     }
     Ok((!label.is_empty()).then(|| label.join(",")))
 }
@@ -136,11 +128,6 @@ mod tests {
     #[test]
     fn what_would_never_start_is_refused_where_it_stands() {
         for (services, expected) in [
-            (
-                "  a: {image: x, depends_on: [b]}",
-                "compose.yaml:2:30: there is no service `b` to depend on: add it, ask for its profile with --profile, \
-                 or say `required: false`",
-            ),
             (
                 "  a: {image: x, depends_on: [a]}",
                 "compose.yaml:2:30: `a` → `a` form a dependency cycle, so that none could start",

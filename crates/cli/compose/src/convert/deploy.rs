@@ -5,6 +5,7 @@ use engine_json::{
     Replicated, ReplicatedJob, Reservations, Resources, RestartPolicy, SpreadOver, UpdateConfig,
 };
 
+use super::device;
 use crate::location::Problem;
 use crate::yaml::Node;
 
@@ -58,15 +59,7 @@ pub(super) fn resources(node: &Node, deploy: &Node) -> Result<Resources, Problem
         generic_resources
             .push(generic(discrete.text_of("kind"), discrete.read("value", Node::number)?.unwrap_or(1)));
     }
-    for item in reservation_node.items_of("devices") {
-        let Some(kind) = item.words_of("capabilities").into_iter().next() else {
-            return Err(item.problem("a device needs its `capabilities`, such as [gpu]"));
-        };
-        generic_resources.push(generic(kind, devices(item)?));
-    }
-    for item in node.items_of("gpus") {
-        generic_resources.push(generic("gpu".into(), devices(item)?));
-    }
+    generic_resources.extend(device::reservations(node)?);
     let reservations = Reservations {
         nano_cpus: reservation_node.read("cpus", Node::nano_cpus)?.unwrap_or(0),
         memory_bytes: read_limit("reservations", "memory", "mem_reservation", Node::byte_size)?,
@@ -82,16 +75,6 @@ fn generic(kind: String, value: i64) -> GenericResource {
     GenericResource {
         discrete_resource_spec: Some(DiscreteResource { kind, value }),
         named_resource_spec: None,
-    }
-}
-
-/// Returns the number of requested devices.
-fn devices(item: &Node) -> Result<i64, Problem> {
-    match item.get("count") {
-        Some(count) if count.as_text() == Some("all") => Err(count
-            .problem("nodes may have any number of these: say how many a task needs, such as `count: 1`")),
-        Some(count) => count.number(),
-        None => Ok(1),
     }
 }
 
@@ -128,7 +111,7 @@ pub(super) fn placement(node: &Node, deploy: &Node) -> Result<Placement, Problem
     })
 }
 
-/// Parses a placement constraint. One without an operator is rejected here, before half of the stack has been created.
+/// Parses a placement constraint.
 fn constraint(item: &Node) -> Result<String, Problem> {
     let text = item.as_text().unwrap_or_default();
     if text.contains("==") || text.contains("!=") {
@@ -140,9 +123,14 @@ fn constraint(item: &Node) -> Result<String, Problem> {
 /// Returns the restart policy: that of `deploy` or, if it has none, that of `restart`.
 pub(super) fn restart(node: &Node, deploy: &Node) -> Result<Option<RestartPolicy>, Problem> {
     if let Some(policy_node) = deploy.get("restart_policy") {
-        let conditions = ["any", "on-failure", "none"];
+        let condition = |node: &Node| match node.as_text() {
+            // Compose accepts the words of `restart` here too.
+            Some("always" | "unless-stopped") => Ok("any".to_owned()),
+            Some("no") => Ok("none".to_owned()),
+            _ => node.choice(&["any", "on-failure", "none"]),
+        };
         return Ok(Some(RestartPolicy {
-            condition: policy_node.read("condition", |node| node.choice(&conditions))?.unwrap_or_default(),
+            condition: policy_node.read("condition", condition)?.unwrap_or_default(),
             delay: policy_node.read("delay", Node::duration)?,
             max_attempts: policy_node.read("max_attempts", Node::number)?,
             window: policy_node.read("window", Node::duration)?,
@@ -168,8 +156,9 @@ pub(super) fn restart(node: &Node, deploy: &Node) -> Result<Option<RestartPolicy
     }))
 }
 
-pub(super) fn rollout(config_node: Option<&Node>, actions: &[&str]) -> Result<Option<UpdateConfig>, Problem> {
+pub(super) fn rollout(config_node: Option<&Node>) -> Result<Option<UpdateConfig>, Problem> {
     let Some(config_node) = config_node else { return Ok(None) };
+    let actions = ["pause", "continue", "rollback"];
     let orders = ["stop-first", "start-first"];
     let ratio = |node: &Node| match node.number::<f32>()? {
         ratio if (0.0..=1.0).contains(&ratio) => Ok(ratio),
@@ -178,9 +167,37 @@ pub(super) fn rollout(config_node: Option<&Node>, actions: &[&str]) -> Result<Op
     Ok(Some(UpdateConfig {
         parallelism: config_node.read("parallelism", Node::number)?.unwrap_or(1),
         delay: config_node.read("delay", Node::duration)?.unwrap_or(0),
-        failure_action: config_node.read("failure_action", |node| node.choice(actions))?.unwrap_or_default(),
+        failure_action: config_node.read("failure_action", |node| node.choice(&actions))?.unwrap_or_default(),
         monitor: config_node.read("monitor", Node::duration)?.unwrap_or(0),
         max_failure_ratio: config_node.read("max_failure_ratio", ratio)?.unwrap_or(0.0),
         order: config_node.read("order", |node| node.choice(&orders))?.unwrap_or_default(),
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use engine_json::ServiceSpec;
+
+    use crate::fixture::stack;
+
+    fn convert(deploy: &str) -> ServiceSpec {
+        let file = format!("services: {{a: {{image: x, deploy: {deploy}}}}}");
+        stack(&[("compose.yaml", &file)]).unwrap().services.remove(0).spec
+    }
+
+    #[test]
+    fn a_rollback_may_have_the_failure_action_rollback() {
+        let spec = convert("{rollback_config: {failure_action: rollback}}");
+
+        assert_eq!(spec.rollback_config.unwrap().failure_action, "rollback");
+    }
+
+    #[test]
+    fn conditions_may_be_those_of_restart() {
+        for (written, expected) in [("always", "any"), ("unless-stopped", "any"), ("no", "none")] {
+            let spec = convert(&format!("{{restart_policy: {{condition: {written}}}}}"));
+
+            assert_eq!(spec.task_template.restart_policy.unwrap().condition, expected);
+        }
+    }
 }

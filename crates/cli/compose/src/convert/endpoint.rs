@@ -29,7 +29,7 @@ pub(super) fn endpoint(node: &Node, deploy: &Node) -> Result<(EndpointSpec, Labe
 }
 
 /// Returns the ports of one entry, which may have ranges.
-fn ports_of(item: &Node) -> Result<Vec<PortConfig>, Problem> {
+pub(crate) fn ports_of(item: &Node) -> Result<Vec<PortConfig>, Problem> {
     let Some(targets) = item.read("target", number_or_range)? else {
         return Err(item.problem("a port needs its `target`, the port inside"));
     };
@@ -41,7 +41,8 @@ fn ports_of(item: &Node) -> Result<Vec<PortConfig>, Problem> {
             .unwrap_or_else(|| "ingress".into()),
         ..PortConfig::default()
     };
-    expand_port_ranges(&config, targets, item.read("published", number_or_range)?).ok_or_else(|| {
+    let published = item.get("published").filter(|_| !short_syntax::is_any_port(&item.text_of("published")));
+    expand_port_ranges(&config, targets, published.map(number_or_range).transpose()?).ok_or_else(|| {
         item.problem(
             "the ranges of `published` and `target` must have the same length, unless `target` is one port",
         )
@@ -75,6 +76,8 @@ mod tests {
         for (port, expected) in [
             ("{target: 8500-8501, published: 9500-9501, mode: host}", "9500:8500/host 9501:8501/host"),
             ("{target: 80, published: '8000-8001'}", "8000:80/ingress 8001:80/ingress"),
+            ("{target: 80, published: 0}, {target: 81, published: ''}", "0:80/ingress 0:81/ingress"),
+            ("'8000:80', '8000:80/tcp', {target: 80, published: 8000}", "8000:80/ingress"),
             ("'8000-8001:80'", "8000:80/ingress 8001:80/ingress"),
             (
                 "{target: 80-81, app_protocol: http}",

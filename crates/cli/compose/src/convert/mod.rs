@@ -3,21 +3,29 @@
 mod container;
 mod dependency;
 mod deploy;
+mod device;
 mod endpoint;
+mod link;
 mod mount;
 mod network;
 mod secret;
+mod validation;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine_json::{DEPENDS_ON_LABEL, Labels, ServiceSpec, TaskSpec};
+use engine_json::{DEPENDS_ON_LABEL, Labels, SecretKind, ServiceSpec, TaskSpec};
 use image_reference::Reference;
 
+use self::validation::Validator;
 use crate::load::HostEnvironment;
 use crate::location::{Diagnostics, Location, Problem, Problems};
 use crate::project::Project;
-use crate::stack::{FileReference, IMAGE_LABEL, NAMESPACE_LABEL, Service, Stack};
-use crate::yaml::Node;
+use crate::stack::{FileReference, IMAGE_LABEL, NAMESPACE_LABEL, Network, ObjectKind, Service, Stack};
+use crate::yaml::{Map, Node};
+
+pub(crate) use container::limits_of;
+pub(crate) use device::device_text;
+pub(crate) use endpoint::ports_of;
 
 /// The maximum length of a stack name, which leaves room for the names of services.
 const NAME_CHARACTERS_MAX: usize = 50;
@@ -41,38 +49,72 @@ pub(crate) fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -
         project: &project.node,
         awaited_completions: dependency::awaited_completions(service_nodes),
     };
-    let mut services = Vec::new();
-    let mut published = BTreeMap::new();
-    for (key, entry) in service_nodes {
-        diagnostics.record_error(check_key(key, &entry.at));
-        let Some(service) = diagnostics.record_error(service(key, &entry.node, &namespace)) else { continue };
-        diagnostics.record_error(check_ports(key, &service, &entry.node, &mut published));
-        services.push(service);
-    }
-    diagnostics.record_error(dependency::check_order(service_nodes));
-    diagnostics.finish()?;
+    let validator = Validator::default();
+    let services = services(service_nodes, &namespace, &validator, &mut diagnostics);
     let used_names = |references: fn(&Service) -> &Vec<FileReference>| -> BTreeSet<&str> {
         services.iter().flat_map(references).map(|reference| reference.name.as_str()).collect()
     };
-    let secrets = secret::all(
-        "secrets",
-        &used_names(|service| &service.secrets),
-        &namespace,
-        project,
-        host,
-        &mut diagnostics,
-    );
-    let configs = secret::all(
-        "configs",
-        &used_names(|service| &service.configs),
-        &namespace,
-        project,
-        host,
-        &mut diagnostics,
-    );
-    let networks = diagnostics.record_error(network::all(&services, &namespace)).unwrap_or_default();
+    let [secrets, configs] = [
+        (SecretKind::Secret, used_names(|service| &service.secrets)),
+        (SecretKind::Config, used_names(|service| &service.configs)),
+    ]
+    .map(|(kind, names)| secret::all(kind, &names, &namespace, project, host, &mut diagnostics));
+    let networks = network::all(&services, &namespace, &validator, &mut diagnostics);
     diagnostics.finish()?;
-    Ok(Stack { name: name.to_owned(), networks, secrets, configs, services })
+    let definitions = definitions(&namespace, &networks);
+    Ok(Stack {
+        name: name.to_owned(),
+        networks,
+        secrets,
+        configs,
+        services,
+        definitions,
+        warnings: diagnostics.warnings,
+    })
+}
+
+/// Converts and validates all services.
+fn services(
+    service_nodes: &Map,
+    namespace: &Namespace<'_>,
+    validator: &Validator,
+    diagnostics: &mut Diagnostics,
+) -> Vec<Service> {
+    let link_aliases = link::aliases(service_nodes, namespace, diagnostics);
+    let mut services = Vec::new();
+    let mut published = BTreeMap::new();
+    for (key, entry) in service_nodes {
+        let is_valid_key = diagnostics.record_error(check_key(key, &entry.at)).is_some();
+        let convert = |node: &Node| service(key, node, namespace);
+        let Some(mut service) = diagnostics.record_error(convert(&entry.node)) else { continue };
+        device::warn_of_unused_drivers(&entry.node, diagnostics);
+        let has_free_ports =
+            diagnostics.record_error(check_ports(key, &service, &entry.node, &mut published)).is_some();
+        // These errors would be reported again, in the words of a manager.
+        let depends_on_itself =
+            entry.node.get("depends_on").and_then(Node::fields).is_some_and(|map| map.contains_key(key));
+        if is_valid_key && has_free_ports && !depends_on_itself {
+            diagnostics.record_error(validator.check(entry, |node| Ok(validation::service(&convert(node)?))));
+        }
+        link_aliases.add_to(key, &mut service);
+        services.push(service);
+    }
+    diagnostics.record_error(dependency::check_order(service_nodes));
+    services
+}
+
+/// Returns the locations of all objects. The implicit default network is located at the start of the file.
+fn definitions(namespace: &Namespace<'_>, networks: &[Network]) -> BTreeMap<(ObjectKind, String), Location> {
+    let at_start =
+        |network: &Network| ((ObjectKind::Network, network.name.clone()), namespace.project.at.clone());
+    let mut definitions: BTreeMap<_, _> = networks.iter().map(at_start).collect();
+    for kind in [ObjectKind::Service, ObjectKind::Network, ObjectKind::Secret, ObjectKind::Config] {
+        let plural = format!("{}s", kind.as_str());
+        for (key, entry) in namespace.project.get(&plural).and_then(Node::fields).into_iter().flatten() {
+            definitions.insert((kind, namespace.name_of(&plural, key)), entry.at.clone());
+        }
+    }
+    definitions
 }
 
 fn check_name(name: &str, at: &Location) -> Result<(), Problem> {
@@ -87,7 +129,7 @@ fn check_name(name: &str, at: &Location) -> Result<(), Problem> {
     )))
 }
 
-/// Rejects a service name that managers would reject after half of the stack has been created.
+/// Rejects a key that cannot be part of the name of a service.
 fn check_key(key: &str, at: &Location) -> Result<(), Problem> {
     let is_valid = key.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'))
         && key.ends_with(|c: char| c.is_ascii_alphanumeric());
@@ -159,7 +201,7 @@ fn is_external(object: &Node) -> bool {
     object.get("external").is_some()
 }
 
-/// Returns the image of a service. Rejects a name that managers would reject after half of the stack has been created.
+/// Returns the image of a service.
 fn image<'n>(key: &str, node: &'n Node) -> Result<&'n str, Problem> {
     let image = node.get("image").and_then(|image| Some((image, image.as_text()?)));
     let Some((image, name)) = image.filter(|(_, name)| !name.is_empty()) else {
@@ -201,8 +243,8 @@ fn service(key: &str, node: &Node, namespace: &Namespace<'_>) -> Result<Service,
             log_driver: container::log_driver(node),
             ..TaskSpec::default()
         },
-        update_config: deploy::rollout(rollouts.get("update_config"), &["pause", "continue", "rollback"])?,
-        rollback_config: deploy::rollout(rollouts.get("rollback_config"), &["pause", "continue"])?,
+        update_config: deploy::rollout(rollouts.get("update_config"))?,
+        rollback_config: deploy::rollout(rollouts.get("rollback_config"))?,
         endpoint_spec: Some(endpoint),
         ..ServiceSpec::default()
     };

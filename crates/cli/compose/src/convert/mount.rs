@@ -68,6 +68,11 @@ fn mount(item: &Node, namespace: &Namespace<'_>) -> Result<Mount, Problem> {
             mount.image_options =
                 item.get("image").map(|node| ImageOptions { subpath: node.text_of("subpath") });
         }
+        "cluster" | "npipe" => {
+            return Err(item.problem(format!(
+                "a mount of type {kind} is not supported: there are no CSI plugins and no Windows nodes"
+            )));
+        }
         other => {
             return Err(
                 item.problem(format!("unknown type {other:?}: there are volume, bind, tmpfs and image"))

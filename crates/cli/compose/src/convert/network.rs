@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use engine_json::{NetworkAttachmentConfig, NetworkCreate, NetworkIpam, NetworkIpamConfig};
 
+use super::validation::{self, Validator};
 use super::{Namespace, is_external};
-use crate::location::Problem;
+use crate::location::{Diagnostics, Problem};
 use crate::stack::{Network, Service};
-use crate::yaml::Node;
+use crate::yaml::{Entry, Node};
 
 /// The network of services that do not list any.
 const DEFAULT: &str = "default";
@@ -67,26 +68,34 @@ pub(super) fn attachments(
 }
 
 /// Returns the networks that services are attached to.
-pub(super) fn all(services: &[Service], namespace: &Namespace<'_>) -> Result<Vec<Network>, Problem> {
+pub(super) fn all(
+    services: &[Service],
+    namespace: &Namespace<'_>,
+    validator: &Validator,
+    diagnostics: &mut Diagnostics,
+) -> Vec<Network> {
     let attachments = services.iter().flat_map(|service| &service.spec.task_template.networks);
-    let used_names: BTreeSet<&str> = attachments.map(|attachment| attachment.target.as_str()).collect();
-    let definitions = namespace.project.get("networks").and_then(Node::fields);
+    let mut used_names: BTreeSet<&str> = attachments.map(|attachment| attachment.target.as_str()).collect();
+    let at = &namespace.project.at;
+    let default = Entry { at: at.clone(), node: Node::map([], at) };
+    let definitions = namespace.project.get("networks").and_then(Node::fields).into_iter().flatten();
     let mut networks = Vec::new();
-    for (key, entry) in definitions.into_iter().flatten() {
+    for (key, entry) in definitions.map(|(key, entry)| (key.as_str(), entry)).chain([(DEFAULT, &default)]) {
         let name = namespace.name_of("networks", key);
-        if !used_names.contains(name.as_str()) {
+        // Several keys may name one network, which is created once.
+        if !used_names.remove(name.as_str()) {
             continue;
         }
-        let create =
-            if is_external(&entry.node) { None } else { Some(create(&name, &entry.node, namespace)?) };
+        if is_external(&entry.node) {
+            networks.push(Network { name, create: None });
+            continue;
+        }
+        let convert = |node: &Node| create(&name, node, namespace);
+        let checked = validator.check(entry, |node| Ok(validation::network(convert(node)?)));
+        let create = diagnostics.record_error(checked.and_then(|()| convert(&entry.node)));
         networks.push(Network { name, create });
     }
-    let default = namespace.name_of("networks", DEFAULT);
-    if used_names.contains(default.as_str()) && namespace.find("networks", DEFAULT).is_none() {
-        let create = create(&default, &Node::map([], &namespace.project.at), namespace)?;
-        networks.push(Network { name: default, create: Some(create) });
-    }
-    Ok(networks)
+    networks
 }
 
 fn create(name: &str, node: &Node, namespace: &Namespace<'_>) -> Result<NetworkCreate, Problem> {

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::{Namespace, is_external};
+use engine_json::SecretKind;
+
+use super::{Namespace, is_external, validation};
 use crate::load::{HostEnvironment, read};
 use crate::location::{Diagnostics, Problem};
 use crate::project::Project;
@@ -46,13 +48,14 @@ pub(super) fn file_references(
 
 /// Returns the secrets or configs that any service uses.
 pub(super) fn all(
-    kind: &str,
+    secret_kind: SecretKind,
     used_names: &BTreeSet<&str>,
     namespace: &Namespace<'_>,
     project: &Project,
     host: &dyn HostEnvironment,
     diagnostics: &mut Diagnostics,
 ) -> Vec<Secret> {
+    let kind = &format!("{secret_kind}s");
     let definitions = namespace.project.get(kind).and_then(Node::fields);
     let mut secrets = Vec::new();
     for (key, entry) in definitions.into_iter().flatten() {
@@ -72,6 +75,8 @@ pub(super) fn all(
             labels: namespace.labeled(entry.node.labels_of("labels")),
             template_driver: entry.node.text_of("template_driver"),
         };
+        let verdict = validation::secret(secret_kind, &name, &content);
+        diagnostics.record_error(verdict.map_err(|invalid| entry.at.problem(invalid.0)));
         secrets.push(Secret { name, content: Some(content) });
     }
     secrets

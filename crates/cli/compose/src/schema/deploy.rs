@@ -12,7 +12,7 @@ const DEPLOY_KEYS: &[Key] = &[
     ),
     supported(
         "replicas",
-        ValueSyntax::Scalar,
+        ValueSyntax::Number,
         "3",
         "the number of tasks; by default, that of the last `service scale`",
     ),
@@ -39,7 +39,7 @@ const PLACEMENT_KEYS: &[Key] = &[
         "conditions that a node must satisfy",
     ),
     supported("preferences", ValueSyntax::MappingList(&PREFERENCE), "", "how tasks are spread"),
-    supported("max_replicas_per_node", ValueSyntax::Scalar, "1", "the maximum number of tasks per node"),
+    supported("max_replicas_per_node", ValueSyntax::Number, "1", "the maximum number of tasks per node"),
 ];
 
 static PREFERENCE: Table = table(PREFERENCE_KEYS);
@@ -60,7 +60,7 @@ static LIMITS: Table = table(LIMITS_KEYS);
 const LIMITS_KEYS: &[Key] = &[
     supported("cpus", ValueSyntax::Scalar, "\"0.5\"", "CPUs"),
     supported("memory", ValueSyntax::Scalar, "64M", "memory"),
-    supported("pids", ValueSyntax::Scalar, "100", "processes and threads"),
+    supported("pids", ValueSyntax::Number, "100", "processes and threads"),
 ];
 
 static RESERVATIONS: Table = table(RESERVATIONS_KEYS);
@@ -77,7 +77,7 @@ const RESERVATIONS_KEYS: &[Key] = &[
         "devices",
         ValueSyntax::MappingList(&RESERVED_DEVICE),
         "",
-        "devices, as a generic resource named after the first of their `capabilities`",
+        "[GPUs and other devices](#gpus-and-other-devices)",
     ),
 ];
 
@@ -88,10 +88,8 @@ const GENERIC_KEYS: &[Key] =
 static DISCRETE: Table = table(DISCRETE_KEYS);
 const DISCRETE_KEYS: &[Key] = &[
     supported("kind", ValueSyntax::Scalar, "ssd", "the name"),
-    supported("value", ValueSyntax::Scalar, "2", "the number"),
+    supported("value", ValueSyntax::Number, "2", "the number"),
 ];
-
-const CHOSEN_BY_NODE: &str = "a node chooses which of its devices a task gets";
 
 static RESERVED_DEVICE: Table = table(RESERVED_DEVICE_KEYS);
 const RESERVED_DEVICE_KEYS: &[Key] = &[
@@ -99,38 +97,54 @@ const RESERVED_DEVICE_KEYS: &[Key] = &[
         "capabilities",
         ValueSyntax::Scalars,
         "[tpu]",
-        "capabilities; the first is the name of the resource",
+        "the kind of device: `gpu`, or else the first one",
     ),
-    supported(
-        "count",
-        ValueSyntax::Scalar,
-        "2",
-        "the number; `all` is rejected, since nodes may have any number",
-    ),
-    ignored("device_ids", CHOSEN_BY_NODE),
-    ignored("driver", CHOSEN_BY_NODE),
-    ignored("options", CHOSEN_BY_NODE),
+    COUNT,
+    DEVICE_IDS,
+    DRIVER,
+    OPTIONS,
 ];
 
 pub(super) static GPU: Table = Table { keys: GPU_KEYS, parse_short: Some(short_syntax::gpus), identity: &[] };
 const GPU_KEYS: &[Key] = &[
     supported(
-        "count",
-        ValueSyntax::Scalar,
-        "2",
-        "the number; `all` is rejected, since nodes may have any number",
+        "capabilities",
+        ValueSyntax::Scalars,
+        "[gpu]",
+        "has no effect: the CDI specification of a GPU provides all",
     ),
-    ignored("capabilities", CHOSEN_BY_NODE),
-    ignored("device_ids", CHOSEN_BY_NODE),
-    ignored("driver", CHOSEN_BY_NODE),
-    ignored("options", CHOSEN_BY_NODE),
+    COUNT,
+    DEVICE_IDS,
+    DRIVER,
+    OPTIONS,
 ];
+
+const COUNT: Key = supported(
+    "count",
+    ValueSyntax::Number,
+    "2",
+    "a number, 1 by default, reserves the generic resource named after the kind; `all` adds all GPUs of the node",
+);
+const DEVICE_IDS: Key =
+    supported("device_ids", ValueSyntax::Scalars, "[\"0\"]", "indexes or UUIDs of GPUs, or CDI names");
+const DRIVER: Key = supported(
+    "driver",
+    ValueSyntax::Scalar,
+    "amd",
+    "the vendor for `all` and `device_ids`: `nvidia` by default, `amd`, or `cdi`",
+);
+const OPTIONS: Key = ignored("options", "CDI devices and generic resources have no options");
 
 static RESTART: Table = table(RESTART_KEYS);
 const RESTART_KEYS: &[Key] = &[
-    supported("condition", ValueSyntax::Scalar, "on-failure", "`any`, `on-failure` or `none`"),
+    supported(
+        "condition",
+        ValueSyntax::Scalar,
+        "on-failure",
+        "`any`, `on-failure` or `none`, or a value of `restart`",
+    ),
     supported("delay", ValueSyntax::Scalar, "10s", "the delay before a restart"),
-    supported("max_attempts", ValueSyntax::Scalar, "3", "the maximum number of restarts"),
+    supported("max_attempts", ValueSyntax::Number, "3", "the maximum number of restarts"),
     supported("window", ValueSyntax::Scalar, "2m", "the time window in which restarts count"),
 ];
 
@@ -138,18 +152,13 @@ static ROLLOUT: Table = table(ROLLOUT_KEYS);
 const ROLLOUT_KEYS: &[Key] = &[
     supported(
         "parallelism",
-        ValueSyntax::Scalar,
+        ValueSyntax::Number,
         "2",
         "the number of tasks updated simultaneously; 0 for all",
     ),
     supported("delay", ValueSyntax::Scalar, "10s", "the delay between two batches"),
     supported("order", ValueSyntax::Scalar, "start-first", "`stop-first` or `start-first`"),
     supported("monitor", ValueSyntax::Scalar, "20s", "how long a new task is monitored for failure"),
-    supported("max_failure_ratio", ValueSyntax::Scalar, "0.1", "the failure rate to tolerate"),
-    supported(
-        "failure_action",
-        ValueSyntax::Scalar,
-        "continue",
-        "`pause`, `continue` or, for an update, `rollback`",
-    ),
+    supported("max_failure_ratio", ValueSyntax::Number, "0.1", "the failure rate to tolerate"),
+    supported("failure_action", ValueSyntax::Scalar, "continue", "`pause`, `continue` or `rollback`"),
 ];

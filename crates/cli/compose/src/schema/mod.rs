@@ -6,7 +6,7 @@ mod service;
 
 use std::collections::BTreeMap;
 
-use crate::location::{Location, Problem};
+use crate::location::{Diagnostics, Location, Problem};
 use crate::short_syntax;
 use crate::yaml::Node;
 
@@ -33,8 +33,12 @@ pub struct Key {
 /// The syntax of a value, and how values of several files are merged.
 #[derive(Clone, Copy)]
 pub(crate) enum ValueSyntax {
-    /// A scalar. A later file replaces it.
+    /// A string. A later file replaces it, like the other scalars.
     Scalar,
+    Number,
+    Boolean,
+    /// Permission bits.
+    FileMode,
     /// A path, which is relative to the directory of its file.
     Path,
     /// A path if it looks like one, else a name.
@@ -71,18 +75,23 @@ pub(crate) struct Table {
 }
 
 /// A parser of the short syntax of a mapping.
-pub(crate) type ShortSyntax = fn(&str, &Location) -> Result<Vec<Node>, Problem>;
+pub(crate) type ShortSyntax = fn(&str, &Location, &mut Diagnostics) -> Result<Vec<Node>, Problem>;
 
 /// The top-level keys of a compose file.
 pub(crate) static FILE: Table = Table { keys: FILE_KEYS, parse_short: None, identity: &[] };
 const FILE_KEYS: &[Key] = &[
     supported("version", ValueSyntax::Scalar, "\"3.8\"", "has no effect: all versions are treated alike"),
-    supported("name", ValueSyntax::Scalar, "shop", "the name of the stack, unless the command line sets it"),
+    supported(
+        "name",
+        ValueSyntax::Scalar,
+        "shop",
+        "`${COMPOSE_PROJECT_NAME}` in `stack config`; `stack deploy` takes the name from its command line",
+    ),
     supported(
         "include",
         ValueSyntax::MappingList(&object::INCLUDE),
         "[other.yaml]",
-        "additional files, each with its own base directory and variables",
+        "additional files, each with its own base directory and variables; this file overrides them",
     ),
     supported(
         "services",
@@ -152,6 +161,9 @@ impl ValueSyntax {
         match self {
             Self::Mapping(table) | Self::NamedMappings(table) | Self::MappingList(table) => Some(table),
             Self::Scalar
+            | Self::Number
+            | Self::Boolean
+            | Self::FileMode
             | Self::Path
             | Self::PathOrName
             | Self::Paths

@@ -21,15 +21,20 @@ pub(super) static NETWORK: Table = table(NETWORK_KEYS);
 const NETWORK_KEYS: &[Key] = &[
     supported("name", ValueSyntax::Scalar, "shop-back", "the exact name, without the prefix of the stack"),
     supported("external", ValueSyntax::Mapping(&EXTERNAL_OBJECT), "true", EXTERNAL),
-    supported("driver", ValueSyntax::Scalar, "macvlan", "the driver; `overlay` by default, and for `bridge`"),
+    supported(
+        "driver",
+        ValueSyntax::Scalar,
+        "bridge",
+        "has no effect: `overlay` and `bridge` both create an overlay; others are rejected",
+    ),
     supported(
         "driver_opts",
         ValueSyntax::KeyValues,
         "{com.docker.network.driver.mtu: 1400}",
         "options of the driver",
     ),
-    supported("attachable", ValueSyntax::Scalar, "true", "allows standalone containers to join"),
-    supported("internal", ValueSyntax::Scalar, "true", "restricts external access"),
+    supported("attachable", ValueSyntax::Boolean, "true", "allows standalone containers to join"),
+    supported("internal", ValueSyntax::Boolean, "true", "restricts external access"),
     supported("labels", ValueSyntax::KeyValues, "{a: b}", "labels"),
     supported("ipam", ValueSyntax::Mapping(&IPAM), "", "address management"),
     ignored("enable_ipv4", "networks of the cluster always have IPv4"),
@@ -43,12 +48,12 @@ const EXTERNAL_OBJECT_KEYS: &[Key] =
 
 static IPAM: Table = table(IPAM_KEYS);
 const IPAM_KEYS: &[Key] = &[
-    supported("driver", ValueSyntax::Scalar, "default", "the IPAM driver"),
+    supported("driver", ValueSyntax::Scalar, "default", "`default`; others are rejected"),
     supported("config", ValueSyntax::MappingList(&POOL), "", "one subnet"),
     supported("options", ValueSyntax::KeyValues, "{a: b}", "options of the IPAM driver"),
 ];
 
-static POOL: Table = table(POOL_KEYS);
+static POOL: Table = Table { keys: POOL_KEYS, parse_short: None, identity: &["subnet"] };
 const POOL_KEYS: &[Key] = &[
     supported("subnet", ValueSyntax::Scalar, "10.9.0.0/24", "the subnet"),
     supported("ip_range", ValueSyntax::Scalar, "10.9.0.128/25", "the range from which tasks get addresses"),

@@ -96,7 +96,7 @@ const SERVICE_KEYS: &[Key] = &[
         "on-failure:3",
         "the restart policy, unless `deploy.restart_policy` is set",
     ),
-    supported("scale", ValueSyntax::Scalar, "3", "`deploy.replicas`"),
+    supported("scale", ValueSyntax::Number, "3", "`deploy.replicas`"),
     supported("hostname", ValueSyntax::Scalar, "\"web-{{.Task.Slot}}\"", "the hostname of the container"),
     ignored("domainname", "write the whole name as `hostname`"),
     supported("extra_hosts", ValueSyntax::Hosts, "[\"mail:10.1.2.3\"]", "lines of `/etc/hosts`"),
@@ -106,10 +106,10 @@ const SERVICE_KEYS: &[Key] = &[
     supported("user", ValueSyntax::Scalar, "\"1000:1000\"", "the user, and optionally the group"),
     supported("group_add", ValueSyntax::Scalars, "[audio]", "supplementary groups"),
     supported("working_dir", ValueSyntax::Scalar, "/srv", "the working directory"),
-    supported("tty", ValueSyntax::Scalar, "true", "allocates a pseudo-TTY"),
-    supported("stdin_open", ValueSyntax::Scalar, "true", "keeps standard input open"),
-    supported("init", ValueSyntax::Scalar, "true", "runs an init that forwards signals and reaps processes"),
-    supported("read_only", ValueSyntax::Scalar, "true", "mounts the root file system read-only"),
+    supported("tty", ValueSyntax::Boolean, "true", "allocates a pseudo-TTY"),
+    supported("stdin_open", ValueSyntax::Boolean, "true", "keeps standard input open"),
+    supported("init", ValueSyntax::Boolean, "true", "runs an init that forwards signals and reaps processes"),
+    supported("read_only", ValueSyntax::Boolean, "true", "mounts the root file system read-only"),
     supported("stop_signal", ValueSyntax::Scalar, "SIGINT", "the signal that stops a container"),
     supported(
         "stop_grace_period",
@@ -127,7 +127,7 @@ const SERVICE_KEYS: &[Key] = &[
         "{nofile: 1024}",
         "resource limits of processes",
     ),
-    supported("oom_score_adj", ValueSyntax::Scalar, "-100", "the OOM score adjustment"),
+    supported("oom_score_adj", ValueSyntax::Number, "-100", "the OOM score adjustment"),
     supported(
         "security_opt",
         ValueSyntax::Scalars,
@@ -144,19 +144,31 @@ const SERVICE_KEYS: &[Key] = &[
     supported("cpus", ValueSyntax::Scalar, "0.5", "`deploy.resources.limits.cpus`"),
     supported("mem_limit", ValueSyntax::Scalar, "64m", "`deploy.resources.limits.memory`"),
     supported("mem_reservation", ValueSyntax::Scalar, "32m", "`deploy.resources.reservations.memory`"),
-    supported("pids_limit", ValueSyntax::Scalar, "100", "`deploy.resources.limits.pids`"),
+    supported("pids_limit", ValueSyntax::Number, "100", "`deploy.resources.limits.pids`"),
     supported(
         "gpus",
         ValueSyntax::MappingList(&GPU),
         "2",
-        "reserves the generic resource `gpu`, which nodes declare",
+        "`all`, or a list of [requests](#gpus-and-other-devices)",
     ),
-    supported("devices", ValueSyntax::MappingList(&DEVICE), "[/dev/fuse]", "devices of the node"),
-    supported("privileged", ValueSyntax::Scalar, "true", "extended privileges"),
+    supported(
+        "devices",
+        ValueSyntax::MappingList(&DEVICE),
+        "[/dev/fuse]",
+        "devices of the node, by path or by CDI name",
+    ),
+    supported("privileged", ValueSyntax::Boolean, "true", "extended privileges"),
+    supported(
+        "links",
+        ValueSyntax::Scalars,
+        "[\"db:database\"]",
+        "`SERVICE:ALIAS` adds an alias to that service, on the networks that both share",
+    ),
     ignored("annotations", "containers have labels only"),
     ignored("attach", "it is for `docker compose up`"),
     ignored("blkio_config", LIMITS),
     ignored("cgroup", "the daemon's `default-cgroupns-mode` applies"),
+    ignored("cgroupns_mode", "the daemon's `default-cgroupns-mode` applies"),
     ignored("cgroup_parent", "the daemon's `cgroup-parent` applies"),
     ignored("container_name", "a task is called after its service and slot, since there may be several"),
     ignored("cpu_count", WINDOWS),
@@ -173,10 +185,6 @@ const SERVICE_KEYS: &[Key] = &[
     ignored("external_links", "join the network of the other service: its name is known there"),
     ignored("ipc", "each container has an IPC namespace of its own"),
     ignored("isolation", WINDOWS),
-    ignored(
-        "links",
-        "services of one network find each other by name; a further name is one of the other's `aliases`",
-    ),
     ignored("mac_address", "containers get addresses that are free"),
     ignored("mem_swappiness", LIMITS),
     ignored("memswap_limit", LIMITS),
@@ -193,6 +201,10 @@ const SERVICE_KEYS: &[Key] = &[
     ignored("uts", "each container has a host name of its own"),
     unsupported("models", "language models are not run here"),
     unsupported("post_start", "there is no hook when a container starts: begin with a script of the image"),
+    unsupported(
+        "pre_start",
+        "there are no init containers: make it a service, and wait for `service_completed_successfully` with `depends_on`",
+    ),
     unsupported("pre_stop", "there is no hook before a container stops: handle `stop_signal` in the program"),
     unsupported("provider", "each service is made of containers"),
     unsupported("use_api_socket", "mount the daemon's socket with `volumes`"),
@@ -210,14 +222,14 @@ const DEPENDENCY_KEYS: &[Key] = &[
         "service_healthy",
         "`service_started`, `service_healthy` or `service_completed_successfully`",
     ),
-    supported("required", ValueSyntax::Scalar, "false", "if `false`, the service may be missing"),
+    supported("required", ValueSyntax::Boolean, "false", "if `false`, a missing service causes no warning"),
     ignored("restart", "a service goes on while another one that it needs is replaced"),
 ];
 
 static ENV_FILE: Table = Table { keys: ENV_FILE_KEYS, parse_short: Some(short_syntax::path), identity: &[] };
 const ENV_FILE_KEYS: &[Key] = &[
     supported("path", ValueSyntax::Path, "app.env", "the file"),
-    supported("required", ValueSyntax::Scalar, "false", "if `false`, the file may be missing"),
+    supported("required", ValueSyntax::Boolean, "false", "if `false`, the file may be missing"),
     supported("format", ValueSyntax::Scalar, "raw", "`raw` disables quotes and variables"),
 ];
 
@@ -226,7 +238,7 @@ const HEALTHCHECK_KEYS: &[Key] = &[
     supported("test", ValueSyntax::Test, "[CMD, check]", "the command"),
     supported("interval", ValueSyntax::Scalar, "10s", "the time between two checks"),
     supported("timeout", ValueSyntax::Scalar, "3s", "the maximum duration of a check"),
-    supported("retries", ValueSyntax::Scalar, "5", "consecutive failures until the container is unhealthy"),
+    supported("retries", ValueSyntax::Number, "5", "consecutive failures until the container is unhealthy"),
     supported(
         "start_period",
         ValueSyntax::Scalar,
@@ -239,23 +251,23 @@ const HEALTHCHECK_KEYS: &[Key] = &[
         "1s",
         "the time between two checks during the start period",
     ),
-    supported("disable", ValueSyntax::Scalar, "true", "disables health checks, including that of the image"),
+    supported("disable", ValueSyntax::Boolean, "true", "disables health checks, including that of the image"),
 ];
 
 static PORT: Table = Table {
     keys: PORT_KEYS,
     parse_short: Some(short_syntax::ports),
-    identity: &["target", "published", "protocol", "mode"],
+    identity: &["target", "published", "protocol"],
 };
 const PORT_KEYS: &[Key] = &[
-    supported("target", ValueSyntax::Scalar, "80", "the container port, or a range such as `8500-8510`"),
+    supported("target", ValueSyntax::Number, "80", "the container port, or a range such as `8500-8510`"),
     supported(
         "published",
-        ValueSyntax::Scalar,
+        ValueSyntax::Number,
         "\"8080\"",
         "the published port or range; by default, a free one from 30000 on",
     ),
-    supported("protocol", ValueSyntax::Scalar, "udp", "`tcp`, `udp` or `sctp`"),
+    supported("protocol", ValueSyntax::Scalar, "udp", "`tcp` or `udp`"),
     supported(
         "mode",
         ValueSyntax::Scalar,
@@ -291,7 +303,7 @@ const MOUNT_KEYS: &[Key] = &[
     supported("type", ValueSyntax::Scalar, "tmpfs", "`volume`, `bind`, `tmpfs` or `image`"),
     supported("source", ValueSyntax::PathOrName, "site", "a volume of this file, a host path, or an image"),
     supported("target", ValueSyntax::Scalar, "/data", "the path in the container"),
-    supported("read_only", ValueSyntax::Scalar, "true", "mounts it read-only"),
+    supported("read_only", ValueSyntax::Boolean, "true", "mounts it read-only"),
     supported("consistency", ValueSyntax::Scalar, "cached", "ignored on Linux"),
     supported("bind", ValueSyntax::Mapping(&BIND), "", "options of a bind mount"),
     supported("volume", ValueSyntax::Mapping(&VOLUME), "", "options of a volume"),
@@ -302,7 +314,7 @@ const MOUNT_KEYS: &[Key] = &[
 static BIND: Table = table(BIND_KEYS);
 const BIND_KEYS: &[Key] = &[
     supported("propagation", ValueSyntax::Scalar, "rslave", "the mount propagation"),
-    supported("create_host_path", ValueSyntax::Scalar, "true", "creates a missing host path"),
+    supported("create_host_path", ValueSyntax::Boolean, "true", "creates a missing host path"),
     supported(
         "recursive",
         ValueSyntax::Scalar,
@@ -314,7 +326,7 @@ const BIND_KEYS: &[Key] = &[
 
 static VOLUME: Table = table(VOLUME_KEYS);
 const VOLUME_KEYS: &[Key] = &[
-    supported("nocopy", ValueSyntax::Scalar, "true", "does not copy files of the image into a new volume"),
+    supported("nocopy", ValueSyntax::Boolean, "true", "does not copy files of the image into a new volume"),
     supported("subpath", ValueSyntax::Scalar, "a/b", "a path within it"),
     supported("labels", ValueSyntax::KeyValues, "{a: b}", "labels of a new volume"),
 ];
@@ -322,7 +334,7 @@ const VOLUME_KEYS: &[Key] = &[
 static TMPFS: Table = table(TMPFS_KEYS);
 const TMPFS_KEYS: &[Key] = &[
     supported("size", ValueSyntax::Scalar, "64m", "the size"),
-    supported("mode", ValueSyntax::Scalar, "0700", "the mode of its root directory"),
+    supported("mode", ValueSyntax::FileMode, "0700", "the mode of its root directory"),
 ];
 
 static IMAGE: Table = table(IMAGE_KEYS);
@@ -331,14 +343,14 @@ const IMAGE_KEYS: &[Key] = &[supported("subpath", ValueSyntax::Scalar, "etc", "a
 static FILE_REFERENCE: Table = Table {
     keys: FILE_REFERENCE_KEYS,
     parse_short: Some(short_syntax::file_reference),
-    identity: &["source", "target"],
+    identity: &["target"],
 };
 const FILE_REFERENCE_KEYS: &[Key] = &[
     supported("source", ValueSyntax::Scalar, "key", "the name in this file"),
     supported("target", ValueSyntax::Scalar, "app.key", "the name or path of the file"),
     supported("uid", ValueSyntax::Scalar, "\"1000\"", "the owner"),
     supported("gid", ValueSyntax::Scalar, "\"1000\"", "the group"),
-    supported("mode", ValueSyntax::Scalar, "0400", "the file mode"),
+    supported("mode", ValueSyntax::FileMode, "0400", "the file mode"),
 ];
 
 static EXTENDS: Table =
@@ -350,20 +362,30 @@ const EXTENDS_KEYS: &[Key] = &[
 
 static LOGGING: Table = table(LOGGING_KEYS);
 const LOGGING_KEYS: &[Key] = &[
-    supported("driver", ValueSyntax::Scalar, "json-file", "the logging driver"),
+    supported(
+        "driver",
+        ValueSyntax::Scalar,
+        "json-file",
+        "`json-file`, `local`, `syslog`, `journald`, `fluentd`, `gelf` or `none`",
+    ),
     supported("options", ValueSyntax::KeyValues, "{max-size: 1m}", "such as `max-size` and `max-file`"),
 ];
 
 static ULIMIT: Table = Table { keys: ULIMIT_KEYS, parse_short: Some(short_syntax::ulimit), identity: &[] };
 const ULIMIT_KEYS: &[Key] = &[
-    supported("soft", ValueSyntax::Scalar, "1024", "the soft limit"),
-    supported("hard", ValueSyntax::Scalar, "2048", "the hard limit"),
+    supported("soft", ValueSyntax::Number, "1024", "the soft limit; by default, the hard one"),
+    supported("hard", ValueSyntax::Number, "2048", "the hard limit; by default, the soft one"),
 ];
 
 static DEVICE: Table =
     Table { keys: DEVICE_KEYS, parse_short: Some(short_syntax::device), identity: &["target"] };
 const DEVICE_KEYS: &[Key] = &[
-    supported("source", ValueSyntax::Scalar, "/dev/fuse", "the path on the node"),
+    supported(
+        "source",
+        ValueSyntax::Scalar,
+        "/dev/fuse",
+        "the path on the node, or a CDI name such as `nvidia.com/gpu=0`",
+    ),
     supported("target", ValueSyntax::Scalar, "/dev/other", "the path in the container"),
     supported("permissions", ValueSyntax::Scalar, "r", "a combination of `r`, `w` and `m`"),
 ];

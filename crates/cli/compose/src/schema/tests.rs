@@ -23,6 +23,17 @@ fn required_siblings(path: &str, key: &str) -> (Fields, Fields) {
         ("services.web.extends", _) => (&[("file", "base.yaml"), ("service", "extended")], &[]),
         ("services.web.ulimits.web", _) => (&[("soft", "5"), ("hard", "6")], &[]),
         ("services.web.devices", _) => (&[("source", "/dev/a")], &[]),
+        ("services.web.deploy.resources.reservations.devices" | "services.web.gpus", "driver") => {
+            (&[("capabilities", "[gpu]"), ("count", "all")], &[])
+        }
+        ("services.web.deploy.resources.reservations.devices", "device_ids") => {
+            (&[("capabilities", "[gpu]")], &[])
+        }
+        ("services.web.deploy.resources.reservations.generic_resources.discrete_resource_spec", _) => {
+            (&[("kind", "a")], &[])
+        }
+        ("networks.web.ipam.config", "subnet") => (&[], &[]),
+        ("networks.web.ipam.config", _) => (&[("subnet", "10.9.0.0/24")], &[]),
         ("services.web.deploy.resources.reservations.devices", _) => (&[("capabilities", "[x]")], &[]),
         ("services.web", _) => (&[("image", "x")], &[]),
         ("include", "path") => (&[("path", "third.yaml")], &[]),
@@ -82,8 +93,13 @@ fn read(fragment: &str) -> (Option<String>, Result<Stack, String>, Vec<String>) 
         Ok(project) => project,
         Err(problems) => return (None, Err(problems.to_string()), Vec::new()),
     };
-    let stack = project.stack("s", &host).map_err(|problems| problems.to_string());
-    let warnings = project.warnings().iter().map(ToString::to_string).collect();
+    let mut stack = project.stack("s", &host).map_err(|problems| problems.to_string());
+    let mut warnings: Vec<String> = project.warnings().iter().map(ToString::to_string).collect();
+    if let Ok(stack) = &mut stack {
+        // Locations are no effect of a key.
+        stack.definitions.clear();
+        warnings.extend(stack.warnings.iter().map(ToString::to_string));
+    }
     (project.name().map(str::to_owned), stack, warnings)
 }
 
@@ -146,8 +162,8 @@ fn try_key(key: &Key, file: &dyn Fn(Option<&str>) -> String) -> Result<(), Strin
             if stack.is_err() && key.name != "profiles" || !warnings.is_empty() {
                 return Err(format!("{with_key}: {stack:?} {warnings:?}"));
             }
-            let (other_name, other, _) = read(&without_key);
-            let has_effect = (name, stack.ok()) != (other_name, other.ok());
+            let (other_name, other, other_warnings) = read(&without_key);
+            let has_effect = (name, stack.ok(), warnings) != (other_name, other.ok(), other_warnings);
             let matches_description = has_effect != description.starts_with("has no effect:");
             if matches_description {
                 Ok(())
