@@ -1,7 +1,7 @@
 //! The limits of users with the role `deploy`: the objects of their stacks, without access to the hosts.
 
 use control::find;
-use engine_json::{Labels, NetworkCreate, SecretSpec, ServiceSpec, container_id, decode};
+use engine_json::{DryRunRequest, Labels, NetworkCreate, SecretSpec, ServiceSpec, container_id, decode};
 use http::Method;
 use model::{
     AppArmor, ContainerSpec, MountKind, PredefinedNetwork, Seccomp, SecretKind, TaskSpec, User, cdi_devices,
@@ -33,7 +33,7 @@ struct ExecRequest {
 impl DeployScope<'_> {
     /// Returns `true` for requests whose body has to be checked.
     pub fn depends_on_body(method: &Method, path: &str) -> bool {
-        let kinds = ["/services/", "/secrets/", "/configs/", "/networks/create"];
+        let kinds = ["/services/", "/secrets/", "/configs/", "/networks/create", "/drover/forecast"];
         *method == Method::POST
             && (kinds.iter().any(|start| path.starts_with(start)) || path.ends_with("/exec"))
     }
@@ -48,20 +48,14 @@ impl DeployScope<'_> {
             .collect();
         let segments: Vec<&str> = segments.iter().map(String::as_str).collect();
         let (kind, id, rest) = match segments.as_slice() {
+            ["drover", "forecast"] => return self.check_dry_run(decode(body)?).map(|()| path.to_owned()),
             [kind, id, rest @ ..] if *id != "create" => (*kind, *id, rest),
-            ["services", "create"] => return self.check_service(body).map(|()| path.to_owned()),
+            ["services", "create"] => return self.check_service(decode(body)?).map(|()| path.to_owned()),
             ["secrets" | "configs", "create"] => {
                 self.check_labels(&decode::<SecretSpec>(body)?.labels)?;
                 return Ok(path.to_owned());
             }
-            ["networks", "create"] => {
-                let network: NetworkCreate = decode(body)?;
-                if network.driver != "overlay" {
-                    return Err(refuse("creates a network of the host: use the driver overlay"));
-                }
-                self.check_labels(&network.labels)?;
-                return Ok(path.to_owned());
-            }
+            ["networks", "create"] => return self.check_network(&decode(body)?).map(|()| path.to_owned()),
             _ => return Ok(path.to_owned()),
         };
         let is_update = rest == ["update"];
@@ -70,7 +64,7 @@ impl DeployScope<'_> {
                 let service = find::service(self.view, id)?;
                 self.check_labels(&service.spec.labels)?;
                 if is_update {
-                    self.check_service(body)?;
+                    self.check_service(decode(body)?)?;
                 }
                 service.id.to_string()
             }
@@ -126,8 +120,21 @@ impl DeployScope<'_> {
         Ok(container_id(task.id))
     }
 
-    fn check_service(&self, body: &[u8]) -> Result<(), ApiError> {
-        let spec = model::ServiceSpec::try_from(decode::<ServiceSpec>(body)?)?;
+    /// Refuses a dry run if its changes would be refused, so that no stack is deployed in part.
+    fn check_dry_run(&self, request: DryRunRequest) -> Result<(), ApiError> {
+        request.networks.iter().try_for_each(|network| self.check_network(network))?;
+        request.services.into_iter().try_for_each(|service| self.check_service(service))
+    }
+
+    fn check_network(&self, network: &NetworkCreate) -> Result<(), ApiError> {
+        if network.driver != "overlay" {
+            return Err(refuse("creates a network of the host: use the driver overlay"));
+        }
+        self.check_labels(&network.labels)
+    }
+
+    fn check_service(&self, spec: ServiceSpec) -> Result<(), ApiError> {
+        let spec = model::ServiceSpec::try_from(spec)?;
         self.check_labels(&spec.labels)?;
         check_host_access(&spec.task)?;
         for attachment in &spec.task.networks {
@@ -256,6 +263,7 @@ mod tests {
             ("/containers/other.1/exec", json!({})),
             ("/containers/unknown/exec", json!({})),
             ("/secrets/create", json!({ "Name": "a" })),
+            ("/drover/forecast", json!({ "Networks": [{ "Name": "a", "Driver": "overlay" }] })),
             ("/networks/create", json!({ "Name": "a", "Driver": "overlay" })),
         ] {
             assert!(refusal(&["shop"], path, &body).contains("outside of all"), "{path}");

@@ -30,6 +30,10 @@ async fn dry_run(
     for spec in services {
         trial.put_service(service::check_spec(spec, version)?.try_into()?)?;
     }
+    // A request without names only validates, which needs no simulation of the whole cluster.
+    if names.is_empty() {
+        return Ok(respond::ok(&Vec::<json::DryRunResult>::new()));
+    }
     let view = leader::forecast(trial.into_view(), json::Time::now().into());
     let requested = names.iter().filter_map(|name| view.service_by_name(name));
     Ok(respond::ok(&requested.map(|service| dry_run_result(&view, service)).collect::<Vec<_>>()))
