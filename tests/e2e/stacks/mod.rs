@@ -1,5 +1,6 @@
 //! All stacks of `tests/stacks` on one lab: deployed together, used, updated under load, and removed.
 
+mod lifecycle;
 mod shop;
 mod usage;
 

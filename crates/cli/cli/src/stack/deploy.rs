@@ -9,8 +9,10 @@ use engine_json::{NetworkCreated, SecretCreated, SecretKind, ServiceCreated, Ser
 use futures_util::{StreamExt as _, TryStreamExt as _};
 
 use super::prepare::{DeployOptions, DeploymentPlan, ServiceChange};
+use super::prune::{self, Waiting};
 use super::versions::unused_versions;
-use super::wait;
+use super::{port_transfer, wait};
+use crate::service::converge::until_interrupted;
 use crate::service::image::image_of;
 
 /// The number of services written concurrently, so that the cluster's log batches them.
@@ -58,23 +60,37 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
             context.engine.post(Route::new(format!("/{kind}s/create")), spec).await?;
         ids.insert((*kind, spec.name.clone()), created.id);
     }
-    let changed = write_services(context, &plan, &ids, arguments.with_registry_auth).await?;
-    remove_unused_versions(context, &plan).await;
-    if changed.is_empty() || arguments.detach.unwrap_or(!context.console.is_terminal()) {
-        return Ok(());
+    let stack = &arguments.options.stack;
+    let (first, last): (Vec<_>, Vec<_>) =
+        plan.services.iter().partition(|change| change.transferred_ports.is_empty());
+    let mut changed = write_services(context, &first, &ids, arguments.with_registry_auth).await?;
+    if !last.is_empty() {
+        port_transfer::wait(context, stack, &last).await?;
+        changed.extend(write_services(context, &last, &ids, arguments.with_registry_auth).await?);
     }
-    wait::until_converged(context, &arguments.options.stack, &changed, arguments.quiet).await
+    remove_unused_versions(context, &plan).await;
+    if arguments.detach.unwrap_or(!context.console.is_terminal()) {
+        return prune::remove(context, stack, &plan.orphans, Waiting::Never).await;
+    }
+    let status_command = format!("drover stack ps {stack}");
+    until_interrupted(context, &status_command, tokio::signal::ctrl_c(), async |context| {
+        if !changed.is_empty() {
+            wait::until_converged(context, stack, &changed, arguments.quiet).await?;
+        }
+        prune::remove(context, stack, &plan.orphans, Waiting::UntilTasksStop).await
+    })
+    .await
 }
 
 /// Creates and updates services concurrently, and returns the names of those that changed.
 async fn write_services(
     context: &mut Context,
-    plan: &DeploymentPlan,
+    changes: &[&ServiceChange],
     ids: &BTreeMap<(SecretKind, String), String>,
     has_auth: bool,
 ) -> Result<Vec<String>> {
     let engine = context.engine.clone();
-    let writes = plan.services.iter().map(|change| write_service(&engine, change, ids, has_auth));
+    let writes = changes.iter().map(|change| write_service(&engine, change, ids, has_auth));
     let mut results = futures_util::stream::iter(writes).buffered(CONCURRENT_WRITES);
     let mut changed = Vec::new();
     while let Some(WriteResult { name, line, warnings }) = results.try_next().await? {
@@ -148,7 +164,7 @@ fn with_ids(spec: &ServiceSpec, ids: &BTreeMap<(SecretKind, String), String>) ->
 /// removed now is removed by the next deployment.
 async fn remove_unused_versions(context: &Context, plan: &DeploymentPlan) {
     let mut used_specs = Vec::new();
-    for ServiceChange { current, spec, differences } in &plan.services {
+    for ServiceChange { current, spec, differences, transferred_ports: _ } in &plan.services {
         used_specs.push(spec);
         let previous = current.as_ref().and_then(|service| service.previous_spec.as_ref());
         // An updated service can still roll back to its current spec, an unchanged one to its previous spec.

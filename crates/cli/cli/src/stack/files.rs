@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, bail};
 use clap::Args;
 use client::Context;
-use compose::{HostEnvironment, LoadRequest, Project, Stack, load};
+use compose::{HostEnvironment, LoadRequest, Problem, Project, Stack, load};
 use tokio::io::AsyncReadExt as _;
 
 /// The file name that stands for standard input.
@@ -25,7 +25,8 @@ pub(super) struct ComposeFileOptions {
     /// Enable a profile
     #[arg(long, value_name = "NAME")]
     profile: Vec<String>,
-    /// The folder that must contain all files that compose files refer to; by default, that of the first compose file
+    /// The folder that must contain all files that compose files refer to; by default, the Git work tree of the first
+    /// compose file, or its folder
     #[arg(long, value_name = "FOLDER")]
     project_root: Option<PathBuf>,
 }
@@ -63,16 +64,32 @@ impl ComposeFileOptions {
             keeps_variables,
         };
         let project = load(&request, &host)?;
-        for warning in project.warnings() {
-            context.console.write_error_line(&format!("warning: {warning}"));
-        }
+        warn(context, project.warnings());
         Ok((project, host))
     }
 
     /// Loads the project as the stack `name`.
     pub(super) async fn stack(&self, context: &mut Context, name: &str) -> Result<Stack> {
         let (project, host) = self.project(context, Some(name), false).await?;
-        Ok(project.stack(name, &host)?)
+        convert(context, &project, name, &host)
+    }
+}
+
+/// Converts a project to the stack `name`, and prints the warnings of the conversion.
+pub(super) fn convert(
+    context: &mut Context,
+    project: &Project,
+    name: &str,
+    host: &LocalHost,
+) -> Result<Stack> {
+    let stack = project.stack(name, host)?;
+    warn(context, &stack.warnings);
+    Ok(stack)
+}
+
+fn warn(context: &mut Context, warnings: &[Problem]) {
+    for warning in warnings {
+        context.console.write_error_line(&format!("warning: {warning}"));
     }
 }
 

@@ -2,10 +2,13 @@
 
 mod config;
 mod deploy;
+mod dry_run;
 mod files;
 mod ls;
 mod plan;
+mod port_transfer;
 mod prepare;
+mod prune;
 mod ps;
 mod rm;
 mod services;

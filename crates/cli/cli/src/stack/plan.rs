@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use anyhow::Result;
 use clap::Args;
 use client::{Context, Route};
-use engine_json::{DryRunRequest, DryRunResult, ServiceSpec, Task};
+use engine_json::{DryRunResult, Task};
 use format::json;
 use serde_json::{Value, json};
 
 use super::prepare::{DeployOptions, DeploymentPlan, Difference, ServiceChange};
-use super::stack_filter;
+use super::{dry_run, stack_filter};
 use crate::task::NameCache;
 
 /// The maximum number of characters shown of a value.
@@ -32,40 +32,13 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     filters.add("desired-state", "running");
     let tasks: Vec<Task> = context.engine.get(Route::new("/tasks").with_filters(&filters)).await?;
     let names = NameCache::for_tasks(context, &tasks, false).await;
-    let dry_run_results: Vec<DryRunResult> =
-        context.engine.post(Route::new("/drover/forecast"), &dry_run_request(&plan)).await?;
+    let dry_run_results = dry_run::forecast(context, &plan).await?;
     let steps = steps(&plan, &tasks, &names, &dry_run_results);
     if arguments.json {
         let output = json!({"Stack": arguments.options.stack, "Index": plan.fingerprint, "Steps": steps});
         return Ok(context.console.write_line(&json::indent(&json::compact(&output)))?);
     }
     Ok(context.console.write(&text(&steps, &plan.fingerprint))?)
-}
-
-/// Returns the dry run request of a deployment.
-fn dry_run_request(plan: &DeploymentPlan) -> DryRunRequest {
-    let is_written = |change: &&ServiceChange| change.current.is_none() || !change.differences.is_empty();
-    DryRunRequest {
-        removed: plan.removed.iter().map(|service| service.id.clone()).collect(),
-        networks: plan.networks.clone(),
-        services: plan
-            .services
-            .iter()
-            .filter(is_written)
-            .map(|change| without_pending(&change.spec))
-            .collect(),
-        names: plan.services.iter().map(|change| change.spec.name.clone()).collect(),
-    }
-}
-
-/// Leaves out secrets and configs that do not exist yet: they do not influence scheduling.
-fn without_pending(spec: &ServiceSpec) -> ServiceSpec {
-    let mut spec = spec.clone();
-    if let Some(container) = &mut spec.task_template.container_spec {
-        container.secrets.retain(|secret| !secret.secret_id.is_empty());
-        container.configs.retain(|config| !config.config_id.is_empty());
-    }
-    spec
 }
 
 /// Returns the steps of a deployment in order.
@@ -82,7 +55,7 @@ fn steps(
     steps
         .extend(plan.versions.to_create.iter().map(|(kind, spec)| step("create", kind.as_str(), &spec.name)));
     for change in &plan.services {
-        let ServiceChange { current, spec, differences } = change;
+        let ServiceChange { current, spec, differences, transferred_ports: _ } = change;
         let action = match current {
             None => "create",
             Some(_) if differences.is_empty() => "keep",
@@ -107,6 +80,7 @@ fn steps(
         }
         steps.push(step);
     }
+    steps.extend(plan.orphans.iter().map(|orphan| step("remove", orphan.kind.as_str(), &orphan.name)));
     steps
 }
 

@@ -5,16 +5,18 @@ use std::collections::BTreeMap;
 use anyhow::{Result, bail};
 use clap::{Args, ValueEnum};
 use client::{Context, Route, percent_encode_path};
-use compose::{FileReference, IMAGE_LABEL, Network, Stack};
+use compose::{FileReference, IMAGE_LABEL, Network, ObjectKind, Stack};
 use engine_json::{
-    ConfigReference, FileTarget, Info, NetworkCreate, NetworkInspect, SecretKind, SecretReference, Service,
-    ServiceSpec,
+    ConfigReference, FileTarget, Info, NetworkCreate, NetworkInspect, PortConfig, SecretKind,
+    SecretReference, Service, ServiceSpec,
 };
 use serde_json::Value;
 
 use super::files::ComposeFileOptions;
+use super::prune::{self, Orphan};
 use super::state::StackState;
 use super::versions::SecretVersions;
+use super::{dry_run, port_transfer};
 use crate::service::image::{PinnedImage, image_of, query_registry};
 
 /// Flags that `stack deploy` and `stack plan` share.
@@ -24,7 +26,7 @@ pub(super) struct DeployOptions {
     pub stack: String,
     #[command(flatten)]
     files: ComposeFileOptions,
-    /// Prune services that are no longer referenced
+    /// Remove services, networks, secrets and configs that are no longer in the files
     #[arg(long)]
     prune: bool,
     /// Query the registry to resolve image digests and supported platforms
@@ -44,12 +46,15 @@ enum ResolveImage {
 
 /// The changes that a deployment makes.
 pub(super) struct DeploymentPlan {
+    pub stack: Stack,
     pub current: StackState,
     pub networks: Vec<NetworkCreate>,
     pub versions: SecretVersions,
     pub services: Vec<ServiceChange>,
     /// Services that are no longer in the compose files.
     pub removed: Vec<Service>,
+    /// Networks, secrets and configs that are no longer in the compose files.
+    pub orphans: Vec<Orphan>,
     /// A fingerprint of the stack's current state, for `--check-index`.
     pub fingerprint: String,
 }
@@ -61,6 +66,8 @@ pub(super) struct ServiceChange {
     pub spec: ServiceSpec,
     /// The differences to the current spec; empty if the service is unchanged.
     pub differences: Vec<Difference>,
+    /// The ports that another service of the stack has to release first.
+    pub transferred_ports: Vec<PortConfig>,
 }
 
 /// A changed field of a service's spec.
@@ -73,7 +80,7 @@ pub(super) struct Difference {
 }
 
 impl DeployOptions {
-    /// Computes the difference between the compose files and the cluster.
+    /// Computes the difference between the compose files and the cluster, and checks that the manager would accept it.
     pub(super) async fn plan(&self, context: &mut Context) -> Result<DeploymentPlan> {
         let stack = self.files.stack(context, &self.stack).await?;
         let info: Info = context.engine.get(Route::new("/info")).await?;
@@ -94,6 +101,7 @@ impl DeployOptions {
             let spec = complete_spec(desired, current, pinned, &versions)?;
             services.push(diff_service(current, spec)?);
         }
+        port_transfer::find(&mut services);
         let is_wanted =
             |service: &&Service| stack.services.iter().any(|desired| desired.spec.name == service.spec.name);
         let removed = current_state
@@ -103,7 +111,19 @@ impl DeployOptions {
             .cloned()
             .collect();
         let fingerprint = fingerprint(&current_state);
-        Ok(DeploymentPlan { current: current_state, networks, versions, services, removed, fingerprint })
+        let orphans = if self.prune { prune::orphans(&stack, &current_state) } else { Vec::new() };
+        let plan = DeploymentPlan {
+            stack,
+            current: current_state,
+            networks,
+            versions,
+            services,
+            removed,
+            orphans,
+            fingerprint,
+        };
+        dry_run::check(context, &plan).await?;
+        Ok(plan)
     }
 
     /// Resolves each distinct image to its digest.
@@ -140,7 +160,7 @@ fn has_same_image(one: &ServiceSpec, other: &ServiceSpec) -> bool {
 
 /// Returns the networks to create, or an error if an external network does not exist.
 async fn networks(
-    context: &Context,
+    context: &mut Context,
     stack: &Stack,
     current_state: &StackState,
 ) -> Result<Vec<NetworkCreate>> {
@@ -148,22 +168,43 @@ async fn networks(
     for network in &stack.networks {
         let Network { name, create } = network;
         match create {
-            Some(_) if current_state.networks.iter().any(|existing| existing.name == *name) => {}
-            Some(create) => to_create.push(create.clone()),
+            Some(create) => match current_state.networks.iter().find(|existing| existing.name == *name) {
+                Some(existing) if !has_settings(existing, create) => {
+                    let text = format!(
+                        "network {name} keeps its present settings, since networks cannot be changed: rename it, or \
+                         remove the stack first"
+                    );
+                    let warning = stack.message(ObjectKind::Network, name, &text);
+                    context.console.write_error_line(&format!("warning: {warning}"));
+                }
+                Some(_) => {}
+                None => to_create.push(create.clone()),
+            },
             None => {
                 let route =
                     Route::new(format!("/networks/{}", percent_encode_path(name))).with("scope", "swarm");
                 match context.engine.get::<NetworkInspect>(route).await {
-                    Err(error) if error.is_not_found() => bail!(
-                        "network {name:?} is declared as external, but could not be found. You need to create a \
-                         swarm-scoped network before the stack is deployed"
-                    ),
+                    Err(error) if error.is_not_found() => {
+                        let text = format!(
+                            "network {name:?} is declared as external, but could not be found. You need to create a \
+                             swarm-scoped network before the stack is deployed"
+                        );
+                        bail!(stack.message(ObjectKind::Network, name, &text));
+                    }
                     result => drop(result?),
                 }
             }
         }
     }
     Ok(to_create)
+}
+
+/// Returns `true` if a network has the settings that a file asks for. Managers add options and a subnet of their own.
+fn has_settings(network: &NetworkInspect, wanted: &NetworkCreate) -> bool {
+    let mut pools = wanted.ipam.iter().flat_map(|ipam| &ipam.config);
+    (network.internal, network.attachable) == (wanted.internal, wanted.attachable)
+        && wanted.options.iter().all(|(key, value)| network.options.get(key) == Some(value))
+        && pools.all(|pool| network.ipam.config.iter().any(|existing| existing.subnet == pool.subnet))
 }
 
 /// Completes a spec with data that is not in compose files: image digests, ids, and manual changes such as a scale.
@@ -223,7 +264,7 @@ fn diff_service(current: Option<&Service>, spec: ServiceSpec) -> Result<ServiceC
         let desired_json = serde_json::to_value(without_ids(&spec).normalized()?)?;
         diff_json(String::new(), &current_json, &desired_json, &mut differences);
     }
-    Ok(ServiceChange { current: current.cloned(), spec, differences })
+    Ok(ServiceChange { current: current.cloned(), spec, differences, transferred_ports: Vec::new() })
 }
 
 /// Replaces the ids of secrets and configs by a constant, since those to be created have none yet; their names

@@ -14,7 +14,8 @@ use super::state::StackState;
 /// The polling interval while tasks stop.
 const POLL: Duration = Duration::from_millis(100);
 /// The terminal states of tasks.
-const TERMINAL_STATES: [&str; 6] = ["complete", "shutdown", "failed", "rejected", "remove", "orphaned"];
+pub(super) const TERMINAL_STATES: [&str; 6] =
+    ["complete", "shutdown", "failed", "rejected", "remove", "orphaned"];
 
 /// Arguments of `stack rm`.
 #[derive(Debug, Args)]

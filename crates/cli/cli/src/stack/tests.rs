@@ -24,6 +24,7 @@ fn manager() -> Responses {
         ("GET /secrets", json!([])),
         ("GET /configs", json!([])),
         ("GET /tasks", json!([])),
+        (DRY_RUN, json!([])),
         ("POST /networks/create", json!({"Id": "n1"})),
         ("POST /secrets/create", json!({"ID": KEY})),
         ("POST /services/create", json!({"ID": "s1"})),
@@ -32,10 +33,11 @@ fn manager() -> Responses {
 
 /// Returns the requests that write, with their bodies.
 fn write_requests(outcome: &CommandOutput) -> Vec<(&str, &Value)> {
-    let writes = outcome.requests.iter().filter(|(route, _)| !route.starts_with("GET "));
+    let writes = outcome.requests.iter().filter(|(route, _)| !route.starts_with("GET ") && route != DRY_RUN);
     writes.map(|(route, body)| (route.as_str(), body)).collect()
 }
 
+const DRY_RUN: &str = "POST /drover/forecast";
 const KEY: &str = "0000000000000000000000key";
 const SHOP: &str = "services: {web: {image: nginx, secrets: [key]}}\nsecrets: {key: {file: key.txt}}";
 const DEPLOY: &str = "stack deploy --resolve-image never -c FILE shop";
@@ -123,10 +125,9 @@ async fn a_plan_says_what_changes_and_writes_nothing() {
     assert_eq!(lines[3], "         Labels.com.docker.stack.image: \"nginx\" → \"nginx:2\"");
     assert_eq!(lines[4], "         TaskTemplate.ContainerSpec.Env: + \"A=1\"");
     assert!(lines[6].starts_with("index  "), "{}", outcome.out);
-    let [_, (route, content_check)] = write_requests(&outcome)[..] else {
-        panic!("the secret is asked, and a trial made")
-    };
-    assert_eq!((route, &content_check["Services"][0]["Name"]), ("POST /drover/forecast", &json!("shop_web")));
+    assert_eq!(write_requests(&outcome).len(), 1, "only the content of the secret is compared");
+    let (route, dry_run) = outcome.requests.last().unwrap();
+    assert_eq!((route.as_str(), &dry_run["Services"][0]["Name"]), (DRY_RUN, &json!("shop_web")));
     let index = lines[6].split_whitespace().nth(1).unwrap().trim_end_matches(':');
     let line = |index: &str| format!("{DEPLOY} --check-index {index}");
     assert_eq!(run(&line(index), &file, deployed().await).await.code, 0);
@@ -143,6 +144,38 @@ async fn services_that_are_gone_from_the_files_go_when_asked() {
 
     assert_eq!(kept.out, "Creating service shop_api\n");
     assert!(pruned.out.starts_with("Removing service shop_web\n"), "{}", pruned.out);
+}
+
+#[tokio::test]
+async fn a_daemon_without_dry_runs_gets_the_stack_all_the_same() {
+    let mut fake_responses = manager();
+    fake_responses.remove(DRY_RUN);
+
+    let outcome = run(DEPLOY, SHOP, fake_responses).await;
+
+    assert!(outcome.out.ends_with("Creating service shop_web\n"), "{}", outcome.err);
+}
+
+#[tokio::test]
+async fn a_changed_network_causes_a_warning() {
+    let file = format!("{SHOP}\nnetworks: {{default: {{internal: true}}}}");
+
+    let outcome = run(DEPLOY, &file, deployed().await).await;
+
+    assert!(
+        outcome.err.contains(":3:12: network shop_default keeps its present settings"),
+        "{}",
+        outcome.err
+    );
+}
+
+#[tokio::test]
+async fn config_fails_where_deploy_would() {
+    let outcome =
+        run("stack config -c FILE", "services: {web: {image: x, networks: [back]}}", manager()).await;
+
+    assert_eq!((outcome.code, outcome.out.as_str()), (1, ""));
+    assert!(outcome.err.contains("compose.yaml:1:39: there is no network `back`"), "{}", outcome.err);
 }
 
 #[tokio::test]

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use anyhow::{Result, bail};
 use client::{Context, Error, Route};
 use compose::{Secret as Wanted, SecretContent, Stack};
-use engine_json::{Driver, Filters, Labels, Secret, SecretKind, SecretSpec};
+use engine_json::{Filters, Secret, SecretKind, SecretSpec};
 use http::StatusCode;
 
 use super::state::StackState;
@@ -35,13 +35,17 @@ impl SecretVersions {
         {
             for Wanted { name, content } in requested {
                 let chosen = match content {
-                    None => find_external(context, kind, name).await?,
+                    None => match find_by_name(context, kind, name).await? {
+                        Some(secret) => (secret.spec.name, secret.id),
+                        None => bail!(stack.message(kind.into(), name, &format!("{kind} not found: {name}"))),
+                    },
                     Some(content) => {
                         let existing = versions_of(current_state.secrets_of_kind(kind), name);
                         match find_same_content(context, kind, &existing, content).await? {
                             Some(secret) => (secret.spec.name.clone(), secret.id.clone()),
                             None => {
                                 let spec = next_version(name, &existing, content);
+                                check_new_name(context, stack, kind, name, &spec).await?;
                                 let chosen = (spec.name.clone(), String::new());
                                 versions.to_create.push((kind, spec));
                                 chosen
@@ -56,16 +60,36 @@ impl SecretVersions {
     }
 }
 
-/// Returns the name and the id of an external secret or config.
-async fn find_external(context: &Context, kind: SecretKind, name: &str) -> Result<(String, String)> {
+/// Returns an error if a new version cannot have its name.
+async fn check_new_name(
+    context: &Context,
+    stack: &Stack,
+    kind: SecretKind,
+    name: &str,
+    spec: &SecretSpec,
+) -> Result<()> {
+    if find_by_name(context, kind, &spec.name).await?.is_none() {
+        return Ok(());
+    }
+    let text = format!(
+        "{kind} {} exists outside of the stack: declare it `external: true`, or rename it",
+        spec.name
+    );
+    bail!(stack.message(kind.into(), name, &text))
+}
+
+/// Returns a secret or config of the cluster.
+async fn find_by_name(context: &Context, kind: SecretKind, name: &str) -> Result<Option<Secret>> {
     let mut filters = Filters::default();
     filters.add("name", name);
     let secrets: Vec<Secret> =
         context.engine.get(Route::new(format!("/{kind}s")).with_filters(&filters)).await?;
-    match secrets.into_iter().find(|secret| secret.spec.name == name) {
-        Some(secret) => Ok((secret.spec.name, secret.id)),
-        None => bail!("{kind} not found: {name}"),
-    }
+    Ok(secrets.into_iter().find(|secret| secret.spec.name == name))
+}
+
+/// Returns the name of the first version of a secret or config.
+pub(super) fn first_name(secret: &Secret) -> &str {
+    secret.spec.labels.get(VERSION_OF_LABEL).unwrap_or(&secret.spec.name)
 }
 
 /// Returns all versions of a secret or config, newest first.
@@ -115,8 +139,7 @@ async fn has_content(context: &Context, secret: &Secret, data: &[u8]) -> Result<
 
 /// Returns a new version with this content, under an unused name.
 fn next_version(name: &str, existing: &[&Secret], content: &SecretContent) -> SecretSpec {
-    let SecretContent { data, labels, template_driver } = content;
-    let mut spec = SecretSpec { name: name.to_owned(), labels: labels.clone(), ..SecretSpec::default() };
+    let mut spec = content.to_spec(name);
     let is_taken = |name: &str| existing.iter().any(|secret| secret.spec.name == name);
     let mut number = existing.len();
     while is_taken(&spec.name) {
@@ -124,9 +147,6 @@ fn next_version(name: &str, existing: &[&Secret], content: &SecretContent) -> Se
         spec.name = format!("{name}.{number}");
         spec.labels.insert(VERSION_OF_LABEL.into(), name.to_owned());
     }
-    spec.data.0.clone_from(data);
-    spec.templating = (!template_driver.is_empty())
-        .then(|| Driver { name: template_driver.clone(), options: Labels::new() });
     spec
 }
 
@@ -149,9 +169,6 @@ pub(super) fn unused_versions<'a>(
         kinds.flat_map(|kind| current_state.secrets_of_kind(kind).iter().map(move |secret| (kind, secret)));
     let has_versions =
         |kind: SecretKind, name: &str| versions_of(current_state.secrets_of_kind(kind), name).len() > 1;
-    all.filter(|(kind, secret)| {
-        let first = secret.spec.labels.get(VERSION_OF_LABEL).unwrap_or(&secret.spec.name);
-        has_versions(*kind, first) && !is_used(*kind, &secret.spec.name)
-    })
-    .collect()
+    all.filter(|(kind, secret)| has_versions(*kind, first_name(secret)) && !is_used(*kind, &secret.spec.name))
+        .collect()
 }

@@ -10,7 +10,7 @@ use engine_json::{Node, Service, Task};
 use super::stack_filter;
 use crate::service::converge::{
     ProgressDisplay, check_update_failure, has_no_eligible_node, is_rolling_back, monitor_period,
-    until_interrupted, warn_of_unavailable_ports,
+    warn_of_unavailable_ports,
 };
 use crate::service::progress::{LineStatus, Progress, TaskLine, service_progress};
 
@@ -25,22 +25,14 @@ const LOG_LINES_SHOWN: &str = "10";
 /// The ids of failed tasks, by service, slot and node.
 type Failures = BTreeMap<(String, u32, String), BTreeSet<String>>;
 
-/// Waits until the named services run and have been stable for the monitor period of their update settings, or until
-/// the user interrupts it. If the tasks of a slot keep failing, prints the last log lines and returns an error.
+/// Waits until the named services run and have been stable for the monitor period of their update settings. If
+/// the tasks of a slot keep failing, prints the last log lines and returns an error.
 pub(super) async fn until_converged(
     context: &mut Context,
     stack: &str,
     names: &[String],
     is_quiet: bool,
 ) -> Result<()> {
-    let status_command = format!("drover stack ps {stack}");
-    until_interrupted(context, &status_command, tokio::signal::ctrl_c(), async |context| {
-        poll(context, stack, names, is_quiet).await
-    })
-    .await
-}
-
-async fn poll(context: &mut Context, stack: &str, names: &[String], is_quiet: bool) -> Result<()> {
     let mut display = ProgressDisplay::new(is_quiet);
     let mut stable_since: Option<Instant> = None;
     let mut failures = Failures::new();
@@ -175,7 +167,12 @@ async fn report_failure(context: &mut Context, services: &[Service], task: &Task
     let name = service.map_or(task.service_id.as_str(), |service| &service.spec.name);
     let route = Route::new(format!("/tasks/{}/logs", task.id)).with("stdout", "1").with("stderr", "1");
     let mut log_output = Vec::new();
-    if let Ok(mut lines) = context.engine.get_stream(route.with("tail", LOG_LINES_SHOWN)).await {
+    // Without a container there is no log, and asking for it would only add a misleading error.
+    let has_container =
+        task.status.container_status.as_ref().is_some_and(|status| !status.container_id.is_empty());
+    if has_container
+        && let Ok(mut lines) = context.engine.get_stream(route.with("tail", LOG_LINES_SHOWN)).await
+    {
         while let Ok(Some((_, line))) = lines.next_frame().await {
             log_output.extend_from_slice(b"    ");
             log_output.extend_from_slice(&line);
