@@ -9,6 +9,7 @@ mod build_sources;
 mod buildx_driver;
 mod cluster_registry;
 mod container_commands;
+mod container_endpoints;
 mod daemon_config;
 mod daemon_crashes;
 mod daemon_restart;

@@ -21,7 +21,13 @@ pub fn show(context: &mut Context, results: Vec<Result<Bytes>>, template: Option
         Some("json") => context.console.write_line(&format!("[{}]", objects.join(",")))?,
         Some(template) => {
             for object in &objects {
-                let value: Value = serde_json::from_str(object)?;
+                let mut value: Value = serde_json::from_str(object)?;
+                // The docker CLI applies templates to its Go types, in which `Id` is called `ID`.
+                if template.contains(".ID")
+                    && let Some(id) = value.get("Id").cloned()
+                {
+                    value["ID"] = id;
+                }
                 context.console.write_line(&format::object(&value, template)?)?;
             }
         }

@@ -23,6 +23,6 @@ mod zone;
 
 pub use lookup::{LookupResult, QueryKind, SrvRecord, look_up};
 pub use netns::EnterNetns;
-pub use server::{Client, Config, Error, Server};
+pub use server::{Client, Config, Error, Link, Server};
 pub use upstream::Upstream;
 pub use zone::{ContainerRecord, Port, Service, Zone};

@@ -16,7 +16,7 @@ use crate::message::ClientQuery;
 use crate::netns::{EnterNetns, Netns};
 use crate::serve::{serve_tcp, serve_udp};
 use crate::upstream::ResolvConf;
-use crate::{Upstream, Zone, look_up};
+use crate::{LookupResult, Upstream, Zone, look_up};
 
 /// The limit of outstanding forwarded queries per container. The resolvers of C libraries send two at a time for each
 /// waiting thread.
@@ -55,6 +55,15 @@ pub struct Client {
     pub upstream: Upstream,
 }
 
+/// A name that only one container resolves: an alias for another name on one of its networks.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Link {
+    /// The id of the network.
+    pub network: String,
+    pub alias: String,
+    pub target: String,
+}
+
 /// The error type for [`Server::serve`].
 #[derive(Debug, thiserror::Error)]
 #[error("serve DNS for container {container}")]
@@ -81,6 +90,8 @@ struct ContainerTasks {
 #[derive(Debug)]
 pub(crate) struct Resolver {
     zones: RwLock<BTreeMap<String, Arc<Zone>>>,
+    /// The links by container.
+    links: RwLock<BTreeMap<String, Vec<Link>>>,
     resolv_conf: ResolvConf,
     timeouts: Timeouts,
     open: Semaphore,
@@ -90,6 +101,7 @@ pub(crate) struct Resolver {
 /// The state of one container.
 #[derive(Debug)]
 pub(crate) struct ContainerState {
+    id: String,
     client: RwLock<Arc<Client>>,
     netns: Netns,
     open: Semaphore,
@@ -101,6 +113,7 @@ impl Server {
         let Config { resolv_conf, attempt_timeout, total_timeout, forwarded_max } = config;
         let resolver = Resolver {
             zones: RwLock::default(),
+            links: RwLock::default(),
             resolv_conf: ResolvConf::new(resolv_conf),
             timeouts: Timeouts { attempt: attempt_timeout, total: total_timeout },
             open: Semaphore::new(forwarded_max),
@@ -127,6 +140,7 @@ impl Server {
         };
         let (udp, tcp) = open().map_err(failed)?;
         let served = Arc::new(ContainerState {
+            id: id.to_owned(),
             client: RwLock::new(Arc::new(client)),
             netns: Netns::Container(enter),
             open: Semaphore::new(FORWARDED_PER_CONTAINER_MAX),
@@ -146,8 +160,19 @@ impl Server {
         true
     }
 
-    /// Stops serving a container.
+    /// Replaces the links of a container, which need not be served yet.
+    pub fn set_links(&self, id: &str, links: Vec<Link>) {
+        let mut all = self.resolver.links.write().unwrap_or_else(PoisonError::into_inner);
+        if links.is_empty() {
+            all.remove(id);
+        } else {
+            all.insert(id.to_owned(), links);
+        }
+    }
+
+    /// Stops serving a container, and removes its links.
     pub fn stop(&self, id: &str) {
+        self.set_links(id, Vec::new());
         self.serving().remove(id);
     }
 
@@ -193,13 +218,28 @@ impl Resolver {
         served: &ContainerState,
         question: &ClientQuery,
     ) -> Option<Vec<u8>> {
+        let seed = self.seed.fetch_add(1, Ordering::Relaxed);
+        if let Some(result) = self.look_up_link(&served.id, question, seed) {
+            return question.encode_answer(&result);
+        }
         let client = served.client();
         let zones: Vec<Arc<Zone>> = {
             let zones = self.zones.read().unwrap_or_else(PoisonError::into_inner);
             client.networks.iter().filter_map(|network| zones.get(network).cloned()).collect()
         };
-        let seed = self.seed.fetch_add(1, Ordering::Relaxed);
         question.encode_answer(&look_up(&zones, &question.name, question.kind, seed))
+    }
+
+    /// Resolves the target of a container's link; `None` if the name is no alias, or the target is not on the network.
+    fn look_up_link(&self, container: &str, question: &ClientQuery, seed: u64) -> Option<LookupResult> {
+        let name = question.name.trim_end_matches('.');
+        let links = self.links.read().unwrap_or_else(PoisonError::into_inner);
+        links.get(container)?.iter().filter(|link| link.alias.eq_ignore_ascii_case(name)).find_map(|link| {
+            let zone =
+                self.zones.read().unwrap_or_else(PoisonError::into_inner).get(&link.network).cloned()?;
+            Some(look_up(&[zone], &link.target, question.kind, seed))
+                .filter(|result| *result != LookupResult::NotFound)
+        })
     }
 
     /// Forwards a query. Returns `None` if there is no upstream server, none answers, or too many queries are

@@ -8,7 +8,7 @@ use model::{Ipam, IpamPool, Subnet};
 use network::{Ipv4Net, LocalDriver, LocalNetwork, SubnetPool};
 use serde::{Deserialize, Serialize};
 
-use crate::options::{BRIDGE_NAME, Options};
+use crate::options::{self, BRIDGE_NAME, Options};
 use crate::subnet::{SubnetRequest, choose_subnet};
 use crate::{Error, ErrorKind};
 
@@ -55,7 +55,7 @@ impl NetworkDefinition {
             ipam,
             internal,
             attachable,
-            ingress: _,
+            ingress,
             config_only: _,
             config_from: _,
             options,
@@ -67,6 +67,9 @@ impl NetworkDefinition {
             )));
         }
         let driver = driver_of(driver)?;
+        if ingress {
+            return Err(Error::invalid("an ingress network belongs to the cluster: leave out --scope local"));
+        }
         if enable_ipv4 == Some(false) || enable_ipv6 == Some(true) {
             let text = "networks of this host have IPv4 alone: leave out --ipv4=false and --ipv6";
             return Err(Error::unsupported(text));
@@ -114,6 +117,18 @@ impl NetworkDefinition {
         let definition = NetworkDefinition { inspect, has_chosen_subnet: desired.subnet.is_some() };
         // Rejects what the daemon could not read at its next start.
         definition.to_local_network().map(|_| definition)
+    }
+
+    /// Returns the warning about options without effect; empty if there are none.
+    pub fn warning(&self) -> String {
+        let NetworkInspect { driver, options, ipam, .. } = &self.inspect;
+        let of_ipam = ipam.options.iter().flatten().map(|(key, _)| format!("{key} (IPAM)"));
+        let ignored: Vec<String> =
+            options::ignored(driver, options).map(str::to_owned).chain(of_ipam).collect();
+        match ignored.is_empty() {
+            true => String::new(),
+            false => format!("these options have no effect on {driver} networks: {}", ignored.join(", ")),
+        }
     }
 
     pub fn subnet(&self) -> Option<Ipv4Net> {
@@ -265,9 +280,27 @@ mod tests {
     }
 
     #[test]
+    fn options_without_effect_are_named_in_a_warning() {
+        for (fields, expected) in [
+            (r#""Options":{"com.docker.network.bridge.gateway_mode_ipv4":"nat"},"IPAM":{"Options":{}}"#, ""),
+            (
+                r#""Options":{"parent":"eth0","com.docker.network.driver.mtu":"1400"},"IPAM":{"Options":{"a":"b"}}"#,
+                "these options have no effect on bridge networks: parent, a (IPAM)",
+            ),
+            (
+                r#""Driver":"macvlan","Options":{"parent":"eth0","com.docker.network.bridge.enable_icc":"false"}"#,
+                "these options have no effect on macvlan networks: com.docker.network.bridge.enable_icc",
+            ),
+        ] {
+            assert_eq!(decided(&format!(r#"{{"Name":"n",{fields}}}"#)).unwrap().warning(), expected);
+        }
+    }
+
+    #[test]
     fn what_cannot_be_is_refused() {
         for (body, text) in [
             (r#"{"Name":""}"#, "invalid name"),
+            (r#"{"Name":"n","Ingress":true}"#, "leave out --scope local"),
             (r#"{"Name":"a/b"}"#, "invalid name"),
             (r#"{"Name":"n","Driver":"host"}"#, "only one instance of \"host\" network is allowed"),
             (r#"{"Name":"n","Driver":"ipvlan"}"#, "use bridge or macvlan"),

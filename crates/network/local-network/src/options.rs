@@ -11,6 +11,7 @@ pub(crate) const BRIDGE_NAME: &str = "com.docker.network.bridge.name";
 const ICC: &str = "com.docker.network.bridge.enable_icc";
 const MASQUERADE: &str = "com.docker.network.bridge.enable_ip_masquerade";
 const HOST_ADDRESS: &str = "com.docker.network.bridge.host_binding_ipv4";
+const GATEWAY_MODE_IPV4: &str = "com.docker.network.bridge.gateway_mode_ipv4";
 const MTU: &str = "com.docker.network.driver.mtu";
 const PARENT: &str = "parent";
 const MACVLAN_MODE: &str = "macvlan_mode";
@@ -20,7 +21,21 @@ const MTU_MAX: u32 = 65_535;
 /// The kernel's limit for names of links (`IFNAMSIZ` without the final zero).
 const LINK_BYTES_MAX: usize = 15;
 
-/// The options that have an effect; others are stored only.
+/// Returns the keys of the options that have no effect with a driver. They are accepted, as in Docker, since tools store
+/// their own data in options.
+pub(crate) fn ignored<'o>(driver: &str, options: &'o Labels) -> impl Iterator<Item = &'o str> {
+    let is_macvlan = driver == "macvlan";
+    let has_effect = move |key: &str, value: &str| match key {
+        MTU => true,
+        PARENT | MACVLAN_MODE => is_macvlan,
+        BRIDGE_NAME | ICC | MASQUERADE | HOST_ADDRESS => !is_macvlan,
+        GATEWAY_MODE_IPV4 => !is_macvlan && value == "nat",
+        _ => false,
+    };
+    options.iter().filter(move |(key, value)| !has_effect(key, value)).map(|(key, _)| key.as_str())
+}
+
+/// The options that have an effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Options {
     pub bridge_name: Option<String>,

@@ -25,6 +25,7 @@ pub mod tcp;
 pub use address::{Ipv4Net, Mac, ParseNetError};
 pub use difference::{Difference, Differences};
 pub use error::Error;
+pub use ipnet::Ipv6Net;
 pub use monitor::{ChangeMonitor, MonitorScope};
 pub use route::Batch;
 pub use socket::{Protocol, Socket};

@@ -3,14 +3,14 @@
 
 use std::borrow::Cow;
 use std::io;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 
 use rtnetlink::packet_core::{
     NLM_F_ACK, NLM_F_APPEND, NLM_F_CREATE, NLM_F_DUMP, NLM_F_EXCL, NLM_F_REPLACE, NLM_F_REQUEST,
     NetlinkHeader, NetlinkMessage,
 };
 use rtnetlink::packet_route::RouteNetlinkMessage as Message;
-use rtnetlink::packet_route::address::{AddressAttribute, AddressFlags, AddressMessage};
+use rtnetlink::packet_route::address::{AddressAttribute, AddressFlags, AddressMessage, AddressScope};
 use rtnetlink::packet_route::link::LinkMessage;
 use rtnetlink::packet_route::neighbour::NeighbourMessage;
 use rtnetlink::packet_route::route::{RouteAddress, RouteAttribute, RouteMessage, RouteProtocol, RouteScope};
@@ -18,7 +18,7 @@ use rtnetlink::{AddressMessageBuilder, RouteMessageBuilder};
 
 use crate::reader::{Attributes, address, address_v4, u32_at};
 use crate::socket::Socket;
-use crate::{Error, Ipv4Net};
+use crate::{Error, Ipv4Net, Ipv6Net};
 
 /// The maximum number of requests per system call: their acknowledgements must fit the socket's receive
 /// buffer even if it cannot be enlarged.
@@ -96,6 +96,22 @@ impl Batch {
     pub fn add_address_without_route(&mut self, link: u32, net: Ipv4Net) {
         let mut message = address_message(link, net);
         message.attributes.push(AddressAttribute::Flags(AddressFlags::Noprefixroute));
+        let action = format!("add the address {net}");
+        self.push(action, NLM_F_CREATE, IgnoredError::Exists, Message::NewAddress(message));
+    }
+
+    /// Adds an address with link scope, which is never the source of routed packets; idempotent.
+    pub fn add_link_local_address(&mut self, link: u32, net: Ipv4Net) {
+        let mut message = address_message(link, net);
+        message.header.scope = AddressScope::Link;
+        let action = format!("add the address {net}");
+        self.push(action, NLM_F_CREATE, IgnoredError::Exists, Message::NewAddress(message));
+    }
+
+    /// Adds an IPv6 address without duplicate address detection, so that it is usable at once; idempotent.
+    pub fn add_ipv6_address(&mut self, link: u32, net: Ipv6Net) {
+        let mut message = ipv6_address_message(link, net);
+        message.attributes.push(AddressAttribute::Flags(AddressFlags::Nodad));
         let action = format!("add the address {net}");
         self.push(action, NLM_F_CREATE, IgnoredError::Exists, Message::NewAddress(message));
     }
@@ -247,6 +263,10 @@ pub(crate) fn get_request(message: Message) -> impl FnOnce(u32) -> Vec<u8> {
 
 fn address_message(link: u32, net: Ipv4Net) -> AddressMessage {
     AddressMessageBuilder::<Ipv4Addr>::new().index(link).address(net.address(), net.prefix()).build()
+}
+
+fn ipv6_address_message(link: u32, net: Ipv6Net) -> AddressMessage {
+    AddressMessageBuilder::<Ipv6Addr>::new().index(link).address(net.addr(), net.prefix_len()).build()
 }
 
 fn link_route(link: u32, net: Ipv4Net) -> RouteMessage {

@@ -11,7 +11,7 @@ use netlink::{Batch, Protocol, Socket};
 use crate::host_port::HostPort;
 use crate::namespace::{self, NamespaceHandle};
 use crate::overlay::OverlayNamespace;
-use crate::{Bridge, Error, Ipv4Net, Mac, Resolver, mac_of};
+use crate::{Bridge, Error, InterfaceOptions, Ipv4Net, Mac, Resolver, mac_of};
 
 pub(crate) const LOOPBACK_INDEX: u32 = 1;
 
@@ -123,6 +123,7 @@ pub(crate) struct Interface {
     pub(crate) routes: Vec<Ipv4Net>,
     pub(crate) gateway: Option<Ipv4Addr>,
     pub(crate) peer: InterfacePeer,
+    pub(crate) options: InterfaceOptions,
 }
 
 /// The other end of an interface.
@@ -213,6 +214,7 @@ impl NamespaceBuilder<'_> {
                     is_isolated: settings.is_isolated,
                     is_hairpin: false,
                 }),
+                options: InterfaceOptions::default(),
             });
         }
         if let Some(address) = self.bridge_address {
@@ -231,6 +233,7 @@ impl NamespaceBuilder<'_> {
                     // Hairpin mode lets a container use its own published port.
                     is_hairpin: !self.host.is_isolated,
                 }),
+                options: InterfaceOptions::default(),
             });
         }
         interfaces.extend(self.joined.iter().map(|joined| joined.interface.clone()));
@@ -267,19 +270,20 @@ impl NamespaceBuilder<'_> {
         }
     }
 
-    /// Creates an interface directly in the container's namespace and with its final name.
+    /// Creates an interface directly in the container's namespace and with its final name. The calling thread must be
+    /// in that namespace.
     pub(crate) fn make(&self, interface: &Interface, inside: &NamespaceHandle) -> Result<(), Error> {
         match interface.peer {
-            InterfacePeer::BridgePort(port) => self.make_pair(interface, port, inside).map(drop),
+            InterfacePeer::BridgePort(port) => self.make_pair(interface, port, inside).map(drop)?,
             InterfacePeer::ParentLink(parent) => {
                 let Interface { name, mac, mtu, .. } = interface;
                 let macvlan = Macvlan { name, parent, mac: *mac, mtu: *mtu, inside: inside.fd() };
                 let mut batch = Batch::default();
                 batch.add_link("make an interface", macvlan.message());
                 batch.send(self.host.socket, &self.description())?;
-                Ok(())
             }
         }
+        interface.options.set_sysctls(&interface.name)
     }
 
     /// Creates a veth pair with one end in the container, and returns the name of the end on the bridge.
@@ -315,7 +319,9 @@ impl NamespaceBuilder<'_> {
         let links = links(socket)?;
         let mut batch = Batch::default();
         batch.set_link("bring up the loopback", link::up(LOOPBACK_INDEX));
-        for Interface { name, mac, mtu, address, reachability, routes, gateway, peer: _ } in interfaces {
+        for Interface { name, mac, mtu, address, reachability, routes, gateway, peer: _, options } in
+            interfaces
+        {
             let not_found = || Error::kernel(format!("find {name}"))(std::io::ErrorKind::NotFound.into());
             let link = link::find_by_name(&links, name).ok_or_else(not_found)?;
             let index = link.index;
@@ -339,6 +345,7 @@ impl NamespaceBuilder<'_> {
             if let Some(gateway) = gateway {
                 batch.add_default_route(index, *gateway);
             }
+            options.add_addresses(&mut batch, index);
         }
         batch.send(socket, &self.description())?;
         Ok(())

@@ -169,7 +169,8 @@ pub(crate) fn diff_interface(
     outside: &[Link],
 ) -> Vec<Difference> {
     let mut all = Differences::default();
-    let Interface { name, mac, mtu, address, reachability, routes, gateway, peer: peer_end } = desired;
+    let Interface { name, mac, mtu, address, reachability, routes, gateway, peer: peer_end, options } =
+        desired;
     let Some(link) = find_by_name(&inside.links, name) else {
         all.add_missing(format!("the interface {name}"));
         return all.into_vec();
@@ -181,6 +182,11 @@ pub(crate) fn diff_interface(
     all.compare(format!("the MTU of {name}"), (*mtu, link.mtu), u32::to_string);
     if !inside.has_address(link.index, *address) {
         all.add_missing(format!("the address {address} of {name}"));
+    }
+    for address in &options.link_local {
+        if !inside.addresses.iter().any(|found| found.link == link.index && found.address == *address) {
+            all.add_missing(format!("the address {address} of {name}"));
+        }
     }
     let range = (*reachability == Reachability::Subnet).then(|| address.network());
     for net in range.iter().chain(routes).filter(|net| !inside.has_route(link.index, **net)) {
@@ -332,6 +338,7 @@ mod tests {
                 is_isolated: true,
                 is_hairpin: false,
             }),
+            options: crate::InterfaceOptions::default(),
         };
         let near_link = Link {
             kind: "veth".into(),

@@ -69,6 +69,9 @@ pub enum Error {
     /// A link has the name of the network's bridge already.
     #[error("a link called {link} exists already: choose another name for the network's bridge")]
     LinkExists { link: String },
+    /// The container has an interface with the requested name.
+    #[error("the container has an interface called {name} already: choose another name")]
+    InterfaceExists { name: String },
     /// The parent link of a macvlan network does not exist.
     #[error("this host has no link {link}, the parent of the network")]
     UnknownParentLink { link: String },

@@ -26,6 +26,7 @@ mod host;
 mod host_networks;
 mod host_port;
 mod in_flight;
+mod interface_options;
 mod ipv6_proxy;
 mod local;
 mod mac;
@@ -52,13 +53,14 @@ pub use difference::Subject;
 pub use error::Error;
 pub use host_port::HostPort;
 pub use in_flight::ClientConnections;
+pub use interface_options::{InterfaceOptions, InterfaceSysctl};
 pub use local::{
     DEFAULT_NETWORK, GATEWAY_NETWORK, LocalAttachment, LocalAttachmentStatus, LocalDriver, LocalEndpoint,
     LocalInterface, LocalNetwork,
 };
 pub use mac::mac_of;
 pub use namespace::{NamespaceHandle, connect_from};
-pub use netlink::{Difference, Ipv4Net, Mac, ParseNetError};
+pub use netlink::{Difference, Ipv4Net, Ipv6Net, Mac, ParseNetError};
 pub use network::{Config, Network};
 pub use packet_filter::{Bridge, Protocol, VirtualIp};
 pub use report::{ReconcileResult, RepairHistory, Report};

@@ -11,7 +11,7 @@ use std::net::Ipv4Addr;
 
 use packet_filter::LocalBridge;
 
-use crate::{HostPort, Ipv4Net, Mac};
+use crate::{HostPort, InterfaceOptions, Ipv4Net, Mac};
 
 /// The id of the default network on every host: the bridge [`Bridge::Open`](crate::Bridge::Open).
 pub const DEFAULT_NETWORK: &str = "bridge";
@@ -76,6 +76,9 @@ pub struct LocalEndpoint {
     pub address: Option<Ipv4Addr>,
     /// `None` derives the MAC address from the IP address.
     pub mac: Option<Mac>,
+    /// The name inside the container; `None` takes the first free one of `eth0`, `eth1` and so on.
+    pub name: Option<String>,
+    pub options: InterfaceOptions,
 }
 
 /// The present attachment of a container to local networks.
@@ -101,15 +104,18 @@ pub struct LocalInterface {
     /// The gateway; unspecified on an overlay, which has none.
     pub gateway: Ipv4Addr,
     pub mac: Mac,
+    pub options: InterfaceOptions,
 }
 
 impl LocalEndpoint {
     /// Returns `true` if the interface is as desired.
     pub(crate) fn is_satisfied_by(&self, interface: &LocalInterface) -> bool {
-        let LocalEndpoint { network, address, mac } = self;
+        // Options apply when the interface is created.
+        let LocalEndpoint { network, address, mac, name, options: _ } = self;
         *network == interface.network
             && address.is_none_or(|address| address == interface.address)
             && mac.is_none_or(|mac| mac == interface.mac)
+            && name.as_ref().is_none_or(|name| *name == interface.name)
     }
 }
 

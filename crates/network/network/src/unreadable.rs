@@ -13,8 +13,8 @@ use crate::local::record::LocalRecord;
 use crate::namespace::{self, NamespaceHandle};
 use crate::reconcile::snapshot;
 use crate::{
-    Bridge, DEFAULT_NETWORK, Difference, Error, GATEWAY_NETWORK, HostPort, LocalAttachmentStatus,
-    LocalInterface,
+    Bridge, DEFAULT_NETWORK, Difference, Error, GATEWAY_NETWORK, HostPort, InterfaceOptions,
+    LocalAttachmentStatus, LocalInterface,
 };
 
 /// The known state of a container whose record cannot be read.
@@ -120,6 +120,7 @@ impl Host {
                 prefix: net.prefix(),
                 gateway: network.gateway,
                 mac: link.mac?,
+                options: InterfaceOptions::default(),
             })
         });
         let interfaces: Vec<_> = interfaces.collect();

@@ -2,7 +2,7 @@
 
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
@@ -47,6 +47,18 @@ impl Root {
     /// Opens a subdirectory as a root of its own.
     pub fn open_subdirectory(&self, path: &Path) -> Result<Root, Error> {
         Ok(Root { directory: self.open_directory(path)? })
+    }
+
+    /// Reads a text file, and fails if it is longer than `bytes_max`. Does not follow symbolic links.
+    pub fn read_text(&self, path: &Path, bytes_max: u64) -> Result<String, Error> {
+        let file = self.open_regular(path, OFlag::O_RDONLY, ResolveFlag::RESOLVE_NO_SYMLINKS)?;
+        let mut limited = file.take(bytes_max.saturating_add(1));
+        let errno = match std::io::read_to_string(&mut limited) {
+            Ok(text) if limited.limit() > 0 => return Ok(text),
+            Ok(_) => Errno::EFBIG,
+            Err(error) => error.raw_os_error().map_or(Errno::EILSEQ, Errno::from_raw),
+        };
+        Err(Error::from_errno("read", path)(errno))
     }
 
     /// Replaces the content of an existing file in place, so that processes that have it open or mounted see the

@@ -98,7 +98,6 @@ fn validate_host_config(config: &HostConfig) -> Result<(), Error> {
         return Err(Error::invalid(format!("invalid cgroup namespace mode: {}", config.cgroupns_mode)));
     }
     for (is_set, option) in [
-        (!config.links.is_empty(), "--link: use --network container:NAME, or a service and its name"),
         (
             !config.storage_opt.is_empty(),
             "--storage-opt: the root file system of a container has no size limit",

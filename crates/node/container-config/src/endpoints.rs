@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
 use container_json::{EndpointSettings, HostConfig, NetworkingConfig};
-use network::{Ipv4Net, Mac};
+use network::{Ipv4Net, Mac, mac_of};
 
 use crate::Error;
 use crate::check::NetworkMode;
+use crate::endpoint_options::refusal;
 use crate::mac_address::parse_mac;
 
 /// The number of digits of a short container ID.
@@ -34,6 +35,50 @@ pub fn requested_endpoints(
     Ok(endpoints)
 }
 
+/// Returns the requested settings of a new endpoint on the network with this ID.
+///
+/// Tools that re-create a container send back the endpoint that they inspected, with what was assigned to it. That
+/// includes the MAC address: one derived from the former IP address would collide with the next container that gets this
+/// IP address.
+pub fn without_assigned_values(settings: EndpointSettings, network_id: &str) -> EndpointSettings {
+    let EndpointSettings {
+        ipam_config,
+        links,
+        aliases,
+        mac_address,
+        driver_opts,
+        gw_priority,
+        ip_address,
+        ..
+    } = settings;
+    let derived = ip_address.parse().ok().map(mac_of);
+    let is_assigned = parse_mac(&mac_address).is_ok_and(|mac| mac == derived);
+    EndpointSettings {
+        ipam_config,
+        links,
+        aliases,
+        mac_address: if is_assigned { String::new() } else { mac_address },
+        driver_opts,
+        gw_priority,
+        network_id: network_id.to_owned(),
+        ..EndpointSettings::default()
+    }
+}
+
+/// Checks a MAC address that is requested on a network of the cluster, where other nodes derive it from the IP address.
+/// A derived one is accepted, as it stems from an earlier container, and is derived anew.
+pub fn check_overlay_mac(mac: Option<Mac>, network: &str) -> Result<(), Error> {
+    match mac {
+        Some(mac @ [_, _, a, b, c, d]) if mac != mac_of(Ipv4Addr::new(a, b, c, d)) => {
+            Err(Error::invalid(format!(
+                "a MAC address cannot be requested on cluster network {network}, where it follows from the IP address: leave \
+             out --mac-address"
+            )))
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
 /// Returns the network names in the order of the container's interfaces: the network of the network mode first, then
 /// the others by name.
 pub fn interface_order<'p>(mode: &str, endpoints: &'p BTreeMap<String, EndpointSettings>) -> Vec<&'p str> {
@@ -53,14 +98,16 @@ pub struct GatewayCandidate<'a> {
     pub priority: i64,
     /// Whether the network is internal, that is, without access to other networks.
     pub is_internal: bool,
+    /// Whether the network belongs to the cluster, and so has no gateway of its own.
+    pub is_overlay: bool,
 }
 
-/// Returns the network that provides the container's default gateway: the one with the highest priority, or the first
-/// by name among equals. Internal networks are excluded.
+/// Returns the network that provides the container's default gateway: the one with the highest priority; among equals,
+/// a local one, then the first by name. Internal networks are excluded.
 pub fn default_gateway_network<'a>(candidates: &[GatewayCandidate<'a>]) -> Option<&'a str> {
     let external = candidates.iter().filter(|candidate| !candidate.is_internal);
     external
-        .min_by_key(|candidate| (std::cmp::Reverse(candidate.priority), candidate.name))
+        .min_by_key(|candidate| (std::cmp::Reverse(candidate.priority), candidate.is_overlay, candidate.name))
         .map(|candidate| candidate.name)
 }
 
@@ -90,10 +137,10 @@ pub fn requested_addresses(
     settings: &EndpointSettings,
     subnet: Option<Ipv4Net>,
 ) -> Result<RequestedAddresses, Error> {
-    let refuse = |reason: String| Err(Error::invalid(format!("invalid endpoint settings:\n{reason}")));
+    let refuse = |reason: String| Err(refusal(&reason));
     let ipam = settings.ipam_config.clone().unwrap_or_default();
-    if !ipam.ipv6_address.is_empty() || !ipam.link_local_ips.is_empty() {
-        return refuse("IPv6 and link-local addresses are not supported".to_owned());
+    if !ipam.ipv6_address.is_empty() {
+        return refuse("IPv6 addresses are not supported".to_owned());
     }
     let mac = parse_mac(&settings.mac_address)?;
     let text = ipam.ipv4_address;
@@ -157,13 +204,17 @@ mod tests {
 
     #[test]
     fn default_gateway_has_the_highest_priority() {
-        let candidate = |name, priority, is_internal| GatewayCandidate { name, priority, is_internal };
+        let candidate =
+            |name, priority, is_internal| GatewayCandidate { name, priority, is_internal, is_overlay: false };
+        let overlay = |priority| GatewayCandidate { is_overlay: true, ..candidate("a", priority, false) };
         for (candidates, expected) in [
             (vec![], None),
             (vec![candidate("b", 0, false), candidate("a", 0, false)], Some("a")),
             (vec![candidate("b", 1, false), candidate("a", 0, false)], Some("b")),
             (vec![candidate("b", -1, false), candidate("a", 9, true)], Some("b")),
             (vec![candidate("a", 0, true)], None),
+            (vec![candidate("b", 0, false), overlay(0)], Some("b")),
+            (vec![candidate("b", 0, false), overlay(1)], Some("a")),
         ] {
             assert_eq!(default_gateway_network(&candidates), expected, "{candidates:?}");
         }
@@ -198,6 +249,33 @@ mod tests {
                 (actual, expected) => panic!("{address}: {actual:?}, not {expected:?}"),
             }
         }
+    }
+
+    #[test]
+    fn inspected_endpoint_keeps_only_what_was_requested() {
+        for (mac, expected) in [("02:42:0a:09:00:07", ""), ("02:42:0a:09:00:08", "02:42:0a:09:00:08")] {
+            let requested = EndpointSettings { aliases: vec!["db".into()], ..EndpointSettings::default() };
+            let inspected = EndpointSettings {
+                mac_address: mac.into(),
+                ip_address: "10.9.0.7".into(),
+                endpoint_id: "old".into(),
+                ..requested.clone()
+            };
+
+            let settings = without_assigned_values(inspected, "n1");
+
+            assert_eq!(
+                settings,
+                EndpointSettings { mac_address: expected.into(), network_id: "n1".into(), ..requested }
+            );
+        }
+    }
+
+    #[test]
+    fn overlays_accept_only_derived_mac_addresses() {
+        assert!(check_overlay_mac(Some([2, 0x42, 10, 0, 1, 7]), "back").is_ok());
+        let refused = check_overlay_mac(Some([2, 0, 0, 0, 0, 7]), "back").unwrap_err();
+        assert!(refused.message().contains("leave out --mac-address"));
     }
 
     #[test]

@@ -5,7 +5,7 @@
 //!
 //! * [`check`] validates them, [`DaemonDefaults`] and [`defaults`] fill in missing values, and [`update`] applies later
 //!   changes.
-//! * [`mounts`], [`ports`] and [`endpoints`] parse mounts, published ports and network endpoints.
+//! * [`mounts`], [`ports`], [`endpoints`] and [`links`] parse mounts, published ports, network endpoints and links.
 //! * [`spec::build`] converts everything to a runtime [`Spec`](container::Spec).
 //! * [`health`] and [`restart`] decide about health status and restarts.
 //! * [`detach_keys`] finds the detach sequence in terminal input.
@@ -18,9 +18,11 @@ pub mod check;
 mod daemon_defaults;
 pub mod defaults;
 pub mod detach_keys;
+pub mod endpoint_options;
 pub mod endpoints;
 mod error;
 pub mod health;
+pub mod links;
 pub mod mac_address;
 pub mod mounts;
 pub mod names;

@@ -98,7 +98,9 @@ impl Engine {
         match result {
             Ok(()) => {
                 self.publish_event(&entry, Action::Create, []);
-                Ok(ContainerCreated { id: entry.id.clone(), warnings: check::warnings(&record.host_config) })
+                let mut warnings = check::warnings(&record.host_config);
+                warnings.extend(self.link_warning(&record));
+                Ok(ContainerCreated { id: entry.id.clone(), warnings })
             }
             Err(error) => {
                 self.delete_resources(&entry, true).await;

@@ -114,7 +114,9 @@ impl From<volume::Error> for Error {
 impl From<network::Error> for Error {
     fn from(error: network::Error) -> Error {
         let kind = match &error {
-            network::Error::AddressInUse { .. } => ErrorKind::Forbidden,
+            network::Error::AddressInUse { .. } | network::Error::InterfaceExists { .. } => {
+                ErrorKind::Forbidden
+            }
             network::Error::AddressOutOfSubnet { .. } => ErrorKind::Invalid,
             _ => return Error::internal(&error),
         };

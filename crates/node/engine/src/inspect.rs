@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use container_config::links::Link;
 use container_config::mounts::{Mount, MountSource};
 use container_config::{defaults, endpoints, ports, spec};
 use container_json::{
@@ -121,7 +122,9 @@ impl Engine {
         let entry = self.entry(name)?;
         let size = self.measure_size(&entry, sizes).await;
         let state = self.state(&entry);
-        let record = entry.record().clone();
+        let mut record = entry.record().clone();
+        let links = record.host_config.links.iter().filter_map(|text| text.parse::<Link>().ok());
+        record.host_config.links = links.map(|link| link.format(&record.name)).collect();
         let network_status = NetworkStatus {
             attached: self.network().attached().remove(&entry.id),
             local: self.network().local_attachments().remove(&entry.id).unwrap_or_default(),

@@ -23,7 +23,7 @@ impl Engine {
     pub async fn network_create(&self, body: NetworkCreate) -> Result<NetworkCreated, Error> {
         let created = self.local_networks().create(body).await.map_err(|error| self.network_error(&error))?;
         self.publish_network_event(&created, Action::Create);
-        Ok(NetworkCreated { id: created.inspect.id.clone(), warning: String::new() })
+        Ok(NetworkCreated { id: created.inspect.id.clone(), warning: created.warning() })
     }
 
     /// Removes a network by its complete ID. It must not have containers.

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
-use std::sync::{Arc, PoisonError};
+use std::sync::{Arc, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
 use container_config::check::{NetworkMode, check_can_connect, on_network};
+use container_config::endpoint_options::{interface_name, interface_options};
 use container_config::endpoints::{self, GatewayCandidate};
 use container_config::spec::{self, DnsDefaults, DnsServers};
 use container_json::{EndpointSettings, NetworkConnect, NetworkDisconnect};
@@ -18,7 +19,7 @@ use crate::events::Action;
 use crate::lifecycle::LifecycleState;
 use crate::record::{Origin, Record};
 use crate::table::ContainerEntry;
-use crate::{Engine, Error, ErrorKind};
+use crate::{Engine, Error, ErrorKind, NetworkLink};
 
 /// The DNS names of a container on one network.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,6 +44,9 @@ pub trait ContainerDns: Send + Sync + 'static {
 
     /// Replaces all names on a network.
     fn set_network_names(&self, network_id: &str, name: &str, members: Vec<NamedEndpoint>);
+
+    /// Replaces the links of a container. They end with [`ContainerDns::stop_container`].
+    fn set_links(&self, container: &str, links: Vec<NetworkLink>);
 }
 
 /// The networks of one run of a container.
@@ -81,16 +85,17 @@ impl Engine {
             .first()
             .map(|name| (*name).to_owned());
         let mut resolved = BTreeMap::new();
-        for (name, mut settings) in requested {
+        for (name, settings) in requested {
             let network = self.find_network(&name).await?;
+            let mut settings = endpoints::without_assigned_values(settings, &network.id);
             if first_network.as_ref() == Some(&name) && settings.mac_address.is_empty() {
                 settings.mac_address.clone_from(&record.config.mac_address);
             }
-            settings.network_id.clone_from(&network.id);
             record.add_overlay(&network);
             resolved.insert(network.name, settings);
         }
         record.networking.endpoints_config = resolved;
+        self.check_links(record)?;
         if mode.can_join_networks() { self.plan_networks(record).map(drop) } else { Ok(()) }
     }
 
@@ -104,34 +109,22 @@ impl Engine {
         let (mut networks, mut local_endpoints) = (Vec::new(), Vec::new());
         for name in endpoints::interface_order(&record.host_config.network_mode, &endpoint_settings) {
             let network = self.find_known_network(name, &endpoint_settings[name], &record.overlays)?;
-            let requested = endpoints::requested_addresses(&endpoint_settings[name], network.user_subnet())?;
-            if network.is_overlay() && requested.mac.is_some() {
-                // Other nodes derive the MAC address from the IP address.
-                let text = format!("a MAC address cannot be requested on cluster network {name}");
-                return Err(Error::invalid(text));
-            }
-            local_endpoints.push(LocalEndpoint {
-                network: network.local_network_id().to_owned(),
-                address: requested.address,
-                mac: requested.mac,
-            });
+            local_endpoints.push(local_endpoint(&network, &endpoint_settings[name])?);
             networks.push((network, endpoint_settings[name].gw_priority));
         }
         let candidates: Vec<GatewayCandidate<'_>> = networks
             .iter()
-            .filter(|(network, _)| !network.is_overlay())
             .map(|(network, priority)| GatewayCandidate {
                 name: &network.name,
                 priority: *priority,
                 is_internal: network.is_internal(),
+                is_overlay: network.is_overlay(),
             })
             .collect();
         let default_gateway = endpoints::default_gateway_network(&candidates)
             .and_then(|name| networks.iter().find(|(network, _)| network.name == name));
         let mut egress_network = default_gateway.map(|(network, _)| network.local_network_id());
-        if egress_network.is_none()
-            && networks.iter().any(|(network, _)| network.is_overlay() && !network.is_internal())
-        {
+        if default_gateway.is_some_and(|(network, _)| network.is_overlay()) {
             // An overlay reaches only its own containers, so a gateway on this host is added for all other traffic.
             egress_network = Some(GATEWAY_NETWORK);
             local_endpoints
@@ -165,6 +158,7 @@ impl Engine {
         let is_embedded = networks.iter().any(ContainerNetwork::has_dns)
             || self.needs_embedded_dns(&record.host_config.dns).await;
         if is_embedded {
+            self.set_dns_links(record, networks);
             let servers = record.host_config.dns.iter().filter_map(|server| server.parse().ok()).collect();
             let result = self.dns().serve_container(&record.id, servers).await;
             result.map_err(|text| Error::new(ErrorKind::Internal, text))?;
@@ -179,7 +173,7 @@ impl Engine {
             return;
         }
         // Locked before the endpoints are read, so that an older state never overwrites a newer one.
-        let _guard = self.inner.dns_update_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _guard = self.lock_name_updates();
         let attachments = self.network().local_attachments();
         for network in networks.iter().filter(|network| network.has_local_dns()) {
             let members = attachments.iter().filter_map(|(container, attachment)| {
@@ -192,13 +186,22 @@ impl Engine {
         }
     }
 
-    /// Updates the DNS names of all user-defined networks.
+    /// Locks updates of DNS names and of the entries of links in `/etc/hosts`.
+    pub(crate) fn lock_name_updates(&self) -> MutexGuard<'_, ()> {
+        self.inner.dns_update_lock.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Updates the DNS names of all user-defined networks, and the links of all running containers.
     pub(crate) fn update_all_dns(&self) {
         let all = self.local_networks().all();
         let networks = all.iter().filter_map(|definition| {
             self.find_known_network(&definition.inspect.id, &EndpointSettings::default(), &[]).ok()
         });
         self.update_dns(&networks.collect::<Vec<_>>());
+        for entry in self.network().local_attachments().keys().filter_map(|id| self.entry(id).ok()) {
+            let record = entry.record().clone();
+            self.set_dns_links(&record, &self.connected_networks(&record));
+        }
     }
 
     /// Connects a container to a network.
@@ -233,8 +236,11 @@ impl Engine {
             return Err(Error::new(ErrorKind::Forbidden, text));
         }
         on_network(&NetworkMode::parse(&name)?, &settings)?;
-        let settings = EndpointSettings { network_id: network.id.clone(), ..settings };
+        let settings = endpoints::without_assigned_values(settings, &network.id);
         record.networking.endpoints_config.insert(name, settings);
+        if !network.has_dns() {
+            self.check_links(&record)?;
+        }
         record.add_overlay(&network);
         if let Err(error) = self.apply_networks(entry, record).await {
             self.detach_from_overlay(entry, &network).await;
@@ -311,6 +317,7 @@ impl Engine {
             if has_names(&networks) && !has_names(&previous_networks) {
                 self.use_embedded_dns(&record).await;
             }
+            self.update_linked_hosts(&record).await;
         }
         Ok(())
     }
@@ -318,28 +325,51 @@ impl Engine {
     /// Switches a running container to the embedded DNS server.
     async fn use_embedded_dns(&self, record: &Record) {
         const FILE: &str = "/etc/resolv.conf";
-        let files = self.containers().spec(&record.id).map(|spec| spec.files).unwrap_or_default();
-        if !files.iter().any(|file| file.target == Path::new(FILE)) {
-            // The user has mounted a file of their own.
-            return;
-        }
         let host = self.host_files().await;
         let text = spec::resolv_conf_with_embedded_dns(&record.host_config, &host);
-        let write = move |root: &File| {
-            archive::Root::from_directory(root)?.overwrite(Path::new(FILE), text.as_bytes())
-        };
-        let result = match self.containers().with_rootfs(&record.id, write).await {
+        let write = move |root: &archive::Root| root.overwrite(Path::new(FILE), text.as_bytes());
+        self.update_generated_file(&record.id, FILE, write).await;
+    }
+
+    /// Changes a generated file of a running container, unless the user has mounted a file of their own.
+    pub(crate) async fn update_generated_file(
+        &self,
+        container: &str,
+        path: &str,
+        update: impl FnOnce(&archive::Root) -> Result<(), archive::Error> + Send + 'static,
+    ) {
+        let files = self.containers().spec(container).map(|spec| spec.files).unwrap_or_default();
+        if !files.iter().any(|file| file.target == Path::new(path)) {
+            return;
+        }
+        let update = move |root: &File| update(&archive::Root::from_directory(root)?);
+        let result = match self.containers().with_rootfs(container, update).await {
             Ok(result) => result.map_err(|error| error.to_string()),
             Err(error) => Err(error.to_string()),
         };
         if let Err(error) = result {
             tracing::warn!(
-                container = record.id,
+                container,
                 error,
-                "failed to update /etc/resolv.conf: a container can resolve names only after its next start"
+                "failed to update {path}: new names resolve only after the next start"
             );
         }
     }
+}
+
+/// Returns the endpoint that a container requests on a network.
+fn local_endpoint(network: &ContainerNetwork, settings: &EndpointSettings) -> Result<LocalEndpoint, Error> {
+    let requested = endpoints::requested_addresses(settings, network.user_subnet())?;
+    if network.is_overlay() {
+        endpoints::check_overlay_mac(requested.mac, &network.name)?;
+    }
+    Ok(LocalEndpoint {
+        network: network.local_network_id().to_owned(),
+        address: requested.address,
+        mac: requested.mac.filter(|_| !network.is_overlay()),
+        name: interface_name(settings)?,
+        options: interface_options(settings)?,
+    })
 }
 
 /// Returns the DNS names of a container on a network.

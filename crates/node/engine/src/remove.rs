@@ -21,7 +21,7 @@ pub struct RemoveOptions {
     pub force: bool,
     /// Whether to remove its anonymous volumes.
     pub volumes: bool,
-    /// Whether to remove a link instead of the container. Links are not supported.
+    /// Whether to remove a link instead of the container. This is refused.
     pub link: bool,
 }
 
@@ -30,7 +30,7 @@ impl Engine {
         let entry = self.entry(name)?;
         if options.link {
             return Err(Error::invalid(
-                "links between containers are not supported: there is none to remove",
+                "removing a link is not supported: create the container again without --link",
             ));
         }
         self.run_to_completion(move |engine| async move { engine.remove_inner(&entry, options).await }).await

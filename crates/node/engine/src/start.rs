@@ -127,10 +127,13 @@ impl Engine {
         let volumes = run_blocking(move || engine.acquire_volumes(&owned_record)).await?;
         let host = self.host_files().await;
         let images = self.mounted_image_layers(record)?;
+        let (linked_config, linked_hosts) = self.apply_bridge_links(record).await?;
+        let mut settings = spec::HostSettings::parse(config)?;
+        settings.extra_hosts.extend(linked_hosts);
         let input = SpecInput {
             id: &record.id,
-            config: &record.config,
-            settings: &spec::HostSettings::parse(config)?,
+            config: &linked_config,
+            settings: &settings,
             mounts: &record.mounts,
             layers: image.layers,
             volumes: &volumes,
@@ -198,6 +201,7 @@ impl Engine {
         if let Some(plan) = plan {
             network_status = self.attach_networks(record, &plan).await?;
             dns_servers = self.start_dns(record, &plan.networks).await?;
+            self.update_linked_hosts(record).await;
         }
         let egress_interface = network_status
             .interfaces

@@ -11,7 +11,7 @@ use agent::{EndpointDelta, NamedService, OverlayChange, ServiceEndpoint};
 use async_trait::async_trait;
 use dataplane::{Dataplane, FdStore};
 use dns::{Client, Server, Upstream, Zone};
-use engine::DnsDefaults;
+use engine::{DnsDefaults, NetworkLink};
 use engine_json::container_id;
 use model::{Attachment, NetworkId, PortSpec, ServiceId};
 use network::{AttachmentStatus, Network, RESOLVER, Resolver, ResolverSockets};
@@ -252,6 +252,12 @@ impl engine::ContainerDns for DnsServer {
             .map(|engine::NamedEndpoint { names, address }| dns::ContainerRecord { names, address })
             .collect();
         self.server.put_zone(network_id, Zone::new(name, &[], &records));
+    }
+
+    fn set_links(&self, container: &str, links: Vec<NetworkLink>) {
+        let convert =
+            |NetworkLink { network_id, alias, target }| dns::Link { network: network_id, alias, target };
+        self.server.set_links(container, links.into_iter().map(convert).collect());
     }
 }
 

@@ -283,6 +283,7 @@ mod tests {
             prefix: 24,
             gateway: Ipv4Addr::UNSPECIFIED,
             mac: [2, 0, 0, 0, 0, 5],
+            options: network::InterfaceOptions::default(),
         };
         let local = LocalAttachmentStatus { interfaces: vec![interface], ..LocalAttachmentStatus::default() };
         let local = [("running".to_owned(), local)].into();

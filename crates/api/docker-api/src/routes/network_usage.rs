@@ -53,7 +53,7 @@ pub(super) fn services(view: &View, network: &Network) -> BTreeMap<String, json:
     let others: Vec<json::NetworkTask> =
         network.attachments.iter().map(|attachment| attachment_json(view, network, attachment)).collect();
     let others = (!others.is_empty()).then(|| {
-        let (vip, ports) = ("<nil>".to_owned(), Vec::new());
+        let (vip, ports) = (String::new(), Vec::new());
         (String::new(), json::NetworkService { vip, ports, local_lb_index: 0, tasks: others })
     });
     connected.chain(others).collect()

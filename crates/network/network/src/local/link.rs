@@ -1,12 +1,13 @@
 //! A container's interfaces on local networks, and its default route.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use netlink::link::{self, Macvlan, Veth, links};
 use netlink::{Batch, Protocol, Socket};
 
 use crate::namespace::{self, NamespaceHandle};
-use crate::{Error, Ipv4Net, LocalDriver, LocalInterface, LocalNetwork};
+use crate::{Error, InterfaceOptions, Ipv4Net, LocalDriver, LocalEndpoint, LocalInterface, LocalNetwork};
 
 /// The namespace with the bridge or parent link of a container's interface.
 pub(crate) struct LinkNamespace<'a> {
@@ -34,11 +35,16 @@ impl ContainerNamespace<'_> {
         Ok(ContainerNamespace { id, namespace, socket })
     }
 
-    /// Returns unused names for further interfaces, such as `eth1`.
-    pub(crate) fn free_names(&self, count: usize) -> Result<Vec<String>, Error> {
-        let links = links(&self.socket)?;
-        let names = (0..).map(|number: u32| format!("eth{number}"));
-        Ok(names.filter(|name| link::find_by_name(&links, name).is_none()).take(count).collect())
+    /// Returns the names of the interfaces of further endpoints: the requested ones, or unused ones such as `eth1`.
+    pub(crate) fn interface_names(&self, endpoints: &[&LocalEndpoint]) -> Result<Vec<String>, Error> {
+        let mut taken: BTreeSet<String> = links(&self.socket)?.into_iter().map(|link| link.name).collect();
+        for name in endpoints.iter().filter_map(|endpoint| endpoint.name.as_ref()) {
+            if !taken.insert(name.clone()) {
+                return Err(Error::InterfaceExists { name: name.clone() });
+            }
+        }
+        let mut free = (0..).map(|number: u32| format!("eth{number}")).filter(|name| !taken.contains(name));
+        Ok(endpoints.iter().filter_map(|endpoint| endpoint.name.clone().or_else(|| free.next())).collect())
     }
 
     /// Creates an interface with its address, and waits until it passes frames.
@@ -57,6 +63,10 @@ impl ContainerNamespace<'_> {
                 None
             }
         };
+        if interface.options != InterfaceOptions::default() {
+            let set_sysctls = || interface.options.set_sysctls(&interface.name);
+            namespace::run_inside(&self.namespace, "set the sysctls of an interface", set_sysctls)?;
+        }
         let index = self.index_of(&interface.name)?;
         let address = Ipv4Net::new(interface.address, interface.prefix)
             .expect("the length is that of the network's range");
@@ -69,7 +79,9 @@ impl ContainerNamespace<'_> {
             // A bridge goes up with its first port.
             link::wait_until_up(outside.socket, bridge)?;
         }
-        Ok(())
+        let mut batch = Batch::default();
+        interface.options.add_addresses(&mut batch, index);
+        Ok(batch.send(&self.socket, &self.description())?)
     }
 
     /// Creates a veth pair with one end in the container, and returns the name of the end on the bridge.

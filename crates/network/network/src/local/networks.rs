@@ -368,7 +368,7 @@ impl Host {
         let is_missing =
             |endpoint: &&LocalEndpoint| !kept.iter().any(|interface| endpoint.is_satisfied_by(interface));
         let missing: Vec<&LocalEndpoint> = desired.endpoints.iter().filter(is_missing).collect();
-        let names = container.free_names(missing.len())?;
+        let names = container.interface_names(&missing)?;
         let mut created = Vec::new();
         let planned = missing.iter().zip(names).try_for_each(|(endpoint, name)| {
             self.allocate_endpoint(endpoint, name).map(|endpoint| created.push(endpoint))
@@ -392,7 +392,7 @@ impl Host {
 
     /// Allocates the address of an endpoint.
     fn allocate_endpoint(&self, endpoint: &LocalEndpoint, name: String) -> Result<LocalInterface, Error> {
-        let LocalEndpoint { network, address, mac } = endpoint;
+        let LocalEndpoint { network, address, mac, name: _, options } = endpoint;
         if let Some(overlay) = self.find_overlay(network) {
             return overlay_interface(&overlay, endpoint, name);
         }
@@ -410,6 +410,7 @@ impl Host {
             prefix: subnet.prefix(),
             gateway: *gateway,
             mac: mac.unwrap_or(mac_of(address)),
+            options: options.clone(),
         })
     }
 

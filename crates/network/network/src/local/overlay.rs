@@ -18,7 +18,7 @@ pub(crate) fn overlay_interface(
     endpoint: &LocalEndpoint,
     name: String,
 ) -> Result<LocalInterface, Error> {
-    let LocalEndpoint { network, address, mac } = endpoint;
+    let LocalEndpoint { network, address, mac, name: _, options } = endpoint;
     let subnet = overlay.attach_settings()?.subnet;
     let address = address.filter(|address| subnet.contains(*address)).ok_or_else(|| Error::BadOverlay {
         network: network.clone(),
@@ -31,6 +31,7 @@ pub(crate) fn overlay_interface(
         prefix: subnet.prefix(),
         gateway: Ipv4Addr::UNSPECIFIED,
         mac: mac.unwrap_or(mac_of(address)),
+        options: options.clone(),
     })
 }
 

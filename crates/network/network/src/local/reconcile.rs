@@ -81,7 +81,7 @@ impl Host {
                 },
             };
             let has_default_route = default_route_network.as_ref() == Some(&desired.network);
-            let LocalInterface { network: _, name, address, prefix, gateway, mac } = desired;
+            let LocalInterface { network: _, name, address, prefix, gateway, mac, options } = desired;
             let interface = Interface {
                 name,
                 mac,
@@ -91,6 +91,7 @@ impl Host {
                 routes: Vec::new(),
                 gateway: has_default_route.then_some(gateway),
                 peer: peer_end,
+                options,
             };
             all.push(JoinedInterface { interface, overlay });
         }

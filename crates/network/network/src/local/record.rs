@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::record::{self, format_mac, format_port, parse_mac, parse_port};
-use crate::{Error, HostPort, LocalAttachmentStatus, LocalInterface};
+use crate::{Error, HostPort, InterfaceOptions, InterfaceSysctl, LocalAttachmentStatus, LocalInterface};
 
 /// A container's present attachment and its requested ports.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -27,9 +27,11 @@ impl LocalRecord {
     fn to_text(&self) -> String {
         let LocalAttachmentStatus { interfaces, default_route_network, host_ports } = &self.attachment;
         let mut lines = Vec::new();
-        for LocalInterface { network, name, address, prefix, gateway, mac } in interfaces {
+        for LocalInterface { network, name, address, prefix, gateway, mac, options } in interfaces {
             let mac = format_mac(*mac);
             lines.push(format!("on {network} {name} {address} {prefix} {gateway} {mac}\n"));
+            lines.extend(options.link_local.iter().map(|address| format!("link-local {address}\n")));
+            lines.extend(options.sysctls.iter().map(|sysctl| format!("sysctl {sysctl}\n")));
         }
         lines.extend(default_route_network.iter().map(|network| format!("out {network}\n")));
         let ports = self.requested_ports.iter().zip(host_ports);
@@ -52,7 +54,21 @@ impl LocalRecord {
                         prefix: prefix.parse().ok()?,
                         gateway: gateway.parse().ok()?,
                         mac: parse_mac(mac)?,
+                        options: InterfaceOptions::default(),
                     });
+                }
+                // These lines belong to the interface before them.
+                ["link-local", address] => {
+                    record.attachment.interfaces.last_mut()?.options.link_local.push(address.parse().ok()?);
+                }
+                ["sysctl", sysctl] => {
+                    record
+                        .attachment
+                        .interfaces
+                        .last_mut()?
+                        .options
+                        .sysctls
+                        .push(InterfaceSysctl::parse(sysctl)?);
                 }
                 ["out", network] => record.attachment.default_route_network = Some(network.to_owned()),
                 ["port", ref port @ ..] => {
@@ -86,6 +102,10 @@ mod tests {
             prefix: 16,
             gateway: Ipv4Addr::new(172, 18, 0, 1),
             mac: [2, 0x42, 172, 18, 0, 2],
+            options: InterfaceOptions {
+                link_local: vec!["169.254.0.7".parse().unwrap()],
+                sysctls: vec![InterfaceSysctl::parse("net.ipv4.conf.IFNAME.forwarding=0").unwrap()],
+            },
         };
         let attachment = LocalAttachmentStatus {
             interfaces: vec![interface],

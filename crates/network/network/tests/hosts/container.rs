@@ -46,7 +46,8 @@ fn container_reaches_outside_though_an_overlay_has_its_gateways_address_in_its_r
     let attachment = Attachment { egress: true, ..on_overlay("net", address(5)) };
     let attached = wait(one.attach("made", &attachment)).unwrap();
     let joined = wait(one.attach("joined", &Attachment::default())).unwrap();
-    let endpoint = LocalEndpoint { network: "net".into(), address: Some(address(6)), mac: None };
+    let endpoint =
+        LocalEndpoint { network: "net".into(), address: Some(address(6)), ..LocalEndpoint::default() };
     let gateway = LocalEndpoint { network: GATEWAY_NETWORK.into(), ..LocalEndpoint::default() };
     let default_route_network = Some(GATEWAY_NETWORK.to_owned());
     let local_attachment =

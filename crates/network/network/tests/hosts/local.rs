@@ -4,8 +4,8 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
 use network::{
-    Attachment, DEFAULT_NETWORK, Error, HostPort, Ipv4Net, LocalAttachment, LocalAttachmentStatus,
-    LocalDriver, LocalEndpoint, LocalNetwork, Network,
+    Attachment, DEFAULT_NETWORK, Error, HostPort, InterfaceOptions, InterfaceSysctl, Ipv4Net,
+    LocalAttachment, LocalAttachmentStatus, LocalDriver, LocalEndpoint, LocalNetwork, Network,
 };
 
 use crate::support::{
@@ -330,4 +330,41 @@ fn network_whose_link_comes_late_is_used_from_then_on() {
 
     let container = LocalContainer::new(&one, "a", &["lan"], &[]);
     assert_eq!(container.address_on("lan").0, Ipv4Addr::new(172, 20, 1, 2));
+}
+
+#[test]
+fn interfaces_have_the_requested_names_and_options_also_after_a_repair() {
+    let lab = Lab::new(1, 1500);
+    let one = lab.open(1);
+    let networks = vec![local("a", 1), local("b", 2)];
+    wait(one.restore_locals(networks.clone())).unwrap();
+    let namespace = wait(one.attach("c1", &Attachment::default())).unwrap().namespace;
+    let options = InterfaceOptions {
+        link_local: vec!["169.254.0.7".parse().unwrap(), "fe80::7".parse().unwrap()],
+        sysctls: vec![InterfaceSysctl::parse("net.ipv4.conf.IFNAME.arp_ignore=2").unwrap()],
+    };
+    let named = |network: &str| LocalEndpoint { name: Some("eth0".into()), ..endpoint(network) };
+    let mut attachment = attachment_to(&["a"], None, &[]);
+    attachment.endpoints.push(LocalEndpoint { options, ..named("b") });
+    let assert_options = || {
+        let found =
+            lab.run_in(&namespace, "ip -br addr show eth0; cat /proc/sys/net/ipv4/conf/eth0/arp_ignore");
+        for expected in ["172.20.2.2/24", "169.254.0.7/16", "fe80::7/64", "\n2\n"] {
+            assert!(found.contains(expected), "{expected:?} in {found}");
+        }
+    };
+
+    let status = wait(one.attach_local("c1", &attachment)).unwrap();
+
+    assert_eq!(status.interfaces[0].name, "eth1");
+    attachment.endpoints.push(named(DEFAULT_NETWORK));
+    let refused = wait(one.attach_local("c1", &attachment));
+    assert!(matches!(refused, Err(Error::InterfaceExists { .. })), "{refused:?}");
+    assert_options();
+    drop(one);
+    let one = lab.open(1);
+    wait(one.restore_locals(networks)).unwrap();
+    lab.run_in(&namespace, "ip link del eth0");
+    wait(one.reconcile()).unwrap();
+    assert_options();
 }

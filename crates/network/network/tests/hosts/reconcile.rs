@@ -99,7 +99,8 @@ impl Stage {
             (id, namespace)
         });
         let joined = wait(one.attach("joined", &Attachment::default())).unwrap().namespace;
-        let endpoint = LocalEndpoint { network: "net".into(), address: Some(JOINED), mac: None };
+        let endpoint =
+            LocalEndpoint { network: "net".into(), address: Some(JOINED), ..LocalEndpoint::default() };
         let local_attachment = LocalAttachment { endpoints: vec![endpoint], ..LocalAttachment::default() };
         wait(one.attach_local("joined", &local_attachment)).unwrap();
         serve(&joined, 80);

@@ -2,8 +2,8 @@
 
 use container_json::{Config, EndpointSettings, HostConfig, NetworkingConfig};
 
-use crate::Error;
 use crate::spec::ExtraHost;
+use crate::{Error, endpoint_options, links};
 
 /// The network mode of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -82,6 +82,11 @@ pub(super) fn check(
         }
         check_endpoint(&endpoint_mode, settings)?;
     }
+    links::check(&host_config.links)?;
+    if !host_config.links.is_empty() && !network.can_join_networks() {
+        let mode = &host_config.network_mode;
+        return Err(Error::invalid(format!("conflicting options: links and the network mode {mode}")));
+    }
     if host_config.uts_mode == "host" && !config.hostname.is_empty() {
         return Err(Error::invalid("conflicting options: hostname and the UTS mode"));
     }
@@ -106,16 +111,27 @@ pub(super) fn check(
 
 /// Validates the endpoint settings for a network, as far as possible without knowing the network.
 pub fn check_endpoint(network: &NetworkMode, settings: &EndpointSettings) -> Result<(), Error> {
+    crate::mac_address::parse_mac(&settings.mac_address)?;
+    endpoint_options::check(settings)?;
+    links::check(&settings.links)?;
     if matches!(network, NetworkMode::Named(_)) {
-        return crate::mac_address::parse_mac(&settings.mac_address).map(drop);
+        return Ok(());
     }
-    if settings.ipam_config.as_ref().is_some_and(|ipam| *ipam != Default::default()) {
+    let ipam = settings.ipam_config.clone().unwrap_or_default();
+    if !ipam.ipv4_address.is_empty() || !ipam.ipv6_address.is_empty() {
         return Err(Error::invalid("user specified IP address is supported on user defined networks only"));
     }
     if !settings.aliases.is_empty() {
         return Err(Error::invalid("network-scoped aliases are only supported for user-defined networks"));
     }
-    crate::mac_address::parse_mac(&settings.mac_address).map(drop)
+    let needs_interface =
+        !ipam.link_local_ips.is_empty() || !settings.driver_opts.is_empty() || !settings.links.is_empty();
+    if needs_interface && !network.can_join_networks() {
+        return Err(Error::invalid(
+            "conflicting options: link-local addresses, driver options and links need a network other than host and none",
+        ));
+    }
+    Ok(())
 }
 
 /// Checks that a container in this network mode can be connected to or disconnected from a network.
@@ -184,6 +200,14 @@ mod tests {
             (
                 r#"{"Hostname": "h", "HostConfig": {"UTSMode": "host"}}"#,
                 "conflicting options: hostname and the UTS mode",
+            ),
+            (
+                r#"{"HostConfig": {"NetworkMode": "host", "Links": ["db"]}}"#,
+                "conflicting options: links and the network mode host",
+            ),
+            (
+                r#"{"HostConfig": {"Links": ["db:"]}}"#,
+                "bad format for links: db:: expected NAME or NAME:ALIAS",
             ),
             (r#"{"HostConfig": {"IpcMode": "mine"}}"#, "invalid IPC mode: mine"),
             (r#"{"HostConfig": {"PidMode": "container:"}}"#, "invalid PID mode: container:"),

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use async_trait::async_trait;
 use dns::{Client, Server, Upstream, Zone};
-use engine::{DnsDefaults, NamedEndpoint};
+use engine::{DnsDefaults, NamedEndpoint, NetworkLink};
 use network::{Network, Resolver};
 
 /// The DNS server for containers.
@@ -48,5 +48,14 @@ impl engine::ContainerDns for TestDns {
             .map(|NamedEndpoint { names, address }| dns::ContainerRecord { names, address })
             .collect();
         self.server.put_zone(network_id, Zone::new(name, &[], &members));
+    }
+
+    fn set_links(&self, container: &str, links: Vec<NetworkLink>) {
+        let links = links.into_iter().map(|link| dns::Link {
+            network: link.network_id,
+            alias: link.alias,
+            target: link.target,
+        });
+        self.server.set_links(container, links.collect());
     }
 }
