@@ -195,3 +195,45 @@ fn the_daemon_is_killed(lab: &Lab, client: Client<'_>) {
     client.run("rm -f web near").success();
     client.run("network rm stays").success();
 }
+
+#[test]
+fn containers_communicate_over_ipv6() {
+    let lab = Lab::start("ipv6", 1, 0);
+    let [drover, docker] = Client::both(&lab, "m1");
+    drover.load("busybox");
+    docker.run("network create --ipv6 --internal --subnet fd00:7::/64 inner").success();
+    drover.run("network create --ipv6 front").success();
+    drover
+        .run("network inspect front --format '{{.EnableIPv6}} {{json .IPAM.Config}}'")
+        .prints(&["true", "::/64"]);
+
+    docker.run(&format!("run -d --name web --network front -p [::1]:8058:80 {SERVER}")).success();
+    drover.run("network connect --ip6 fd00:7::77 inner web").success();
+    drover.run("run -d --name near --network inner busybox sleep 1000").success();
+
+    let template = "{{.NetworkSettings.Networks.front.GlobalIPv6Address}}";
+    let address = docker.run(&format!("inspect web --format '{template}'")).success();
+    assert!(address.starts_with("fd") && address.ends_with("::2"), "{address}");
+    docker.run("exec web cat /etc/hosts").prints(&[&address]);
+    docker.run("network inspect inner").prints(&["fd00:7::77/64"]);
+    docker.run("port web").prints(&["80/tcp -> [::1]:8058"]);
+    docker
+        .run("run --rm --network inner --ip6 fd00:7::77 busybox true")
+        .fails_with(&["Address already in use"]);
+    let without_ipv6 =
+        "run --rm --network front --sysctl net.ipv6.conf.all.disable_ipv6=1 busybox cat /etc/hosts";
+    assert!(!docker.run(without_ipv6).success().contains(address.trim_end_matches('2')));
+    let assert_reachable = || {
+        docker.wait_until_reachable("near", "[fd00:7::77]");
+        docker.run("exec near nslookup -type=aaaa web. 127.0.0.11").prints(&["fd00:7::77"]);
+        docker.run("exec near nslookup fd00:7::77 127.0.0.11").prints(&["web.inner"]);
+        lab.sh("m1", "curl -gfsS -m 10 --noproxy '*' 'http://[::1]:8058/'").success();
+    };
+    assert_reachable();
+    lab.run_lab("kill", &["--daemon", "m1"]).success();
+    lab.run_lab("start", &["m1"]).success();
+    eventually(20, "the daemon answers", || docker.run("ps").into_result().map(drop));
+    assert_reachable();
+    docker.run("rm -f web near").success();
+    docker.run("network rm front inner").success();
+}

@@ -17,13 +17,11 @@ const WITHOUT_EFFECT: &[&str] = &[
     "features",
     "firewall-backend",
     "fixed-cidr",
-    "fixed-cidr-v6",
     "init-path",
     "ip-forward",
     "ip-masq",
     "ip6tables",
     "iptables",
-    "ipv6",
     "log-format",
     "network-control-plane-mtu",
     "oom-score-adjust",
@@ -71,7 +69,7 @@ fn consequence(key: &str) -> Option<&'static str> {
 /// Returns `true` for a value that asks for what Drover does anyway.
 fn is_default(key: &str, value: &Value) -> bool {
     match (key, value) {
-        ("iptables" | "ip-forward" | "ip-masq", Value::Bool(is_enabled)) => *is_enabled,
+        ("iptables" | "ip6tables" | "ip-forward" | "ip-masq", Value::Bool(is_enabled)) => *is_enabled,
         ("storage-driver", Value::String(driver)) => matches!(driver.as_str(), "" | "overlay2" | "overlayfs"),
         ("default-runtime", Value::String(runtime)) => matches!(runtime.as_str(), "" | "runc"),
         (_, Value::Null | Value::Bool(false)) => true,

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::ops::RangeInclusive;
 
 use anyhow::{Context, bail, ensure};
-use network::{Ipv4Net, Settings, SubnetPool};
+use network::{Ipv4Net, Ipv6Net, Ipv6Subnet, Ipv6SubnetPool, Settings, SubnetPool};
 use serde::Deserialize;
 
 use super::ConfigFile;
@@ -23,6 +23,12 @@ pub struct NetworkArgs {
     /// Pool for the subnets of bridges, such as base=10.200.0.0/16,size=24
     #[arg(long, value_name = "POOL", value_parser = Pool::from_flag)]
     default_address_pool: Vec<Pool>,
+    /// Give containers on the default bridge IPv6 addresses
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    ipv6: Option<bool>,
+    /// IPv6 subnet of the default bridge, such as fd00:1::/64 [default: unique local addresses]
+    #[arg(long, value_name = "SUBNET")]
+    fixed_cidr_v6: Option<String>,
     /// MTU of bridges [default: that of the default route's link]
     #[arg(long)]
     mtu: Option<u32>,
@@ -53,17 +59,33 @@ struct Pool {
     size: u8,
 }
 
+enum ParsedPool {
+    Ipv4(SubnetPool),
+    Ipv6(Ipv6SubnetPool),
+}
+
 impl NetworkConfig {
     pub fn read(args: NetworkArgs, file: &mut ConfigFile) -> anyhow::Result<Self> {
         const POOLS: &str = "default-address-pools";
         let pools = file.parse_list(POOLS, args.default_address_pool, |pool| pool.parse())?;
-        if pools.contains(&None) {
-            file.warn(POOLS, "IPv6 pools are without effect: containers have IPv4 addresses only");
+        let (mut address_pools, mut ipv6_pools) = (Vec::new(), Vec::new());
+        for pool in pools {
+            match pool {
+                ParsedPool::Ipv4(pool) => address_pools.push(pool),
+                ParsedPool::Ipv6(pool) => ipv6_pools.push(pool),
+            }
         }
         let defaults = Settings::default();
         let settings = Settings {
             bip: file.parse("bip", args.bip, |text| parse_bip(&text))?.flatten(),
-            address_pools: pools.into_iter().flatten().collect(),
+            address_pools,
+            ipv6_pools,
+            ipv6: file.value("ipv6", args.ipv6)?.unwrap_or_default(),
+            fixed_cidr_v6: file
+                .parse("fixed-cidr-v6", args.fixed_cidr_v6, |text| {
+                    (!text.is_empty()).then(|| parse_ipv6_net(&text)).transpose()
+                })?
+                .flatten(),
             mtu: file.parse("mtu", args.mtu, check_mtu)?.flatten(),
             icc: file.value("icc", args.icc)?.unwrap_or(defaults.icc),
             host_ip: file.parse("ip", args.ip, |text| parse_host_ip(&text))?.unwrap_or(defaults.host_ip),
@@ -71,6 +93,12 @@ impl NetworkConfig {
                 .value("ip-forward-no-drop", args.ip_forward_no_drop)?
                 .unwrap_or_default(),
         };
+        if settings.fixed_cidr_v6.is_some() && !settings.ipv6 {
+            file.warn("fixed-cidr-v6", "without effect unless \"ipv6\" is true");
+        }
+        let least = Ipv6Subnet::MTU_MIN;
+        let has_room = !settings.ipv6 || settings.mtu.is_none_or(|mtu| mtu >= least);
+        ensure!(has_room, "\"ipv6\" needs an \"mtu\" of at least {least}");
         Ok(Self { settings })
     }
 }
@@ -86,17 +114,27 @@ impl Pool {
         }
     }
 
-    /// Returns `None` for a pool of IPv6 addresses.
-    fn parse(&self) -> anyhow::Result<Option<SubnetPool>> {
-        if self.base.split('/').next().is_some_and(|address| address.parse::<std::net::Ipv6Addr>().is_ok()) {
-            return Ok(None);
-        }
-        let (base, size) = (parse_net(&self.base, "10.200.0.0/16")?, self.size);
-        let (least, most) = (base.prefix(), SubnetPool::SIZE_MAX);
-        let pool = SubnetPool::new(base, size);
-        pool.map(Some).with_context(|| {
+    fn parse(&self) -> anyhow::Result<ParsedPool> {
+        let size = self.size;
+        let (pool, least, most) = if self.base.contains(':') {
+            let (base, most) = (parse_ipv6_net(&self.base)?, Ipv6Subnet::PREFIX_MAX);
+            let pool = (base.prefix_len()..=most).contains(&size).then_some(Ipv6SubnetPool { base, size });
+            (pool.map(ParsedPool::Ipv6), base.prefix_len(), most)
+        } else {
+            let base = parse_net(&self.base, "10.200.0.0/16")?;
+            (SubnetPool::new(base, size).map(ParsedPool::Ipv4), base.prefix(), SubnetPool::SIZE_MAX)
+        };
+        pool.with_context(|| {
+            let base = &self.base;
             format!("the size {size} of {base} is the prefix length of its subnets, and must be from {least} to {most}")
         })
+    }
+}
+
+fn parse_ipv6_net(text: &str) -> anyhow::Result<Ipv6Net> {
+    match local_network::parse_ipv6_subnet(text) {
+        Ok(subnet) => Ok(subnet.trunc()),
+        Err(reason) => bail!("invalid subnet {text:?}: {reason}"),
     }
 }
 
@@ -180,6 +218,7 @@ mod tests {
             icc: false,
             host_ip: Ipv4Addr::LOCALHOST,
             ip_forward_no_drop: true,
+            ..Settings::default()
         };
         let json = r#"{"bip": "172.26.0.1/16", "default-address-pools": [{"Base": "10.200.0.0/16", "Size": 24}],
             "mtu": 1400, "icc": false, "ip": "127.0.0.1", "ip-forward-no-drop": true}"#;
@@ -191,13 +230,26 @@ mod tests {
     }
 
     #[test]
-    fn empty_values_and_ipv6_pools_set_nothing() {
-        let json = r#"{"bip": "", "mtu": 0, "ip": "", "default-address-pools": [{"base": "fd00::/48", "size": 64}]}"#;
+    fn empty_values_set_nothing() {
+        let json = r#"{"bip": "", "mtu": 0, "ip": "", "fixed-cidr-v6": ""}"#;
 
-        let (settings, warnings) = read("", json).unwrap();
+        assert_eq!(read("", json), Ok((Settings::default(), Vec::new())));
+    }
 
-        assert_eq!(settings, Settings::default());
-        assert!(warnings[0].contains("IPv6 pools are without effect"), "{warnings:?}");
+    #[test]
+    fn keys_for_ipv6_are_read() {
+        let json = r#"{"ipv6": true, "ip6tables": true, "fixed-cidr-v6": "fd00:1::/64",
+            "default-address-pools": [{"base": "fd00:2::/48", "size": 64}]}"#;
+        let expected = Settings {
+            ipv6: true,
+            fixed_cidr_v6: "fd00:1::/64".parse().ok(),
+            ipv6_pools: vec![Ipv6SubnetPool { base: "fd00:2::/48".parse().unwrap(), size: 64 }],
+            ..Settings::default()
+        };
+
+        assert_eq!(read("", json), Ok((expected, Vec::new())));
+        assert!(read("--ipv6=false", json).unwrap().1[0].contains("without effect unless"));
+        assert!(read("--mtu 1200", json).unwrap_err().contains("at least 1280"));
     }
 
     #[test]
@@ -207,6 +259,7 @@ mod tests {
             ("bip", r#""172.26.0.255/24""#, "broadcast address: use 172.26.0.1"),
             ("bip", r#""255.255.255.255/32""#, "must be from 8 to 30"),
             ("bip", r#""127.0.0.1/16""#, "use a private range"),
+            ("fixed-cidr-v6", r#""10.0.0.0/8""#, "such as fd00:1::/64"),
             ("mtu", "20", "must be from 68 to 65535"),
             ("ip", r#""::1""#, "such as 127.0.0.1"),
             ("default-address-pools", r#"["10.0.0.0/8"]"#, r#"a pool such as {"base""#),

@@ -1,7 +1,7 @@
 //! Name resolution: decides how a container's query is answered.
 
 use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use crate::Zone;
@@ -12,7 +12,9 @@ use crate::zone::Target;
 pub enum QueryKind {
     /// IPv4 addresses (`A`, `ANY`).
     Address,
-    /// A reverse lookup (`PTR`); the name is in `in-addr.arpa`.
+    /// IPv6 addresses (`AAAA`).
+    Ipv6Address,
+    /// A reverse lookup (`PTR`); the name is in `in-addr.arpa` or `ip6.arpa`.
     Pointer,
     /// Host names with ports (`SRV`).
     Service,
@@ -24,6 +26,8 @@ pub enum QueryKind {
 pub enum LookupResult {
     /// The addresses of the name, in random order.
     Addresses(Vec<Ipv4Addr>),
+    /// The IPv6 addresses of the name, in random order.
+    Ipv6Addresses(Vec<Ipv6Addr>),
     /// The SRV records of the name, in random order.
     Services(Vec<SrvRecord>),
     /// The name of an address.
@@ -48,8 +52,14 @@ pub fn look_up(zones: &[Arc<Zone>], name: &str, kind: QueryKind, seed: u64) -> L
     let name = name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase();
     if kind == QueryKind::Pointer
         && let Some(address) = parse_reverse_name(&name)
+            .map(IpAddr::V4)
+            .or_else(|| parse_ipv6_reverse_name(&name).map(IpAddr::V6))
     {
-        return match zones.iter().find_map(|zone| zone.reverse_lookup(address)) {
+        let name_in = |zone: &Arc<Zone>| match address {
+            IpAddr::V4(address) => zone.reverse_lookup(address),
+            IpAddr::V6(address) => zone.reverse_lookup_ipv6(address),
+        };
+        return match zones.iter().find_map(name_in) {
             Some(name) => LookupResult::Name(name),
             None => LookupResult::NotFound,
         };
@@ -65,6 +75,11 @@ pub fn look_up(zones: &[Arc<Zone>], name: &str, kind: QueryKind, seed: u64) -> L
         QueryKind::Address => {
             LookupResult::Addresses(shuffled(targets.iter().map(|target| target.address).collect(), seed))
         }
+        // The name may have IPv6 addresses only on a later network of the client.
+        QueryKind::Ipv6Address => zones
+            .iter()
+            .find_map(|zone| ipv6_addresses(zone, host))
+            .map_or(LookupResult::NoData, |addresses| LookupResult::Ipv6Addresses(shuffled(addresses, seed))),
         QueryKind::Service => match srv_records(zone, &targets, port) {
             records if !records.is_empty() => LookupResult::Services(shuffled(records, seed)),
             // An alias may be a public domain, whose other SRV records are upstream.
@@ -90,6 +105,12 @@ fn find_targets<'a>(zones: &'a [Arc<Zone>], name: &str) -> Option<(&'a Zone, Vec
         }
     }
     fallback
+}
+
+/// Returns the IPv6 addresses of a name in a zone; `None` if there are none.
+fn ipv6_addresses(zone: &Zone, name: &str) -> Option<BTreeSet<Ipv6Addr>> {
+    let addresses = zone.targets(name)?.into_iter().filter_map(|target| zone.ipv6_address_of(target.address));
+    Some(addresses.collect::<BTreeSet<_>>()).filter(|addresses| !addresses.is_empty())
 }
 
 /// The first two labels of the name of an SRV record, without their underscores (RFC 2782).
@@ -141,6 +162,14 @@ fn parse_reverse_name(name: &str) -> Option<Ipv4Addr> {
         *octet = label.parse().ok().filter(|value: &u8| value.to_string() == label)?;
     }
     labels.next().is_none().then_some(Ipv4Addr::from(octets))
+}
+
+/// Parses the address of a reverse lookup in `ip6.arpa`: 32 hexadecimal digits, the last one first.
+fn parse_ipv6_reverse_name(name: &str) -> Option<Ipv6Addr> {
+    let labels: Vec<&str> = name.strip_suffix(".ip6.arpa")?.rsplit('.').collect();
+    let is_digit = |label: &&str| matches!(label.as_bytes(), [digit] if digit.is_ascii_hexdigit());
+    let bits = u128::from_str_radix(&labels.concat(), 16).ok();
+    bits.filter(|_| labels.len() == 32 && labels.iter().all(is_digit)).map(Ipv6Addr::from_bits)
 }
 
 fn shuffled<T>(records: BTreeSet<T>, seed: u64) -> Vec<T> {

@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 
 use hickory_proto::op::{Edns, Message, MessageType, Metadata, OpCode, ResponseCode};
-use hickory_proto::rr::rdata::{A, PTR, SRV};
+use hickory_proto::rr::rdata::{A, AAAA, PTR, SRV};
 use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
 
 use crate::truncation::truncate;
@@ -20,6 +20,8 @@ const UDP_PAYLOAD_BYTES_MAX: u16 = 65_507;
 const EDNS_PAYLOAD_BYTES: u16 = 1232;
 /// The size of an `A` record with a compressed name.
 const A_RECORD_BYTES: usize = 16;
+/// The size of an `AAAA` record with a compressed name.
+const AAAA_RECORD_BYTES: usize = 28;
 /// The size of an `SRV` record with the shortest names.
 const SRV_RECORD_BYTES_MIN: usize = 20;
 
@@ -70,6 +72,7 @@ pub(crate) fn read(bytes: &[u8], transport: Transport) -> Incoming {
     }
     let kind = match query.query_type() {
         RecordType::A | RecordType::ANY => QueryKind::Address,
+        RecordType::AAAA => QueryKind::Ipv6Address,
         RecordType::PTR => QueryKind::Pointer,
         RecordType::SRV => QueryKind::Service,
         _ => QueryKind::Other,
@@ -99,6 +102,13 @@ impl ClientQuery {
         let name = self.message.queries.first()?.name();
         match answer {
             LookupResult::Addresses(addresses) => return self.address_answer(addresses),
+            LookupResult::Ipv6Addresses(addresses) => {
+                let record =
+                    |address| Record::from_rdata(name.clone(), TTL_SECONDS, RData::AAAA(AAAA(address)));
+                // One more than can fit, so that the response is marked as truncated.
+                message.answers =
+                    addresses.iter().copied().take(self.limit / AAAA_RECORD_BYTES + 1).map(record).collect();
+            }
             LookupResult::Services(records) => {
                 // One more than can fit, so that the response is marked as truncated.
                 let records = records.iter().take(self.limit / SRV_RECORD_BYTES_MIN + 1);

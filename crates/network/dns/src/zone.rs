@@ -2,7 +2,7 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 
 /// The prefix of a name that returns the addresses of all tasks instead of the virtual IP.
 const TASKS_PREFIX: &str = "tasks.";
@@ -18,6 +18,8 @@ pub struct Zone {
     members: BTreeMap<Ipv4Addr, Vec<String>>,
     /// The addresses of containers by name, in lower case.
     member_names: BTreeMap<String, BTreeSet<Ipv4Addr>>,
+    /// The IPv6 addresses of containers, by their IPv4 addresses.
+    ipv6_addresses: BTreeMap<Ipv4Addr, Ipv6Addr>,
 }
 
 /// The addresses of a service.
@@ -103,8 +105,24 @@ impl Zone {
         }
     }
 
+    /// Adds the IPv6 address of the container with an IPv4 address.
+    pub fn add_ipv6_address(&mut self, member: Ipv4Addr, address: Ipv6Addr) {
+        self.ipv6_addresses.insert(member, address);
+    }
+
+    pub(crate) fn ipv6_address_of(&self, member: Ipv4Addr) -> Option<Ipv6Addr> {
+        self.ipv6_addresses.get(&member).copied()
+    }
+
+    /// Returns the name of an IPv6 address, with the network's name as its suffix.
+    pub(crate) fn reverse_lookup_ipv6(&self, address: Ipv6Addr) -> Option<String> {
+        let (member, _) = self.ipv6_addresses.iter().find(|(_, other)| **other == address)?;
+        self.reverse_lookup(*member)
+    }
+
     /// Removes the container with an address, also from its service.
     pub fn remove(&mut self, address: Ipv4Addr) {
+        self.ipv6_addresses.remove(&address);
         for name in self.members.remove(&address).unwrap_or_default() {
             if let Entry::Occupied(mut named) = self.member_names.entry(name.to_ascii_lowercase()) {
                 named.get_mut().remove(&address);

@@ -5,9 +5,10 @@ use std::net::Ipv4Addr;
 
 use engine_json::{NetworkCreate, NetworkInspect, NetworkIpam, NetworkIpamConfig, Time};
 use model::{Ipam, IpamPool, Subnet};
-use network::{Ipv4Net, LocalDriver, LocalNetwork, SubnetPool};
+use network::{Ipv4Net, Ipv6Net, LocalDriver, LocalNetwork, SubnetPool};
 use serde::{Deserialize, Serialize};
 
+use crate::ipv6::{self, Ipv6Choice, is_ipv6};
 use crate::options::{self, BRIDGE_NAME, Options};
 use crate::subnet::{SubnetRequest, choose_subnet};
 use crate::{Error, ErrorKind};
@@ -45,6 +46,7 @@ impl NetworkDefinition {
         created: Time,
         pools: &[SubnetPool],
         subnets_in_use: SubnetsInUse<'_>,
+        ipv6_choice: Ipv6Choice<'_>,
     ) -> Result<NetworkDefinition, Error> {
         let NetworkCreate {
             name,
@@ -61,17 +63,13 @@ impl NetworkDefinition {
             options,
             labels,
         } = create;
-        if name.trim().is_empty() || name.contains('/') || name.chars().any(char::is_control) {
-            return Err(Error::invalid(format!(
-                "invalid name {name:?}: a network's name has neither '/' nor line breaks"
-            )));
-        }
+        check_name(&name)?;
         let driver = driver_of(driver)?;
         if ingress {
             return Err(Error::invalid("an ingress network belongs to the cluster: leave out --scope local"));
         }
-        if enable_ipv4 == Some(false) || enable_ipv6 == Some(true) {
-            let text = "networks of this host have IPv4 alone: leave out --ipv4=false and --ipv6";
+        if enable_ipv4 == Some(false) {
+            let text = "EnableIPv4 cannot be false, as every network has IPv4: leave out --ipv4=false";
             return Err(Error::unsupported(text));
         }
         let read = Options::read(&options)?;
@@ -80,26 +78,12 @@ impl NetworkDefinition {
                 "a macvlan network lies on a link of the host: name it with --opt parent=LINK",
             ));
         }
-        let ipam = ipam.unwrap_or_default();
-        let pool = pool_of(&ipam)?;
-        let desired = SubnetRequest {
-            subnet: pool.subnet.and_then(net),
-            range: pool.range.and_then(net),
-            gateway: pool.gateway,
-        };
-        let (subnet, gateway) =
-            choose_subnet(&desired, pools, subnets_in_use.networks, subnets_in_use.routes)?;
-        let config = NetworkIpamConfig {
-            subnet: subnet.to_string(),
-            ip_range: desired.range.map(|range| range.to_string()).unwrap_or_default(),
-            gateway: gateway.to_string(),
-            auxiliary_addresses: pool
-                .auxiliary
-                .iter()
-                .map(|(name, endpoint)| (name.clone(), endpoint.to_string()))
-                .collect(),
-        };
-        let ipam = NetworkIpam { driver: "default".into(), options: ipam.options, config: vec![config] };
+        let mut ipam = ipam.unwrap_or_default();
+        let enable_ipv6 = options::has_ipv6(enable_ipv6, &options)?;
+        let ipv6_pool = take_ipv6_pool(&mut ipam, driver, enable_ipv6.then_some(ipv6_choice))?;
+        let (ipv4_pool, has_chosen_subnet) = choose_ipv4_pool(&ipam, pools, subnets_in_use)?;
+        let config = [ipv4_pool].into_iter().chain(ipv6_pool).collect();
+        let ipam = NetworkIpam { driver: "default".into(), options: ipam.options, config };
         let inspect = NetworkInspect {
             name,
             id,
@@ -107,6 +91,7 @@ impl NetworkDefinition {
             scope: "local".into(),
             driver: driver.into(),
             enable_ipv4: true,
+            enable_ipv6,
             ipam,
             internal,
             attachable,
@@ -114,7 +99,7 @@ impl NetworkDefinition {
             labels,
             ..NetworkInspect::default()
         };
-        let definition = NetworkDefinition { inspect, has_chosen_subnet: desired.subnet.is_some() };
+        let definition = NetworkDefinition { inspect, has_chosen_subnet };
         // Rejects what the daemon could not read at its next start.
         definition.to_local_network().map(|_| definition)
     }
@@ -133,6 +118,10 @@ impl NetworkDefinition {
 
     pub fn subnet(&self) -> Option<Ipv4Net> {
         self.inspect.ipam.config.first()?.subnet.parse().ok()
+    }
+
+    pub fn ipv6_subnet(&self) -> Option<Ipv6Net> {
+        self.inspect.ipam.config.iter().find_map(|config| config.subnet.parse().ok())
     }
 
     /// Returns the host address at which published ports are bound unless they name one.
@@ -168,6 +157,7 @@ impl NetworkDefinition {
             gateway: config.gateway.parse().map_err(|_| unreadable())?,
             range,
             reserved: reserved.collect::<Result<_, _>>().map_err(|_| unreadable())?,
+            ipv6: inspect.ipam.config.iter().find(|config| is_ipv6(config)).map(ipv6::parse).transpose()?,
             mtu: options.mtu,
             is_internal: inspect.internal,
         })
@@ -183,6 +173,63 @@ impl NetworkDefinition {
 /// Returns the default name of a network's bridge.
 fn usual_link(id: &str) -> String {
     format!("br-{}", id.get(..SHORT_ID_LENGTH).unwrap_or(id))
+}
+
+fn check_name(name: &str) -> Result<(), Error> {
+    if name.trim().is_empty() || name.contains('/') || name.chars().any(char::is_control) {
+        return Err(Error::invalid(format!(
+            "invalid name {name:?}: a network's name has neither '/' nor line breaks"
+        )));
+    }
+    Ok(())
+}
+
+/// Removes the IPv6 pool from a request, and returns the one that the network gets.
+fn take_ipv6_pool(
+    ipam: &mut NetworkIpam,
+    driver: &str,
+    choice: Option<Ipv6Choice<'_>>,
+) -> Result<Option<NetworkIpamConfig>, Error> {
+    let mut pools: Vec<_> = ipam.config.extract_if(.., |config| is_ipv6(config)).collect();
+    match (pools.pop(), choice) {
+        (None, None) => Ok(None),
+        (Some(pool), None) => {
+            Err(Error::invalid(format!("the subnet {} needs IPv6: add --ipv6", pool.subnet)))
+        }
+        _ if !pools.is_empty() => {
+            Err(Error::invalid("a network of this host has one IPv6 subnet: several are not supported"))
+        }
+        (None, Some(_)) if driver == MACVLAN => Err(Error::invalid(
+            "a macvlan network has the IPv6 addresses of its parent's network: name them with --subnet",
+        )),
+        (pool, Some(choice)) => ipv6::choose(pool, choice).map(Some),
+    }
+}
+
+/// Returns the IPv4 pool of a network, and `true` if the user chose its subnet.
+fn choose_ipv4_pool(
+    ipam: &NetworkIpam,
+    pools: &[SubnetPool],
+    subnets_in_use: SubnetsInUse<'_>,
+) -> Result<(NetworkIpamConfig, bool), Error> {
+    let pool = pool_of(ipam)?;
+    let desired = SubnetRequest {
+        subnet: pool.subnet.and_then(net),
+        range: pool.range.and_then(net),
+        gateway: pool.gateway,
+    };
+    let (subnet, gateway) = choose_subnet(&desired, pools, subnets_in_use.networks, subnets_in_use.routes)?;
+    let config = NetworkIpamConfig {
+        subnet: subnet.to_string(),
+        ip_range: desired.range.map(|range| range.to_string()).unwrap_or_default(),
+        gateway: gateway.to_string(),
+        auxiliary_addresses: pool
+            .auxiliary
+            .iter()
+            .map(|(name, address)| (name.clone(), address.to_string()))
+            .collect(),
+    };
+    Ok((config, desired.subnet.is_some()))
 }
 
 fn driver_of(written: String) -> Result<&'static str, Error> {
@@ -206,14 +253,13 @@ fn pool_of(ipam: &NetworkIpam) -> Result<IpamPool, Error> {
         let text = format!("the driver {} of address management is not supported: use default", ipam.driver);
         return Err(Error::unsupported(text));
     }
-    if ipam.config.iter().any(|config| config.subnet.contains(':')) {
-        return Err(Error::unsupported("networks of this host have IPv4 alone: leave out subnets of IPv6"));
-    }
     let read = Ipam::try_from(ipam.clone()).map_err(|error| Error::invalid(error.to_string()))?;
     match <[IpamPool; 1]>::try_from(read.pools) {
         Ok([pool]) => Ok(pool),
         Err(pools) if pools.is_empty() => Ok(IpamPool::default()),
-        Err(_) => Err(Error::invalid("a network of this host has one subnet: several are not supported")),
+        Err(_) => {
+            Err(Error::invalid("a network of this host has one IPv4 subnet: several are not supported"))
+        }
     }
 }
 
@@ -230,8 +276,15 @@ mod tests {
         let others = ["172.17.0.0/16".parse().unwrap()];
         let subnets_in_use = SubnetsInUse { networks: &others, routes: &[] };
         let id = "0123456789abcdef".to_owned();
-        NetworkDefinition::from_request(create, id, Time::default(), &[], subnets_in_use)
-            .map_err(|error| error.to_string())
+        NetworkDefinition::from_request(
+            create,
+            id,
+            Time::default(),
+            &[],
+            subnets_in_use,
+            Ipv6Choice::default(),
+        )
+        .map_err(|error| error.to_string())
     }
 
     #[test]
@@ -280,6 +333,22 @@ mod tests {
     }
 
     #[test]
+    fn ipv6_pool_follows_that_of_ipv4() {
+        for (fields, expected) in [
+            (r#""EnableIPv6":true,"IPAM":{"Config":[{"Subnet":"fd00:7::/64"}]}"#, "fd00:7::1"),
+            (r#""Options":{"com.docker.network.enable_ipv6":"true"}"#, "fd00::1"),
+        ] {
+            let definition = decided(&format!(r#"{{"Name":"n",{fields}}}"#)).unwrap();
+
+            let gateways: Vec<_> =
+                definition.inspect.ipam.config.iter().map(|pool| pool.gateway.as_str()).collect();
+            assert_eq!(gateways, ["172.18.0.1", expected]);
+            assert!(definition.inspect.enable_ipv6 && !definition.has_chosen_subnet);
+            assert_eq!(definition.to_local_network().unwrap().ipv6.unwrap().gateway.to_string(), expected);
+        }
+    }
+
+    #[test]
     fn options_without_effect_are_named_in_a_warning() {
         for (fields, expected) in [
             (r#""Options":{"com.docker.network.bridge.gateway_mode_ipv4":"nat"},"IPAM":{"Options":{}}"#, ""),
@@ -306,8 +375,20 @@ mod tests {
             (r#"{"Name":"n","Driver":"ipvlan"}"#, "use bridge or macvlan"),
             (r#"{"Name":"n","Driver":"weave"}"#, "could not find plugin weave in v1 plugin registry"),
             (r#"{"Name":"n","Driver":"macvlan"}"#, "--opt parent=LINK"),
-            (r#"{"Name":"n","EnableIPv6":true}"#, "IPv4 alone"),
-            (r#"{"Name":"n","IPAM":{"Config":[{"Subnet":"fd00::/64"}]}}"#, "leave out subnets of IPv6"),
+            (r#"{"Name":"n","EnableIPv4":false}"#, "leave out --ipv4=false"),
+            (
+                r#"{"Name":"n","EnableIPv6":true,"Options":{"com.docker.network.driver.mtu":"1200"}}"#,
+                "at least 1280",
+            ),
+            (
+                r#"{"Name":"n","EnableIPv6":true,"Options":{"com.docker.network.bridge.gateway_mode_ipv6":"routed"}}"#,
+                "gateway_mode_ipv6=routed is not supported",
+            ),
+            (
+                r#"{"Name":"n","EnableIPv6":true,"Driver":"macvlan","Options":{"parent":"eth0"}}"#,
+                "with --subnet",
+            ),
+            (r#"{"Name":"n","IPAM":{"Config":[{"Subnet":"fd00::/64"}]}}"#, "add --ipv6"),
             (r#"{"Name":"n","IPAM":{"Driver":"mine"}}"#, "use default"),
             (
                 r#"{"Name":"n","IPAM":{"Config":[{"Subnet":"10.9.0.7/24"}]}}"#,
@@ -315,7 +396,7 @@ mod tests {
             ),
             (
                 r#"{"Name":"n","IPAM":{"Config":[{"Subnet":"10.9.0.0/24"},{"Subnet":"10.8.0.0/24"}]}}"#,
-                "has one subnet",
+                "has one IPv4 subnet",
             ),
             (
                 r#"{"Name":"n","IPAM":{"Config":[{"Subnet":"172.17.4.0/24"}]}}"#,

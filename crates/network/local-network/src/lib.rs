@@ -12,11 +12,13 @@
 mod definition;
 mod error;
 mod file;
+mod ipv6;
 mod local_networks;
 mod options;
 mod subnet;
 
 pub use definition::NetworkDefinition;
 pub use error::{Error, ErrorKind};
+pub use ipv6::parse_ipv6_subnet;
 pub use local_networks::LocalNetworks;
 pub use subnet::{SubnetRequest, choose_subnet, is_assignable};

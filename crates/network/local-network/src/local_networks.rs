@@ -9,6 +9,7 @@ use network::{Bridge, Ipv4Net, Network};
 use rand::RngCore;
 
 use crate::definition::SubnetsInUse;
+use crate::ipv6::Ipv6Choice;
 use crate::{Error, ErrorKind, NetworkDefinition, file};
 
 /// The networks that users created on this host; clones share them.
@@ -97,12 +98,18 @@ impl LocalNetworks {
         let others: Vec<_> =
             existing.iter().filter_map(|definition| definition.subnet()).chain(own).collect();
         let subnets_in_use = SubnetsInUse { networks: &others, routes: &touched };
+        let default_ipv6 = network.default_ipv6_subnet().map(|config| config.subnet);
+        let in_use: Vec<_> =
+            existing.iter().filter_map(|other| other.ipv6_subnet()).chain(default_ipv6).collect();
+        let ipv6_choice =
+            Ipv6Choice { pools: &network.settings().ipv6_pools, in_use: &in_use, global_id: rand::random() };
         let definition = Arc::new(NetworkDefinition::from_request(
             create,
             new_id(),
             Time::now(),
             &network.settings().address_pools,
             subnets_in_use,
+            ipv6_choice,
         )?);
         if let Some(other) = existing.iter().find(|other| other.shares_link_with(&definition)) {
             let text = format!("network {} has a bridge of that name already", other.inspect.name);

@@ -3,6 +3,7 @@
 use std::net::Ipv4Addr;
 
 use engine_json::Labels;
+use network::Ipv6Subnet;
 
 use crate::Error;
 
@@ -12,6 +13,8 @@ const ICC: &str = "com.docker.network.bridge.enable_icc";
 const MASQUERADE: &str = "com.docker.network.bridge.enable_ip_masquerade";
 const HOST_ADDRESS: &str = "com.docker.network.bridge.host_binding_ipv4";
 const GATEWAY_MODE_IPV4: &str = "com.docker.network.bridge.gateway_mode_ipv4";
+const GATEWAY_MODE_IPV6: &str = "com.docker.network.bridge.gateway_mode_ipv6";
+const ENABLE_IPV6: &str = "com.docker.network.enable_ipv6";
 const MTU: &str = "com.docker.network.driver.mtu";
 const PARENT: &str = "parent";
 const MACVLAN_MODE: &str = "macvlan_mode";
@@ -26,13 +29,33 @@ const LINK_BYTES_MAX: usize = 15;
 pub(crate) fn ignored<'o>(driver: &str, options: &'o Labels) -> impl Iterator<Item = &'o str> {
     let is_macvlan = driver == "macvlan";
     let has_effect = move |key: &str, value: &str| match key {
-        MTU => true,
+        MTU | ENABLE_IPV6 => true,
         PARENT | MACVLAN_MODE => is_macvlan,
         BRIDGE_NAME | ICC | MASQUERADE | HOST_ADDRESS => !is_macvlan,
-        GATEWAY_MODE_IPV4 => !is_macvlan && value == "nat",
+        GATEWAY_MODE_IPV4 | GATEWAY_MODE_IPV6 => !is_macvlan && value == "nat",
         _ => false,
     };
     options.iter().filter(move |(key, value)| !has_effect(key, value)).map(|(key, _)| key.as_str())
+}
+
+/// Returns `true` if a new network has IPv6, by the field of the request or else by an option, and checks that its
+/// options allow it.
+pub(crate) fn has_ipv6(requested: Option<bool>, options: &Labels) -> Result<bool, Error> {
+    let by_option = || options.get(ENABLE_IPV6).map_or(Ok(false), |value| switch(ENABLE_IPV6, value));
+    if !requested.map_or_else(by_option, Ok)? {
+        return Ok(false);
+    }
+    if let Some(mode) = options.get(GATEWAY_MODE_IPV6).filter(|mode| *mode != "nat") {
+        return Err(Error::unsupported(format!(
+            "{GATEWAY_MODE_IPV6}={mode} is not supported: use nat, or {MASQUERADE}=false to keep the source addresses"
+        )));
+    }
+    match Options::read(options)?.mtu.filter(|mtu| *mtu < Ipv6Subnet::MTU_MIN) {
+        Some(mtu) => {
+            Err(unreadable(MTU, &mtu.to_string(), &format!("IPv6 needs at least {}", Ipv6Subnet::MTU_MIN)))
+        }
+        None => Ok(true),
+    }
 }
 
 /// The options that have an effect.

@@ -8,6 +8,8 @@ use crate::Error;
 use crate::error::ErrorKind;
 
 const PREFIX_MAX: u8 = SubnetPool::SIZE_MAX;
+pub(crate) const OVERLAP_MESSAGE: &str =
+    "invalid pool request: Pool overlaps with other one on this address space";
 
 /// The addresses that a user requests for a network.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -42,8 +44,7 @@ pub fn choose_subnet(
             )));
         }
         Some(subnet) if overlaps_any(subnet, others) => {
-            let text = "invalid pool request: Pool overlaps with other one on this address space";
-            return Err(Error::new(ErrorKind::Forbidden, text));
+            return Err(Error::new(ErrorKind::Forbidden, OVERLAP_MESSAGE));
         }
         Some(subnet) => subnet,
         None => {

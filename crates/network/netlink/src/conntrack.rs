@@ -4,7 +4,7 @@
 //! makes the next packet be routed and translated anew.
 
 use std::io;
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddrV4, SocketAddrV6};
 
 use crate::reader::{Attributes, address_v4};
 use crate::socket::Socket;
@@ -20,6 +20,10 @@ const NLA_F_NESTED: u16 = 0x8000;
 const CTA_TUPLE_ORIGINAL: u16 = 1;
 const CTA_TUPLE_REPLY: u16 = 2;
 const CTA_TUPLE_PROTO: u16 = 2;
+const CTA_PROTO_NUM: u16 = 1;
+const CTA_PROTO_SRC_PORT: u16 = 2;
+const CTA_PROTO_DST_PORT: u16 = 3;
+const CTA_TUPLE_IP: u16 = 1;
 const HEADER_BYTES: usize = 16;
 /// The size of `nfgenmsg`: family, version and resource id.
 const FIXED_BYTES: usize = 4;
@@ -46,7 +50,7 @@ pub fn flows(socket: &Socket) -> io::Result<Vec<Flow>> {
     if count(socket)? == Some(0) {
         return Ok(found);
     }
-    let question = |number| request(GET, NLM_F_DUMP, number, &[]);
+    let question = |number| request(libc::AF_INET, GET, NLM_F_DUMP, number, &[]);
     socket.list(question, |_, payload| found.extend(flow(payload)))?;
     Ok(found)
 }
@@ -58,7 +62,7 @@ pub fn flows(socket: &Socket) -> io::Result<Vec<Flow>> {
 fn count(socket: &Socket) -> io::Result<Option<u32>> {
     const CTA_STATS_GLOBAL_ENTRIES: u16 = 1;
     let mut count = None;
-    let question = |number| request(GET_STATISTICS, NLM_F_ACK, number, &[]);
+    let question = |number| request(libc::AF_INET, GET_STATISTICS, NLM_F_ACK, number, &[]);
     socket.list(question, |_, payload| {
         let entries = field(FIXED_BYTES, payload, CTA_STATS_GLOBAL_ENTRIES);
         count = entries.and_then(|entries| entries.try_into().ok()).map(u32::from_be_bytes);
@@ -69,12 +73,33 @@ fn count(socket: &Socket) -> io::Result<Option<u32>> {
 /// Deletes conntrack entries, so that the next packet of each flow creates a new one. Entries that no longer
 /// exist are ignored.
 pub fn delete(socket: &Socket, flows: &[Flow]) -> io::Result<()> {
+    let keys: Vec<&[u8]> = flows.iter().map(|flow| flow.key.as_slice()).collect();
+    delete_by_keys(socket, libc::AF_INET, &keys)
+}
+
+/// Deletes the IPv6 conntrack entries that `is_stale` selects by their protocol and their destination before NAT.
+pub fn delete_ipv6(socket: &Socket, is_stale: impl Fn(u8, SocketAddrV6) -> bool) -> io::Result<()> {
+    const CTA_IP_V6_DST: u16 = 4;
+    let stale_key = |payload: &[u8]| {
+        let key = field(FIXED_BYTES, payload, CTA_TUPLE_ORIGINAL)?;
+        let protocol = *field(0, field(0, key, CTA_TUPLE_PROTO)?, CTA_PROTO_NUM)?.first()?;
+        let octets: [u8; 16] = field(0, field(0, key, CTA_TUPLE_IP)?, CTA_IP_V6_DST)?.try_into().ok()?;
+        let destination = SocketAddrV6::new(Ipv6Addr::from(octets), port(key, CTA_PROTO_DST_PORT), 0, 0);
+        is_stale(protocol, destination).then(|| key.to_vec())
+    };
+    let mut keys = Vec::new();
+    let question = |number| request(libc::AF_INET6, GET, NLM_F_DUMP, number, &[]);
+    socket.list(question, |_, payload| keys.extend(stale_key(payload)))?;
+    delete_by_keys(socket, libc::AF_INET6, &keys.iter().map(Vec::as_slice).collect::<Vec<_>>())
+}
+
+fn delete_by_keys(socket: &Socket, family: i32, flows: &[&[u8]]) -> io::Result<()> {
     let mut failure = None;
     for flows in flows.chunks(FLOWS_PER_SEND) {
         let mut open = flows.len();
         let numbered = |first: u32| {
             let flows = flows.iter().zip(first..);
-            flows.flat_map(|(flow, number)| request(DELETE, NLM_F_ACK, number, &flow.key)).collect()
+            flows.flat_map(|(key, number)| request(family, DELETE, NLM_F_ACK, number, key)).collect()
         };
         let sent = socket.exchange(flows.len(), numbered, |_, error: Option<io::Error>| {
             if let Some(error) = error.filter(|error| error.raw_os_error() != Some(libc::ENOENT)) {
@@ -88,7 +113,7 @@ pub fn delete(socket: &Socket, flows: &[Flow]) -> io::Result<()> {
     failure.map_or(Ok(()), Err)
 }
 
-fn request(kind: u16, flags: u16, number: u32, key: &[u8]) -> Vec<u8> {
+fn request(family: i32, kind: u16, flags: u16, number: u32, key: &[u8]) -> Vec<u8> {
     let mut attributes = Vec::new();
     if !key.is_empty() {
         attributes.extend(((key.len() + 4) as u16).to_ne_bytes());
@@ -103,16 +128,13 @@ fn request(kind: u16, flags: u16, number: u32, key: &[u8]) -> Vec<u8> {
     bytes.extend((NLM_F_REQUEST | flags).to_ne_bytes());
     bytes.extend(number.to_ne_bytes());
     bytes.extend([0; 4]);
-    bytes.extend([libc::AF_INET as u8, 0, 0, 0]);
+    bytes.extend([family as u8, 0, 0, 0]);
     bytes.extend(attributes);
     bytes
 }
 
 /// Parses a conntrack entry; returns `None` if it is not IPv4.
 fn flow(payload: &[u8]) -> Option<Flow> {
-    const CTA_PROTO_NUM: u16 = 1;
-    const CTA_PROTO_SRC_PORT: u16 = 2;
-    const CTA_PROTO_DST_PORT: u16 = 3;
     let key = field(FIXED_BYTES, payload, CTA_TUPLE_ORIGINAL)?;
     let reply = field(FIXED_BYTES, payload, CTA_TUPLE_REPLY)?;
     let protocol = field(0, field(0, key, CTA_TUPLE_PROTO)?, CTA_PROTO_NUM)?;
@@ -131,7 +153,6 @@ fn port(direction: &[u8], kind: u16) -> u16 {
 
 /// Returns the source and the destination address of a tuple.
 fn addresses(direction: &[u8]) -> Option<(Ipv4Addr, Ipv4Addr)> {
-    const CTA_TUPLE_IP: u16 = 1;
     const CTA_IP_V4_SRC: u16 = 1;
     const CTA_IP_V4_DST: u16 = 2;
     let addresses = field(0, direction, CTA_TUPLE_IP)?;

@@ -204,6 +204,11 @@ pub fn bridge(name: &str, mtu: u32, mac: Mac) -> LinkMessage {
     LinkBridge::new(name).mtu(mtu).address(mac.to_vec()).up().build()
 }
 
+/// Returns the message that passes the IPv6 frames of a bridge through the packet filter.
+pub fn bridge_with_ipv6_filter(name: &str) -> LinkMessage {
+    LinkBridge::new(name).nf_call_ip6tables(true).build()
+}
+
 /// A VXLAN device without MAC learning: its peers come from static entries.
 pub struct Vxlan<'a> {
     pub name: &'a str,

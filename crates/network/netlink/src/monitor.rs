@@ -15,7 +15,7 @@ const BUFFER_BYTES: usize = 4096;
 /// The objects to monitor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MonitorScope {
-    /// Links, IPv4 addresses and routes.
+    /// Links, and addresses and routes of IPv4 and IPv6.
     Routing,
     /// Links, IPv4 addresses, routes, neighbours and FDB entries.
     Switching,
@@ -35,9 +35,11 @@ impl ChangeMonitor {
         const RTMGRP_NEIGHBOURS: u32 = 0x4;
         const RTMGRP_IPV4_ADDRESSES: u32 = 0x10;
         const RTMGRP_IPV4_ROUTES: u32 = 0x40;
+        const RTMGRP_IPV6_ADDRESSES: u32 = 0x100;
+        const RTMGRP_IPV6_ROUTES: u32 = 0x400;
         let routing = RTMGRP_LINK | RTMGRP_IPV4_ADDRESSES | RTMGRP_IPV4_ROUTES;
         let groups = match scope {
-            MonitorScope::Routing => routing,
+            MonitorScope::Routing => routing | RTMGRP_IPV6_ADDRESSES | RTMGRP_IPV6_ROUTES,
             MonitorScope::Switching => routing | RTMGRP_NEIGHBOURS,
         };
         let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;

@@ -186,6 +186,33 @@ impl Batch {
         self.push(format!("remove the route to {net}"), 0, IgnoredError::Missing, Message::DelRoute(message));
     }
 
+    /// Removes an IPv6 address from a link; idempotent.
+    pub fn remove_ipv6_address(&mut self, link: u32, net: Ipv6Net) {
+        let message = Message::DelAddress(ipv6_address_message(link, net));
+        self.push(format!("remove the address {net}"), 0, IgnoredError::Missing, message);
+    }
+
+    /// Restores the route that the kernel adds for the subnet of an IPv6 address; idempotent.
+    pub fn add_ipv6_subnet_route(&mut self, link: u32, net: Ipv6Net) {
+        /// The metric of the kernel's own route, by which it recognizes a duplicate.
+        const METRIC: u32 = 256;
+        let message = RouteMessageBuilder::<Ipv6Addr>::new()
+            .destination_prefix(net.network(), net.prefix_len())
+            .output_interface(link)
+            .protocol(RouteProtocol::Kernel)
+            .priority(METRIC)
+            .build();
+        let action = format!("add the route to {}", net.trunc());
+        self.push(action, NLM_F_CREATE, IgnoredError::Exists, Message::NewRoute(message));
+    }
+
+    /// Sets the default route of IPv6.
+    pub fn add_ipv6_default_route(&mut self, link: u32, gateway: Ipv6Addr) {
+        let message = RouteMessageBuilder::<Ipv6Addr>::new().gateway(gateway).output_interface(link).build();
+        let flags = NLM_F_CREATE | NLM_F_REPLACE;
+        self.push("add the IPv6 default route", flags, IgnoredError::None, Message::NewRoute(message));
+    }
+
     /// Adds or replaces an ARP or FDB entry.
     pub fn put_neighbour(&mut self, action: &'static str, entry: NeighbourMessage) {
         self.push(action, NLM_F_CREATE | NLM_F_REPLACE, IgnoredError::None, Message::NewNeighbour(entry));
@@ -296,6 +323,14 @@ impl LinkAddress {
             std::net::IpAddr::V6(_) => None,
         }
     }
+
+    /// Returns the address and its prefix length; `None` for IPv4.
+    pub fn v6(self) -> Option<Ipv6Net> {
+        match self.address {
+            std::net::IpAddr::V4(_) => None,
+            std::net::IpAddr::V6(address) => Ipv6Net::new(address, self.prefix).ok(),
+        }
+    }
 }
 
 /// Lists the addresses of all links in the socket's namespace.
@@ -376,6 +411,39 @@ fn list_routes(socket: &Socket, is_wanted: impl Fn(u8, u8) -> bool) -> Result<Ve
         found.extend(net.map(|net| Route { net, link, gateway }));
     });
     result.map_err(Error::during("list the routes"))?;
+    Ok(found)
+}
+
+/// An IPv6 route.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Ipv6Route {
+    /// The destination.
+    pub net: Ipv6Net,
+    /// The index of the output interface; `None` for a multipath route.
+    pub link: Option<u32>,
+}
+
+/// Lists the IPv6 routes of the main table.
+pub fn ipv6_routes(socket: &Socket) -> Result<Vec<Ipv6Route>, Error> {
+    const FIXED_BYTES: usize = 12;
+    const RTA_DST: u16 = 1;
+    const RTA_OIF: u16 = 4;
+    let mut found = Vec::new();
+    let request = list_request(Message::GetRoute(RouteMessageBuilder::<Ipv6Addr>::new().build()));
+    let result = socket.list(request, |_, payload| {
+        // A kernel without IPv6 lists the routes of all families.
+        let [family, prefix, _, _, RT_TABLE_MAIN, ..] = *payload else { return };
+        let field = |expected_kind| {
+            Attributes::after(FIXED_BYTES, payload)
+                .find(|(kind, _)| *kind == expected_kind)
+                .map(|(_, value)| value)
+        };
+        let octets: [u8; 16] = field(RTA_DST).and_then(|value| value.try_into().ok()).unwrap_or_default();
+        let net = Ipv6Net::new(octets.into(), prefix).ok().filter(|_| i32::from(family) == libc::AF_INET6);
+        let link = field(RTA_OIF).and_then(|value| u32_at(value, 0));
+        found.extend(net.map(|net| Ipv6Route { net, link }));
+    });
+    result.map_err(Error::during("list the IPv6 routes"))?;
     Ok(found)
 }
 

@@ -19,7 +19,7 @@ use crate::local::networks::Locals;
 use crate::namespace::{self, NamespaceHandle};
 use crate::overlay::OverlayNamespace;
 use crate::record::AttachmentRecord;
-use crate::{Bridge, Config, Error, bridge, firewall, underlay};
+use crate::{Bridge, Config, Error, bridge, firewall, ipv6, underlay};
 
 /// Returns a random number, so that interface names hardly collide with those of an earlier process.
 pub(crate) fn any_number() -> u32 {
@@ -36,15 +36,16 @@ impl Host {
         };
         let socket = open(Protocol::Route)?;
         // Read before the bridges turn forwarding on.
-        let policy = firewall::forward_policy(&paths.forwarding_was_off)?;
+        let policy = firewall::forward_policy(&paths.forwarding_was_off, firewall::IPV4_FORWARDING)?;
         let forward_policy = if settings.ip_forward_no_drop { ForwardPolicy::Accept } else { policy };
         let rules = HostRules { subnets: Vec::new(), forward_policy, icc: settings.icc };
         let table = Table::new(open(Protocol::Netfilter)?, TableRules::Host(rules.clone()));
         // Checked before anything is created: an invalid address must leave nothing behind.
         let underlay = underlay.map(|address| underlay::find(&socket, address)).transpose()?;
         let mtu = settings.mtu.map_or_else(|| bridge::outside_mtu(&socket, &links(&socket)?), Ok)?;
-        let (bridges, pools) = bridge::ensure(&socket, &config, mtu)?.unzip();
-        let locals = Locals::open(&pools, settings)?;
+        let default_ipv6 = ipv6::bridge::choose_default_subnet(&socket, settings)?;
+        let (bridges, pools) = bridge::ensure(&socket, &config, default_ipv6.as_ref(), mtu)?.unzip();
+        let locals = Locals::open(&pools, default_ipv6.as_ref(), settings)?;
         let host = Host {
             paths,
             namespace: NamespaceHandle::of_this_thread()?,
@@ -57,6 +58,7 @@ impl Host {
             flows: open(Protocol::Netfilter)?,
             bridges,
             bridge_mtu: mtu,
+            default_ipv6,
             settings: settings.clone(),
             host_networks: Mutex::default(),
             interface_names: AtomicU32::new(any_number()),
@@ -164,6 +166,7 @@ impl HostPaths {
             records: subdir("attached"),
             locals: subdir("local"),
             forwarding_was_off: subdir("no-router"),
+            ipv6_forwarding_was_off: subdir("no-ipv6-router"),
         };
         for dir in [&paths.namespaces, &paths.overlays, &paths.records, &paths.locals] {
             fs::create_dir_all(dir).map_err(Error::file("create", dir))?;

@@ -10,7 +10,7 @@ use crate::bridge_address::{self, ExistingBridge};
 use crate::difference::BridgeConfig;
 use crate::namespace::set_sysctl;
 use crate::pool::AddressPool;
-use crate::{Bridge, Config, Difference, Error, Ipv4Net, Settings, host_networks, mac_of};
+use crate::{Bridge, Config, Difference, Error, Ipv4Net, Ipv6Subnet, Settings, host_networks, ipv6, mac_of};
 
 /// A value for each of the host's own bridges.
 #[derive(Debug)]
@@ -61,6 +61,7 @@ pub(crate) fn outside_mtu(socket: &Socket, links: &[Link]) -> Result<u32, Error>
 pub(crate) fn ensure(
     socket: &Socket,
     config: &Config,
+    default_ipv6: Option<&Ipv6Subnet>,
     mtu: u32,
 ) -> Result<PerBridge<(AtomicU32, AddressPool)>, Error> {
     let (links, addresses) = (link::links(socket)?, addresses(socket)?);
@@ -87,7 +88,7 @@ pub(crate) fn ensure(
     }
     PerBridge::make(|bridge| {
         let net = *chosen.of(bridge);
-        let index = reconcile(socket, &desired_bridge(bridge, net, mtu))?;
+        let index = reconcile(socket, &desired_bridge(bridge, net, default_ipv6, mtu))?;
         Ok((AtomicU32::new(index), AddressPool::with_range(net, net.address(), net, Vec::new())))
     })
 }
@@ -105,14 +106,20 @@ pub(crate) fn bip_difference(settings: &Settings, address: Ipv4Net) -> Option<Di
     })
 }
 
-/// Returns the configuration of a bridge on which the host has this address.
-pub(crate) fn desired_bridge(bridge: Bridge, net: Ipv4Net, mtu: u32) -> BridgeConfig<'static> {
-    BridgeConfig { name: bridge.name(), net, mac: mac_of(net.address()), mtu, owns_subnet: true }
+/// Returns the configuration of a bridge on which the host has this address. Only the default bridge has IPv6.
+pub(crate) fn desired_bridge(
+    bridge: Bridge,
+    net: Ipv4Net,
+    default_ipv6: Option<&Ipv6Subnet>,
+    mtu: u32,
+) -> BridgeConfig<'static> {
+    let ipv6 = default_ipv6.filter(|_| bridge == Bridge::Open).map(Ipv6Subnet::gateway_address);
+    BridgeConfig { name: bridge.name(), net, ipv6, mac: mac_of(net.address()), mtu, owns_subnet: true }
 }
 
 /// Creates or repairs a bridge, and returns its interface index.
 pub(crate) fn reconcile(socket: &Socket, desired: &BridgeConfig<'_>) -> Result<u32, Error> {
-    let BridgeConfig { name, net, mac, mtu, owns_subnet: owns_range } = *desired;
+    let BridgeConfig { name, net, ipv6: ipv6_address, mac, mtu, owns_subnet: owns_range } = *desired;
     let is_missing = link::find_by_name(&link::links(socket)?, name).is_none();
     if is_missing {
         let mut batch = Batch::default();
@@ -146,6 +153,7 @@ pub(crate) fn reconcile(socket: &Socket, desired: &BridgeConfig<'_>) -> Result<u
     }
     batch.send(socket, name)?;
     set_kernel_options(name)?;
+    ipv6::bridge::configure(socket, link, ipv6_address)?;
     Ok(link.index)
 }
 

@@ -9,9 +9,10 @@ use netlink::link::{self, Link, Macvlan, Veth, links};
 use netlink::{Batch, Protocol, Socket};
 
 use crate::host_port::HostPort;
+use crate::ipv6::enable_ipv6;
 use crate::namespace::{self, NamespaceHandle};
 use crate::overlay::OverlayNamespace;
-use crate::{Bridge, Error, InterfaceOptions, Ipv4Net, Mac, Resolver, mac_of};
+use crate::{Bridge, Error, InterfaceOptions, Ipv4Net, Ipv6Interface, Mac, Resolver, mac_of};
 
 pub(crate) const LOOPBACK_INDEX: u32 = 1;
 
@@ -124,6 +125,14 @@ pub(crate) struct Interface {
     pub(crate) gateway: Option<Ipv4Addr>,
     pub(crate) peer: InterfacePeer,
     pub(crate) options: InterfaceOptions,
+    /// It has a gateway only if the interface has the default route of IPv6.
+    pub(crate) ipv6: Option<Ipv6Interface>,
+}
+
+impl Interface {
+    pub(crate) fn uses_ipv6(&self) -> bool {
+        self.ipv6.is_some() || self.options.link_local.iter().any(std::net::IpAddr::is_ipv6)
+    }
 }
 
 /// The other end of an interface.
@@ -215,6 +224,7 @@ impl NamespaceBuilder<'_> {
                     is_hairpin: false,
                 }),
                 options: InterfaceOptions::default(),
+                ipv6: None,
             });
         }
         if let Some(address) = self.bridge_address {
@@ -234,6 +244,7 @@ impl NamespaceBuilder<'_> {
                     is_hairpin: !self.host.is_isolated,
                 }),
                 options: InterfaceOptions::default(),
+                ipv6: None,
             });
         }
         interfaces.extend(self.joined.iter().map(|joined| joined.interface.clone()));
@@ -283,6 +294,9 @@ impl NamespaceBuilder<'_> {
                 batch.send(self.host.socket, &self.description())?;
             }
         }
+        if interface.ipv6.is_some() {
+            enable_ipv6(&interface.name)?;
+        }
         interface.options.set_sysctls(&interface.name)
     }
 
@@ -319,7 +333,7 @@ impl NamespaceBuilder<'_> {
         let links = links(socket)?;
         let mut batch = Batch::default();
         batch.set_link("bring up the loopback", link::up(LOOPBACK_INDEX));
-        for Interface { name, mac, mtu, address, reachability, routes, gateway, peer: _, options } in
+        for Interface { name, mac, mtu, address, reachability, routes, gateway, peer: _, options, ipv6 } in
             interfaces
         {
             let not_found = || Error::kernel(format!("find {name}"))(std::io::ErrorKind::NotFound.into());
@@ -346,6 +360,10 @@ impl NamespaceBuilder<'_> {
                 batch.add_default_route(index, *gateway);
             }
             options.add_addresses(&mut batch, index);
+            if let Some(ipv6) = ipv6 {
+                ipv6.add_address(&mut batch, index);
+                ipv6.gateway.into_iter().for_each(|gateway| batch.add_ipv6_default_route(index, gateway));
+            }
         }
         batch.send(socket, &self.description())?;
         Ok(())
@@ -382,6 +400,6 @@ fn set_kernel_options() -> Result<(), Error> {
     // unreachable.
     namespace::set_sysctl("net/ipv4/conf/all/accept_redirects", "0")?;
     namespace::set_sysctl("net/ipv4/conf/default/accept_redirects", "0")?;
-    // Without IPv6, a link need not wait for duplicate address detection.
+    // Interfaces on networks with IPv6 turn it on for themselves.
     namespace::set_sysctl_if_supported("net/ipv6/conf/default/disable_ipv6", "1")
 }

@@ -9,7 +9,8 @@ use netlink::route::{LinkAddress, Route};
 
 use crate::container::{Interface, InterfacePeer, Reachability};
 use crate::diff::{OverlayState, VxlanDevice};
-use crate::{Difference, Error, Ipv4Net, Mac};
+use crate::ipv6::interface::{Ipv6Snapshot, diff_address};
+use crate::{Difference, Error, Ipv4Net, Ipv6Interface, Ipv6Net, Mac};
 
 /// The owner of a difference.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -113,6 +114,8 @@ pub(crate) struct BridgeConfig<'a> {
     pub(crate) name: &'a str,
     /// The host's address on the bridge.
     pub(crate) net: Ipv4Net,
+    /// The host's IPv6 address on the bridge.
+    pub(crate) ipv6: Option<Ipv6Net>,
     pub(crate) mac: Mac,
     pub(crate) mtu: u32,
     /// `true` if conflicting routes to the subnet are replaced, as it was free when it was chosen.
@@ -125,6 +128,8 @@ pub(crate) struct NamespaceSnapshot {
     pub(crate) links: Vec<Link>,
     pub(crate) addresses: Vec<LinkAddress>,
     pub(crate) routes: Vec<Route>,
+    /// Empty unless an interface needs it.
+    pub(crate) ipv6: Ipv6Snapshot,
 }
 
 impl NamespaceSnapshot {
@@ -140,7 +145,7 @@ impl NamespaceSnapshot {
 /// Returns the differences of a bridge on the host.
 pub(crate) fn diff_bridge(desired: &BridgeConfig<'_>, snapshot: &NamespaceSnapshot) -> Vec<Difference> {
     let mut all = Differences::default();
-    let BridgeConfig { name, net, mac, mtu, owns_subnet: _ } = *desired;
+    let BridgeConfig { name, net, ipv6, mac, mtu, owns_subnet: _ } = *desired;
     let Some(link) = find_by_name(&snapshot.links, name) else {
         all.add_missing(format!("the bridge {name}"));
         return all.into_vec();
@@ -156,6 +161,9 @@ pub(crate) fn diff_bridge(desired: &BridgeConfig<'_>, snapshot: &NamespaceSnapsh
     if !snapshot.has_route(link.index, net) {
         all.add_missing(format!("the route to {} over {name}", net.network()));
     }
+    if let Some(address) = ipv6 {
+        diff_address(&mut all, link, address, snapshot);
+    }
     all.into_vec()
 }
 
@@ -169,7 +177,7 @@ pub(crate) fn diff_interface(
     outside: &[Link],
 ) -> Vec<Difference> {
     let mut all = Differences::default();
-    let Interface { name, mac, mtu, address, reachability, routes, gateway, peer: peer_end, options } =
+    let Interface { name, mac, mtu, address, reachability, routes, gateway, peer: peer_end, options, ipv6 } =
         desired;
     let Some(link) = find_by_name(&inside.links, name) else {
         all.add_missing(format!("the interface {name}"));
@@ -183,7 +191,14 @@ pub(crate) fn diff_interface(
     if !inside.has_address(link.index, *address) {
         all.add_missing(format!("the address {address} of {name}"));
     }
-    for address in &options.link_local {
+    let has_ipv6 = !inside.ipv6.is_disabled(name);
+    if let Some(Ipv6Interface { address, gateway }) = ipv6.filter(|_| has_ipv6) {
+        diff_address(&mut all, link, address, inside);
+        if let Some(gateway) = gateway.filter(|_| !inside.ipv6.has_default_route()) {
+            all.add_missing(format!("the default route through {gateway}"));
+        }
+    }
+    for address in options.link_local.iter().filter(|address| has_ipv6 || address.is_ipv4()) {
         if !inside.addresses.iter().any(|found| found.link == link.index && found.address == *address) {
             all.add_missing(format!("the address {address} of {name}"));
         }
@@ -339,6 +354,7 @@ mod tests {
                 is_hairpin: false,
             }),
             options: crate::InterfaceOptions::default(),
+            ipv6: None,
         };
         let near_link = Link {
             kind: "veth".into(),
@@ -358,6 +374,7 @@ mod tests {
             Link { index: 9, name: "dv1".into(), master: Some(2), peer: Some(5), port, ..near_link.clone() };
         let route = |net: &str, gateway| Route { net: net.parse().unwrap(), link: Some(5), gateway };
         let snapshot = NamespaceSnapshot {
+            ipv6: Ipv6Snapshot::default(),
             links: vec![near_link],
             addresses: vec![LinkAddress { link: 5, address: address.address().into(), prefix: 24 }],
             routes: vec![

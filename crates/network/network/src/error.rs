@@ -1,10 +1,10 @@
 //! Errors of a host's networks.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::path::PathBuf;
 
-use crate::Ipv4Net;
+use crate::{Ipv4Net, Ipv6Net};
 
 /// An error, with the action that failed and its target.
 #[derive(Debug, thiserror::Error)]
@@ -45,6 +45,12 @@ pub enum Error {
     /// A network of this host has no free address.
     #[error("no address is left in {subnet}, the range of this host's bridge")]
     NoFreeAddress { subnet: Ipv4Net },
+    /// The kernel has no IPv6.
+    #[error("the kernel has no IPv6: boot it without ipv6.disable=1, or use IPv4 alone")]
+    NoIpv6,
+    /// A network of this host has no free IPv6 address.
+    #[error("no address is left in {range}, the IPv6 range of the network")]
+    NoFreeIpv6Address { range: Ipv6Net },
     /// The id of a container or network cannot be a file name.
     #[error("{id:?} cannot name a namespace: use letters, digits, '_', '.' and '-'")]
     BadId { id: String },
@@ -59,10 +65,10 @@ pub enum Error {
     NotAttached { container: String },
     /// The requested address cannot be used on the network.
     #[error("containers on {subnet} cannot have the address {address}")]
-    AddressOutOfSubnet { address: Ipv4Addr, subnet: Ipv4Net },
+    AddressOutOfSubnet { address: IpAddr, subnet: String },
     /// The requested address is in use; the message is Docker's.
     #[error("Address already in use")]
-    AddressInUse { address: Ipv4Addr },
+    AddressInUse { address: IpAddr },
     /// No network of this host has the id.
     #[error("network {network} does not exist on this host: see the daemon's log for the reason")]
     UnknownLocalNetwork { network: String },
@@ -99,6 +105,11 @@ pub enum Error {
         port: String,
         source: io::Error,
     },
+    /// A UDP port on an IPv6 address cannot be forwarded by the kernel, and the proxy serves only TCP.
+    #[error(
+        "the port {port} cannot be published: UDP over IPv6 needs a network with --ipv6 and a host address other than ::1"
+    )]
+    UdpOverIpv6 { port: String },
     /// The worker thread panicked.
     #[error("the thread to {action} panicked")]
     Thread { action: &'static str },

@@ -11,13 +11,16 @@ use std::sync::{MutexGuard, PoisonError};
 use netlink::link::links;
 use netlink::route::addresses;
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, socket};
-use packet_filter::{FORWARDING_KINDS, ForwardPolicy, InputPort, iptables_legacy};
+use packet_filter::{BridgeNames, FORWARDING_KINDS, ForwardPolicy, InputPort, iptables_legacy};
 
 use crate::container::LOOPBACK_INDEX;
 use crate::difference::{Action, CheckResult, Subject};
 use crate::host::Host;
-use crate::namespace::set_sysctl;
+use crate::ipv6::forwarding::FORWARDING as IPV6_FORWARDING;
+use crate::namespace::{is_sysctl, set_sysctl};
 use crate::{Bridge, Difference, Error, LocalDriver, LocalNetwork, Protocol};
+
+pub(crate) const IPV4_FORWARDING: &str = "net/ipv4/ip_forward";
 
 impl Host {
     /// Checks whether the host's firewall drops container traffic, and accepts that traffic if `action` is to
@@ -27,11 +30,11 @@ impl Host {
         action: Action,
     ) -> Result<(Vec<Difference>, Result<(), Error>), Error> {
         let links = self.bridge_names();
-        let dropped_by_legacy = legacy_differences(&links);
+        let dropped_by_legacy = legacy_differences(&links.all);
         match action {
             Action::Report => {
                 let dropped = self.firewall.diff(&links)?;
-                Ok(([dropped, dropped_by_legacy, self.blocked_ports(&links)?].concat(), Ok(())))
+                Ok(([dropped, dropped_by_legacy, self.blocked_ports(&links.all)?].concat(), Ok(())))
             }
             Action::Repair => {
                 self.log_legacy_drops(dropped_by_legacy);
@@ -125,31 +128,36 @@ impl Host {
     /// Turns forwarding off if it was off before, unless links of other software rely on it by now. Without the rule
     /// that drops packets of other links, the host would be a router.
     pub(crate) fn restore_forwarding(&self) -> Result<(), Error> {
-        let path = &self.paths.forwarding_was_off;
-        if !path.exists() {
-            return Ok(());
+        let markers = [
+            (&self.paths.forwarding_was_off, IPV4_FORWARDING),
+            (&self.paths.ipv6_forwarding_was_off, IPV6_FORWARDING),
+        ];
+        for (path, sysctl) in markers.into_iter().filter(|(path, _)| path.exists()) {
+            if !links(&self.socket)?.iter().any(|link| FORWARDING_KINDS.contains(&link.kind.as_str())) {
+                set_sysctl(sysctl, "0")?;
+            }
+            fs::remove_file(path).map_err(Error::file("remove", path))?;
         }
-        if !links(&self.socket)?.iter().any(|link| FORWARDING_KINDS.contains(&link.kind.as_str())) {
-            set_sysctl("net/ipv4/ip_forward", "0")?;
-        }
-        fs::remove_file(path).map_err(Error::file("remove", path))
+        Ok(())
     }
 
-    fn bridge_names(&self) -> Vec<String> {
+    fn bridge_names(&self) -> BridgeNames {
         let own = Bridge::ALL.map(|bridge| bridge.name().to_owned());
-        own.into_iter().chain(self.locals.bridges()).collect()
+        BridgeNames {
+            all: own.into_iter().chain(self.locals.bridges()).collect(),
+            ipv6: self.locals.ipv6_bridges(),
+        }
     }
 }
 
 /// Returns the policy for packets that are neither from nor to a container; called before forwarding is
 /// turned on. A file in the run directory records that forwarding was off; a reboot removes the file and
 /// turns forwarding off again.
-pub(crate) fn forward_policy(path: &Path) -> Result<ForwardPolicy, Error> {
+pub(crate) fn forward_policy(path: &Path, sysctl: &str) -> Result<ForwardPolicy, Error> {
     if path.exists() {
         return Ok(ForwardPolicy::Drop);
     }
-    let forwards = fs::read_to_string("/proc/sys/net/ipv4/ip_forward");
-    if forwards.is_ok_and(|value| value.trim() != "0") {
+    if !is_sysctl(sysctl, "0") {
         return Ok(ForwardPolicy::Accept);
     }
     fs::write(path, "").map_err(Error::file("create", path))?;
@@ -310,7 +318,13 @@ mod tests {
         let rules = run_in_new(|| {
             run_command("iptables -P FORWARD DROP");
             let (firewall, is_done) = (open_firewall(), AtomicBool::new(false));
-            let accept = || firewall.accept_traffic(|| vec!["drover1".to_owned()]).unwrap().1.unwrap();
+            let accept = || {
+                firewall
+                    .accept_traffic(|| BridgeNames { all: vec!["drover1".to_owned()], ipv6: Vec::new() })
+                    .unwrap()
+                    .1
+                    .unwrap()
+            };
             accept();
             std::thread::scope(|scope| {
                 scope.spawn(|| {

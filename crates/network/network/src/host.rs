@@ -25,7 +25,7 @@ use crate::record::AttachmentRecord;
 use crate::unreadable::Unreadable;
 use crate::{
     Attachment, AttachmentStatus, Bridge, BridgeInterface, Difference, EndpointDelta, Error, HostPort,
-    Ipv4Net, Overlay, Protocol, Settings, Uplink, mac_of, underlay,
+    Ipv4Net, Ipv6Subnet, Overlay, Protocol, Settings, Uplink, mac_of, underlay,
 };
 
 /// The state of one host. Most methods block, and must be called on a thread in the host's network namespace.
@@ -46,6 +46,8 @@ pub(crate) struct Host {
     /// The interface indices of the bridges.
     pub(crate) bridges: PerBridge<AtomicU32>,
     pub(crate) bridge_mtu: u32,
+    /// The IPv6 subnet of the default bridge.
+    pub(crate) default_ipv6: Option<Ipv6Subnet>,
     pub(crate) settings: Settings,
     /// The networks that the host itself reaches, as last listed.
     pub(crate) host_networks: Mutex<Arc<[Ipv4Net]>>,
@@ -69,6 +71,8 @@ pub(crate) struct HostPaths {
     pub(crate) locals: PathBuf,
     /// A file that exists if forwarding was off before the first container was attached.
     pub(crate) forwarding_was_off: PathBuf,
+    /// A file that exists if IPv6 forwarding was off before the first network needed it.
+    pub(crate) ipv6_forwarding_was_off: PathBuf,
 }
 
 #[derive(Debug)]
@@ -102,7 +106,7 @@ pub(crate) struct ContainerResources {
 
 impl ContainerResources {
     fn published(&self) -> Vec<PublishedPort> {
-        self.record.host_ports.iter().map(|(_, assigned)| assigned.published()).collect()
+        self.record.host_ports.iter().filter_map(|(_, assigned)| assigned.published()).collect()
     }
 }
 
@@ -501,6 +505,7 @@ impl Host {
         }
         result = result.and(batch.send(&self.socket, "this host").map_err(Error::from));
         result = result.and(self.restore_forwarding());
+        result = result.and(self.locals.ipv6_table.update(None).map(drop).map_err(Error::from));
         for dir in [&self.paths.namespaces, &self.paths.overlays, &self.paths.records] {
             if let Err(source) = fs::remove_dir_all(dir) {
                 result = result.and(Err(Error::file("remove", dir)(source)));
@@ -514,5 +519,5 @@ impl Host {
 pub(crate) fn port_targets(record: &AttachmentRecord) -> Vec<(PublishedPort, Endpoint)> {
     let Some(address) = record.bridge_address else { return Vec::new() };
     let ports = record.host_ports.iter();
-    ports.map(|(_, assigned)| (assigned.published(), Endpoint::new(address, assigned.target))).collect()
+    ports.filter_map(|(_, assigned)| assigned.redirect_to(address)).collect()
 }

@@ -13,8 +13,8 @@ use crate::{Error, Protocol, ipv6_proxy};
 /// A published port: a port of this host that leads to a port of a container.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HostPort {
-    /// The host address; `0.0.0.0` means all addresses, for TCP also those of IPv6.
-    pub host_ip: Ipv4Addr,
+    /// The host address; `0.0.0.0` means all addresses, also those of IPv6.
+    pub host_ip: IpAddr,
     /// The host's port; 0 lets the kernel choose a free one.
     pub published: u16,
     /// The container's port.
@@ -26,22 +26,29 @@ impl HostPort {
     /// Describes a port as the packet filter redirects it.
     pub(crate) fn redirected(from: &PublishedPort, to: &Endpoint) -> HostPort {
         HostPort {
-            host_ip: from.address.unwrap_or(Ipv4Addr::UNSPECIFIED),
+            host_ip: from.address.unwrap_or(Ipv4Addr::UNSPECIFIED).into(),
             published: from.port,
             target: to.port(),
             protocol: from.protocol,
         }
     }
 
-    pub(crate) fn published(&self) -> PublishedPort {
-        let address = (!self.host_ip.is_unspecified()).then_some(self.host_ip);
-        PublishedPort { address, protocol: self.protocol, port: self.published }
+    /// Returns the port as the packet filter redirects it over IPv4; `None` for a port on an IPv6 address.
+    pub(crate) fn published(&self) -> Option<PublishedPort> {
+        let IpAddr::V4(host_ip) = self.host_ip else { return None };
+        let address = (!host_ip.is_unspecified()).then_some(host_ip);
+        Some(PublishedPort { address, protocol: self.protocol, port: self.published })
+    }
+
+    /// Returns the redirection over IPv4 to a container with this address.
+    pub(crate) fn redirect_to(&self, address: Ipv4Addr) -> Option<(PublishedPort, Endpoint)> {
+        Some((self.published()?, Endpoint::new(address, self.target)))
     }
 }
 
 impl fmt::Display for HostPort {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}/{}", self.host_ip, self.published, self.protocol.name())
+        write!(f, "{}/{}", SocketAddr::new(self.host_ip, self.published), self.protocol.name())
     }
 }
 
@@ -53,12 +60,12 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(2);
 /// A bound socket that reserves a published port, so that no other process on the host can take it.
 ///
 /// The packet filter redirects packets before they reach the socket, so it never receives any. The exception
-/// is IPv6, which is served by a proxy.
+/// is TCP over IPv6 that the packet filter cannot redirect, which is served by a proxy.
 #[derive(Debug)]
 pub(crate) struct Reservation {
     socket: BoundSocket,
     pub(crate) target: u16,
-    /// The same port on all IPv6 addresses; `None` unless published on all addresses of a host with IPv6.
+    /// The TCP port on the IPv6 addresses on which it is published.
     pub(crate) ipv6_listener: Option<TcpListener>,
 }
 
@@ -92,7 +99,12 @@ impl Reservation {
     }
 
     fn bind(desired: &HostPort) -> io::Result<Reservation> {
-        let address = SocketAddr::new(IpAddr::V4(desired.host_ip), desired.published);
+        let address = SocketAddr::new(desired.host_ip, desired.published);
+        if desired.protocol == Protocol::Tcp && address.is_ipv6() {
+            let listener = ipv6_proxy::listen(address)?;
+            let socket = BoundSocket::Tcp(listener.try_clone()?);
+            return Ok(Reservation { socket, target: desired.target, ipv6_listener: Some(listener) });
+        }
         let socket = match desired.protocol {
             Protocol::Tcp => BoundSocket::Tcp(TcpListener::bind(address)?),
             Protocol::Udp => BoundSocket::Udp(UdpSocket::bind(address)?),

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use netlink::Batch;
 
+use crate::ipv6::enable_ipv6;
 use crate::namespace::set_sysctl;
 use crate::{Error, Ipv4Net, Ipv6Net};
 
@@ -89,16 +90,6 @@ impl InterfaceOptions {
             }
         }
     }
-}
-
-/// Turns IPv6 on for an interface of the calling thread's namespace.
-pub(crate) fn enable_ipv6(interface: &str) -> Result<(), Error> {
-    // Duplicate address detection would delay the first packets by seconds. Unsolicited neighbour advertisements update
-    // the neighbours that knew an address with the MAC address of an earlier container.
-    for (name, value) in [("accept_dad", "0"), ("ndisc_notify", "1"), ("disable_ipv6", "0")] {
-        set_sysctl(&format!("net/ipv6/conf/{interface}/{name}"), value)?;
-    }
-    Ok(())
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
-//! A TCP proxy for IPv6 connections to ports published on all addresses.
+//! A TCP proxy for IPv6 connections to published ports.
 //!
-//! Containers have no IPv6 address, so the kernel cannot translate the destination as it does for IPv4. One
-//! thread of the host serves all connections. They end with the daemon, unlike those over IPv4.
+//! The kernel cannot translate the destination if the container has no IPv6 address, or if the client uses a loopback or
+//! link-local address. One thread of the host forwards these connections to the container's IPv4 address. They end with
+//! the daemon, unlike translated ones.
 
 use std::io;
 use std::net::{Ipv6Addr, SocketAddr, SocketAddrV4, TcpListener};
@@ -24,22 +25,24 @@ const CONNECTIONS_MAX: usize = 16 * 1024;
 
 /// Binds a port on all IPv6 addresses of the calling thread's namespace; returns `None` without IPv6.
 pub(crate) fn bind(port: u16) -> io::Result<Option<TcpListener>> {
-    let listen = || {
-        let socket = Socket::new(Domain::IPV6, Type::STREAM, None)?;
-        socket.set_only_v6(true)?;
-        socket.set_reuse_address(true)?;
-        socket.set_nonblocking(true)?;
-        // Inherited by accepted connections: a client that vanished must not use up one for good.
-        socket.set_keepalive(true)?;
-        socket.bind(&SocketAddr::from((Ipv6Addr::UNSPECIFIED, port)).into())?;
-        socket.listen(BACKLOG)?;
-        Ok(socket.into())
-    };
-    match listen() {
+    match listen(SocketAddr::from((Ipv6Addr::UNSPECIFIED, port))) {
         Ok(listener) => Ok(Some(listener)),
         Err(error) if is_without_ipv6(&error) => Ok(None),
         Err(error) => Err(error),
     }
+}
+
+/// Listens on an IPv6 address of the calling thread's namespace.
+pub(crate) fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = Socket::new(Domain::IPV6, Type::STREAM, None)?;
+    socket.set_only_v6(true)?;
+    socket.set_reuse_address(true)?;
+    socket.set_nonblocking(true)?;
+    // Inherited by accepted connections: a client that vanished must not use up one for good.
+    socket.set_keepalive(true)?;
+    socket.bind(&address.into())?;
+    socket.listen(BACKLOG)?;
+    Ok(socket.into())
 }
 
 fn is_without_ipv6(error: &io::Error) -> bool {

@@ -27,6 +27,7 @@ mod host_networks;
 mod host_port;
 mod in_flight;
 mod interface_options;
+mod ipv6;
 mod ipv6_proxy;
 mod local;
 mod mac;
@@ -54,6 +55,7 @@ pub use error::Error;
 pub use host_port::HostPort;
 pub use in_flight::ClientConnections;
 pub use interface_options::{InterfaceOptions, InterfaceSysctl};
+pub use ipv6::{Ipv6Interface, Ipv6Request, Ipv6Subnet};
 pub use local::{
     DEFAULT_NETWORK, GATEWAY_NETWORK, LocalAttachment, LocalAttachmentStatus, LocalDriver, LocalEndpoint,
     LocalInterface, LocalNetwork,
@@ -64,5 +66,5 @@ pub use netlink::{Difference, Ipv4Net, Ipv6Net, Mac, ParseNetError};
 pub use network::{Config, Network};
 pub use packet_filter::{Bridge, Protocol, VirtualIp};
 pub use report::{ReconcileResult, RepairHistory, Report};
-pub use settings::{Settings, SubnetPool, default_subnets};
+pub use settings::{Ipv6SubnetPool, Settings, SubnetPool, default_subnets};
 pub use socket_activation::inherited_sockets;

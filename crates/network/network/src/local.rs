@@ -7,11 +7,11 @@ pub(crate) mod ports;
 mod reconcile;
 pub(crate) mod record;
 
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use packet_filter::LocalBridge;
 
-use crate::{HostPort, InterfaceOptions, Ipv4Net, Mac};
+use crate::{HostPort, InterfaceOptions, Ipv4Net, Ipv6Interface, Ipv6Request, Ipv6Subnet, Mac};
 
 /// The id of the default network on every host: the bridge [`Bridge::Open`](crate::Bridge::Open).
 pub const DEFAULT_NETWORK: &str = "bridge";
@@ -32,6 +32,8 @@ pub struct LocalNetwork {
     pub range: Ipv4Net,
     /// Addresses that are never allocated.
     pub reserved: Vec<Ipv4Addr>,
+    /// `None` for a network with IPv4 alone.
+    pub ipv6: Option<Ipv6Subnet>,
     /// The MTU of its interfaces; `None` takes that of the default route's link.
     pub mtu: Option<u32>,
     /// `true` if the network has no connection to the outside.
@@ -74,6 +76,7 @@ pub struct LocalEndpoint {
     pub network: String,
     /// `None` allocates a free address; required on an overlay.
     pub address: Option<Ipv4Addr>,
+    pub ipv6: Ipv6Request,
     /// `None` derives the MAC address from the IP address.
     pub mac: Option<Mac>,
     /// The name inside the container; `None` takes the first free one of `eth0`, `eth1` and so on.
@@ -103,6 +106,7 @@ pub struct LocalInterface {
     pub prefix: u8,
     /// The gateway; unspecified on an overlay, which has none.
     pub gateway: Ipv4Addr,
+    pub ipv6: Option<Ipv6Interface>,
     pub mac: Mac,
     pub options: InterfaceOptions,
 }
@@ -111,11 +115,25 @@ impl LocalEndpoint {
     /// Returns `true` if the interface is as desired.
     pub(crate) fn is_satisfied_by(&self, interface: &LocalInterface) -> bool {
         // Options apply when the interface is created.
-        let LocalEndpoint { network, address, mac, name, options: _ } = self;
+        let LocalEndpoint { network, address, ipv6, mac, name, options: _ } = self;
+        let has_ipv6_address = match ipv6 {
+            Ipv6Request::Address(address) => {
+                interface.ipv6.is_some_and(|ipv6| ipv6.address.addr() == *address)
+            }
+            Ipv6Request::Any | Ipv6Request::Disabled => true,
+        };
         *network == interface.network
+            && has_ipv6_address
             && address.is_none_or(|address| address == interface.address)
             && mac.is_none_or(|mac| mac == interface.mac)
             && name.as_ref().is_none_or(|name| *name == interface.name)
+    }
+}
+
+impl LocalInterface {
+    /// Returns the addresses in the subnets of the network, that of IPv4 first.
+    pub fn addresses(&self) -> impl Iterator<Item = IpAddr> + use<> {
+        [self.address.into()].into_iter().chain(self.ipv6.map(|ipv6| ipv6.address.addr().into()))
     }
 }
 
@@ -147,6 +165,13 @@ impl LocalAttachmentStatus {
     /// Returns the address that published ports lead to.
     pub(crate) fn published_address(&self) -> Option<Ipv4Addr> {
         self.default_interface().map(|interface| interface.address)
+    }
+
+    /// Returns the interface with the default route of IPv6: that of IPv4 if it has an IPv6 gateway, or else the first
+    /// that has one.
+    pub(crate) fn ipv6_default_interface(&self) -> Option<&LocalInterface> {
+        let mut candidates = self.default_interface().into_iter().chain(&self.interfaces);
+        candidates.find(|interface| interface.ipv6.is_some_and(|ipv6| ipv6.gateway.is_some()))
     }
 
     /// Returns the interface with the default route.

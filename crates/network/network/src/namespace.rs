@@ -128,6 +128,11 @@ pub(crate) fn set_sysctl(name: &str, value: &str) -> Result<(), Error> {
     fs::write(&path, value).map_err(Error::file("set the sysctl", path))
 }
 
+/// Returns `true` if a sysctl of the calling thread's namespace exists and has this value.
+pub(crate) fn is_sysctl(name: &str, value: &str) -> bool {
+    fs::read_to_string(Path::new("/proc/sys").join(name)).is_ok_and(|found| found.trim() == value)
+}
+
 /// Sets a sysctl, unless the kernel was built without it.
 pub(crate) fn set_sysctl_if_supported(name: &str, value: &str) -> Result<(), Error> {
     match set_sysctl(name, value) {

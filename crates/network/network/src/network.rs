@@ -10,9 +10,9 @@ use std::time::Duration;
 use crate::host::Host;
 use crate::namespace::{NamespaceHandle, run_on_thread};
 use crate::{
-    Attachment, AttachmentStatus, Bridge, ClientConnections, EndpointDelta, Error, Ipv4Net, LocalAttachment,
-    LocalAttachmentStatus, LocalNetwork, Overlay, Protocol, ReconcileResult, Report, Resolver,
-    ResolverSockets, Settings, Uplink,
+    Attachment, AttachmentStatus, Bridge, ClientConnections, EndpointDelta, Error, Ipv4Net, Ipv6Subnet,
+    LocalAttachment, LocalAttachmentStatus, LocalNetwork, Overlay, Protocol, ReconcileResult, Report,
+    Resolver, ResolverSockets, Settings, Uplink,
 };
 
 /// The configuration of a host's networks.
@@ -142,6 +142,11 @@ impl Network {
     /// Returns the settings with which the networks were opened.
     pub fn settings(&self) -> &Settings {
         &self.host.settings
+    }
+
+    /// Returns the IPv6 subnet of the default bridge.
+    pub fn default_ipv6_subnet(&self) -> Option<&Ipv6Subnet> {
+        self.host.default_ipv6.as_ref()
     }
 
     /// Returns the subnets that a new local network avoids: those of the host, and of the overlays on it.

@@ -68,9 +68,12 @@ impl AddressPool {
     /// Allocates a requested address; it may be outside of the range.
     pub(crate) fn take_exactly(&mut self, address: Ipv4Addr) -> Result<(), Error> {
         if !self.hosts().contains(&u32::from(address)) {
-            return Err(Error::AddressOutOfSubnet { address, subnet: self.subnet });
+            return Err(Error::AddressOutOfSubnet {
+                address: address.into(),
+                subnet: self.subnet.to_string(),
+            });
         }
-        if self.used.insert(address) { Ok(()) } else { Err(Error::AddressInUse { address }) }
+        if self.used.insert(address) { Ok(()) } else { Err(Error::AddressInUse { address: address.into() }) }
     }
 
     /// Returns the usable host addresses of the subnet.

@@ -21,6 +21,7 @@ use crate::container::{self, Interface, InterfacePeer, NamespaceBuilder};
 use crate::container_filter::{ContainerFilter, MonitoredInterfaces};
 use crate::difference::{self, Action, CheckResult, CheckScope, NamespaceSnapshot, Subject};
 use crate::host::{ContainerEntry, Host};
+use crate::ipv6::interface::Ipv6Snapshot;
 use crate::namespace::{self, NamespaceHandle};
 use crate::overlay::OverlayNamespace;
 use crate::record::AttachmentRecord;
@@ -211,6 +212,9 @@ impl Host {
             all.repaired = all.repaired.and(self.transparent_proxy.recreate().map_err(Error::from));
         }
         all.differences.extend(differences);
+        let ipv6 = self.reconcile_ipv6(check.action)?;
+        all.differences.extend(ipv6.differences);
+        all.repaired = all.repaired.and(ipv6.repaired);
         let (dropped, opened) =
             self.reconcile_firewall(check.action).unwrap_or_else(|error| (Vec::new(), Err(error)));
         all.differences.extend(dropped);
@@ -226,10 +230,17 @@ impl Host {
         if watch.has_changes() || check.scope == CheckScope::Full {
             all.is_checked = true;
             self.refresh_host_networks()?;
-            let host_snapshot = snapshot(&self.socket)?;
+            let ipv6 =
+                Ipv6Snapshot::take(&self.socket, self.locals.ipv6_bridges().iter().map(String::as_str))?;
+            let host_snapshot = NamespaceSnapshot { ipv6, ..snapshot(&self.socket)? };
             let mut is_correct = true;
             for bridge in Bridge::ALL {
-                let desired = desired_bridge(bridge, self.bridge_address(bridge), self.bridge_mtu);
+                let desired = desired_bridge(
+                    bridge,
+                    self.bridge_address(bridge),
+                    self.default_ipv6.as_ref(),
+                    self.bridge_mtu,
+                );
                 let differences = difference::diff_bridge(&desired, &host_snapshot);
                 is_correct &= differences.is_empty();
                 if check.action == Action::Repair && !differences.is_empty() {
@@ -339,7 +350,10 @@ impl Host {
                     },
                     |previous| Ok(previous.monitor),
                 );
-                Ok(MonitoredInterfaces { monitor: watch?, snapshot: snapshot(&build.socket()?)? })
+                Ok(MonitoredInterfaces {
+                    monitor: watch?,
+                    snapshot: container_snapshot(&build.socket()?, interfaces)?,
+                })
             })?);
         }
         let Some(monitored) = monitored.as_mut() else { return Ok(CheckResult::default()) };
@@ -403,7 +417,7 @@ fn repair_interfaces(
     wrong: Vec<Interface>,
 ) -> Result<(), Error> {
     let socket = build.socket()?;
-    let present = snapshot(&socket)?;
+    let present = container_snapshot(&socket, &wrong)?;
     // A default route that a program inside the container set is left alone.
     let has_default = present.routes.iter().any(|route| route.net.prefix() == 0);
     let mut interfaces = wrong;
@@ -429,13 +443,32 @@ fn repair_interfaces(
         if has_default {
             interface.gateway = None;
         }
+        if let Some(ipv6) = interface.ipv6.as_mut().filter(|_| present.ipv6.has_default_route()) {
+            ipv6.gateway = None;
+        }
+        if present.ipv6.is_disabled(&interface.name) {
+            interface.ipv6 = None;
+            interface.options.link_local.retain(std::net::IpAddr::is_ipv4);
+        }
     }
     build.configure(&interfaces, &socket)
 }
 
 /// Lists what the namespace of a socket has.
 pub(crate) fn snapshot(socket: &Socket) -> Result<NamespaceSnapshot, Error> {
-    Ok(NamespaceSnapshot { links: links(socket)?, addresses: addresses(socket)?, routes: routes(socket)? })
+    Ok(NamespaceSnapshot {
+        links: links(socket)?,
+        addresses: addresses(socket)?,
+        routes: routes(socket)?,
+        ipv6: Ipv6Snapshot::default(),
+    })
+}
+
+/// Lists what a container with these interfaces has. The calling thread must be in its namespace.
+fn container_snapshot(socket: &Socket, interfaces: &[Interface]) -> Result<NamespaceSnapshot, Error> {
+    let names =
+        interfaces.iter().filter(|interface| interface.uses_ipv6()).map(|interface| interface.name.as_str());
+    Ok(NamespaceSnapshot { ipv6: Ipv6Snapshot::take(socket, names)?, ..snapshot(socket)? })
 }
 
 #[cfg(test)]

@@ -154,8 +154,12 @@ mod tests {
     use super::*;
 
     fn sample() -> AttachmentRecord {
-        let requested =
-            HostPort { host_ip: Ipv4Addr::UNSPECIFIED, published: 0, target: 80, protocol: Protocol::Tcp };
+        let requested = HostPort {
+            host_ip: Ipv4Addr::UNSPECIFIED.into(),
+            published: 0,
+            target: 80,
+            protocol: Protocol::Tcp,
+        };
         AttachmentRecord {
             uplink: Uplink { bridge: Bridge::Open, mac: Some([2, 0, 0, 0, 0, 7]) },
             bridge_address: Some(Ipv4Addr::new(172, 31, 0, 2)),

@@ -2,7 +2,7 @@
 
 use std::net::Ipv4Addr;
 
-use crate::{Bridge, Ipv4Net};
+use crate::{Bridge, Ipv4Net, Ipv6Net};
 
 /// The settings for the networks of a host, named as in Docker's `daemon.json`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -11,6 +11,12 @@ pub struct Settings {
     pub bip: Option<Ipv4Net>,
     /// The pools for the subnets of bridges; empty means the usual private ranges.
     pub address_pools: Vec<SubnetPool>,
+    /// The pools for the IPv6 subnets of users' networks; empty means unique local addresses.
+    pub ipv6_pools: Vec<Ipv6SubnetPool>,
+    /// `true` if the default bridge has IPv6.
+    pub ipv6: bool,
+    /// The IPv6 subnet of the default bridge; `None` takes unique local addresses.
+    pub fixed_cidr_v6: Option<Ipv6Net>,
     /// The MTU of bridges without one of their own; `None` takes that of the default route's link.
     pub mtu: Option<u32>,
     /// Inter-container communication: `false` isolates the containers on the default bridge from each other.
@@ -33,6 +39,9 @@ impl Default for Settings {
         Settings {
             bip: None,
             address_pools: Vec::new(),
+            ipv6_pools: Vec::new(),
+            ipv6: false,
+            fixed_cidr_v6: None,
             mtu: None,
             icc: true,
             host_ip: Ipv4Addr::UNSPECIFIED,
@@ -69,6 +78,14 @@ impl SubnetPool {
         let starts = (first..=first | !self.base.mask()).step_by(1 << (32 - self.size));
         starts.filter_map(move |start| Ipv4Net::new(Ipv4Addr::from_bits(start), self.size))
     }
+}
+
+/// An IPv6 range that is divided into subnets of one size.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Ipv6SubnetPool {
+    pub base: Ipv6Net,
+    /// The prefix length of the subnets.
+    pub size: u8,
 }
 
 /// Returns the subnets of Docker's default address pools, in Docker's order.

@@ -13,7 +13,7 @@ use crate::local::record::LocalRecord;
 use crate::namespace::{self, NamespaceHandle};
 use crate::reconcile::snapshot;
 use crate::{
-    Bridge, DEFAULT_NETWORK, Difference, Error, GATEWAY_NETWORK, HostPort, InterfaceOptions,
+    Bridge, DEFAULT_NETWORK, Difference, Error, GATEWAY_NETWORK, HostPort, InterfaceOptions, Ipv6Interface,
     LocalAttachmentStatus, LocalInterface,
 };
 
@@ -113,12 +113,19 @@ impl Host {
             let net = found.v4()?;
             let link = snapshot.links.iter().find(|link| link.index == found.link)?;
             let network = networks.iter().find(|network| network.subnet.network() == net.network())?;
+            let ipv6 = network.ipv6.as_ref().and_then(|config| {
+                let of_link = snapshot.addresses.iter().filter(|other| other.link == link.index);
+                let address =
+                    of_link.filter_map(|other| other.v6()).find(|net| net.trunc() == config.subnet)?;
+                Some(Ipv6Interface { address, gateway: (!network.is_internal).then_some(config.gateway) })
+            });
             Some(LocalInterface {
                 network: network.id.clone(),
                 name: link.name.clone(),
                 address: net.address(),
                 prefix: net.prefix(),
                 gateway: network.gateway,
+                ipv6,
                 mac: link.mac?,
                 options: InterfaceOptions::default(),
             })

@@ -11,7 +11,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use netlink::nft::Expression::{Accept, Equal, Load};
 use netlink::nft::{
-    self, Chain, ChainName, Direction, Field, LinkMatch, Register, Transaction, Verdict, link_name,
+    self, Chain, ChainName, Direction, Family, Field, LinkMatch, Register, Transaction, Verdict, link_name,
 };
 use netlink::{Difference, Error, Socket};
 
@@ -34,10 +34,18 @@ pub struct Firewall {
     snapshot: Mutex<FirewallSnapshot>,
 }
 
+/// The bridges whose traffic has to pass the firewall.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct BridgeNames {
+    pub all: Vec<String>,
+    /// Those with IPv6; the others get no rules in tables for IPv6 alone.
+    pub ipv6: Vec<String>,
+}
+
 /// The result of the last check.
 #[derive(Debug, Default)]
 struct FirewallSnapshot {
-    links: Vec<String>,
+    links: BridgeNames,
     /// The generation ID of the ruleset that was checked.
     generation: Option<u32>,
     drop_points: Vec<DropPoint>,
@@ -70,7 +78,7 @@ impl Firewall {
     }
 
     /// Returns where packets from or to these bridges are dropped, with the command that accepts them.
-    pub fn diff(&self, links: &[String]) -> Result<Vec<Difference>, Error> {
+    pub fn diff(&self, links: &BridgeNames) -> Result<Vec<Difference>, Error> {
         Ok(self
             .update_drop_points(&mut self.lock_snapshot(), links)?
             .iter()
@@ -94,7 +102,7 @@ impl Firewall {
     /// rule.
     pub fn accept_traffic(
         &self,
-        links: impl FnOnce() -> Vec<String>,
+        links: impl FnOnce() -> BridgeNames,
     ) -> Result<(Vec<Difference>, Result<(), Error>), Error> {
         let mut seen = self.lock_snapshot();
         let drop_points = self.update_drop_points(&mut seen, &links())?;
@@ -147,13 +155,15 @@ impl Firewall {
     fn update_drop_points(
         &self,
         seen: &mut FirewallSnapshot,
-        links: &[String],
+        links: &BridgeNames,
     ) -> Result<Vec<DropPoint>, Error> {
-        if seen.links != links {
-            *seen = FirewallSnapshot { links: links.to_vec(), ..FirewallSnapshot::default() };
+        if seen.links != *links {
+            *seen = FirewallSnapshot { links: links.clone(), ..FirewallSnapshot::default() };
         }
         if let Some((chains, state)) = nft::ruleset(&self.socket, FORWARD.number, seen.generation)? {
-            seen.drop_points = find_drop_points(&chains, links);
+            seen.drop_points = find_drop_points(&chains, &links.all);
+            seen.drop_points
+                .retain(|point| point.chain_name.family != Family::Ipv6 || links.ipv6.contains(&point.link));
             seen.generation = Some(state);
         }
         Ok(seen.drop_points.clone())
@@ -314,7 +324,7 @@ fn is_exact_match(test: &LinkMatch, link: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use netlink::nft::{Family, Rule};
+    use netlink::nft::Rule;
 
     use super::*;
 

@@ -36,7 +36,7 @@ pub(crate) fn add(transaction: &mut Transaction, rules: &HostRules) {
 
 /// Drops other forwarded packets, so that the host does not become a router when forwarding is turned on for
 /// containers.
-fn drop_other_traffic(transaction: &mut Transaction) {
+pub(crate) fn drop_other_traffic(transaction: &mut Transaction) {
     let register = Register::FIRST;
     // This includes the containers' own bridges.
     for kind in FORWARDING_KINDS.map(link_name) {

@@ -1,8 +1,9 @@
 //! nftables rules for containers: published ports (destination NAT), masquerading, isolation of networks,
 //! load balancing of virtual IPs, and redirection of DNS queries. Also transparent proxying of a loopback port.
 //!
-//! A host has one [`Table`] for its own bridges, one for those of networks that users created, a
-//! [`TransparentProxyTable`], and its own [`Firewall`], in which container traffic is accepted. Each container's namespace has the tables of
+//! A host has one [`Table`] for its own bridges, one for those of networks that users created, an
+//! [`Ipv6Table`], a [`TransparentProxyTable`], and its own [`Firewall`], in which container traffic is accepted.
+//! Each container's namespace has the tables of
 //! [`balance`] and [`dns_redirect`]. Every change is one transaction, and each table can be compared with its
 //! desired contents, as [`Difference`]s.
 //!
@@ -19,6 +20,7 @@ mod firewall;
 mod host_bridges;
 mod input;
 pub mod iptables_legacy;
+mod ipv6;
 mod local;
 mod protocol;
 mod table;
@@ -26,9 +28,10 @@ mod transparent_proxy;
 mod virtual_ip;
 
 pub use bridge::Bridge;
-pub use firewall::Firewall;
+pub use firewall::{BridgeNames, Firewall};
 pub use host_bridges::{FORWARDING_KINDS, HostRules};
 pub use input::InputPort;
+pub use ipv6::{Ipv6Port, Ipv6Rules, Ipv6Table};
 pub use local::LocalBridge;
 pub use protocol::Protocol;
 pub use table::{Endpoint, ForwardPolicy, PublishedPort, Table, TableRules};

@@ -24,35 +24,35 @@ pub struct LocalBridge {
 /// Adds the rules of all bridges.
 pub(crate) fn add(transaction: &mut Transaction, bridges: &[LocalBridge]) {
     // Connections to published ports are accepted, except from internal networks.
-    bridges.iter().for_each(|bridge| drop_external_traffic(transaction, bridge));
+    for bridge in bridges.iter().filter(|bridge| bridge.is_internal) {
+        drop_external_traffic(transaction, &bridge.link);
+    }
     transaction.add_rule("forward", &[&IS_DNAT[..], &[Accept]].concat());
     for bridge in bridges {
         drop_unpublished_traffic(transaction, bridge);
+        bridge_rules::protect_loopback(transaction, &bridge.link);
         let outgoing = bridge.is_masqueraded && !bridge.is_internal;
         bridge_rules::masquerade(transaction, &bridge.link, bridge.subnet, outgoing);
     }
 }
 
-/// Drops all traffic between an internal network and other links.
-fn drop_external_traffic(transaction: &mut Transaction, bridge: &LocalBridge) {
-    let (register, name) = (Register::FIRST, link_name(&bridge.link));
-    if bridge.is_internal {
-        for (inner, outer) in [(Field::InputName, Field::OutputName), (Field::OutputName, Field::InputName)] {
-            let crosses = [
-                Load(inner, register),
-                Equal(register, &name),
-                Load(outer, register),
-                NotEqual(register, &name),
-                Drop,
-            ];
-            transaction.add_rule("forward", &crosses);
-        }
+/// Drops all traffic between a bridge and other links.
+pub(crate) fn drop_external_traffic(transaction: &mut Transaction, bridge: &str) {
+    let (register, name) = (Register::FIRST, link_name(bridge));
+    for (inner, outer) in [(Field::InputName, Field::OutputName), (Field::OutputName, Field::InputName)] {
+        let crosses = [
+            Load(inner, register),
+            Equal(register, &name),
+            Load(outer, register),
+            NotEqual(register, &name),
+            Drop,
+        ];
+        transaction.add_rule("forward", &crosses);
     }
 }
 
-/// Drops connections from outside to ports that are not published, traffic between isolated containers, and
-/// traffic to the host's loopback.
-fn drop_unpublished_traffic(transaction: &mut Transaction, bridge: &LocalBridge) {
+/// Drops connections from outside to ports that are not published, and traffic between isolated containers.
+pub(crate) fn drop_unpublished_traffic(transaction: &mut Transaction, bridge: &LocalBridge) {
     bridge_rules::drop_unpublished_connections(transaction, &bridge.link);
     if bridge.is_isolated {
         let (register, name) = (Register::FIRST, link_name(&bridge.link));
@@ -65,5 +65,4 @@ fn drop_unpublished_traffic(transaction: &mut Transaction, bridge: &LocalBridge)
         ];
         transaction.add_rule("forward", &between);
     }
-    bridge_rules::protect_loopback(transaction, &bridge.link);
 }

@@ -14,11 +14,11 @@ use netlink::{Difference, Error, Socket};
 use crate::element_format::{ELEMENT_FORMATTER, address_at};
 use crate::{HostRules, LocalBridge, Protocol, host_bridges, local};
 
-/// The tables for the host's own bridges and for those of users' networks.
-pub(crate) const TABLES: [&str; 2] = ["drover", "drover_local"];
-const PUBLISHED: &str = "published";
+/// The tables for the host's own bridges and for those of users' networks, and the one for IPv6.
+pub(crate) const TABLES: [&str; 3] = ["drover", "drover_local", "drover_ipv6"];
+pub(crate) const PUBLISHED: &str = "published";
 /// The routing type of the host's own addresses.
-const RTN_LOCAL: u32 = 2;
+pub(crate) const RTN_LOCAL: u32 = 2;
 /// The conntrack status bit of connections with a translated destination.
 const IPS_DST_NAT: [u8; 4] = (1_u32 << 5).to_ne_bytes();
 /// The conntrack state bit of packets that open a connection.
@@ -45,9 +45,9 @@ const PORTS_AT: Map = Map {
 };
 
 const GUARD: Hook = Hook { kind: "filter", number: 0, priority: -300 };
-const PREROUTING: Hook = Hook { kind: "nat", number: 0, priority: -100 };
+pub(crate) const PREROUTING: Hook = Hook { kind: "nat", number: 0, priority: -100 };
 pub(crate) const FORWARD: Hook = Hook { kind: "filter", number: 2, priority: 0 };
-const POSTROUTING: Hook = Hook { kind: "nat", number: 4, priority: 100 };
+pub(crate) const POSTROUTING: Hook = Hook { kind: "nat", number: 4, priority: 100 };
 
 /// A published port of this host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

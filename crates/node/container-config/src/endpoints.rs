@@ -1,14 +1,14 @@
 //! The endpoints of a container: its networks, their order, its DNS names, and the network of the default gateway.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 
 use container_json::{EndpointSettings, HostConfig, NetworkingConfig};
-use network::{Ipv4Net, Mac, mac_of};
+use network::{InterfaceSysctl, Ipv4Net, Ipv6Net, Ipv6Request, Mac, mac_of};
 
 use crate::Error;
 use crate::check::NetworkMode;
-use crate::endpoint_options::refusal;
+use crate::endpoint_options::{interface_options, refusal};
 use crate::mac_address::parse_mac;
 
 /// The number of digits of a short container ID.
@@ -139,9 +139,6 @@ pub fn requested_addresses(
 ) -> Result<RequestedAddresses, Error> {
     let refuse = |reason: String| Err(refusal(&reason));
     let ipam = settings.ipam_config.clone().unwrap_or_default();
-    if !ipam.ipv6_address.is_empty() {
-        return refuse("IPv6 addresses are not supported".to_owned());
-    }
     let mac = parse_mac(&settings.mac_address)?;
     let text = ipam.ipv4_address;
     if text.is_empty() {
@@ -160,6 +157,37 @@ pub fn requested_addresses(
         }
         Some(_) => Ok(RequestedAddresses { address: Some(address), mac }),
     }
+}
+
+/// Parses the requested IPv6 address of an endpoint. `subnet` is `None` for networks without IPv6.
+pub fn requested_ipv6(
+    host_config: &HostConfig,
+    settings: &EndpointSettings,
+    subnet: Option<Ipv6Net>,
+) -> Result<Ipv6Request, Error> {
+    let disables_all = |(name, value): (&String, &String)| {
+        name.replace('/', ".") == "net.ipv6.conf.all.disable_ipv6" && value.trim() != "0"
+    };
+    let is_disabled = host_config.sysctls.iter().any(disables_all)
+        || interface_options(settings)?.sysctls.iter().any(InterfaceSysctl::disables_ipv6);
+    let text = settings.ipam_config.as_ref().map_or("", |ipam| &ipam.ipv6_address);
+    if text.is_empty() {
+        return Ok(if is_disabled { Ipv6Request::Disabled } else { Ipv6Request::Any });
+    }
+    let reason = match (text.parse::<Ipv6Addr>(), subnet) {
+        (Err(_), _) => format!("invalid IPv6 address: {text}"),
+        (Ok(_), None) => {
+            format!("the IPv6 address {text} needs a bridge or macvlan network that was created with --ipv6")
+        }
+        (Ok(address), Some(subnet)) if !subnet.contains(&address) => {
+            format!("no configured subnet contains IP address {address}")
+        }
+        (Ok(_), Some(_)) if is_disabled => {
+            format!("the IPv6 address {text} conflicts with the sysctl disable_ipv6")
+        }
+        (Ok(address), Some(_)) => return Ok(Ipv6Request::Address(address)),
+    };
+    Err(refusal(&reason))
 }
 
 /// Returns the ID of an endpoint, which is derived from the IDs of the container and the network.
@@ -248,6 +276,28 @@ mod tests {
                 (Err(error), Err(text)) => assert!(error.message().contains(text), "{}", error.message()),
                 (actual, expected) => panic!("{address}: {actual:?}, not {expected:?}"),
             }
+        }
+    }
+
+    #[test]
+    fn ipv6_addresses_can_be_requested_where_ipv6_is_on() {
+        let subnet = "fd00::/64".parse().ok();
+        for (address, subnet, disable_ipv6, expected) in [
+            ("", None, "0", "Any"),
+            ("", subnet, "1", "Disabled"),
+            ("fd00::7", subnet, "0", "Address(fd00::7)"),
+            ("fd00::7", subnet, "1", "conflicts with the sysctl"),
+            ("fd00::7", None, "0", "created with --ipv6"),
+            ("fd01::7", subnet, "0", "no configured subnet contains"),
+            ("10.0.0.7", subnet, "0", "invalid IPv6 address"),
+        ] {
+            let ipam = EndpointIpam { ipv6_address: address.into(), ..EndpointIpam::default() };
+            let settings = EndpointSettings { ipam_config: Some(ipam), ..EndpointSettings::default() };
+            let sysctls = [("net.ipv6.conf.all.disable_ipv6".to_owned(), disable_ipv6.to_owned())].into();
+
+            let request = requested_ipv6(&HostConfig { sysctls, ..HostConfig::default() }, &settings, subnet);
+
+            assert!(format!("{request:?}").contains(expected), "{address}: {request:?}");
         }
     }
 

@@ -1,7 +1,7 @@
 //! Published ports: parsing of port bindings, and their representation in the Engine API.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use container_json::{Config, HostConfig, Port, PortBinding};
 use network::{HostPort, Protocol};
@@ -12,7 +12,7 @@ use crate::Error;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PortRequest {
     /// The host address; `None` selects the network's default address.
-    pub host_ip: Option<Ipv4Addr>,
+    pub host_ip: Option<IpAddr>,
     /// The acceptable host ports in the order in which they are tried. 0 selects an ephemeral port.
     pub candidates: Vec<u16>,
     /// The container port.
@@ -25,7 +25,7 @@ impl PortRequest {
     /// address for requests without one.
     pub fn host_port(&self, attempt: usize, default_ip: Ipv4Addr) -> Option<HostPort> {
         let published = *self.candidates.get(attempt)?;
-        let host_ip = self.host_ip.unwrap_or(default_ip);
+        let host_ip = self.host_ip.unwrap_or(default_ip.into());
         Some(HostPort { host_ip, published, target: self.target, protocol: self.protocol })
     }
 }
@@ -36,7 +36,7 @@ pub fn requested_ports(config: &Config, host_config: &HostConfig) -> Result<Vec<
     for (port_spec, bindings) in &host_config.port_bindings {
         let (targets, protocol) = parse_container_ports(port_spec)?;
         for target in targets {
-            for binding in bindings {
+            for binding in bindings.iter().filter(|binding| !is_covered(binding, bindings)) {
                 let candidates = parse_host_ports(&binding.host_port)?;
                 requests.push(PortRequest {
                     host_ip: parse_host_ip(&binding.host_ip)?,
@@ -61,6 +61,12 @@ pub fn requested_ports(config: &Config, host_config: &HostConfig) -> Result<Vec<
         }
     }
     Ok(requests)
+}
+
+/// Returns `true` for a binding on IPv6 whose host port is also bound on `0.0.0.0`, which includes IPv6.
+fn is_covered(binding: &PortBinding, all: &[PortBinding]) -> bool {
+    let covers = |other: &PortBinding| other.host_ip == "0.0.0.0" && other.host_port == binding.host_port;
+    binding.host_ip.contains(':') && parse_host_ip(&binding.host_ip).is_ok() && all.iter().any(covers)
 }
 
 fn ephemeral_port(target: u16, protocol: Protocol) -> PortRequest {
@@ -96,15 +102,23 @@ fn parse_port_range(text: &str) -> Option<Vec<u16>> {
     (first <= last).then(|| (first..=last).collect())
 }
 
-fn parse_host_ip(text: &str) -> Result<Option<Ipv4Addr>, Error> {
-    match text {
-        "" => Ok(None),
-        "::" => Ok(Some(Ipv4Addr::UNSPECIFIED)),
-        address => address.parse().map(Some).map_err(|_| {
-            Error::invalid(format!(
-                "invalid host address {address:?} of a port: only IPv4 addresses can be published on"
-            ))
-        }),
+/// Parses the host address of a binding. `::` stands for all addresses, as does `0.0.0.0`.
+fn parse_host_ip(text: &str) -> Result<Option<IpAddr>, Error> {
+    let refuse =
+        |reason: &str| Err(Error::invalid(format!("invalid host address {text:?} of a port: {reason}")));
+    match text
+        .trim_start_matches('[')
+        .trim_end_matches(']')
+        .parse::<IpAddr>()
+        .map(|address| address.to_canonical())
+    {
+        Err(_) if text.is_empty() => Ok(None),
+        Err(_) => refuse("expected an address such as 127.0.0.1 or ::1"),
+        Ok(address) if address.is_unspecified() => Ok(Some(Ipv4Addr::UNSPECIFIED.into())),
+        Ok(IpAddr::V6(address)) if address.is_unicast_link_local() => {
+            refuse("use one that is not link-local")
+        }
+        Ok(address) => Ok(Some(address)),
     }
 }
 
@@ -180,6 +194,13 @@ mod tests {
                 "127.0.0.1:8080→80/tcp any:0→80/tcp",
             ),
             (&[("80/tcp", "0.0.0.0:80")], false, &[], "0.0.0.0:80→80/tcp"),
+            (
+                &[("80/tcp", "::1:80"), ("80/tcp", "127.0.0.1:80")],
+                false,
+                &[],
+                "::1:80→80/tcp 127.0.0.1:80→80/tcp",
+            ),
+            (&[("80/tcp", ":::80"), ("80/tcp", "0.0.0.0:80")], false, &[], "0.0.0.0:80→80/tcp"),
             (&[("53/udp", "5000-5002")], false, &["80/tcp"], "any:5000,5001,5002→53/udp"),
             (&[("80/tcp", "80")], true, &["80/tcp", "443/tcp"], "any:80→80/tcp any:0→443/tcp"),
         ] {
@@ -206,7 +227,7 @@ mod tests {
         let exposed_ports = ["80/tcp", "53/udp"].map(|port| (port.to_owned(), EmptyObject {})).into();
         let config = Config { exposed_ports, ..Config::default() };
         let host_ports = [HostPort {
-            host_ip: Ipv4Addr::UNSPECIFIED,
+            host_ip: Ipv4Addr::UNSPECIFIED.into(),
             published: 8080,
             target: 80,
             protocol: Protocol::Tcp,

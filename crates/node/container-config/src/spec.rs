@@ -9,7 +9,7 @@ mod security;
 mod settings;
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 
 use container::{InlineFile, IpcNamespace, MountKind, PidNamespace, Propagation, Spec, TerminalSize};
@@ -57,7 +57,7 @@ pub enum NetworkNamespace {
         /// The path of the namespace.
         namespace: PathBuf,
         /// The container's addresses; its hostname resolves to the first.
-        addresses: Vec<Ipv4Addr>,
+        addresses: Vec<IpAddr>,
         /// The host's address as seen from the container.
         gateway: Ipv4Addr,
         /// The DNS servers in `/etc/resolv.conf`.
@@ -249,7 +249,7 @@ mod tests {
             "host" => NetworkNamespace::Host,
             _ => NetworkNamespace::Private {
                 namespace: "/run/netns/aa11".into(),
-                addresses: vec![Ipv4Addr::new(172, 31, 0, 2)],
+                addresses: vec![[172, 31, 0, 2].into()],
                 gateway: Ipv4Addr::new(172, 31, 0, 1),
                 dns: DnsServers::Configured,
             },

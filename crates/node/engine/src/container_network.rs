@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use container_json::EndpointSettings;
 use local_network::NetworkDefinition;
-use network::{DEFAULT_NETWORK, Ipv4Net};
+use network::{DEFAULT_NETWORK, Ipv4Net, Ipv6Net};
 
 use crate::events::EventSubject;
 use crate::inspect::NETWORK_IDS;
@@ -100,6 +100,14 @@ impl ContainerNetwork {
             NetworkOrigin::Predefined => None,
             NetworkOrigin::Local(definition) => definition.subnet().filter(|_| definition.has_chosen_subnet),
             NetworkOrigin::Cluster(overlay) => overlay.user_subnet(),
+        }
+    }
+
+    /// Returns the IPv6 subnet in which addresses can be requested.
+    pub(crate) fn ipv6_subnet(&self) -> Option<Ipv6Net> {
+        match &self.origin {
+            NetworkOrigin::Predefined | NetworkOrigin::Cluster(_) => None,
+            NetworkOrigin::Local(definition) => definition.ipv6_subnet(),
         }
     }
 

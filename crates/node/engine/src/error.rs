@@ -117,7 +117,9 @@ impl From<network::Error> for Error {
             network::Error::AddressInUse { .. } | network::Error::InterfaceExists { .. } => {
                 ErrorKind::Forbidden
             }
-            network::Error::AddressOutOfSubnet { .. } => ErrorKind::Invalid,
+            network::Error::AddressOutOfSubnet { .. } | network::Error::UdpOverIpv6 { .. } => {
+                ErrorKind::Invalid
+            }
             _ => return Error::internal(&error),
         };
         Error::new(kind, error_chain(&error))

@@ -247,6 +247,9 @@ impl Engine {
             gateway: bridge.gateway,
             ip_address: bridge.ip_address,
             ip_prefix_len: bridge.ip_prefix_len,
+            ipv6_gateway: bridge.ipv6_gateway,
+            global_ipv6_address: bridge.global_ipv6_address,
+            global_ipv6_prefix_len: bridge.global_ipv6_prefix_len,
             mac_address: bridge.mac_address,
             networks,
             ..NetworkSettings::default()
@@ -278,6 +281,11 @@ impl Engine {
             settings.gateway = if has_gateway { interface.gateway.to_string() } else { String::new() };
             settings.ip_address = interface.address.to_string();
             settings.ip_prefix_len = interface.prefix;
+            if let Some(ipv6) = interface.ipv6 {
+                settings.ipv6_gateway = ipv6.gateway.map(|gateway| gateway.to_string()).unwrap_or_default();
+                settings.global_ipv6_address = ipv6.address.addr().to_string();
+                settings.global_ipv6_prefix_len = ipv6.address.prefix_len();
+            }
             settings.mac_address = interface.mac.map(|byte| format!("{byte:02x}")).join(":");
             if network.has_dns() {
                 settings.dns_names = dns_names(record, name);

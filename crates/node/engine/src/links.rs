@@ -111,7 +111,7 @@ impl Engine {
         let Record { id, name, config, .. } = self.entry(&link.target).ok()?.record().clone();
         let interfaces = self.network().local_attachments().remove(&id)?.interfaces;
         let interface = interfaces.iter().find(|interface| interface.network == DEFAULT_NETWORK)?;
-        let addresses = vec![interface.address.into()];
+        let addresses = interface.addresses().collect();
         Some(LinkedContainer { alias: link.alias.clone(), name, addresses, config })
     }
 

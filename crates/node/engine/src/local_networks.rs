@@ -3,7 +3,7 @@
 use container_config::endpoints::endpoint_id;
 use engine_json::{Filters, NetworkCreate, NetworkCreated, NetworkInspect, NetworkIpam, NetworkIpamConfig};
 use local_network::NetworkDefinition;
-use network::{Bridge, Ipv4Net};
+use network::{Bridge, Ipv4Net, Ipv6Subnet};
 
 use crate::events::{Action, EventSubject, PrunedObjects};
 use crate::inspect::NETWORK_IDS;
@@ -14,7 +14,9 @@ impl Engine {
     /// Returns all networks of this host, without their containers, starting with `bridge`, `host` and `none`.
     pub fn networks_list(&self) -> Vec<NetworkInspect> {
         let bridge = self.network().address_on(Bridge::Open);
-        let predefined = NETWORK_IDS.iter().map(|(name, id)| predefined_network(name, id, bridge));
+        let predefined = NETWORK_IDS
+            .iter()
+            .map(|(name, id)| predefined_network(name, id, bridge, self.network().default_ipv6_subnet()));
         let created = self.local_networks().all().into_iter().map(|definition| definition.inspect.clone());
         predefined.chain(created).collect()
     }
@@ -83,7 +85,7 @@ impl Engine {
 }
 
 /// Returns one of the predefined networks that every host has. `bridge` is the host's address on the default bridge.
-fn predefined_network(name: &str, id: &str, bridge: Ipv4Net) -> NetworkInspect {
+fn predefined_network(name: &str, id: &str, bridge: Ipv4Net, ipv6: Option<&Ipv6Subnet>) -> NetworkInspect {
     let mut network = NetworkInspect {
         name: name.to_owned(),
         id: id.to_owned(),
@@ -99,6 +101,12 @@ fn predefined_network(name: &str, id: &str, bridge: Ipv4Net) -> NetworkInspect {
             gateway: bridge.address().to_string(),
             ..NetworkIpamConfig::default()
         });
+        network.enable_ipv6 = ipv6.is_some();
+        network.ipam.config.extend(ipv6.map(|ipv6| NetworkIpamConfig {
+            subnet: ipv6.subnet.to_string(),
+            gateway: ipv6.gateway.to_string(),
+            ..NetworkIpamConfig::default()
+        }));
         network.options = [
             ("com.docker.network.bridge.default_bridge", "true"),
             ("com.docker.network.bridge.name", Bridge::Open.name()),
@@ -118,7 +126,7 @@ mod tests {
         let bridge = "172.29.0.1/16".parse().unwrap();
 
         let all: Vec<NetworkInspect> =
-            NETWORK_IDS.iter().map(|(name, id)| predefined_network(name, id, bridge)).collect();
+            NETWORK_IDS.iter().map(|(name, id)| predefined_network(name, id, bridge, None)).collect();
 
         let summaries: Vec<_> = all
             .iter()

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::Path;
 use std::sync::{Arc, MutexGuard, PoisonError};
 
@@ -27,6 +27,7 @@ pub struct NamedEndpoint {
     /// The names, starting with the container's own.
     pub names: Vec<String>,
     pub address: Ipv4Addr,
+    pub ipv6_address: Option<Ipv6Addr>,
 }
 
 /// The embedded DNS server for containers.
@@ -109,7 +110,7 @@ impl Engine {
         let (mut networks, mut local_endpoints) = (Vec::new(), Vec::new());
         for name in endpoints::interface_order(&record.host_config.network_mode, &endpoint_settings) {
             let network = self.find_known_network(name, &endpoint_settings[name], &record.overlays)?;
-            local_endpoints.push(local_endpoint(&network, &endpoint_settings[name])?);
+            local_endpoints.push(local_endpoint(record, &network, &endpoint_settings[name])?);
             networks.push((network, endpoint_settings[name].gw_priority));
         }
         let candidates: Vec<GatewayCandidate<'_>> = networks
@@ -180,7 +181,8 @@ impl Engine {
                 let interface =
                     attachment.interfaces.iter().find(|interface| interface.network == network.id)?;
                 let names = dns_names(&self.entry(container).ok()?.record(), &network.name);
-                Some(NamedEndpoint { names, address: interface.address })
+                let ipv6_address = interface.ipv6.map(|ipv6| ipv6.address.addr());
+                Some(NamedEndpoint { names, address: interface.address, ipv6_address })
             });
             self.dns().set_network_names(&network.id, &network.name, members.collect());
         }
@@ -358,7 +360,11 @@ impl Engine {
 }
 
 /// Returns the endpoint that a container requests on a network.
-fn local_endpoint(network: &ContainerNetwork, settings: &EndpointSettings) -> Result<LocalEndpoint, Error> {
+fn local_endpoint(
+    record: &Record,
+    network: &ContainerNetwork,
+    settings: &EndpointSettings,
+) -> Result<LocalEndpoint, Error> {
     let requested = endpoints::requested_addresses(settings, network.user_subnet())?;
     if network.is_overlay() {
         endpoints::check_overlay_mac(requested.mac, &network.name)?;
@@ -366,6 +372,7 @@ fn local_endpoint(network: &ContainerNetwork, settings: &EndpointSettings) -> Re
     Ok(LocalEndpoint {
         network: network.local_network_id().to_owned(),
         address: requested.address,
+        ipv6: endpoints::requested_ipv6(&record.host_config, settings, network.ipv6_subnet())?,
         mac: requested.mac.filter(|_| !network.is_overlay()),
         name: interface_name(settings)?,
         options: interface_options(settings)?,

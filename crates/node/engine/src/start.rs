@@ -1,7 +1,7 @@
 //! Starting containers: building the runtime specification, and acquiring volumes, networks and ports.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -327,9 +327,9 @@ pub(crate) fn check_not_task(entry: &ContainerEntry) -> Result<(), Error> {
 }
 
 /// Returns the container's own addresses, without the one on the gateway network.
-fn own_addresses(status: &LocalAttachmentStatus) -> Vec<Ipv4Addr> {
+fn own_addresses(status: &LocalAttachmentStatus) -> Vec<IpAddr> {
     let interfaces = status.interfaces.iter().filter(|interface| interface.network != GATEWAY_NETWORK);
-    interfaces.map(|interface| interface.address).collect()
+    interfaces.flat_map(network::LocalInterface::addresses).collect()
 }
 
 fn port_in_use_message(record: &Record, port: &str) -> String {

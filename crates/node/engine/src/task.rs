@@ -98,6 +98,7 @@ impl Engine {
             Some(AttachmentStatus { namespace, interface, resolver, .. }) => {
                 let gateway = interface.map_or_else(|| self.gateway(), |interface| interface.gateway);
                 let dns = if resolver.is_some() { DnsServers::Embedded } else { DnsServers::Configured };
+                let addresses = addresses.into_iter().map(Into::into).collect();
                 NetworkNamespace::Private { namespace, addresses, gateway, dns }
             }
             None => NetworkNamespace::Host,

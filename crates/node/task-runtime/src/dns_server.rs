@@ -247,11 +247,14 @@ impl engine::ContainerDns for DnsServer {
         if endpoints.is_empty() {
             return self.server.remove_zone(network_id);
         }
-        let records: Vec<dns::ContainerRecord> = endpoints
-            .into_iter()
-            .map(|engine::NamedEndpoint { names, address }| dns::ContainerRecord { names, address })
-            .collect();
-        self.server.put_zone(network_id, Zone::new(name, &[], &records));
+        let mut zone = Zone::new(name, &[], &[]);
+        for engine::NamedEndpoint { names, address, ipv6_address } in endpoints {
+            zone.add(dns::ContainerRecord { names, address }, None);
+            if let Some(ipv6_address) = ipv6_address {
+                zone.add_ipv6_address(address, ipv6_address);
+            }
+        }
+        self.server.put_zone(network_id, zone);
     }
 
     fn set_links(&self, container: &str, links: Vec<NetworkLink>) {

@@ -350,7 +350,7 @@ fn host_port(port: &model::PortSpec) -> Result<HostPort, RuntimeError> {
         }
     };
     Ok(HostPort {
-        host_ip: std::net::Ipv4Addr::UNSPECIFIED,
+        host_ip: std::net::Ipv4Addr::UNSPECIFIED.into(),
         published: port.published,
         target: port.target,
         protocol,

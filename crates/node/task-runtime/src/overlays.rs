@@ -282,6 +282,7 @@ mod tests {
             address: Ipv4Addr::new(10, 0, 1, 5),
             prefix: 24,
             gateway: Ipv4Addr::UNSPECIFIED,
+            ipv6: None,
             mac: [2, 0, 0, 0, 0, 5],
             options: network::InterfaceOptions::default(),
         };

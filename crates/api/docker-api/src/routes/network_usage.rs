@@ -13,16 +13,16 @@ pub(super) fn containers(summaries: &[Summary], network: &str) -> BTreeMap<Strin
         let mut endpoints = container.network_settings.networks.values();
         let endpoint = endpoints.find(|endpoint| endpoint.network_id == network && is_active(container))?;
         let name = container.names.first().map(|name| name.trim_start_matches('/')).unwrap_or_default();
-        let address = match endpoint.ip_address.as_str() {
+        let with_prefix = |address: &str, prefix: u8| match address {
             "" => String::new(),
-            address => format!("{address}/{}", endpoint.ip_prefix_len),
+            address => format!("{address}/{prefix}"),
         };
         let entry = json::NetworkContainer {
             name: name.to_owned(),
             endpoint_id: endpoint.endpoint_id.clone(),
             mac_address: endpoint.mac_address.clone(),
-            ipv4_address: address,
-            ipv6_address: String::new(),
+            ipv4_address: with_prefix(&endpoint.ip_address, endpoint.ip_prefix_len),
+            ipv6_address: with_prefix(&endpoint.global_ipv6_address, endpoint.global_ipv6_prefix_len),
         };
         Some((container.id.clone(), entry))
     });

@@ -37,6 +37,7 @@ fn answer_text(zones: &[Arc<Zone>], question: &str) -> String {
     let (name, kind) = question.split_once(' ').unwrap_or((question, "A"));
     let kind = match kind {
         "A" => QueryKind::Address,
+        "AAAA" => QueryKind::Ipv6Address,
         "PTR" => QueryKind::Pointer,
         "SRV" => QueryKind::Service,
         _ => QueryKind::Other,
@@ -46,6 +47,7 @@ fn answer_text(zones: &[Arc<Zone>], question: &str) -> String {
             addresses.sort();
             addresses.iter().map(Ipv4Addr::to_string).collect::<Vec<_>>().join(" ")
         }
+        LookupResult::Ipv6Addresses(addresses) => addresses.iter().map(ToString::to_string).collect(),
         LookupResult::Services(mut records) => {
             records.sort();
             let text = |record: &SrvRecord| format!("{}:{}", record.target, record.port);
@@ -54,6 +56,29 @@ fn answer_text(zones: &[Arc<Zone>], question: &str) -> String {
         LookupResult::Name(name) => name,
         LookupResult::NoData => "nothing".into(),
         LookupResult::NotFound => "unknown".into(),
+    }
+}
+
+#[test]
+fn ipv6_addresses_are_resolved_in_both_directions() {
+    let member = |name: &str, last| ContainerRecord {
+        names: vec![name.into()],
+        address: Ipv4Addr::new(10, 0, 1, last),
+    };
+    let mut dual_stack = Zone::new("six", &[], &[member("web", 2), member("old", 3)]);
+    dual_stack.add_ipv6_address(Ipv4Addr::new(10, 0, 1, 2), "fd00::a".parse().unwrap());
+    let zones = [Zone::new("four", &[], &[member("web", 9)]), dual_stack].map(Arc::new);
+    let reverse = |last: &str| format!("{last}.{}d.f.ip6.arpa. PTR", "0.".repeat(29));
+
+    for (question, expected) in [
+        ("web AAAA", "fd00::a"),
+        ("old AAAA", "nothing"),
+        ("other AAAA", "unknown"),
+        (&reverse("A"), "web.six"),
+        (&reverse("b"), "unknown"),
+        (&reverse("a.0"), "unknown"),
+    ] {
+        assert_eq!(answer_text(&zones, question), expected, "{question}");
     }
 }
 

@@ -71,7 +71,7 @@ pub fn diff(
     }
     let desired = desired();
     for _ in 0..ATTEMPTS {
-        let found = Contents::read(socket, desired.table());
+        let found = Contents::read(socket, (desired.family(), desired.table()));
         let after = generation(socket)?;
         if after == current {
             let different = differences(desired.table(), formatter, &Contents::of(&desired), &found?);
@@ -89,7 +89,7 @@ pub type KeyValue = (Vec<u8>, Vec<u8>);
 /// Lists the elements of a map; none if the table or the map does not exist.
 pub fn elements(socket: &Socket, table: &str, map: &Map) -> Result<Vec<KeyValue>, Error> {
     let mut contents = Contents::default();
-    contents.list(socket, Request::AddElements, table, |attributes| {
+    contents.list(socket, Request::AddElements, (NFPROTO_IPV4, table), |attributes| {
         attributes.text(NFTA_SET_ELEM_LIST_SET, map.name);
     })?;
     let pair = |((_, key), data): Element| match data_of(&data) {
@@ -138,8 +138,8 @@ impl Contents {
         contents
     }
 
-    /// Reads the contents of a table in the socket's namespace.
-    fn read(socket: &Socket, table: &str) -> Result<Contents, Error> {
+    /// Reads the contents of a table, given by its family and name, in the socket's namespace.
+    fn read(socket: &Socket, table: (u8, &str)) -> Result<Contents, Error> {
         let mut contents = Contents::default();
         contents.list(socket, Request::AddTable, table, |_| {})?;
         if contents.table.is_none() {
@@ -160,12 +160,12 @@ impl Contents {
         &mut self,
         socket: &Socket,
         request: Request,
-        table: &str,
+        (family, table): (u8, &str),
         fill: impl Fn(&mut AttributeWriter<'_>),
     ) -> Result<(), Error> {
         let question = |number| {
             let flags = NLM_F_REQUEST | NLM_F_DUMP;
-            Transaction::question(NFPROTO_IPV4, request.listing(), flags, number, |attributes| {
+            Transaction::question(family, request.listing(), flags, number, |attributes| {
                 attributes.text(TABLE_NAME, table);
                 fill(attributes);
             })

@@ -20,6 +20,7 @@ const NFNL_SUBSYS_NFTABLES: u16 = 10;
 pub(super) const NFPROTO_INET: u8 = 1;
 pub(super) const NFPROTO_IPV4: u8 = 2;
 pub(super) const NFPROTO_BRIDGE: u8 = 7;
+pub(super) const NFPROTO_IPV6: u8 = 10;
 /// The verdict that continues in another chain and returns.
 pub(super) const NFT_JUMP: i32 = -3;
 /// The verdict that continues in another chain without returning.
@@ -375,6 +376,11 @@ impl Transaction {
     /// Returns the name of the table.
     pub(super) fn table(&self) -> &str {
         &self.table
+    }
+
+    /// Returns the number of the table's address family.
+    pub(super) fn family(&self) -> u8 {
+        self.family
     }
 
     /// Returns the messages encoded so far.

@@ -1,6 +1,6 @@
 //! The expressions of nftables rules.
 
-use super::encoder::{AttributeWriter, NFPROTO_IPV4, NFT_JUMP};
+use super::encoder::{AttributeWriter, NFPROTO_IPV4, NFPROTO_IPV6, NFT_JUMP};
 use crate::Ipv4Net;
 
 /// The nftables data type of packet marks. User space prints keys by their data types; integers of no fixed
@@ -8,6 +8,8 @@ use crate::Ipv4Net;
 pub const TYPE_MARK: u32 = 19;
 /// The nftables data type of IPv4 addresses.
 pub const TYPE_ADDRESS: u32 = 7;
+/// The nftables data type of IPv6 addresses.
+pub const TYPE_IPV6_ADDRESS: u32 = 8;
 /// The nftables data type of IP protocol numbers.
 pub const TYPE_PROTOCOL: u32 = 12;
 /// The nftables data type of ports.
@@ -44,6 +46,8 @@ pub enum Field {
     Protocol,
     Source,
     Destination,
+    Ipv6Source,
+    Ipv6Destination,
     DestinationPort,
     InputName,
     OutputName,
@@ -71,6 +75,8 @@ pub enum Expression<'a> {
     Immediate(&'a [u8], Register),
     /// Keeps only these bits of the register (bitwise and).
     Mask(Register, [u8; 4]),
+    /// Keeps only these bits of the IPv6 address that starts at the register.
+    Ipv6Mask(Register, [u8; 16]),
     /// Ends the rule unless the register starts with the value.
     Equal(Register, &'a [u8]),
     /// Ends the rule if the register starts with the value.
@@ -85,6 +91,8 @@ pub enum Expression<'a> {
     Random(u32, Register),
     /// Rewrites the destination (DNAT) to the address and port that start at the register.
     Dnat(Register),
+    /// Does the same with an IPv6 address.
+    Ipv6Dnat(Register),
     /// Rewrites the destination address (DNAT) to that in the register and keeps the port.
     DnatAddress(Register),
     /// Delivers the packet, unchanged, to the socket with `IP_TRANSPARENT` that listens at the address and port that
@@ -118,16 +126,20 @@ impl Expression<'_> {
                 | Field::OutputName
                 | Field::InputKind
                 | Field::OutputKind => "meta",
-                Field::Source | Field::Destination | Field::DestinationPort => "payload",
+                Field::Source
+                | Field::Destination
+                | Field::Ipv6Source
+                | Field::Ipv6Destination
+                | Field::DestinationPort => "payload",
                 Field::DestinationKind => "fib",
                 Field::ConnectionStatus | Field::ConnectionState => "ct",
                 Field::SocketTransparent => "socket",
             },
-            Expression::Mask(..) => "bitwise",
+            Expression::Mask(..) | Expression::Ipv6Mask(..) => "bitwise",
             Expression::Equal(..) | Expression::NotEqual(..) => "cmp",
             Expression::Lookup(..) | Expression::InSet(..) | Expression::VerdictMap(..) => "lookup",
             Expression::Random(..) => "numgen",
-            Expression::Dnat(_) | Expression::DnatAddress(_) => "nat",
+            Expression::Dnat(_) | Expression::Ipv6Dnat(_) | Expression::DnatAddress(_) => "nat",
             Expression::TransparentProxy(_) => "tproxy",
             Expression::Reject => "reject",
             Expression::Masquerade => "masq",
@@ -144,13 +156,8 @@ impl Expression<'_> {
                 data.number(1, register.0);
                 data.value(NFTA_IMMEDIATE_DATA, value);
             }
-            Expression::Mask(register, mask) => {
-                data.number(1, register.0);
-                data.number(2, register.0);
-                data.number(3, 4);
-                data.value(4, &mask);
-                data.value(5, &[0; 4]);
-            }
+            Expression::Mask(register, mask) => bitwise_and(data, register, &mask),
+            Expression::Ipv6Mask(register, mask) => bitwise_and(data, register, &mask),
             Expression::Equal(register, value) => {
                 const NFT_CMP_EQ: u32 = 0;
                 data.number(1, register.0);
@@ -184,10 +191,14 @@ impl Expression<'_> {
                 data.number(3, NFT_NG_RANDOM);
             }
             Expression::Dnat(register) => {
-                redirect(data, register);
+                redirect(data, NFPROTO_IPV4, register);
                 data.number(5, register.next(1).0);
             }
-            Expression::DnatAddress(register) => redirect(data, register),
+            Expression::Ipv6Dnat(register) => {
+                redirect(data, NFPROTO_IPV6, register);
+                data.number(5, register.next(4).0);
+            }
+            Expression::DnatAddress(register) => redirect(data, NFPROTO_IPV4, register),
             Expression::TransparentProxy(register) => {
                 data.number(1, NFPROTO_IPV4.into());
                 data.number(2, register.0);
@@ -209,10 +220,18 @@ impl Expression<'_> {
     }
 }
 
-fn redirect(data: &mut AttributeWriter<'_>, address: Register) {
+fn bitwise_and<const BYTES: usize>(data: &mut AttributeWriter<'_>, register: Register, mask: &[u8; BYTES]) {
+    data.number(1, register.0);
+    data.number(2, register.0);
+    data.number(3, BYTES as u32);
+    data.value(4, mask);
+    data.value(5, &[0; BYTES]);
+}
+
+fn redirect(data: &mut AttributeWriter<'_>, family: u8, address: Register) {
     const NFT_NAT_DNAT: u32 = 1;
     data.number(1, NFT_NAT_DNAT);
-    data.number(2, NFPROTO_IPV4.into());
+    data.number(2, family.into());
     data.number(3, address.0);
 }
 
@@ -235,6 +254,8 @@ fn load(data: &mut AttributeWriter<'_>, field: Field, to: Register) {
         Field::ConnectionState => meta(0),
         Field::Source => payload(data, to, NETWORK_HEADER, 12, 4),
         Field::Destination => payload(data, to, NETWORK_HEADER, 16, 4),
+        Field::Ipv6Source => payload(data, to, NETWORK_HEADER, 8, 16),
+        Field::Ipv6Destination => payload(data, to, NETWORK_HEADER, 24, 16),
         Field::DestinationPort => payload(data, to, TRANSPORT_HEADER, 2, 2),
         Field::DestinationKind => {
             const NFT_FIB_RESULT_ADDRTYPE: u32 = 3;

@@ -76,7 +76,8 @@ struct Outcomes {
 impl InputRules {
     /// Lists the rules; returns `None` if they keep changing meanwhile.
     pub fn list(socket: &Socket) -> Result<Option<InputRules>, Error> {
-        let Some((chains, listed)) = ruleset(socket, INPUT, None)? else { return Ok(None) };
+        let Some((mut chains, listed)) = ruleset(socket, INPUT, None)? else { return Ok(None) };
+        chains.retain(|name, _| name.family != Family::Ipv6);
         let mut rules = InputRules { chains, sets: BTreeMap::new() };
         let mut tables: Vec<_> = rules.chains.keys().map(|name| (name.family, name.table.clone())).collect();
         tables.dedup();

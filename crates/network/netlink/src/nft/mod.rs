@@ -12,7 +12,8 @@ pub use contents::{
 };
 pub use encoder::{Hook, Map, MapKind, OUTPUT, Transaction};
 pub use expression::{
-    Expression, Field, Register, TYPE_ADDRESS, TYPE_MARK, TYPE_PORT, TYPE_PROTOCOL, link_name, netmask,
+    Expression, Field, Register, TYPE_ADDRESS, TYPE_IPV6_ADDRESS, TYPE_MARK, TYPE_PORT, TYPE_PROTOCOL,
+    link_name, netmask,
 };
 pub use input::{InputRules, Packet};
 pub use ruleset::{Chain, ChainName, Direction, Family, LinkMatch, Rule, Ruleset, Verdict, ruleset};

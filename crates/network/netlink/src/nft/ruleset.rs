@@ -1,12 +1,12 @@
-//! The chains of all tables that filter IPv4, including those of other programs. Rules are parsed as far as
+//! The chains of all tables that filter IP packets, including those of other programs. Rules are parsed as far as
 //! their outcome depends on the input and output interface.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::contents::{attribute, big_endian, generation};
 use super::encoder::{
-    AttributeWriter, COMMENT_TYPE, NFPROTO_BRIDGE, NFPROTO_INET, NFPROTO_IPV4, NFT_GOTO, NFT_JUMP,
-    NFT_RETURN, Request, Transaction,
+    AttributeWriter, COMMENT_TYPE, NFPROTO_BRIDGE, NFPROTO_INET, NFPROTO_IPV4, NFPROTO_IPV6, NFT_GOTO,
+    NFT_JUMP, NFT_RETURN, Request, Transaction,
 };
 use crate::reader::{Attributes, text};
 use crate::{Error, Socket};
@@ -22,6 +22,8 @@ const ATTEMPTS: usize = 3;
 pub enum Family {
     /// IPv4 only.
     Ipv4,
+    /// IPv6 only.
+    Ipv6,
     /// IPv4 and IPv6.
     Inet,
     /// The frames that bridges forward.
@@ -32,19 +34,23 @@ impl Family {
     pub(super) const fn number(self) -> u8 {
         match self {
             Family::Ipv4 => NFPROTO_IPV4,
+            Family::Ipv6 => NFPROTO_IPV6,
             Family::Inet => NFPROTO_INET,
             Family::Bridge => NFPROTO_BRIDGE,
         }
     }
 
     fn of(payload: &[u8]) -> Option<Family> {
-        [Family::Ipv4, Family::Inet].into_iter().find(|family| payload.first() == Some(&family.number()))
+        [Family::Ipv4, Family::Ipv6, Family::Inet]
+            .into_iter()
+            .find(|family| payload.first() == Some(&family.number()))
     }
 
     /// Returns the keyword of the `nft` command.
     pub const fn as_str(self) -> &'static str {
         match self {
             Family::Ipv4 => "ip",
+            Family::Ipv6 => "ip6",
             Family::Inet => "inet",
             Family::Bridge => "bridge",
         }
@@ -152,7 +158,7 @@ fn list_chains(socket: &Socket, hook: u32) -> Result<BTreeMap<ChainName, Chain>,
     const NFT_TABLE_F_DORMANT: u32 = 1;
     let (mut chains, mut dormant) = (BTreeMap::new(), BTreeSet::new());
     let everything = |_: &mut AttributeWriter<'_>| {};
-    for family in [Family::Ipv4, Family::Inet] {
+    for family in [Family::Ipv4, Family::Ipv6, Family::Inet] {
         list(socket, Request::AddTable, family, everything, |payload| {
             let flags = attribute(payload, NFTA_TABLE_FLAGS).and_then(big_endian).unwrap_or(0);
             if flags & NFT_TABLE_F_DORMANT != 0 {

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use netlink::link::{self, Macvlan, Veth, links};
 use netlink::{Batch, Protocol, Socket};
 
+use crate::ipv6::enable_ipv6;
 use crate::namespace::{self, NamespaceHandle};
 use crate::{Error, InterfaceOptions, Ipv4Net, LocalDriver, LocalEndpoint, LocalInterface, LocalNetwork};
 
@@ -63,8 +64,13 @@ impl ContainerNamespace<'_> {
                 None
             }
         };
-        if interface.options != InterfaceOptions::default() {
-            let set_sysctls = || interface.options.set_sysctls(&interface.name);
+        if interface.options != InterfaceOptions::default() || interface.ipv6.is_some() {
+            let set_sysctls = || {
+                if interface.ipv6.is_some() {
+                    enable_ipv6(&interface.name)?;
+                }
+                interface.options.set_sysctls(&interface.name)
+            };
             namespace::run_inside(&self.namespace, "set the sysctls of an interface", set_sysctls)?;
         }
         let index = self.index_of(&interface.name)?;
@@ -81,6 +87,7 @@ impl ContainerNamespace<'_> {
         }
         let mut batch = Batch::default();
         interface.options.add_addresses(&mut batch, index);
+        interface.ipv6.iter().for_each(|ipv6| ipv6.add_address(&mut batch, index));
         Ok(batch.send(&self.socket, &self.description())?)
     }
 
@@ -163,6 +170,25 @@ impl ContainerNamespace<'_> {
         }
         batch.send(&self.socket, &self.description())?;
         Ok(())
+    }
+
+    /// Sets the default route of IPv6 to the gateway of an interface. It is removed with the interface.
+    pub(crate) fn set_ipv6_default_route(&self, interface: Option<&LocalInterface>) -> Result<(), Error> {
+        let Some((name, gateway)) =
+            interface.and_then(|interface| Some((&interface.name, interface.ipv6?.gateway?)))
+        else {
+            return Ok(());
+        };
+        let set = || {
+            // A program in the container may have turned IPv6 off.
+            if namespace::is_sysctl(&format!("net/ipv6/conf/{name}/disable_ipv6"), "1") {
+                return Ok(());
+            }
+            let mut batch = Batch::default();
+            batch.add_ipv6_default_route(self.index_of(name)?, gateway);
+            Ok(batch.send(&self.socket, &self.description())?)
+        };
+        namespace::run_inside(&self.namespace, "set the default route of a container", set)
     }
 
     fn index_of(&self, name: &str) -> Result<u32, Error> {

@@ -8,11 +8,12 @@ use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockW
 
 use netlink::link::{self, Link, links};
 use netlink::{Batch, Protocol, Socket};
-use packet_filter::{Endpoint, LocalBridge, PublishedPort, Table, TableRules};
+use packet_filter::{Endpoint, Ipv6Table, LocalBridge, PublishedPort, Table, TableRules};
 
 use crate::bridge::PerBridge;
 use crate::difference::BridgeConfig;
 use crate::host::Host;
+use crate::ipv6::pool::Ipv6Pool;
 use crate::local::link::{ContainerNamespace, LinkNamespace};
 use crate::local::overlay::overlay_interface;
 use crate::local::ports::PortReservations;
@@ -20,21 +21,23 @@ use crate::local::record::LocalRecord;
 use crate::namespace::{self, NamespaceHandle};
 use crate::pool::AddressPool;
 use crate::{
-    Bridge, DEFAULT_NETWORK, Error, GATEWAY_NETWORK, Ipv4Net, LocalAttachment, LocalAttachmentStatus,
-    LocalDriver, LocalEndpoint, LocalInterface, LocalNetwork, Settings, bridge, mac_of,
+    Bridge, DEFAULT_NETWORK, Error, GATEWAY_NETWORK, Ipv4Net, Ipv6Interface, Ipv6Net, Ipv6Request,
+    Ipv6Subnet, LocalAttachment, LocalAttachmentStatus, LocalDriver, LocalEndpoint, LocalInterface,
+    LocalNetwork, Settings, bridge, mac_of,
 };
 
 /// The state of all local networks.
 #[derive(Debug)]
 pub(crate) struct Locals {
     pub(crate) table: Table,
+    pub(crate) ipv6_table: Ipv6Table,
     state: Mutex<State>,
     /// Locked shared by calls that change networks or attachments, and exclusively by checks.
     change_lock: RwLock<()>,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct State {
+pub(crate) struct State {
     networks: BTreeMap<String, NetworkEntry>,
     pub(super) containers: BTreeMap<String, LocalContainer>,
     /// The containers that a call is changing.
@@ -46,8 +49,27 @@ struct NetworkEntry {
     network: LocalNetwork,
     /// `None` for the host's own bridges, whose pools are shared with other containers.
     pool: Option<AddressPool>,
+    ipv6_pool: Option<Ipv6Pool>,
     /// `None` for the host's own bridges, and while the link does not exist.
     parent_link: Option<ParentLink>,
+}
+
+impl NetworkEntry {
+    fn new(
+        network: LocalNetwork,
+        pool: Option<AddressPool>,
+        parent_link: Option<ParentLink>,
+    ) -> NetworkEntry {
+        NetworkEntry { ipv6_pool: network.ipv6.clone().map(Ipv6Pool::new), network, pool, parent_link }
+    }
+
+    fn allocate_ipv6(&mut self, request: Ipv6Request) -> Result<Option<Ipv6Interface>, Error> {
+        let (Some(pool), Some(config)) = (&mut self.ipv6_pool, &self.network.ipv6) else { return Ok(None) };
+        Ok(pool.allocate(request)?.map(|address| Ipv6Interface {
+            address: Ipv6Net::new_assert(address, config.subnet.prefix_len()),
+            gateway: (!self.network.is_internal).then_some(config.gateway),
+        }))
+    }
 }
 
 /// The bridge or parent link of a network, as last seen.
@@ -75,7 +97,7 @@ impl LocalContainer {
         let attachment = &self.record.attachment;
         let Some(address) = attachment.published_address() else { return Vec::new() };
         let ports = attachment.host_ports.iter();
-        ports.map(|host_port| (host_port.published(), Endpoint::new(address, host_port.target))).collect()
+        ports.filter_map(|host_port| host_port.redirect_to(address)).collect()
     }
 
     pub(super) fn published(&self) -> Vec<PublishedPort> {
@@ -85,18 +107,26 @@ impl LocalContainer {
 
 impl Locals {
     /// Creates the state with the host's own bridges only.
-    pub(crate) fn open(pools: &PerBridge<AddressPool>, settings: &Settings) -> Result<Locals, Error> {
-        let socket = Socket::open(Protocol::Netfilter).map_err(Error::kernel("open a netlink socket"))?;
-        let own = Bridge::ALL.map(|bridge| own_network(bridge, pools.of(bridge), settings));
-        let entry =
-            own.map(|network| (network.id.clone(), NetworkEntry { network, pool: None, parent_link: None }));
-        let networks = entry.into();
-        let state = State { networks, ..State::default() };
-        let table = Table::new(socket, TableRules::Local(Vec::new()));
-        Ok(Locals { table, state: Mutex::new(state), change_lock: RwLock::default() })
+    pub(crate) fn open(
+        pools: &PerBridge<AddressPool>,
+        default_ipv6: Option<&Ipv6Subnet>,
+        settings: &Settings,
+    ) -> Result<Locals, Error> {
+        let socket = || Socket::open(Protocol::Netfilter).map_err(Error::kernel("open a netlink socket"));
+        let networks = Bridge::ALL.map(|bridge| {
+            let ipv6 = default_ipv6.filter(|_| bridge == Bridge::Open).cloned();
+            let network = LocalNetwork { ipv6, ..own_network(bridge, pools.of(bridge), settings) };
+            (network.id.clone(), NetworkEntry::new(network, None, None))
+        });
+        Ok(Locals {
+            table: Table::new(socket()?, TableRules::Local(Vec::new())),
+            ipv6_table: Ipv6Table::new(socket()?),
+            state: Mutex::new(State { networks: networks.into(), ..State::default() }),
+            change_lock: RwLock::default(),
+        })
     }
 
-    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+    pub(crate) fn state(&self) -> MutexGuard<'_, State> {
         // The state is valid after a panic: each change is a single operation.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -116,15 +146,6 @@ impl Locals {
         }
     }
 
-    /// Replaces the rules and published ports of all local networks in the packet filter.
-    fn apply_rules(&self, state: &State) -> Result<(), Error> {
-        let bridges: Vec<LocalBridge> =
-            state.user_networks().filter_map(LocalNetwork::local_bridge).collect();
-        let ports: Vec<_> = state.containers.values().flat_map(LocalContainer::redirects).collect();
-        self.table.replace(TableRules::Local(bridges), &ports)?;
-        Ok(())
-    }
-
     /// Returns the networks that users created.
     pub(crate) fn user_networks(&self) -> Vec<LocalNetwork> {
         self.state().user_networks().cloned().collect()
@@ -136,6 +157,13 @@ impl Locals {
         let bridges =
             state.user_networks().filter(|network| matches!(network.driver, LocalDriver::Bridge { .. }));
         bridges.map(|network| network.link().to_owned()).collect()
+    }
+
+    /// Returns the names of the bridges with IPv6, including the default one.
+    pub(crate) fn ipv6_bridges(&self) -> Vec<String> {
+        let state = self.state();
+        let networks = state.networks().filter(|network| network.ipv6.is_some());
+        networks.filter_map(LocalNetwork::local_bridge).map(|bridge| bridge.link).collect()
     }
 
     pub(crate) fn contains(&self, id: &str) -> bool {
@@ -165,6 +193,7 @@ fn own_network(bridge: Bridge, pool: &AddressPool, settings: &Settings) -> Local
         gateway: pool.gateway(),
         range: pool.subnet(),
         reserved: Vec::new(),
+        ipv6: None,
         mtu: None,
         is_internal: false,
     }
@@ -182,6 +211,15 @@ fn own_bridge(id: &str) -> Option<Bridge> {
 }
 
 impl State {
+    /// Returns all networks, including the host's own bridges.
+    pub(crate) fn networks(&self) -> impl Iterator<Item = &LocalNetwork> {
+        self.networks.values().map(|entry| &entry.network)
+    }
+
+    pub(crate) fn attachments(&self) -> impl Iterator<Item = &LocalAttachmentStatus> {
+        self.containers.values().map(|container| &container.record.attachment)
+    }
+
     /// Returns the networks that users created. The rules of the host's own bridges are in another table.
     fn user_networks(&self) -> impl Iterator<Item = &LocalNetwork> {
         self.networks.values().filter(|entry| entry.pool.is_some()).map(|entry| &entry.network)
@@ -208,8 +246,20 @@ impl Host {
         for id in namespace::names(&self.paths.locals)? {
             self.adopt_attachment(&id)?;
         }
-        self.locals.apply_rules(&self.locals.state())?;
+        self.apply_local_rules()?;
+        // Removes the table of an earlier process if it is not needed any more; fails on kernels without IPv6.
+        let _ = self.locals.ipv6_table.recreate();
         Ok(failed)
+    }
+
+    /// Replaces the rules and published ports of all local networks in the packet filter.
+    fn apply_local_rules(&self) -> Result<(), Error> {
+        let state = self.locals.state();
+        let bridges: Vec<LocalBridge> =
+            state.user_networks().filter_map(LocalNetwork::local_bridge).collect();
+        let ports: Vec<_> = state.containers.values().flat_map(LocalContainer::redirects).collect();
+        self.locals.table.replace(TableRules::Local(bridges), &ports)?;
+        self.apply_ipv6_rules(&state)
     }
 
     /// Takes over the attachments of a container from an earlier process.
@@ -222,8 +272,9 @@ impl Host {
             Ok(record) => record.unwrap_or_default(),
             Err(error) => self.recover_places(id, &namespace, &error)?,
         };
-        for LocalInterface { network, address, .. } in &record.attachment.interfaces {
-            self.with_pool(network, |pool| pool.adopt(*address));
+        for interface in &record.attachment.interfaces {
+            self.with_pool(&interface.network, |pool| pool.adopt(interface.address));
+            self.with_ipv6_pool(interface, Ipv6Pool::adopt);
         }
         let ports = record.attachment.published_address().map(|address| {
             self.reserve_same_ports(&record.attachment.host_ports, address).unwrap_or_else(|error| {
@@ -243,7 +294,7 @@ impl Host {
         let _changing = self.locals.lock_shared();
         let parent_link = self.reconcile_link(network, ExistingLink::Foreign)?;
         self.hold(network.clone(), Some(parent_link));
-        self.locals.apply_rules(&self.locals.state()).inspect_err(|_| {
+        self.apply_local_rules().inspect_err(|_| {
             let _ = self.remove_held(&network.id);
         })
     }
@@ -251,7 +302,10 @@ impl Host {
     fn hold(&self, network: LocalNetwork, parent_link: Option<ParentLink>) {
         let LocalNetwork { subnet, gateway, range, ref reserved, .. } = network;
         let pool = Some(AddressPool::with_range(subnet, gateway, range, reserved.clone()));
-        self.locals.state().networks.insert(network.id.clone(), NetworkEntry { network, pool, parent_link });
+        self.locals
+            .state()
+            .networks
+            .insert(network.id.clone(), NetworkEntry::new(network, pool, parent_link));
     }
 
     /// Removes a network without containers; idempotent.
@@ -285,7 +339,7 @@ impl Host {
         } else {
             self.locals.state().networks.insert(id.to_owned(), entry);
         }
-        removed.and(self.locals.apply_rules(&self.locals.state()))
+        removed.and(self.apply_local_rules())
     }
 
     /// Creates or repairs the bridge of a network, or finds its parent link.
@@ -323,7 +377,8 @@ impl Host {
         let net = Ipv4Net::new(network.gateway, network.subnet.prefix())
             .expect("the length comes from a valid range");
         let mtu = network.mtu.unwrap_or(self.bridge_mtu);
-        BridgeConfig { name, net, mac: mac_of(network.gateway), mtu, owns_subnet: false }
+        let ipv6 = network.ipv6.as_ref().map(Ipv6Subnet::gateway_address);
+        BridgeConfig { name, net, ipv6, mac: mac_of(network.gateway), mtu, owns_subnet: false }
     }
 
     /// Attaches a container to exactly the desired networks and publishes its ports; after an error, its
@@ -392,7 +447,7 @@ impl Host {
 
     /// Allocates the address of an endpoint.
     fn allocate_endpoint(&self, endpoint: &LocalEndpoint, name: String) -> Result<LocalInterface, Error> {
-        let LocalEndpoint { network, address, mac, name: _, options } = endpoint;
+        let LocalEndpoint { network, address, ipv6, mac, name: _, options } = endpoint;
         if let Some(overlay) = self.find_overlay(network) {
             return overlay_interface(&overlay, endpoint, name);
         }
@@ -401,6 +456,15 @@ impl Host {
             None => pool.allocate(),
         });
         let address = result.ok_or_else(|| Error::UnknownLocalNetwork { network: network.clone() })??;
+        let allocated = self
+            .locals
+            .state()
+            .networks
+            .get_mut(network)
+            .map_or(Ok(None), |entry| entry.allocate_ipv6(*ipv6));
+        let ipv6 = allocated.inspect_err(|_| {
+            self.with_pool(network, |pool| pool.release(address));
+        })?;
         let state = self.locals.state();
         let LocalNetwork { id, subnet, gateway, .. } = state.network(network)?;
         Ok(LocalInterface {
@@ -409,13 +473,15 @@ impl Host {
             address,
             prefix: subnet.prefix(),
             gateway: *gateway,
+            ipv6,
             mac: mac.unwrap_or(mac_of(address)),
             options: options.clone(),
         })
     }
 
-    fn release_address(&self, LocalInterface { network, address, .. }: &LocalInterface) {
-        self.with_pool(network, |pool| pool.release(*address));
+    fn release_address(&self, interface: &LocalInterface) {
+        self.with_pool(&interface.network, |pool| pool.release(interface.address));
+        self.with_ipv6_pool(interface, Ipv6Pool::release);
     }
 
     /// Creates the new interfaces, sets the default route, and publishes the ports.
@@ -447,9 +513,16 @@ impl Host {
         if before != after {
             container.set_default_route(before.as_ref(), after.as_ref())?;
         }
-        let result = self.publish(id, previous, &mut attachment, &desired.host_ports);
+        let ipv6_before = previous.attachment.ipv6_default_interface();
+        let has_new_ipv6_route = ipv6_before != attachment.ipv6_default_interface();
+        let result = container
+            .set_ipv6_default_route(attachment.ipv6_default_interface().filter(|_| has_new_ipv6_route))
+            .and_then(|()| self.publish(id, previous, &mut attachment, &desired.host_ports));
         if result.is_err() && before != after {
             let _ = container.set_default_route(after.as_ref(), before.as_ref());
+        }
+        if result.is_err() && has_new_ipv6_route {
+            let _ = container.set_ipv6_default_route(ipv6_before);
         }
         result.map(|()| attachment)
     }
@@ -464,7 +537,8 @@ impl Host {
             let mut state = self.locals.state();
             let Some(local_container) = state.containers.remove(id) else { return forgotten };
             let previous = local_container.published();
-            (local_container, self.locals.table.unpublish(&previous).map_err(Error::from))
+            let withdrawn = self.locals.table.unpublish(&previous).map_err(Error::from);
+            (local_container, withdrawn.and(self.apply_ipv6_rules(&state)))
         };
         self.update_udp_entries(local_container.published(), Vec::new());
         local_container
@@ -506,7 +580,7 @@ impl Host {
     /// Returns a network and its bridge or parent link; `None` if either does not exist.
     pub(crate) fn parent_link_of(&self, id: &str) -> Option<(LocalNetwork, ParentLink)> {
         let state = self.locals.state();
-        let NetworkEntry { network, pool, parent_link } = state.networks.get(id)?;
+        let NetworkEntry { network, pool, parent_link, .. } = state.networks.get(id)?;
         let parent_link = match own_bridge(id) {
             Some(bridge) if pool.is_none() => {
                 ParentLink { index: self.bridges.of(bridge).load(Ordering::Relaxed), mtu: self.bridge_mtu }
@@ -514,6 +588,15 @@ impl Host {
             Some(_) | None => (*parent_link)?,
         };
         Some((network.clone(), parent_link))
+    }
+
+    /// Passes the IPv6 address of an interface, if it has one, to an operation on the pool of its network.
+    fn with_ipv6_pool(&self, interface: &LocalInterface, operation: fn(&mut Ipv6Pool, std::net::Ipv6Addr)) {
+        let mut state = self.locals.state();
+        let pool = state.networks.get_mut(&interface.network).and_then(|entry| entry.ipv6_pool.as_mut());
+        if let Some((pool, ipv6)) = pool.zip(interface.ipv6) {
+            operation(pool, ipv6.address.addr());
+        }
     }
 
     fn with_pool<R>(&self, network: &str, operation: impl FnOnce(&mut AddressPool) -> R) -> Option<R> {

@@ -18,7 +18,7 @@ pub(crate) fn overlay_interface(
     endpoint: &LocalEndpoint,
     name: String,
 ) -> Result<LocalInterface, Error> {
-    let LocalEndpoint { network, address, mac, name: _, options } = endpoint;
+    let LocalEndpoint { network, address, ipv6: _, mac, name: _, options } = endpoint;
     let subnet = overlay.attach_settings()?.subnet;
     let address = address.filter(|address| subnet.contains(*address)).ok_or_else(|| Error::BadOverlay {
         network: network.clone(),
@@ -30,6 +30,7 @@ pub(crate) fn overlay_interface(
         address,
         prefix: subnet.prefix(),
         gateway: Ipv4Addr::UNSPECIFIED,
+        ipv6: None,
         mac: mac.unwrap_or(mac_of(address)),
         options: options.clone(),
     })
@@ -63,6 +64,7 @@ impl Host {
             gateway: interface.gateway,
             range: settings.subnet,
             reserved: Vec::new(),
+            ipv6: None,
             mtu: None,
             is_internal: true,
         };

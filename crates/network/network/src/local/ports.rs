@@ -6,7 +6,7 @@ use super::record::LocalRecord;
 use crate::host::Host;
 use crate::host_port::Reservation;
 use crate::ipv6_proxy::ProxyGuard;
-use crate::{Error, HostPort, LocalAttachmentStatus};
+use crate::{Error, HostPort, LocalAttachmentStatus, Protocol};
 
 /// The published ports of a container; dropping it releases them.
 #[derive(Debug, Default)]
@@ -26,6 +26,7 @@ impl Host {
     ) -> Result<(), Error> {
         let published_address = attachment.published_address();
         let requested = if published_address.is_some() { requested } else { &[] };
+        check_udp_over_ipv6(attachment, requested)?;
         let is_unchanged = previous.requested_ports == requested
             && previous.attachment.published_address() == published_address;
         let new_reservations = match published_address {
@@ -52,10 +53,11 @@ impl Host {
         let container = state.containers.entry(id.to_owned()).or_default();
         let before = container.published();
         container.record = record;
-        let Some(ports) = new_reservations else { return Ok(()) };
+        let Some(ports) = new_reservations else { return self.apply_ipv6_rules(&state) };
         container.ports = ports;
         let after = container.redirects();
         self.locals.table.replace_ports(&before, &after)?;
+        self.apply_ipv6_rules(&state)?;
         drop(state);
         self.update_udp_entries(before, after);
         Ok(())
@@ -108,6 +110,14 @@ impl Host {
     }
 }
 
+/// Refuses UDP ports on IPv6 addresses that the packet filter cannot redirect to the container.
+fn check_udp_over_ipv6(attachment: &LocalAttachmentStatus, requested: &[HostPort]) -> Result<(), Error> {
+    let has_ipv6 = attachment.ipv6_default_interface().is_some();
+    let mut udp = requested.iter().filter(|port| port.protocol == Protocol::Udp && port.host_ip.is_ipv6());
+    let refused = udp.find(|port| !has_ipv6 || port.host_ip.is_loopback());
+    refused.map_or(Ok(()), |port| Err(Error::UdpOverIpv6 { port: port.to_string() }))
+}
+
 #[cfg(test)]
 mod tests {
     use std::fs;
@@ -125,7 +135,7 @@ mod tests {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
             let network = Network::open(Config::new(directory.path(), None)).unwrap();
             let publish = |published| {
-                let host_ip = std::net::Ipv4Addr::UNSPECIFIED;
+                let host_ip = std::net::Ipv4Addr::UNSPECIFIED.into();
                 let endpoint = LocalEndpoint { network: DEFAULT_NETWORK.into(), ..LocalEndpoint::default() };
                 let desired = LocalAttachment {
                     endpoints: vec![endpoint],

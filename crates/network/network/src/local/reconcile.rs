@@ -7,7 +7,7 @@ use crate::container::{BridgePortConfig, Interface, InterfacePeer, JoinedInterfa
 use crate::difference::{self, Action, CheckResult, NamespaceSnapshot, Subject};
 use crate::host::Host;
 use crate::local::networks::{ExistingLink, ParentLink};
-use crate::{Ipv4Net, LocalAttachmentStatus, LocalDriver, LocalInterface, LocalNetwork};
+use crate::{Ipv4Net, Ipv6Interface, LocalAttachmentStatus, LocalDriver, LocalInterface, LocalNetwork};
 
 impl Host {
     /// Checks local networks against a snapshot of the host, and repairs them if `action` is to repair.
@@ -58,11 +58,9 @@ impl Host {
     /// Returns the desired interfaces on networks that a container joined while running; `None` until all of
     /// its overlays are applied.
     pub(crate) fn joined_interfaces(&self, id: &str, is_filtered: bool) -> Option<Vec<JoinedInterface>> {
-        let Some(LocalAttachmentStatus { interfaces, default_route_network, host_ports: _ }) =
-            self.locals.attachment_of(id)
-        else {
-            return Some(Vec::new());
-        };
+        let Some(attachment) = self.locals.attachment_of(id) else { return Some(Vec::new()) };
+        let ipv6_default = attachment.ipv6_default_interface().map(|interface| interface.name.clone());
+        let LocalAttachmentStatus { interfaces, default_route_network, host_ports: _ } = attachment;
         let mut all = Vec::new();
         for desired in interfaces {
             let overlay = self.find_overlay(&desired.network);
@@ -81,7 +79,12 @@ impl Host {
                 },
             };
             let has_default_route = default_route_network.as_ref() == Some(&desired.network);
-            let LocalInterface { network: _, name, address, prefix, gateway, mac, options } = desired;
+            let LocalInterface { network: _, name, address, prefix, gateway, ipv6, mac, options } = desired;
+            let has_ipv6_default_route = ipv6_default.as_ref() == Some(&name);
+            let ipv6 = ipv6.map(|ipv6| Ipv6Interface {
+                gateway: ipv6.gateway.filter(|_| has_ipv6_default_route),
+                ..ipv6
+            });
             let interface = Interface {
                 name,
                 mac,
@@ -92,6 +95,7 @@ impl Host {
                 gateway: has_default_route.then_some(gateway),
                 peer: peer_end,
                 options,
+                ipv6,
             };
             all.push(JoinedInterface { interface, overlay });
         }

@@ -3,7 +3,9 @@
 use std::path::Path;
 
 use crate::record::{self, format_mac, format_port, parse_mac, parse_port};
-use crate::{Error, HostPort, InterfaceOptions, InterfaceSysctl, LocalAttachmentStatus, LocalInterface};
+use crate::{
+    Error, HostPort, InterfaceOptions, InterfaceSysctl, Ipv6Interface, LocalAttachmentStatus, LocalInterface,
+};
 
 /// A container's present attachment and its requested ports.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -27,9 +29,13 @@ impl LocalRecord {
     fn to_text(&self) -> String {
         let LocalAttachmentStatus { interfaces, default_route_network, host_ports } = &self.attachment;
         let mut lines = Vec::new();
-        for LocalInterface { network, name, address, prefix, gateway, mac, options } in interfaces {
+        for LocalInterface { network, name, address, prefix, gateway, ipv6, mac, options } in interfaces {
             let mac = format_mac(*mac);
             lines.push(format!("on {network} {name} {address} {prefix} {gateway} {mac}\n"));
+            if let Some(Ipv6Interface { address, gateway }) = ipv6 {
+                let gateway = gateway.map(|gateway| format!(" {gateway}")).unwrap_or_default();
+                lines.push(format!("ipv6 {address}{gateway}\n"));
+            }
             lines.extend(options.link_local.iter().map(|address| format!("link-local {address}\n")));
             lines.extend(options.sysctls.iter().map(|sysctl| format!("sysctl {sysctl}\n")));
         }
@@ -53,11 +59,17 @@ impl LocalRecord {
                         address: address.parse().ok()?,
                         prefix: prefix.parse().ok()?,
                         gateway: gateway.parse().ok()?,
+                        ipv6: None,
                         mac: parse_mac(mac)?,
                         options: InterfaceOptions::default(),
                     });
                 }
                 // These lines belong to the interface before them.
+                ["ipv6", address, ref gateway @ ..] => {
+                    let gateway = gateway.first().map(|gateway| gateway.parse()).transpose().ok()?;
+                    let ipv6 = Ipv6Interface { address: address.parse().ok()?, gateway };
+                    record.attachment.interfaces.last_mut()?.ipv6 = Some(ipv6);
+                }
                 ["link-local", address] => {
                     record.attachment.interfaces.last_mut()?.options.link_local.push(address.parse().ok()?);
                 }
@@ -93,14 +105,22 @@ mod tests {
 
     #[test]
     fn records_are_read_back_as_written_or_not_at_all() {
-        let requested =
-            HostPort { host_ip: Ipv4Addr::LOCALHOST, published: 0, target: 80, protocol: Protocol::Tcp };
+        let requested = HostPort {
+            host_ip: std::net::Ipv6Addr::LOCALHOST.into(),
+            published: 0,
+            target: 80,
+            protocol: Protocol::Tcp,
+        };
         let interface = LocalInterface {
             network: "n1".into(),
             name: "eth0".into(),
             address: Ipv4Addr::new(172, 18, 0, 2),
             prefix: 16,
             gateway: Ipv4Addr::new(172, 18, 0, 1),
+            ipv6: Some(Ipv6Interface {
+                address: "fd00::2/64".parse().unwrap(),
+                gateway: "fd00::1".parse().ok(),
+            }),
             mac: [2, 0x42, 172, 18, 0, 2],
             options: InterfaceOptions {
                 link_local: vec!["169.254.0.7".parse().unwrap()],

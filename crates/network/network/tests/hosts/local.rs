@@ -24,6 +24,7 @@ pub fn local(id: &str, third: u8) -> LocalNetwork {
         gateway: Ipv4Addr::new(172, 20, third, 1),
         range: subnet,
         reserved: Vec::new(),
+        ipv6: None,
         mtu: None,
         is_internal: false,
     }
@@ -171,7 +172,8 @@ fn ports_are_published_at_the_addresses_asked_for() {
     let lab = Lab::new(2, 1500);
     let one = lab.open(1);
     wait(one.create_local(&local("a", 1))).unwrap();
-    let host_port = |host_ip, published| HostPort { host_ip, ..tcp_port(published, 80) };
+    let host_port =
+        |host_ip: Ipv4Addr, published| HostPort { host_ip: host_ip.into(), ..tcp_port(published, 80) };
     let ports =
         [host_port(Ipv4Addr::LOCALHOST, 8080), host_port(node(1), 8081), host_port(Ipv4Addr::UNSPECIFIED, 0)];
     let web = LocalContainer::new(&one, "web", &["a"], &ports);

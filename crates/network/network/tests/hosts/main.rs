@@ -7,6 +7,7 @@ mod churn;
 mod container;
 mod firewall;
 mod in_flight;
+mod ipv6;
 mod lifecycle;
 mod local;
 mod overlay;

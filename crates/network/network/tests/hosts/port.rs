@@ -50,7 +50,7 @@ fn port_on_one_address_is_not_reached_at_others() {
     let lab = Lab::new(2, 1500);
     lab.run_on(1, "ip addr add 192.0.2.101/24 dev u0");
     let one = lab.open(1);
-    let host_port = |ip| HostPort { host_ip: ip, ..tcp_port(8080, 80) };
+    let host_port = |ip: Ipv4Addr| HostPort { host_ip: ip.into(), ..tcp_port(8080, 80) };
     let first = publish(&one, "first", &[host_port(node(1))]).unwrap();
     let second = publish(&one, "second", &[host_port(Ipv4Addr::new(192, 0, 2, 101))]).unwrap();
     serve(&first.namespace, 80);
@@ -174,14 +174,14 @@ fn ports_and_their_connections_outlive_a_restart() {
 fn port_on_the_loopback_is_for_the_host_alone() {
     let lab = Lab::new(2, 1500);
     let one = lab.open(1);
-    let web = run(&one, "web", &[HostPort { host_ip: Ipv4Addr::LOCALHOST, ..tcp_port(8000, 80) }]);
+    let web = run(&one, "web", &[HostPort { host_ip: Ipv4Addr::LOCALHOST.into(), ..tcp_port(8000, 80) }]);
     serve(&web.namespace, 80);
 
     assert!(reaches(&lab.host(1), (Ipv4Addr::LOCALHOST, 8000)));
     assert!(!is_reachable(&lab.host(1), (node(1), 8000)));
     assert!(!is_reachable(&lab.host(2), (node(1), 8000)));
     // The same port is free on another address.
-    run(&one, "other", &[HostPort { host_ip: node(1), ..tcp_port(8000, 80) }]);
+    run(&one, "other", &[HostPort { host_ip: node(1).into(), ..tcp_port(8000, 80) }]);
 }
 
 #[test]
@@ -234,7 +234,7 @@ fn refusals_are_written_as_docker_does() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
     run(&one, "web", &[tcp_port(8080, 80)]);
-    let foreign_address = HostPort { host_ip: Ipv4Addr::new(203, 0, 113, 9), ..tcp_port(8080, 80) };
+    let foreign_address = HostPort { host_ip: [203, 0, 113, 9].into(), ..tcp_port(8080, 80) };
 
     let error = publish(&one, "other", &[tcp_port(8080, 80)]).unwrap_err();
     let refused = publish(&one, "other", &[foreign_address]).unwrap_err();
@@ -251,7 +251,7 @@ fn port_on_every_address_answers_over_ipv6_too() {
         lab.run_on(host, &format!("ip addr add fd00::{host}/64 dev u0 nodad"));
     }
     let one = lab.open(1);
-    let at_loopback = HostPort { host_ip: Ipv4Addr::LOCALHOST, ..tcp_port(8081, 80) };
+    let at_loopback = HostPort { host_ip: Ipv4Addr::LOCALHOST.into(), ..tcp_port(8081, 80) };
     let web = run(&one, "web", &[tcp_port(8080, 80), at_loopback]);
     serve(&web.namespace, 80);
     let outside = ("fd00::1".parse::<Ipv6Addr>().unwrap(), 8080);

@@ -196,17 +196,22 @@ pub fn run(network: &Network, name: &str, ports: &[HostPort]) -> AttachmentStatu
 }
 
 pub fn tcp_port(published: u16, target: u16) -> HostPort {
-    HostPort { host_ip: Ipv4Addr::UNSPECIFIED, published, target, protocol: Protocol::Tcp }
+    HostPort { host_ip: Ipv4Addr::UNSPECIFIED.into(), published, target, protocol: Protocol::Tcp }
 }
 
 /// Listens inside a namespace; sends every client its address, then echoes its data.
 pub fn serve(namespace: &Path, port: u16) {
-    let listener = inside(namespace, move || TcpListener::bind(("0.0.0.0", port)).unwrap());
+    serve_at(namespace, (Ipv4Addr::UNSPECIFIED, port).into());
+}
+
+/// Does the same at an address; `::` includes the addresses of IPv4.
+pub fn serve_at(namespace: &Path, address: SocketAddr) {
+    let listener = inside(namespace, move || TcpListener::bind(address).unwrap());
     std::thread::spawn(move || {
         for client in listener.incoming() {
             let Ok(mut client) = client else { return };
             std::thread::spawn(move || {
-                let peer = client.peer_addr().unwrap().ip();
+                let peer = client.peer_addr().unwrap().ip().to_canonical();
                 let _ = client.write_all(format!("{peer}\n").as_bytes());
                 let mut reader = client.try_clone().unwrap();
                 let _ = std::io::copy(&mut reader, &mut client);

@@ -45,7 +45,7 @@ impl engine::ContainerDns for TestDns {
     fn set_network_names(&self, network_id: &str, name: &str, members: Vec<NamedEndpoint>) {
         let members: Vec<dns::ContainerRecord> = members
             .into_iter()
-            .map(|NamedEndpoint { names, address }| dns::ContainerRecord { names, address })
+            .map(|NamedEndpoint { names, address, .. }| dns::ContainerRecord { names, address })
             .collect();
         self.server.put_zone(network_id, Zone::new(name, &[], &members));
     }
