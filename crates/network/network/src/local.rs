@@ -1,5 +1,6 @@
 //! Local networks, which exist on one host only, and the attachments of containers to them.
 
+mod attach;
 pub(crate) mod link;
 pub(crate) mod networks;
 pub(crate) mod overlay;
