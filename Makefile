@@ -84,7 +84,8 @@ packages-test:
 	@./deploy/packages.sh cc=build-essential ip=iproute2 nft=nftables curl=curl ps=procps busybox-static \
 		docker-registry=docker-registry skopeo=skopeo docker=docker.io mmdebstrap=mmdebstrap \
 		openssl=openssl htpasswd=apache2-utils nginx=nginx-light tmux=tmux sshd=openssh-server ssh=openssh-client \
-		prometheus=prometheus chromium=chromium chromedriver=chromium-driver node=nodejs tsc=node-typescript
+		prometheus=prometheus chromium=chromium chromedriver=chromium-driver node=nodejs tsc=node-typescript \
+		rsyslog rsyslog-gnutls journalctl=systemd python3-msgpack
 
 packages-bench:
 	@./deploy/packages.sh cc=build-essential ip=iproute2 unshare=util-linux dockerd=docker.io containerd=containerd runc=runc \

@@ -65,3 +65,21 @@ test_stopped_scope_gives_its_container_the_stop_signal_and_can_start_again() {
     expect_eq "$(systemctl is-active "$scope")" active
     docker rm -f graceful
 }
+
+test_block_io_is_limited_by_device() {
+    local disk
+    disk=$(lsblk --nodeps --noheadings --paths --output NAME --exclude 2,11 | head -1)
+    docker run -d --name throttled --device-read-bps "$disk:3mb" --device-write-iops "$disk:77" busybox sleep 1000
+
+    expect_contains "$(cat "$(cgroup_of throttled)/io.max")" "rbps=3145728 wbps=max riops=max wiops=77"
+    docker rm -f throttled
+}
+
+test_container_logs_to_the_journal_and_can_start_again() {
+    docker run --name journaled --log-driver journald busybox echo hello
+
+    wait_for sh -c 'journalctl -o cat CONTAINER_NAME=journaled | grep -qx hello'
+    # The scope has ended with the forwarder, so that its name is free.
+    docker start --attach journaled
+    docker rm journaled
+}

@@ -1,37 +1,57 @@
-//! The attributes that precede log lines with `docker logs --details`.
+//! The attributes of log lines, which `docker logs --details` prints.
 
-use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use engine_json::Labels;
+use regex_lite::Regex;
 
 use crate::LogConfig;
 
 impl LogConfig {
-    /// Returns the attributes that `docker logs --details` prints before each line: the labels and environment
-    /// variables selected by the driver options `labels` and `env`.
+    /// Returns the labels and environment variables that the options `labels`, `env`, `labels-regex` and `env-regex`
+    /// select. An invalid expression selects nothing.
+    pub fn attributes(&self, labels: &Labels, env: &[String]) -> Labels {
+        let variables = env.iter().filter_map(|pair| pair.split_once('='));
+        let labels = labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        let (selects_label, selects_variable) = (self.selector("labels"), self.selector("env"));
+        let selected = labels
+            .filter(|(name, _)| selects_label(name))
+            .chain(variables.filter(|(name, _)| selects_variable(name)));
+        selected.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    }
+
+    /// Validates the options `labels-regex` and `env-regex`.
+    pub fn validate_expressions(&self) -> Result<(), String> {
+        ["labels-regex", "env-regex"].iter().try_for_each(|key| {
+            let text = self.option(key);
+            Regex::new(text).map(drop).map_err(|error| format!("invalid value for '{key}': {text}: {error}"))
+        })
+    }
+
+    /// Returns the attributes in the form that `docker logs --details` prints before each line.
     pub fn details(&self, labels: &Labels, env: &[String]) -> String {
-        let option_names = |option: &str| -> Vec<String> {
-            let names = self.config.get(option).map_or("", String::as_str);
-            names.split(',').map(|name| name.trim().to_owned()).filter(|name| !name.is_empty()).collect()
-        };
-        let variables: BTreeMap<&str, &str> = env.iter().filter_map(|pair| pair.split_once('=')).collect();
-        let mut details = BTreeMap::new();
-        for name in option_names("labels") {
-            if let Some(value) = labels.get(&name) {
-                details.insert(name, value.as_str());
-            }
+        LogConfig::format_details(&self.attributes(labels, env))
+    }
+
+    /// Formats attributes for `docker logs --details`.
+    pub fn format_details(attributes: &Labels) -> String {
+        let pairs =
+            attributes.iter().map(|(name, value)| format!("{}={}", query_escape(name), query_escape(value)));
+        pairs.collect::<Vec<_>>().join(",")
+    }
+
+    /// Returns a predicate for the names that an option lists, or that its regular expression matches.
+    fn selector(&self, key: &str) -> impl Fn(&str) -> bool {
+        let expression = Some(self.option(&format!("{key}-regex"))).filter(|text| !text.is_empty());
+        let (listed, expression) = (self.option(key), expression.and_then(|text| Regex::new(text).ok()));
+        move |name| {
+            let is_listed = !name.is_empty() && listed.split(',').any(|listed| listed.trim() == name);
+            is_listed || expression.as_ref().is_some_and(|expression| expression.is_match(name))
         }
-        for name in option_names("env") {
-            if let Some(value) = variables.get(name.as_str()) {
-                details.insert(name, value);
-            }
-        }
-        let pairs: Vec<String> = details
-            .iter()
-            .map(|(name, value)| format!("{}={}", query_escape(name), query_escape(value)))
-            .collect();
-        pairs.join(",")
+    }
+
+    fn option(&self, key: &str) -> &str {
+        self.config.get(key).map_or("", String::as_str)
     }
 }
 
@@ -53,6 +73,17 @@ fn query_escape(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn regular_expressions_select_labels_and_variables() {
+        let labels: Labels = [("com.a".into(), "1".into()), ("org.com".into(), "2".into())].into();
+        let config = [("labels-regex".into(), "^com[.]".into()), ("env-regex".into(), "OD".into())].into();
+
+        let details =
+            LogConfig { kind: String::new(), config }.details(&labels, &["MODE=x".into(), "A=OD".into()]);
+
+        assert_eq!(details, "MODE=x,com.a=1");
+    }
 
     #[test]
     fn details_are_selected_by_driver_options() {

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context, bail, ensure};
-use container_config::DaemonDefaults;
+use anyhow::{Context, anyhow, bail, ensure};
+use container::Seccomp;
 use container_config::spec::{LOG_DRIVERS, LogSettings};
+use container_config::{DaemonDefaults, SeccompProfile};
 use container_json::LogConfig;
 use engine_json::{Labels, Ulimit};
 use serde::Deserialize;
@@ -15,7 +16,7 @@ use super::{ConfigFile, parse_key_value};
 /// Flags for the defaults of containers.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct ContainerArgs {
-    /// The default log driver: json-file, local or none [default: json-file].
+    /// The default log driver: json-file, local, none, syslog, journald, fluentd or gelf [default: json-file].
     #[arg(long, value_name = "DRIVER")]
     log_driver: Option<String>,
     /// An option of the default log driver, such as max-size=10m; repeatable.
@@ -81,10 +82,13 @@ fn log_config(
     let flags: BTreeMap<String, Value> = flags.collect::<anyhow::Result<_>>().context("--log-opt")?;
     let config = file.parse("log-opts", Some(flags).filter(|flags| !flags.is_empty()), |options| {
         let options: Labels = options.into_iter().map(|(key, value)| (key, text_of(value))).collect();
-        LogSettings::parse(&kind, &options)
-            .context(r#"expected options such as {"max-size": "10m", "max-file": "3"}"#)?;
+        LogSettings::parse(&kind, &options)?;
         Ok(options)
     })?;
+    if config.is_none() {
+        LogSettings::parse(&kind, &Labels::new())
+            .with_context(|| format!("the log driver {kind} needs log-opts"))?;
+    }
     Ok(LogConfig { kind, config: config.unwrap_or_default() })
 }
 
@@ -119,10 +123,10 @@ fn shm_bytes(size: Value) -> anyhow::Result<i64> {
     }
 }
 
-fn seccomp_profile(name: String) -> anyhow::Result<Option<String>> {
+fn seccomp_profile(name: String) -> anyhow::Result<Option<SeccompProfile>> {
     match name.as_str() {
         "" | "builtin" => Ok(None),
-        "unconfined" => Ok(Some(name)),
+        "unconfined" => Ok(Some(SeccompProfile { text: name.clone(), name })),
         path => {
             let profile = std::fs::read_to_string(path).with_context(|| format!("read {path}"))?;
             let profile: Value = serde_json::from_str(profile.trim_start_matches('\u{feff}'))
@@ -131,7 +135,9 @@ fn seccomp_profile(name: String) -> anyhow::Result<Option<String>> {
                 profile.get("defaultAction").is_some(),
                 "{path} is not a seccomp profile: it has no defaultAction"
             );
-            Ok(Some(profile.to_string()))
+            let text = profile.to_string();
+            Seccomp::Profile(text.clone()).validate().map_err(|reason| anyhow!("{path}: {reason}"))?;
+            Ok(Some(SeccompProfile { name, text }))
         }
     }
 }
@@ -170,6 +176,36 @@ mod tests {
 
         assert_eq!(defaults.log, LogConfig::default());
         assert!(matches!(&warnings[..], [one] if one.contains("awslogs is not supported")), "{warnings:?}");
+    }
+
+    #[test]
+    fn log_drivers_with_a_collector_are_validated() {
+        let (accepted, warnings) =
+            defaults(r#"{"log-driver": "syslog", "log-opts": {"tag": "{{.Name}}"}}"#).unwrap();
+
+        assert_eq!((accepted.log_driver(), warnings.len()), ("syslog", 0));
+        assert!(
+            defaults(r#"{"log-driver": "gelf"}"#)
+                .unwrap_err()
+                .contains("gelf-address is a required parameter")
+        );
+    }
+
+    #[test]
+    fn seccomp_profile_is_compiled_at_the_start() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let with_action = |action: &str| {
+            let rule = serde_json::json!({"names": ["mount"], "action": action, "includes": {"caps": ["CAP_SYS_ADMIN"]}});
+            std::fs::write(&file, format!(r#"{{"defaultAction": "SCMP_ACT_ALLOW", "syscalls": [{rule}]}}"#))
+                .unwrap();
+            defaults(&format!(r#"{{"seccomp-profile": {:?}}}"#, file.path()))
+        };
+
+        let (accepted, _) = with_action("SCMP_ACT_ERRNO").unwrap();
+
+        let shown = crate::runtime::security_options(&container::RuntimeOptions::default(), &accepted);
+        assert_eq!(shown[0], format!("name=seccomp,profile={}", file.path().display()));
+        assert!(with_action("SCMP_ACT_NONSENSE").unwrap_err().contains("SCMP_ACT_NONSENSE"));
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! Settings of the container runtime.
 
+use std::path::PathBuf;
+
 use anyhow::{bail, ensure};
 use container::{CgroupDriver, CgroupNamespace, RuntimeOptions, is_slice};
 
@@ -19,6 +21,9 @@ pub struct RuntimeArgs {
     /// The cgroup namespace of containers, private or host [default: private with cgroup v2, else host].
     #[arg(long, value_name = "MODE")]
     default_cgroupns_mode: Option<String>,
+    /// A directory of CDI specifications; repeatable [default: /etc/cdi and /var/run/cdi].
+    #[arg(long = "cdi-spec-dir", value_name = "DIR")]
+    cdi_spec_dirs: Vec<PathBuf>,
 }
 
 /// Settings of the container runtime.
@@ -35,7 +40,7 @@ impl RuntimeConfig {
     }
 
     fn for_host(args: RuntimeArgs, file: &mut ConfigFile, detected: CgroupDriver) -> anyhow::Result<Self> {
-        let RuntimeArgs { cgroup_parent, exec_opt, default_cgroupns_mode } = args;
+        let RuntimeArgs { cgroup_parent, exec_opt, default_cgroupns_mode, cdi_spec_dirs } = args;
         let requested = file.parse_list("exec-opts", exec_opt, |option| parse_driver(&option))?.pop();
         let driver = requested.unwrap_or(detected);
         // Many installation guides set this option; containers work without the driver too.
@@ -62,12 +67,16 @@ impl RuntimeConfig {
         };
         let namespace =
             file.parse("default-cgroupns-mode", default_cgroupns_mode, |mode| parse_namespace(&mode))?;
+        let cdi_spec_dirs =
+            file.value("cdi-spec-dirs", Some(cdi_spec_dirs).filter(|dirs| !dirs.is_empty()))?;
         Ok(Self {
             cgroup_parent: parent.unwrap_or_else(|| cgroup_driver.default_parent().into()),
             options: RuntimeOptions {
                 cgroup_driver,
                 cgroup_namespace: namespace.unwrap_or_default(),
                 has_apparmor: false,
+                cdi_spec_dirs: cdi_spec_dirs
+                    .unwrap_or_else(|| cdi::DEFAULT_SPEC_DIRS.map(PathBuf::from).into()),
             },
         })
     }

@@ -59,7 +59,10 @@ impl System for Engine {
         let (running, paused) = (count("running"), count("paused"));
         let generic: Vec<_> = self.host.generic_resources.iter().map(json::GenericResource::from).collect();
         let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>();
-        let warnings: Vec<_> = self.warnings.iter().map(|warning| format!("WARNING: {warning}")).collect();
+        let cdi = self.engine.cdi_registry().await;
+        let discovered = |id: &str| json::DiscoveredDevice { source: "cdi".into(), id: id.into() };
+        let warnings: Vec<_> =
+            self.warnings.iter().chain(cdi.problems()).map(|warning| format!("WARNING: {warning}")).collect();
         let runtime = self.engine.containers().options();
         json::Info {
             id: self.id.clone(),
@@ -109,7 +112,9 @@ impl System for Engine {
             init_binary: "docker-init".into(),
             live_restore_enabled: true,
             warnings: (!warnings.is_empty()).then_some(warnings),
-            security_options: crate::runtime::security_options(runtime),
+            security_options: crate::runtime::security_options(runtime, self.engine.defaults()),
+            cdi_spec_dirs: runtime.cdi_spec_dirs.iter().map(|dir| dir.display().to_string()).collect(),
+            discovered_devices: cdi.names().map(discovered).collect(),
             ..super::registry_info::describe(self.images.registry_config())
         }
     }

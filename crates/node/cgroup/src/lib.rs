@@ -10,6 +10,7 @@
 //!
 //! This crate knows nothing of containers beyond the path of their cgroups, and reads no resource usage.
 
+mod block_io;
 mod cgroups;
 mod dbus;
 mod device;
@@ -25,6 +26,7 @@ mod resources;
 mod scope;
 mod systemd;
 
+pub use block_io::{BlockDeviceLimit, BlockLimitKind};
 pub use cgroups::{Cgroup, Cgroups, Hierarchies};
 pub use device::{Access, DevicePolicy, Kind as DeviceKind, Rule as DeviceRule};
 pub use driver::{Driver, is_slice};

@@ -45,6 +45,7 @@ struct Setting {
 impl Cgroups {
     /// Sets the limits. An error names the control file that could not be written.
     pub fn set_limits(&self, resources: &Resources, apply: Apply) -> Result<(), String> {
+        resources.block_devices.iter().try_for_each(|limit| self.set_block_limit(limit))?;
         let settings_v1 = version_1(resources);
         let mut handled = Vec::new();
         for cgroup in self.version_1() {
@@ -163,6 +164,7 @@ fn version_1(resources: &Resources) -> Vec<Setting> {
         cpuset_cpus,
         cpuset_mems,
         blkio_weight,
+        block_devices: _,
         pids,
     } = resources;
     let minus_one = Unlimited::Is("-1");
@@ -207,6 +209,7 @@ fn version_2(resources: &Resources) -> Vec<Setting> {
         cpuset_cpus,
         cpuset_mems,
         blkio_weight,
+        block_devices: _,
         pids,
     } = resources;
     let shares = cpu_shares.filter(|shares| *shares != 0);

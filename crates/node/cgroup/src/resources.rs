@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::BlockDeviceLimit;
+
 /// Resource limits that cgroups enforce; `None` means unlimited.
 ///
 /// As in Docker, limits that the host's cgroups do not support are ignored: swap without swap accounting, swappiness
@@ -33,11 +35,24 @@ pub struct Resources {
     pub cpuset_mems: Option<String>,
     /// The relative weight under I/O contention, from 10 to 1000.
     pub blkio_weight: Option<u16>,
+    /// The I/O limits by device, which are never ignored.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub block_devices: Vec<BlockDeviceLimit>,
     /// The limit for processes and threads together.
     pub pids: Option<u64>,
 }
 
 impl Resources {
+    /// Returns these limits, with entries that remove the device limits of `previous` which they do not have.
+    pub fn replacing(&self, previous: &Resources) -> Resources {
+        let is_removed = |old: &&BlockDeviceLimit| {
+            !self.block_devices.iter().any(|new| new.path == old.path && new.kind == old.kind)
+        };
+        let removed = previous.block_devices.iter().filter(is_removed);
+        let removed = removed.map(|old| BlockDeviceLimit { value: 0, ..old.clone() });
+        Resources { block_devices: removed.chain(self.block_devices.clone()).collect(), ..self.clone() }
+    }
+
     /// Validates the limits; errors have Docker's wording.
     pub fn check(&self) -> Result<(), String> {
         let memory = self.memory_bytes.filter(|bytes| *bytes != 0);

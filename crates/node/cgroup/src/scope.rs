@@ -141,14 +141,22 @@ fn start_unit(arguments: &[Value]) -> io::Result<PendingCall> {
 }
 
 /// Returns the properties that divide resources between the scope and its siblings.
-fn relative_properties(resources: &Resources) -> [(&'static str, Value); 3] {
+fn relative_properties(resources: &Resources) -> Vec<(&'static str, Value)> {
     let cpu = resources.cpu_shares.filter(|shares| *shares != 0).map(cpu_weight);
     let io = resources.blkio_weight.as_ref().filter(|weight| **weight != 0).map(io_weight);
-    [
+    let mut properties = vec![
         ("CPUWeight", Value::U64(cpu.unwrap_or(UNSET))),
         ("IOWeight", Value::U64(io.map_or(UNSET, u64::from))),
         ("MemoryLow", Value::U64(resources.memory_reservation_bytes.unwrap_or(0))),
-    ]
+    ];
+    let weights = resources.block_devices.iter().filter_map(|limit| {
+        Some(Value::Struct(vec![text(limit.path.to_str()?), Value::U64(limit.io_weight()?)]))
+    });
+    let weights: Vec<Value> = weights.collect();
+    if !weights.is_empty() {
+        properties.push(("IODeviceWeight", Value::Array("(st)", weights)));
+    }
+    properties
 }
 
 fn property_list(properties: impl IntoIterator<Item = (&'static str, Value)>) -> Value {

@@ -1,6 +1,7 @@
 //! Validation of container configurations before anything is created. Where clients match on error messages, they are
 //! Docker's.
 
+mod ignored;
 mod mode;
 mod resources;
 
@@ -10,6 +11,7 @@ use container_json::{Config, HostConfig, NetworkingConfig};
 use crate::restart::Policy;
 use crate::{Error, health, mounts, ports};
 
+pub use ignored::in_cgroup_v2 as ignored_in_cgroup_v2;
 pub use mode::{NetworkMode, check_can_connect, check_endpoint as on_network, peer_container};
 pub use resources::check as limits;
 
@@ -49,7 +51,7 @@ pub fn warnings(host_config: &HostConfig) -> Vec<String> {
     let is_on_host = host_config.network_mode == "host";
     let discarded = is_on_host && !host_config.port_bindings.is_empty();
     let text = "Published ports are discarded when using host network mode";
-    discarded.then(|| text.to_owned()).into_iter().collect()
+    discarded.then(|| text.to_owned()).into_iter().chain(ignored::labels(host_config)).collect()
 }
 
 /// Validates the portable configuration of a container.

@@ -20,8 +20,17 @@ pub struct DaemonDefaults {
     pub shm_bytes: Option<i64>,
     pub init: bool,
     pub no_new_privileges: bool,
-    /// The JSON text of a seccomp profile, or `unconfined`.
-    pub seccomp_profile: Option<String>,
+    /// `None` selects the built-in profile.
+    pub seccomp_profile: Option<SeccompProfile>,
+}
+
+/// A default seccomp profile.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SeccompProfile {
+    /// The path of its file, or `unconfined`.
+    pub name: String,
+    /// The JSON text, or `unconfined`.
+    pub text: String,
 }
 
 impl DaemonDefaults {
@@ -51,7 +60,7 @@ impl DaemonDefaults {
             && !config.privileged
             && lacks(&config, "seccomp")
         {
-            config.security_opt.push(format!("seccomp={profile}"));
+            config.security_opt.push(format!("seccomp={}", profile.text));
         }
         config
     }
@@ -108,7 +117,7 @@ mod tests {
             shm_bytes: Some(1 << 20),
             init: true,
             no_new_privileges: true,
-            seccomp_profile: Some("{}".to_owned()),
+            seccomp_profile: Some(SeccompProfile { name: "/strict.json".into(), text: "{}".into() }),
         }
     }
 

@@ -31,5 +31,5 @@ pub mod restart;
 pub mod spec;
 pub mod update;
 
-pub use daemon_defaults::DaemonDefaults;
+pub use daemon_defaults::{DaemonDefaults, SeccompProfile};
 pub use error::Error;

@@ -1,6 +1,7 @@
 //! The runtime specification of a container, built from its configuration and the state of the host.
 
 mod command;
+mod device_requests;
 mod files;
 mod log;
 mod resolv_conf;
@@ -20,6 +21,7 @@ use crate::Error;
 use crate::mounts::{Mount, MountSource, Submounts};
 
 pub use command::{args, command_line, merge_image_config};
+pub use device_requests::RequestedDevices;
 pub use files::ExtraHost;
 pub use log::{LOG_DRIVERS, LogSettings};
 pub use resolv_conf::{DnsDefaults, resolv_conf_with_embedded_dns};
@@ -29,6 +31,7 @@ pub use settings::HostSettings;
 /// The input for building a container's [`Spec`].
 pub struct SpecInput<'a> {
     pub id: &'a str,
+    pub identity: Identity,
     /// The configuration, already merged with the image's.
     pub config: &'a Config,
     pub settings: &'a HostSettings,
@@ -45,6 +48,19 @@ pub struct SpecInput<'a> {
     /// The init process of the container whose IPC namespace is joined.
     pub ipc_peer: Option<i32>,
     pub host: &'a HostFiles,
+    /// The edits for the requested CDI devices.
+    pub device_edits: &'a cdi::Edits,
+}
+
+/// What log drivers say about a container, beside its configuration.
+#[derive(Debug, Clone, Default)]
+pub struct Identity {
+    pub name: String,
+    pub image_id: String,
+    /// The image as the user named it.
+    pub image_name: String,
+    /// The time of the creation, in the format of RFC 3339.
+    pub created: String,
 }
 
 /// The network namespace of a container.
@@ -113,7 +129,7 @@ pub fn build(input: &SpecInput<'_>) -> Result<Spec, Error> {
         }
         NetworkNamespace::Absent | NetworkNamespace::Host => None,
     };
-    Ok(Spec {
+    let spec = Spec {
         id: id.to_owned(),
         args: args(config),
         env: command::env(config),
@@ -140,6 +156,8 @@ pub fn build(input: &SpecInput<'_>) -> Result<Spec, Error> {
         cgroup_parent: settings.cgroup_parent.clone(),
         shm_bytes: settings.shm_bytes,
         devices: settings.devices.clone(),
+        cdi_nodes: Vec::new(),
+        hooks: Vec::new(),
         device_rules: settings.device_rules.clone(),
         resources: settings.resources.clone(),
         capabilities_add: settings.capabilities_add.clone(),
@@ -163,8 +181,10 @@ pub fn build(input: &SpecInput<'_>) -> Result<Spec, Error> {
         stop_timeout_seconds: config.stop_timeout,
         log: settings.log.options.clone(),
         discard_log: settings.log.discard,
+        log_forwarder: None,
         labels: config.labels.clone(),
-    })
+    };
+    log::apply(device_requests::apply(spec, input.device_edits)?, input)
 }
 
 /// Converts the height and width of a terminal as used in the Engine API.
@@ -195,6 +215,7 @@ fn convert_mount(mount: &Mount, input: &SpecInput<'_>) -> Result<container::Moun
                 Submounts::Writable => container::Submounts::Writable,
                 Submounts::Excluded => container::Submounts::Excluded,
             },
+            restrictions: Vec::new(),
         },
         MountSource::Volume { name, subpath, .. } => MountKind::Bind {
             source: input
@@ -205,6 +226,7 @@ fn convert_mount(mount: &Mount, input: &SpecInput<'_>) -> Result<container::Moun
             subpath: (!subpath.is_empty()).then(|| PathBuf::from(subpath)),
             propagation: Propagation::Private,
             submounts: container::Submounts::Included,
+            restrictions: Vec::new(),
         },
         MountSource::Image { name, id, subpath } => MountKind::Image {
             layers: input
@@ -256,6 +278,8 @@ mod tests {
         };
         let input = SpecInput {
             id: "aa11",
+            identity: Identity { name: "web".into(), ..Identity::default() },
+            device_edits: &cdi::Edits::default(),
             config: &config,
             settings: &HostSettings::parse(&host_config).unwrap(),
             mounts: &mounts,
@@ -300,6 +324,18 @@ mod tests {
             config.hostname = String::new();
         });
         assert_eq!((spec.network_namespace, spec.hostname.as_str()), (None, "node"));
+    }
+
+    #[test]
+    fn log_entries_get_the_selected_attributes_and_the_tag() {
+        let spec = build_spec(|config, host_config| {
+            config.env = vec!["STAGE=test".into(), "PASSWORD=x".into()];
+            let options = [("tag", "{{.Name}}@{{.Hostname}}"), ("env-regex", "^ST")];
+            host_config.log_config.config = options.map(|(key, value)| (key.into(), value.into())).into();
+        });
+
+        assert_eq!(format!("{:?}", spec.log.attributes), r#"{"STAGE": "test", "tag": "web@node"}"#);
+        assert_eq!(spec.log_forwarder, None);
     }
 
     #[test]

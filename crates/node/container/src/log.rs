@@ -4,12 +4,10 @@ mod tail;
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use shim::log::writer::rotated_path;
-use shim::log::{LogLine, LogStream, decode};
+use container_log::{LogFile, LogLine, LogStream, decode};
 
 /// A filter for log lines.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,7 +60,7 @@ impl LogQuery {
 pub(crate) struct LogReader {
     path: PathBuf,
     query: LogQuery,
-    file: Option<BufReader<File>>,
+    cursor: Option<Cursor>,
     /// The beginning of an entry that is not completely written.
     partial: Vec<u8>,
     /// The cursor has been set to the first line of the query.
@@ -75,7 +73,7 @@ pub(crate) struct LogReader {
 impl LogReader {
     pub(crate) fn open(path: PathBuf, query: LogQuery) -> LogReader {
         let left = query.tail.filter(|_| !query.follow).unwrap_or(usize::MAX);
-        LogReader { path, query, file: None, partial: Vec::new(), is_positioned: false, left }
+        LogReader { path, query, cursor: None, partial: Vec::new(), is_positioned: false, left }
     }
 
     /// Returns up to `max` further lines, oldest first; empty at the end of the log.
@@ -83,7 +81,7 @@ impl LogReader {
         if !self.is_positioned
             && let Some(tail) = self.query.tail
         {
-            self.file = tail::open_at_tail(&self.path, &self.query, tail)?;
+            self.cursor = tail::open_at_tail(&self.path, &self.query, tail)?;
         }
         self.is_positioned = true;
         let mut lines = Vec::new();
@@ -99,18 +97,18 @@ impl LogReader {
     /// Returns the next matching line; `None` at the end of the log.
     fn next(&mut self) -> io::Result<Option<LogLine>> {
         loop {
-            let Some(file) = &mut self.file else {
-                let Some(file) = oldest(&self.path)? else { return Ok(None) };
-                self.file = Some(BufReader::new(file));
+            let Some(Cursor { file, entries }) = &mut self.cursor else {
+                let Some(oldest) = successor(&self.path, None)? else { return Ok(None) };
+                self.cursor = Some(Cursor::at_start(oldest)?);
                 continue;
             };
-            if file.read_until(b'\n', &mut self.partial)? == 0 {
+            if entries.read_until(b'\n', &mut self.partial)? == 0 {
                 // The next file is determined before the last read, so that lines appended until the rotation are not
                 // missed.
-                let Some(next) = successor(&self.path, file.get_ref())? else { return Ok(None) };
-                if file.fill_buf()?.is_empty() {
+                let Some(next) = successor(&self.path, Some(file))? else { return Ok(None) };
+                if entries.fill_buf()?.is_empty() {
                     self.partial.clear();
-                    self.file = Some(BufReader::new(next));
+                    self.cursor = Some(Cursor::at_start(next)?);
                 }
                 continue;
             }
@@ -126,48 +124,36 @@ impl LogReader {
     }
 }
 
-fn open(path: &Path) -> io::Result<Option<File>> {
-    match File::open(path) {
-        Ok(file) => Ok(Some(file)),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(error),
+/// A file of the log, and the position in its entries.
+struct Cursor {
+    file: LogFile,
+    entries: BufReader<File>,
+}
+
+impl Cursor {
+    fn at_start(file: LogFile) -> io::Result<Cursor> {
+        Ok(Cursor { entries: BufReader::new(file.contents()?), file })
     }
 }
 
-fn oldest(path: &Path) -> io::Result<Option<File>> {
-    let mut found = open(path)?;
-    for number in 1.. {
-        match open(&rotated_path(path, number))? {
-            Some(file) => found = Some(file),
-            None => break,
-        }
-    }
-    Ok(found)
-}
-
-/// Returns the file that was written after this one; `None` if this is the newest.
-fn successor(path: &Path, file: &File) -> io::Result<Option<File>> {
-    let inode = file.metadata()?.ino();
+/// Returns the file that was written after the given one; `None` if that is the newest. Without one, or if it has been
+/// deleted, the oldest file comes next.
+fn successor(path: &Path, current: Option<&LogFile>) -> io::Result<Option<LogFile>> {
     let mut newer = None;
-    let mut current = open(path)?;
-    let mut number = 0;
-    while let Some(file) = current {
-        if file.metadata()?.ino() == inode {
-            return Ok(newer);
+    for number in 0.. {
+        let Some(file) = LogFile::open(path, number)? else { break };
+        if current.map_or(Ok(false), |current| file.is_same_as(current))? {
+            break;
         }
         newer = Some(file);
-        number += 1;
-        current = open(&rotated_path(path, number))?;
     }
-    // This file has been deleted, so the oldest one that exists comes next.
     Ok(newer)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use shim::LogOptions;
-    use shim::log::writer::{LineSplitter, LogWriter};
+    use container_log::{LineSplitter, LogOptions, LogWriter};
 
     fn write_text(writer: &mut LogWriter, stream: LogStream, text: &str) {
         LineSplitter::default().push(text.as_bytes(), writer, stream);
@@ -188,7 +174,7 @@ mod tests {
     fn reader_continues_across_rotations() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("json.log");
-        let options = LogOptions { max_size_bytes: Some(150), max_files: Some(3) };
+        let options = LogOptions { max_size_bytes: Some(150), max_files: Some(3), ..LogOptions::default() };
         let mut writer = LogWriter::open(path.clone(), &options).unwrap();
         let mut reader = LogReader::open(path, LogQuery::default());
 
@@ -198,6 +184,34 @@ mod tests {
         let second = read_all(&mut reader);
 
         assert_eq!((first.as_str(), second.as_str()), ("a\nb\n", "c\nd\ne\nf\n"));
+    }
+
+    #[test]
+    fn readers_continue_through_files_that_are_compressed_meanwhile() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("json.log");
+        let options = LogOptions {
+            max_size_bytes: Some(150),
+            max_files: Some(9),
+            compress: true,
+            ..LogOptions::default()
+        };
+        let mut writer = LogWriter::open(path.clone(), &options).unwrap();
+        let mut follower = LogReader::open(path.clone(), LogQuery::default());
+        let mut followed = String::new();
+
+        for text in ["a\nb\nc\n", "d\n", "e\nf\ng\nh\ni\n"] {
+            write_text(&mut writer, LogStream::Stdout, text);
+            while writer.is_compressing() {
+                writer.compress_block();
+            }
+            followed += &read_all(&mut follower);
+        }
+
+        assert!(dir.path().join("json.log.3.gz").exists());
+        assert_eq!(followed, "a\nb\nc\nd\ne\nf\ng\nh\ni\n");
+        let tail = LogQuery { tail: Some(6), ..LogQuery::default() };
+        assert_eq!(read_all(&mut LogReader::open(path, tail)), followed[6..]);
     }
 
     #[test]
@@ -222,7 +236,8 @@ mod tests {
     fn tail_continues_across_rotations() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("json.log");
-        let options = LogOptions { max_size_bytes: Some(200_000), max_files: Some(3) };
+        let options =
+            LogOptions { max_size_bytes: Some(200_000), max_files: Some(3), ..LogOptions::default() };
         let mut writer = LogWriter::open(path.clone(), &options).unwrap();
         // Some lines are longer than a block once they are encoded as JSON.
         let line = |number: usize| format!("{number}{}\n", "\"".repeat(number % 50 * 300));

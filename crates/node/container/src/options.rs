@@ -1,5 +1,7 @@
 //! The settings of a host that apply to all its containers.
 
+use std::path::PathBuf;
+
 use cgroup::{Driver, Hierarchies};
 use shim::apparmor::{DEFAULT_PROFILE, DOCKER_DEFAULT_PROFILE, UNCONFINED};
 
@@ -13,13 +15,15 @@ pub struct RuntimeOptions {
     pub cgroup_namespace: CgroupNamespace,
     /// Confines containers with the default AppArmor profile, which must have been loaded.
     pub has_apparmor: bool,
+    /// The directories of CDI specifications; later ones take precedence.
+    pub cdi_spec_dirs: Vec<PathBuf>,
 }
 
 impl RuntimeOptions {
     /// Returns `true` if containers that do not choose a cgroup namespace get one of their own.
     pub fn has_private_cgroup_namespaces(&self) -> bool {
         match self.cgroup_namespace {
-            CgroupNamespace::Default => Hierarchies::read().is_ok_and(|hierarchies| hierarchies.is_unified()),
+            CgroupNamespace::Default => has_only_cgroup_v2(),
             CgroupNamespace::Private => true,
             CgroupNamespace::Host => false,
         }
@@ -38,6 +42,11 @@ impl RuntimeOptions {
         };
         spec
     }
+}
+
+/// Returns `true` if the host has no hierarchy of cgroup version 1.
+pub fn has_only_cgroup_v2() -> bool {
+    Hierarchies::read().is_ok_and(|hierarchies| hierarchies.is_unified())
 }
 
 #[cfg(test)]

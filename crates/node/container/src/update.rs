@@ -21,13 +21,13 @@ impl Containers {
                 Cgroups::find(&entry.cgroup).map_err(Error::io("find the cgroups of", &entry.id))?;
             if cgroups.exist() {
                 let scope = Scope::of(&entry.cgroup);
-                let set_limits = |resources| {
-                    cgroups.set_limits(resources, Apply::Update)?;
+                let set_limits = |resources: &Resources, replaced: &Resources| {
+                    cgroups.set_limits(&resources.replacing(replaced), Apply::Update)?;
                     scope.as_ref().map_or(Ok(()), |scope| scope.update(resources))
                 };
-                set_limits(&spec.resources).map_err(|reason| {
+                set_limits(&spec.resources, &previous.resources).map_err(|reason| {
                     // The first error is the one to report.
-                    let _ = set_limits(&previous.resources);
+                    let _ = set_limits(&previous.resources, &spec.resources);
                     Error::Limits { id: entry.id.clone(), reason }
                 })?;
             }

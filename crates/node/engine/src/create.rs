@@ -17,6 +17,7 @@ use crate::exec::new_id;
 use crate::lifecycle::Lifecycle;
 use crate::record::{Origin, Record, Stage};
 use crate::table::ContainerEntry;
+use crate::update::limit_warnings;
 use crate::{Engine, Error, ErrorKind};
 
 impl Engine {
@@ -100,6 +101,7 @@ impl Engine {
                 self.publish_event(&entry, Action::Create, []);
                 let mut warnings = check::warnings(&record.host_config);
                 warnings.extend(self.link_warning(&record));
+                warnings.extend(limit_warnings(&record.host_config.resources));
                 Ok(ContainerCreated { id: entry.id.clone(), warnings })
             }
             Err(error) => {
@@ -233,8 +235,10 @@ fn build_stopped_spec(record: &Record, image: &Image, mounts: &SpecMounts) -> Re
         SpecMounts::Included { volumes, images } => (record.mounts.as_slice(), volumes, images),
         SpecMounts::Omitted => (&[][..], &empty.0, &empty.1),
     };
-    let spec = spec::build(&SpecInput {
+    let input = SpecInput {
         id: &record.id,
+        identity: record.identity(),
+        device_edits: &cdi::Edits::default(),
         config: &record.config,
         settings: &spec::HostSettings::parse(&record.host_config)?,
         mounts,
@@ -245,8 +249,9 @@ fn build_stopped_spec(record: &Record, image: &Image, mounts: &SpecMounts) -> Re
         pid_peer: None,
         ipc_peer: None,
         host: &HostFiles::default(),
-    })?;
-    Ok(spec)
+    };
+    spec::LogSettings::validate(&input)?;
+    Ok(spec::build(&input)?)
 }
 
 /// Returns the user that holds the volumes of a container during its creation, when it is not in the table yet.

@@ -14,6 +14,7 @@ mod commit;
 mod container_network;
 mod create;
 mod decompressor;
+mod devices;
 mod engine;
 mod error;
 mod events;

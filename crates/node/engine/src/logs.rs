@@ -4,14 +4,12 @@ use std::fmt::Write;
 use std::time::{Duration, SystemTime};
 
 use container::{LogLine, LogQuery, LogStream};
+use container_json::LogConfig;
 use engine_json::{Channel, Frame, Time};
 use tokio::sync::mpsc;
 
 use crate::lifecycle::LifecycleState;
 use crate::{Engine, Error, ErrorKind};
-
-/// The logging driver that discards all output.
-const NONE_DRIVER: &str = "none";
 
 /// The selection and the format of log lines.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,7 +26,7 @@ pub struct LogsOptions {
     pub tail: Option<usize>,
     /// Whether to prefix lines with their time.
     pub timestamps: bool,
-    /// Whether to prefix lines with the attributes selected by the log options `labels` and `env`.
+    /// Whether to prefix lines with the attributes that log options such as `labels` select.
     pub details: bool,
 }
 
@@ -59,7 +57,8 @@ impl Engine {
             let record = entry.record();
             (record.config.clone(), record.host_config.log_config.clone())
         };
-        if log.kind == NONE_DRIVER {
+        let spec = self.containers().spec(&entry.id)?;
+        if spec.discard_log {
             return Err(Error::new(
                 ErrorKind::NotImplemented,
                 "configured logging driver does not support reading",
@@ -76,10 +75,12 @@ impl Engine {
             stdout: options.stdout,
             stderr: options.stderr,
         };
+        // Containers of earlier versions have no attributes in their spec.
+        let attributes = log.attributes(&config.labels, &config.env).into_iter().chain(spec.log.attributes);
         let line_format = LineFormat {
             is_raw: config.tty,
             timestamps: options.timestamps,
-            details: options.details.then(|| log.details(&config.labels, &config.env)),
+            details: options.details.then(|| LogConfig::format_details(&attributes.collect())),
         };
         let lines = self.containers().logs(&entry.id, query)?;
         Ok(Logs { lines, format: line_format, until: options.until.map(SystemTime::from) })

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use atomic_file::SyncMode;
 use container_config::mounts::Mount;
+use container_config::spec::Identity;
 use container_json::{Config, HostConfig, NetworkingConfig};
 use engine_json::{GoDeserializer, Time};
 use serde::de::{self, DeserializeOwned, Deserializer};
@@ -107,6 +108,16 @@ const SHORT_ID: usize = 12;
 const FILE_MODE: u32 = 0o600;
 
 impl Record {
+    pub(crate) fn identity(&self) -> Identity {
+        let Record { name, image_id, image, created, .. } = self;
+        Identity {
+            name: name.clone(),
+            image_id: image_id.clone(),
+            image_name: image.clone(),
+            created: created.to_string(),
+        }
+    }
+
     /// Returns a record for tests.
     #[cfg(test)]
     pub(crate) fn sample(id: &str, name: &str) -> Record {

@@ -123,17 +123,20 @@ impl Engine {
     async fn build_spec(&self, record: &Record) -> Result<container::Spec, Error> {
         let config = &record.host_config;
         let image = self.find_image(&record.image_id)?;
+        let mut settings = spec::HostSettings::parse(config)?;
+        let device_edits = self.device_edits(&settings).await?;
         let (engine, owned_record) = (self.clone(), record.clone());
         let volumes = run_blocking(move || engine.acquire_volumes(&owned_record)).await?;
         let host = self.host_files().await;
         let images = self.mounted_image_layers(record)?;
         let (linked_config, linked_hosts) = self.apply_bridge_links(record).await?;
-        let mut settings = spec::HostSettings::parse(config)?;
         settings.extra_hosts.extend(linked_hosts);
         let input = SpecInput {
             id: &record.id,
+            identity: record.identity(),
             config: &linked_config,
             settings: &settings,
+            device_edits: &device_edits,
             mounts: &record.mounts,
             layers: image.layers,
             volumes: &volumes,

@@ -139,10 +139,13 @@ impl Engine {
         });
         let in_memory_mounts = self.containers().create_in_memory_files(&record.id, files.collect()).await?;
         let (host, images) = (self.host_files().await, self.mounted_image_layers(&record)?);
+        let device_edits = self.device_edits(settings).await?;
         let build_spec = |mounts: &[Mount], network_namespace: NetworkNamespace| {
             let spec = spec::build(&SpecInput {
                 id: &record.id,
                 config: &record.config,
+                identity: record.identity(),
+                device_edits: &device_edits,
                 settings,
                 mounts,
                 layers: layers.clone(),

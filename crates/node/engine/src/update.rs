@@ -2,7 +2,7 @@
 
 use container_config::restart::Policy;
 use container_config::{check, spec, update};
-use container_json::{RestartPolicy, UpdateBody, UpdateResponse};
+use container_json::{Resources, RestartPolicy, UpdateBody, UpdateResponse};
 
 use crate::events::Action;
 use crate::record::{Origin, Record};
@@ -44,10 +44,12 @@ impl Engine {
         let entry = self.entry(name)?;
         self.run_to_completion(|engine| async move {
             let _guard = entry.operation_lock.lock().await;
+            let mut warnings = update::warnings(&entry.record().host_config.resources, &body.resources);
+            warnings.extend(limit_warnings(&body.resources));
             let result = engine.update_inner(&entry, body).await;
             result.map_err(|error| error.context(format!("Cannot update container {}", entry.id)))?;
             engine.publish_event(&entry, Action::Update, []);
-            Ok(UpdateResponse::default())
+            Ok(UpdateResponse { warnings })
         })
         .await
     }
@@ -69,6 +71,13 @@ impl Engine {
             }
         })
     }
+}
+
+/// Returns warnings for the limits that the cgroups of this host do not have.
+pub(crate) fn limit_warnings(limits: &Resources) -> Vec<String> {
+    let mut warnings = check::ignored_in_cgroup_v2(limits);
+    warnings.retain(|_| container::has_only_cgroup_v2());
+    warnings
 }
 
 fn updated_policy(record: &Record, requested: RestartPolicy) -> Result<Option<RestartPolicy>, Error> {

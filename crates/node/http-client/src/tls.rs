@@ -46,7 +46,8 @@ impl FileError {
 }
 
 impl Tls {
-    pub(crate) fn into_client_config(self) -> ClientConfig {
+    /// Returns the configuration of rustls, for HTTP/1.1.
+    pub fn into_client_config(self) -> ClientConfig {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let algorithms = provider.signature_verification_algorithms;
         let trusted = match self.verification {

@@ -46,6 +46,14 @@ pub enum Seccomp {
 }
 
 impl Seccomp {
+    /// Validates the profile, including the rules that depend on a capability or on its absence.
+    pub fn validate(&self) -> Result<(), String> {
+        let all = CapabilitySet::for_container(&[], &[], true)?;
+        [CapabilitySet::EMPTY, all]
+            .into_iter()
+            .try_for_each(|set| self.filter(set, SocketRestriction::None).map(drop))
+    }
+
     /// Compiles the profile for a container with these capabilities; returns `None` if it has no filter.
     pub fn filter(
         &self,

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use cgroup::{Access, DeviceKind as Kind, DevicePolicy, DeviceRule as Rule};
 
+use crate::user::User;
 use crate::{Device, Spec};
 
 /// Docker's default rules: every node can be created, and the harmless ones can be used.
@@ -42,13 +43,14 @@ pub(crate) struct DeviceNode {
 }
 
 /// Returns the device nodes that the spec adds to the default ones.
-pub(crate) fn nodes(spec: &Spec) -> Result<Vec<DeviceNode>, String> {
+pub(crate) fn nodes(spec: &Spec, user: &User) -> Result<Vec<DeviceNode>, String> {
     let mut nodes = Vec::new();
     if spec.privileged {
         gather(Path::new("/dev"), Path::new("/dev"), Access::ALL, 0, &mut nodes);
     }
-    for device in &spec.devices {
-        let added = nodes_of_device(device)?;
+    let declared = spec.cdi_nodes.iter().map(|node| cdi_node(node, user).map(|node| vec![node]));
+    for added in declared.chain(spec.devices.iter().map(nodes_of_device)) {
+        let added = added?;
         // If a target is listed twice, the last one wins.
         nodes.retain(|node| added.iter().all(|other| other.target != node.target));
         nodes.extend(added);
@@ -90,6 +92,30 @@ fn nodes_of_device(device: &Device) -> Result<Vec<DeviceNode>, String> {
         return Ok(nodes);
     }
     node(&meta, target, access).map(|node| vec![node]).ok_or_else(|| failed("not a device node"))
+}
+
+/// Returns a node of a CDI specification. Its numbers default to those of the host's node, its owner to the user.
+fn cdi_node(declared: &cdi::DeviceNode, user: &User) -> Result<DeviceNode, String> {
+    let cdi::DeviceNode { path, host_path, kind, major, minor, file_mode, permissions, uid, gid } = declared;
+    let host_path = host_path.as_ref().unwrap_or(path);
+    let failed = |cause: &str| format!("add the CDI device node {}: {cause}", host_path.display());
+    let access = match permissions.as_str() {
+        "" => Access::ALL,
+        text => Access::parse(text).ok_or_else(|| failed(&format!("invalid permissions: {text}")))?,
+    };
+    let on_host = fs::metadata(host_path).ok().and_then(|meta| node(&meta, path, access));
+    let kind = match kind.as_str() {
+        "" => on_host.as_ref().map(|node| node.kind),
+        "b" => Some(Kind::Block),
+        "c" | "u" => Some(Kind::Character),
+        other => return Err(failed(&format!("the type {other} is not supported"))),
+    };
+    let numbers = major.filter(|major| *major != 0).map(|major| (major, minor.unwrap_or(0)));
+    let numbers = numbers.or(on_host.as_ref().map(|node| (node.major, node.minor)));
+    let (kind, (major, minor)) = kind.zip(numbers).ok_or_else(|| failed("the host has no such device"))?;
+    let mode = file_mode.or(on_host.map(|node| node.mode)).unwrap_or(0o666) & 0o7777;
+    let (uid, gid) = (uid.unwrap_or(user.uid), gid.unwrap_or(user.gid));
+    Ok(DeviceNode { target: path.clone(), kind, major, minor, mode, uid, gid, access })
 }
 
 /// Collects the device nodes in a directory tree; unreadable directories are skipped.
@@ -145,7 +171,7 @@ mod tests {
     fn device_of_the_host_becomes_a_node_and_a_rule() {
         let spec = Spec { devices: vec![device("/dev/null", "/dev/void", "r")], ..Spec::default() };
 
-        let nodes = nodes(&spec).unwrap();
+        let nodes = nodes(&spec, &User::default()).unwrap();
 
         let [node] = nodes.as_slice() else { panic!("{nodes:?}") };
         assert_eq!(
@@ -161,7 +187,7 @@ mod tests {
     fn directory_of_devices_gives_all_of_them() {
         let spec = Spec { devices: vec![device("/dev", "/dev/all", "")], ..Spec::default() };
 
-        let nodes = nodes(&spec).unwrap();
+        let nodes = nodes(&spec, &User::default()).unwrap();
 
         assert!(nodes.iter().any(|node| node.target == Path::new("/dev/all/null")));
         assert!(nodes.iter().all(|node| !node.target.starts_with("/dev/all/pts")));
@@ -169,7 +195,8 @@ mod tests {
 
     #[test]
     fn what_is_no_device_is_refused_in_dockers_words() {
-        let error_for = |device| nodes(&Spec { devices: vec![device], ..Spec::default() }).unwrap_err();
+        let error_for =
+            |device| nodes(&Spec { devices: vec![device], ..Spec::default() }, &User::default()).unwrap_err();
         let words = "error gathering device information while adding custom device";
 
         assert_eq!(

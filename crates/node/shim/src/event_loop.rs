@@ -7,6 +7,7 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::time::{Duration, Instant, SystemTime};
 
 use cgroup::{Cgroups, JoinableCgroups, Pidfd};
+use container_log::{Forwarder, LogWriter, Recorder};
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
@@ -18,7 +19,6 @@ use crate::output_throttle::OutputThrottle;
 use crate::paths::{self, LaunchConfig};
 use crate::prepare::PreparedContainer;
 use crate::protocol::{Failure, Message, Request, setup_failure};
-use crate::recorder::Recorder;
 use crate::setup_channel::SetupMonitor;
 use crate::signal_watch::{SignalWatch, reap_children};
 use crate::stdio_relay::{StdinClose, StdioRelay, StreamEventSource};
@@ -53,8 +53,9 @@ struct Shim {
 
 /// Reports to the daemon that the container is created, and runs until it exits.
 pub(crate) fn run(launch: LaunchConfig, prepared: PreparedContainer, control: UnixStream) -> io::Result<()> {
-    let PreparedContainer { cgroups, pid, process, listener, monitor, ends, joinable } = prepared;
-    let recorder = Recorder::open(launch.paths.log(), &launch.spec)?;
+    let PreparedContainer { cgroups, pid, process, listener, monitor, ends, joinable, forwarder } = prepared;
+    let writer = (!launch.spec.discard_log).then(|| LogWriter::open(launch.paths.log(), &launch.spec.log));
+    let recorder = Recorder::new(writer.transpose()?, forwarder);
     if let Err(error) = launch.paths.reserve_exit_space() {
         diagnostic::warn(format_args!(
             "reserve disk space for the exit status of {}: {error}",
@@ -97,6 +98,7 @@ enum EventSource {
     Listener,
     Client(usize),
     Stdio(StreamEventSource),
+    LogForwarder,
     Exec(u64, ExecEventSource),
 }
 
@@ -132,6 +134,10 @@ impl Shim {
                     }
                     EventSource::Client(index) => self.handle_client(index, events),
                     EventSource::Stdio(stream) => self.relay_stdio(stream, events),
+                    EventSource::LogForwarder => {
+                        self.recorder.handle_forwarder();
+                        self.notify_log_growth();
+                    }
                     EventSource::Exec(number, exec_source) => {
                         let reply = self.execs.handle(number, exec_source, events);
                         self.deliver(reply);
@@ -145,6 +151,7 @@ impl Shim {
             self.clients.retain(|(_, client)| !client.is_disconnected);
             self.stdio_relay.sweep();
             self.execs.sweep();
+            self.recorder.compress_block();
         }
         self.end(code.unwrap_or_default())
     }
@@ -158,17 +165,24 @@ impl Shim {
         let clients = clients
             .map(|(n, (_, client))| (EventSource::Client(n), PollFd::new(client.as_fd(), client.interest())));
         let paused_until = self.throttle.paused_until();
+        let is_log_full = self.recorder.forwarder().is_some_and(Forwarder::is_full);
+        let interest = if is_log_full { PollFlags::POLLIN | PollFlags::POLLOUT } else { PollFlags::POLLIN };
+        let forwarder = self.recorder.forwarder().and_then(Forwarder::socket);
+        let forwarder = forwarder.map(|socket| (EventSource::LogForwarder, PollFd::new(socket, interest)));
         let streams = self.stdio_relay.poll_fds().filter(|_| paused_until.is_none());
+        let streams =
+            streams.filter(|(stream, _)| !(is_log_full && matches!(stream, StreamEventSource::Output(_))));
         let streams = streams.map(|(stream, fd)| (EventSource::Stdio(stream), fd));
         let execs = self
             .execs
             .poll_fds()
             .map(|((number, exec_source), fd)| (EventSource::Exec(number, exec_source), fd));
         let (sources, mut fds): (Vec<EventSource>, Vec<PollFd<'_>>) =
-            watched.into_iter().chain(clients).chain(streams).chain(execs).unzip();
+            watched.into_iter().chain(clients).chain(streams).chain(execs).chain(forwarder).unzip();
         let deadline = paused_until.into_iter().chain(self.kill_at).min();
         loop {
-            match poll(&mut fds, deadline.map_or(PollTimeout::NONE, timeout_until)) {
+            let timeout = deadline.map_or(PollTimeout::NONE, timeout_until);
+            match poll(&mut fds, if self.recorder.is_compressing() { PollTimeout::ZERO } else { timeout }) {
                 Err(Errno::EINTR) => continue,
                 Err(errno) => return Err(errno.into()),
                 Ok(_) => break,
@@ -212,9 +226,13 @@ impl Shim {
         self.stdio_relay.handle(stream, events, &mut |kind, bytes| has_grown |= recorder.record(kind, bytes));
         self.throttle.account(&self.cgroups);
         if has_grown {
-            for (_, client) in self.clients.iter_mut().filter(|(_, client)| client.watches_log) {
-                client.notify_log_growth();
-            }
+            self.notify_log_growth();
+        }
+    }
+
+    fn notify_log_growth(&mut self) {
+        for (_, client) in self.clients.iter_mut().filter(|(_, client)| client.watches_log) {
+            client.notify_log_growth();
         }
     }
 
@@ -345,7 +363,10 @@ impl Shim {
         if let Err(error) = self.cgroups.destroy(KILL_TIMEOUT) {
             diagnostic::warn(format_args!("remove cgroups of {}: {error}", self.launch.spec.id));
         }
-        fs::remove_file(&self.launch.paths.socket)
+        let removed = fs::remove_file(&self.launch.paths.socket);
+        // Last, so that a slow collector does not delay the exit status.
+        self.recorder.close();
+        removed
     }
 
     /// Kills the exec processes, and records their status.

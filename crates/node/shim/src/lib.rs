@@ -24,7 +24,6 @@ mod credentials;
 mod detached_mount;
 mod device_nodes;
 mod devices;
-mod diagnostic;
 mod entry;
 mod event_loop;
 mod exec;
@@ -33,7 +32,6 @@ mod exec_start;
 mod image_mount;
 mod init;
 mod kernel;
-pub mod log;
 mod masked_paths;
 mod mounts;
 mod namespaces;
@@ -44,7 +42,6 @@ mod prepare;
 mod prepared_mount;
 mod process;
 pub mod protocol;
-mod recorder;
 mod relocation;
 mod rlimit;
 mod rootfs;
@@ -62,17 +59,19 @@ mod stopped_rootfs;
 mod terminal;
 mod user;
 
-pub use cgroup::Resources;
+use container_log::diagnostic;
+
+pub use cgroup::{BlockDeviceLimit, BlockLimitKind, Resources};
 pub use check::check;
+pub use container_log::{LogLine, LogOptions, LogStream};
 pub use detached_mount::read_only_mount;
 pub use entry::shim_main;
 pub use init::{init_main, is_init};
-pub use log::{LogLine, LogStream};
 pub use privilege::{Seccomp, apparmor};
 pub use process::{ExecStatus, Process, Streams, TerminalSize};
 pub use signal::{ParseSignalError, Signal};
 pub use spec::{
-    CgroupNamespace, Device, InlineFile, IpcNamespace, LogOptions, MASKED_PATHS, Mount, MountKind,
+    CgroupNamespace, Device, InlineFile, IpcNamespace, MASKED_PATHS, Mount, MountKind, MountRestriction,
     PidNamespace, Propagation, READ_ONLY_PATHS, Spec, Submounts, Ulimit, UtsNamespace,
 };
 pub use status::{Exit, Phase, Started, Status};

@@ -6,6 +6,7 @@ use std::os::unix::net::UnixListener;
 use std::path::Path;
 
 use cgroup::{Cgroups, JoinableCgroups, Pidfd, Scope};
+use container_log::Forwarder;
 use nix::sys::wait::waitpid;
 use nix::unistd::Pid;
 
@@ -30,6 +31,7 @@ pub(crate) struct PreparedContainer {
     pub ends: ParentStdio,
     /// The cgroups for exec processes.
     pub joinable: JoinableCgroups,
+    pub forwarder: Option<Forwarder>,
 }
 
 /// Creates the container, up to the execution of its program. `binary` is the path of this binary.
@@ -49,14 +51,14 @@ pub(crate) fn prepare(launch: &LaunchConfig, binary: &Path) -> Result<PreparedCo
         prepared_mounts.extend(init::init_mount(binary).map_err(setup_failure)?);
     }
     let shm = mounts::shared_memory(&spec.ipc).map_err(setup_failure)?;
-    let nodes = devices::nodes(spec).map_err(setup_failure)?;
-    let devices = devices::allowed(spec, &nodes).map_err(setup_failure)?;
     rootfs::unshare_mounts().map_err(setup_failure)?;
     rootfs::mount_scratch(&launch.paths, spec).map_err(setup_failure)?;
     prepared_mounts.extend(image_mount::mount_images(&launch.paths, &spec.mounts).map_err(setup_failure)?);
     let rootfs = rootfs::mount_root(&launch.paths, &spec.layers).map_err(setup_failure)?;
     let user =
         user::look_up(&rootfs, &spec.user, &spec.groups).map_err(|message| Failure::User { message })?;
+    let nodes = devices::nodes(spec, &user).map_err(setup_failure)?;
+    let devices = devices::allowed(spec, &nodes).map_err(setup_failure)?;
     let files = rootfs::write_files(&launch.paths, spec).map_err(setup_failure)?;
     prepared_mounts.extend(prepared_mount::prepare_files(spec, &files).map_err(setup_failure)?);
     prepared_mount::sort(&mut prepared_mounts);
@@ -87,6 +89,9 @@ fn create_init(
     let spec = &launch.spec;
     let failed =
         |doing: &'static str| move |error: std::io::Error| setup_failure(format!("{doing}: {error}"));
+    // Not before the shim is in its systemd scope, to which the forwarder is to belong too.
+    let forwarder = spec.log_forwarder.as_ref().map(Forwarder::start).transpose();
+    let forwarder = forwarder.map_err(failed("failed to initialize logging driver"))?;
     let container = ContainerPlan::new(spec, &cgroups);
     let (ends, stdio) = if spec.tty {
         create_terminal(&root, &process.user, spec.console).map_err(failed("create a terminal"))?
@@ -119,7 +124,7 @@ fn create_init(
     });
     match connected {
         Ok((process, listener)) => {
-            Ok(PreparedContainer { cgroups, pid, process, listener, monitor, ends, joinable })
+            Ok(PreparedContainer { cgroups, pid, process, listener, monitor, ends, joinable, forwarder })
         }
         Err(failure) => {
             // The process exits without its monitor. Its cgroups can only be removed afterwards.

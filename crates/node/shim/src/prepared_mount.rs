@@ -12,7 +12,7 @@ use path_resolution::openat2;
 
 use crate::detached_mount::{Depth, DetachedMount, flags};
 use crate::rootfs::{make_dir, make_file};
-use crate::{Mount, MountKind, Propagation, Spec, Submounts};
+use crate::{Mount, MountKind, MountRestriction, Propagation, Spec, Submounts};
 
 /// The type of a mount point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,11 +83,19 @@ pub(crate) fn attach(
     })
 }
 
+fn restriction_flag(restriction: MountRestriction) -> u64 {
+    match restriction {
+        MountRestriction::NoSuid => flags::NO_SUID,
+        MountRestriction::NoDev => flags::NO_DEV,
+        MountRestriction::NoExec => flags::NO_EXEC,
+    }
+}
+
 fn prepare_mount(mount: &Mount) -> Result<Option<PreparedMount>, String> {
     let target = mount.target.clone();
     let prepared = match &mount.kind {
         MountKind::Image { .. } => return Ok(None),
-        MountKind::Bind { source, subpath, propagation, submounts } => {
+        MountKind::Bind { source, subpath, propagation, submounts, restrictions } => {
             let source_file = open_source(source, subpath.as_deref())?;
             let failed = |error: io::Error| format!("bind {}: {error}", source.display());
             let is_dir = source_file.metadata().map_err(failed)?.is_dir();
@@ -99,6 +107,9 @@ fn prepare_mount(mount: &Mount) -> Result<Option<PreparedMount>, String> {
                 Propagation::Shared => MS_SHARED,
             };
             tree.set_propagation(propagation, depth).map_err(failed)?;
+            for restriction in restrictions {
+                tree.set_attributes(restriction_flag(*restriction), depth).map_err(failed)?;
+            }
             if mount.read_only {
                 let depth = if *submounts == Submounts::Included { Depth::Whole } else { Depth::Top };
                 tree.set_attributes(flags::READ_ONLY, depth).map_err(failed)?;

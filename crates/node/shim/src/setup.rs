@@ -67,12 +67,15 @@ fn enter_container(setup: InitSetup<'_>) -> Result<(), Failure> {
     if spec.uts == UtsNamespace::Private {
         namespaces::set_names(&spec.hostname, &spec.domainname).map_err(setup_failure)?;
     }
+    let root = File::open(rootfs).map_err(failed("open the root directory"))?;
+    mounts::mount_pseudo_file_systems(&root, spec, cgroups).map_err(setup_failure)?;
+    // They need the host's files, and must not inherit the AppArmor profile.
+    cdi::run_hooks(&spec.hooks, &spec.id, rootfs).map_err(setup_failure)?;
+    set_apparmor_profile(spec)?;
     rootfs::enter(rootfs).map_err(failed("enter the root file system"))?;
-    let root = File::open("/").map_err(failed("open the root directory"))?;
     if container.is_root_shared {
         rootfs::share().map_err(failed("share the root mount"))?;
     }
-    mounts::mount_pseudo_file_systems(&root, spec, cgroups).map_err(setup_failure)?;
     namespaces::set_sysctls(&spec.sysctls).map_err(setup_failure)?;
     let stdio = match stdio {
         ChildStdio::Terminal(slave) => {
@@ -105,6 +108,7 @@ pub(crate) fn run_exec(
     reporter: &mut SetupReporter,
 ) -> Result<Infallible, Failure> {
     begin(process.spec, joinable)?;
+    set_apparmor_profile(process.spec)?;
     let joined = CloneFlags::CLONE_NEWNS
         | CloneFlags::CLONE_NEWUTS
         | CloneFlags::CLONE_NEWIPC
@@ -133,6 +137,12 @@ fn begin(spec: &Spec, joinable: &JoinableCgroups) -> Result<(), Failure> {
     if let Some(adjust) = spec.oom_score_adj {
         fs::write(OOM_SCORE_ADJ, adjust.to_string()).map_err(failed("set oom_score_adj"))?;
     }
+    umask(UMASK);
+    Ok(())
+}
+
+/// Sets the profile of the next program that is executed, which requires the host's `/proc`.
+fn set_apparmor_profile(spec: &Spec) -> Result<(), Failure> {
     if let Some(profile) = spec.apparmor.as_deref().filter(|profile| is_confining(profile)) {
         fs::write(APPARMOR_EXEC, format!("exec {profile}")).map_err(|error| match error.kind() {
             std::io::ErrorKind::NotFound => setup_failure(format!(
@@ -141,7 +151,6 @@ fn begin(spec: &Spec, joinable: &JoinableCgroups) -> Result<(), Failure> {
             _ => setup_failure(format!("set the AppArmor profile {profile}: {error}")),
         })?;
     }
-    umask(UMASK);
     Ok(())
 }
 

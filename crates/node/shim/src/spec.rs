@@ -9,7 +9,7 @@ use privilege::capability::CapabilitySet;
 use privilege::{Seccomp, SocketRestriction, apparmor};
 use serde::{Deserialize, Serialize};
 
-use crate::{Signal, TerminalSize};
+use crate::{LogOptions, Signal, TerminalSize};
 
 /// The paths that are masked by default, as in Docker.
 pub const MASKED_PATHS: &[&str] = &[
@@ -71,6 +71,10 @@ pub struct Spec {
     pub shm_bytes: Option<u64>,
     /// Devices of the host, in addition to the default ones.
     pub devices: Vec<Device>,
+    /// Device nodes that CDI specifications declare.
+    pub cdi_nodes: Vec<cdi::DeviceNode>,
+    /// Programs of the host that prepare the root file system for CDI devices.
+    pub hooks: Vec<cdi::Hook>,
     /// Additional device access rules, such as `c 13:* rwm`.
     pub device_rules: Vec<String>,
     pub resources: Resources,
@@ -111,8 +115,10 @@ pub struct Spec {
     /// The time between the stop signal and SIGKILL when the host shuts down; `None` means 10 s, negative unlimited.
     pub stop_timeout_seconds: Option<i64>,
     pub log: LogOptions,
-    /// Writes no log: only attached clients receive the output.
+    /// Writes no log file.
     pub discard_log: bool,
+    /// The configuration of a process that forwards the log to a collector, which the shim only passes on.
+    pub log_forwarder: Option<serde_json::Value>,
     /// Metadata for the caller.
     pub labels: BTreeMap<String, String>,
 }
@@ -158,6 +164,8 @@ pub enum MountKind {
         propagation: Propagation,
         #[serde(default)]
         submounts: Submounts,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        restrictions: Vec<MountRestriction>,
     },
     /// An in-memory file, such as a secret. The host removes it once the program runs; the container's mount keeps it
     /// alive.
@@ -193,6 +201,7 @@ impl MountKind {
             subpath: None,
             propagation: Propagation::default(),
             submounts: Submounts::default(),
+            restrictions: Vec::new(),
         }
     }
 
@@ -224,6 +233,15 @@ pub enum Submounts {
     Writable,
     /// Not included (`bind`).
     Excluded,
+}
+
+/// An option of a bind mount that restricts the use of its files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum MountRestriction {
+    NoSuid,
+    NoDev,
+    NoExec,
 }
 
 /// The IPC namespace and `/dev/shm` of a container.
@@ -308,13 +326,4 @@ pub struct Ulimit {
     pub soft: u64,
     /// The ceiling up to which a process may raise its soft limit.
     pub hard: u64,
-}
-
-/// The rotation of the log.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LogOptions {
-    /// The size at which a file is rotated; `None` means never.
-    pub max_size_bytes: Option<u64>,
-    /// The number of files, including the current one; `None` means one.
-    pub max_files: Option<u32>,
 }

@@ -1,5 +1,6 @@
 //! Resolves users and groups with the container's own `/etc/passwd` and `/etc/group`.
 
+use std::collections::HashSet;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
@@ -75,6 +76,8 @@ fn resolve(user: &str, groups: &[String], passwd: &str, group: &str) -> Result<U
     for requested_group in groups {
         resolved.groups.push(gid_of(requested_group, group)?);
     }
+    let mut seen = HashSet::new();
+    resolved.groups.retain(|gid| seen.insert(*gid));
     Ok(resolved)
 }
 
@@ -134,6 +137,7 @@ mod tests {
         check("web:docker", &[], Ok((33, 99, &[], "/var/www")));
         check("1000:1001", &[], Ok((1000, 1001, &[], "/")));
         check("1000", &["docker", "7"], Ok((1000, 0, &[99, 7], "/")));
+        check("web", &["logs", "docker", "99"], Ok((33, 34, &[4, 99], "/var/www")));
     }
 
     #[test]

@@ -6,12 +6,12 @@ use agent::TaskAssignment;
 use container::{Device, InMemoryFile, Resources, Seccomp};
 use container_config::check;
 use container_config::mounts::Mount;
-use container_config::spec::{ExtraHost, HostSettings, LogSettings, ulimit};
+use container_config::spec::{ExtraHost, HostSettings, RequestedDevices, ulimit};
 use container_json::Config;
 use image::Image;
 use model::{
     AppArmor, ContainerSpec, GenericResource, HostDevice, Limits, NodeId, PredefinedNetwork, Privileges,
-    Reservations, TaskSpec, host_devices, is_privileged,
+    Reservations, TaskSpec, cdi_devices, host_devices, is_privileged,
 };
 
 use crate::TASK_LABEL;
@@ -112,7 +112,7 @@ fn labels(assignment: &TaskAssignment, node: NodeId) -> BTreeMap<String, String>
 }
 
 fn settings(assignment: &TaskAssignment) -> Result<HostSettings, container_config::Error> {
-    let TaskSpec { container, resources: requirements, log_driver, .. } = &assignment.spec.task;
+    let TaskSpec { container, resources: requirements, .. } = &assignment.spec.task;
     // All fields are named, so that a new one is not forgotten here.
     let ContainerSpec {
         labels,
@@ -154,6 +154,10 @@ fn settings(assignment: &TaskAssignment) -> Result<HostSettings, container_confi
         extra_hosts: extra_hosts(hosts)?,
         dns: dns.clone().unwrap_or_default(),
         devices: devices(labels),
+        device_requests: cdi_devices(labels)
+            .into_iter()
+            .map(|name| RequestedDevices::Named(vec![name]))
+            .collect(),
         resources: resources(requirements.clone().unwrap_or_default()),
         ulimits: ulimits.iter().map(|limit| ulimit(&limit.name, limit.soft, limit.hard)).collect(),
         capabilities_add: capability_add.clone(),
@@ -168,10 +172,7 @@ fn settings(assignment: &TaskAssignment) -> Result<HostSettings, container_confi
         sysctls: sysctls.clone(),
         oom_score_adj: check::oom_score_adj(*oom_score_adj)?,
         init: init.unwrap_or(false),
-        log: match log_driver {
-            None => LogSettings::default(),
-            Some(driver) => LogSettings::parse(&driver.name, &driver.options)?,
-        },
+        // The log driver is parsed from the host configuration, together with the defaults of the daemon.
         ..HostSettings::default()
     })
 }

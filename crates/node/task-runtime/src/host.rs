@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use container_config::spec::LOG_DRIVERS;
 use model::{EngineDescription, GenericResource, NodeDescription, Platform, Plugin, Subnet, TlsInfo};
 use network::Ipv4Net;
 
@@ -55,6 +56,8 @@ impl Host {
     /// Returns the part of the node's description that does not change.
     pub fn description(&self) -> NodeDescription {
         let plugin = |kind: &str, name: &str| Plugin { kind: kind.into(), name: name.into() };
+        let log_plugins = LOG_DRIVERS.iter().map(|name| plugin("Log", name));
+        let others = [plugin("Network", "overlay"), Plugin::image_registry(), plugin("Volume", "local")];
         NodeDescription {
             hostname: self.hostname.clone(),
             platform: Platform { architecture: std::env::consts::ARCH.into(), os: "linux".into() },
@@ -64,12 +67,7 @@ impl Host {
             engine: EngineDescription {
                 version: VERSION.into(),
                 labels: self.labels.clone(),
-                plugins: vec![
-                    plugin("Log", "json-file"),
-                    plugin("Network", "overlay"),
-                    Plugin::image_registry(),
-                    plugin("Volume", "local"),
-                ],
+                plugins: log_plugins.chain(others).collect(),
             },
             // Set by the agent, from the connection to its manager.
             tls_info: TlsInfo::default(),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use agent::TaskAssignment;
 use container::{Device, Seccomp};
 use container_config::spec::HostSettings;
-use container_json::{DeviceMapping, EndpointSettings, HostConfig, LogConfig, Resources};
+use container_json::{DeviceMapping, DeviceRequest, EndpointSettings, HostConfig, LogConfig, Resources};
 
 use crate::container_spec::uses_host_network;
 use crate::dns_server::short_id;
@@ -50,6 +50,10 @@ fn device(device: &Device) -> DeviceMapping {
     }
 }
 
+fn cdi_request(name: String) -> DeviceRequest {
+    DeviceRequest { driver: "cdi".into(), device_ids: vec![name], ..DeviceRequest::default() }
+}
+
 fn resources(assignment: &TaskAssignment, settings: &HostSettings) -> Resources {
     let limits = &settings.resources;
     let signed = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
@@ -61,6 +65,10 @@ fn resources(assignment: &TaskAssignment, settings: &HostSettings) -> Resources 
         pids_limit: limits.pids.map(signed),
         ulimits: ulimits.map(engine_json::Ulimit::from).collect(),
         devices: settings.devices.iter().map(device).collect(),
+        device_requests: model::cdi_devices(&assignment.spec.task.container.labels)
+            .into_iter()
+            .map(cdi_request)
+            .collect(),
         ..Resources::default()
     }
 }

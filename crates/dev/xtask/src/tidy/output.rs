@@ -12,7 +12,7 @@ pub const RULE: Rule = Rule {
     check,
 };
 
-const CRATES: &[&str] = &["cgroup", "privilege", "shim"];
+const CRATES: &[&str] = &["cgroup", "privilege", "cdi", "container-log", "shim"];
 const MACROS: &[&str] = &["print!", "println!", "eprint!", "eprintln!", "dbg!"];
 
 fn check(repository: &Repository) -> Vec<Violation> {

@@ -79,8 +79,9 @@ fn cpuset_error(cpuset: &str, processors: usize) -> Option<String> {
 }
 
 fn other_error(limits: &Resources) -> Option<String> {
-    let weight = limits.blkio_weight;
-    if weight != 0 && !(10..=1000).contains(&weight) {
+    let mut weights =
+        limits.blkio_weight_device.iter().map(|device| device.weight).chain([limits.blkio_weight]);
+    if weights.any(|weight| weight != 0 && !(10..=1000).contains(&weight)) {
         return Some("Range of blkio weight is from 10 to 1000".to_owned());
     }
     if let Some(limit) = limits.ulimits.iter().find(|limit| limit.hard >= 0 && limit.soft > limit.hard) {
@@ -89,21 +90,10 @@ fn other_error(limits: &Resources) -> Option<String> {
             limit.soft, limit.hard
         ));
     }
-    if let Some(request) = limits.device_requests.first() {
-        return Some(format!(
-            "could not select device driver \"{}\" with capabilities: {:?}",
-            request.driver, request.capabilities
-        ));
-    }
     if Path::new(&limits.cgroup_parent).components().any(|part| part == Component::ParentDir) {
         return Some(format!("invalid cgroup parent {:?}: \"..\" is not allowed", limits.cgroup_parent));
     }
     for (is_set, option) in [
-        (!limits.blkio_weight_device.is_empty(), "--blkio-weight-device"),
-        (!limits.blkio_device_read_bps.is_empty(), "--device-read-bps"),
-        (!limits.blkio_device_write_bps.is_empty(), "--device-write-bps"),
-        (!limits.blkio_device_read_iops.is_empty(), "--device-read-iops"),
-        (!limits.blkio_device_write_iops.is_empty(), "--device-write-iops"),
         (limits.cpu_realtime_period != 0, "--cpu-rt-period"),
         (limits.cpu_realtime_runtime != 0, "--cpu-rt-runtime"),
     ] {
@@ -146,6 +136,10 @@ mod tests {
             (r#""CpusetCpus": "0-x""#, "Invalid value 0-x for cpuset cpus"),
             (r#""CpusetCpus": "0,2""#, "Requested CPUs are not available - requested 0,2, available: 0-1"),
             (r#""BlkioWeight": 5"#, "Range of blkio weight is from 10 to 1000"),
+            (
+                r#""BlkioWeightDevice": [{"Path": "/dev/sda", "Weight": 5}]"#,
+                "Range of blkio weight is from 10 to 1000",
+            ),
             (r#""CgroupParent": "/x/../..""#, r#"invalid cgroup parent "/x/../..": ".." is not allowed"#),
             (
                 r#""Ulimits": [{"Name": "nofile", "Soft": 2, "Hard": 1}]"#,

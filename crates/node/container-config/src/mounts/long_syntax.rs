@@ -64,6 +64,9 @@ fn bind(source: &str, read_only: bool, options: &BindOptions) -> Result<MountSou
     if options.read_only_force_recursive && !read_only {
         return Err("mount must be read-only to be forced to be so recursively");
     }
+    if options.read_only_force_recursive && options.read_only_non_recursive {
+        return Err("ReadOnlyNonRecursive and ReadOnlyForceRecursive are mutually exclusive");
+    }
     let submounts = match (options.non_recursive, options.read_only_non_recursive) {
         (true, _) => Submounts::Excluded,
         (false, true) => Submounts::Writable,
@@ -149,6 +152,18 @@ mod tests {
             (
                 JsonMount { bind_options, ..json_mount("volume", "v", "/b") },
                 "field BindOptions must not be specified",
+            ),
+            (
+                JsonMount {
+                    read_only: true,
+                    bind_options: Some(BindOptions {
+                        read_only_non_recursive: true,
+                        read_only_force_recursive: true,
+                        ..BindOptions::default()
+                    }),
+                    ..json_mount("bind", "/a", "/b")
+                },
+                "ReadOnlyNonRecursive and ReadOnlyForceRecursive are mutually exclusive",
             ),
             (json_mount("tmpfs", "x", "/b"), "field Source must not be specified"),
             (json_mount("image", "", "/b"), "field Source must not be empty"),

@@ -1,6 +1,6 @@
 //! The resource limits of a container's cgroup and processes.
 
-use container::Ulimit;
+use container::{BlockDeviceLimit, BlockLimitKind, Ulimit};
 use container_json::Resources;
 
 /// Converts the limits of the Engine API to those of the cgroup.
@@ -20,8 +20,27 @@ pub fn resources(limits: &Resources) -> container::Resources {
         cpuset_cpus: text(&limits.cpuset_cpus),
         cpuset_mems: text(&limits.cpuset_mems),
         blkio_weight: Some(limits.blkio_weight).filter(|weight| *weight != 0),
+        block_devices: block_devices(limits),
         pids: limits.pids_limit.and_then(nonzero),
     }
+}
+
+fn block_devices(limits: &Resources) -> Vec<BlockDeviceLimit> {
+    let limit = |path: &String, kind, value| BlockDeviceLimit { path: path.into(), kind, value };
+    let weights = limits
+        .blkio_weight_device
+        .iter()
+        .map(|device| limit(&device.path, BlockLimitKind::Weight, device.weight.into()));
+    let rates = [
+        (BlockLimitKind::ReadBps, &limits.blkio_device_read_bps),
+        (BlockLimitKind::WriteBps, &limits.blkio_device_write_bps),
+        (BlockLimitKind::ReadIops, &limits.blkio_device_read_iops),
+        (BlockLimitKind::WriteIops, &limits.blkio_device_write_iops),
+    ];
+    let rates = rates
+        .into_iter()
+        .flat_map(|(kind, devices)| devices.iter().map(move |device| limit(&device.path, kind, device.rate)));
+    weights.chain(rates).collect()
 }
 
 /// Converts a ulimit; negative values mean unlimited.

@@ -34,7 +34,8 @@ pub(super) fn parse_options(config: &HostConfig) -> Result<Security, Error> {
             ("apparmor", Some(profile)) => security.apparmor = Some(profile.to_owned()),
             // Containers have no SELinux labels, as in Docker without `selinux-enabled`.
             ("label", Some(_)) => {}
-            ("writable-cgroups", Some(_)) => {
+            ("writable-cgroups", Some("false")) => {}
+            ("writable-cgroups", _) => {
                 return Err(Error::invalid("writable-cgroups is not supported: use --privileged"));
             }
             ("disable", None) => return Err(refuse()),

@@ -11,7 +11,7 @@ use model::Dns;
 use super::files::ExtraHost;
 use super::log::LogSettings;
 use super::resolv_conf;
-use super::{resources, security, terminal_size};
+use super::{RequestedDevices, resources, security, terminal_size};
 use crate::{Error, check};
 
 /// The settings of a container on its host, independent of its state.
@@ -37,6 +37,7 @@ pub struct HostSettings {
     /// The size of `/dev/shm`; `None` selects the default.
     pub shm_bytes: Option<u64>,
     pub devices: Vec<Device>,
+    pub device_requests: Vec<RequestedDevices>,
     /// Additional rules of the device cgroup, such as `c 13:* rwm`.
     pub device_rules: Vec<String>,
     pub resources: Resources,
@@ -81,6 +82,12 @@ impl HostSettings {
             cgroup_parent: config.resources.cgroup_parent.clone(),
             shm_bytes: u64::try_from(config.shm_size).ok().filter(|size| *size != 0),
             devices: config.resources.devices.iter().map(device).collect(),
+            device_requests: config
+                .resources
+                .device_requests
+                .iter()
+                .map(RequestedDevices::parse)
+                .collect::<Result<_, _>>()?,
             device_rules: config.resources.device_cgroup_rules.clone(),
             resources: resources::resources(&config.resources),
             ulimits: config

@@ -1,33 +1,28 @@
 //! Finds the last lines of a log by reading it backwards, which takes the same time for a log of any size.
 
 use std::fs::File;
-use std::io::{self, BufReader, Seek, SeekFrom};
+use std::io::{self, Seek, SeekFrom};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use shim::log::decode;
-use shim::log::writer::rotated_path;
+use container_log::{LogFile, decode};
 
-use super::{LogQuery, open};
+use super::{Cursor, LogQuery};
 
 /// The size of a read.
 const BLOCK_BYTES: u64 = 64 << 10;
 
 /// Returns the file that contains the first of the last `lines` matching lines, positioned at that line; `None` if
 /// there is no log.
-pub(super) fn open_at_tail(
-    path: &Path,
-    query: &LogQuery,
-    lines: usize,
-) -> io::Result<Option<BufReader<File>>> {
+pub(super) fn open_at_tail(path: &Path, query: &LogQuery, lines: usize) -> io::Result<Option<Cursor>> {
     let mut left = lines;
     let mut found = None;
     for number in 0.. {
-        let path = if number == 0 { path.to_owned() } else { rotated_path(path, number) };
-        let Some(mut file) = open(&path)? else { break };
-        let offset = look_back(&file, query, &mut left)?;
-        file.seek(SeekFrom::Start(offset))?;
-        found = Some(BufReader::new(file));
+        let Some(file) = LogFile::open(path, number)? else { break };
+        let mut cursor = Cursor::at_start(file)?;
+        let offset = look_back(cursor.entries.get_ref(), query, &mut left)?;
+        cursor.entries.seek(SeekFrom::Start(offset))?;
+        found = Some(cursor);
         if left == 0 {
             break;
         }

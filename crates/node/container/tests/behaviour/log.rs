@@ -31,7 +31,7 @@ pub fn following_a_log_ends_with_the_container(host: &TestHost) {
 
 pub fn log_files_rotate_at_their_size(host: &TestHost) {
     let script = "n=0; while [ $n -lt 200 ]; do echo line $n; n=$((n+1)); done";
-    let log = LogOptions { max_size_bytes: Some(4096), max_files: Some(3) };
+    let log = LogOptions { max_size_bytes: Some(4096), max_files: Some(3), ..LogOptions::default() };
 
     let (_, output) = host.output(&Spec { log, ..host.script("wordy", script) });
 

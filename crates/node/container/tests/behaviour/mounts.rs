@@ -14,7 +14,13 @@ fn bind(source: &Path, target: &str) -> Mount {
 }
 
 fn bind_with(source: &Path, target: &str, propagation: Propagation, submounts: Submounts) -> Mount {
-    let kind = MountKind::Bind { source: source.into(), subpath: None, propagation, submounts };
+    let kind = MountKind::Bind {
+        source: source.into(),
+        subpath: None,
+        propagation,
+        submounts,
+        restrictions: Vec::new(),
+    };
     Mount { target: target.into(), kind, read_only: false }
 }
 
@@ -128,6 +134,7 @@ pub fn subpath_cannot_leave_its_volume(host: &TestHost) {
             subpath: Some(subpath.into()),
             propagation: Propagation::Private,
             submounts: Submounts::Included,
+            restrictions: Vec::new(),
         };
         let mounts = vec![Mount { target: "/data".into(), kind, read_only: true }];
         Spec {
@@ -175,6 +182,7 @@ pub fn replacing_a_symbolic_link_does_not_leave_the_volume(host: &TestHost) {
             subpath: Some("data".into()),
             propagation: Propagation::Private,
             submounts: Submounts::Included,
+            restrictions: Vec::new(),
         };
         let mounts = vec![Mount { target: "/data".into(), kind, read_only: false }];
         let spec = Spec { mounts, ..host.script(&format!("race{number}"), "cat /data/file") };

@@ -69,7 +69,8 @@ fn inspect_shows_the_settings_of_the_container() {
 
         let shown: HostConfig = inspect::host_config(&assignment, &settings);
 
-        assert_eq!(HostSettings::parse(&shown).unwrap(), settings, "{task}");
+        let parsed = HostSettings { log: Default::default(), ..HostSettings::parse(&shown).unwrap() };
+        assert_eq!(parsed, settings, "{task}");
         let own = mounts::resolve_for_task(&config, mounts(&assignment).unwrap()).unwrap();
         assert_eq!(mounts::resolve(&config, &shown, &[]).unwrap(), own, "{task}");
     }

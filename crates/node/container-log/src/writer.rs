@@ -1,5 +1,6 @@
-//! Writes a container's log: splits output into lines and rotates files.
+//! Writes a container's log, and rotates its files.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::mem;
@@ -7,11 +8,28 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use super::{LogStream, encode};
-use crate::{LogOptions, diagnostic};
+use serde::{Deserialize, Serialize};
 
-/// Longer lines are split into parts of this size, as in Docker.
-const PART_BYTES: usize = 16 * 1024;
+use crate::compression::{Compression, Progress};
+use crate::entry::encode;
+use crate::file::{compressed_path, rotated_path, with_ending};
+use crate::{LineSink, LogStream, diagnostic};
+
+/// The settings of the log files.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct LogOptions {
+    /// The size at which a file is rotated; `None` means never.
+    pub max_size_bytes: Option<u64>,
+    /// The number of files, including the current one; `None` means one.
+    pub max_files: Option<u32>,
+    /// Compresses rotated files with gzip.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub compress: bool,
+    /// The attributes of each entry, such as labels of the container.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub attributes: BTreeMap<String, String>,
+}
 
 /// An append-only log file that is rotated when it is full.
 ///
@@ -23,6 +41,9 @@ pub struct LogWriter {
     size_bytes: u64,
     max_size_bytes: Option<u64>,
     max_files: u32,
+    attributes: BTreeMap<String, String>,
+    is_compressed: bool,
+    compression: Option<Box<Compression>>,
     pending: Vec<u8>,
     /// The number of dropped entries that have not been reported.
     lost: u64,
@@ -35,32 +56,60 @@ impl LogWriter {
     pub fn open(path: PathBuf, options: &LogOptions) -> io::Result<LogWriter> {
         let file = append(&path)?;
         let size_bytes = file.metadata()?.len();
-        let LogOptions { max_size_bytes, max_files } = *options;
+        let LogOptions { max_size_bytes, max_files, compress: is_compressed, attributes } = options.clone();
         let max_files = max_files.unwrap_or(1).max(1);
         // A former run may have ended while the disk was full.
         let mut last = [b'\n'];
         file.read_at(&mut last, size_bytes.saturating_sub(1))?;
         let (pending, lost, is_torn) = (Vec::new(), 0, last != [b'\n']);
-        Ok(LogWriter { path, file, size_bytes, max_size_bytes, max_files, pending, lost, is_torn })
+        let mut writer = LogWriter {
+            path,
+            file,
+            size_bytes,
+            max_size_bytes,
+            max_files,
+            attributes,
+            is_compressed,
+            compression: None,
+            pending,
+            lost,
+            is_torn,
+        };
+        writer.begin_compression();
+        Ok(writer)
     }
 
-    /// Writes several entries with a single system call, unless the file is rotated in between.
-    pub(crate) fn write<'a>(&mut self, stream: LogStream, lines: impl Iterator<Item = &'a [u8]>) {
-        let at = SystemTime::now();
-        for line in lines {
-            let start = self.pending.len();
-            encode(&mut self.pending, stream, at, line);
-            let full =
-                self.max_size_bytes.is_some_and(|max| self.size_bytes + self.pending.len() as u64 > max);
-            if full && self.size_bytes + start as u64 > 0 {
-                let entry = self.pending.split_off(start);
-                self.flush();
-                self.rotate();
-                self.pending = entry;
+    /// Returns `true` if [`LogWriter::compress_block`] has work to do.
+    pub fn is_compressing(&self) -> bool {
+        self.compression.is_some()
+    }
+
+    /// Compresses a further block of the rotated files, which is small enough not to delay an event loop.
+    pub fn compress_block(&mut self) {
+        let Some(compression) = &mut self.compression else { return };
+        match compression.advance() {
+            Ok(Progress::Incomplete) => {}
+            Ok(Progress::Complete) => {
+                self.compression = None;
+                self.begin_compression();
+            }
+            Err(error) => {
+                // The file stays as it is, until the next rotation.
+                self.compression = None;
+                diagnostic::warn(format_args!("compress a file of {}: {error}", self.path.display()));
             }
         }
-        self.flush();
-        self.pending = Vec::new();
+    }
+
+    fn begin_compression(&mut self) {
+        if self.is_compressed && self.compression.is_none() {
+            match Compression::of_oldest(&self.path, self.max_files) {
+                Ok(compression) => self.compression = compression.map(Box::new),
+                Err(error) => {
+                    diagnostic::warn(format_args!("compress a file of {}: {error}", self.path.display()))
+                }
+            }
+        }
     }
 
     /// Reports dropped entries, if there is space for that.
@@ -98,7 +147,7 @@ impl LogWriter {
         }
         let text = format!("drover: {} lines of this log could not be written and are lost\n", self.lost);
         let mut entry = Vec::new();
-        encode(&mut entry, LogStream::Stderr, SystemTime::now(), text.as_bytes());
+        encode(&mut entry, LogStream::Stderr, SystemTime::now(), text.as_bytes(), &self.attributes);
         self.append(&entry).map_err(|(error, _)| error)?;
         self.lost = 0;
         Ok(())
@@ -143,15 +192,38 @@ impl LogWriter {
         let next = with_ending(&self.path, "next");
         let file = append(&next)?;
         for number in (1..self.max_files).rev() {
-            let newer = if number == 1 { self.path.clone() } else { rotated_path(&self.path, number - 1) };
-            match fs::rename(newer, rotated_path(&self.path, number)) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-                Ok(()) | Err(_) => {}
-            }
+            move_file(&rotated_path(&self.path, number - 1), &rotated_path(&self.path, number))?;
         }
         fs::rename(next, &self.path)?;
         (self.file, self.size_bytes, self.is_torn) = (file, 0, false);
+        self.compression =
+            self.compression.take().filter(|compression| compression.number + 1 < self.max_files);
+        if let Some(compression) = &mut self.compression {
+            compression.number += 1;
+        }
+        self.begin_compression();
         Ok(())
+    }
+}
+
+impl LineSink for LogWriter {
+    /// Writes several entries with a single system call, unless the file is rotated in between.
+    fn write<'a>(&mut self, stream: LogStream, lines: impl Iterator<Item = &'a [u8]> + Clone) {
+        let at = SystemTime::now();
+        for line in lines {
+            let start = self.pending.len();
+            encode(&mut self.pending, stream, at, line, &self.attributes);
+            let full =
+                self.max_size_bytes.is_some_and(|max| self.size_bytes + self.pending.len() as u64 > max);
+            if full && self.size_bytes + start as u64 > 0 {
+                let entry = self.pending.split_off(start);
+                self.flush();
+                self.rotate();
+                self.pending = entry;
+            }
+        }
+        self.flush();
+        self.pending = Vec::new();
     }
 }
 
@@ -160,66 +232,26 @@ fn entries(bytes: &[u8]) -> u64 {
     bytes.iter().filter(|byte| **byte == b'\n').count() as u64
 }
 
-/// Returns the path of a rotated file; 1 is the newest.
-pub fn rotated_path(path: &Path, number: u32) -> PathBuf {
-    with_ending(path, &number.to_string())
-}
-
-fn with_ending(path: &Path, ending: &str) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(".");
-    name.push(ending);
-    PathBuf::from(name)
+/// Renames a file, compressed or not, and removes the one that it replaces. A missing file is skipped.
+fn move_file(from: &Path, to: &Path) -> io::Result<()> {
+    let (compressed_from, compressed_to) = (compressed_path(from), compressed_path(to));
+    for (from, to, replaced) in [(&*compressed_from, &*compressed_to, to), (from, to, &*compressed_to)] {
+        match fs::rename(from, to).and_then(|()| fs::remove_file(replaced)) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+            Ok(()) | Err(_) => {}
+        }
+    }
+    Ok(())
 }
 
 fn append(path: &Path) -> io::Result<File> {
     OpenOptions::new().create(true).read(true).append(true).open(path)
 }
 
-/// Splits a byte stream into lines, and long lines into parts.
-#[derive(Default)]
-pub struct LineSplitter {
-    rest: Vec<u8>,
-}
-
-impl LineSplitter {
-    /// Adds output and writes all complete lines and parts; returns `true` if there were any.
-    pub fn push(&mut self, bytes: &[u8], writer: &mut LogWriter, stream: LogStream) -> bool {
-        self.rest.extend_from_slice(bytes);
-        let mut cuts = Vec::new();
-        let mut from = 0;
-        loop {
-            let window = &self.rest[from..self.rest.len().min(from + PART_BYTES)];
-            let length = match window.iter().position(|byte| *byte == b'\n') {
-                Some(end) => end + 1,
-                None if window.len() == PART_BYTES => PART_BYTES,
-                None => break,
-            };
-            cuts.push(from..from + length);
-            from += length;
-        }
-        writer.write(stream, cuts.iter().map(|cut| &self.rest[cut.clone()]));
-        self.rest.drain(..from);
-        if self.rest.is_empty() {
-            // Frees the buffer, so that the shim of a silent container stays small.
-            self.rest = Vec::new();
-        }
-        !cuts.is_empty()
-    }
-
-    /// Writes the incomplete last line.
-    pub fn finish(&mut self, writer: &mut LogWriter, stream: LogStream) {
-        let rest = std::mem::take(&mut self.rest);
-        if !rest.is_empty() {
-            writer.write(stream, std::iter::once(rest.as_slice()));
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use super::super::decode;
     use super::*;
+    use crate::{LineSplitter, PART_BYTES, decode};
 
     fn lines(path: &Path) -> Vec<String> {
         let text = fs::read(path).unwrap();
@@ -246,7 +278,7 @@ mod tests {
     fn full_file_is_rotated_and_the_oldest_dropped() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("json.log");
-        let options = LogOptions { max_size_bytes: Some(200), max_files: Some(2) };
+        let options = LogOptions { max_size_bytes: Some(200), max_files: Some(2), ..LogOptions::default() };
         let mut writer = LogWriter::open(path.clone(), &options).unwrap();
 
         for number in 0..12 {
@@ -264,10 +296,37 @@ mod tests {
     }
 
     #[test]
+    fn rotated_files_are_compressed_also_if_they_are_rotated_again_meanwhile() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("json.log");
+        let options = LogOptions {
+            max_size_bytes: Some(1),
+            max_files: Some(3),
+            compress: true,
+            ..LogOptions::default()
+        };
+        let mut writer = LogWriter::open(path.clone(), &options).unwrap();
+
+        for lines in ["1\n2\n", "3\n", "4\n5\n6\n7\n"] {
+            LineSplitter::default().push(lines.as_bytes(), &mut writer, LogStream::Stdout);
+            while writer.is_compressing() {
+                writer.compress_block();
+            }
+        }
+
+        let gunzip = |name: &str| {
+            std::process::Command::new("zcat").arg(dir.path().join(name)).output().unwrap().stdout
+        };
+        let texts = ["json.log.2.gz", "json.log.1.gz"].map(|name| decode(&gunzip(name)).unwrap().line);
+        assert_eq!(texts, ["5\n", "6\n"]);
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 3);
+    }
+
+    #[test]
     fn one_file_is_emptied_when_full() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("json.log");
-        let options = LogOptions { max_size_bytes: Some(200), max_files: None };
+        let options = LogOptions { max_size_bytes: Some(200), ..LogOptions::default() };
         let mut writer = LogWriter::open(path.clone(), &options).unwrap();
 
         let all: String = (0..9).map(|number| format!("line {number}\n")).collect();
@@ -317,7 +376,7 @@ mod tests {
     fn file_that_cannot_be_rotated_goes_on() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("json.log");
-        let options = LogOptions { max_size_bytes: Some(200), max_files: Some(2) };
+        let options = LogOptions { max_size_bytes: Some(200), max_files: Some(2), ..LogOptions::default() };
         let mut writer = LogWriter::open(path.clone(), &options).unwrap();
         let all: String = (0..12).map(|number| format!("line {number}\n")).collect();
         // No file can take its place.

@@ -1,4 +1,4 @@
-//! Diagnostic messages of the shim.
+//! Diagnostic messages of the shim and its log forwarder.
 
 use std::fmt::Arguments;
 use std::io::{self, Write};
@@ -7,6 +7,6 @@ use std::io::{self, Write};
 ///
 /// Standard error is a file in the container's directory. On a full disk the standard macros would panic, which would
 /// end the shim and its container.
-pub(crate) fn warn(message: Arguments<'_>) {
+pub fn warn(message: Arguments<'_>) {
     let _ = writeln!(io::stderr(), "{message}");
 }

@@ -1,7 +1,6 @@
 //! The log format of Docker's `json-file` driver: a JSON object per line.
 
-pub mod writer;
-
+use std::collections::BTreeMap;
 use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
@@ -30,25 +29,34 @@ pub struct LogLine {
 struct Entry<'a> {
     log: std::borrow::Cow<'a, str>,
     stream: LogStream,
+    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    attrs: Option<&'a BTreeMap<String, String>>,
     time: std::borrow::Cow<'a, str>,
 }
 
 /// Encodes a log entry and appends it to `out`.
-fn encode(out: &mut Vec<u8>, stream: LogStream, at: SystemTime, text: &[u8]) {
-    let entry = Entry { log: String::from_utf8_lossy(text), stream, time: rfc3339_nano(at).into() };
+pub(crate) fn encode(
+    out: &mut Vec<u8>,
+    stream: LogStream,
+    at: SystemTime,
+    text: &[u8],
+    attributes: &BTreeMap<String, String>,
+) {
+    let attrs = Some(attributes).filter(|attributes| !attributes.is_empty());
+    let entry = Entry { log: String::from_utf8_lossy(text), stream, attrs, time: rfc3339_nano(at).into() };
     serde_json::to_writer(&mut *out, &entry).expect("strings always have a JSON form");
     out.push(b'\n');
 }
 
 /// Decodes a log entry; returns `None` if it is damaged.
 pub fn decode(line: &[u8]) -> Option<LogLine> {
-    let Entry { log, stream, time } = serde_json::from_slice(line).ok()?;
+    let Entry { log, stream, attrs: _, time } = serde_json::from_slice(line).ok()?;
     let at = OffsetDateTime::parse(&time, &Rfc3339).ok()?;
     Some(LogLine { stream, at: at.into(), line: log.into_owned() })
 }
 
 /// Formats a time as Go's `RFC3339Nano`: in UTC, without trailing zeros in the fraction.
-fn rfc3339_nano(at: SystemTime) -> String {
+pub fn rfc3339_nano(at: SystemTime) -> String {
     OffsetDateTime::from(at).format(&Rfc3339).unwrap_or_default()
 }
 
@@ -63,7 +71,7 @@ mod tests {
         let at = SystemTime::UNIX_EPOCH + Duration::new(1_700_000_000, 120_000_000);
         let mut out = Vec::new();
 
-        encode(&mut out, LogStream::Stderr, at, b"say \"hi\"\xff\n");
+        encode(&mut out, LogStream::Stderr, at, b"say \"hi\"\xff\n", &BTreeMap::new());
 
         let text = String::from_utf8(out).unwrap();
         assert_eq!(
@@ -72,6 +80,23 @@ mod tests {
         );
         let line = decode(text.as_bytes()).unwrap();
         assert_eq!((line.stream, line.at), (LogStream::Stderr, at));
+    }
+
+    #[test]
+    fn attributes_are_where_log_collectors_read_them() {
+        let mut out = Vec::new();
+
+        encode(
+            &mut out,
+            LogStream::Stdout,
+            SystemTime::UNIX_EPOCH,
+            b"a",
+            &[("tag".into(), "web".into())].into(),
+        );
+
+        let expected = r#"{"log":"a","stream":"stdout","attrs":{"tag":"web"},"time":"1970-01-01T00:00:00Z"}"#;
+        assert_eq!(out.trim_ascii_end(), expected.as_bytes());
+        assert_eq!(decode(&out).unwrap().line, "a");
     }
 
     #[test]
