@@ -250,7 +250,8 @@ fn count_bytes(
 }
 
 fn report_copied(context: &mut Context, arguments: &Arguments, count: &AtomicU64, to: &str) {
-    if !arguments.quiet {
+    // As in Docker, scripts get no report.
+    if !arguments.quiet && context.console.is_terminal() {
         let bytes = i64::try_from(count.load(Ordering::Relaxed)).unwrap_or(i64::MAX);
         context.console.write_error_line(&format!("Successfully copied {} to {to}", size::decimal(bytes)));
     }

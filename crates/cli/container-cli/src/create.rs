@@ -42,11 +42,9 @@ pub struct Arguments {
 }
 
 pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
-    let id = async {
-        let body = arguments.body()?;
-        create(context, &arguments, &body).await
-    };
-    let id = id.await.map_err(|error| command_error("create", error))?;
+    let body = arguments.body().map_err(|error| command_error("create", error))?;
+    // Errors of the daemon have the exit code 1, as in Docker; only `run` must tell them from that of the container.
+    let id = create(context, &arguments, &body).await?;
     Ok(context.console.write_line(&id)?)
 }
 

@@ -206,7 +206,7 @@ async fn a_missing_image_is_fetched_unless_it_must_not_be() {
         "{}",
         missing.err
     );
-    assert_eq!((never.requests.len(), never.code), (1, 125));
+    assert_eq!((never.requests.len(), never.code), (1, 1));
 }
 
 #[tokio::test]
@@ -494,7 +494,7 @@ async fn cp_refuses_what_docker_refuses() {
 }
 
 #[tokio::test]
-async fn cp_sends_files_and_names_the_place() {
+async fn cp_sends_files_silently_without_a_terminal() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("page.html"), "hello").unwrap();
     let fake_responses = with(
@@ -509,9 +509,7 @@ async fn cp_sends_files_and_names_the_place() {
 
     let outcome = run_words(&["cp", &source, "web:/usr/html"], fake_responses, "").await;
 
-    assert_eq!(outcome.code, 0, "{}", outcome.err);
-    assert!(outcome.err.starts_with("Successfully copied "), "{}", outcome.err);
-    assert!(outcome.err.ends_with(" to web:/usr/html\n"), "{}", outcome.err);
+    assert_eq!((outcome.code, outcome.err.as_str()), (0, ""));
     assert_eq!(
         outcome.requests[1].0,
         "PUT /containers/web/archive?path=%2Fusr%2Fhtml&noOverwriteDirNonDir=true"

@@ -31,6 +31,8 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     }
     let info: Info = context.engine.get(Route::new("/info")).await?;
     let is_table = arguments.format.as_deref().is_none_or(|format| format.starts_with("table"));
+    // Templates have the field `Self` instead.
+    let marks_self = arguments.format.as_deref().is_none_or(|format| format == "table");
     let listing = Listing {
         columns: &[
             ("ID", "ID"),
@@ -41,7 +43,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
             ("EngineVersion", "ENGINE VERSION"),
         ],
         extra: &[("Self", "SELF"), ("TLSStatus", "TLS STATUS")],
-        rows: nodes.iter().map(|node| row(node, &info, is_table)).collect(),
+        rows: nodes.iter().map(|node| row(node, &info, marks_self)).collect(),
     };
     let output = listing.render(arguments.format.as_deref())?;
     context.console.write(&output)?;
@@ -52,7 +54,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     Ok(())
 }
 
-fn row(node: &Node, info: &Info, is_table: bool) -> Value {
+fn row(node: &Node, info: &Info, marks_self: bool) -> Value {
     let is_self = node.id == info.swarm.node_id;
     let self_marker = if is_self { " *" } else { "  " };
     let manager = node
@@ -60,7 +62,7 @@ fn row(node: &Node, info: &Info, is_table: bool) -> Value {
         .as_ref()
         .map(|manager| if manager.leader { "Leader".to_owned() } else { capitalized(&manager.reachability) });
     json!({
-        "ID": if is_table { format!("{}{self_marker}", node.id) } else { node.id.clone() },
+        "ID": if marks_self { format!("{}{self_marker}", node.id) } else { node.id.clone() },
         "Hostname": node.description.hostname,
         "Status": capitalized(&node.status.state),
         "Availability": capitalized(&node.spec.availability),

@@ -24,7 +24,9 @@ pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     });
     if let Some(format) = arguments.format {
         let server_version = server.as_ref().ok().cloned().unwrap_or(Value::Null);
-        let output = format::object(&json!({"Client": client, "Server": server_version}), &format)?;
+        let versions = json!({"Client": client, "Server": server_version});
+        // The docker CLI applies templates to its Go types, in which `ApiVersion` is called `APIVersion`.
+        let output = format::object(&versions, &format.replace(".APIVersion", ".ApiVersion"))?;
         context.console.write_line(&output)?;
         return Ok(server.map(|_| ())?);
     }
