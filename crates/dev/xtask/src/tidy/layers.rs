@@ -133,6 +133,7 @@ const TABLE: &[(&str, &[&str])] = &[
     ("trace-export", &["http-client", "ingress", "dataplane"]),
     ("terminal-screen", &[]),
     ("web-ui", &[]),
+    ("openapi", &[]),
     (
         "docker-api",
         &[
@@ -143,6 +144,7 @@ const TABLE: &[(&str, &[&str])] = &[
             "node-metrics",
             "terminal-screen",
             "web-ui",
+            "openapi",
             "image-reference",
             "model",
             "store",

@@ -1,0 +1,148 @@
+paths:
+  /build:
+    post:
+      operationId: buildImage
+      summary: Build an image from a Dockerfile
+      parameters:
+        - {name: t, in: query, schema: {type: array, items: {type: string}}, description: Names of the image.}
+        - {name: dockerfile, in: query, schema: {type: string}, description: The path of the Dockerfile in the context.}
+        - {name: remote, in: query, schema: {type: string}, description: 'The URL of the context, instead of the body.'}
+        - {name: target, in: query, schema: {type: string}, description: The stage to build.}
+        - {name: buildargs, in: query, schema: {type: string}, description: 'Values of `ARG`, as a JSON object.'}
+        - {name: labels, in: query, schema: {type: string}, description: 'Labels, as a JSON object.'}
+        - {name: q, in: query, schema: {type: boolean}, description: Sends only the id of the image.}
+        - {name: nocache, in: query, schema: {type: boolean}, description: Executes all steps.}
+        - name: cachefrom
+          in: query
+          schema: {type: string}
+          description: Images that serve as a cache, as a JSON array.
+        - {name: pull, in: query, schema: {type: boolean}, description: Pulls base images even if they are present.}
+        - {$ref: '#/components/parameters/platform'}
+        - {name: networkmode, in: query, schema: {type: string}, description: The network of `RUN`.}
+        - name: extrahosts
+          in: query
+          schema: {type: array, items: {type: string}}
+          description: Entries of `/etc/hosts`, as `NAME:ADDRESS`.
+        - {name: shmsize, in: query, schema: {type: integer}, description: The size of `/dev/shm` in bytes.}
+        - {name: memory, in: query, schema: {type: integer}, description: The memory limit in bytes.}
+        - {name: memswap, in: query, schema: {type: integer}, description: The limit of memory plus swap in bytes.}
+        - {name: cpushares, in: query, schema: {type: integer}, description: The relative CPU weight.}
+        - {name: cpuperiod, in: query, schema: {type: integer}, description: The CFS period in microseconds.}
+        - {name: cpuquota, in: query, schema: {type: integer}, description: The CFS quota in microseconds.}
+        - {name: cpusetcpus, in: query, schema: {type: string}, description: The allowed CPUs.}
+        - {name: cpusetmems, in: query, schema: {type: string}, description: The allowed NUMA nodes.}
+        - {name: cgroupparent, in: query, schema: {type: string}, description: The parent of the cgroups of `RUN`.}
+        - name: ulimits
+          in: query
+          schema: {type: string}
+          description: Resource limits, as a JSON array of `Ulimit`.
+        - {name: version, in: query, schema: {type: string}, description: '`2`, the protocol of BuildKit, is refused.'}
+        - name: X-Registry-Config
+          in: header
+          schema: {type: string}
+          description: An object of `RegistryAuth` by registry, in base64.
+      requestBody: {content: {application/x-tar: {}}}
+      responses:
+        '200':
+          description: Progress records, one per line. A record with `error` means that the operation failed.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Progress'}}}
+
+  /build/prune:
+    post:
+      operationId: pruneBuildCache
+      summary: Remove the build cache
+      parameters:
+        - {name: reserved-space, in: query, schema: {type: integer}, description: The bytes of the cache to keep.}
+        - {name: max-used-space, in: query, schema: {type: integer}, description: The same; the largest value applies.}
+        - {name: keep-storage, in: query, schema: {type: integer}, description: The former name of `reserved-space`.}
+        - name: filters
+          in: query
+          content: {application/json: {schema: {$ref: '#/components/schemas/Filters'}}}
+          description: Keys are `until`, `label`, `label!`.
+      responses:
+        '200':
+          description: What was removed.
+          content: {application/json: {schema: {$ref: '#/components/schemas/BuildCachePruned'}}}
+
+  /commit:
+    post:
+      operationId: commitContainer
+      summary: Create an image from a container
+      parameters:
+        - {name: container, in: query, required: true, schema: {type: string}, description: A name or id.}
+        - {name: repo, in: query, schema: {type: string}, description: The repository of the image.}
+        - {name: tag, in: query, schema: {type: string}, description: Its tag.}
+        - {name: author, in: query, schema: {type: string}, description: Its author.}
+        - {name: comment, in: query, schema: {type: string}, description: Its comment.}
+        - name: changes
+          in: query
+          schema: {type: array, items: {type: string}}
+          description: Dockerfile instructions that change the configuration.
+        - {name: pause, in: query, schema: {type: boolean}, description: Pauses the container meanwhile; the default.}
+      requestBody: {content: {application/json: {schema: {$ref: '#/components/schemas/ContainerConfig'}}}}
+      responses:
+        '201':
+          description: The image exists.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Committed'}}}
+
+components:
+  schemas:
+    Progress:
+      type: object
+      description: A progress record.
+      properties:
+        stream: {type: string, description: A plain line of text.}
+        status: {type: string, description: The current operation.}
+        progress: {type: string, description: A progress bar as text.}
+        progressDetail: {$ref: '#/components/schemas/ProgressDetail'}
+        id: {type: string, description: 'The subject, such as a layer.'}
+        errorDetail: {$ref: '#/components/schemas/ErrorDetail', description: The error; only in the last record.}
+        error: {type: string, description: The message of the error.}
+        aux:
+          anyOf: [{$ref: '#/components/schemas/Built'}, {$ref: '#/components/schemas/Pushed'}]
+          description: Data for programs, such as the result of a push; it is not shown to users.
+
+    Built:
+      type: object
+      description: The result of a build.
+      required: [ID]
+      properties:
+        ID: {type: string, description: The ID of the image.}
+
+    Pushed:
+      type: object
+      description: The result of a push.
+      required: [Tag, Digest, Size]
+      properties:
+        Tag: {type: string}
+        Digest: {type: string, description: The digest of the manifest.}
+        Size: {type: integer, description: The size of the manifest in bytes.}
+
+    ProgressDetail:
+      type: object
+      description: The progress in bytes.
+      properties:
+        current: {type: integer}
+        total: {type: integer}
+
+    ErrorDetail:
+      type: object
+      description: An error in a progress record.
+      properties:
+        code: {type: integer, description: 'A code, which is rarely set.'}
+        message: {type: string, description: The message for the user.}
+
+    Committed:
+      type: object
+      description: The response to `POST /commit`.
+      required: [Id]
+      properties:
+        Id: {type: string, description: The ID of the image.}
+
+    BuildCachePruned:
+      type: object
+      description: The response to `POST /build/prune`.
+      required: [CachesDeleted, SpaceReclaimed]
+      properties:
+        CachesDeleted: {type: [array, 'null'], items: {type: string}}
+        SpaceReclaimed: {type: integer}

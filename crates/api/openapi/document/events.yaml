@@ -1,0 +1,73 @@
+paths:
+  /events:
+    get:
+      operationId: streamEvents
+      summary: Stream events
+      parameters:
+        - {$ref: '#/components/parameters/since'}
+        - {$ref: '#/components/parameters/until'}
+        - name: filters
+          in: query
+          content: {application/json: {schema: {$ref: '#/components/schemas/Filters'}}}
+          description: >-
+            Keys are `type`, `event`, `scope`, `label`, `image`, `container`, `network`, `volume`, `plugin`, `daemon`,
+            `service`, `node`, `secret`, `config`.
+      responses:
+        '200':
+          description: Events of this host and of the cluster, one per line.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Event'}}}
+
+  /drover/audit:
+    get:
+      operationId: listAuditRecords
+      summary: Read the audit log
+      x-drover-extension: true
+      parameters:
+        - {$ref: '#/components/parameters/since'}
+      responses:
+        '200':
+          description: The records, oldest first.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/AuditRecord'}}}}
+
+components:
+  schemas:
+    AuditRecord:
+      type: object
+      description: A change, or an access to a container, that a client has requested.
+      required: [Time, User, Source, Action, Object, Status, Error, LogIndex]
+      properties:
+        Time: {type: string, format: date-time}
+        User: {type: string, description: The user of the client's process; empty for a client on another host.}
+        Source: {type: string, description: The process or the address of the client.}
+        Action: {type: string, description: 'The kind of object and the operation, such as `service update`.'}
+        Object:
+          type: string
+          description: The name or id of the object, as the client wrote it; the id of a new object.
+        Status: {type: integer, description: The HTTP status; 0 if the daemon ended before its response.}
+        Error: {type: string, description: 'The error, if there was one.'}
+        LogIndex: {type: [integer, 'null'], description: The index of the cluster's log after a change of the cluster.}
+
+    Event:
+      type: object
+      description: An event.
+      required: [Type, Action, Actor]
+      properties:
+        status: {type: string, description: 'The legacy field of the action, for containers and images.'}
+        id: {type: string, description: 'The legacy field of the id, for containers and images.'}
+        from: {type: string, description: 'The image, for containers.'}
+        Type: {type: string, description: 'The kind of object, such as `service`.'}
+        Action: {type: string, description: 'The action, such as `create`.'}
+        Actor: {$ref: '#/components/schemas/Actor'}
+        scope: {type: string, description: '`swarm` or `local`.'}
+        time: {type: integer, description: Seconds since 1970.}
+        timeNano: {type: integer, description: Nanoseconds since 1970.}
+
+    Actor:
+      type: object
+      description: The object of an event.
+      required: [ID, Attributes]
+      properties:
+        ID: {type: string}
+        Attributes:
+          $ref: '#/components/schemas/StringMap'
+          description: Further properties of the object, such as its name.

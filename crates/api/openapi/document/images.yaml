@@ -1,0 +1,351 @@
+paths:
+  /images/json:
+    get:
+      operationId: listImages
+      summary: List images
+      parameters:
+        - {name: shared-size, in: query, schema: {type: boolean}, description: Computes `SharedSize`.}
+        - {name: manifests, in: query, schema: {type: boolean}, description: Includes `Manifests`.}
+        - {name: filter, in: query, schema: {type: string}, description: The former form of the filter `reference`.}
+        - name: filters
+          in: query
+          content: {application/json: {schema: {$ref: '#/components/schemas/Filters'}}}
+          description: Keys are `dangling`, `label`, `reference`, `before`, `since`, `until`.
+      responses:
+        '200':
+          description: The images.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/ImageSummary'}}}}
+
+  /images/create:
+    post:
+      operationId: createImage
+      summary: Pull an image, or import a file system as one
+      parameters:
+        - {name: fromImage, in: query, schema: {type: string}, description: The name to pull.}
+        - {name: fromSrc, in: query, schema: {type: string}, description: '`-` imports the body.'}
+        - {name: repo, in: query, schema: {type: string}, description: The name of an imported image.}
+        - {name: tag, in: query, schema: {type: string}, description: The tag or digest.}
+        - {name: message, in: query, schema: {type: string}, description: The comment of an imported image.}
+        - name: changes
+          in: query
+          schema: {type: array, items: {type: string}}
+          description: Dockerfile instructions that change the configuration.
+        - {$ref: '#/components/parameters/platform'}
+        - {$ref: '#/components/parameters/registryAuth'}
+      requestBody: {content: {application/x-tar: {}}}
+      responses:
+        '200':
+          description: Progress records, one per line. A record with `error` means that the operation failed.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Progress'}}}
+
+  /images/load:
+    post:
+      operationId: loadImages
+      summary: Load images from an archive
+      parameters:
+        - {name: quiet, in: query, schema: {type: boolean}, description: Leaves out the progress.}
+        - {$ref: '#/components/parameters/platform'}
+      requestBody: {required: true, content: {application/x-tar: {}}}
+      responses:
+        '200':
+          description: Progress records, one per line. A record with `error` means that the operation failed.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Progress'}}}
+
+  /images/get:
+    get:
+      operationId: saveImages
+      summary: Save images as an archive
+      parameters:
+        - name: names
+          in: query
+          required: true
+          schema: {type: array, items: {type: string}}
+          description: Names or ids.
+        - {$ref: '#/components/parameters/platform'}
+      responses:
+        '200': {description: The archive., content: {application/x-tar: {}}}
+
+  /images/prune:
+    post:
+      operationId: pruneImages
+      summary: Remove unused images
+      parameters:
+        - name: filters
+          in: query
+          content: {application/json: {schema: {$ref: '#/components/schemas/Filters'}}}
+          description: Keys are `dangling`, `until`, `label`, `label!`.
+      responses:
+        '200':
+          description: What was removed.
+          content: {application/json: {schema: {$ref: '#/components/schemas/ImagesPruned'}}}
+
+  /images/{name}:
+    delete:
+      operationId: removeImage
+      summary: Remove a name of an image, and the image with its last name
+      parameters:
+        - name: force
+          in: query
+          schema: {type: boolean}
+          description: Also if it has several names or stopped containers.
+        - name: platforms
+          in: query
+          schema: {type: array, items: {type: string}}
+          description: Platforms as JSON, to which the removal is limited.
+      responses:
+        '200':
+          description: What was removed.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/DeletedImage'}}}}
+
+  /images/{name}/json:
+    get:
+      operationId: inspectImage
+      summary: Describe an image
+      parameters:
+        - {name: manifests, in: query, schema: {type: boolean}, description: Includes `Manifests`.}
+        - {$ref: '#/components/parameters/platform'}
+      responses:
+        '200':
+          description: The image.
+          content: {application/json: {schema: {$ref: '#/components/schemas/ImageInspect'}}}
+
+  /images/{name}/history:
+    get:
+      operationId: getImageHistory
+      summary: List the build steps of an image
+      parameters:
+        - {$ref: '#/components/parameters/platform'}
+      responses:
+        '200':
+          description: The steps, latest first.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/ImageHistory'}}}}
+
+  /images/{name}/get:
+    get:
+      operationId: saveImage
+      summary: Save an image as an archive
+      parameters:
+        - {$ref: '#/components/parameters/platform'}
+      responses:
+        '200': {description: The archive., content: {application/x-tar: {}}}
+
+  /images/{name}/tag:
+    post:
+      operationId: tagImage
+      summary: Give an image another name
+      parameters:
+        - {name: repo, in: query, required: true, schema: {type: string}, description: The repository.}
+        - {name: tag, in: query, schema: {type: string}, description: The tag; by default `latest`.}
+      responses:
+        '201': {description: The image has the name.}
+
+  /images/{name}/push:
+    post:
+      operationId: pushImage
+      summary: Push an image to its registry
+      parameters:
+        - {name: tag, in: query, schema: {type: string}, description: The tag.}
+        - {$ref: '#/components/parameters/platform'}
+        - {$ref: '#/components/parameters/registryAuth'}
+      responses:
+        '200':
+          description: Progress records, one per line. A record with `error` means that the operation failed.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Progress'}}}
+
+  /distribution/{name}/json:
+    get:
+      operationId: inspectDistribution
+      summary: Describe an image in its registry
+      parameters:
+        - {$ref: '#/components/parameters/registryAuth'}
+      responses:
+        '200':
+          description: The digest and the platforms.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Distribution'}}}
+
+components:
+  schemas:
+    ImageSummary:
+      type: object
+      description: An image in a list.
+      required: [Containers, Created, Id, Labels, ParentId, RepoDigests, RepoTags, SharedSize, Size]
+      properties:
+        Containers: {type: integer, description: Number of containers that use it; -1 if they were not counted.}
+        Created: {type: integer, description: The build time in seconds since 1970.}
+        Id: {type: string, description: 'The id, a digest.'}
+        Labels:
+          type: [object, 'null']
+          additionalProperties: {type: string}
+          description: Labels of its configuration.
+        ParentId: {type: string, description: Always empty.}
+        RepoDigests: {type: array, items: {type: string}, description: Names with digests.}
+        RepoTags: {type: array, items: {type: string}, description: Names with tags.}
+        SharedSize: {type: integer, description: Bytes that it shares with other images; -1 if they were not computed.}
+        Size: {type: integer, description: Bytes on disk.}
+        VirtualSize: {type: integer, description: 'The same as `Size`, before API 1.44.'}
+        Descriptor:
+          $ref: '#/components/schemas/Descriptor'
+          description: The index or manifest to which its names refer.
+        Manifests: {type: array, items: {$ref: '#/components/schemas/ImageManifest'}, description: Only if requested.}
+
+    ImageInspect:
+      type: object
+      description: The details of an image.
+      required: [Id, RepoTags, RepoDigests, Parent, Comment, DockerVersion, Author, Config, Architecture, Os, Size,
+        GraphDriver, RootFS, Metadata]
+      properties:
+        Id: {type: string, description: 'The id, a digest.'}
+        RepoTags: {type: array, items: {type: string}, description: Names with tags.}
+        RepoDigests: {type: array, items: {type: string}, description: Names with digests.}
+        Parent: {type: string, description: Always empty.}
+        Comment: {type: string, description: The comment of its build.}
+        Created: {type: string, description: The build time in its configuration.}
+        DockerVersion: {type: string, description: 'The version of Docker that built it, if recorded.'}
+        Author: {type: string}
+        Config:
+          anyOf: [{$ref: '#/components/schemas/ImageConfig'}, {type: 'null'}]
+          description: The default configuration of its containers.
+        Architecture: {type: string}
+        Variant: {type: string}
+        Os: {type: string}
+        Size: {type: integer, description: Bytes on disk.}
+        VirtualSize: {type: integer, description: 'The same as `Size`, before API 1.44.'}
+        GraphDriver: {$ref: '#/components/schemas/GraphDriver'}
+        RootFS: {$ref: '#/components/schemas/RootFs'}
+        Metadata: {$ref: '#/components/schemas/StringMap', description: Properties that the daemon adds.}
+        Descriptor:
+          $ref: '#/components/schemas/Descriptor'
+          description: The index or manifest to which its names refer.
+        Manifests: {type: array, items: {$ref: '#/components/schemas/ImageManifest'}, description: Only if requested.}
+
+    GraphDriver:
+      type: object
+      description: The storage driver of an image or container, and its directories.
+      required: [Data, Name]
+      properties:
+        Data:
+          type: [object, 'null']
+          additionalProperties: {type: string}
+          description: The directories by their role, such as `LowerDir`.
+        Name: {type: string}
+
+    ImageManifest:
+      type: object
+      description: The manifest of an image for one platform.
+      required: [ID, Descriptor, Available, Size, Kind, ImageData]
+      properties:
+        ID: {type: string, description: The digest of the manifest.}
+        Descriptor: {$ref: '#/components/schemas/Descriptor'}
+        Available: {type: boolean, description: Set if this host has all its content.}
+        Size: {$ref: '#/components/schemas/ManifestSize'}
+        Kind: {type: string, description: 'Always `image`: attestations are not stored.'}
+        ImageData: {$ref: '#/components/schemas/ManifestImage'}
+
+    ManifestSize:
+      type: object
+      description: The disk usage of a manifest's content, in bytes.
+      required: [Content, Total]
+      properties:
+        Content: {type: integer, description: What is stored as it was transferred. Layers are only stored unpacked.}
+        Total: {type: integer}
+
+    ManifestImage:
+      type: object
+      description: The image that a manifest describes.
+      required: [Platform, Containers, Size]
+      properties:
+        Platform: {$ref: '#/components/schemas/OciPlatform'}
+        Containers: {type: array, items: {type: string}, description: The ids of the containers that use it.}
+        Size: {$ref: '#/components/schemas/UnpackedSize'}
+
+    UnpackedSize:
+      type: object
+      description: The size of an image's layers.
+      required: [Unpacked]
+      properties:
+        Unpacked: {type: integer, description: Bytes.}
+
+    ImageConfig:
+      type: object
+      description: The default configuration of an image's containers.
+      required: [Env, Entrypoint, Cmd, WorkingDir, Labels]
+      properties:
+        User: {type: string}
+        ExposedPorts:
+          type: object
+          additionalProperties: {$ref: '#/components/schemas/EmptyObject'}
+          description: Ports it listens on.
+        Env: {type: array, items: {type: string}, description: '`KEY=value` pairs.'}
+        Entrypoint: {type: [array, 'null'], items: {type: string}}
+        Cmd: {type: [array, 'null'], items: {type: string}}
+        Healthcheck: {$ref: '#/components/schemas/Healthcheck'}
+        Volumes:
+          type: object
+          additionalProperties: {$ref: '#/components/schemas/EmptyObject'}
+          description: Mount points of volumes.
+        WorkingDir: {type: string, description: The working directory.}
+        Labels: {type: [object, 'null'], additionalProperties: {type: string}}
+        StopSignal: {type: string}
+        Shell: {type: array, items: {type: string}, description: The shell of its build.}
+
+    RootFs:
+      type: object
+      description: The layers of an image.
+      required: [Type]
+      properties:
+        Type: {type: string, description: Always `layers`.}
+        Layers: {type: array, items: {type: string}, description: 'Digests of the uncompressed layers, lowest first.'}
+
+    DeletedImage:
+      type: object
+      description: An item of an image removal; exactly one field is set.
+      properties:
+        Untagged: {type: string, description: A removed name.}
+        Deleted: {type: string, description: A removed image or layer.}
+
+    ImagesPruned:
+      type: object
+      description: The result of removing unused images.
+      required: [ImagesDeleted, SpaceReclaimed]
+      properties:
+        ImagesDeleted: {type: array, items: {$ref: '#/components/schemas/DeletedImage'}}
+        SpaceReclaimed: {type: integer, description: Freed bytes.}
+
+    ImageHistory:
+      type: object
+      description: A step in the build history of an image.
+      required: [Comment, Created, CreatedBy, Id, Size, Tags]
+      properties:
+        Comment: {type: string}
+        Created: {type: integer, description: Seconds since 1970.}
+        CreatedBy: {type: string, description: The command of the step.}
+        Id: {type: string, description: 'The image, or `<missing>`.'}
+        Size: {type: integer, description: Bytes that the step added.}
+        Tags: {type: [array, 'null'], items: {type: string}, description: The tags of the image.}
+
+    Distribution:
+      type: object
+      description: The digest and the platforms of an image in a registry.
+      required: [Descriptor, Platforms]
+      properties:
+        Descriptor: {$ref: '#/components/schemas/Descriptor', description: The manifest to which the name refers.}
+        Platforms: {type: array, items: {$ref: '#/components/schemas/OciPlatform'}}
+
+    Descriptor:
+      type: object
+      description: A descriptor of content in a registry, as in OCI.
+      required: [mediaType, digest, size]
+      properties:
+        mediaType: {type: string}
+        digest: {type: string}
+        size: {type: integer, description: Bytes.}
+        platform: {$ref: '#/components/schemas/OciPlatform', description: The platform of a manifest.}
+
+    OciPlatform:
+      type: object
+      description: 'A platform as in OCI: `linux`, `amd64`.'
+      required: [architecture, os]
+      properties:
+        architecture: {type: string}
+        os: {type: string}
+        variant: {type: string}

@@ -1,0 +1,212 @@
+paths:
+  /metrics:
+    get:
+      operationId: getMetrics
+      summary: Read the metrics of this node
+      x-drover-extension: true
+      responses:
+        '200': {description: The text format of Prometheus., content: {text/plain: {}}}
+
+  /drover/usage:
+    get:
+      operationId: getUsage
+      summary: Read the resource usage of nodes and tasks
+      x-drover-extension: true
+      parameters:
+        - {name: node, in: query, schema: {type: string}, description: 'Selects a node, with its last hour.'}
+        - {name: service, in: query, schema: {type: string}, description: 'Selects a service, with its last hour.'}
+        - {name: task, in: query, schema: {type: string}, description: 'Selects a task, with its last hour.'}
+      responses:
+        '200':
+          description: The usage.
+          content: {application/json: {schema: {$ref: '#/components/schemas/UsageReport'}}}
+
+  /drover/usage/node:
+    get:
+      operationId: getNodeUsage
+      summary: Read the resource usage of this node and its tasks
+      x-drover-extension: true
+      parameters:
+        - name: series
+          in: query
+          schema: {type: string}
+          description: Includes the last hour of the `node`, a `task` or a `service`.
+        - {name: id, in: query, schema: {type: string}, description: The id of that task or service.}
+        - {name: name, in: query, schema: {type: string}, description: The name of that service.}
+      responses:
+        '200':
+          description: The usage.
+          content: {application/json: {schema: {$ref: '#/components/schemas/UsageReport'}}}
+
+  /drover/watch:
+    get:
+      operationId: watchState
+      summary: Stream the cluster state and its changes
+      x-drover-extension: true
+      parameters:
+        - name: since
+          in: query
+          schema: {type: string}
+          description: Sends the past states from this time on instead, and ends.
+      responses:
+        '200':
+          description: Messages, one per line.
+          content: {application/x-ndjson: {schema: {$ref: '#/components/schemas/WatchEvent'}}}
+
+  /ui:
+    get:
+      operationId: getWebInterface
+      summary: Get the page of the web interface
+      x-drover-extension: true
+      responses:
+        '200': {description: The page., content: {text/html: {}}}
+
+  /ui/{file}:
+    get:
+      operationId: getWebInterfaceFile
+      summary: Get a file of the web interface
+      x-drover-extension: true
+      responses:
+        '200': {description: The file., content: {'*/*': {}}}
+        '304': {description: It has the `ETag` of `If-None-Match`.}
+
+components:
+  schemas:
+    UsageReport:
+      type: object
+      description: Current and past resource usage.
+      required: [Objects, Series, Ingress]
+      properties:
+        Objects:
+          type: array
+          items: {$ref: '#/components/schemas/ObjectUsage'}
+          description: The current usage of nodes and tasks.
+        Series:
+          type: object
+          additionalProperties: {$ref: '#/components/schemas/UsagePoint'}
+          description: The past usage of the requested object, by time slot (seconds since 1970, divided by 10).
+        Ingress:
+          type: object
+          additionalProperties: {$ref: '#/components/schemas/IngressPoint'}
+          description: The past traffic of the requested service at its published ports, by time slot.
+        DurationBounds: {type: array, items: {type: number}, description: 'The bounds of `Durations`, in seconds.'}
+        MissingNodes: {type: array, items: {type: string}, description: The names of nodes that did not answer.}
+
+    ObjectUsage:
+      type: object
+      description: The current usage of an object.
+      required: [Kind, ID, CPU, MemoryBytes, Received, Sent]
+      properties:
+        Kind: {type: string, enum: [node, task]}
+        ID: {type: string, description: The id of the task or the node.}
+        CPU: {type: number, description: The number of busy CPUs.}
+        MemoryBytes: {type: integer, description: 'Memory in use, without caches that the kernel can drop.'}
+        Received: {type: integer, description: Bytes per second from and to other hosts and containers.}
+        Sent: {type: integer}
+
+    UsagePoint:
+      type: object
+      description: Resource usage at a point in time, or on average over an interval.
+      required: [CPU, MemoryBytes, Received, Sent]
+      properties:
+        CPU: {type: number, description: The number of busy CPUs.}
+        MemoryBytes: {type: integer, description: 'Memory in use, without caches that the kernel can drop.'}
+        Received: {type: integer, description: Bytes per second from and to other hosts and containers.}
+        Sent: {type: integer}
+
+    IngressPoint:
+      type: object
+      description: The traffic of a service in one interval.
+      required: [Requests, Errors]
+      properties:
+        Requests:
+          type: integer
+          description: The number of requests of HTTP ports, otherwise of connections and flows.
+        Errors: {type: integer, description: 'Responses with a status from 500, and connections without a backend.'}
+        Durations:
+          type: array
+          items: {type: integer}
+          description: >-
+            The number of requests with a duration up to each of `DurationBounds` and above the previous one, and
+            finally of longer ones; empty for ports without HTTP.
+
+    WatchEvent:
+      type: object
+      description: >-
+        A message of `/drover/watch`: a complete state, or the objects that changed since the previous message.
+      required: [Time]
+      properties:
+        Time: {type: integer, description: Milliseconds since 1970-01-01 UTC.}
+        IsSnapshot: {type: boolean, description: 'The message has all objects, and replaces earlier ones.'}
+        Leader: {type: string, description: The id of the leader; absent if it is unknown or has not changed.}
+        AppliedVersion:
+          type: integer
+          description: >-
+            The version up to which all nodes have applied network changes: a running task with a version up to this one
+            receives traffic from all nodes. Absent if it has not changed.
+        Nodes: {type: array, items: {$ref: '#/components/schemas/NodeEntry'}}
+        Services: {type: array, items: {$ref: '#/components/schemas/ServiceEntry'}}
+        Tasks: {type: array, items: {$ref: '#/components/schemas/TaskEntry'}}
+        Removed: {type: array, items: {type: string}, description: The ids of removed objects.}
+
+    NodeEntry:
+      type: object
+      description: A node.
+      required: [ID, Name, Role, Availability, State, CPUs, MemoryBytes]
+      properties:
+        ID: {type: string}
+        Name: {type: string}
+        Role: {type: string, description: '`manager` or `worker`.'}
+        Availability: {type: string, description: '`active`, `pause` or `drain`.'}
+        State: {type: string, description: '`ready`, `down`, `unknown` or `disconnected`.'}
+        Message: {type: string}
+        Address: {type: string}
+        CPUs: {type: number}
+        MemoryBytes: {type: integer}
+        EngineVersion: {type: string, description: Drover's version.}
+
+    ServiceEntry:
+      type: object
+      description: A service.
+      required: [ID, Name, Mode, Image, SpecVersion]
+      properties:
+        ID: {type: string}
+        Name: {type: string}
+        Stack: {type: string, description: The stack; empty if it belongs to none.}
+        Mode: {type: string, description: '`replicated`, `global`, `replicated-job` or `global-job`.'}
+        Replicas:
+          type: integer
+          description: The desired number of replicas, or of completions of a job; absent for a global service.
+        Image: {type: string}
+        SpecVersion: {type: integer, description: 'The version of the task template, which new tasks have.'}
+        Ports: {type: array, items: {$ref: '#/components/schemas/PortEntry'}}
+        UpdateState:
+          type: string
+          description: The state of the last update or rollback, as in the Engine API; empty if there was none.
+        UpdateMessage: {type: string}
+        HasPrevious: {type: boolean, description: The service has a former specification for a rollback.}
+
+    PortEntry:
+      type: object
+      description: A published port.
+      required: [Published, Target, Protocol]
+      properties:
+        Published: {type: integer}
+        Target: {type: integer}
+        Protocol: {type: string, description: '`tcp`, `udp` or `sctp`.'}
+
+    TaskEntry:
+      type: object
+      description: A task.
+      required: [ID, Service, State, DesiredState, Since, Version, SpecVersion]
+      properties:
+        ID: {type: string}
+        Service: {type: string}
+        Slot: {type: integer, description: 0 if the mode has no slots.}
+        Node: {type: string}
+        State: {type: string}
+        DesiredState: {type: string}
+        Since: {type: integer, description: 'The time of the state, in milliseconds since 1970-01-01 UTC.'}
+        Version: {type: integer, description: The log index at which the task was written.}
+        SpecVersion: {type: integer}
+        Error: {type: string, description: The reason why the task waits or failed.}

@@ -1,0 +1,95 @@
+paths:
+  /drover/services/{id}/why:
+    get:
+      operationId: explainService
+      summary: Explain why a service is not in its desired state
+      x-drover-extension: true
+      responses:
+        '200':
+          description: The explanation.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Explanation'}}}
+
+  /drover/forecast:
+    post:
+      operationId: dryRun
+      summary: Compute where tasks would run after a change, without making it
+      x-drover-extension: true
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/DryRunRequest'}}}}
+      responses:
+        '200':
+          description: A result per requested service.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/DryRunResult'}}}}
+
+components:
+  schemas:
+    DryRunRequest:
+      type: object
+      description: The changes of a dry run.
+      properties:
+        Removed: {type: array, items: {type: string}, description: Names or ids of services to remove.}
+        Networks: {type: array, items: {$ref: '#/components/schemas/NetworkCreate'}, description: Networks to create.}
+        Services:
+          type: array
+          items: {$ref: '#/components/schemas/ServiceSpec'}
+          description: Services to create or to update.
+        Names: {type: array, items: {type: string}, description: Names of the services whose result is returned.}
+
+    DryRunResult:
+      type: object
+      description: 'The result of a dry run for one service: the nodes on which its tasks would be scheduled.'
+      required: [Name, Nodes, Waiting]
+      properties:
+        Name: {type: string}
+        Nodes:
+          type: object
+          additionalProperties: {type: integer}
+          description: Number of tasks that would run, or have completed, by the name of their node.
+        Waiting:
+          type: object
+          additionalProperties: {type: integer}
+          description: Number of tasks that would be pending, by the reason.
+
+    Explanation:
+      type: object
+      description: The state of a service, and what keeps it from its desired state.
+      required: [ID, Name, Running, Wanted, Findings]
+      properties:
+        ID: {type: string}
+        Name: {type: string}
+        Running: {type: integer, description: Number of tasks in their desired state.}
+        Wanted: {type: integer, description: Number of desired tasks.}
+        Findings:
+          type: array
+          items: {$ref: '#/components/schemas/Finding'}
+          description: The reasons for the difference.
+
+    Finding:
+      type: object
+      description: A reason, with all tasks that it applies to.
+      required: [Tasks, State, Since, Reason, Help, Nodes]
+      properties:
+        Tasks:
+          type: array
+          items: {type: string}
+          description: The names of the tasks; empty if the reason applies to the whole service.
+        State: {type: string, description: 'The state of the tasks, such as `pending`.'}
+        Since:
+          type: string
+          format: date-time
+          description: The time since which the longest waiting task is in this state.
+        Reason: {type: string}
+        Help: {type: string, description: Advice for the user; empty if it is enough to wait.}
+        Nodes:
+          type: array
+          items: {$ref: '#/components/schemas/NodeFinding'}
+          description: The reasons of the nodes that reject the tasks.
+
+    NodeFinding:
+      type: object
+      description: The reason why a node rejects a task.
+      required: [ID, Name, Reason, Help]
+      properties:
+        ID: {type: string}
+        Name: {type: string, description: The name that users see.}
+        Reason: {type: string, description: 'The reason, as a phrase that follows the name of the node.'}
+        Help: {type: string, description: Advice for the user.}

@@ -1,0 +1,214 @@
+paths:
+  /swarm:
+    get:
+      operationId: inspectSwarm
+      summary: Describe the cluster
+      responses:
+        '200': {description: The cluster., content: {application/json: {schema: {$ref: '#/components/schemas/Swarm'}}}}
+
+  /swarm/init:
+    post:
+      operationId: initSwarm
+      summary: Create a cluster with this host as its manager
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/InitRequest'}}}}
+      responses:
+        '200': {description: The id of this node., content: {application/json: {schema: {type: string}}}}
+
+  /swarm/join:
+    post:
+      operationId: joinSwarm
+      summary: Join a cluster
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/JoinRequest'}}}}
+      responses:
+        '200': {description: This host is a node.}
+
+  /swarm/leave:
+    post:
+      operationId: leaveSwarm
+      summary: Leave the cluster
+      parameters:
+        - {name: force, in: query, schema: {type: boolean}, description: Also as a manager.}
+      responses:
+        '200': {description: This host is no longer a node.}
+
+  /swarm/update:
+    post:
+      operationId: updateSwarm
+      summary: Change the configuration of the cluster
+      parameters:
+        - {$ref: '#/components/parameters/version'}
+        - name: rotateWorkerToken
+          in: query
+          schema: {type: boolean}
+          description: Replaces the join token of workers.
+        - name: rotateManagerToken
+          in: query
+          schema: {type: boolean}
+          description: Replaces the join token of managers.
+        - {name: rotateManagerUnlockKey, in: query, schema: {type: boolean}, description: Replaces the unlock key.}
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/SwarmSpec'}}}}
+      responses:
+        '200': {description: The change is stored.}
+
+  /swarm/unlockkey:
+    get:
+      operationId: getUnlockKey
+      summary: Get the unlock key
+      responses:
+        '200':
+          description: The key; empty without autolock.
+          content: {application/json: {schema: {$ref: '#/components/schemas/UnlockKey'}}}
+
+  /swarm/unlock:
+    post:
+      operationId: unlockSwarm
+      summary: Unlock this manager
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/UnlockKey'}}}}
+      responses:
+        '200': {description: It is unlocked.}
+
+components:
+  schemas:
+    ObjectVersion:
+      type: object
+      description: The version of an object, which an update must name (optimistic concurrency).
+      required: [Index]
+      properties:
+        Index: {type: integer, description: The index of the log entry that wrote it last.}
+
+    Swarm:
+      type: object
+      description: The cluster.
+      required: [ID, Version, CreatedAt, UpdatedAt, Spec, TLSInfo, RootRotationInProgress, DefaultAddrPool, SubnetSize,
+        DataPathPort]
+      properties:
+        ID: {type: string}
+        Version: {$ref: '#/components/schemas/ObjectVersion', description: 'Its version, which an update must name.'}
+        CreatedAt: {type: string, format: date-time, description: The time of its initialization.}
+        UpdatedAt: {type: string, format: date-time, description: When it was last written.}
+        Spec: {$ref: '#/components/schemas/SwarmSpec'}
+        TLSInfo: {$ref: '#/components/schemas/TlsInfo', description: The root certificate.}
+        RootRotationInProgress: {type: boolean, description: Set while the root certificate is rotated.}
+        DefaultAddrPool:
+          type: array
+          items: {type: string}
+          description: Address pools from which subnets are allocated.
+        SubnetSize: {type: integer, description: The prefix length of a subnet.}
+        DataPathPort: {type: integer, description: The UDP port of VXLAN.}
+        JoinTokens: {$ref: '#/components/schemas/JoinTokens', description: The join tokens; absent in `GET /info`.}
+
+    JoinTokens:
+      type: object
+      description: The join tokens of a cluster.
+      required: [Worker, Manager]
+      properties:
+        Worker: {type: string, description: For workers.}
+        Manager: {type: string, description: For managers.}
+
+    InitRequest:
+      type: object
+      description: The body of a request to initialize a cluster.
+      properties:
+        ListenAddr: {type: string, description: The address on which the manager listens.}
+        AdvertiseAddr: {type: string, description: The address that other nodes use.}
+        DataPathAddr: {type: string, description: The address of container traffic.}
+        DataPathPort: {type: integer, description: The UDP port of VXLAN; 0 means the default.}
+        ForceNewCluster:
+          type: boolean
+          description: Recovers the cluster from the state on disk, with this manager as the only one.
+        Spec: {$ref: '#/components/schemas/SwarmSpec'}
+        AutoLockManagers: {type: boolean, description: Enables autolock of managers.}
+        Availability: {type: string, description: The availability of this node for tasks.}
+        DefaultAddrPool:
+          type: array
+          items: {type: string}
+          description: Address pools from which subnets are allocated.
+        SubnetSize: {type: integer, description: The prefix length of a subnet; 0 means the default.}
+
+    JoinRequest:
+      type: object
+      description: The body of a request to join a cluster.
+      properties:
+        ListenAddr: {type: string, description: The address on which the manager listens.}
+        AdvertiseAddr: {type: string, description: The address that other nodes use.}
+        DataPathAddr: {type: string, description: The address of container traffic.}
+        RemoteAddrs: {type: array, items: {type: string}, description: The addresses of managers.}
+        JoinToken: {type: string}
+        Availability: {type: string, description: The availability of this node for tasks.}
+
+    UnlockKey:
+      type: object
+      description: The key that unlocks a manager.
+      properties:
+        UnlockKey: {type: string}
+
+    SwarmSpec:
+      type: object
+      description: The configuration of the cluster; durations are in nanoseconds.
+      properties:
+        Name: {type: string, description: Always `default`.}
+        Labels: {$ref: '#/components/schemas/StringMap'}
+        Orchestration: {$ref: '#/components/schemas/OrchestrationConfig'}
+        Raft: {$ref: '#/components/schemas/RaftConfig'}
+        Dispatcher: {$ref: '#/components/schemas/DispatcherConfig'}
+        CAConfig: {$ref: '#/components/schemas/CaConfig'}
+        TaskDefaults: {$ref: '#/components/schemas/TaskDefaults', description: Defaults for tasks.}
+        EncryptionConfig: {$ref: '#/components/schemas/EncryptionConfig'}
+
+    OrchestrationConfig:
+      type: object
+      description: The retention of former tasks.
+      properties:
+        TaskHistoryRetentionLimit:
+          type: integer
+          description: Number of former tasks that are kept per slot; a negative number keeps all.
+
+    RaftConfig:
+      type: object
+      description: The configuration of the Raft log.
+      properties:
+        SnapshotInterval: {type: integer, description: Number of entries between two snapshots.}
+        KeepOldSnapshots: {type: integer, description: Number of snapshots that are kept beside the latest.}
+        LogEntriesForSlowFollowers: {type: integer, description: Number of entries that are kept for slow followers.}
+        ElectionTick: {type: integer, description: Ticks without a leader until an election starts.}
+        HeartbeatTick: {type: integer, description: Ticks between two heartbeats of the leader.}
+
+    DispatcherConfig:
+      type: object
+      description: The configuration of the agents' heartbeats.
+      properties:
+        HeartbeatPeriod: {type: integer, description: Interval between two heartbeats of an agent.}
+
+    CaConfig:
+      type: object
+      description: The configuration of certificates.
+      properties:
+        NodeCertExpiry: {type: integer, description: The validity of node certificates.}
+        ExternalCAs:
+          type: array
+          items: {$ref: '#/components/schemas/ExternalCa'}
+          description: External certificate authorities.
+        SigningCACert: {type: string, description: A new root certificate; never returned.}
+        SigningCAKey: {type: string, description: The key of the new root certificate; never returned.}
+        ForceRotate: {type: integer, description: 'A counter, whose increase rotates the root certificate.'}
+
+    ExternalCa:
+      type: object
+      description: An external certificate authority.
+      properties:
+        Protocol: {type: string, description: Always `cfssl`.}
+        URL: {type: string}
+        Options: {$ref: '#/components/schemas/StringMap'}
+        CACert: {type: string}
+
+    TaskDefaults:
+      type: object
+      description: Defaults for tasks.
+      properties:
+        LogDriver: {$ref: '#/components/schemas/Driver'}
+
+    EncryptionConfig:
+      type: object
+      description: The encryption of the managers' state.
+      properties:
+        AutoLockManagers: {type: boolean, description: Managers need the unlock key after a restart.}
