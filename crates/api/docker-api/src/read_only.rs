@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use crate::error::{ApiError, Status};
 use crate::json_array::{self, StreamedArray};
+use crate::routes::OPENAPI_PATH;
 
 const MASK: &str = "***";
 /// The ends of paths whose responses are endless. They contain no secrets.
@@ -37,7 +38,8 @@ pub(crate) async fn mask_response(
 ) -> Response {
     let content_type = response.headers().get(header::CONTENT_TYPE);
     let is_json = content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/json"));
-    if !is_json || STREAMS.iter().any(|end| path.ends_with(end)) {
+    // The document has no secrets, but the names of their fields.
+    if !is_json || path == OPENAPI_PATH || STREAMS.iter().any(|end| path.ends_with(end)) {
         return response;
     }
     let mask_object = move |object: &mut Value| {

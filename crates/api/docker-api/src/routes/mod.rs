@@ -19,7 +19,10 @@ mod network_list;
 mod network_lookup;
 mod network_usage;
 mod node;
+mod openapi;
 mod route_roles;
+#[cfg(test)]
+mod route_table_tests;
 mod secret;
 mod service;
 mod service_logs;
@@ -42,6 +45,7 @@ use crate::error::ApiError;
 use crate::ignored_input;
 use crate::request::App;
 
+pub(crate) use openapi::PATH as OPENAPI_PATH;
 pub(crate) use route_roles::RouteRoles;
 use route_roles::Routes;
 pub(crate) use system::swarm_header;
@@ -85,6 +89,7 @@ fn all() -> Routes {
         .merge(watch::routes())
         .merge(terminal::routes())
         .merge(web_ui::routes())
+        .merge(openapi::routes())
         .merge(unsupported::routes())
 }
 

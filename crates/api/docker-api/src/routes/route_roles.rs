@@ -54,6 +54,11 @@ impl Routes {
         self
     }
 
+    #[cfg(test)]
+    pub fn paths(&self) -> impl Iterator<Item = (&Method, &str)> {
+        self.roles.iter().map(|(method, path, _)| (method, path.as_str()))
+    }
+
     pub fn into_parts(self) -> (Router<App>, RouteRoles) {
         (self.router, RouteRoles::new(self.roles))
     }

@@ -16,7 +16,7 @@ const SEARCH: &str = "searching registries is not supported";
 const BUILDKIT: &str = "BuildKit's protocol is not supported: set DOCKER_BUILDKIT=0 to build without it";
 
 /// Rejected requests: method, path with `*` for one segment, reason.
-const REFUSED: &[(Method, &str, &str)] = &[
+pub(super) const REFUSED: &[(Method, &str, &str)] = &[
     (Method::GET, "/containers/*/checkpoints", CHECKPOINTS),
     (Method::POST, "/containers/*/checkpoints", CHECKPOINTS),
     (Method::DELETE, "/containers/*/checkpoints/*", CHECKPOINTS),
@@ -55,7 +55,7 @@ pub(super) fn no_route_error(method: &Method, path: &str) -> ApiError {
     }
 }
 
-fn matches_path(pattern: &str, path: &str) -> bool {
+pub(super) fn matches_path(pattern: &str, path: &str) -> bool {
     let (mut pattern_segments, mut path_segments) = (pattern.split('/'), path.split('/'));
     loop {
         match (pattern_segments.next(), path_segments.next()) {
