@@ -63,7 +63,7 @@ tidy:
 
 # Decisions only: no kernel, no network, no root.
 test-pure:
-	$(CARGO) test --locked --quiet -p model -p store -p orchestrator -p allocator -p scheduler -p explanation -p testkit -p wire -p engine-json
+	$(CARGO) test --locked --quiet -p model -p store -p orchestrator -p allocator -p scheduler -p explanation -p testkit -p wire -p engine-json -p openapi
 
 root:
 	@test "$$(id -u)" = 0 || { echo "error: this makes network namespaces, mounts and containers, which only root may: run it as root" >&2; exit 1; }
@@ -85,6 +85,7 @@ packages-test:
 		docker-registry=docker-registry skopeo=skopeo docker=docker.io mmdebstrap=mmdebstrap \
 		openssl=openssl htpasswd=apache2-utils nginx=nginx-light tmux=tmux sshd=openssh-server ssh=openssh-client \
 		prometheus=prometheus chromium=chromium chromedriver=chromium-driver node=nodejs tsc=node-typescript \
+		python3-docker python3-jsonschema \
 		rsyslog rsyslog-gnutls journalctl=systemd python3-msgpack
 
 packages-bench:

@@ -6,6 +6,9 @@ use super::command_output::CommandOutput;
 use super::lab::Lab;
 use super::wait::eventually;
 
+/// The interpreter for which Debian installs its Python packages. `PATH` may lead to another one.
+pub const PYTHON: &str = "/usr/bin/python3";
+
 /// A client on a host: `drover`, or the unmodified `docker`.
 #[derive(Clone, Copy)]
 pub struct Client<'a> {
@@ -66,7 +69,11 @@ pub fn image_archive(image: &str) -> PathBuf {
 
 /// Returns the directory of a stack in `tests/stacks`.
 pub fn stack_dir(stack: &str) -> PathBuf {
+    tests_dir().join("stacks").join(stack)
+}
+
+/// Returns the directory `tests`.
+pub fn tests_dir() -> PathBuf {
     // Read at run time, because clones that share a target directory share this program.
-    let manifest_dir = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets the directory of the crate");
-    Path::new(&manifest_dir).join("stacks").join(stack)
+    std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets the directory of the crate").into()
 }

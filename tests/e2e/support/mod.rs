@@ -16,7 +16,7 @@ mod wait;
 pub use archive::{box_archive, broken_archives};
 pub use background_process::BackgroundProcess;
 pub use browser::Browser;
-pub use client::{Client, image_archive, stack_dir};
+pub use client::{Client, PYTHON, image_archive, stack_dir, tests_dir};
 pub use command_output::CommandOutput;
 pub use docker_registry::DockerRegistry;
 pub use lab::{Lab, drover};

@@ -1,0 +1,68 @@
+"""Networks and volumes."""
+
+from docker.errors import APIError
+from docker.types import IPAMConfig, IPAMPool
+
+from lab import IMAGE, TestCase, manager, pack, running_tasks, send, unpack, worker
+
+
+class Networks(TestCase):
+    def test_connected_container_has_its_address_and_alias(self) -> None:
+        ipam = IPAMConfig(pool_configs=[IPAMPool(subnet="10.77.0.0/24", gateway="10.77.0.1")])
+        network = self.remove_later(manager.networks.create("back", ipam=ipam, labels={"a": "b"}))
+        container = self.start(name="member")
+
+        network.connect(container, aliases=["db"], ipv4_address="10.77.0.9")
+
+        self.assertIn(b"10.77.0.9", manager.containers.run(IMAGE, "ping -c 1 db", network="back", remove=True))
+        network.reload()
+        self.assertEqual([member.name for member in network.containers], ["member"])
+        network.disconnect(container)
+        network.reload()
+        self.assertEqual(network.containers, [])
+
+    def test_overlay_shows_its_services_and_nodes(self) -> None:
+        network = self.remove_later(manager.networks.create("front", driver="overlay"))
+        running_tasks(self.create_service("connected", networks=["front"]), 1)
+
+        details = manager.networks.get(network.id or "", verbose=True).attrs
+
+        self.assertEqual((len(details["Services"]["connected"]["Tasks"]), len(details["Peers"])), (1, 1))
+        reports = send(manager, "GET", "/drover/networks/report").json()
+        self.assertCountEqual([report["Node"] for report in reports], ["m1", "w1"])
+
+    def test_prune_removes_the_selected_networks(self) -> None:
+        manager.networks.create("unused", labels={"unused": ""})
+
+        self.assertEqual(manager.networks.prune({"label": "unused"})["NetworksDeleted"], ["unused"])
+        self.assertLessEqual({"bridge", "host", "none"}, {network.name for network in manager.networks.list()})
+
+
+class Volumes(TestCase):
+    def test_volume_outlives_containers_and_is_protected_by_them(self) -> None:
+        volume = self.remove_later(manager.volumes.create("data", labels={"a": "b"}))
+        self.start("echo kept > /data/file", volumes=["data:/data"]).wait()
+
+        output = manager.containers.run(IMAGE, "cat /data/file", volumes=["data:/data:ro"], remove=True)
+
+        self.assertEqual(output, b"kept\n")
+        self.assertEqual(manager.volumes.list(filters={"label": "a=b"}), [manager.volumes.get("data")])
+        [usage] = [entry["UsageData"] for entry in manager.df()["Volumes"] if entry["Name"] == "data"]
+        self.assertEqual(usage["RefCount"], 1)
+        with self.assertRaisesRegex(APIError, "409.*in use"):
+            volume.remove()
+
+    def test_prune_removes_anonymous_volumes(self) -> None:
+        self.remove_later(manager.volumes.create("named", labels={"unused": ""}))
+        anonymous = manager.volumes.create(labels={"unused": ""})
+
+        self.assertEqual(manager.volumes.prune({"label": "unused"})["VolumesDeleted"], [anonymous.name])
+
+    def test_imported_files_move_with_their_volume(self) -> None:
+        send(manager, "POST", "/drover/volumes/moved/import", data=pack({"file": b"content"}))
+
+        send(manager, "POST", "/drover/volumes/moved/move?from=m1&node=w1")
+
+        self.remove_later(worker.volumes.get("moved"))
+        archive = send(manager, "GET", "/drover/volumes/moved/export?node=w1").content
+        self.assertEqual(unpack([archive]), {"file": b"content"})

@@ -1,0 +1,103 @@
+"""Services with their tasks, secrets and configs."""
+
+from docker.errors import APIError
+from docker.types import (
+    ConfigReference,
+    DNSConfig,
+    EndpointSpec,
+    Healthcheck,
+    Resources,
+    RestartPolicy,
+    SecretReference,
+    ServiceMode,
+    UpdateConfig,
+)
+
+from lab import IMAGE, TestCase, eventually, manager, running_tasks, send
+
+
+class Services(TestCase):
+    def test_service_is_scaled_and_updated(self) -> None:
+        service = self.create_service(
+            "web",
+            env=["VERSION=1"],
+            mounts=["/tmp:/host:ro"],
+            endpoint_spec=EndpointSpec(ports={8081: 80}),
+            resources=Resources(mem_limit=64 << 20, cpu_reservation=1_000_000),
+            restart_policy=RestartPolicy("on-failure", max_attempts=3),
+            update_config=UpdateConfig(parallelism=2, monitor=10_000_000, max_failure_ratio=0.5),
+            healthcheck=Healthcheck(test=["CMD", "true"], interval=50_000_000),
+            dns_config=DNSConfig(search=["test"]),
+            preferences=[("spread", "node.labels.rack")],
+            log_driver="json-file",
+        )
+        running_tasks(service, 1)
+        service.reload()
+
+        service.scale(2)
+        self.assertEqual(len({task["NodeID"] for task in running_tasks(service, 2)}), 2)
+        with self.assertRaisesRegex(APIError, "update out of sequence"):
+            service.scale(3)
+        service.reload()
+        service.update(env=["VERSION=2"])
+
+        for task in running_tasks(service, 2):
+            self.assertEqual(manager.api.inspect_task(task["ID"])["Spec"]["ContainerSpec"]["Env"], ["VERSION=2"])
+        details = manager.services.get("web", insert_defaults=True).attrs
+        self.assertEqual(details["PreviousSpec"]["TaskTemplate"]["ContainerSpec"]["Env"], ["VERSION=1"])
+        self.assertEqual([listed.name for listed in manager.services.list(filters={"name": "web"})], ["web"])
+
+    def test_global_service_logs_its_secret_and_config_on_every_node(self) -> None:
+        secret = self.remove_later(manager.secrets.create(name="password", data=b"hidden"))
+        config = self.remove_later(manager.configs.create(name="settings", data=b" shown\n"))
+        service = self.create_service(
+            "reader",
+            "cat /run/secrets/password /settings; sleep 1000",
+            mode=ServiceMode("global"),
+            secrets=[SecretReference(secret.id, "password")],
+            configs=[ConfigReference(config.id, "settings")],
+        )
+        task, _ = running_tasks(service, 2)
+
+        eventually("both log", lambda: list(service.logs(stdout=True)) == [b"hidden shown\n"] * 2)
+
+        self.assertIn(b"hidden shown\n", send(manager, "GET", f"/tasks/{task['ID']}/logs?stdout=1").content)
+        self.assertNotIn("Data", manager.secrets.get("password").attrs["Spec"])
+        with self.assertRaisesRegex(APIError, "in use"):
+            secret.remove()
+
+    def test_labels_of_secrets_and_configs_are_updated(self) -> None:
+        for kind, collection in [("secrets", manager.secrets), ("configs", manager.configs)]:
+            created = self.remove_later(collection.create(name=f"labelled-{kind}", data=b"content"))
+            created.reload()
+            spec = {**created.attrs["Spec"], "Labels": {"a": "b"}}
+
+            send(manager, "POST", f"/{kind}/{created.id}/update?version={created.attrs['Version']['Index']}", json=spec)
+
+            self.assertEqual(collection.list(filters={"label": "a=b"}), [created])
+
+    def test_job_completes(self) -> None:
+        template = {"ContainerSpec": {"Image": IMAGE, "Command": ["true"]}, "RestartPolicy": {"Condition": "none"}}
+        spec = {"Name": "job", "TaskTemplate": template, "Mode": {"ReplicatedJob": {"TotalCompletions": 2}}}
+
+        send(manager, "POST", "/services/create", json=spec)
+
+        job = self.remove_later(manager.services.get("job"))
+
+        def completed() -> list[int]:
+            services = send(manager, "GET", "/services?status=1").json()
+            return [service["ServiceStatus"]["CompletedTasks"] for service in services]
+
+        eventually("two tasks complete", lambda: completed() == [2])
+        self.assertEqual([task["Status"]["State"] for task in job.tasks()], ["complete"] * 2)
+
+    def test_pending_service_is_explained_and_forecast(self) -> None:
+        service = self.create_service("pending", constraints=["node.labels.disk==ssd"])
+        eventually("the task is pending", lambda: [task for task in service.tasks() if "Err" in task["Status"]])
+        request = {"Services": [service.attrs["Spec"]], "Names": ["pending"]}
+
+        [finding] = send(manager, "GET", "/drover/services/pending/why").json()["Findings"]
+        [forecast] = send(manager, "POST", "/drover/forecast", json=request).json()
+
+        self.assertCountEqual([node["Name"] for node in finding["Nodes"]], ["m1", "w1"])
+        self.assertEqual((forecast["Nodes"], list(forecast["Waiting"].values())), ({}, [1]))

@@ -1,0 +1,51 @@
+"""The cluster, its nodes and its users."""
+
+from docker.errors import APIError
+
+from lab import TestCase, eventually, manager, send, worker
+
+
+class Swarm(TestCase):
+    def test_worker_leaves_manages_a_cluster_and_joins_again(self) -> None:
+        before = worker.info()["Swarm"]
+        worker.swarm.leave()
+        manager.nodes.get(before["NodeID"]).remove(force=True)
+
+        node = worker.swarm.init(advertise_addr=before["NodeAddr"], autolock_managers=True)
+        self.assertEqual([listed.id for listed in worker.nodes.list()], [node])
+        self.assertRegex(worker.swarm.get_unlock_key()["UnlockKey"], "^SWMKEY-1-")
+        worker.swarm.leave(force=True)
+        token = manager.api.inspect_swarm()["JoinTokens"]["Worker"]
+        worker.swarm.join([before["RemoteManagers"][0]["Addr"]], token)
+
+        def states() -> list[str]:
+            return [listed.attrs["Status"]["State"] for listed in manager.nodes.list()]
+
+        eventually("both nodes are ready", lambda: states() == ["ready"] * 2)
+        with self.assertRaisesRegex(APIError, "503.*not a swarm manager"):
+            worker.nodes.list()
+
+    def test_node_is_updated(self) -> None:
+        node = manager.nodes.get("w1")
+
+        node.update({**node.attrs["Spec"], "Labels": {"rack": "1"}})
+
+        self.assertEqual(manager.nodes.list(filters={"node.label": "rack=1"}), [node])
+
+    def test_join_token_is_rotated(self) -> None:
+        before = manager.api.inspect_swarm()
+
+        manager.api.update_swarm(before["Version"]["Index"], before["Spec"], rotate_worker_token=True)
+
+        tokens = manager.api.inspect_swarm()["JoinTokens"]
+        self.assertNotEqual(tokens["Worker"], before["JoinTokens"]["Worker"])
+        self.assertEqual(tokens["Manager"], before["JoinTokens"]["Manager"])
+
+    def test_user_is_created_and_audited(self) -> None:
+        created = send(manager, "POST", "/drover/users/create", json={"Name": "ci", "Role": "deploy"}).json()
+        users = send(manager, "GET", "/drover/users").json()
+        send(manager, "DELETE", "/drover/users/ci")
+
+        self.assertIn("BEGIN CERTIFICATE", created["Certificate"])
+        self.assertEqual([(user["Name"], user["Role"]) for user in users], [("ci", "deploy")])
+        self.assertEqual(send(manager, "GET", "/drover/audit").json()[-1]["Object"], "ci")
