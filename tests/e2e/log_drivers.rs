@@ -43,10 +43,6 @@ impl Host {
         self.collector("/usr/bin/python3 collector.py received", &listens(24224))
     }
 
-    fn signal_collector(&self, signal: &str) {
-        self.sh(&format!("kill -{signal} $(cat collector.pid)"));
-    }
-
     /// Waits for a text, and returns everything that was received.
     fn wait_for(&self, text: &str) -> String {
         let received = || fs::read_to_string(format!("{}/received", self.dir)).unwrap_or_default();
@@ -227,7 +223,7 @@ fn logs_keep_flowing_without_the_daemon_and_after_failures_of_the_collector_and_
     host.lab.run_lab("start", &["m1"]).success();
     eventually(60, "the manager is back", || host.lab.leader("m1"));
 
-    host.signal_collector("KILL");
+    host.sh("kill -KILL $(cat collector.pid)");
     collector.wait();
     host.let_run("app", "busybox seq 5000; echo during the outage >&2");
     host.wait_for_notice("app", "during the outage");
@@ -250,14 +246,15 @@ fn logs_keep_flowing_without_the_daemon_and_after_failures_of_the_collector_and_
 #[test]
 fn stalled_collector_blocks_neither_the_shim_nor_a_non_blocking_container() {
     let host = Host::start("stalled");
-    let _collector = host.python_collector();
+    let never_reads =
+        r#"import socket, time; server = socket.create_server(("127.0.0.1", 24224)); time.sleep(1000)"#;
+    let _collector = host.collector(&format!("/usr/bin/python3 -c '{never_reads}'"), &listens(24224));
     let flags = "--log-driver fluentd --log-opt fluentd-request-ack=true --log-opt fluentd-read-timeout=1h";
     host.run_on_request("blocking", &format!("{flags} --log-opt max-buffer-size=16k"));
     host.run_on_request(
         "dropping",
         &format!("{flags} --log-opt max-buffer-size=16k --log-opt mode=non-blocking"),
     );
-    host.signal_collector("STOP");
 
     for name in ["blocking", "dropping"] {
         host.let_run(name, "echo started >&2; busybox seq 100000; echo finished >&2");
