@@ -103,21 +103,6 @@ impl ContentExchange {
         Ok((Exchange { handle: self.clone(), listener, tls, session }, keep_receiver))
     }
 
-    /// Waits until the leader knows the content of this node, so that other nodes find it. Without a leader it returns
-    /// at once: the next session starts with a report.
-    pub async fn announce(&self) {
-        let Some(connection) = self.connection() else { return };
-        if connection.disconnected_since.borrow().is_some() {
-            return;
-        }
-        let reported = async {
-            connection.commands.send(Command::ReportInventory).await.ok()?;
-            // Reports are not acknowledged, but the leader handles them in order, and answers every query.
-            connection.find_image(String::new()).await
-        };
-        let _no_leader = tokio::time::timeout(QUERY_TIMEOUT, reported).await;
-    }
-
     fn set_connection(&self, connection: Option<Connection>) {
         *self.connection.lock().unwrap_or_else(PoisonError::into_inner) = connection;
     }
@@ -180,5 +165,19 @@ impl Peers for ContentExchange {
     async fn find_image(&self, name: &Reference) -> Option<Digest> {
         let connection = self.connection()?;
         tokio::time::timeout(QUERY_TIMEOUT, connection.find_image(name.to_string())).await.ok()?
+    }
+
+    /// Without a leader it returns at once: the next session starts with a report.
+    async fn announce(&self) {
+        let Some(connection) = self.connection() else { return };
+        if connection.disconnected_since.borrow().is_some() {
+            return;
+        }
+        let reported = async {
+            connection.commands.send(Command::ReportInventory).await.ok()?;
+            // Reports are not acknowledged, but the leader handles them in order, and answers every query.
+            connection.find_image(String::new()).await
+        };
+        let _no_leader = tokio::time::timeout(QUERY_TIMEOUT, reported).await;
     }
 }

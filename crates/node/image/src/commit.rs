@@ -202,7 +202,7 @@ impl ImageStore {
     ) -> Result<Image, Error> {
         let (images, config) = (self.clone(), content.encode());
         let layers = content.diff_ids.clone();
-        run_blocking(move || {
+        let image = run_blocking(move || {
             let id = Digest::of(&config);
             // The pins come first, so that no layer is removed between the two steps.
             let pins = layers.iter().map(|diff_id| images.inner.layers.pin(*diff_id)).collect();
@@ -213,7 +213,9 @@ impl ImageStore {
             let complete = NewImage { id, config: &config, manifest: None, index: None, references, pins };
             Ok(images.register(complete)?.0)
         })
-        .await
+        .await?;
+        self.announce().await;
+        Ok(image)
     }
 }
 

@@ -37,7 +37,7 @@ impl ImageStore {
         config.apply_changes(&import.changes)?;
         let root = SyncIoBridge::new(root);
         let images = self.clone();
-        run_blocking(move || {
+        let image = run_blocking(move || {
             let staging = images.inner.layers.create_staging()?;
             let (files, skeleton) =
                 (staging.path().join(layers::FS_DIRECTORY), staging.path().join(layers::SKELETON_FILE));
@@ -67,6 +67,8 @@ impl ImageStore {
                 NewImage { id, config: &config, manifest: None, index: None, references, pins: vec![pin] };
             Ok(images.register(complete)?.0)
         })
-        .await
+        .await?;
+        self.announce().await;
+        Ok(image)
     }
 }

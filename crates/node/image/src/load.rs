@@ -64,6 +64,7 @@ impl ImageStore {
             Ok(())
         })
         .await?;
+        self.announce().await;
         Ok(loaded)
     }
 

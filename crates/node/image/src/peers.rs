@@ -15,6 +15,9 @@ pub trait Peers: Debug + Send + Sync {
 
     /// Returns the id of the image that was last tagged with a name on any node.
     async fn find_image(&self, name: &Reference) -> Option<Digest>;
+
+    /// Waits until other nodes can find the images that this host has now.
+    async fn announce(&self);
 }
 
 /// Asks other nodes for content, unless their protocol cannot name it: it has only SHA-256.
@@ -63,6 +66,8 @@ impl Peers for NoPeers {
     async fn find_image(&self, _name: &Reference) -> Option<Digest> {
         None
     }
+
+    async fn announce(&self) {}
 }
 
 /// A request that no other node answers.

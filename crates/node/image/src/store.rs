@@ -197,7 +197,14 @@ impl ImageStore {
             })?;
             Ok(())
         })
-        .await
+        .await?;
+        self.announce().await;
+        Ok(())
+    }
+
+    /// Waits until other nodes can find new images and tags. The next command of the user may start tasks there.
+    pub(crate) async fn announce(&self) {
+        self.inner.config.peers.announce().await;
     }
 
     /// Removes unreferenced layers, configurations and manifests. Returns the size of the removed layers.

@@ -1,6 +1,8 @@
 //! Pulls from the stores of other nodes.
 
 use std::fs;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -43,6 +45,27 @@ impl Peers for OtherNode {
     async fn find_image(&self, name: &Reference) -> Option<Digest> {
         self.images.inventory().tagged.get(&name.to_string()).map(|image| image.id)
     }
+
+    async fn announce(&self) {}
+}
+
+/// A leader that counts the announcements of a node.
+#[derive(Debug, Default)]
+struct Leader(AtomicUsize);
+
+#[async_trait]
+impl Peers for Leader {
+    fn request(&self, _digest: Digest, fallback: Fallback) -> Box<dyn ContentRequest> {
+        Box::new(NoRequest(fallback))
+    }
+
+    async fn find_image(&self, _name: &Reference) -> Option<Digest> {
+        None
+    }
+
+    async fn announce(&self) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
 }
 
 #[async_trait]
@@ -68,7 +91,7 @@ impl ContentRequest for Request {
 
 async fn store_beside(other: &TestStore, damage: Damage) -> TestStore {
     let images = other.images.clone();
-    TestStore::open_with(|config| config.peers = std::sync::Arc::new(OtherNode { images, damage })).await
+    TestStore::open_with(|config| config.peers = Arc::new(OtherNode { images, damage })).await
 }
 
 fn sample() -> Vec<u8> {
@@ -152,4 +175,16 @@ async fn damaged_content_of_a_node_is_not_used() {
     let error = pull(&third, &pinned).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Unavailable, "{error:?}");
     third.assert_clean(0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn new_images_and_tags_are_announced_before_their_operation_ends() {
+    let leader = Arc::new(Leader::default());
+    let store = TestStore::open_with(|config| config.peers = leader.clone()).await;
+
+    store.load(sample()).await.unwrap();
+    let after_load = leader.0.load(Ordering::Relaxed);
+    store.images.tag("shop:1", &"shop:2".parse().unwrap()).await.unwrap();
+
+    assert_eq!((after_load, leader.0.load(Ordering::Relaxed)), (1, 2));
 }
