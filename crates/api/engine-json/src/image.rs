@@ -163,6 +163,9 @@ pub struct ImageConfig {
     /// The shell of its build.
     #[serde(skip_serializing_if = "empty")]
     pub shell: Vec<String>,
+    /// Instructions for builds that start from it.
+    #[serde(skip_serializing_if = "empty")]
+    pub on_build: Vec<String>,
 }
 
 /// The layers of an image.

@@ -194,6 +194,7 @@ impl RequestBody for ServiceSpec {
         &[
             warn("$.TaskTemplate.PluginSpec", "only services of containers can be run"),
             warn("$.TaskTemplate.NetworkAttachmentSpec", "only services of containers can be run"),
+            warn("Networks.*.DriverOpts", "the endpoints of tasks have no options"),
             warn("$.TaskTemplate.Resources.Limits.GenericResources", "these can only be reserved"),
         ],
         MOUNT,

@@ -55,7 +55,9 @@ async fn create(State(app): State<App>, Json(body): Json<json::NetworkCreate>) -
         return Err(ApiError::new(Status::Forbidden, text));
     }
     if body.config_only || body.config_from.as_ref().is_some_and(|from| !from.network.is_empty()) {
-        return Err(ApiError::not_supported("networks that only hold settings for others are not supported"));
+        return Err(ApiError::not_supported(
+            "--config-only and --config-from are not supported: give each network its own settings",
+        ));
     }
     if network_lookup::is_name_taken(&app, &body.name).await {
         let text = format!("network with name {} already exists", body.name);

@@ -118,7 +118,7 @@ async fn what_cannot_be_made_is_refused_with_dockers_status() {
         ),
         (json!({"Name": "n", "Driver": "overlay", "EnableIPv4": false}), 400, "IPv4 cannot be disabled"),
         (json!({"Name": "n", "Driver": "overlay", "EnableIPv6": true}), 501, "IPv6 is not supported"),
-        (json!({"Name": "n", "Driver": "overlay", "ConfigOnly": true}), 501, "only hold settings"),
+        (json!({"Name": "n", "Driver": "overlay", "ConfigOnly": true}), 501, "--config-only"),
         (json!({"Name": "n", "Driver": "overlay", "Scope": "local"}), 400, "cannot have the scope local"),
         (json!({"Name": "n", "Driver": "macvlan", "Scope": "swarm"}), 501, "cannot be macvlan: use overlay"),
         (

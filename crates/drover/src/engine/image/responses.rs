@@ -113,6 +113,7 @@ pub fn inspect(images: &ImageStore, name: &str, uses: &[ImageUse]) -> Result<jso
         labels: (!image.config.labels.is_empty()).then(|| image.config.labels.clone()),
         stop_signal: image.config.stop_signal.clone(),
         shell: image.config.shell.clone(),
+        on_build: image.config.on_build.clone(),
     };
     let tagged_at = image.tagged_at.and_then(|time| OffsetDateTime::from(time).format(&Rfc3339).ok());
     Ok(json::ImageInspect {
