@@ -125,11 +125,12 @@ fn clients_see_a_version_that_they_accept_and_an_id_that_outlives_the_daemon() {
     let info = |field: &str| lab.docker("m1", &format!("info --format {{{{.{field}}}}}")).success();
     let id = info("ID");
 
-    restart_with(&lab, "{}");
+    restart_with(&lab, r#"{"default-address-pools": [{"base": "10.200.0.0/16", "size": 24}]}"#);
 
     assert_eq!((id.len(), info("ID")), (36, id));
     assert!(info("ServerVersion").starts_with("28.2.2+drover."));
     assert_eq!(info("IndexServerAddress"), "https://index.docker.io/v1/");
+    assert_eq!(info("DefaultAddressPools"), "[{10.200.0.0/16 24}]");
 }
 
 #[test]

@@ -327,6 +327,7 @@ async fn assemble(
         host,
         data_root,
         warnings: config.warnings.clone(),
+        network_settings: config.networks.settings.clone(),
         images,
         builder,
         engine,

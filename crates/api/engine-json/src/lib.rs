@@ -95,8 +95,8 @@ pub use swarm_spec::{
     TaskDefaults,
 };
 pub use system::{
-    Commit, Component, DiscoveredDevice, Info, Peer, PlatformName, Plugins, RegistryConfig, Runtime,
-    SwarmInfo, Version, ping,
+    AddressPool, Commit, Component, DiscoveredDevice, FirewallBackend, Info, Peer, PlatformName, Plugins,
+    RegistryConfig, Runtime, SwarmInfo, Version, ping,
 };
 pub use task::{ContainerStatus, PortStatus, Task, TaskStatus, container_id};
 pub use task_spec::{Placement, Preference, RestartPolicy, SpreadOver, TaskSpec};

@@ -132,7 +132,27 @@ pub struct Info {
     pub cdi_spec_dirs: Vec<String>,
     #[serde(skip_serializing_if = "empty")]
     pub discovered_devices: Vec<DiscoveredDevice>,
+    #[serde(skip_serializing_if = "empty")]
+    pub default_address_pools: Vec<AddressPool>,
+    #[serde(skip_serializing_if = "empty")]
+    pub firewall_backend: Option<FirewallBackend>,
     pub warnings: Option<Vec<String>>,
+}
+
+/// A configured range for the subnets of bridges.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct AddressPool {
+    pub base: String,
+    /// The prefix length of each subnet.
+    pub size: u8,
+}
+
+/// The packet filter that the daemon configures.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct FirewallBackend {
+    pub driver: String,
 }
 
 /// A device that containers can request.

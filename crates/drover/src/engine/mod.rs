@@ -35,6 +35,7 @@ pub struct Engine {
     pub data_root: String,
     /// Problems of the configuration and of the kernel, as shown by `docker info`.
     pub warnings: Vec<String>,
+    pub network_settings: ::network::Settings,
     pub images: ImageStore,
     pub builder: Builder,
     /// Containers with their networks and volumes.

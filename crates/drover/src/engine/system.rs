@@ -111,6 +111,8 @@ impl System for Engine {
             default_runtime: RUNTIME.into(),
             init_binary: "docker-init".into(),
             live_restore_enabled: true,
+            default_address_pools: address_pools(&self.network_settings),
+            firewall_backend: Some(json::FirewallBackend { driver: "nftables".into() }),
             warnings: (!warnings.is_empty()).then_some(warnings),
             security_options: crate::runtime::security_options(runtime, self.engine.defaults()),
             cdi_spec_dirs: runtime.cdi_spec_dirs.iter().map(|dir| dir.display().to_string()).collect(),
@@ -143,6 +145,12 @@ impl System for Engine {
     async fn login(&self, auth: json::RegistryAuth) -> Result<json::LoginResponse, ApiError> {
         self.log_in(&auth).await
     }
+}
+
+fn address_pools(settings: &network::Settings) -> Vec<json::AddressPool> {
+    let ipv4 = settings.address_pools.iter().map(|pool| (pool.base().to_string(), pool.size()));
+    let ipv6 = settings.ipv6_pools.iter().map(|pool| (pool.base.to_string(), pool.size));
+    ipv4.chain(ipv6).map(|(base, size)| json::AddressPool { base, size }).collect()
 }
 
 /// Returns Docker's version with Drover's as build metadata, which comparisons of versions ignore.

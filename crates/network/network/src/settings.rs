@@ -72,6 +72,11 @@ impl SubnetPool {
         self.base
     }
 
+    /// Returns the prefix length of each subnet.
+    pub fn size(self) -> u8 {
+        self.size
+    }
+
     /// Returns the subnets in ascending order.
     pub fn subnets(self) -> impl Iterator<Item = Ipv4Net> {
         let first = self.base.address().to_bits();
