@@ -287,6 +287,7 @@ components:
         Labels: {type: [object, 'null'], additionalProperties: {type: string}}
         StopSignal: {type: string}
         Shell: {type: array, items: {type: string}, description: The shell of its build.}
+        OnBuild: {type: array, items: {type: string}, description: Instructions for builds that start from it.}
 
     RootFs:
       type: object

@@ -201,6 +201,10 @@ components:
         SecurityOptions: {type: array, items: {type: string}}
         CDISpecDirs: {type: array, items: {type: string}}
         DiscoveredDevices: {type: array, items: {$ref: '#/components/schemas/DiscoveredDevice'}}
+        DefaultAddressPools:
+          type: array
+          items: {type: object, properties: {Base: {type: string}, Size: {type: integer}}}
+        FirewallBackend: {type: object, properties: {Driver: {type: string}}}
         Warnings: {type: [array, 'null'], items: {type: string}}
 
     DiscoveredDevice:

@@ -182,6 +182,17 @@ pub(crate) fn unusable_reason(subnet: Subnet) -> Option<String> {
 }
 
 impl NetworkSpec {
+    /// The driver option for the MTU, as in Docker.
+    pub const MTU_OPTION: &str = "com.docker.network.driver.mtu";
+    /// The driver option with which a user chooses the VNI.
+    pub const VNI_OPTION: &str = "com.docker.network.driver.overlay.vxlanid_list";
+
+    /// Returns the driver options that have no effect.
+    pub fn ignored_options(&self) -> impl Iterator<Item = &str> {
+        let options = self.driver_opts.keys().map(String::as_str);
+        options.filter(|option| ![Self::MTU_OPTION, Self::VNI_OPTION].contains(option))
+    }
+
     /// Validates everything that does not depend on the state of the cluster.
     pub fn validate(&self) -> Result<(), Invalid> {
         check_name(&self.name)?;

@@ -29,7 +29,7 @@ impl NetworkSpec {
 
     /// Refuses an MTU that an overlay cannot have.
     pub fn validate_mtu(&self) -> Result<(), Invalid> {
-        match self.driver_opts.get("com.docker.network.driver.mtu") {
+        match self.driver_opts.get(Self::MTU_OPTION) {
             Some(mtu) if !mtu.parse().is_ok_and(|mtu| MTU_RANGE.contains(&mtu)) => {
                 let (least, most) = (MTU_RANGE.start(), MTU_RANGE.end());
                 Err(Invalid::because(format!(

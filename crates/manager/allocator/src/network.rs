@@ -12,8 +12,6 @@ use store::{Draft, View};
 const VNI_MIN: u32 = 4096;
 /// A VNI has 24 bits.
 const VNI_MAX: u32 = (1 << 24) - 1;
-/// The driver option with which a user chooses the VNI.
-const VNI_OPTION: &str = "com.docker.network.driver.overlay.vxlanid_list";
 
 /// The networks without a subnet or VNI, with the reason.
 pub(crate) type UnallocatedNetworks = BTreeMap<NetworkId, String>;
@@ -203,7 +201,7 @@ struct FreeVni {
 fn vni_for(view: &View, spec: &NetworkSpec) -> Result<FreeVni, AllocationError> {
     let refuse = |message: String| Err(AllocationError::VniUnavailable(message));
     let used_vnis: BTreeSet<u32> = view.networks().filter_map(|other| other.vni).collect();
-    if let Some(list) = spec.driver_opts.get(VNI_OPTION) {
+    if let Some(list) = spec.driver_opts.get(model::NetworkSpec::VNI_OPTION) {
         let requested_vni = list.split(',').next().and_then(|text| text.trim().parse().ok());
         return match requested_vni {
             Some(0) => refuse("cannot have VXLAN id 0: it is no network's".to_owned()),

@@ -17,8 +17,6 @@ use wire::assignment::{
     AssignmentItem, AssignmentItems, ItemKey, container_name,
 };
 
-/// The driver option for a network's MTU, as in Docker.
-const MTU_OPTION: &str = "com.docker.network.driver.mtu";
 /// From the minimum MTU of IPv4 to the largest one that devices support.
 const MTU_RANGE: std::ops::RangeInclusive<u32> = 576..=65_000;
 
@@ -252,7 +250,7 @@ impl<'a> NodeView<'a> {
         let (subnet, vni) = (network.subnet?, network.vni?);
         let (spec, cluster) = (&network.spec, self.input.view.cluster());
         let (internal, ingress, name) = (spec.internal, spec.ingress, spec.name.clone());
-        let mtu = spec.driver_opts.get(MTU_OPTION).and_then(|mtu| mtu.parse().ok());
+        let mtu = spec.driver_opts.get(model::NetworkSpec::MTU_OPTION).and_then(|mtu| mtu.parse().ok());
         let mtu = mtu.filter(|mtu| MTU_RANGE.contains(mtu));
         let is_known =
             |attachment: &&Attachment| attachment.node == self.node || self.is_live(attachment.node);

@@ -106,10 +106,8 @@ impl NetworkDefinition {
 
     /// Returns the warning about options without effect; empty if there are none.
     pub fn warning(&self) -> String {
-        let NetworkInspect { driver, options, ipam, .. } = &self.inspect;
-        let of_ipam = ipam.options.iter().flatten().map(|(key, _)| format!("{key} (IPAM)"));
-        let ignored: Vec<String> =
-            options::ignored(driver, options).map(str::to_owned).chain(of_ipam).collect();
+        let NetworkInspect { driver, options, .. } = &self.inspect;
+        let ignored: Vec<&str> = options::ignored(driver, options).collect();
         match ignored.is_empty() {
             true => String::new(),
             false => format!("these options have no effect on {driver} networks: {}", ignored.join(", ")),
@@ -353,8 +351,8 @@ mod tests {
         for (fields, expected) in [
             (r#""Options":{"com.docker.network.bridge.gateway_mode_ipv4":"nat"},"IPAM":{"Options":{}}"#, ""),
             (
-                r#""Options":{"parent":"eth0","com.docker.network.driver.mtu":"1400"},"IPAM":{"Options":{"a":"b"}}"#,
-                "these options have no effect on bridge networks: parent, a (IPAM)",
+                r#""Options":{"parent":"eth0","com.docker.network.driver.mtu":"1400"}"#,
+                "these options have no effect on bridge networks: parent",
             ),
             (
                 r#""Driver":"macvlan","Options":{"parent":"eth0","com.docker.network.bridge.enable_icc":"false"}"#,

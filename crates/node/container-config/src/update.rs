@@ -68,24 +68,6 @@ pub fn apply_limits(current: &Resources, update: Resources) -> Result<Resources,
     Ok(limits)
 }
 
-/// Returns warnings for the fields that an update would change, but that are fixed when a container is created.
-pub fn warnings(current: &Resources, update: &Resources) -> Vec<String> {
-    fn changes<T: PartialEq>(current: &[T], update: &[T]) -> bool {
-        !update.is_empty() && update != current
-    }
-    let fields = [
-        ("CgroupParent", changes(current.cgroup_parent.as_bytes(), update.cgroup_parent.as_bytes())),
-        ("Devices", changes(&current.devices, &update.devices)),
-        ("DeviceCgroupRules", changes(&current.device_cgroup_rules, &update.device_cgroup_rules)),
-        ("DeviceRequests", changes(&current.device_requests, &update.device_requests)),
-        ("Ulimits", changes(&current.ulimits, &update.ulimits)),
-    ];
-    let changed = fields.into_iter().filter(|(_, is_changed)| *is_changed);
-    changed
-        .map(|(name, _)| format!("{name} is ignored: it can only be set when a container is created"))
-        .collect()
-}
-
 fn replace_unless_empty<T>(list: &mut Vec<T>, update: Vec<T>) {
     if !update.is_empty() {
         *list = update;
@@ -105,17 +87,6 @@ mod tests {
         let limits = apply_limits(&before, update).unwrap();
 
         assert_eq!((limits.memory, limits.cpu_shares, limits.pids_limit), (64 << 20, 7, Some(9)));
-    }
-
-    #[test]
-    fn fields_that_cannot_be_updated_cause_a_warning_if_they_differ() {
-        let before = Resources { cgroup_parent: "a".into(), ..Resources::default() };
-        let update = Resources { device_cgroup_rules: vec!["c 1:3 r".into()], ..before.clone() };
-
-        assert_eq!(
-            warnings(&before, &update),
-            ["DeviceCgroupRules is ignored: it can only be set when a container is created"]
-        );
     }
 
     #[test]

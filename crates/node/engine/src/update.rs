@@ -44,8 +44,7 @@ impl Engine {
         let entry = self.entry(name)?;
         self.run_to_completion(|engine| async move {
             let _guard = entry.operation_lock.lock().await;
-            let mut warnings = update::warnings(&entry.record().host_config.resources, &body.resources);
-            warnings.extend(limit_warnings(&body.resources));
+            let warnings = limit_warnings(&body.resources);
             let result = engine.update_inner(&entry, body).await;
             result.map_err(|error| error.context(format!("Cannot update container {}", entry.id)))?;
             engine.publish_event(&entry, Action::Update, []);

@@ -86,8 +86,12 @@ fn is_for_cluster(body: &json::NetworkCreate) -> Result<bool, ApiError> {
 
 async fn create_in_cluster(app: &App, body: json::NetworkCreate) -> Result<json::NetworkCreated, ApiError> {
     let control = app.control().map_err(|error| ApiError { status: Status::Forbidden, ..error })?;
-    let id = control.create_network(spec(body)?).await?;
-    Ok(json::NetworkCreated { id: id.to_string(), warning: String::new() })
+    let spec = spec(body)?;
+    let warning = match spec.ignored_options().collect::<Vec<_>>().join(", ") {
+        ignored if ignored.is_empty() => ignored,
+        ignored => format!("these options have no effect on overlay networks: {ignored}"),
+    };
+    Ok(json::NetworkCreated { id: control.create_network(spec).await?.to_string(), warning })
 }
 
 /// Returns the spec of a network of the cluster.

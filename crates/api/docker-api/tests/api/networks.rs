@@ -467,3 +467,14 @@ async fn the_state_of_networks_is_told_host_by_host() {
     assert_eq!((&report["Node"], &report["Revision"]), (&"n1".into(), &7.into()));
     assert_eq!((&report["Parts"][0]["Kind"], &report["Parts"][0]["Repairs"]), (&"host".into(), &1.into()));
 }
+
+#[tokio::test]
+async fn options_without_effect_on_overlays_are_named_in_a_warning() {
+    let host = Host::manager().await;
+    let options = json!({"com.docker.network.driver.mtu": "1400", "parent": "eth0"});
+
+    let body = json!({"Name": "back", "Driver": "overlay", "Options": options});
+    let created = host.post("/networks/create", &body).await;
+
+    assert_eq!(created.json()["Warning"], "these options have no effect on overlay networks: parent");
+}

@@ -200,7 +200,7 @@ fn a_networks_mtu_is_told_if_it_is_one() {
         let mut view =
             notation::parse("node a | net back subnet=10.0.1.0/24 vni=1 | w : 1→a running ip=back:10.0.1.2");
         let mut network = (**view.network(network_id("back")).unwrap()).clone();
-        network.spec.driver_opts.insert(MTU_OPTION.into(), option.into());
+        network.spec.driver_opts.insert(model::NetworkSpec::MTU_OPTION.into(), option.into());
         view.apply_unchecked(&Change::Put(network.into()));
 
         let items =
