@@ -46,6 +46,7 @@ mod python_sdk;
 mod registry;
 mod registry_private;
 mod remote_containers;
+mod request_fields;
 mod roles;
 mod rolling_update;
 mod root_rotation;
