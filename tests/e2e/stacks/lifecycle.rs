@@ -137,3 +137,28 @@ configs: {{site: {{content: c}}}}"
     let error = project.deploy(missing, "--detach=false").fails_with(&["does not stay up", "/missing"]);
     assert!(!error.contains("log"), "{error}");
 }
+
+#[test]
+fn changed_labels_reach_secrets_and_configs_and_are_reported_for_networks() {
+    let project = Project::start("labels");
+    let file = |value: &str| {
+        format!(
+            "services: {{a: {{image: x, scale: 0, secrets: [k], configs: [k], networks: [n]}}}}
+secrets: {{k: {{content: k, labels: {{tier: {value}}}}}}}
+configs: {{k: {{content: k, labels: {{tier: {value}}}}}}}
+networks: {{n: {{labels: {{tier: {value}}}}}}}"
+        )
+    };
+    project.deploy(&file("old"), "").success();
+
+    project
+        .deploy(&file("new"), "2>&1")
+        .prints(&["Updating secret s_k", "network s_n keeps its present settings"]);
+
+    for kind in ["secret", "config"] {
+        let label =
+            project.lab.drover("m1", &format!("{kind} inspect --format {{{{.Spec.Labels.tier}}}} s_k"));
+        assert_eq!(label.success(), "new");
+    }
+    assert!(!project.deploy(&file("new"), "").success().contains("Updating"));
+}

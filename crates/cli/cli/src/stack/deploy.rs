@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use anyhow::{Result, bail};
 use clap::Args;
 use client::{Context, EngineClient, Error, Route, credentials};
-use engine_json::{NetworkCreated, SecretCreated, SecretKind, ServiceCreated, ServiceSpec, ServiceUpdated};
+use engine_json::{
+    NetworkCreated, Secret, SecretCreated, SecretKind, ServiceCreated, ServiceSpec, ServiceUpdated,
+};
 use futures_util::{StreamExt as _, TryStreamExt as _};
 
 use super::prepare::{DeployOptions, DeploymentPlan, ServiceChange};
@@ -60,6 +62,10 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
             context.engine.post(Route::new(format!("/{kind}s/create")), spec).await?;
         ids.insert((*kind, spec.name.clone()), created.id);
     }
+    for (kind, secret) in &plan.versions.to_relabel {
+        context.console.write_line(&format!("Updating {kind} {}", secret.spec.name))?;
+        relabel(&context.engine, *kind, secret).await?;
+    }
     let stack = &arguments.options.stack;
     let (first, last): (Vec<_>, Vec<_>) =
         plan.services.iter().partition(|change| change.transferred_ports.is_empty());
@@ -80,6 +86,14 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         prune::remove(context, stack, &plan.orphans, Waiting::UntilTasksStop).await
     })
     .await
+}
+
+async fn relabel(engine: &EngineClient, kind: SecretKind, secret: &Secret) -> Result<()> {
+    // The comparison of a secret's content has changed its version.
+    let path = format!("/{kind}s/{}", secret.id);
+    let current: Secret = engine.get(Route::new(path.clone())).await?;
+    let route = Route::new(format!("{path}/update")).with("version", current.version.index.to_string());
+    Ok(engine.post_raw(route, &secret.spec).await.map(drop)?)
 }
 
 /// Creates and updates services concurrently, and returns the names of those that changed.

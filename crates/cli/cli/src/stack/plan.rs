@@ -54,6 +54,12 @@ fn steps(
     steps.extend(plan.networks.iter().map(|network| step("create", "network", &network.name)));
     steps
         .extend(plan.versions.to_create.iter().map(|(kind, spec)| step("create", kind.as_str(), &spec.name)));
+    steps.extend(
+        plan.versions
+            .to_relabel
+            .iter()
+            .map(|(kind, secret)| step("update", kind.as_str(), &secret.spec.name)),
+    );
     for change in &plan.services {
         let ServiceChange { current, spec, differences, transferred_ports: _ } = change;
         let action = match current {

@@ -204,6 +204,7 @@ fn has_settings(network: &NetworkInspect, wanted: &NetworkCreate) -> bool {
     let mut pools = wanted.ipam.iter().flat_map(|ipam| &ipam.config);
     (network.internal, network.attachable) == (wanted.internal, wanted.attachable)
         && wanted.options.iter().all(|(key, value)| network.options.get(key) == Some(value))
+        && wanted.labels.iter().all(|(key, value)| network.labels.get(key) == Some(value))
         && pools.all(|pool| network.ipam.config.iter().any(|existing| existing.subnet == pool.subnet))
 }
 

@@ -21,6 +21,8 @@ pub(super) struct SecretVersions {
     pub resolved: BTreeMap<(SecretKind, String), (String, String)>,
     /// The secrets and configs to create.
     pub to_create: Vec<(SecretKind, SecretSpec)>,
+    /// The secrets and configs whose labels change, with the new ones.
+    pub to_relabel: Vec<(SecretKind, Secret)>,
 }
 
 impl SecretVersions {
@@ -42,7 +44,12 @@ impl SecretVersions {
                     Some(content) => {
                         let existing = versions_of(current_state.secrets_of_kind(kind), name);
                         match find_same_content(context, kind, &existing, content).await? {
-                            Some(secret) => (secret.spec.name.clone(), secret.id.clone()),
+                            Some(secret) => {
+                                versions
+                                    .to_relabel
+                                    .extend(relabeled(secret, content).map(|secret| (kind, secret)));
+                                (secret.spec.name.clone(), secret.id.clone())
+                            }
                             None => {
                                 let spec = next_version(name, &existing, content);
                                 check_new_name(context, stack, kind, name, &spec).await?;
@@ -58,6 +65,14 @@ impl SecretVersions {
         }
         Ok(versions)
     }
+}
+
+/// Returns a secret or config with the labels of the files, or `None` if it has them.
+fn relabeled(secret: &Secret, content: &SecretContent) -> Option<Secret> {
+    let mut labels = content.to_spec(&secret.spec.name).labels;
+    labels.extend(secret.spec.labels.clone().remove_entry(VERSION_OF_LABEL));
+    let has_changed = labels != secret.spec.labels;
+    has_changed.then(|| Secret { spec: SecretSpec { labels, ..secret.spec.clone() }, ..secret.clone() })
 }
 
 /// Returns an error if a new version cannot have its name.
