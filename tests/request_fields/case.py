@@ -29,11 +29,11 @@ def nest(path: str, value: Any) -> Object:
     return {first: nest(rest, value) if rest else value}
 
 
-def kept(parent: str = "", **fields: Any) -> Case:
+def kept(parent: str = "", /, **fields: Any) -> Case:
     return Case(Outcome.KEPT, nest(parent, fields) if parent else fields)
 
 
-def used(parent: str = "", **fields: Any) -> Case:
+def used(parent: str = "", /, **fields: Any) -> Case:
     return Case(Outcome.USED, nest(parent, fields) if parent else fields)
 
 

@@ -7,14 +7,23 @@ OVERLAY = "overlay"
 CONTAINER = "TaskTemplate.ContainerSpec"
 FILE = {"Name": "file", "UID": "1", "GID": "2", "Mode": 0o400}
 UPDATE_CONFIG = {
-    "Parallelism": 2, "Delay": SECOND, "FailureAction": "continue", "Monitor": SECOND, "MaxFailureRatio": 0.5,
+    "Parallelism": 2,
+    "Delay": SECOND,
+    "FailureAction": "continue",
+    "Monitor": SECOND,
+    "MaxFailureRatio": 0.5,
     "Order": "start-first",
 }
 GENERIC_RESOURCES = [
     {"NamedResourceSpec": {"Kind": "a", "Value": "b"}},
     {"DiscreteResourceSpec": {"Kind": "c", "Value": 1}},
 ]
-PLUGIN = {"Name": "a", "Remote": "b", "Disabled": True, "PluginPrivilege": [{"Name": "a", "Description": "b", "Value": ["c"]}]}
+PLUGIN = {
+    "Name": "a",
+    "Remote": "b",
+    "Disabled": True,
+    "PluginPrivilege": [{"Name": "a", "Description": "b", "Value": ["c"]}],
+}
 SELINUX = {"Disable": True, "User": "a", "Role": "b", "Type": "c", "Level": "d"}
 LOG_DRIVER = {"Name": "json-file", "Options": {"max-size": "1m"}}
 
@@ -51,7 +60,9 @@ def service(secret_id: str, config_id: str) -> list[Case]:
         kept("TaskTemplate.Resources", Limits={"NanoCPUs": SECOND, "MemoryBytes": 64 * MIB, "Pids": 9}),
         kept("TaskTemplate.Resources.Reservations", NanoCPUs=SECOND, MemoryBytes=32 * MIB),
         kept("TaskTemplate.Resources.Reservations", GenericResources=GENERIC_RESOURCES[1:]),
-        refused("TaskTemplate.Resources.Reservations.GenericResources", GENERIC_RESOURCES[:1], "Named Generic Resources"),
+        refused(
+            "TaskTemplate.Resources.Reservations.GenericResources", GENERIC_RESOURCES[:1], "Named Generic Resources"
+        ),
         kept("TaskTemplate.RestartPolicy", Condition="on-failure", Delay=SECOND, MaxAttempts=2, Window=9 * SECOND),
         kept("TaskTemplate.Placement", Constraints=["node.labels.a==b"], MaxReplicas=2),
         kept("TaskTemplate.Placement", Preferences=[{"Spread": {"SpreadDescriptor": "node.labels.a"}}]),
@@ -83,11 +94,22 @@ SECRET_UPDATE = [
 
 NODE = [kept(Name="named", Labels={"a": "b"}, Role="manager", Availability="pause")]
 
-RAFT = {"SnapshotInterval": 999, "KeepOldSnapshots": 1, "LogEntriesForSlowFollowers": 99, "ElectionTick": 20, "HeartbeatTick": 2}
+RAFT = {
+    "SnapshotInterval": 999,
+    "KeepOldSnapshots": 1,
+    "LogEntriesForSlowFollowers": 99,
+    "ElectionTick": 20,
+    "HeartbeatTick": 2,
+}
 SWARM_SETTINGS = {
-    "Name": "default", "Labels": {"a": "b"}, "Orchestration": {"TaskHistoryRetentionLimit": 2}, "Raft": RAFT,
-    "Dispatcher": {"HeartbeatPeriod": 9 * SECOND}, "CAConfig": {"NodeCertExpiry": 99_999 * SECOND},
-    "EncryptionConfig": {"AutoLockManagers": True}, "TaskDefaults": {"LogDriver": LOG_DRIVER},
+    "Name": "default",
+    "Labels": {"a": "b"},
+    "Orchestration": {"TaskHistoryRetentionLimit": 2},
+    "Raft": RAFT,
+    "Dispatcher": {"HeartbeatPeriod": 9 * SECOND},
+    "CAConfig": {"NodeCertExpiry": 99_999 * SECOND},
+    "EncryptionConfig": {"AutoLockManagers": True},
+    "TaskDefaults": {"LogDriver": LOG_DRIVER},
 }
 
 
@@ -104,10 +126,10 @@ def init(address: str) -> list[Case]:
     """Returns the cases for a host without a cluster; the last one creates it."""
     addresses = {"ListenAddr": f"{address}:2377", "AdvertiseAddr": address, "DataPathAddr": address}
     pools = {"DefaultAddrPool": ["10.20.0.0/16"], "SubnetSize": 25, "DataPathPort": 4790}
+    spec = SWARM_SETTINGS | {"CAConfig": {"ForceRotate": 1, "NodeCertExpiry": 99_999 * SECOND}}
     return [
         *certificate_authorities("Spec.CAConfig"),
-        used(Spec=SWARM_SETTINGS | {"CAConfig": {"ForceRotate": 1, "NodeCertExpiry": 99_999 * SECOND}}, ForceNewCluster=False,
-             AutoLockManagers=True, Availability="active", **addresses, **pools),
+        used(Spec=spec, ForceNewCluster=False, AutoLockManagers=True, Availability="active", **addresses, **pools),
     ]
 
 
@@ -118,4 +140,9 @@ def join(address: str, manager: str, token: str) -> list[Case]:
 
 SWARM = [*certificate_authorities("CAConfig"), kept(**SWARM_SETTINGS), kept("CAConfig", ForceRotate=2)]
 UNLOCK = [refused("UnlockKey", "a", "not locked")]
-AUTH = [used(username="a", password="b", serveraddress="localhost:5000"), header_only("email", "a"), header_only("auth", "a")]
+AUTH = [
+    used(username="a", password="b", serveraddress="localhost:5000"),
+    used(identitytoken="a", registrytoken="b"),
+    header_only("email", "a"),
+    header_only("auth", "a"),
+]

@@ -26,7 +26,9 @@ def unset(document: Object, schema: Object, values: list[Any], path: str) -> Ite
         yield from unset(document, alternative, values, path)
     for name, field in schema.get("properties", {}).items():
         yield from unset(document, field, [value[name] for value in objects if name in value], f"{path}.{name}")
-    if isinstance(schema.get("additionalProperties"), dict) and (items := [item for value in objects for item in value.values()]):
+    if isinstance(schema.get("additionalProperties"), dict) and (
+        items := [item for value in objects for item in value.values()]
+    ):
         yield from unset(document, schema["additionalProperties"], items, f"{path}.*")
     if "items" in schema and (items := [item for value in values if isinstance(value, list) for item in value]):
         yield from unset(document, schema["items"], items, f"{path}.*")

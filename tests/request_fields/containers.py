@@ -8,8 +8,12 @@ NETWORK = "fields"
 DISK = "/dev/loop0"
 
 HEALTHCHECK = {
-    "Test": ["CMD", "true"], "Interval": SECOND, "Timeout": 2 * SECOND, "Retries": 2,
-    "StartPeriod": 3 * SECOND, "StartInterval": 4 * SECOND,
+    "Test": ["CMD", "true"],
+    "Interval": SECOND,
+    "Timeout": 2 * SECOND,
+    "Retries": 2,
+    "StartPeriod": 3 * SECOND,
+    "StartInterval": 4 * SECOND,
 }
 BIND = {"Type": "bind", "Source": "/tmp", "Target": "/bind", "ReadOnly": True}
 MOUNTS = [
@@ -17,9 +21,13 @@ MOUNTS = [
     BIND | {"Target": "/top", "BindOptions": {"ReadOnlyNonRecursive": True}},
     BIND | {"Target": "/all", "BindOptions": {"ReadOnlyForceRecursive": True}},
     {
-        "Type": "volume", "Source": "data", "Target": "/volume",
+        "Type": "volume",
+        "Source": "data",
+        "Target": "/volume",
         "VolumeOptions": {
-            "NoCopy": True, "Labels": {"a": "b"}, "Subpath": "sub",
+            "NoCopy": True,
+            "Labels": {"a": "b"},
+            "Subpath": "sub",
             "DriverConfig": {"Name": "local", "Options": {"type": "tmpfs", "device": "tmpfs"}},
         },
     },
@@ -33,20 +41,45 @@ RESTART_POLICY = {"Name": "on-failure", "MaximumRetryCount": 2}
 THROTTLES = ["BlkioDeviceReadBps", "BlkioDeviceWriteBps", "BlkioDeviceReadIOps", "BlkioDeviceWriteIOps"]
 
 IMAGE_CONFIG = {
-    "User": "1:1", "ExposedPorts": {"80/tcp": {}}, "Env": ["A=b"], "Cmd": ["a"], "Healthcheck": HEALTHCHECK,
-    "Volumes": {"/data": {}}, "WorkingDir": "/work", "Entrypoint": ["b"], "OnBuild": ["RUN true"],
-    "Labels": {"a": "b"}, "StopSignal": "SIGINT", "Shell": ["c"],
+    "User": "1:1",
+    "ExposedPorts": {"80/tcp": {}},
+    "Env": ["A=b"],
+    "Cmd": ["a"],
+    "Healthcheck": HEALTHCHECK,
+    "Volumes": {"/data": {}},
+    "WorkingDir": "/work",
+    "Entrypoint": ["b"],
+    "OnBuild": ["RUN true"],
+    "Labels": {"a": "b"},
+    "StopSignal": "SIGINT",
+    "Shell": ["c"],
 }
 CONTAINER_CONFIG = {
-    "Hostname": "a", "Domainname": "b", "AttachStdin": True, "AttachStdout": True, "AttachStderr": True, "Tty": True,
-    "OpenStdin": True, "StdinOnce": True, "Image": "drover/whoami", "StopTimeout": 3,
+    "Hostname": "a",
+    "Domainname": "b",
+    "AttachStdin": True,
+    "AttachStdout": True,
+    "AttachStderr": True,
+    "Tty": True,
+    "OpenStdin": True,
+    "StdinOnce": True,
+    "Image": "drover/whoami",
+    "StopTimeout": 3,
 }
 
 
 def resources(parent: str) -> list[Case]:
     """Returns the cases that creating and updating have in common."""
     prefix = f"{parent}." if parent else ""
-    ignored = ["CpuCount", "CpuPercent", "IOMaximumIOps", "IOMaximumBandwidth", "KernelMemory", "KernelMemoryTCP", "DiskQuota"]
+    ignored = [
+        "CpuCount",
+        "CpuPercent",
+        "IOMaximumIOps",
+        "IOMaximumBandwidth",
+        "KernelMemory",
+        "KernelMemoryTCP",
+        "DiskQuota",
+    ]
     return [
         kept(parent, CpuShares=512, CpusetCpus="0", CpusetMems="0", BlkioWeight=100, PidsLimit=100),
         kept(parent, Memory=64 * MIB, MemorySwap=128 * MIB, MemoryReservation=32 * MIB),
@@ -64,8 +97,15 @@ def resources(parent: str) -> list[Case]:
 
 def endpoint(parent: str) -> list[Case]:
     output: Object = {
-        "NetworkID": "a", "EndpointID": "a", "Gateway": "10.9.0.1", "IPAddress": "10.9.0.2", "IPPrefixLen": 24,
-        "IPv6Gateway": "fd00:9::1", "GlobalIPv6Address": "fd00:9::2", "GlobalIPv6PrefixLen": 64, "DNSNames": ["a"],
+        "NetworkID": "a",
+        "EndpointID": "a",
+        "Gateway": "10.9.0.1",
+        "IPAddress": "10.9.0.2",
+        "IPPrefixLen": 24,
+        "IPv6Gateway": "fd00:9::1",
+        "GlobalIPv6Address": "fd00:9::2",
+        "GlobalIPv6PrefixLen": 64,
+        "DNSNames": ["a"],
     }
     addresses = {"IPv4Address": "10.9.0.9", "IPv6Address": "fd00:9::9", "LinkLocalIPs": ["169.254.1.1"]}
     return [
@@ -140,9 +180,13 @@ EXEC_START = [used(Detach=True, Tty=True, ConsoleSize=[24, 80])]
 CLUSTER_VOLUME = {
     "Group": "a",
     "AccessMode": {
-        "Scope": "multi", "Sharing": "all", "MountVolume": {}, "Secrets": [{"Key": "a", "Secret": "b"}],
+        "Scope": "multi",
+        "Sharing": "all",
+        "MountVolume": {},
+        "Secrets": [{"Key": "a", "Secret": "b"}],
         "AccessibilityRequirements": {"Requisite": [{"a": "b"}], "Preferred": [{"a": "b"}]},
-        "CapacityRange": {"RequiredBytes": 1, "LimitBytes": 2}, "Availability": "active",
+        "CapacityRange": {"RequiredBytes": 1, "LimitBytes": 2},
+        "Availability": "active",
     },
 }
 VOLUME = [
@@ -151,7 +195,12 @@ VOLUME = [
     refused("ClusterVolumeSpec", CLUSTER_VOLUME),
 ]
 
-POOL = {"Subnet": "10.8.0.0/24", "IPRange": "10.8.0.0/25", "Gateway": "10.8.0.1", "AuxiliaryAddresses": {"a": "10.8.0.5"}}
+POOL = {
+    "Subnet": "10.8.0.0/24",
+    "IPRange": "10.8.0.0/25",
+    "Gateway": "10.8.0.1",
+    "AuxiliaryAddresses": {"a": "10.8.0.5"},
+}
 NETWORK_CREATE = [
     kept(Name="named", Driver="bridge", Scope="local", Internal=True, EnableIPv4=True, Labels={"a": "b"}),
     kept(EnableIPv6=True, Options={"com.docker.network.driver.mtu": "1400"}),

@@ -86,11 +86,15 @@ class Run:
     def name(self) -> str:
         return f"object{next(self.numbers)}"
 
-    def send(self, route: str, path: str, base: Object, case: Case, inspect: Callable[[Reply], Any] = lambda _: None) -> None:
+    def send(
+        self, route: str, path: str, base: Object, case: Case, inspect: Callable[[Reply], Any] = lambda _: None
+    ) -> None:
         body = merge(base, case.fields)
         self.sent.setdefault(route, []).append(body)
         if problem := failure(case, self.daemon.call("POST", path, body), inspect):
-            self.failures.append(f"POST {route} {json.dumps(case.fields)}\n  expected: {case.outcome.value}\n  {problem}")
+            self.failures.append(
+                f"POST {route} {json.dumps(case.fields)}\n  expected: {case.outcome.value}\n  {problem}"
+            )
 
     def container(self) -> str:
         return self.daemon.create("/containers/create", {"Image": IMAGE})
@@ -113,17 +117,33 @@ def check_containers(run: Run) -> None:
         return dict(shown["Config"] | {"HostConfig": shown["HostConfig"]} | rest)
 
     for case in containers.CREATE:
-        run.send("/containers/create", "/containers/create", {"Image": IMAGE}, case, lambda reply: as_created(id_of(reply)))
+        run.send(
+            "/containers/create", "/containers/create", {"Image": IMAGE}, case, lambda reply: as_created(id_of(reply))
+        )
     for case in containers.UPDATE:
         new = run.container()
-        run.send("/containers/{id}/update", f"/containers/{new}/update", {}, case, lambda _: as_created(new)["HostConfig"])
+        run.send(
+            "/containers/{id}/update", f"/containers/{new}/update", {}, case, lambda _: as_created(new)["HostConfig"]
+        )
     for case in containers.CONNECT:
         new = run.container()
-        run.send("/networks/{id}/connect", f"/networks/{network}/connect", {"Container": new}, case, lambda _: as_created(new))
+        run.send(
+            "/networks/{id}/connect",
+            f"/networks/{network}/connect",
+            {"Container": new},
+            case,
+            lambda _: as_created(new),
+        )
     for case in containers.DISCONNECT:
         run.send("/networks/{id}/disconnect", f"/networks/{network}/disconnect", {"Container": new}, case)
     for case in containers.COMMIT:
-        run.send("/commit", f"/commit?container={new}", {}, case, lambda reply: daemon.get(f"/images/{id_of(reply)}/json")["Config"])
+        run.send(
+            "/commit",
+            f"/commit?container={new}",
+            {},
+            case,
+            lambda reply: daemon.get(f"/images/{id_of(reply)}/json")["Config"],
+        )
     command = {"Cmd": ["/drover", "--version"], "Tty": True}
     for case in containers.EXEC:
         run.send("/containers/{id}/exec", "/containers/other/exec", command, case)
@@ -138,11 +158,23 @@ def check_containers(run: Run) -> None:
 def check_objects(run: Run, kind: str, base: Object, on_create: list[Case], on_update: list[Case]) -> None:
     daemon, create = run.daemon, f"/{kind}/create"
     for case in on_create:
-        run.send(create, create, base | {"Name": run.name()}, case, lambda reply: daemon.get(f"/{kind}/{id_of(reply)}")["Spec"])
+        run.send(
+            create,
+            create,
+            base | {"Name": run.name()},
+            case,
+            lambda reply: daemon.get(f"/{kind}/{id_of(reply)}")["Spec"],
+        )
     for case in on_update:
         spec = base | {"Name": run.name()} | {key: value for key, value in case.fields.items() if key == "Mode"}
         path = f"/{kind}/{daemon.create(create, spec)}"
-        run.send(f"/{kind}/{{id}}/update", f"{path}/update?version={run.version(path)}", spec, case, lambda _: daemon.get(path)["Spec"])
+        run.send(
+            f"/{kind}/{{id}}/update",
+            f"{path}/update?version={run.version(path)}",
+            spec,
+            case,
+            lambda _: daemon.get(path)["Spec"],
+        )
 
 
 def check_cluster(run: Run) -> None:
@@ -159,7 +191,13 @@ def check_cluster(run: Run) -> None:
     for route, path, cases in [("/nodes/{id}", node, cluster.NODE), ("/swarm", "/swarm", cluster.SWARM)]:
         for case in cases:
             spec = daemon.get(path)["Spec"]
-            run.send(f"{route}/update", f"{path}/update?version={run.version(path)}", spec, case, lambda _: daemon.get(path)["Spec"])
+            run.send(
+                f"{route}/update",
+                f"{path}/update?version={run.version(path)}",
+                spec,
+                case,
+                lambda _: daemon.get(path)["Spec"],
+            )
     for case in cluster.UNLOCK:
         run.send("/swarm/unlock", "/swarm/unlock", {}, case)
     for case in cluster.AUTH:
