@@ -69,12 +69,13 @@ async fn deployed() -> Responses {
     let mut spec = json!(spec.normalized().unwrap());
     spec["TaskTemplate"]["Networks"][0]["Target"] = json!("n1");
     spec["Mode"]["Replicated"]["Replicas"] = json!(5);
-    let secret = json!({"ID": KEY, "Version": {"Index": 3}, "Spec": {"Name": "shop_key", "Labels": {}}});
+    let labels = json!({"com.docker.stack.namespace": "shop"});
+    let secret = json!({"ID": KEY, "Version": {"Index": 3}, "Spec": {"Name": "shop_key", "Labels": labels}});
     let mut fake_responses = manager();
     fake_responses.insert(format!("POST /secrets/{KEY}/update"), (200, json!("")));
     fake_responses.extend(client::fake::responses([
         ("GET /services", json!([{"ID": "s1", "Version": {"Index": 7}, "Spec": spec}])),
-        ("GET /networks", json!([{"Id": "n1", "Name": "shop_default", "Scope": "swarm"}])),
+        ("GET /networks", json!([{"Id": "n1", "Name": "shop_default", "Labels": labels, "Scope": "swarm"}])),
         ("GET /secrets", json!([secret])),
         ("POST /services/s1/update", json!({})),
     ]));
