@@ -71,10 +71,10 @@ pub fn run(arguments: &Arguments, environment: &Environment<'_>) -> Result<()> {
 
     println!("\n{:<52} {:>14} {:>14} {:>8}", "", "Docker Swarm", "Drover", "ratio");
     for (row, Measurement { label, unit, value }) in of_drover.iter().enumerate() {
-        let (other, ratio) = of_swarm.get(row).map_or_else(
-            || ("(not run)".to_owned(), String::new()),
-            |other| (format!("{:.2} {unit}", other.value), format!("{:.1}×", other.value / value)),
-        );
+        let other = of_swarm.get(row).map(|other| other.value);
+        let ratio =
+            other.filter(|_| *value > 0.0).map_or_else(String::new, |other| format!("{:.1}×", other / value));
+        let other = other.map_or_else(|| "(not run)".to_owned(), |other| format!("{other:.2} {unit}"));
         println!("{label:<52} {other:>14} {:>14} {ratio:>8}", format!("{value:.2} {unit}"));
     }
     println!("\nratio: how many times faster or smaller Drover is; medians of {} rounds.", arguments.rounds);
