@@ -71,7 +71,8 @@ fn victims_of_group(
     now: Timestamp,
 ) -> Vec<TaskKey> {
     let group = TaskGroup::new(view, spec, now);
-    let mut trial = Trial { view, spec, preempted: BTreeSet::new(), assigned: BTreeMap::new() };
+    let mut simulation =
+        PreemptionSimulation { view, spec, preempted: BTreeSet::new(), assigned: BTreeMap::new() };
     // Tasks that are stopping make room anyway. It is for slots without a running task first.
     replacements.sort_by_key(|(_, old)| old.is_some());
     let mut node_set = NodeSet::without_stopping_tasks(view);
@@ -81,16 +82,16 @@ fn victims_of_group(
         false => group.confirm(&mut node_set, &preassigned).into_iter().map(Result::ok).collect(),
     };
     for node in future_nodes.iter().flatten() {
-        *trial.assigned.entry(*node).or_default() += 1;
+        *simulation.assigned.entry(*node).or_default() += 1;
     }
     let has_no_room = |at: usize| future_nodes.get(at).is_none_or(Option::is_none);
     let blocked = replacements.iter().enumerate().filter(|(at, _)| has_no_room(*at));
     let old_tasks = blocked.filter_map(|(_, (_, old))| *old);
-    old_tasks.filter(|old| trial.replace(&group, old)).map(|old| TaskKey::of(old)).collect()
+    old_tasks.filter(|old| simulation.replace(&group, old)).map(|old| TaskKey::of(old)).collect()
 }
 
 /// The nodes as they will be once stopping and preempted tasks have ended.
-struct Trial<'a> {
+struct PreemptionSimulation<'a> {
     view: &'a View,
     spec: &'a Spec,
     preempted: BTreeSet<TaskId>,
@@ -98,7 +99,7 @@ struct Trial<'a> {
     assigned: BTreeMap<NodeId, u32>,
 }
 
-impl Trial<'_> {
+impl PreemptionSimulation<'_> {
     /// Replaces a task by one of the spec on the same node. Returns `false`, and changes nothing, if that does not fit.
     fn replace(&mut self, group: &TaskGroup, old: &Task) -> bool {
         let Some(node) = old.node.and_then(|node| self.view.node(node)) else { return false };

@@ -8,7 +8,7 @@ use model::{Ipam, IpamPool, Subnet};
 use network::{Ipv4Net, Ipv6Net, LocalDriver, LocalNetwork, SubnetPool};
 use serde::{Deserialize, Serialize};
 
-use crate::ipv6::{self, Ipv6Choice, is_ipv6};
+use crate::ipv6::{self, Ipv6SubnetSources, is_ipv6};
 use crate::options::{self, BRIDGE_NAME, Options};
 use crate::subnet::{SubnetRequest, choose_subnet};
 use crate::{Error, ErrorKind};
@@ -46,7 +46,7 @@ impl NetworkDefinition {
         created: Time,
         pools: &[SubnetPool],
         subnets_in_use: SubnetsInUse<'_>,
-        ipv6_choice: Ipv6Choice<'_>,
+        ipv6_choice: Ipv6SubnetSources<'_>,
     ) -> Result<NetworkDefinition, Error> {
         let NetworkCreate {
             name,
@@ -186,7 +186,7 @@ fn check_name(name: &str) -> Result<(), Error> {
 fn take_ipv6_pool(
     ipam: &mut NetworkIpam,
     driver: &str,
-    choice: Option<Ipv6Choice<'_>>,
+    choice: Option<Ipv6SubnetSources<'_>>,
 ) -> Result<Option<NetworkIpamConfig>, Error> {
     let mut pools: Vec<_> = ipam.config.extract_if(.., |config| is_ipv6(config)).collect();
     match (pools.pop(), choice) {
@@ -280,7 +280,7 @@ mod tests {
             Time::default(),
             &[],
             subnets_in_use,
-            Ipv6Choice::default(),
+            Ipv6SubnetSources::default(),
         )
         .map_err(|error| error.to_string())
     }

@@ -17,7 +17,7 @@ const UNUSABLE: [Ipv6Net; 3] = [
 
 /// What decides the IPv6 subnet of a new network.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Ipv6Choice<'a> {
+pub(crate) struct Ipv6SubnetSources<'a> {
     pub pools: &'a [Ipv6SubnetPool],
     /// The subnets of this host's other networks.
     pub in_use: &'a [Ipv6Net],
@@ -32,7 +32,7 @@ pub(crate) fn is_ipv6(config: &NetworkIpamConfig) -> bool {
 /// Returns the requested pool with its gateway, or a free subnet without a request.
 pub(crate) fn choose(
     requested: Option<NetworkIpamConfig>,
-    choice: Ipv6Choice<'_>,
+    choice: Ipv6SubnetSources<'_>,
 ) -> Result<NetworkIpamConfig, Error> {
     let is_free = |subnet: &Ipv6Net| !choice.in_use.iter().any(|other| overlaps(*other, *subnet));
     let config = match requested {
@@ -134,7 +134,7 @@ mod tests {
         let pools: Vec<_> =
             values("p=").map(|base| Ipv6SubnetPool { base: base.parse().unwrap(), size: 64 }).collect();
         let in_use: Vec<_> = values("u=").map(|subnet| subnet.parse().unwrap()).collect();
-        let choice = Ipv6Choice { pools: &pools, in_use: &in_use, global_id: [1, 2, 3, 4, 5] };
+        let choice = Ipv6SubnetSources { pools: &pools, in_use: &in_use, global_id: [1, 2, 3, 4, 5] };
 
         let chosen = choose(Some(config).filter(is_ipv6), choice);
 

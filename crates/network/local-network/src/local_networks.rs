@@ -9,7 +9,7 @@ use network::{Bridge, Ipv4Net, Network};
 use rand::RngCore;
 
 use crate::definition::SubnetsInUse;
-use crate::ipv6::Ipv6Choice;
+use crate::ipv6::Ipv6SubnetSources;
 use crate::{Error, ErrorKind, NetworkDefinition, file};
 
 /// The networks that users created on this host; clones share them.
@@ -101,8 +101,11 @@ impl LocalNetworks {
         let default_ipv6 = network.default_ipv6_subnet().map(|config| config.subnet);
         let in_use: Vec<_> =
             existing.iter().filter_map(|other| other.ipv6_subnet()).chain(default_ipv6).collect();
-        let ipv6_choice =
-            Ipv6Choice { pools: &network.settings().ipv6_pools, in_use: &in_use, global_id: rand::random() };
+        let ipv6_choice = Ipv6SubnetSources {
+            pools: &network.settings().ipv6_pools,
+            in_use: &in_use,
+            global_id: rand::random(),
+        };
         let definition = Arc::new(NetworkDefinition::from_request(
             create,
             new_id(),

@@ -1,6 +1,6 @@
 //! The Container Device Interface (CDI): files in which vendors describe what a container needs to use a device.
 //!
-//! [`Registry`] reads the specifications of a host, chooses GPUs, and returns the [`Edits`] for devices with names such
+//! [`Registry`] reads the specifications of a host, chooses GPUs, and returns the [`ContainerEdits`] for devices with names such
 //! as `nvidia.com/gpu=0`. [`run_hooks`] executes their hooks while the container is created.
 //!
 //! The crate applies no other edits itself.
@@ -14,7 +14,7 @@ mod yaml;
 
 pub use hook::run_hooks;
 pub use registry::{Error, GpuSelection, Registry};
-pub use specification::{DeviceNode, Edits, Hook, Mount};
+pub use specification::{ContainerEdits, DeviceNode, Hook, Mount};
 
 /// The default directories of specifications: static ones, and generated ones, which take precedence.
 pub const DEFAULT_SPEC_DIRS: [&str; 2] = ["/etc/cdi", "/var/run/cdi"];

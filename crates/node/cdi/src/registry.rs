@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::Edits;
+use crate::ContainerEdits;
 use crate::specification::Specification;
 
 /// The name of the device that stands for all of its kind.
@@ -26,8 +26,8 @@ pub struct Registry {
 struct Device {
     file: PathBuf,
     /// The edits of its specification.
-    shared: Arc<Edits>,
-    edits: Edits,
+    shared: Arc<ContainerEdits>,
+    edits: ContainerEdits,
 }
 
 /// The GPUs that a container requests.
@@ -135,13 +135,13 @@ impl Registry {
     }
 
     /// Returns the edits of a container with these devices.
-    pub fn edits(&self, names: &[String]) -> Result<Edits, Error> {
+    pub fn edits(&self, names: &[String]) -> Result<ContainerEdits, Error> {
         let unknown: Vec<&str> =
             names.iter().map(String::as_str).filter(|name| !self.devices.contains_key(*name)).collect();
         if !unknown.is_empty() {
             return Err(Error::Unresolvable { names: unknown.join(", "), available: self.describe() });
         }
-        let mut edits = Edits::default();
+        let mut edits = ContainerEdits::default();
         for name in names {
             edits.merge(&self.devices[name].shared);
             edits.merge(&self.devices[name].edits);

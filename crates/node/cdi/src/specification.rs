@@ -20,7 +20,7 @@ pub(crate) struct Specification {
     pub devices: Vec<Device>,
     /// The edits for any of the devices.
     #[serde(default)]
-    pub container_edits: Edits,
+    pub container_edits: ContainerEdits,
 }
 
 #[derive(Debug, Deserialize)]
@@ -28,13 +28,13 @@ pub(crate) struct Specification {
 pub(crate) struct Device {
     pub name: String,
     #[serde(default)]
-    pub container_edits: Edits,
+    pub container_edits: ContainerEdits,
 }
 
 /// The changes to a container that uses a device.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Edits {
+pub struct ContainerEdits {
     /// `NAME=value` pairs.
     pub env: Vec<String>,
     pub device_nodes: Vec<DeviceNode>,
@@ -42,7 +42,7 @@ pub struct Edits {
     pub hooks: Vec<Hook>,
     #[serde(deserialize_with = "numbers")]
     pub additional_gids: Vec<u32>,
-    /// Edits that are not supported, such as `intelRdt` and `netDevices`.
+    /// ContainerEdits that are not supported, such as `intelRdt` and `netDevices`.
     #[serde(flatten)]
     others: serde_json::Map<String, Value>,
 }
@@ -116,7 +116,7 @@ impl Specification {
     }
 }
 
-impl Edits {
+impl ContainerEdits {
     /// Returns the name of an edit that is not supported, if there is one.
     pub(crate) fn unsupported(&self) -> Option<String> {
         let hook = self.hooks.iter().find(|hook| hook.hook_name != CREATE_CONTAINER);
@@ -124,7 +124,7 @@ impl Edits {
     }
 
     /// Adds the edits that are not included yet.
-    pub(crate) fn merge(&mut self, other: &Edits) {
+    pub(crate) fn merge(&mut self, other: &ContainerEdits) {
         fn add<T: Clone + PartialEq>(items: &mut Vec<T>, added: &[T]) {
             for item in added {
                 if !items.contains(item) {
@@ -132,7 +132,7 @@ impl Edits {
                 }
             }
         }
-        let Edits { env, device_nodes, mounts, hooks, additional_gids, others } = other;
+        let ContainerEdits { env, device_nodes, mounts, hooks, additional_gids, others } = other;
         add(&mut self.env, env);
         add(&mut self.device_nodes, device_nodes);
         add(&mut self.mounts, mounts);

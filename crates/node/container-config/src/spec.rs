@@ -31,7 +31,7 @@ pub use settings::HostSettings;
 /// The input for building a container's [`Spec`].
 pub struct SpecInput<'a> {
     pub id: &'a str,
-    pub identity: Identity,
+    pub identity: ContainerMetadata,
     /// The configuration, already merged with the image's.
     pub config: &'a Config,
     pub settings: &'a HostSettings,
@@ -49,12 +49,12 @@ pub struct SpecInput<'a> {
     pub ipc_peer: Option<i32>,
     pub host: &'a HostFiles,
     /// The edits for the requested CDI devices.
-    pub device_edits: &'a cdi::Edits,
+    pub device_edits: &'a cdi::ContainerEdits,
 }
 
 /// What log drivers say about a container, beside its configuration.
 #[derive(Debug, Clone, Default)]
-pub struct Identity {
+pub struct ContainerMetadata {
     pub name: String,
     pub image_id: String,
     /// The image as the user named it.
@@ -278,8 +278,8 @@ mod tests {
         };
         let input = SpecInput {
             id: "aa11",
-            identity: Identity { name: "web".into(), ..Identity::default() },
-            device_edits: &cdi::Edits::default(),
+            identity: ContainerMetadata { name: "web".into(), ..ContainerMetadata::default() },
+            device_edits: &cdi::ContainerEdits::default(),
             config: &config,
             settings: &HostSettings::parse(&host_config).unwrap(),
             mounts: &mounts,

@@ -238,7 +238,7 @@ fn build_stopped_spec(record: &Record, image: &Image, mounts: &SpecMounts) -> Re
     let input = SpecInput {
         id: &record.id,
         identity: record.identity(),
-        device_edits: &cdi::Edits::default(),
+        device_edits: &cdi::ContainerEdits::default(),
         config: &record.config,
         settings: &spec::HostSettings::parse(&record.host_config)?,
         mounts,

@@ -1,6 +1,6 @@
 //! The CDI devices of this host.
 
-use cdi::{Edits, Registry};
+use cdi::{ContainerEdits, Registry};
 use container_config::spec::{HostSettings, RequestedDevices};
 
 use crate::engine::run_blocking;
@@ -14,9 +14,9 @@ impl Engine {
     }
 
     /// Returns the edits for the devices that a container requests.
-    pub(crate) async fn device_edits(&self, settings: &HostSettings) -> Result<Edits, Error> {
+    pub(crate) async fn device_edits(&self, settings: &HostSettings) -> Result<ContainerEdits, Error> {
         if settings.device_requests.is_empty() {
-            return Ok(Edits::default());
+            return Ok(ContainerEdits::default());
         }
         Ok(RequestedDevices::resolve(&settings.device_requests, &self.cdi_registry().await)?)
     }

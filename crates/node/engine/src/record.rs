@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use atomic_file::SyncMode;
 use container_config::mounts::Mount;
-use container_config::spec::Identity;
+use container_config::spec::ContainerMetadata;
 use container_json::{Config, HostConfig, NetworkingConfig};
 use engine_json::{GoDeserializer, Time};
 use serde::de::{self, DeserializeOwned, Deserializer};
@@ -108,9 +108,9 @@ const SHORT_ID: usize = 12;
 const FILE_MODE: u32 = 0o600;
 
 impl Record {
-    pub(crate) fn identity(&self) -> Identity {
+    pub(crate) fn identity(&self) -> ContainerMetadata {
         let Record { name, image_id, image, created, .. } = self;
-        Identity {
+        ContainerMetadata {
             name: name.clone(),
             image_id: image_id.clone(),
             image_name: image.clone(),

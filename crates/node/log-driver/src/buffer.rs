@@ -5,7 +5,7 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::Mode;
-use crate::driver::Delivery;
+use crate::driver::DeliveryOptions;
 use crate::message::Message;
 
 /// The messages that wait for the collector.
@@ -38,7 +38,7 @@ pub(crate) enum Next {
 }
 
 impl Buffer {
-    pub(crate) fn new(delivery: &Delivery) -> Buffer {
+    pub(crate) fn new(delivery: &DeliveryOptions) -> Buffer {
         let (bytes_max, messages_max) = (delivery.buffer_bytes, delivery.buffer_messages);
         Buffer {
             mode: delivery.mode,
@@ -143,7 +143,11 @@ mod tests {
     use crate::message::tests::message;
 
     fn for_two_messages(mode: Mode) -> Buffer {
-        Buffer::new(&Delivery { mode, buffer_bytes: 2 * size_bytes(&message("1")), ..Delivery::default() })
+        Buffer::new(&DeliveryOptions {
+            mode,
+            buffer_bytes: 2 * size_bytes(&message("1")),
+            ..DeliveryOptions::default()
+        })
     }
 
     fn fill(buffer: &Buffer) {

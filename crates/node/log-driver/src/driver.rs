@@ -17,7 +17,7 @@ pub const DRIVERS: [&str; 4] = ["fluentd", "gelf", "journald", "syslog"];
 pub struct Driver {
     pub(crate) protocol: Protocol,
     pub(crate) address: Address,
-    pub(crate) delivery: Delivery,
+    pub(crate) delivery: DeliveryOptions,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub enum Mode {
 
 /// The buffering of messages, and the reaction to errors.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Delivery {
+pub(crate) struct DeliveryOptions {
     pub mode: Mode,
     pub buffer_bytes: usize,
     pub buffer_messages: usize,
@@ -55,9 +55,9 @@ pub(crate) struct Delivery {
     pub read_timeout: Duration,
 }
 
-impl Default for Delivery {
-    fn default() -> Delivery {
-        Delivery {
+impl Default for DeliveryOptions {
+    fn default() -> DeliveryOptions {
+        DeliveryOptions {
             mode: Mode::Blocking,
             buffer_bytes: 1 << 20,
             buffer_messages: usize::MAX,

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use container_log::LogStream;
 
 use crate::address::Address;
-use crate::driver::{Delivery, Protocol};
+use crate::driver::{DeliveryOptions, Protocol};
 use crate::message::{Message, Part};
 use crate::{Driver, InvalidOption, Mode, Options, Source};
 
@@ -41,8 +41,8 @@ impl Fluentd {
         let address = address.or_else(|| parse_address("")).expect("the default address is valid");
         // The second one is the name in earlier versions of Docker.
         let is_async = options.switch("fluentd-async")? | options.switch("fluentd-async-connect")?;
-        let (default, buffer_messages) = (Delivery::default(), options.size("fluentd-buffer-limit")?);
-        let delivery = Delivery {
+        let (default, buffer_messages) = (DeliveryOptions::default(), options.size("fluentd-buffer-limit")?);
+        let delivery = DeliveryOptions {
             mode: if is_async { Mode::NonBlocking } else { default.mode },
             buffer_bytes: buffer_messages.map_or(default.buffer_bytes, |_| LIMITED_BUFFER_BYTES),
             buffer_messages: buffer_messages.unwrap_or(default.buffer_messages),

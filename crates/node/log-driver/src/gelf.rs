@@ -8,7 +8,7 @@ use flate2::bufread::{GzEncoder, ZlibEncoder};
 use serde_json::{Value, json};
 
 use crate::address::Address;
-use crate::driver::{Delivery, Protocol};
+use crate::driver::{DeliveryOptions, Protocol};
 use crate::message::Message;
 use crate::{Driver, InvalidOption, Options, Source};
 
@@ -35,7 +35,7 @@ impl Gelf {
             Address::parse(text, &["udp", "tcp"], DEFAULT_PORT)
         })?;
         let address = address.ok_or_else(|| InvalidOption("gelf-address is a required parameter".into()))?;
-        let mut delivery = Delivery::default();
+        let mut delivery = DeliveryOptions::default();
         let gelf = if matches!(address, Address::Udp(_)) {
             options.refuse("gelf-tcp-", "an address with tcp://")?;
             compression(options)?

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::address::Address;
-use crate::driver::{Delivery, Protocol};
+use crate::driver::{DeliveryOptions, Protocol};
 use crate::message::{Message, Part};
 use crate::{Driver, Source};
 
@@ -13,7 +13,7 @@ pub(crate) fn driver() -> Driver {
     Driver {
         protocol: Protocol::Journald,
         address: Address::Unix(SOCKET.into()),
-        delivery: Delivery::default(),
+        delivery: DeliveryOptions::default(),
     }
 }
 

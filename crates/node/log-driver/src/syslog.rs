@@ -6,7 +6,7 @@ use time::macros::format_description;
 use time::{OffsetDateTime, UtcOffset};
 
 use crate::address::{Address, TlsFiles};
-use crate::driver::{Delivery, Protocol};
+use crate::driver::{DeliveryOptions, Protocol};
 use crate::message::Message;
 use crate::{Driver, InvalidOption, Options, Source};
 
@@ -56,7 +56,7 @@ impl Syslog {
         let counts_octets =
             matches!((&address, format), (Address::Tls(..), Format::Rfc5424 | Format::Rfc5424Micro));
         let syslog = Syslog { facility: facility.unwrap_or(DAEMON), format, counts_octets };
-        Ok(Driver { protocol: Protocol::Syslog(syslog), address, delivery: Delivery::default() })
+        Ok(Driver { protocol: Protocol::Syslog(syslog), address, delivery: DeliveryOptions::default() })
     }
 
     /// Encodes a message. Its time is local, since the older formats have no time zone.

@@ -12,7 +12,7 @@ const NAME_CHARS_MAX: usize = 64;
 
 /// A field without effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Finding {
+pub(super) struct IgnoredField {
     /// The names from the root of the body to the field, such as `HostConfig.Mounts.0.Consistency`.
     pub path: String,
     pub handling: Handling,
@@ -20,17 +20,17 @@ pub(super) struct Finding {
 }
 
 /// Returns the fields of `sent` that are set and have no effect. `body` is its decoded form.
-pub(super) fn find<T: RequestBody>(body: &T, sent: &Value, version: ApiVersion) -> Vec<Finding> {
+pub(super) fn find<T: RequestBody>(body: &T, sent: &Value, version: ApiVersion) -> Vec<IgnoredField> {
     let decoded = body.to_json();
-    let mut search =
-        Search { rules: T::RULES, missing: "the field is unknown", path: Vec::new(), found: Vec::new() };
-    search.compare(sent, &decoded);
+    let mut comparison =
+        Comparison { rules: T::RULES, missing: "the field is unknown", path: Vec::new(), found: Vec::new() };
+    comparison.compare(sent, &decoded);
     if let Some(older) = body.for_version(version) {
-        search.rules = &[];
-        search.missing = "the field needs a later API version than the one requested";
-        search.compare(&decoded, &older.to_json());
+        comparison.rules = &[];
+        comparison.missing = "the field needs a later API version than the one requested";
+        comparison.compare(&decoded, &older.to_json());
     }
-    search.found
+    comparison.found
 }
 
 /// Returns a name of the client's choice as it is shown in a warning.
@@ -38,15 +38,15 @@ pub(super) fn shorten(name: &str) -> String {
     name.chars().take(NAME_CHARS_MAX).flat_map(char::escape_default).collect()
 }
 
-struct Search {
+struct Comparison {
     rules: &'static [&'static [Rule]],
     /// The reason for fields that are lost.
     missing: &'static str,
     path: Vec<String>,
-    found: Vec<Finding>,
+    found: Vec<IgnoredField>,
 }
 
-impl Search {
+impl Comparison {
     fn compare(&mut self, sent: &Value, kept: &Value) {
         match sent {
             Value::Object(fields) => {
@@ -80,10 +80,10 @@ impl Search {
 
     fn add(&mut self, handling: Handling, reason: &'static str) {
         // A refusal must not be lost among warnings.
-        let count = self.found.iter().filter(|finding| finding.handling == handling).count();
+        let count = self.found.iter().filter(|field| field.handling == handling).count();
         if count < WARNINGS_MAX {
             let path = self.path.iter().map(|name| shorten(name)).collect::<Vec<_>>().join(".");
-            self.found.push(Finding { path, handling, reason });
+            self.found.push(IgnoredField { path, handling, reason });
         }
     }
 }

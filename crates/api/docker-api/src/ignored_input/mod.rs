@@ -25,7 +25,7 @@ use serde_json::Value;
 use crate::error::{ApiError, Status};
 use crate::request::Query;
 use crate::respond;
-use fields::{Finding, WARNINGS_MAX, shorten};
+use fields::{IgnoredField, WARNINGS_MAX, shorten};
 pub(crate) use rules::RequestBody;
 use rules::{Handling, WarningsField};
 
@@ -39,7 +39,7 @@ pub(crate) struct IgnoredInput(Arc<Mutex<State>>);
 #[derive(Debug, Default)]
 struct State {
     unread_parameters: BTreeSet<String>,
-    fields: Vec<Finding>,
+    fields: Vec<IgnoredField>,
     warnings_field: Option<WarningsField>,
 }
 
@@ -57,13 +57,14 @@ impl IgnoredInput {
         version: ApiVersion,
     ) -> Result<(), ApiError> {
         let sent = serde_json::from_slice(sent).unwrap_or_default();
-        let findings = fields::find(body, &sent, version);
-        if let Some(Finding { path, reason, .. }) = findings.iter().find(|it| it.handling == Handling::Refuse)
+        let ignored_fields = fields::find(body, &sent, version);
+        if let Some(IgnoredField { path, reason, .. }) =
+            ignored_fields.iter().find(|it| it.handling == Handling::Refuse)
         {
             return Err(ApiError::new(Status::NotImplemented, format!("{path} is not supported: {reason}")));
         }
         let mut state = self.lock();
-        state.fields = findings;
+        state.fields = ignored_fields;
         state.warnings_field = T::WARNINGS_FIELD;
         Ok(())
     }
@@ -93,7 +94,7 @@ pub(crate) async fn report(mut request: Request, next: Next) -> Response {
         respond::add_warning(&mut response, &format!("the parameter {} is ignored: {reason}", shorten(name)));
     }
     let mut for_user = Vec::new();
-    for Finding { path, handling, reason } in fields {
+    for IgnoredField { path, handling, reason } in fields {
         let warning = format!("{path} is ignored: {reason}");
         respond::add_warning(&mut response, &warning);
         if handling == Handling::Warn {

@@ -27,7 +27,7 @@ enum UpdateState {
 
 /// The spec that the user waits for.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Goal {
+enum TargetSpec {
     /// The submitted one, so that a rollback is a failure.
     NewSpec,
     PreviousSpec,
@@ -36,7 +36,7 @@ enum Goal {
 /// Waits until all tasks run and have been stable for the monitor period of the service's update settings, or until the
 /// user interrupts it.
 pub(super) async fn wait(context: &mut Context, name: &str, options: &ConvergeOptions) -> Result<()> {
-    wait_for(context, name, options, Goal::NewSpec).await
+    wait_for(context, name, options, TargetSpec::NewSpec).await
 }
 
 /// Waits like [`wait`] for a rollback that the user has requested.
@@ -45,13 +45,18 @@ pub(super) async fn wait_for_rollback(
     name: &str,
     options: &ConvergeOptions,
 ) -> Result<()> {
-    wait_for(context, name, options, Goal::PreviousSpec).await
+    wait_for(context, name, options, TargetSpec::PreviousSpec).await
 }
 
-async fn wait_for(context: &mut Context, name: &str, options: &ConvergeOptions, goal: Goal) -> Result<()> {
+async fn wait_for(
+    context: &mut Context,
+    name: &str,
+    options: &ConvergeOptions,
+    target: TargetSpec,
+) -> Result<()> {
     let status_command = format!("drover service ps {name}");
     until_interrupted(context, &status_command, tokio::signal::ctrl_c(), async |context| {
-        poll(context, name, options.quiet, goal).await
+        poll(context, name, options.quiet, target).await
     })
     .await
 }
@@ -74,14 +79,14 @@ pub(crate) async fn until_interrupted(
     Ok(())
 }
 
-async fn poll(context: &mut Context, name: &str, is_quiet: bool, goal: Goal) -> Result<()> {
+async fn poll(context: &mut Context, name: &str, is_quiet: bool, target: TargetSpec) -> Result<()> {
     let mut display = ProgressDisplay::new(is_quiet);
     let mut stable_since: Option<Instant> = None;
     loop {
         let service = fetch(context, name).await?;
         let monitor = monitor_period(&service);
         let is_verified = stable_since.is_some_and(|since| since.elapsed() >= monitor);
-        let state = update_state(&service, goal)?;
+        let state = update_state(&service, target)?;
         let is_done = match state {
             UpdateState::Completed => is_verified || stable_since.is_none(),
             UpdateState::InProgress => is_verified,
@@ -150,13 +155,13 @@ async fn explain(context: &Context, service: &Service) -> Vec<Finding> {
     context.engine.get::<Explanation>(route).await.map(|explanation| explanation.findings).unwrap_or_default()
 }
 
-fn update_state(service: &Service, goal: Goal) -> Result<UpdateState> {
+fn update_state(service: &Service, target: TargetSpec) -> Result<UpdateState> {
     let Some(status) = &service.update_status else { return Ok(UpdateState::InProgress) };
     match status.state.as_str() {
         "completed" => Ok(UpdateState::Completed),
         "paused" => bail!("service update paused: {}", status.message),
         "rollback_paused" => bail!("service rollback paused: {}", status.message),
-        "rollback_completed" if goal == Goal::PreviousSpec => Ok(UpdateState::Completed),
+        "rollback_completed" if target == TargetSpec::PreviousSpec => Ok(UpdateState::Completed),
         "rollback_completed" => bail!("service rolled back: {}", status.message),
         "rollback_started" => Ok(UpdateState::RollingBack),
         _ => Ok(UpdateState::InProgress),
@@ -165,12 +170,12 @@ fn update_state(service: &Service, goal: Goal) -> Result<UpdateState> {
 
 /// Returns an error if the last update or rollback of a service failed.
 pub(crate) fn check_update_failure(service: &Service) -> Result<()> {
-    update_state(service, Goal::NewSpec).map(drop)
+    update_state(service, TargetSpec::NewSpec).map(drop)
 }
 
 /// Returns `true` if a service is returning to its previous spec.
 pub(crate) fn is_rolling_back(service: &Service) -> bool {
-    update_state(service, Goal::NewSpec).is_ok_and(|state| state == UpdateState::RollingBack)
+    update_state(service, TargetSpec::NewSpec).is_ok_and(|state| state == UpdateState::RollingBack)
 }
 
 /// Returns the monitor period of a service: the time for which its tasks must stay up.

@@ -11,7 +11,7 @@ use engine_json::{
 use futures_util::{StreamExt as _, TryStreamExt as _};
 
 use super::prepare::{DeployOptions, DeploymentPlan, ServiceChange};
-use super::prune::{self, Waiting};
+use super::prune::{self, WaitPolicy};
 use super::versions::unused_versions;
 use super::{port_transfer, wait};
 use crate::service::converge::until_interrupted;
@@ -76,14 +76,14 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     }
     remove_unused_versions(context, &plan).await;
     if arguments.detach.unwrap_or(!context.console.is_terminal()) {
-        return prune::remove(context, stack, &plan.orphans, Waiting::Never).await;
+        return prune::remove(context, stack, &plan.orphans, WaitPolicy::Never).await;
     }
     let status_command = format!("drover stack ps {stack}");
     until_interrupted(context, &status_command, tokio::signal::ctrl_c(), async |context| {
         if !changed.is_empty() {
             wait::until_converged(context, stack, &changed, arguments.quiet).await?;
         }
-        prune::remove(context, stack, &plan.orphans, Waiting::UntilTasksStop).await
+        prune::remove(context, stack, &plan.orphans, WaitPolicy::UntilTasksStop).await
     })
     .await
 }

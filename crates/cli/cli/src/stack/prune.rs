@@ -53,7 +53,7 @@ pub(super) fn orphans(stack: &Stack, current: &StackState) -> Vec<Orphan> {
 
 /// Whether to wait for tasks that still use an orphan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Waiting {
+pub(super) enum WaitPolicy {
     UntilTasksStop,
     Never,
 }
@@ -63,13 +63,13 @@ pub(super) async fn remove(
     context: &mut Context,
     stack: &str,
     orphans: &[Orphan],
-    waiting: Waiting,
+    waiting: WaitPolicy,
 ) -> Result<()> {
     if orphans.is_empty() {
         return Ok(());
     }
     let route = |path: &str| Route::new(path).with_filters(&stack_filter(stack));
-    let mut polls = if waiting == Waiting::Never { 0 } else { POLLS_MAX };
+    let mut polls = if waiting == WaitPolicy::Never { 0 } else { POLLS_MAX };
     let (services, tasks) = loop {
         // Tasks come first: if the old ones have stopped, the services show the update that stopped them.
         let tasks: Vec<Task> = context.engine.get(route("/tasks")).await?;

@@ -1,6 +1,6 @@
 //! Requests for GPUs and other devices, which the Container Device Interface (CDI) satisfies.
 
-use cdi::{Edits, GpuSelection, Registry};
+use cdi::{ContainerEdits, GpuSelection, Registry};
 use container::{Mount, MountKind, MountRestriction, Propagation, Spec, Submounts};
 use container_json::DeviceRequest;
 
@@ -57,7 +57,7 @@ impl RequestedDevices {
     }
 
     /// Returns the edits for all requests of a container.
-    pub fn resolve(requests: &[RequestedDevices], registry: &Registry) -> Result<Edits, Error> {
+    pub fn resolve(requests: &[RequestedDevices], registry: &Registry) -> Result<ContainerEdits, Error> {
         let names = requests.iter().map(|request| request.names(registry)).collect::<Result<Vec<_>, _>>();
         names.and_then(|names| registry.edits(&names.concat())).map_err(|error| match error {
             // Tools recognize a host without GPUs by these words of Docker.
@@ -82,7 +82,7 @@ impl RequestedDevices {
 }
 
 /// Applies the edits of CDI devices. Their variables replace those of the container, but its mounts take precedence.
-pub(super) fn apply(mut spec: Spec, edits: &Edits) -> Result<Spec, Error> {
+pub(super) fn apply(mut spec: Spec, edits: &ContainerEdits) -> Result<Spec, Error> {
     spec.env.extend(edits.env.iter().cloned());
     spec.groups.extend(edits.additional_gids.iter().filter(|gid| **gid != 0).map(u32::to_string));
     spec.cdi_nodes.clone_from(&edits.device_nodes);
