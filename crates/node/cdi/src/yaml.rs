@@ -7,6 +7,8 @@ use serde_json::{Map, Value};
 
 /// Specifications have six levels.
 const DEPTH_MAX: usize = 32;
+/// The limit for what aliases add, as JSON. Nested ones grow exponentially.
+const ALIAS_BYTES_MAX: usize = 1 << 20;
 
 /// Parses the first document.
 pub(crate) fn parse(text: &str) -> Result<Value, String> {
@@ -14,6 +16,7 @@ pub(crate) fn parse(text: &str) -> Result<Value, String> {
     // The items of the open collections, with their anchors. In mappings, keys and values alternate.
     let mut open: Vec<(Vec<Value>, usize)> = Vec::new();
     let mut anchors: BTreeMap<usize, Value> = BTreeMap::new();
+    let mut alias_bytes = 0;
     while let Some(next) = parser.next_event() {
         let (event, span) = next.map_err(|error| error.to_string())?;
         let at_line = |reason: &str| format!("line {}: {reason}", span.start.line());
@@ -35,7 +38,12 @@ pub(crate) fn parse(text: &str) -> Result<Value, String> {
             }
             Event::Scalar(text, _, anchor, _) => (Value::String(text.into_owned()), anchor),
             Event::Alias(anchor) => {
-                (anchors.get(&anchor).cloned().ok_or_else(|| at_line("an alias refers to itself"))?, 0)
+                let value = anchors.get(&anchor).ok_or_else(|| at_line("an alias refers to itself"))?;
+                alias_bytes += value.to_string().len();
+                if alias_bytes > ALIAS_BYTES_MAX {
+                    return Err(at_line("aliases expand to more than 1 MiB: use fewer, or write JSON"));
+                }
+                (value.clone(), 0)
             }
             Event::SequenceEnd => {
                 open.pop().map(|(items, anchor)| (Value::Array(items), anchor)).unwrap_or_default()
@@ -77,6 +85,14 @@ mod tests {
         let value = parse("---\nname: 0\nempty:\na: &list [ro, 'null']\nb: *list\n");
 
         assert_eq!(value, Ok(json!({"name": "0", "empty": null, "a": ["ro", "null"], "b": ["ro", "null"]})));
+    }
+
+    #[test]
+    fn nested_aliases_are_limited() {
+        let levels = (1..20).map(|level| format!("a{level}: &a{level} [*a{0}, *a{0}]\n", level - 1));
+        let text = format!("a0: &a0 text\n{}", levels.collect::<String>());
+
+        assert!(parse(&text).is_err_and(|error| error.contains("aliases expand to more than 1 MiB")));
     }
 
     proptest! {
