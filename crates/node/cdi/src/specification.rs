@@ -42,7 +42,7 @@ pub struct ContainerEdits {
     pub hooks: Vec<Hook>,
     #[serde(deserialize_with = "numbers")]
     pub additional_gids: Vec<u32>,
-    /// ContainerEdits that are not supported, such as `intelRdt` and `netDevices`.
+    /// Edits that are not supported, such as `intelRdt` and `netDevices`.
     #[serde(flatten)]
     others: serde_json::Map<String, Value>,
 }
