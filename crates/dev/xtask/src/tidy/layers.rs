@@ -13,6 +13,7 @@ pub const RULE: Rule = Rule {
 
 /// All crates from bottom to top, with the crates of ours that they may depend on.
 const TABLE: &[(&str, &[&str])] = &[
+    ("mutant", &[]),
     ("image-reference", &[]),
     ("atomic-file", &[]),
     ("prometheus-text", &[]),
