@@ -31,6 +31,7 @@ const TABLE: &[(&str, &[&str])] = &[
     ("container-json", &["engine-json"]),
     ("placeholder", &["model", "format"]),
     ("monitoring-json", &[]),
+    ("backup", &["atomic-file", "model", "store", "wire", "engine-json"]),
     ("consensus", &["prometheus-text", "model", "store", "wire", "identity"]),
     (
         "control",
@@ -146,6 +147,7 @@ const TABLE: &[(&str, &[&str])] = &[
             "terminal-screen",
             "web-ui",
             "openapi",
+            "backup",
             "image-reference",
             "model",
             "store",
@@ -205,6 +207,7 @@ const TABLE: &[(&str, &[&str])] = &[
         &[
             "ui-proxy",
             "top",
+            "backup",
             "image-reference",
             "engine-json",
             "container-json",
@@ -235,6 +238,7 @@ const ALL: &[&str] = &[
     "identity",
     "engine-json",
     "container-json",
+    "backup",
     "consensus",
     "control",
     "dispatcher",
