@@ -12,10 +12,10 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 use std::ffi::OsString;
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
+
+use file_system::{File, FileSystem, OpenMode, RealFileSystem};
 
 /// What is synced to disk when a file is replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,8 +48,19 @@ impl From<Error> for io::Error {
 ///
 /// Concurrent replacements of a file, also by other processes, take place one after the other.
 pub fn replace(path: &Path, contents: &[u8], mode: u32, sync: SyncMode) -> Result<(), Error> {
-    let replaced =
-        open_locked(&temporary_path(path), mode).and_then(|file| write(file, path, contents, sync));
+    replace_in(&RealFileSystem, path, contents, mode, sync)
+}
+
+/// Like [`replace`], in any file system.
+pub fn replace_in(
+    file_system: &dyn FileSystem,
+    path: &Path,
+    contents: &[u8],
+    mode: u32,
+    sync: SyncMode,
+) -> Result<(), Error> {
+    let replaced = open_locked(file_system, &temporary_path(path), mode)
+        .and_then(|file| write(file_system, file, path, contents, sync));
     replaced.map_err(|source| Error { path: path.to_owned(), source })
 }
 
@@ -62,48 +73,56 @@ pub fn temporary_path(path: &Path) -> PathBuf {
 }
 
 /// Opens the temporary file, once no other writer uses it, and empties it.
-fn open_locked(path: &Path, mode: u32) -> io::Result<File> {
+fn open_locked(file_system: &dyn FileSystem, path: &Path, mode: u32) -> io::Result<Box<dyn File>> {
     loop {
-        let file = OpenOptions::new().write(true).create(true).truncate(false).mode(mode).open(path)?;
+        let file = file_system.open(path, OpenMode::Create { mode })?;
         match file.lock() {
             Err(error) if error.kind() == ErrorKind::Interrupted => continue,
             locked => locked?,
         }
         let locked = file.metadata()?;
         // The writer that held the lock has renamed or removed the file.
-        let is_current = fs::metadata(path)
-            .is_ok_and(|metadata| (metadata.dev(), metadata.ino()) == (locked.dev(), locked.ino()));
+        let is_current = file_system
+            .metadata(path)
+            .is_ok_and(|metadata| (metadata.device, metadata.inode) == (locked.device, locked.inode));
         if !is_current {
             continue;
         }
-        if locked.len() > 0 {
+        if locked.size_bytes > 0 {
             file.set_len(0)?;
         }
         return Ok(file);
     }
 }
 
-fn write(mut file: File, path: &Path, contents: &[u8], sync: SyncMode) -> io::Result<()> {
+fn write(
+    file_system: &dyn FileSystem,
+    mut file: Box<dyn File>,
+    path: &Path,
+    contents: &[u8],
+    sync: SyncMode,
+) -> io::Result<()> {
     let temporary = temporary_path(path);
     let written = file.write_all(contents).and_then(|()| match sync {
         SyncMode::None => Ok(()),
         SyncMode::File | SyncMode::FileAndDirectory => file.sync_all(),
     });
-    written.and_then(|()| fs::rename(&temporary, path)).inspect_err(|_| {
+    written.and_then(|()| file_system.rename(&temporary, path)).inspect_err(|_| {
         // On a full disk, it would remain with a part of the contents. The first error is the one to report.
-        let _ = fs::remove_file(&temporary);
+        let _ = file_system.remove_file(&temporary);
     })?;
     match sync {
         SyncMode::None | SyncMode::File => Ok(()),
         SyncMode::FileAndDirectory => {
             let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-            File::open(directory.unwrap_or(Path::new(".")))?.sync_all()
+            file_system.sync_dir(directory.unwrap_or(Path::new(".")))
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;

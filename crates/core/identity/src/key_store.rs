@@ -4,12 +4,12 @@
 //! unlock key. Changing the unlock key therefore replaces one small file, and after a crash at any time each
 //! file is either in plaintext or can be decrypted.
 
-use std::fs;
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use atomic_file::SyncMode;
+use file_system::{FileSystem, ignore_not_found};
 
 use crate::unlock_key::UnlockKey;
 
@@ -19,18 +19,35 @@ const ENCRYPTED_KEY_FILE: &str = "locked.key";
 const ENCRYPTED_PREFIX: &[u8] = b"drover sealed 1\n";
 
 /// The store of a node's secrets on disk. Clones share the unlocked data key.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub struct KeyStore {
+    file_system: Arc<dyn FileSystem>,
     dir: PathBuf,
     /// The node's data key, if files are encrypted and the store is unlocked. The lock is held while files
     /// are written.
     data_key: Arc<Mutex<Option<UnlockKey>>>,
 }
 
+impl Default for KeyStore {
+    fn default() -> Self {
+        Self::at(Path::new(""))
+    }
+}
+
 impl KeyStore {
-    /// Creates a store for a directory.
+    /// Creates a store for a directory of a file system.
+    pub fn new(file_system: Arc<dyn FileSystem>, dir: &Path) -> Self {
+        Self { file_system, dir: dir.to_owned(), data_key: Arc::default() }
+    }
+
+    /// Creates a store for a directory of this host.
     pub fn at(dir: &Path) -> Self {
-        Self { dir: dir.to_owned(), data_key: Arc::default() }
+        Self::new(file_system::real(), dir)
+    }
+
+    /// Returns the file system, which also holds the other cluster state of the node.
+    pub fn file_system(&self) -> &Arc<dyn FileSystem> {
+        &self.file_system
     }
 
     /// Returns the directory, which also contains the node's identity.
@@ -40,19 +57,17 @@ impl KeyStore {
 
     /// Returns `true` if encrypted files can only be read after unlocking.
     pub fn is_locked(&self) -> bool {
-        self.data_key().is_none() && self.encrypted_key_path().exists()
+        self.data_key().is_none() && self.file_system.exists(&self.encrypted_key_path()).unwrap_or(false)
     }
 
     /// Returns `true` if a file is encrypted.
     pub fn is_encrypted(&self, path: &Path) -> bool {
-        let mut prefix = [0; ENCRYPTED_PREFIX.len()];
-        fs::File::open(path).and_then(|mut file| file.read_exact(&mut prefix)).is_ok()
-            && prefix == *ENCRYPTED_PREFIX
+        self.file_system.read(path).is_ok_and(|bytes| bytes.starts_with(ENCRYPTED_PREFIX))
     }
 
     /// Unlocks the store. Returns `false` if the unlock key is wrong.
     pub fn unlock(&self, unlock_key: &UnlockKey) -> io::Result<bool> {
-        let encrypted = fs::read(self.encrypted_key_path())?;
+        let encrypted = self.file_system.read(&self.encrypted_key_path())?;
         let data_key =
             unlock_key.decrypt(&encrypted).and_then(|text| String::from_utf8(text).ok()?.parse().ok());
         let is_correct = data_key.is_some();
@@ -69,12 +84,12 @@ impl KeyStore {
 
     /// Reads a file, decrypting it if necessary.
     pub fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        read(self.data_key().as_ref(), path)
+        self.read_with(self.data_key().as_ref(), path)
     }
 
     /// Writes a file atomically, with access for its owner only.
     pub fn write(&self, path: &Path, plaintext: &[u8]) -> io::Result<()> {
-        write(self.data_key().as_ref(), path, plaintext)
+        self.write_with(self.data_key().as_ref(), path, plaintext)
     }
 
     /// Encrypts files, so that the unlock key is required after a restart, or decrypts them permanently if
@@ -84,19 +99,22 @@ impl KeyStore {
         let old_key = key.clone();
         if let Some(unlock_key) = unlock_key {
             let data_key = old_key.clone().unwrap_or_else(UnlockKey::generate);
-            write(None, &self.encrypted_key_path(), &unlock_key.encrypt(data_key.to_string().as_bytes()))?;
+            self.write_with(
+                None,
+                &self.encrypted_key_path(),
+                &unlock_key.encrypt(data_key.to_string().as_bytes()),
+            )?;
             *key = Some(data_key);
         }
         let new_key = unlock_key.and(key.as_ref());
-        for file in files.iter().filter(|file| file.exists()) {
-            write(new_key, file, &read(old_key.as_ref(), file)?)?;
+        for file in files {
+            if self.file_system.exists(file)? {
+                self.write_with(new_key, file, &self.read_with(old_key.as_ref(), file)?)?;
+            }
         }
         if unlock_key.is_none() {
             *key = None;
-            match fs::remove_file(self.encrypted_key_path()) {
-                Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-                Ok(()) | Err(_) => {}
-            }
+            ignore_not_found(self.file_system.remove_file(&self.encrypted_key_path()))?;
         }
         Ok(())
     }
@@ -110,28 +128,27 @@ impl KeyStore {
         // Each change is a single assignment, so the value is consistent after a panic.
         self.data_key.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
 
-fn read(key: Option<&UnlockKey>, path: &Path) -> io::Result<Vec<u8>> {
-    let bytes = fs::read(path)?;
-    let Some(encrypted) = bytes.strip_prefix(ENCRYPTED_PREFIX) else { return Ok(bytes) };
-    let plaintext = key.and_then(|key| key.decrypt(encrypted));
-    plaintext.ok_or_else(|| io::Error::new(ErrorKind::PermissionDenied, "it is encrypted with another key"))
-}
-
-fn write(key: Option<&UnlockKey>, path: &Path, plaintext: &[u8]) -> io::Result<()> {
-    let dir = path.parent().ok_or(ErrorKind::InvalidInput)?;
-    fs::create_dir_all(dir)?;
-    // The temporary file of earlier versions: a crash may have left a secret in it.
-    match fs::remove_file(path.with_extension("part")) {
-        Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-        Ok(()) | Err(_) => {}
+    fn read_with(&self, key: Option<&UnlockKey>, path: &Path) -> io::Result<Vec<u8>> {
+        let bytes = self.file_system.read(path)?;
+        let Some(encrypted) = bytes.strip_prefix(ENCRYPTED_PREFIX) else { return Ok(bytes) };
+        let plaintext = key.and_then(|key| key.decrypt(encrypted));
+        plaintext
+            .ok_or_else(|| io::Error::new(ErrorKind::PermissionDenied, "it is encrypted with another key"))
     }
-    let contents: &[u8] = match key {
-        Some(key) => &[ENCRYPTED_PREFIX, &key.encrypt(plaintext)].concat(),
-        None => plaintext,
-    };
-    atomic_file::replace(path, contents, 0o600, SyncMode::FileAndDirectory).map_err(|error| error.source)
+
+    fn write_with(&self, key: Option<&UnlockKey>, path: &Path, plaintext: &[u8]) -> io::Result<()> {
+        let dir = path.parent().ok_or(ErrorKind::InvalidInput)?;
+        self.file_system.create_dir_all(dir, 0o777)?;
+        // The temporary file of earlier versions: a crash may have left a secret in it.
+        ignore_not_found(self.file_system.remove_file(&path.with_extension("part")))?;
+        let contents: &[u8] = match key {
+            Some(key) => &[ENCRYPTED_PREFIX, &key.encrypt(plaintext)].concat(),
+            None => plaintext,
+        };
+        atomic_file::replace_in(&*self.file_system, path, contents, 0o600, SyncMode::FileAndDirectory)
+            .map_err(|error| error.source)
+    }
 }
 
 #[cfg(test)]
@@ -139,7 +156,7 @@ mod tests {
     use super::*;
 
     fn holds(path: &Path, text: &[u8]) -> bool {
-        fs::read(path).unwrap().windows(text.len()).any(|window| window == text)
+        std::fs::read(path).unwrap().windows(text.len()).any(|window| window == text)
     }
 
     #[test]

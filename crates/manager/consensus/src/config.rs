@@ -10,7 +10,7 @@ use identity::KeyStore;
 pub struct Config {
     /// The directory of the log, the snapshots and the data key.
     pub dir: PathBuf,
-    /// The store that reads and writes the data key, which may be locked.
+    /// The store that reads and writes the data key, which may be locked. Its file system is that of `dir`.
     pub key_store: KeyStore,
     /// The Raft id of this manager: never zero, and never reused within a cluster.
     pub raft_id: u64,

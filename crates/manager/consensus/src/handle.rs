@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use file_system::unblock;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 use tonic::transport::Channel;
@@ -76,15 +77,12 @@ impl<V: Clone + Send + Sync + 'static> Raft<V> {
         tls: identity::Tls,
     ) -> Result<Self, StartError> {
         let (opened_config, opened_start) = (config.clone(), start.clone());
-        let opening = tokio::task::spawn_blocking(move || {
+        let opening = unblock(&**config.key_store.file_system(), move || {
             let (store, log) = start::open(&opened_config, &opened_start, &mut state_machine)?;
             let replica = Replica::new(opened_config, state_machine, log, rand::random())?;
             Ok::<_, StartError>((store, replica))
         });
-        let (store, replica) = match opening.await {
-            Ok(store_and_replica) => store_and_replica?,
-            Err(error) => std::panic::resume_unwind(error.into_panic()),
-        };
+        let (store, replica) = opening.await?;
         let peers = match &start {
             Start::Join { via } => join::join(&config, via, &tls).await?,
             Start::Bootstrap | Start::Resume | Start::ForceNewCluster => BTreeMap::new(),
@@ -231,7 +229,7 @@ impl<V: Clone + Send + Sync + 'static> Raft<V> {
         let thread = self.inner.thread.lock().expect("no holder of the lock panics").take();
         if let Some(thread) = thread {
             // A panic of the thread is already reported in the status.
-            let _ = tokio::task::spawn_blocking(move || thread.join()).await;
+            let _ = unblock(&**self.inner.config.key_store.file_system(), move || thread.join()).await;
         }
     }
 

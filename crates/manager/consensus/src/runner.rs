@@ -79,7 +79,7 @@ impl<S: StateMachine> Runner<S> {
         let archived = self
             .replica
             .is_force_removed()
-            .then(|| (self.store.snapshot_store().dir, self.key_store.clone()));
+            .then(|| (self.store.snapshot_store().dir.path, self.key_store.clone()));
         // Once the status reports the end, another process may open the directory. The queue is dropped first:
         // the task that writes a snapshot could otherwise block on a full queue, while `drop(self)` waits for it.
         drop(queue);

@@ -1,11 +1,14 @@
 //! Starting: opens a directory and restores the state machine and the log from it.
 
 use std::path::Path;
+use std::sync::Arc;
 
+use file_system::FileSystem;
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChange, EntryType};
 
 use crate::config::{Config, Start};
+use crate::disk::file::Directory;
 use crate::disk::repair::repair;
 use crate::disk::store::{Opened, Store};
 use crate::disk::wal::Wal;
@@ -43,7 +46,7 @@ pub(crate) fn open<S: StateMachine>(
             )?;
         }
         Start::Join { .. } => {
-            if !has_log(&config.dir)? {
+            if !has_log(config)? {
                 Store::create(&config.dir, &config.key_store, config.raft_id, config.segment_bytes, None)?;
             }
         }
@@ -88,12 +91,14 @@ fn check(config: &Config) -> Result<(), StartError> {
 }
 
 /// Returns `true` if a directory holds the log of a manager that finished joining, so that it can resume.
-pub fn has_joined(dir: &Path) -> Result<bool, crate::DiskError> {
-    Ok(dir.exists() && !snapshot_file::list(dir)?.is_empty())
+pub fn has_joined(file_system: &Arc<dyn FileSystem>, dir: &Path) -> Result<bool, crate::DiskError> {
+    let dir = Directory::new(file_system, dir);
+    Ok(dir.exists(&dir.path)? && !snapshot_file::list(&dir)?.is_empty())
 }
 
-fn has_log(dir: &Path) -> Result<bool, StartError> {
-    Ok(dir.exists() && Wal::exists(dir)?)
+fn has_log(config: &Config) -> Result<bool, StartError> {
+    let dir = Directory::new(config.key_store.file_system(), &config.dir);
+    Ok(dir.exists(&dir.path)? && Wal::exists(&dir)?)
 }
 
 fn check_joined(config: &Config, log: &Log) -> Result<(), StartError> {

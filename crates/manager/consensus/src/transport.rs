@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{SyncSender, TrySendError};
 use std::time::Duration;
 
+use file_system::unblock;
 use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType};
 use rand::Rng;
@@ -51,8 +52,14 @@ pub(crate) struct Transport {
     peers: BTreeMap<u64, Peer>,
     links: BTreeMap<u64, Link>,
     disk_full: Arc<AtomicBool>,
-    /// Disconnects when the latest snapshot is written or its writing has failed.
-    writing: Option<std::sync::mpsc::Receiver<Infallible>>,
+    writing: Option<SnapshotWrite>,
+}
+
+/// The task that writes the latest snapshot.
+struct SnapshotWrite {
+    task: AbortHandle,
+    /// Disconnects when the snapshot is written, or its writing has failed or will not start.
+    done: std::sync::mpsc::Receiver<Infallible>,
 }
 
 struct Link {
@@ -70,8 +77,11 @@ impl Drop for Link {
 impl Drop for Transport {
     /// Waits for a snapshot that is being written, because another process may open the directory next.
     fn drop(&mut self) {
-        if let Some(writing) = self.writing.take() {
-            let _ = writing.recv();
+        let Some(writing) = self.writing.take() else { return };
+        writing.task.abort();
+        // Otherwise the task writes without a pause, and may need this thread to end.
+        if self.snapshots.dir.file_system.is_blocking() {
+            let _ = writing.done.recv();
         }
     }
 }
@@ -144,26 +154,27 @@ impl Transport {
         }
     }
 
-    /// Encodes and writes a snapshot on another thread.
+    /// Encodes and writes a snapshot in the background.
     pub fn write_snapshot(&mut self, capture: CapturedState, commands: SyncSender<Command>) {
         let snapshot_store = self.snapshots.clone();
         let raft_id = self.raft_id;
         let (done_sender, done_receiver) = std::sync::mpsc::channel();
-        self.writing = Some(done_receiver);
-        self.runtime.spawn_blocking(move || {
+        let file_system = snapshot_store.dir.file_system.clone();
+        let write = move || {
             let _written = done_sender;
             let CapturedState { meta, encode } = capture;
             let state = encode();
-            let done = match snapshot_store.write_snapshot(&meta, &state) {
+            match snapshot_store.write_snapshot(&meta, &state) {
                 Ok(()) => Command::SnapshotWritten(meta),
                 Err(error) => {
                     tracing::warn!(%error, raft_id, "a snapshot could not be written; the log grows until one can");
                     Command::SnapshotFailed
                 }
-            };
-            // An error means that the consensus thread has ended and needs no notice.
-            let _ = commands.send(done);
-        });
+            }
+        };
+        let task =
+            self.runtime.spawn(async move { deliver(&commands, unblock(&*file_system, write).await).await });
+        self.writing = Some(SnapshotWrite { task: task.abort_handle(), done: done_receiver });
     }
 }
 
@@ -257,17 +268,17 @@ async fn send_snapshot(
     commands: SyncSender<Command>,
 ) {
     let raft_id = message.to;
-    let read = tokio::task::spawn_blocking(move || snapshot_store.newest_snapshot()).await;
+    let file_system = snapshot_store.dir.file_system.clone();
+    let read = unblock(&*file_system, move || snapshot_store.newest_snapshot()).await;
     let sent = match read {
-        Ok(Ok(Some((meta, state)))) => {
+        Ok(Some((meta, state))) => {
             let call = client.install(tokio_stream::iter(chunks(message, meta, state.into())));
             match tokio::time::timeout(TRANSFER_TIMEOUT, call).await {
                 Ok(done) => done.map(drop).map_err(|status| status.to_string()),
                 Err(_) => Err("it took too long".to_owned()),
             }
         }
-        Ok(Ok(None)) => Err("there is none".to_owned()),
-        Ok(Err(error)) => Err(error.to_string()),
+        Ok(None) => Err("there is none".to_owned()),
         Err(error) => Err(error.to_string()),
     };
     if let Err(error) = &sent {

@@ -53,7 +53,14 @@ async fn main() -> Result<()> {
         std::fs::create_dir(&dir)?;
         let host = Arc::new(SimulatedHost { number, events: events.clone(), ..SimulatedHost::default() });
         let agent = Agent::open(
-            agent::Config { node, dir, concurrency: 8, clock: now, api_connections: serve_containers() },
+            agent::Config {
+                node,
+                file_system: file_system::real(),
+                dir,
+                concurrency: 8,
+                clock: now,
+                api_connections: serve_containers(),
+            },
             host,
         )
         .await?;

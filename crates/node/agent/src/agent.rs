@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use file_system::{FileSystem, unblock};
 use futures_util::FutureExt;
 use identity::{Role, Tls, Tunnel};
 use model::{NodeId, Task, TaskId, TaskState, Timestamp};
@@ -41,6 +42,8 @@ pub struct Config {
     pub node: NodeId,
     /// The directory of the journal.
     pub dir: PathBuf,
+    /// The file system of `dir`.
+    pub file_system: Arc<dyn FileSystem>,
     /// The maximum number of containers that are created or started concurrently.
     pub concurrency: usize,
     pub clock: fn() -> Timestamp,
@@ -128,7 +131,7 @@ struct RunnerExit {
 impl Agent {
     /// Reads the journal and lists the host's containers, so that running ones are taken over.
     pub async fn open(config: Config, runtime: Arc<dyn Runtime>) -> Result<Self, OpenError> {
-        let (journal, state) = Journal::open(&config.dir)?;
+        let (journal, state) = Journal::open(config.file_system.clone(), &config.dir)?;
         let containers = runtime.list_containers().await.map_err(OpenError::ListContainers)?;
         let existing_containers =
             containers.into_iter().map(|container| (container.task, container)).collect();
@@ -498,9 +501,9 @@ impl Agent {
         }
         self.is_dirty = false;
         let (journal, state) = (self.journal.clone(), self.state.clone());
+        let file_system = self.config.file_system.clone();
         self.writing.spawn(async move {
-            let result = tokio::task::spawn_blocking(move || journal.write(&state)).await;
-            let error = result.ok().and_then(Result::err);
+            let error = unblock(&*file_system, move || journal.write(&state)).await.err();
             let pause = if error.is_some() { JOURNAL_RETRY_BACKOFF } else { JOURNAL_WRITE_INTERVAL };
             tokio::time::sleep(pause).await;
             error

@@ -1,11 +1,12 @@
 //! The agent's journal: its assignments and the observed task statuses on disk, so that a restarted agent can
 //! continue without a manager.
 
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use atomic_file::SyncMode;
+use file_system::{FileSystem, OpenMode};
 use wire::assignment::AssignmentItems;
 use wire::journal::Statuses;
 
@@ -32,6 +33,7 @@ pub(crate) struct AgentState {
 /// snapshot. So the cost of a write is proportional to the changes, however large the state is.
 #[derive(Debug, Clone)]
 pub(crate) struct Journal {
+    file_system: Arc<dyn FileSystem>,
     path: PathBuf,
     /// `None` before the first write and after a failed one.
     written: Arc<Mutex<Option<FileContents>>>,
@@ -51,9 +53,9 @@ const COMPACTION_BYTES_MIN: usize = 64 << 10;
 impl Journal {
     /// Opens the journal and returns its state. A damaged journal counts as empty, since managers send the complete
     /// state again.
-    pub fn open(dir: &Path) -> Result<(Self, AgentState), Error> {
+    pub fn open(file_system: Arc<dyn FileSystem>, dir: &Path) -> Result<(Self, AgentState), Error> {
         let path = dir.join("agent.journal");
-        let state = match std::fs::read(&path) {
+        let state = match file_system.read(&path) {
             Ok(bytes) => replay(&bytes).unwrap_or_else(|error| {
                 tracing::warn!(path = %path.display(), %error, "the agent's journal is damaged and will be ignored");
                 AgentState::default()
@@ -62,7 +64,7 @@ impl Journal {
             Err(source) => return Err(Error::Read { path, source }),
         };
         // The file may end with an incomplete entry, so the first write replaces it.
-        Ok((Self { path, written: Arc::default() }, state))
+        Ok((Self { file_system, path, written: Arc::default() }, state))
     }
 
     /// Writes the difference between the stored and the given state.
@@ -83,13 +85,14 @@ impl Journal {
         if appended_bytes > previous.snapshot_bytes.max(COMPACTION_BYTES_MIN) {
             return self.write_snapshot(state);
         }
-        std::fs::File::options().append(true).open(&self.path)?.write_all(&entry)?;
+        self.file_system.open(&self.path, OpenMode::Append)?.write_all(&entry)?;
         Ok(FileContents { state: state.clone(), appended_bytes, ..previous })
     }
 
     fn write_snapshot(&self, state: &Arc<AgentState>) -> io::Result<FileContents> {
         let snapshot = encode_entry(&AgentState::default(), state);
-        atomic_file::replace(&self.path, &snapshot, 0o666, SyncMode::None).map_err(|error| error.source)?;
+        atomic_file::replace_in(&*self.file_system, &self.path, &snapshot, 0o666, SyncMode::None)
+            .map_err(|error| error.source)?;
         Ok(FileContents { state: state.clone(), snapshot_bytes: snapshot.len(), appended_bytes: 0 })
     }
 }
@@ -114,7 +117,7 @@ mod tests {
     fn a_journal_grows_by_what_changes_and_is_replaced_when_that_is_much() {
         let dir = tempfile::tempdir().unwrap();
         let assignment = fake::assignment("1→a assigned");
-        let (journal, mut state) = Journal::open(dir.path()).unwrap();
+        let (journal, mut state) = Journal::open(file_system::real(), dir.path()).unwrap();
         let (spec, task) = (AssignmentItem::Spec(assignment.spec.clone()), assignment.task.clone());
         state.items.insert(spec.key(), spec);
         let size = || std::fs::metadata(dir.path().join("agent.journal")).unwrap().len() as usize;
@@ -127,7 +130,7 @@ mod tests {
             state.statuses.insert(task.id, status);
             journal.write(&Arc::new(state.clone())).unwrap();
             sizes.push(size());
-            let (_, reopened) = Journal::open(dir.path()).unwrap();
+            let (_, reopened) = Journal::open(file_system::real(), dir.path()).unwrap();
             assert_eq!(reopened, state, "{number}");
         }
 

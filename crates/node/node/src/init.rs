@@ -126,7 +126,7 @@ impl Member {
         let identity =
             NodeIdentity::load(self.state_dir.key_store()).map_err(|error| failed(error.into()))?;
         let log = self.state_dir.log_dir(&record);
-        if !consensus::has_joined(&log).map_err(|error| failed(error.into()))? {
+        if !consensus::has_joined(self.state_dir.file_system(), &log).map_err(|error| failed(error.into()))? {
             let message = "This node is not a swarm manager: only a manager has the state from which a new cluster can be made. Run this command on one, or leave the swarm and join again.";
             return Err(ApiError::new(Status::Unavailable, message));
         }

@@ -319,7 +319,9 @@ impl Member {
         mode: StartMode,
     ) -> anyhow::Result<Option<Manager>> {
         let StartMode { start, listener, initial_cluster } = mode;
-        if matches!(start, Start::Resume) && !consensus::has_joined(&self.state_dir.log_dir(record))? {
+        if matches!(start, Start::Resume)
+            && !consensus::has_joined(self.state_dir.file_system(), &self.state_dir.log_dir(record))?
+        {
             return Ok(None);
         }
         let listener = match listener {

@@ -1,7 +1,6 @@
 //! Control of this node's role: renews its certificate, and starts and stops the manager while the worker keeps
 //! running.
 
-use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use agent::DesiredCertificate;
@@ -214,7 +213,8 @@ impl ControlLoop {
 
     /// Returns `true` if the state directory contains the log of a manager.
     fn has_log(&self) -> bool {
-        self.options.state_dir.log_dir(&self.options.record).exists()
+        let state_dir = &self.options.state_dir;
+        state_dir.file_system().exists(&state_dir.log_dir(&self.options.record)).unwrap_or(true)
     }
 
     fn observe(&mut self, manager: Option<&Manager>) -> RoleStatus {
@@ -431,12 +431,17 @@ impl ControlLoop {
         }
         // The key of a kept log stays encrypted if the file that unlocks it was put beside it.
         let lock = state_dir.key_store().encrypted_key_path();
-        let is_encrypted = self.keeps_log && lock.file_name().is_some_and(|name| log.join(name).exists());
+        let lock_copy = log.join(lock.file_name().unwrap_or_default());
+        let is_encrypted =
+            self.keeps_log && state_dir.file_system().exists(&lock_copy).context("inspect the log")?;
         let to_decrypt = if is_encrypted { &new_record } else { record };
         state_dir.encrypt_secrets(to_decrypt, None).context("decrypt the secrets of the manager")?;
         state_dir.write(&new_record).context("write the state of this node")?;
         self.options.record = new_record;
-        if std::mem::take(&mut self.keeps_log) { Ok(()) } else { remove_directory(&log) }
+        if std::mem::take(&mut self.keeps_log) {
+            return Ok(());
+        }
+        self.options.state_dir.remove_all(&log).with_context(|| format!("remove {}", log.display()))
     }
 
     /// Returns the other managers: those that the agent knows or, until it has started, those in the record.
@@ -476,15 +481,6 @@ async fn sleep_until(time: SystemTime) {
 fn sleep_duration(time: SystemTime, now: SystemTime) -> Option<Duration> {
     let remaining = time.duration_since(now).ok().filter(|remaining| !remaining.is_zero())?;
     Some(remaining.min(CLOCK_CHECK_INTERVAL))
-}
-
-fn remove_directory(directory: &Path) -> anyhow::Result<()> {
-    match std::fs::remove_dir_all(directory) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(error).with_context(|| format!("remove {}", directory.display()))
-        }
-        Ok(()) | Err(_) => Ok(()),
-    }
 }
 
 /// Waits for another value, without marking it as seen. Never returns if the sender was dropped.

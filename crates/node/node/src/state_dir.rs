@@ -2,9 +2,11 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::{Context, bail};
 use atomic_file::SyncMode;
+use file_system::{FileSystem, OpenMode, ignore_not_found};
 use identity::{KeyStore, NodeIdentity, UnlockKey};
 use serde::{Deserialize, Serialize};
 
@@ -65,9 +67,18 @@ const INTERFACE_FILE: &str = "link";
 pub struct StateDir(KeyStore);
 
 impl StateDir {
-    /// Returns the directory below the data root.
+    /// Returns the directory below a data root in a file system.
+    pub fn new(file_system: Arc<dyn FileSystem>, data_root: &Path) -> Self {
+        Self(KeyStore::new(file_system, &data_root.join("swarm")))
+    }
+
+    /// Returns the directory below a data root of this host.
     pub fn in_data_root(data_root: &Path) -> Self {
-        Self(KeyStore::at(&data_root.join("swarm")))
+        Self::new(file_system::real(), data_root)
+    }
+
+    pub fn file_system(&self) -> &Arc<dyn FileSystem> {
+        self.0.file_system()
     }
 
     /// Returns the path, which also holds the agent's journal.
@@ -116,29 +127,29 @@ impl StateDir {
     /// Creates the directory, readable by root only. A restart discards its content until
     /// [`mark_complete`](Self::mark_complete) is called.
     pub fn begin(&self) -> io::Result<()> {
-        use std::os::unix::fs::DirBuilderExt;
-        std::fs::DirBuilder::new().recursive(true).mode(0o700).create(self.path())?;
-        std::fs::File::create(self.path().join(INCOMPLETE))?.sync_all()?;
+        self.file_system().create_dir_all(self.path(), 0o700)?;
+        self.file_system().open(&self.path().join(INCOMPLETE), OpenMode::Truncate)?.sync_all()?;
         self.sync()
     }
 
     /// Marks the state as complete, so that a restart uses it.
     pub fn mark_complete(&self) -> io::Result<()> {
-        std::fs::remove_file(self.path().join(INCOMPLETE))?;
+        self.file_system().remove_file(&self.path().join(INCOMPLETE))?;
         self.sync()
     }
 
     fn sync(&self) -> io::Result<()> {
-        std::fs::File::open(self.path())?.sync_all()
+        self.file_system().sync_dir(self.path())
     }
 
     /// Reads the state. Unreadable files are not removed.
     pub fn read(&self) -> anyhow::Result<Stored> {
-        if self.path().join(INCOMPLETE).exists() {
+        let marker = self.path().join(INCOMPLETE);
+        if self.file_system().exists(&marker).with_context(|| format!("inspect {}", marker.display()))? {
             return Ok(Stored::Incomplete);
         }
         let file = self.record_path();
-        let bytes = match std::fs::read(&file) {
+        let bytes = match self.file_system().read(&file) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 let leftovers = self.names()?;
@@ -170,7 +181,7 @@ impl StateDir {
     pub fn remove_former_logs(&self, record: &NodeRecord) -> io::Result<()> {
         let is_former = |log: &u32| *log < record.stepped_down && !record.kept_logs.contains(log);
         let mut former_logs = self.logs()?.into_iter().filter(is_former);
-        former_logs.try_for_each(|stepped_down| remove_all(&self.log_after(stepped_down)))
+        former_logs.try_for_each(|stepped_down| self.remove_all(&self.log_after(stepped_down)))
     }
 
     fn newest_log(&self) -> io::Result<Option<u32>> {
@@ -188,13 +199,12 @@ impl StateDir {
 
     /// Returns the names of the files, without temporary files and `lost+found`.
     fn names(&self) -> io::Result<Vec<String>> {
-        let entries = match std::fs::read_dir(self.path()) {
+        let entries = match self.file_system().list(self.path()) {
             Ok(entries) => entries,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             Err(error) => return Err(error),
         };
-        let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
-        let mut names = names.collect::<io::Result<Vec<String>>>()?;
+        let mut names: Vec<String> = entries.iter().map(|name| name.to_string_lossy().into_owned()).collect();
         // Earlier versions wrote to `.new` and `.part`.
         let is_temporary = |name: &str| [".tmp", ".new", ".part"].iter().any(|ending| name.ends_with(ending));
         names.retain(|name| !is_temporary(name) && name != "lost+found");
@@ -205,15 +215,17 @@ impl StateDir {
     /// Returns the interface that had the node's address last. It has a file of its own, which earlier versions do
     /// not read.
     pub fn link(&self) -> Option<String> {
-        std::fs::read_to_string(self.path().join(INTERFACE_FILE)).ok().filter(|link| !link.is_empty())
+        let bytes = self.file_system().read(&self.path().join(INTERFACE_FILE)).ok()?;
+        String::from_utf8(bytes).ok().filter(|link| !link.is_empty())
     }
 
     /// Saves the interface that has the node's address.
     pub fn save_link(&self, link: Option<&str>) -> io::Result<()> {
         match link {
-            Some(link) if self.link().as_deref() != Some(link) => {
-                std::fs::write(self.path().join(INTERFACE_FILE), link)
-            }
+            Some(link) if self.link().as_deref() != Some(link) => self
+                .file_system()
+                .open(&self.path().join(INTERFACE_FILE), OpenMode::Truncate)?
+                .write_all(link.as_bytes()),
             Some(_) | None => Ok(()),
         }
     }
@@ -221,7 +233,13 @@ impl StateDir {
     /// Writes the record atomically.
     pub fn write(&self, record: &NodeRecord) -> io::Result<()> {
         let text = serde_json::to_vec_pretty(record)?;
-        Ok(atomic_file::replace(&self.record_path(), &text, 0o666, SyncMode::FileAndDirectory)?)
+        Ok(atomic_file::replace_in(
+            &**self.file_system(),
+            &self.record_path(),
+            &text,
+            0o666,
+            SyncMode::FileAndDirectory,
+        )?)
     }
 
     /// Removes all state.
@@ -229,10 +247,10 @@ impl StateDir {
         self.0.clear();
         self.remove_leftovers()?;
         // The rename is atomic: a crash during the removal leaves nothing that looks like damaged state.
-        match std::fs::rename(self.path(), self.removal_path()) {
+        match self.file_system().rename(self.path(), &self.removal_path()) {
             Ok(()) => self.remove_leftovers(),
             // A mount point can be neither renamed nor removed, but emptied.
-            Err(_) => match remove_all(self.path()) {
+            Err(_) => match self.remove_all(self.path()) {
                 Err(_) if self.names().is_ok_and(|names| names.is_empty()) => Ok(()),
                 removed => removed,
             },
@@ -241,18 +259,16 @@ impl StateDir {
 
     /// Removes the rest of an interrupted removal.
     pub fn remove_leftovers(&self) -> io::Result<()> {
-        remove_all(&self.removal_path())
+        self.remove_all(&self.removal_path())
+    }
+
+    /// Removes a directory with its content, if it exists.
+    pub fn remove_all(&self, dir: &Path) -> io::Result<()> {
+        ignore_not_found(self.file_system().remove_dir_all(dir))
     }
 
     fn removal_path(&self) -> PathBuf {
         self.path().with_extension("removed")
-    }
-}
-
-fn remove_all(dir: &Path) -> io::Result<()> {
-    match std::fs::remove_dir_all(dir) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        Ok(()) | Err(_) => Ok(()),
     }
 }
 

@@ -45,7 +45,9 @@ impl TestNode {
     /// Starts the control of the node's role, as the daemon does after it has checked the log.
     async fn start_role_controller(&self, identity: NodeIdentity) -> RoleController {
         let options = self.role_options(identity);
-        let manager = match consensus::has_joined(&self.state_dir.log_dir(&self.record)).unwrap() {
+        let manager = match consensus::has_joined(&file_system::real(), &self.state_dir.log_dir(&self.record))
+            .unwrap()
+        {
             true => Some(self.manager(options.node, &options.tls, Start::Resume).await),
             false => None,
         };
@@ -355,5 +357,5 @@ async fn the_log_of_a_former_cluster_is_kept_although_it_cannot_be_archived() {
     };
     assert_eq!(record.kept_logs, [0]);
     second.state_dir.remove_former_logs(&record).unwrap();
-    assert!(consensus::has_joined(&log.0).unwrap());
+    assert!(consensus::has_joined(&file_system::real(), &log.0).unwrap());
 }

@@ -62,6 +62,7 @@ impl Worker {
         let config = agent::Config {
             node,
             dir: state_dir.path().to_owned(),
+            file_system: state_dir.file_system().clone(),
             concurrency: (parts.host.cpus * STARTS_PER_CPU) as usize,
             clock: clock::now,
             api_connections: parts.api_connections.clone(),

@@ -273,6 +273,7 @@ pub async fn start_agent(
 ) -> Worker {
     let config = agent::Config {
         node,
+        file_system: file_system::real(),
         dir: dir.path().to_owned(),
         concurrency: 8,
         clock: now,

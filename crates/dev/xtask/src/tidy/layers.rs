@@ -15,7 +15,8 @@ pub const RULE: Rule = Rule {
 const TABLE: &[(&str, &[&str])] = &[
     ("mutant", &[]),
     ("image-reference", &[]),
-    ("atomic-file", &[]),
+    ("file-system", &[]),
+    ("atomic-file", &["file-system"]),
     ("prometheus-text", &[]),
     ("model", &["image-reference"]),
     ("store", &["image-reference", "model"]),
@@ -24,7 +25,7 @@ const TABLE: &[(&str, &[&str])] = &[
     ("scheduler", &["model", "store"]),
     ("explanation", &["model", "store", "orchestrator", "scheduler"]),
     ("wire", &["image-reference", "model", "store"]),
-    ("identity", &["atomic-file", "wire"]),
+    ("identity", &["mutant", "file-system", "atomic-file", "wire"]),
     ("format", &[]),
     ("dockerfile", &["format"]),
     ("engine-json", &["model", "format"]),
@@ -32,7 +33,7 @@ const TABLE: &[(&str, &[&str])] = &[
     ("placeholder", &["model", "format"]),
     ("monitoring-json", &[]),
     ("backup", &["atomic-file", "model", "store", "wire", "engine-json"]),
-    ("consensus", &["prometheus-text", "model", "store", "wire", "identity"]),
+    ("consensus", &["mutant", "file-system", "prometheus-text", "model", "store", "wire", "identity"]),
     (
         "control",
         &["image-reference", "model", "store", "allocator", "wire", "identity", "placeholder", "consensus"],
@@ -44,7 +45,7 @@ const TABLE: &[(&str, &[&str])] = &[
         "cluster-monitoring",
         &["prometheus-text", "model", "store", "engine-json", "monitoring-json", "consensus", "leader"],
     ),
-    ("agent", &["atomic-file", "model", "wire", "identity"]),
+    ("agent", &["file-system", "atomic-file", "model", "wire", "identity"]),
     ("http-client", &[]),
     ("registry", &["image-reference", "dockerfile", "http-client"]),
     ("registry-server", &["image-reference", "atomic-file", "model", "wire", "identity", "registry"]),
@@ -163,6 +164,7 @@ const TABLE: &[(&str, &[&str])] = &[
     (
         "node",
         &[
+            "file-system",
             "atomic-file",
             "model",
             "store",

@@ -1,9 +1,9 @@
 //! Archives files and directories that are no longer used, but may contain entries that no other manager has.
 
-use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use file_system::FileSystem;
 use identity::KeyStore;
 
 /// Renames the directory of a manager that another one removed with `ForceNewCluster`, and adds the encrypted key that
@@ -13,7 +13,7 @@ pub(crate) fn archive(dir: &Path, key_store: &KeyStore) -> io::Result<()> {
     if let Err(error) = link_lock(dir, key_store) {
         tracing::error!(%error, lock = %key_store.encrypted_key_path().display(), "copy this file to the former log, which it unlocks");
     }
-    let path = rename(dir).inspect_err(|error| {
+    let path = rename(&**key_store.file_system(), dir).inspect_err(|error| {
         tracing::error!(%error, path = %dir.display(), "the former log could not be archived: it stays where it is");
     })?;
     tracing::warn!(
@@ -25,32 +25,40 @@ pub(crate) fn archive(dir: &Path, key_store: &KeyStore) -> io::Result<()> {
 
 fn link_lock(dir: &Path, key_store: &KeyStore) -> io::Result<()> {
     let lock = key_store.encrypted_key_path();
-    let Some(name) = lock.file_name().filter(|_| lock.exists()) else { return Ok(()) };
-    let link = dir.join(name);
-    match fs::hard_link(&lock, &link) {
+    let file_system = key_store.file_system();
+    if !file_system.exists(&lock)? {
+        return Ok(());
+    }
+    // A link is better than a copy, for which the disk may be too full.
+    match file_system.link_or_copy(&lock, &dir.join(lock.file_name().unwrap_or_default())) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
-        // The log may be on another file system. Otherwise a link is better, because a disk may be too full for a copy.
-        Err(error) if error.kind() == io::ErrorKind::CrossesDevices => fs::copy(&lock, &link).map(drop),
         linked => linked,
     }
 }
 
-fn rename(dir: &Path) -> io::Result<PathBuf> {
-    let path = unused_name(dir, "former");
-    fs::rename(dir, &path)?;
-    fs::File::open(path.parent().ok_or(io::ErrorKind::InvalidInput)?)?.sync_all()?;
+fn rename(file_system: &dyn FileSystem, dir: &Path) -> io::Result<PathBuf> {
+    let path = unused_name(file_system, dir, "former")?;
+    file_system.rename(dir, &path)?;
+    file_system.sync_dir(path.parent().ok_or(io::ErrorKind::InvalidInput)?)?;
     Ok(path)
 }
 
 /// Returns the first unused path beside `path` with a name such as `NAME.SUFFIX-1`.
-pub(super) fn unused_name(path: &Path, suffix: &str) -> PathBuf {
+pub(super) fn unused_name(file_system: &dyn FileSystem, path: &Path, suffix: &str) -> io::Result<PathBuf> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let mut names = (1_u64..).map(|number| path.with_file_name(format!("{name}.{suffix}-{number}")));
-    names.find(|path| !path.exists()).expect("no folder holds that many files")
+    for number in 1_u64.. {
+        let candidate = path.with_file_name(format!("{name}.{suffix}-{number}"));
+        if !file_system.exists(&candidate)? {
+            return Ok(candidate);
+        }
+    }
+    unreachable!("no folder holds that many files")
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

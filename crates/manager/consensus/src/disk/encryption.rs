@@ -1,16 +1,13 @@
 //! Encryption at rest with AES-256-GCM: one data key per directory, one key per file derived with HKDF, one
 //! random nonce per frame.
 
-use std::fs;
-use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
-
 use identity::KeyStore;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::hkdf::{HKDF_SHA256, Prk};
 use ring::rand::{SecureRandom, SystemRandom};
 
 use super::Error;
+use super::file::Directory;
 
 /// The size of the random salt in a file's header, from which the key of the file is derived.
 pub(crate) const SALT_BYTES: usize = 32;
@@ -27,9 +24,9 @@ pub(crate) struct DataKey(Prk);
 
 impl DataKey {
     /// Reads the data key of a directory, or generates it if the directory is empty.
-    pub fn open(dir: &Path, key_store: &KeyStore, has_content: bool) -> Result<Self, Error> {
-        let path = dir.join(KEY_FILE);
-        if !path.exists() {
+    pub fn open(dir: &Directory, key_store: &KeyStore, has_content: bool) -> Result<Self, Error> {
+        let path = dir.path.join(KEY_FILE);
+        if !dir.exists(&path)? {
             if has_content {
                 let what = "is gone, and what it encrypted cannot be read without it: put it back".into();
                 return Err(Error::Unsuitable { path, what });
@@ -38,7 +35,7 @@ impl DataKey {
             fill(&mut bytes);
             key_store.write(&path, &bytes).map_err(Error::io("write", &path))?;
         }
-        let mode = fs::metadata(&path).map_err(Error::io("inspect", &path))?.permissions().mode();
+        let mode = dir.file_system.metadata(&path).map_err(Error::io("inspect", &path))?.mode;
         if mode & 0o077 != 0 {
             let what =
                 "is readable by others: chmod 600 it, and consider what it protected as compromised".into();

@@ -4,7 +4,7 @@ pub(crate) mod archive;
 pub(crate) mod encryption;
 mod error;
 #[cfg(test)]
-mod faults;
+mod fault_tests;
 pub(crate) mod file;
 pub(crate) mod numbered_files;
 pub(crate) mod repair;

@@ -1,22 +1,17 @@
 //! Files with a prefix and a number as their names.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use super::Error;
+use super::file::Directory;
 
 /// Returns the files with a prefix, sorted by number.
-pub(crate) fn numbered(dir: &Path, prefix: &str) -> Result<Vec<(u64, PathBuf)>, Error> {
+pub(crate) fn numbered(dir: &Directory, prefix: &str) -> Result<Vec<(u64, PathBuf)>, Error> {
     let mut found = Vec::new();
-    for item in fs::read_dir(dir).map_err(Error::io("list", dir))? {
-        let path = item.map_err(Error::io("list", dir))?.path();
-        let number = path
-            .file_name()
-            .and_then(|name| name.to_str())
-            .and_then(|name| name.strip_prefix(prefix))
-            .filter(|digits| digits.len() == DIGITS)
-            .and_then(|digits| digits.parse().ok());
-        found.extend(number.map(|number| (number, path)));
+    for name in dir.list()? {
+        let digits = name.strip_prefix(prefix).filter(|digits| digits.len() == DIGITS);
+        let number = digits.and_then(|digits| digits.parse().ok());
+        found.extend(number.map(|number| (number, dir.path.join(name))));
     }
     found.sort();
     Ok(found)
@@ -26,6 +21,6 @@ pub(crate) fn numbered(dir: &Path, prefix: &str) -> Result<Vec<(u64, PathBuf)>, 
 const DIGITS: usize = 20;
 
 /// Returns the path of the file with this prefix and number.
-pub(crate) fn path(dir: &Path, prefix: &str, number: u64) -> PathBuf {
-    dir.join(format!("{prefix}{number:0DIGITS$}"))
+pub(crate) fn path(dir: &Directory, prefix: &str, number: u64) -> PathBuf {
+    dir.path.join(format!("{prefix}{number:0DIGITS$}"))
 }

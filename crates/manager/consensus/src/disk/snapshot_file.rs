@@ -1,13 +1,12 @@
 //! Snapshot files. A snapshot is written to a temporary file and renamed, so that a named one is complete.
 
-use std::fs;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::Error;
 use super::encryption::{DataKey, OVERHEAD_BYTES, SALT_BYTES, fill};
-use super::file::{self, File, remove, sync_dir};
+use super::file::{Directory, File};
 use super::numbered_files;
 use crate::codec::{Reader, Writer};
 use crate::snapshot::SnapshotMeta;
@@ -20,24 +19,31 @@ const CHUNK_BYTES: usize = 1 << 20;
 static WRITE_COUNT: AtomicU64 = AtomicU64::new(0);
 
 /// Writes a snapshot durably.
-pub(crate) fn write(dir: &Path, key: &DataKey, meta: &SnapshotMeta, state: &[u8]) -> Result<(), Error> {
+pub(crate) fn write(dir: &Directory, key: &DataKey, meta: &SnapshotMeta, state: &[u8]) -> Result<(), Error> {
     let path = numbered_files::path(dir, PREFIX, meta.position.index);
     // The name is unique, because a snapshot from the leader and a local one of the same index may be written
     // at the same time.
-    let temporary_path = path.with_extension(format!("tmp{}", WRITE_COUNT.fetch_add(1, Ordering::Relaxed)));
-    let named = write_file(&temporary_path, key, meta, state).and_then(|mut file| file.rename(&path));
+    let temporary_path =
+        path.with_extension(format!("tmp{:020}", WRITE_COUNT.fetch_add(1, Ordering::Relaxed)));
+    let named = write_file(dir, &temporary_path, key, meta, state).and_then(|mut file| file.rename(&path));
     if named.is_err() {
-        let _ = remove(&temporary_path);
+        let _ = dir.remove(&temporary_path);
         return named;
     }
-    sync_dir(dir)
+    dir.sync()
 }
 
-fn write_file(path: &Path, key: &DataKey, meta: &SnapshotMeta, state: &[u8]) -> Result<File, Error> {
+fn write_file(
+    dir: &Directory,
+    path: &Path,
+    key: &DataKey,
+    meta: &SnapshotMeta,
+    state: &[u8],
+) -> Result<File, Error> {
     let mut salt = [0; SALT_BYTES];
     fill(&mut salt);
     let key = key.for_file(&salt);
-    let file = File::create(path)?;
+    let file = dir.create(path)?;
     let mut next = [MAGIC.as_slice(), &salt].concat();
     let mut offset = 0;
     let mut head = Writer::default();
@@ -55,8 +61,8 @@ fn write_file(path: &Path, key: &DataKey, meta: &SnapshotMeta, state: &[u8]) -> 
 }
 
 /// Reads the metadata and the state of a snapshot.
-pub(crate) fn read(path: &Path, key: &DataKey) -> Result<(SnapshotMeta, Vec<u8>), Error> {
-    let bytes = file::read(path)?;
+pub(crate) fn read(dir: &Directory, path: &Path, key: &DataKey) -> Result<(SnapshotMeta, Vec<u8>), Error> {
+    let bytes = dir.read(path)?;
     let damaged = |what: &str| Error::damaged(path, what);
     let mut rest = bytes.strip_prefix(MAGIC.as_slice()).ok_or_else(|| damaged("not a snapshot"))?;
     let mut salt = [0; SALT_BYTES];
@@ -86,17 +92,15 @@ pub(crate) fn read(path: &Path, key: &DataKey) -> Result<(SnapshotMeta, Vec<u8>)
 }
 
 /// Returns the snapshots of a directory, oldest first.
-pub(crate) fn list(dir: &Path) -> Result<Vec<(u64, PathBuf)>, Error> {
+pub(crate) fn list(dir: &Directory) -> Result<Vec<(u64, PathBuf)>, Error> {
     numbered_files::numbered(dir, PREFIX)
 }
 
 /// Removes temporary files of an interrupted process.
-pub(crate) fn remove_temporary_files(dir: &Path) -> Result<(), Error> {
-    for item in fs::read_dir(dir).map_err(Error::io("list", dir))? {
-        let path = item.map_err(Error::io("list", dir))?.path();
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
+pub(crate) fn remove_temporary_files(dir: &Directory) -> Result<(), Error> {
+    for name in dir.list()? {
         if name.starts_with(PREFIX) && name.contains(".tmp") {
-            remove(&path)?;
+            dir.remove(&dir.path.join(name))?;
         }
     }
     Ok(())

@@ -8,13 +8,14 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use super::Error;
-use super::file::{File, remove};
+use super::file::{Directory, File};
 
 /// The pause before a failed preallocation is retried.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 
-/// A segment that a background thread preallocates.
+/// A segment that is preallocated ahead of time, by a background thread if the file system blocks.
 pub(crate) struct Spare {
+    dir: Directory,
     path: PathBuf,
     bytes: usize,
     state: State,
@@ -30,9 +31,11 @@ enum State {
 
 impl Spare {
     /// Starts to preallocate `path`.
-    pub fn prepare(path: PathBuf, bytes: usize) -> Self {
-        let state = build(&path, bytes);
-        Self { path, bytes, state, has_failed: false }
+    pub fn prepare(dir: Directory, path: PathBuf, bytes: usize) -> Self {
+        let state = missing(&path);
+        let mut spare = Self { dir, path, bytes, state, has_failed: false };
+        spare.build();
+        spare
     }
 
     /// Returns `true` if the file is there, or is being written and has not failed yet. Retries after a failure.
@@ -42,8 +45,8 @@ impl Spare {
         }
         match &self.state {
             State::Failed(_, failed_at) => {
-                if failed_at.elapsed() >= RETRY_AFTER {
-                    self.state = build(&self.path, self.bytes);
+                if !self.dir.file_system.is_blocking() || failed_at.elapsed() >= RETRY_AFTER {
+                    self.build();
                 }
                 false
             }
@@ -54,11 +57,10 @@ impl Spare {
     /// Takes the preallocated file, waiting for it if necessary. A failure is retried by the next call.
     pub fn take(&mut self) -> Result<File, Error> {
         if let State::Failed(..) = self.state {
-            self.state = build(&self.path, self.bytes);
+            self.build();
         }
         self.settle();
-        let next = State::Failed(Error::Full { path: self.path.clone() }, Instant::now());
-        match std::mem::replace(&mut self.state, next) {
+        match std::mem::replace(&mut self.state, missing(&self.path)) {
             State::Ready(file) => Ok(file),
             State::Failed(error, _) => Err(error),
             State::Building(_) => unreachable!("settle leaves nothing building"),
@@ -68,12 +70,24 @@ impl Spare {
     /// Starts to preallocate the next file, after the former one was renamed.
     pub fn renew(&mut self) {
         self.settle();
-        self.state = build(&self.path, self.bytes);
+        self.build();
+    }
+
+    fn build(&mut self) {
+        let (dir, path, bytes) = (self.dir.clone(), self.path.clone(), self.bytes);
+        let work = move || preallocate(&dir, &path, bytes);
+        if !self.dir.file_system.is_blocking() {
+            self.state = self.note(work());
+            return;
+        }
+        self.state = match std::thread::Builder::new().name("drover-log-spare".into()).spawn(work) {
+            Ok(handle) => State::Building(handle),
+            Err(source) => State::Failed(Error::io("start a thread for", &self.path)(source), Instant::now()),
+        };
     }
 
     fn settle(&mut self) {
-        let placeholder = State::Failed(Error::Full { path: self.path.clone() }, Instant::now());
-        self.state = match std::mem::replace(&mut self.state, placeholder) {
+        self.state = match std::mem::replace(&mut self.state, missing(&self.path)) {
             State::Building(handle) => {
                 let built = handle.join().unwrap_or_else(|_| {
                     let source = std::io::Error::other("the thread that preallocates it panicked");
@@ -102,23 +116,17 @@ impl Spare {
 impl Drop for Spare {
     fn drop(&mut self) {
         self.settle();
-        let _ = remove(&self.path);
+        let _ = self.dir.remove(&self.path);
     }
 }
 
-fn build(path: &Path, bytes: usize) -> State {
-    let path = path.to_path_buf();
-    let builder = std::thread::Builder::new().name("drover-log-spare".into());
-    let failed = path.clone();
-    match builder.spawn(move || preallocate(&path, bytes)) {
-        Ok(handle) => State::Building(handle),
-        Err(source) => State::Failed(Error::io("start a thread for", &failed)(source), Instant::now()),
-    }
+fn missing(path: &Path) -> State {
+    State::Failed(Error::Full { path: path.to_path_buf() }, Instant::now())
 }
 
 /// Writes zeros, which allocates blocks on every file system, unlike `fallocate`.
-pub(crate) fn preallocate(path: &Path, bytes: usize) -> Result<File, Error> {
-    let result = File::create(path).and_then(|file| {
+pub(crate) fn preallocate(dir: &Directory, path: &Path, bytes: usize) -> Result<File, Error> {
+    let result = dir.create(path).and_then(|file| {
         let zeros = vec![0; bytes.min(256 << 10)];
         for offset in (0..bytes).step_by(zeros.len().max(1)) {
             file.write(&zeros[..zeros.len().min(bytes - offset)], offset as u64)?;
@@ -128,7 +136,7 @@ pub(crate) fn preallocate(path: &Path, bytes: usize) -> Result<File, Error> {
     });
     if result.is_err() {
         // An incomplete file would occupy the space that recovery needs.
-        let _ = remove(path);
+        let _ = dir.remove(path);
     }
     result
 }

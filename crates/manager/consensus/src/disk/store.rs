@@ -1,13 +1,14 @@
 //! The directory of one manager: data key, write-ahead log and snapshots.
 
-use std::fs::{self, File, TryLockError};
-use std::path::{Path, PathBuf};
+use std::io::ErrorKind;
+use std::path::Path;
 
+use file_system::{File, OpenMode};
 use identity::KeyStore;
 use raft::eraftpb::{Entry, HardState};
 
 use super::encryption::DataKey;
-use super::file::remove;
+use super::file::Directory;
 use super::snapshot_file;
 use super::wal::Wal;
 use super::{Disk, Error};
@@ -26,7 +27,7 @@ pub(crate) struct Store {
 /// The snapshots of a directory and their key. Other threads use it beside the log.
 #[derive(Clone)]
 pub(crate) struct SnapshotStore {
-    pub dir: PathBuf,
+    pub dir: Directory,
     pub key: DataKey,
 }
 
@@ -47,6 +48,7 @@ impl Store {
         segment_bytes: usize,
         first: Option<(&SnapshotMeta, &[u8])>,
     ) -> Result<(), Error> {
+        let dir = &Directory::new(key_store.file_system(), dir);
         let (lock, key) = lock_directory(dir, key_store)?;
         if !snapshot_file::list(dir)?.is_empty() {
             return Err(in_use(dir));
@@ -74,19 +76,20 @@ impl Store {
         raft_id: u64,
         segment_bytes: usize,
     ) -> Result<Opened, Error> {
+        let dir = &Directory::new(key_store.file_system(), dir);
         let (lock, key) = lock_directory(dir, key_store)?;
         if !Wal::exists(dir)? {
             return Err(Error::Unsuitable {
-                path: dir.to_path_buf(),
+                path: dir.path.clone(),
                 what: "holds no log: start or join a cluster, or put the folder back from a backup".into(),
             });
         }
         let snapshot = match snapshot_file::list(dir)?.pop() {
-            Some((_, path)) => Some(snapshot_file::read(&path, &key)?),
+            Some((_, path)) => Some(snapshot_file::read(dir, &path, &key)?),
             None => None,
         };
         let (wal, log, hard) = Wal::open(dir, raft_id, &key, segment_bytes)?;
-        let snapshots = SnapshotStore { dir: dir.to_path_buf(), key };
+        let snapshots = SnapshotStore { dir: dir.clone(), key };
         let mut store = Self { snapshots, wal, _lock: lock };
         let (meta, state) = snapshot.unzip();
         let log = store.reconcile(log, hard, meta)?;
@@ -94,7 +97,7 @@ impl Store {
     }
 
     fn reconcile(&mut self, log: Log, hard: HardState, meta: Option<SnapshotMeta>) -> Result<Log, Error> {
-        let dir = &self.snapshots.dir;
+        let dir = &self.snapshots.dir.path;
         let (log, alignment) =
             align_with_snapshot(log, hard, meta).map_err(|damage| Error::damaged(dir, damage))?;
         match alignment {
@@ -121,7 +124,7 @@ impl SnapshotStore {
 
     pub fn newest_snapshot(&self) -> Result<Option<(SnapshotMeta, Vec<u8>)>, Error> {
         match snapshot_file::list(&self.dir)?.pop() {
-            Some((_, path)) => snapshot_file::read(&path, &self.key).map(Some),
+            Some((_, path)) => snapshot_file::read(&self.dir, &path, &self.key).map(Some),
             None => Ok(None),
         }
     }
@@ -142,7 +145,7 @@ impl Disk for Store {
         let outdated = snapshot_file::list(&self.snapshots.dir).and_then(|mut found| {
             found.retain(|(number, _)| *number < snapshot);
             let kept_count = usize::try_from(old).unwrap_or(usize::MAX);
-            found.iter().rev().skip(kept_count).try_for_each(|(_, path)| remove(path))
+            found.iter().rev().skip(kept_count).try_for_each(|(_, path)| self.snapshots.dir.remove(path))
         });
         for error in [outdated, self.wal.compact(index)].into_iter().filter_map(Result::err) {
             tracing::warn!(%error, "an outdated log segment or snapshot could not be removed");
@@ -198,7 +201,7 @@ pub(crate) fn align_with_snapshot(
 
 /// The lock of a directory. It is released explicitly: a child process between `fork` and `execve` has the same open file,
 /// which would stay locked if it was only closed here.
-pub(super) struct DirectoryLock(File);
+pub(super) struct DirectoryLock(Box<dyn File>);
 
 impl Drop for DirectoryLock {
     fn drop(&mut self) {
@@ -210,7 +213,7 @@ impl Drop for DirectoryLock {
 
 /// Creates a log after the snapshot that ends at `base`.
 pub(super) fn create_log(
-    dir: &Path,
+    dir: &Directory,
     raft_id: u64,
     key: &DataKey,
     segment_bytes: usize,
@@ -221,12 +224,13 @@ pub(super) fn create_log(
 }
 
 /// Locks a directory, which is created if it does not exist, and opens its data key.
-pub(super) fn lock_directory(dir: &Path, key_store: &KeyStore) -> Result<(DirectoryLock, DataKey), Error> {
-    use std::os::unix::fs::DirBuilderExt;
-    let mut builder = fs::DirBuilder::new();
-    builder.recursive(true).mode(0o700).create(dir).map_err(Error::io("create", dir))?;
-    let path = dir.join(LOCK_FILE);
-    let lock = File::create(&path).map_err(Error::io("create", &path))?;
+pub(super) fn lock_directory(
+    dir: &Directory,
+    key_store: &KeyStore,
+) -> Result<(DirectoryLock, DataKey), Error> {
+    dir.file_system.create_dir_all(&dir.path, 0o700).map_err(Error::io("create", &dir.path))?;
+    let path = dir.path.join(LOCK_FILE);
+    let lock = dir.file_system.open(&path, OpenMode::Truncate).map_err(Error::io("create", &path))?;
     match lock.try_lock() {
         Ok(()) => {
             let directory_lock = DirectoryLock(lock);
@@ -234,23 +238,24 @@ pub(super) fn lock_directory(dir: &Path, key_store: &KeyStore) -> Result<(Direct
             let has_content = Wal::exists(dir)? || !snapshot_file::list(dir)?.is_empty();
             Ok((directory_lock, DataKey::open(dir, key_store, has_content)?))
         }
-        Err(TryLockError::WouldBlock) => Err(Error::Unsuitable {
-            path: dir.to_path_buf(),
+        Err(error) if error.kind() == ErrorKind::WouldBlock => Err(Error::Unsuitable {
+            path: dir.path.clone(),
             what: "is in use by another process: stop that one first".into(),
         }),
-        Err(TryLockError::Error(source)) => Err(Error::Io { action: "lock", path, source }),
+        Err(source) => Err(Error::Io { action: "lock", path, source }),
     }
 }
 
-fn in_use(dir: &Path) -> Error {
+fn in_use(dir: &Directory) -> Error {
     Error::Unsuitable {
-        path: dir.to_path_buf(),
+        path: dir.path.clone(),
         what: "holds a manager's log already: leave that cluster first, or use another folder".into(),
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
@@ -277,6 +282,10 @@ mod tests {
         dir
     }
 
+    fn directory(dir: &tempfile::TempDir) -> Directory {
+        Directory::new(&file_system::real(), dir.path())
+    }
+
     fn open(dir: &Path) -> Result<Opened, Error> {
         Store::open(dir, &KeyStore::default(), 1, SEGMENT)
     }
@@ -284,13 +293,16 @@ mod tests {
     #[test]
     fn a_forked_child_does_not_keep_a_folder_that_was_given_up() {
         let dir = tempfile::tempdir().unwrap();
-        let (directory_lock, _) = lock_directory(dir.path(), &KeyStore::default()).unwrap();
+        let file = fs::File::create(dir.path().join(LOCK_FILE)).unwrap();
+        fs::File::try_lock(&file).unwrap();
         // Between `fork` and `execve`, a child has the same open file.
-        let inherited = directory_lock.0.try_clone().unwrap();
+        let inherited = file.try_clone().unwrap();
+        let directory_lock = DirectoryLock(Box::new(file));
+        assert!(lock_directory(&directory(&dir), &KeyStore::default()).is_err());
 
         drop(directory_lock);
 
-        assert!(lock_directory(dir.path(), &KeyStore::default()).is_ok());
+        assert!(lock_directory(&directory(&dir), &KeyStore::default()).is_ok());
         drop(inherited);
     }
 
@@ -319,7 +331,11 @@ mod tests {
             opened.store.snapshot_store().write_snapshot(&meta(index), b"state").unwrap();
         }
         let left = || {
-            snapshot_file::list(dir.path()).unwrap().into_iter().map(|(index, _)| index).collect::<Vec<_>>()
+            snapshot_file::list(&directory(&dir))
+                .unwrap()
+                .into_iter()
+                .map(|(index, _)| index)
+                .collect::<Vec<_>>()
         };
 
         opened.store.compact(1, 6, 2);
@@ -347,8 +363,8 @@ mod tests {
     #[test]
     fn a_missing_snapshot_is_damage() {
         let dir = created();
-        let (_, path) = snapshot_file::list(dir.path()).unwrap().pop().unwrap();
-        remove(&path).unwrap();
+        let (_, path) = snapshot_file::list(&directory(&dir)).unwrap().pop().unwrap();
+        fs::remove_file(&path).unwrap();
 
         let refused = open(dir.path()).err().unwrap().to_string();
 
@@ -373,8 +389,8 @@ mod tests {
     #[test]
     fn a_start_that_was_cut_short_can_be_repeated() {
         let dir = created();
-        let (_, path) = snapshot_file::list(dir.path()).unwrap().pop().unwrap();
-        remove(&path).unwrap();
+        let (_, path) = snapshot_file::list(&directory(&dir)).unwrap().pop().unwrap();
+        fs::remove_file(&path).unwrap();
 
         Store::create(dir.path(), &KeyStore::default(), 1, SEGMENT, Some((&meta(1), b"state"))).unwrap();
 

@@ -11,7 +11,7 @@ use raft::eraftpb::{Entry, EntryType, HardState};
 
 use super::Error;
 use super::encryption::DataKey;
-use super::file::{self, remove, sync_dir};
+use super::file::{Directory, File};
 use super::numbered_files;
 use super::segment::{self, Content, Segment, Tail};
 use super::spare::{Spare, preallocate};
@@ -26,7 +26,7 @@ const FRAME_BATCH: u64 = 2;
 
 /// The write-ahead log. Each batch of entries takes one sync.
 pub(crate) struct Wal {
-    dir: PathBuf,
+    dir: Directory,
     raft_id: u64,
     key: DataKey,
     segment_bytes: usize,
@@ -66,13 +66,13 @@ pub(super) struct Replay {
 
 impl Wal {
     /// Returns `true` if the directory contains a segment.
-    pub fn exists(dir: &Path) -> Result<bool, Error> {
+    pub fn exists(dir: &Directory) -> Result<bool, Error> {
         Ok(!numbered_files::numbered(dir, PREFIX)?.is_empty())
     }
 
     /// Creates a log that starts after `base`.
     pub fn create(
-        dir: &Path,
+        dir: &Directory,
         raft_id: u64,
         key: &DataKey,
         segment_bytes: usize,
@@ -86,7 +86,7 @@ impl Wal {
 
     /// Replays the log, truncates a torn write at its end, and continues in a new segment.
     pub fn open(
-        dir: &Path,
+        dir: &Directory,
         raft_id: u64,
         key: &DataKey,
         segment_bytes: usize,
@@ -98,26 +98,26 @@ impl Wal {
     }
 
     fn begin(
-        dir: &Path,
+        dir: &Directory,
         raft_id: u64,
         key: &DataKey,
         segment_bytes: usize,
         replay: &Replay,
     ) -> Result<Self, Error> {
         let number = replay.finished.back().map_or(1, |file| file.number + 1);
-        let spare_path = dir.join(SPARE);
+        let spare_path = dir.path.join(SPARE);
         let base = Base { raft_id, hard: replay.hard.clone(), last: replay.log.last(), reset: false };
-        let file = preallocate(&spare_path, segment_bytes)?;
+        let file = preallocate(dir, &spare_path, segment_bytes)?;
         let (current, current_file) = start(dir, key, file, number, replay.next_sequence, &base)?;
         Ok(Self {
-            dir: dir.to_path_buf(),
+            dir: dir.clone(),
             raft_id,
             key: key.clone(),
             segment_bytes,
             current,
             current_file,
             finished: VecDeque::new(),
-            spare: Spare::prepare(spare_path, segment_bytes),
+            spare: Spare::prepare(dir.clone(), spare_path, segment_bytes),
             next_sequence: replay.next_sequence + 1,
             hard: base.hard,
             last: base.last,
@@ -160,7 +160,7 @@ impl Wal {
     /// Removes the segments without entries above `index`, oldest first: a gap would be taken for damage.
     pub fn compact(&mut self, index: u64) -> Result<(), Error> {
         while let Some(file) = self.finished.front().filter(|file| file.highest_index <= index) {
-            remove(&file.path)?;
+            self.dir.remove(&file.path)?;
             self.finished.pop_front();
         }
         Ok(())
@@ -188,9 +188,9 @@ impl Wal {
 /// Turns a preallocated file into a segment. It is renamed after its base frame was written, so that a named
 /// segment is always complete.
 fn start(
-    dir: &Path,
+    dir: &Directory,
     key: &DataKey,
-    preallocated: file::File,
+    preallocated: File,
     number: u64,
     sequence: u64,
     base: &Base,
@@ -199,11 +199,11 @@ fn start(
     segment.append(sequence, &encode_base(base))?;
     let path = numbered_files::path(dir, PREFIX, number);
     segment.file.rename(&path)?;
-    sync_dir(dir)?;
+    dir.sync()?;
     Ok((segment, SegmentFile { number, path, highest_index: base.last.index }))
 }
 
-pub(super) fn replay(dir: &Path, raft_id: u64, key: &DataKey) -> Result<Replay, Error> {
+pub(super) fn replay(dir: &Directory, raft_id: u64, key: &DataKey) -> Result<Replay, Error> {
     let files = numbered_files::numbered(dir, PREFIX)?;
     let newest = files.last().map(|(number, _)| *number);
     let mut replay = Replay {
@@ -221,15 +221,15 @@ pub(super) fn replay(dir: &Path, raft_id: u64, key: &DataKey) -> Result<Replay, 
                 format!("the file before it, number {}, is gone", number - 1),
             ));
         }
-        let content = read(&path, key, newest == Some(number))?;
+        let content = read(dir, &path, key, newest == Some(number))?;
         let highest_index = replay_segment(&mut replay, &content, raft_id, &path)?;
         replay.finished.push_back(SegmentFile { number, path, highest_index });
     }
     Ok(replay)
 }
 
-fn read(path: &Path, key: &DataKey, is_newest: bool) -> Result<Content, Error> {
-    let bytes = file::read(path)?;
+fn read(dir: &Directory, path: &Path, key: &DataKey, is_newest: bool) -> Result<Content, Error> {
+    let bytes = dir.read(path)?;
     let content = segment::read(&bytes, key).map_err(|damage| Error::damaged_log(path, damage))?;
     match (&content.tail, is_newest) {
         (Tail::None, _) | (Tail::Zeros, true) => {}
@@ -243,7 +243,7 @@ fn read(path: &Path, key: &DataKey, is_newest: bool) -> Result<Content, Error> {
         (Tail::Damaged(damage), _) => return Err(Error::damaged_log(path, damage.clone())),
     }
     if is_newest {
-        rewrite(path, &bytes[..content.end])?;
+        rewrite(dir, path, &bytes[..content.end])?;
     }
     Ok(content)
 }
@@ -251,8 +251,8 @@ fn read(path: &Path, key: &DataKey, is_newest: bool) -> Result<Content, Error> {
 /// Writes and syncs again what was read. After a failed `fsync`, Linux keeps the pages and marks them as
 /// clean, so that only another write brings them to the disk. A segment gets a successor only once it is
 /// durable, so this is needed for the newest alone.
-fn rewrite(path: &Path, bytes: &[u8]) -> Result<(), Error> {
-    let file = file::File::open(path)?;
+fn rewrite(dir: &Directory, path: &Path, bytes: &[u8]) -> Result<(), Error> {
+    let file = dir.open(path)?;
     file.write(bytes, 0)?;
     file.truncate(bytes.len() as u64)
 }
@@ -395,32 +395,30 @@ mod tests {
     const SEGMENT: usize = 4096;
 
     struct Fixture {
-        dir: tempfile::TempDir,
+        _root: tempfile::TempDir,
+        dir: Directory,
         key: DataKey,
     }
 
     impl Fixture {
         fn new() -> Self {
-            let dir = tempfile::tempdir().unwrap();
-            let key = DataKey::open(dir.path(), &identity::KeyStore::default(), false).unwrap();
-            Self { dir, key }
+            let root = tempfile::tempdir().unwrap();
+            let dir = Directory::new(&file_system::real(), root.path());
+            let key = DataKey::open(&dir, &identity::KeyStore::default(), false).unwrap();
+            Self { _root: root, dir, key }
         }
 
         fn create(&self) -> Wal {
             let hard = HardState::default();
-            Wal::create(self.dir.path(), 1, &self.key, SEGMENT, &hard, Position::default()).unwrap()
+            Wal::create(&self.dir, 1, &self.key, SEGMENT, &hard, Position::default()).unwrap()
         }
 
         fn open(&self) -> Result<(Wal, Log, HardState), Error> {
-            Wal::open(self.dir.path(), 1, &self.key, SEGMENT)
+            Wal::open(&self.dir, 1, &self.key, SEGMENT)
         }
 
         fn files(&self) -> Vec<PathBuf> {
-            numbered_files::numbered(self.dir.path(), PREFIX)
-                .unwrap()
-                .into_iter()
-                .map(|(_, path)| path)
-                .collect()
+            numbered_files::numbered(&self.dir, PREFIX).unwrap().into_iter().map(|(_, path)| path).collect()
         }
 
         fn fails(&self) -> String {
@@ -532,7 +530,7 @@ mod tests {
         let fixture = Fixture::new();
         drop(fixture.create());
 
-        let refused = Wal::open(fixture.dir.path(), 2, &fixture.key, SEGMENT).err().unwrap().to_string();
+        let refused = Wal::open(&fixture.dir, 2, &fixture.key, SEGMENT).err().unwrap().to_string();
 
         assert!(refused.contains("belongs to manager 1, not to 2"), "{refused}");
     }

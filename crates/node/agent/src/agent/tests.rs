@@ -12,7 +12,14 @@ const NODE: NodeId = NodeId::from_bits(1);
 
 fn config(dir: &tempfile::TempDir) -> Config {
     let api_connections = tokio::sync::mpsc::channel(1).0;
-    Config { node: NODE, dir: dir.path().to_owned(), concurrency: 4, clock: || Timestamp(5), api_connections }
+    Config {
+        node: NODE,
+        file_system: file_system::real(),
+        dir: dir.path().to_owned(),
+        concurrency: 4,
+        clock: || Timestamp(5),
+        api_connections,
+    }
 }
 
 async fn open(dir: &tempfile::TempDir, fake: &Arc<FakeRuntime>) -> Agent {
@@ -182,7 +189,7 @@ async fn a_journal_that_could_not_be_written_is_written_later() {
     agent.write_journal();
     assert!(agent.writing.join_next().await.unwrap().unwrap().is_none());
 
-    let (_, written) = Journal::open(dir.path()).unwrap();
+    let (_, written) = Journal::open(file_system::real(), dir.path()).unwrap();
     assert_eq!(written.items.len(), 2);
 }
 
@@ -227,7 +234,7 @@ async fn a_restarted_agent_goes_on_without_a_manager() {
     stop.send_replace(true);
     running.await.unwrap();
 
-    let (_, memory) = Journal::open(dir.path()).unwrap();
+    let (_, memory) = Journal::open(file_system::real(), dir.path()).unwrap();
     assert_eq!(memory.statuses[&assigned.task.id].state, TaskState::Complete);
     assert_eq!(fake.calls().iter().filter(|call| **call == "prepare").count(), 1);
 }
@@ -255,7 +262,7 @@ async fn a_task_with_a_secret_waits_for_a_manager_if_the_agent_was_restarted_bef
     let mut all_items = items_of(&assigned);
     all_items.push(AssignmentItem::Secret(secret.into()));
     let items = all_items.iter().map(|item| (item.key(), item.clone())).collect();
-    let (journal, _) = Journal::open(dir.path()).unwrap();
+    let (journal, _) = Journal::open(file_system::real(), dir.path()).unwrap();
     journal.write(&Arc::new(AgentState { items, ..AgentState::default() })).unwrap();
 
     let mut agent = open(&dir, &fake).await;
