@@ -14,6 +14,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: No manager leads the cluster, which cannot be changed until one does
+          runbook: /usr/share/doc/drover/docs/operate/lost-quorum.md
       - alert: SlowChanges
         expr: histogram_quantile(0.99, sum by (le) (rate(drover_raft_proposal_duration_seconds_bucket[5m]))) > 0.5
         for: 10m
@@ -63,6 +64,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.mountpoint }} on {{ $labels.node }} has {{ $value | humanizePercentage }} free"
+          runbook: /usr/share/doc/drover/docs/operate/full-disk.md
       - alert: MemoryAlmostFull
         expr: node_memory_MemAvailable_bytes / node_memory_MemTotal_bytes < 0.1
         for: 5m
