@@ -31,9 +31,10 @@ fn link_lock(dir: &Path, key_store: &KeyStore) -> io::Result<()> {
     }
     // A link is better than a copy, for which the disk may be too full.
     match file_system.link_or_copy(&lock, &dir.join(lock.file_name().unwrap_or_default())) {
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
-        linked => linked,
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+        linked => linked?,
     }
+    file_system.sync_dir(dir)
 }
 
 fn rename(file_system: &dyn FileSystem, dir: &Path) -> io::Result<PathBuf> {
@@ -59,6 +60,8 @@ pub(super) fn unused_name(file_system: &dyn FileSystem, path: &Path, suffix: &st
 mod tests {
     use std::fs;
 
+    use file_system::{SimulatedFileSystem, Unsynced};
+
     use super::*;
 
     #[test]
@@ -83,6 +86,19 @@ mod tests {
             assert_eq!(fs::read_to_string(former_dir.join("log")).unwrap(), content);
             assert_eq!(fs::read_to_string(former_dir.join(&lock)).unwrap(), content);
         }
+    }
+
+    #[test]
+    fn the_lock_of_a_former_log_survives_a_power_loss() {
+        let disk = SimulatedFileSystem::new(0);
+        disk.install_dir(Path::new("/raft"));
+        let key_store = KeyStore::new(disk.handle(), Path::new("/"));
+        key_store.write(&key_store.encrypted_key_path(), b"lock").unwrap();
+
+        archive(Path::new("/raft"), &key_store).unwrap();
+        disk.power_loss_with(Unsynced::Dropped);
+
+        assert_eq!(disk.files()[Path::new("/raft.former-1/locked.key")], b"lock");
     }
 
     #[test]

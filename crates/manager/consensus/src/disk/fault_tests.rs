@@ -43,7 +43,6 @@ fn open(disk: &SimulatedFileSystem) -> Result<Opened, Error> {
 /// Returns a disk with the directory of a new cluster.
 fn created(seed: u64) -> SimulatedFileSystem {
     let disk = SimulatedFileSystem::new(seed);
-    disk.install_dir(Path::new(DIR));
     Store::create(Path::new(DIR), &key_store(&disk), 1, SEGMENT, Some((&meta(1), b"state"))).unwrap();
     disk
 }
@@ -151,6 +150,58 @@ fn what_was_acknowledged_survives_any_failed_step_and_a_power_cut() {
                 assert!(steps > 100, "{steps} steps");
             }
         }
+    }
+}
+
+fn append(store: &mut Store, index: u64) -> Result<(), Error> {
+    store.append(
+        &hard(index - 1),
+        &[Entry { index, term: 1, data: content(index).into(), ..Entry::default() }],
+    )
+}
+
+#[test]
+fn new_directory_survives_a_power_loss() {
+    let disk = created(0);
+
+    disk.power_loss_with(Unsynced::Dropped);
+
+    assert_eq!(open(&disk).unwrap().state.unwrap(), b"state");
+}
+
+#[test]
+fn power_loss_during_compaction_leaves_no_gap_between_segments() {
+    for seed in 0..40 {
+        let disk = created(seed);
+        let mut store = open(&disk).unwrap().store;
+        (2..=20).try_for_each(|index| append(&mut store, index)).unwrap();
+        store.snapshot_store().write_snapshot(&meta(20), b"state").unwrap();
+
+        disk.crash_after(seed as usize % 10);
+        store.compact(20, 20, 0);
+        disk.power_loss();
+
+        assert_eq!(open(&disk).unwrap().log.last().index, 20);
+    }
+}
+
+#[test]
+fn power_loss_after_interrupted_starts_leaves_no_gap_between_segments() {
+    for seed in 0..40 {
+        let disk = created(seed);
+
+        for _ in 0..2 {
+            disk.crash_process();
+            disk.crash_at(Trigger {
+                skip: seed as usize % 2,
+                path: Some(DIR.into()),
+                operation: Some(Operation::SyncDirectory),
+            });
+            drop(open(&disk));
+        }
+        disk.power_loss();
+
+        assert_eq!(open(&disk).unwrap().state.unwrap(), b"state");
     }
 }
 

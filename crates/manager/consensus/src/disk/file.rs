@@ -26,6 +26,13 @@ impl Directory {
         Self { file_system: file_system.clone(), path: path.to_path_buf() }
     }
 
+    /// Creates the directory if it is missing, and makes its name durable, which a former process may have failed to do.
+    pub fn ensure_exists(&self) -> Result<(), Error> {
+        self.file_system.create_dir_all(&self.path, 0o700).map_err(Error::io("create", &self.path))?;
+        let parent = self.path.parent().filter(|parent| !parent.as_os_str().is_empty());
+        Self::new(&self.file_system, parent.unwrap_or(Path::new("."))).sync()
+    }
+
     /// Creates an empty file, truncating an existing one.
     pub fn create(&self, path: &Path) -> Result<File, Error> {
         self.open_as("create", path, OpenMode::Truncate)

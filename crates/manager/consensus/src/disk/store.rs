@@ -228,7 +228,7 @@ pub(super) fn lock_directory(
     dir: &Directory,
     key_store: &KeyStore,
 ) -> Result<(DirectoryLock, DataKey), Error> {
-    dir.file_system.create_dir_all(&dir.path, 0o700).map_err(Error::io("create", &dir.path))?;
+    dir.ensure_exists()?;
     let path = dir.path.join(LOCK_FILE);
     let lock = dir.file_system.open(&path, OpenMode::Truncate).map_err(Error::io("create", &path))?;
     match lock.try_lock() {

@@ -91,6 +91,9 @@ impl Wal {
         key: &DataKey,
         segment_bytes: usize,
     ) -> Result<(Self, Log, HardState), Error> {
+        // The former process may have ended between a rename or removal and its sync. A power loss could undo that alone,
+        // which would leave a gap between the segments.
+        dir.sync()?;
         let replay = replay(dir, raft_id, key)?;
         let mut wal = Self::begin(dir, raft_id, key, segment_bytes, &replay)?;
         wal.finished = replay.finished;
@@ -161,6 +164,8 @@ impl Wal {
     pub fn compact(&mut self, index: u64) -> Result<(), Error> {
         while let Some(file) = self.finished.front().filter(|file| file.highest_index <= index) {
             self.dir.remove(&file.path)?;
+            // Otherwise the next removal could reach the disk without this one.
+            self.dir.sync()?;
             self.finished.pop_front();
         }
         Ok(())
