@@ -5,6 +5,8 @@
 
 mod attached_containers;
 mod autolock;
+mod backup;
+mod backup_schedule;
 mod build_sources;
 mod buildx_driver;
 mod cluster_registry;

@@ -69,6 +69,8 @@ fn alert_queries() -> Vec<String> {
 #[test]
 fn prometheus_finds_and_reads_all_nodes() {
     let lab = Lab::start("metrics", 1, 2);
+    crate::backup_schedule::restart(&lab, &lab.host_dir("m1").join("backups"), "1h");
+    eventually(30, "the manager runs", || lab.leader("m1"));
     let published = "--publish published=8080,target=8080,app_protocol=http --limit-memory 64M";
     let web = Service::create(&lab, "m1", "web", &format!("--replicas 3 {published} drover/whoami"));
     web.wait_until_running(3);

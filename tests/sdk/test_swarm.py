@@ -1,5 +1,7 @@
 """The cluster, its nodes and its users."""
 
+import base64
+
 from docker.errors import APIError
 
 from lab import TestCase, eventually, manager, send, worker
@@ -14,6 +16,13 @@ class Swarm(TestCase):
         node = worker.swarm.init(advertise_addr=before["NodeAddr"], autolock_managers=True)
         self.assertEqual([listed.id for listed in worker.nodes.list()], [node])
         self.assertRegex(worker.swarm.get_unlock_key()["UnlockKey"], "^SWMKEY-1-")
+        passphrase = {"X-Backup-Passphrase": base64.b64encode(b"secret").decode()}
+        backup = send(worker, "POST", "/drover/swarm/backup", headers=passphrase).content
+        worker.swarm.leave(force=True)
+        address = {"advertiseAddr": before["NodeAddr"]}
+        restored = send(worker, "POST", "/drover/swarm/restore", params=address, headers=passphrase, data=backup).json()
+        self.assertEqual({listed.id for listed in worker.nodes.list()}, {node, restored["NodeID"]})
+        self.assertEqual((restored["Backup"]["Nodes"], restored["Backup"]["Autolock"]), (1, True))
         worker.swarm.leave(force=True)
         token = manager.api.inspect_swarm()["JoinTokens"]["Worker"]
         worker.swarm.join([before["RemoteManagers"][0]["Addr"]], token)

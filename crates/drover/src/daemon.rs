@@ -35,6 +35,7 @@ use trace_export::TraceExporter;
 use volume::Volumes;
 
 use crate::audit::AuditLog;
+use crate::backup_schedule::BackupSchedule;
 use crate::config::{Config, LOCK_FILE, Listen};
 use crate::engine::Engine;
 use crate::listeners::Listeners;
@@ -192,7 +193,7 @@ fn create_data_root(config: &Config) -> anyhow::Result<()> {
     set_mode(data_root, data_root_mode(data_root, &config.api.listen))
 }
 
-/// Records resource usage and the cluster state, and exports traces, until it is dropped.
+/// Records resource usage and the cluster state, makes scheduled backups, and exports traces, until it is dropped.
 fn monitor(config: &Config, engine: Arc<Engine>) -> anyhow::Result<impl Future<Output = ()> + use<>> {
     let hostname = engine.host.description().hostname;
     let exporter =
@@ -209,6 +210,7 @@ fn monitor(config: &Config, engine: Arc<Engine>) -> anyhow::Result<impl Future<O
         tokio::select! {
             never = engine.node_metrics.sample() => match never {},
             never = engine.record_state_history() => match never {},
+            never = engine.make_scheduled_backups() => match never {},
             () = export => {}
         }
     })
@@ -335,6 +337,7 @@ async fn assemble(
         audit_log,
         node_metrics,
         state_history: Arc::default(),
+        backups: config.backups.clone().map(BackupSchedule::new),
         member,
     };
     Ok((engine, network, registry))

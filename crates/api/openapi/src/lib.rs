@@ -18,6 +18,7 @@ macro_rules! files {
 
 /// The names of the areas, and the texts of their files.
 const FILES: &[(&str, &str)] = files![
+    "backups",
     "base",
     "build",
     "container-config",

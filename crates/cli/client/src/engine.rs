@@ -34,30 +34,34 @@ pub struct EngineClient {
     host: DaemonHost,
 }
 
-/// The path and the query of a request, and credentials for a registry.
+/// The path and the query of a request, and further headers.
 pub struct Route {
     path: String,
-    registry_auth: Option<String>,
-    registry_config: Option<String>,
+    headers: Vec<(&'static str, String)>,
     is_hijack: bool,
 }
 
 impl Route {
     /// Returns a route for a path, whose segments must be percent-encoded.
     pub fn new(path: impl Into<String>) -> Self {
-        Self { path: path.into(), registry_auth: None, registry_config: None, is_hijack: false }
+        Self { path: path.into(), headers: Vec::new(), is_hijack: false }
+    }
+
+    /// Sets a header.
+    pub fn with_header(mut self, name: &'static str, value: String) -> Self {
+        self.headers.retain(|(existing, _)| *existing != name);
+        self.headers.push((name, value));
+        self
     }
 
     /// Adds the `X-Registry-Auth` header.
-    pub fn with_registry_auth(mut self, header: String) -> Self {
-        self.registry_auth = Some(header);
-        self
+    pub fn with_registry_auth(self, header: String) -> Self {
+        self.with_header("X-Registry-Auth", header)
     }
 
     /// Adds the `X-Registry-Config` header, with the credentials for several registries.
-    pub fn with_registry_config(mut self, header: String) -> Self {
-        self.registry_config = Some(header).filter(|header| !header.is_empty());
-        self
+    pub fn with_registry_config(self, header: String) -> Self {
+        if header.is_empty() { self } else { self.with_header("X-Registry-Config", header) }
     }
 
     /// Adds a query parameter.
@@ -255,11 +259,8 @@ fn request(method: Method, route: &Route, body: RequestBody) -> Result<Request<B
         .uri(format!("/v{}{}", ApiVersion::CURRENT, route.path))
         .header(header::HOST, "drover")
         .header(header::USER_AGENT, concat!("Drover-Client/", env!("CARGO_PKG_VERSION")));
-    if let Some(auth) = &route.registry_auth {
-        request = request.header("X-Registry-Auth", auth);
-    }
-    if let Some(config) = &route.registry_config {
-        request = request.header("X-Registry-Config", config);
+    for (name, value) in &route.headers {
+        request = request.header(*name, value);
     }
     if route.is_hijack {
         request = request.header(header::CONNECTION, "Upgrade").header(header::UPGRADE, "tcp");

@@ -1,6 +1,7 @@
 //! The daemon's configuration: flags take precedence over the configuration file, and that over defaults.
 
 mod api;
+mod backups;
 mod containers;
 mod directories;
 mod dns;
@@ -22,6 +23,8 @@ use model::GenericResource;
 use crate::docker_socket;
 use api::ApiArgs;
 pub use api::{ApiConfig, Listen, SOCKET_DEFAULT, Tls, TlsFiles};
+use backups::BackupArgs;
+pub use backups::BackupConfig;
 use containers::ContainerArgs;
 pub use directories::LOCK_FILE;
 use directories::{Directories, DirectoryArgs};
@@ -68,6 +71,8 @@ pub struct Args {
     #[command(flatten)]
     monitoring: MonitoringArgs,
     #[command(flatten)]
+    backups: BackupArgs,
+    #[command(flatten)]
     containers: ContainerArgs,
     #[command(flatten)]
     runtime: RuntimeArgs,
@@ -102,6 +107,8 @@ pub struct Config {
     /// The disk usage at which unused images are removed, and at which that stops.
     pub watermark: Watermark,
     pub monitoring: MonitoringConfig,
+    /// The scheduled backups, if there are any.
+    pub backups: Option<BackupConfig>,
     pub container_defaults: DaemonDefaults,
     pub runtime: RuntimeConfig,
     pub networks: NetworkConfig,
@@ -145,6 +152,7 @@ impl Config {
             registry_port: Some(registry_port).filter(|port| *port != 0),
             watermark: watermark.with_context(|| file.locate("image-gc-high-threshold"))?,
             monitoring: MonitoringConfig::read(args.monitoring, &mut file, dockerd, registries.proxies())?,
+            backups: BackupConfig::read(args.backups, &mut file)?,
             container_defaults: containers::read(args.containers, &mut file)?,
             runtime: RuntimeConfig::read(args.runtime, &mut file)?,
             networks: NetworkConfig::read(args.networks, &mut file)?,

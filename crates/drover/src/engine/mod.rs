@@ -26,6 +26,7 @@ use task_runtime::host::Host;
 use task_runtime::image_gc::ImageGc;
 
 use crate::audit::AuditLog;
+use crate::backup_schedule::BackupSchedule;
 
 /// The operations of this host, for the Engine API.
 pub struct Engine {
@@ -45,6 +46,7 @@ pub struct Engine {
     pub node_metrics: Arc<NodeMetrics>,
     /// Empty unless this host is a manager.
     pub state_history: Arc<StateHistory>,
+    pub backups: Option<BackupSchedule>,
     /// The cluster membership of this host.
     pub member: Arc<Member>,
 }

@@ -21,6 +21,9 @@ impl Monitoring for Engine {
             let (view, status) = (control.view(), control.proposer().status());
             cluster_monitoring::write_metrics(&mut encoder, &view, &status, &self.state_history);
         }
+        if let Some(backups) = &self.backups {
+            backups.write_metrics(&mut encoder);
+        }
         encoder.finish()
     }
 

@@ -2,12 +2,22 @@
 
 use async_trait::async_trait;
 use docker_api::ApiError;
-use docker_api::backend::{Membership, Swarm};
+use docker_api::backend::{Membership, RestoreRequest, Swarm};
 use engine_json as json;
 use identity::{JoinToken, RootCa, UnlockKey};
 use model::NodeId;
 
 use super::Engine;
+
+impl Engine {
+    /// Makes the scheduled backups, if there are any, forever.
+    pub async fn make_scheduled_backups(&self) -> std::convert::Infallible {
+        match &self.backups {
+            Some(backups) => backups.run(&self.member).await,
+            None => std::future::pending().await,
+        }
+    }
+}
 
 #[async_trait]
 impl Swarm for Engine {
@@ -17,6 +27,10 @@ impl Swarm for Engine {
 
     async fn swarm_init(&self, request: json::InitRequest) -> Result<NodeId, ApiError> {
         self.member.init(request).await
+    }
+
+    async fn swarm_restore(&self, request: RestoreRequest) -> Result<NodeId, ApiError> {
+        self.member.restore_backup(request).await
     }
 
     async fn swarm_join(&self, request: json::JoinRequest) -> Result<(), ApiError> {

@@ -61,8 +61,9 @@ impl System for Engine {
         let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>();
         let cdi = self.engine.cdi_registry().await;
         let discovered = |id: &str| json::DiscoveredDevice { source: "cdi".into(), id: id.into() };
-        let warnings: Vec<_> =
-            self.warnings.iter().chain(cdi.problems()).map(|warning| format!("WARNING: {warning}")).collect();
+        let backups = self.backups.as_ref().and_then(|backups| backups.warning());
+        let warnings = self.warnings.iter().chain(cdi.problems()).chain(&backups);
+        let warnings: Vec<_> = warnings.map(|warning| format!("WARNING: {warning}")).collect();
         let runtime = self.engine.containers().options();
         json::Info {
             id: self.id.clone(),

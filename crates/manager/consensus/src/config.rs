@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use identity::KeyStore;
 
+use crate::InitialState;
+
 /// The settings of one manager's consensus. The defaults suit a LAN.
 #[derive(Debug, Clone)]
 pub struct Config {
@@ -77,6 +79,8 @@ impl Default for Config {
 pub enum Start {
     /// Creates a cluster with this manager as its only member. The directory must be unused.
     Bootstrap,
+    /// As `Bootstrap`, but the log begins after the state of a backup.
+    Restore(InitialState),
     /// Joins a cluster through any of these managers.
     Join {
         /// The addresses of managers, as `host:port`.

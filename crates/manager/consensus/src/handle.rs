@@ -85,7 +85,7 @@ impl<V: Clone + Send + Sync + 'static> Raft<V> {
         let (store, replica) = opening.await?;
         let peers = match &start {
             Start::Join { via } => join::join(&config, via, &tls).await?,
-            Start::Bootstrap | Start::Resume | Start::ForceNewCluster => BTreeMap::new(),
+            Start::Bootstrap | Start::Restore(_) | Start::Resume | Start::ForceNewCluster => BTreeMap::new(),
         };
         let (commands, queue) = sync_channel(QUEUE_MAX);
         let shared = Arc::new(Shared {

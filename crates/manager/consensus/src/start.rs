@@ -32,18 +32,9 @@ pub(crate) fn open<S: StateMachine>(
 ) -> Result<(Store, Log), StartError> {
     check(config)?;
     match start {
-        Start::Bootstrap => {
-            let own_peer = Peer { node_id: config.node_id.clone(), address: config.address.clone() };
-            let meta =
-                SnapshotMeta { position: FIRST, membership: Membership::alone(config.raft_id, own_peer) };
-            let state = state_machine.snapshot()();
-            Store::create(
-                &config.dir,
-                &config.key_store,
-                config.raft_id,
-                config.segment_bytes,
-                Some((&meta, &state)),
-            )?;
+        Start::Bootstrap => bootstrap(config, FIRST, &state_machine.snapshot()())?,
+        Start::Restore(state) => {
+            bootstrap(config, Position { index: state.index, ..FIRST }, &state.snapshot)?
         }
         Start::Join { .. } => {
             if !has_log(config)? {
@@ -61,7 +52,7 @@ pub(crate) fn open<S: StateMachine>(
         restore(state_machine, &log, state)?;
     }
     match start {
-        Start::Bootstrap | Start::Join { .. } => {}
+        Start::Bootstrap | Start::Restore(_) | Start::Join { .. } => {}
         Start::Resume => check_joined(config, &log)?,
         Start::ForceNewCluster => {
             check_joined(config, &log)?;
@@ -69,6 +60,14 @@ pub(crate) fn open<S: StateMachine>(
         }
     }
     Ok((store, log))
+}
+
+/// Creates the log of a group whose only member is this manager, with a first snapshot.
+fn bootstrap(config: &Config, position: Position, state: &[u8]) -> Result<(), StartError> {
+    let own_peer = Peer { node_id: config.node_id.clone(), address: config.address.clone() };
+    let meta = SnapshotMeta { position, membership: Membership::alone(config.raft_id, own_peer) };
+    let first = Some((&meta, state));
+    Ok(Store::create(&config.dir, &config.key_store, config.raft_id, config.segment_bytes, first)?)
 }
 
 fn check(config: &Config) -> Result<(), StartError> {

@@ -93,7 +93,7 @@ fn losses(view: &View, node: &Node, successor: &Node) -> Vec<String> {
     losses
 }
 
-fn is_manager(node: &Node) -> bool {
+pub(crate) fn is_manager(node: &Node) -> bool {
     node.role == Role::Manager || node.spec.role == Role::Manager
 }
 

@@ -8,6 +8,7 @@
 //! * [`ImageRegistry`] has the manifests and tags of the image registry, which all nodes use.
 //! * [`find`] resolves ids, names and id prefixes with Docker's rules.
 //! * [`former_nodes`] returns the former entries of hosts that have joined again.
+//! * [`restored_view`] returns the state with which a cluster continues from a backup.
 //! * [`Error`] is an error for the user, with a kind.
 //!
 //! It never decides where or when something runs, and knows neither HTTP nor JSON.
@@ -25,6 +26,7 @@ mod image_registry;
 mod network;
 mod network_references;
 mod node;
+mod restore;
 mod secret;
 mod service;
 mod unsupported;
@@ -41,4 +43,5 @@ pub use error::{Error, ErrorKind};
 pub use former_node::{FormerNode, former_nodes};
 pub use image_registry::{ImageRegistry, NewManifest, ReferenceName};
 pub use network::is_used;
+pub use restore::{NewManager, restored_view};
 pub use user::NewUserCredentials;

@@ -32,9 +32,19 @@ impl Member {
         let request = ValidatedInit::validate(request)?;
         let node = NodeId::from_bits(rand::random());
         let started = self.create_cluster(node, request).await;
+        self.activate_or_discard(&mut active, started)
+    }
+
+    /// Activates the first manager of a cluster, or removes its state if it has not started.
+    pub(super) fn activate_or_discard(
+        &self,
+        active: &mut Option<ActiveNode>,
+        started: anyhow::Result<ActiveNode>,
+    ) -> Result<NodeId, ApiError> {
         match started {
             Ok(started) => {
-                self.activate(&mut active, started);
+                let node = started.node;
+                self.activate(active, started);
                 Ok(node)
             }
             Err(error) => {
@@ -50,16 +60,31 @@ impl Member {
         let listener = listen(&request.addresses).await?;
         self.state_dir.begin().with_context(|| format!("make {}", self.state_dir.path().display()))?;
         let NewCluster { identity, record, mut initial_cluster } = NewCluster::generate(node, request)?;
-        let host_networks =
-            self.parts.network.list_host_networks().await.context("list this host's networks")?;
-        initial_cluster.description = Some(self.parts.host.description_with_networks(&host_networks));
-        identity.save(self.state_dir.key_store())?;
-        self.state_dir.write(&record).context("write the state of this node")?;
+        initial_cluster.description = Some(self.describe_host().await?);
         let mode = StartMode {
             start: Start::Bootstrap,
             listener: Some(listener),
             initial_cluster: Some(initial_cluster),
         };
+        self.start_first_manager(identity, record, mode).await
+    }
+
+    /// Returns the description of this host, before its agent has reported it.
+    pub(super) async fn describe_host(&self) -> anyhow::Result<model::NodeDescription> {
+        let host_networks =
+            self.parts.network.list_host_networks().await.context("list this host's networks")?;
+        Ok(self.parts.host.description_with_networks(&host_networks))
+    }
+
+    /// Saves and starts the only node of a cluster, and marks its state as complete.
+    pub(super) async fn start_first_manager(
+        &self,
+        identity: NodeIdentity,
+        record: NodeRecord,
+        mode: StartMode,
+    ) -> anyhow::Result<ActiveNode> {
+        identity.save(self.state_dir.key_store())?;
+        self.state_dir.write(&record).context("write the state of this node")?;
         let started = self.start(identity, record, mode).await?;
         if let Err(error) = self.state_dir.mark_complete() {
             started.leave().await;

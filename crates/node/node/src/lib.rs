@@ -12,6 +12,7 @@ mod init;
 mod join;
 mod leave;
 mod manager;
+mod restore;
 mod role;
 mod role_controller;
 mod state_dir;

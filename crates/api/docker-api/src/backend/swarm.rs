@@ -3,7 +3,8 @@
 use async_trait::async_trait;
 use control::Control;
 use engine_json as json;
-use model::NodeId;
+use model::{Availability, NodeId};
+use store::View;
 
 use crate::error::ApiError;
 
@@ -16,6 +17,9 @@ pub trait Swarm: Send + Sync + 'static {
 
     /// Initializes a cluster with this host as its first manager.
     async fn swarm_init(&self, request: json::InitRequest) -> Result<NodeId, ApiError>;
+
+    /// Continues the cluster of a backup with this host as its only manager.
+    async fn swarm_restore(&self, request: RestoreRequest) -> Result<NodeId, ApiError>;
 
     /// Joins this host to a cluster.
     async fn swarm_join(&self, request: json::JoinRequest) -> Result<(), ApiError>;
@@ -31,6 +35,16 @@ pub trait Swarm: Send + Sync + 'static {
 
     /// Generates a join token for a cluster with this root certificate (PEM).
     fn new_join_token(&self, root_certificate_pem: &str) -> Result<String, ApiError>;
+}
+
+/// A request to restore a cluster. Its addresses are as in [`json::InitRequest`].
+pub struct RestoreRequest {
+    /// The state in the backup.
+    pub state: View,
+    pub listen_addr: String,
+    pub advertise_addr: String,
+    pub data_path_addr: String,
+    pub availability: Availability,
 }
 
 /// The cluster membership of a host.

@@ -2,6 +2,7 @@
 
 mod archive;
 mod attach;
+mod backup;
 mod build;
 mod cluster_events;
 mod container;
@@ -63,6 +64,7 @@ fn all() -> Routes {
         .merge(system::routes())
         .merge(events::routes())
         .merge(swarm::routes())
+        .merge(backup::routes())
         .merge(node::routes())
         .merge(service::routes())
         .merge(explanation::routes())

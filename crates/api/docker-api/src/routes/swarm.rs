@@ -61,7 +61,7 @@ async fn leave(State(app): State<App>, query: Query) -> RouteResult {
 }
 
 /// Runs a change to completion even if the client disconnects: a host must not stop between two memberships.
-async fn run_to_completion<T: Send + 'static>(
+pub(super) async fn run_to_completion<T: Send + 'static>(
     operation: impl Future<Output = Result<T, ApiError>> + Send + 'static,
 ) -> Result<T, ApiError> {
     let result = tokio::spawn(operation).await;

@@ -1,13 +1,20 @@
 //! `swarm init`
 
-use anyhow::Result;
+use std::path::PathBuf;
+
+use anyhow::{Result, ensure};
 use clap::Args;
 use client::{Context, Route};
 use engine_json::{InitRequest, SwarmSpec};
 
 use super::node_options::NodeOptions;
+use super::passphrase::PassphraseOptions;
 use super::settings::Settings;
-use super::{join_token, unlock_key};
+use super::{join_token, restore, unlock_key};
+
+/// The flags, and the group of flags, for what a backup determines.
+const NOT_WITH_RESTORE: [&str; 5] =
+    ["data_path_port", "default_addr_pool", "default_addr_pool_mask_length", "force_new_cluster", "Settings"];
 
 /// Arguments of `swarm init`.
 #[derive(Debug, Args)]
@@ -26,11 +33,20 @@ pub struct Arguments {
     /// Create a new single-node cluster from the state of this node, keeping every object
     #[arg(long)]
     force_new_cluster: bool,
+    /// Restore the swarm and its settings from a file of `swarm backup`, or from standard input with `-`
+    #[arg(long, value_name = "FILE", conflicts_with_all = NOT_WITH_RESTORE)]
+    restore: Option<PathBuf>,
+    #[command(flatten)]
+    passphrase: PassphraseOptions,
     #[command(flatten)]
     settings: Settings,
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
+    if let Some(file) = &arguments.restore {
+        return restore::run(context, file, &arguments.passphrase, arguments.membership).await;
+    }
+    ensure!(!arguments.passphrase.is_given(), "--passphrase-file needs --restore FILE");
     let mut spec = SwarmSpec::default();
     arguments.settings.apply(&mut spec);
     let is_locking = arguments.settings.autolock.unwrap_or(false);

@@ -1,5 +1,6 @@
 //! `swarm`: the cluster itself.
 
+mod backup;
 mod ca;
 mod init;
 mod inspect;
@@ -7,10 +8,13 @@ mod join;
 mod join_token;
 mod leave;
 mod node_options;
+mod passphrase;
+mod restore;
 mod settings;
 mod unlock;
 mod unlock_key;
 mod update;
+mod verify_backup;
 
 use anyhow::Result;
 use clap::Subcommand;
@@ -19,6 +23,8 @@ use client::Context;
 /// Commands that manage the cluster.
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    /// Write an encrypted backup of the state of the swarm
+    Backup(backup::Arguments),
     /// Display or rotate the root certificate
     Ca(ca::Arguments),
     /// Initialize a swarm
@@ -37,11 +43,14 @@ pub enum Command {
     UnlockKey(unlock_key::Arguments),
     /// Update the settings of the swarm
     Update(update::Arguments),
+    /// Open a backup and display what it contains; needs no daemon
+    VerifyBackup(verify_backup::Arguments),
 }
 
 impl Command {
     pub(crate) async fn run(self, context: &mut Context) -> Result<()> {
         match self {
+            Self::Backup(arguments) => backup::run(context, arguments).await,
             Self::Ca(arguments) => ca::run(context, arguments).await,
             Self::Init(arguments) => init::run(context, arguments).await,
             Self::Inspect(arguments) => inspect::run(context, arguments).await,
@@ -51,6 +60,7 @@ impl Command {
             Self::Unlock => unlock::run(context).await,
             Self::UnlockKey(arguments) => unlock_key::run(context, arguments).await,
             Self::Update(arguments) => update::run(context, arguments).await,
+            Self::VerifyBackup(arguments) => verify_backup::run(context, arguments).await,
         }
     }
 }

@@ -29,6 +29,10 @@ impl Swarm for FakeEngine {
         Ok(node)
     }
 
+    async fn swarm_restore(&self, request: docker_api::backend::RestoreRequest) -> Result<NodeId, ApiError> {
+        self.swarm_init(json::InitRequest { listen_addr: request.listen_addr, ..Default::default() }).await
+    }
+
     async fn swarm_join(&self, request: json::JoinRequest) -> Result<(), ApiError> {
         self.record(format!("join {:?} {}", request.remote_addrs, request.join_token));
         drop(self.may_join.lock().await);

@@ -1,0 +1,66 @@
+paths:
+  /drover/swarm/backup:
+    post:
+      operationId: backUpSwarm
+      summary: Create an encrypted backup of the cluster state
+      x-drover-extension: true
+      parameters:
+        - {$ref: '#/components/parameters/backupPassphrase'}
+      responses:
+        '200':
+          description: The backup, with all changes that were acknowledged before the request.
+          content: {application/octet-stream: {}}
+
+  /drover/swarm/restore:
+    post:
+      operationId: restoreSwarm
+      summary: Restore a cluster from a backup, with this host as its only manager
+      x-drover-extension: true
+      parameters:
+        - {$ref: '#/components/parameters/backupPassphrase'}
+        - {name: listenAddr, in: query, schema: {type: string}, description: As `ListenAddr` of `InitRequest`.}
+        - {name: advertiseAddr, in: query, schema: {type: string}, description: As `AdvertiseAddr` of `InitRequest`.}
+        - {name: dataPathAddr, in: query, schema: {type: string}, description: As `DataPathAddr` of `InitRequest`.}
+        - {name: availability, in: query, schema: {type: string}, description: As `Availability` of `InitRequest`.}
+      requestBody: {required: true, content: {application/octet-stream: {}}}
+      responses:
+        '200':
+          description: This host is the manager.
+          content: {application/json: {schema: {$ref: '#/components/schemas/RestoredSwarm'}}}
+
+components:
+  parameters:
+    backupPassphrase:
+      name: X-Backup-Passphrase
+      in: header
+      required: true
+      schema: {type: string}
+      description: The passphrase in UTF-8 and base64. White space around the passphrase is not part of it.
+
+  schemas:
+    RestoredSwarm:
+      type: object
+      description: The response to a restore.
+      required: [NodeID, Backup]
+      properties:
+        NodeID: {type: string, description: The id of this node.}
+        Backup: {$ref: '#/components/schemas/BackupSummary'}
+
+    BackupSummary:
+      type: object
+      description: The origin of a backup, and the numbers of its objects.
+      required:
+        [CreatedAt, Version, ClusterID, Autolock, Nodes, Services, Tasks, Networks, Secrets, Configs, Users, Repositories]
+      properties:
+        CreatedAt: {type: string, format: date-time}
+        Version: {type: string, description: The version of Drover that wrote it.}
+        ClusterID: {type: string}
+        Autolock: {type: boolean, description: Whether managers need the unlock key after a restart.}
+        Nodes: {type: integer}
+        Services: {type: integer}
+        Tasks: {type: integer}
+        Networks: {type: integer}
+        Secrets: {type: integer}
+        Configs: {type: integer}
+        Users: {type: integer}
+        Repositories: {type: integer, description: The repositories of the image registry.}

@@ -1,0 +1,105 @@
+//! The state with which a cluster continues after a restore from a backup.
+
+use model::{Availability, Node, NodeDescription, NodeId, NodeSpec, NodeState, NodeStatus, Role, Timestamp};
+use store::{Change, Conflict, View};
+
+use crate::cluster::admitted_node;
+use crate::former_node::is_manager;
+
+/// The number of log indexes that a restore skips. The former cluster went on after the backup, and agents and clients
+/// remember its revisions and versions, which must not be used again for something else.
+const REVISION_BUMP: u64 = 1_000_000_000;
+
+/// The only manager of a restored cluster.
+#[derive(Debug, Clone)]
+pub struct NewManager {
+    pub id: NodeId,
+    pub availability: Availability,
+    pub description: Option<NodeDescription>,
+}
+
+/// Returns the state of a backup with a new manager. Only nodes and the list of revoked ones change.
+///
+/// Former managers have logs of their own, so their certificates are revoked. Their entries stay, as workers that are
+/// down: without them, tasks that use their volumes would start elsewhere with empty ones.
+pub fn restored_view(mut view: View, manager: NewManager, now: Timestamp) -> Result<View, Conflict> {
+    let index = view.index().saturating_add(REVISION_BUMP);
+    let NewManager { id, availability, description } = manager;
+    let new_node =
+        Node { description: description.map(Box::new), ..admitted_node(id, Role::Manager, availability) };
+    let nodes = view.nodes().filter_map(|node| after_restore(node)).chain([new_node]);
+    let mut changes: Vec<Change> = nodes.map(|node| Change::Put(node.into())).collect();
+    if let Some(cluster) = view.cluster() {
+        let mut cluster = (**cluster).clone();
+        for node in view.nodes().filter(|node| is_manager(node)) {
+            cluster.record_removed_node(node.id, now);
+        }
+        changes.push(Change::Put(cluster.into()));
+    }
+    view.apply(index, now, changes)?;
+    Ok(view)
+}
+
+/// Returns a node as it is after a restore, if it changes.
+fn after_restore(node: &Node) -> Option<Node> {
+    let status = |state, message: &str| NodeStatus { state, message: message.into(), ..node.status.clone() };
+    if is_manager(node) {
+        return Some(Node {
+            role: Role::Worker,
+            spec: NodeSpec { role: Role::Worker, ..node.spec.clone() },
+            spec_based_on: node.meta.version,
+            status: status(NodeState::Down, "was a manager before the cluster was restored from a backup"),
+            ..node.clone()
+        });
+    }
+    // It keeps its tasks until its heartbeats are overdue, but gets no new ones.
+    (node.status.state == NodeState::Ready).then(|| Node {
+        status: status(NodeState::Unknown, "no heartbeat since the cluster was restored from a backup"),
+        ..node.clone()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use store::Object;
+    use testkit::notation::{NOW, id_bits, parse};
+
+    use super::*;
+
+    fn id(name: &str) -> NodeId {
+        NodeId::from_bits(id_bits(name))
+    }
+
+    fn backup_and_restored() -> (View, View) {
+        let backup = parse(
+            "cluster | node a manager volume=data label.rack=r1 | node b | node c down | net back \
+             | web x2 on=back : 1→a running, 2→b running",
+        );
+        let manager = NewManager { id: id("new"), availability: Availability::Drain, description: None };
+        (backup.clone(), restored_view(backup, manager, NOW).unwrap())
+    }
+
+    #[test]
+    fn the_new_node_is_the_only_manager_and_former_ones_are_revoked() {
+        let (_, restored) = backup_and_restored();
+
+        let node = |name| restored.node(id(name)).unwrap();
+        let managers: Vec<_> = restored.nodes().filter(|node| is_manager(node)).map(|node| node.id).collect();
+        assert_eq!((managers, node("new").spec.availability), (vec![id("new")], Availability::Drain));
+        assert_eq!(restored.cluster().unwrap().removed_nodes.keys().collect::<Vec<_>>(), [&id("a")]);
+        let states = ["a", "b", "c"].map(|name| node(name).status.state);
+        assert_eq!(states, [NodeState::Down, NodeState::Unknown, NodeState::Down]);
+        assert!(node("a").has_volume("data") && node("a").spec.labels.contains_key("rack"));
+    }
+
+    #[test]
+    fn other_objects_are_unchanged_and_no_revision_is_used_again() {
+        let (backup, restored) = backup_and_restored();
+
+        let others = |view: &View| -> Vec<Object> {
+            view.objects().filter(|object| !matches!(object, Object::Node(_) | Object::Cluster(_))).collect()
+        };
+        assert_eq!(others(&restored), others(&backup));
+        assert_eq!(restored.index(), backup.index() + REVISION_BUMP);
+    }
+}
