@@ -1,5 +1,5 @@
-//! Benchmarks against Docker Swarm (start of containers and replicas, memory) and against HAProxy, nginx and plain
-//! kernel networking (throughput and latency).
+//! Benchmarks against Docker Swarm (start of containers and replicas, memory), etcd (replicated writes), and HAProxy, nginx
+//! and plain kernel networking (throughput and latency).
 //!
 //! They are run by hand and print ratios, since absolute times on a shared machine say little. Docker and Drover each
 //! get their own network and mount namespaces, data directory and cgroup, and serve the same image and the same API
@@ -18,6 +18,7 @@ mod lab_hosts;
 mod memory;
 mod monitoring;
 mod net;
+mod raft;
 mod remote;
 mod report;
 mod scaling;
@@ -54,6 +55,8 @@ pub enum Bench {
     Build(build::Arguments),
     /// Load the Engine API: writes beside disk I/O, 5,000 event streams, a list of 100,000 tasks
     Api(api::Arguments),
+    /// Compare replicated writes and failover of three managers with etcd
+    Raft(raft::Arguments),
     /// Deploy stacks from compose files
     Stack(stack::Arguments),
     /// Compare published ports with HAProxy and nginx, virtual IPs and overlays with plain kernel networking
@@ -120,6 +123,7 @@ pub fn run(bench: Bench) -> Result<()> {
         Bench::Stack(arguments) => {
             run_in_child(&arguments.setting, |environment| stack::run(&arguments, environment))
         }
+        Bench::Raft(arguments) => raft::run(&arguments),
         Bench::Net(arguments) => net::run(&arguments),
         Bench::Cluster(arguments) => cluster::run(&arguments),
         Bench::Distribution(arguments) => distribution::run(&arguments),

@@ -52,7 +52,7 @@ impl Cluster {
     /// Returns a `drover` command that runs on a host.
     pub fn command_on(&self, host: &str, args: &[&str]) -> Command {
         let mut command = self.lab_command("exec");
-        command.args([host, "--", "drover"]).args(args);
+        command.args([host, "--"]).arg(&self.drover).args(args);
         command
     }
 

@@ -5,7 +5,7 @@
 //! The crates `ingress` and `network` are driven by small programs in their `examples`, not by the daemon, whose
 //! other work would disturb the measurement.
 
-mod comparison;
+pub mod comparison;
 mod endpoint_update;
 mod hosts;
 mod idle;
