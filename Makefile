@@ -37,12 +37,13 @@ test-arm64: packages-arm64 ## Build for arm64, and run the pure tests under qemu
 test-affected: root packages-test ## Run the tests that a change in CRATE can make fail; needs root
 	@$(CARGO) xtask test --affected-by $(CRATE)
 
-bench: root packages-bench ## Compare with Docker, HAProxy and nginx on this machine
+bench: root packages-bench ## Compare with Docker, etcd, HAProxy and nginx on this machine
 	@$(CARGO) xtask bench start
 	@$(CARGO) xtask bench container
 	@$(CARGO) xtask bench build
 	@$(CARGO) xtask bench stack
 	@$(CARGO) xtask bench api
+	@$(CARGO) xtask bench raft
 	@$(CARGO) xtask bench net
 	@$(CARGO) xtask bench cluster
 	@$(CARGO) xtask bench distribution
@@ -91,5 +92,5 @@ packages-test:
 packages-bench:
 	@./deploy/packages.sh cc=build-essential ip=iproute2 unshare=util-linux dockerd=docker.io containerd=containerd runc=runc \
 		mmdebstrap=mmdebstrap busybox-static docker-registry=docker-registry skopeo=skopeo \
-		nft=nftables haproxy=haproxy nginx=nginx-light wrk=wrk iperf3=iperf3 \
+		nft=nftables haproxy=haproxy nginx=nginx-light wrk=wrk iperf3=iperf3 etcd=etcd-server openssl=openssl ps=procps \
 		prometheus-node-exporter=prometheus-node-exporter chromium=chromium chromedriver=chromium-driver

@@ -17,15 +17,22 @@ const OLD_FILES_MAX: usize = 9;
 /// The audit log of this host.
 pub struct AuditLog {
     path: PathBuf,
-    file: Mutex<Option<File>>,
+    file: Mutex<Option<OpenFile>>,
+}
+
+/// The file that is being written.
+struct OpenFile {
+    file: File,
+    /// Counted here, which saves a system call for each line.
+    size_bytes: u64,
 }
 
 /// A line of the file. The end of an operation repeats its id.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Line {
+struct Line<R> {
     id: u64,
-    record: AuditRecord,
+    record: R,
 }
 
 impl AuditLog {
@@ -49,23 +56,34 @@ impl AuditLog {
 
     /// Writes a line. Once written, it survives the end of the daemon.
     fn write(&self, id: u64, record: &AuditRecord) {
-        let mut file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
-        let line = serde_json::to_vec(&Line { id, record: record.clone() }).map_err(io::Error::from);
-        let written = line.and_then(|mut line| {
-            line.push(b'\n');
-            if file.as_ref().map_or(Ok(0), |file| file.metadata().map(|file| file.len()))? > FILE_BYTES_MAX {
-                *file = None;
-                rotate(&self.path)?;
-            }
-            let file = match &mut *file {
-                Some(file) => file,
-                none => none.insert(OpenOptions::new().create(true).append(true).open(&self.path)?),
-            };
-            file.write_all(&line)
-        });
+        let mut line = Vec::with_capacity(512);
+        let written =
+            serde_json::to_writer(&mut line, &Line { id, record }).map_err(io::Error::from).and_then(|()| {
+                line.push(b'\n');
+                self.append(&line)
+            });
         if let Err(error) = written {
             tracing::error!(%error, action = record.action, object = record.object, "cannot write the audit log");
         }
+    }
+
+    fn append(&self, line: &[u8]) -> io::Result<()> {
+        let mut open = self.file.lock().unwrap_or_else(PoisonError::into_inner);
+        // The real size decides: the file may have been truncated by another program.
+        if let Some(full) = open.take_if(|open| open.size_bytes > FILE_BYTES_MAX)
+            && full.file.metadata()?.len() > FILE_BYTES_MAX
+        {
+            rotate(&self.path)?;
+        }
+        let open = match &mut *open {
+            Some(open) => open,
+            none => {
+                let file = OpenOptions::new().create(true).append(true).open(&self.path)?;
+                none.insert(OpenFile { size_bytes: file.metadata()?.len(), file })
+            }
+        };
+        open.size_bytes += line.len() as u64;
+        open.file.write_all(line)
     }
 
     /// Returns the records since a time, oldest first. Blocks.
@@ -148,6 +166,20 @@ mod tests {
         ];
         assert_eq!(all, expected);
         assert_eq!(next.read(Some(Time::from_nanoseconds(3))).unwrap(), expected[2..]);
+    }
+
+    #[test]
+    fn a_file_that_has_become_too_large_is_rotated() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("audit.log");
+        File::create(&path).unwrap().set_len(FILE_BYTES_MAX - 1).unwrap();
+        let log = AuditLog::new(path.clone());
+
+        log.start(&record("service create", 0, 1));
+        log.start(&record("service remove", 0, 2));
+
+        assert!(fs::metadata(numbered(&path, 1)).unwrap().len() > FILE_BYTES_MAX);
+        assert_eq!(fs::read_to_string(&path).unwrap().lines().count(), 1);
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Records of requests for the audit log.
 
 use std::net::SocketAddr;
+use std::sync::OnceLock;
 
 use axum::body::Body;
 use axum::extract::Request;
@@ -21,8 +22,8 @@ const CLUSTER_KINDS: [&str; 7] = ["config", "node", "secret", "service", "swarm"
 /// The client of a connection.
 #[derive(Debug, Clone)]
 pub(crate) enum Client {
-    /// A process on this host.
-    Process(UCred),
+    /// A process on this host. Its description takes two files to read, and is kept for the connection.
+    Process(UCred, OnceLock<(String, String)>),
     /// A client at an address.
     Remote(SocketAddr),
     User(ApiUser),
@@ -47,25 +48,31 @@ impl Client {
 
     /// Returns the name of the user, and the process or the address.
     fn describe(&self) -> (String, String) {
-        let credentials = match self {
-            Self::Process(credentials) => credentials,
-            Self::Remote(address) => return (String::new(), address.to_string()),
-            Self::User(user) => return (user.name.clone(), user.address.to_string()),
-            Self::Unknown => return (String::new(), String::new()),
-        };
-        let uid = credentials.uid().to_string();
-        let users = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
-        let name = users.lines().find_map(|line| {
-            let mut fields = line.split(':');
-            let name = fields.next()?;
-            (fields.nth(1)? == uid).then(|| name.to_owned())
-        });
-        let process = credentials.pid().map_or_else(String::new, |pid| {
-            let program = std::fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
-            format!("{} {pid}", program.trim()).trim().to_owned()
-        });
-        (name.unwrap_or(uid), process)
+        match self {
+            Self::Process(credentials, description) => {
+                description.get_or_init(|| describe_process(credentials)).clone()
+            }
+            Self::Remote(address) => (String::new(), address.to_string()),
+            Self::User(user) => (user.name.clone(), user.address.to_string()),
+            Self::Unknown => (String::new(), String::new()),
+        }
     }
+}
+
+/// Returns the name of a process's user, and its own name and id.
+fn describe_process(credentials: &UCred) -> (String, String) {
+    let uid = credentials.uid().to_string();
+    let users = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
+    let name = users.lines().find_map(|line| {
+        let mut fields = line.split(':');
+        let name = fields.next()?;
+        (fields.nth(1)? == uid).then(|| name.to_owned())
+    });
+    let process = credentials.pid().map_or_else(String::new, |pid| {
+        let program = std::fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
+        format!("{} {pid}", program.trim()).trim().to_owned()
+    });
+    (name.unwrap_or(uid), process)
 }
 
 /// Returns the operation and the object of a request; `None` for one that is not recorded.

@@ -4,7 +4,7 @@ mod cross_origin;
 mod disconnect;
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock, OnceLock};
 
 use axum::Router;
 use axum::body::{Body, HttpBody};
@@ -40,6 +40,9 @@ use disconnect::DisconnectWatch;
 /// The backoff after a failed `accept`, as when no file descriptor is left.
 const ACCEPT_BACKOFF: std::time::Duration = std::time::Duration::from_millis(50);
 
+static API_VERSION: LazyLock<HeaderValue> = LazyLock::new(|| header_value(&ApiVersion::CURRENT.to_string()));
+const SERVER: &str = concat!("Drover/", env!("CARGO_PKG_VERSION"), " (linux)");
+
 /// Where the API is served.
 pub enum Listener {
     /// A Unix socket; whoever can open it has root privileges.
@@ -54,13 +57,12 @@ pub enum Listener {
 }
 
 /// The parts of the API that connections share.
-#[derive(Clone)]
 struct Api {
     access: Access,
     transport: Transport,
     backend: Arc<dyn Backend>,
     router: Router,
-    roles: Arc<RouteRoles>,
+    roles: RouteRoles,
     /// Absent for requests that were forwarded already.
     forwarder: Option<Forwarder>,
 }
@@ -82,7 +84,7 @@ pub async fn serve(
         Listener::Tcp(_) => Transport::Tcp,
         Listener::Tls(_) | Listener::Users(_) => Transport::Tls,
     };
-    let api = Api { access, transport, backend, router, roles: Arc::new(roles), forwarder };
+    let api = Arc::new(Api { access, transport, backend, router, roles, forwarder });
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
@@ -138,7 +140,8 @@ impl Api {
                     Err(error) => error.into_response(),
                 }
             }
-            Access::User => match self.route_for_user(request, client).await {
+            // Boxed, so that the future of every other request is small.
+            Access::User => match Box::pin(self.route_for_user(request, client)).await {
                 Ok(response) => response,
                 Err(error) => error.into_response(),
             },
@@ -245,7 +248,9 @@ async fn accept(listener: &mut Listener) -> std::io::Result<Accepted> {
     match listener {
         Listener::Unix(listener) => {
             let (stream, _) = listener.accept().await?;
-            let client = stream.peer_cred().map_or(Client::Unknown, Client::Process);
+            let client = stream
+                .peer_cred()
+                .map_or(Client::Unknown, |credentials| Client::Process(credentials, OnceLock::new()));
             Ok(Accepted { disconnect: DisconnectWatch::new(&stream), stream: Box::new(stream), client })
         }
         Listener::Tcp(listener) => {
@@ -272,7 +277,7 @@ async fn accept(listener: &mut Listener) -> std::io::Result<Accepted> {
     }
 }
 
-async fn serve_connection(accepted: Accepted, api: Api) {
+async fn serve_connection(accepted: Accepted, api: Arc<Api>) {
     let (revoked_client, backend) = (accepted.client.clone(), api.backend.clone());
     tokio::select! {
         () = serve_requests(accepted, api) => {}
@@ -280,7 +285,8 @@ async fn serve_connection(accepted: Accepted, api: Api) {
     }
 }
 
-async fn serve_requests(Accepted { stream, client, disconnect }: Accepted, api: Api) {
+async fn serve_requests(Accepted { stream, client, disconnect }: Accepted, api: Arc<Api>) {
+    let client = Arc::new(client);
     let upgrade_task = UpgradeTask::default();
     let handler_upgrade_task = upgrade_task.clone();
     let service = hyper::service::service_fn(move |mut request: http::Request<hyper::body::Incoming>| {
@@ -293,7 +299,7 @@ async fn serve_requests(Accepted { stream, client, disconnect }: Accepted, api: 
                 body.wait_for_data().await;
             }
             let request = Request::from_parts(parts, Body::new(body.clone()));
-            let response = handle_request(request, &client, api).await;
+            let response = handle_request(request, &client, &api).await;
             if needs_drain(&body, &response) {
                 body.drain().await;
             }
@@ -333,7 +339,7 @@ fn needs_drain(body: &SharedBody, response: &Response) -> bool {
     body.is_unused() && is_finite && status != StatusCode::SWITCHING_PROTOCOLS
 }
 
-async fn handle_request(mut request: Request, client: &Client, api: Api) -> Response {
+async fn handle_request(mut request: Request, client: &Client, api: &Api) -> Response {
     let version_result = strip_version(&mut request);
     let is_ping = request.uri().path() == "/_ping";
     let mut response = match version_result {
@@ -346,10 +352,10 @@ async fn handle_request(mut request: Request, client: &Client, api: Api) -> Resp
         Ok(()) => api.route(request, client).await,
     };
     let headers = response.headers_mut();
-    headers.insert("api-version", header_value(&ApiVersion::CURRENT.to_string()));
+    headers.insert("api-version", API_VERSION.clone());
     headers.insert("docker-experimental", HeaderValue::from_static("false"));
     headers.insert("ostype", HeaderValue::from_static("linux"));
-    headers.insert("server", header_value(&format!("Drover/{} (linux)", env!("CARGO_PKG_VERSION"))));
+    headers.insert("server", HeaderValue::from_static(SERVER));
     if is_ping {
         headers.insert("swarm", header_value(&routes::swarm_header(&api.backend.membership())));
     }

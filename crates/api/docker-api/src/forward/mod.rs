@@ -88,9 +88,10 @@ impl Forwarder {
 
     /// Forwards a request, or returns it if this host handles it.
     pub async fn forward(&self, mut request: Request) -> Result<Response, Request> {
+        // The futures that contact other nodes are boxed: they are large, and every request would copy them.
         let for_all_nodes = GetRequest::of(&request).filter(|_| self.access == Access::Cluster);
         if let Some(for_all_nodes) = for_all_nodes
-            && let Some(response) = self.ask_all_nodes(&for_all_nodes).await
+            && let Some(response) = Box::pin(self.ask_all_nodes(&for_all_nodes)).await
         {
             return Ok(response);
         }
@@ -104,7 +105,7 @@ impl Forwarder {
             Target::Node(node, path) => {
                 let forwarded = async {
                     set_path(&mut request, &path)?;
-                    self.send(node, request).await
+                    Box::pin(self.send(node, request)).await
                 };
                 Ok(forwarded
                     .await
@@ -118,7 +119,7 @@ impl Forwarder {
         let (kind, name, rest) = (parts.next(), parts.next().unwrap_or_default(), parts.next());
         match (kind, rest) {
             (Some("containers"), rest) if !matches!(name, "" | "json" | "create" | "prune") => {
-                let location = match self.locate(method, name).await {
+                let location = match Box::pin(self.locate(method, name)).await {
                     Ok(Some(location)) => location,
                     Ok(None) => return Target::Local(None),
                     Err(error) => return Target::Refused(error),
