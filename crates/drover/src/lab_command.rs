@@ -1,7 +1,7 @@
 //! The commands of `drover lab`: a whole cluster on one machine, with a network namespace for each host.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command as Process, Stdio};
 use std::time::{Duration, Instant};
 
@@ -32,6 +32,9 @@ pub enum Command {
         /// A registry (HOST or HOST:PORT) that all hosts may reach without TLS; repeatable.
         #[arg(long = "insecure-registry", value_name = "REGISTRY")]
         insecure_registries: Vec<String>,
+        /// The binary of the daemons, such as an earlier release [default: this one].
+        #[arg(long, value_name = "FILE")]
+        binary: Option<PathBuf>,
         #[command(flatten)]
         which: LabOptions,
     },
@@ -126,12 +129,13 @@ impl LabOptions {
 /// Runs a lab command.
 pub fn run(command: Command) -> anyhow::Result<()> {
     match command {
-        Command::Up { managers, workers, no_init, log_level, insecure_registries, which } => {
+        Command::Up { managers, workers, no_init, log_level, insecure_registries, binary, which } => {
             let mut flags = vec!["--log-level".to_owned(), log_level];
             for registry in insecure_registries {
                 flags.extend(["--insecure-registry".to_owned(), registry]);
             }
-            up(&which, managers, workers, no_init, &flags)
+            let binary = binary.map_or_else(std::env::current_exe, Ok).context("find this program")?;
+            up(&which, managers, workers, no_init, &binary, &flags)
         }
         Command::Down { which } => {
             Ok(lab::down(&which.name, &which.directory(), &mut |progress| println!("{progress}"))?)
@@ -178,35 +182,45 @@ fn up(
     managers: u8,
     workers: u8,
     no_init: bool,
+    binary: &Path,
     flags: &[String],
 ) -> anyhow::Result<()> {
     if !nix::unistd::geteuid().is_root() {
         bail!("a lab creates network namespaces, which needs root privileges: run it as root");
     }
     let start = Instant::now();
-    let program = std::env::current_exe().context("find this program")?;
+    let binary = binary.canonicalize().with_context(|| format!("find {}", binary.display()))?;
+    // Earlier releases lack some flags.
+    let help = Process::new(&binary).args(["daemon", "--help"]).stdin(Stdio::null()).output();
+    let help = help.with_context(|| format!("run {}", binary.display()))?.stdout;
+    let help = String::from_utf8_lossy(&help);
+    if !help.contains("--data-root") {
+        bail!("{} is not a binary of Drover", binary.display());
+    }
     let spec = LabSpec { name: options.name.clone(), managers, workers, directory: options.directory() };
     let lab = Lab::create(&spec, &mut |progress| println!("{progress}"))?;
     for host in lab.hosts() {
         // The daemons of a lab must not read the configuration of this machine.
         std::fs::write(host.config_file(), "{}\n")
             .with_context(|| format!("write {}", host.config_file().display()))?;
-        let args = ["daemon", "--tlsverify", "--hostname", &host.name].map(str::to_owned);
+        let mut args = ["daemon", "--hostname", &host.name].map(str::to_owned).to_vec();
+        if help.contains("--tlsverify") {
+            args.extend(["--tlsverify".into(), "--listen".into(), format!("tcp://{}:2376", host.address)]);
+        }
         let host_flags = [
             ("--config-file", host.config_file().display().to_string()),
             ("--data-root", host.data_dir().display().to_string()),
             ("--listen", host.endpoint()),
-            ("--listen", format!("tcp://{}:2376", host.address)),
             ("--cgroup-parent", host.cgroup_parent().to_owned()),
             ("--metrics-addr", format!("{}:9323", host.address)),
         ];
-        let args =
-            args.into_iter().chain(host_flags.into_iter().flat_map(|(flag, value)| [flag.to_owned(), value]));
-        let args = args.chain(flags.iter().cloned());
-        lab.spawn(
-            &host.name,
-            &DaemonCommand { program: program.clone(), args: args.collect(), env: Vec::new() },
-        )?;
+        for (flag, value) in host_flags.into_iter().filter(|(flag, _)| help.contains(flag)) {
+            args.extend([flag.to_owned(), value]);
+        }
+        args.extend_from_slice(flags);
+        let program = host.binary();
+        install(&binary, &program).with_context(|| format!("write {}", program.display()))?;
+        lab.spawn(&host.name, &DaemonCommand { program, args, env: Vec::new() })?;
     }
     for host in lab.hosts() {
         wait_until_ready(host)?;
@@ -221,6 +235,12 @@ fn up(
         lab.hosts().len()
     );
     Ok(())
+}
+
+/// Gives a host its own path for a binary, which an upgrade replaces for this host alone.
+fn install(binary: &Path, path: &Path) -> std::io::Result<()> {
+    path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+    std::fs::hard_link(binary, path).or_else(|_other_file_system| std::fs::copy(binary, path).map(drop))
 }
 
 /// Initializes a cluster on the first host, and joins the other hosts with join tokens.

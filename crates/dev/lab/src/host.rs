@@ -34,6 +34,11 @@ impl Host {
         self.folder.join("data")
     }
 
+    /// Returns the path of the daemon's binary.
+    pub fn binary(&self) -> PathBuf {
+        self.folder.join("bin/drover")
+    }
+
     /// Returns the path of the daemon's configuration file.
     pub fn config_file(&self) -> PathBuf {
         self.folder.join("daemon.json")
