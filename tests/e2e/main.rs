@@ -61,6 +61,7 @@ mod start_order;
 mod support;
 mod terminal_interface;
 mod tutorials;
+mod upgrade;
 mod users;
 mod volume_placement;
 mod web_interface;

@@ -13,7 +13,7 @@ use content_exchange::{ContentExchange, ContentProvider};
 use dataplane::Dataplane;
 use docker_api::backend::Connection;
 use docker_api::{Access, Listener};
-use futures_util::StreamExt;
+use futures_util::{FutureExt, StreamExt};
 use identity::Tunnel;
 use image::ImageStore;
 use kernel_check::{Kernel, TooOld};
@@ -39,6 +39,7 @@ use crate::backup_schedule::BackupSchedule;
 use crate::config::{Config, LOCK_FILE, Listen};
 use crate::engine::Engine;
 use crate::listeners::Listeners;
+use crate::reexec::{self, Handover, Inherited};
 use crate::registry::{self, NodeRegistry};
 use crate::{engine_id, service_manager, tls_connections, unauthenticated_api};
 
@@ -59,6 +60,7 @@ const PRIVATE_RUN_DIRS: &[&str] = &["c", "net"];
 /// Runs the daemon until it gets a stop signal. Containers keep running without it.
 pub async fn run(mut config: Config) -> anyhow::Result<()> {
     require_root()?;
+    let mut inherited = Inherited::take();
     raise_open_files_limit();
     config.warnings.extend(check_kernel(&config)?);
     crate::runtime::prepare_host(&mut config);
@@ -86,6 +88,8 @@ pub async fn run(mut config: Config) -> anyhow::Result<()> {
     let mut listeners = Listeners::open(&config.api, socket_store).await?;
     let (api_connections, connections_of_managers) = mpsc::channel(CONNECTIONS_CAPACITY);
     let (engine, network, registry) = assemble(&config, engine_id, api_connections).await?;
+    inherited.unlock(&engine).await;
+    let reaper = tokio::spawn(inherited.reap_children());
     let engine = Arc::new(engine);
     let (stop, stopped) = watch::channel(false);
     let mut serving = JoinSet::new();
@@ -140,16 +144,23 @@ pub async fn run(mut config: Config) -> anyhow::Result<()> {
     }
     tracing::info!(data_root = %config.data_root.display(), listen = ?config.api.listen, config_file = ?config.file, "ready");
     service_manager::notify_ready();
-    tokio::select! {
-        _ = terminate.recv() => {}
-        _ = interrupt.recv() => {}
-    }
+    let handover = tokio::select! {
+        _ = terminate.recv() => None,
+        _ = interrupt.recv() => None,
+        handover = Handover::wait(&engine) => Some(handover),
+    };
     tracing::info!("shutting down; containers keep running");
     listeners.hide();
     stop.send_replace(true);
     while serving.join_next().await.is_some() {}
     engine.member.stop().await;
-    Ok(())
+    reaper.abort();
+    // The new binary would not learn of a signal that has arrived meanwhile.
+    let is_stopped = [terminate, interrupt].iter_mut().any(|signal| signal.recv().now_or_never().is_some());
+    match handover.filter(|_| !is_stopped) {
+        Some(handover) => handover.exec(engine.updater.path(), &listeners.activated),
+        None => Ok(()),
+    }
 }
 
 pub fn require_root() -> anyhow::Result<()> {
@@ -334,6 +345,7 @@ async fn assemble(
         builder,
         engine,
         image_gc: collector,
+        updater: reexec::updater(config)?,
         audit_log,
         node_metrics,
         state_history: Arc::default(),

@@ -27,6 +27,8 @@ type StoredSockets = BTreeMap<String, Vec<OwnedFd>>;
 /// The listening sockets of the Engine API.
 pub struct Listeners {
     pub all: Vec<(Listener, Access)>,
+    /// The descriptors that systemd passed, which stay open for the binary of an upgrade.
+    pub activated: Vec<OwnedFd>,
     /// The Unix sockets that this daemon opened itself, with their ids in the descriptor store.
     unix_sockets: Vec<(PathBuf, String)>,
 }
@@ -35,7 +37,8 @@ impl Listeners {
     /// Listens on the addresses of the configuration, and takes over the sockets that systemd opened. The store is a
     /// process that holds the sockets while no daemon runs; it is absent if another daemon has it.
     pub async fn open(config: &ApiConfig, store: Option<Dataplane>) -> anyhow::Result<Self> {
-        let mut activated = activated_sockets()?;
+        let passed = passed_descriptors();
+        let mut activated = activated_sockets(&passed)?;
         let mut stored = match store.clone() {
             Some(store) => tokio::task::spawn_blocking(move || store.stored()).await?.unwrap_or_else(|error| {
                 tracing::warn!(%error, "containers that have the API's socket mounted have to be started again");
@@ -44,7 +47,7 @@ impl Listeners {
             None => StoredSockets::new(),
         };
         let (mut listeners, mut to_store) =
-            (Self { all: Vec::new(), unix_sockets: Vec::new() }, StoredSockets::new());
+            (Self { all: Vec::new(), activated: passed, unix_sockets: Vec::new() }, StoredSockets::new());
         for address in &config.listen {
             if let Some(index) = activated.iter().position(|socket| socket.is_at(address)) {
                 listeners.add(activated.remove(index).into_listener()?, config)?;
@@ -202,12 +205,16 @@ impl ActivatedSocket {
     }
 }
 
-/// Returns the sockets that systemd opened for this daemon.
-fn activated_sockets() -> anyhow::Result<Vec<ActivatedSocket>> {
+/// Returns the descriptors that systemd opened for this daemon.
+fn passed_descriptors() -> Vec<OwnedFd> {
     let [pid, count] = ["LISTEN_PID", "LISTEN_FDS"].map(|name| std::env::var(name).unwrap_or_default());
-    let sockets = network::inherited_sockets(listen_fds(&pid, &count, std::process::id()));
-    let read = |socket: OwnedFd| -> anyhow::Result<ActivatedSocket> {
-        let listener = UnixListener::from(socket);
+    network::inherited_sockets(listen_fds(&pid, &count, std::process::id()))
+}
+
+/// Returns duplicates of the descriptors of systemd, as sockets.
+fn activated_sockets(sockets: &[OwnedFd]) -> anyhow::Result<Vec<ActivatedSocket>> {
+    let read = |socket: &OwnedFd| -> anyhow::Result<ActivatedSocket> {
+        let listener = UnixListener::from(socket.try_clone()?);
         match listener.local_addr() {
             Ok(_) => Ok(ActivatedSocket::Unix(listener)),
             // It is of another family.
@@ -218,7 +225,7 @@ fn activated_sockets() -> anyhow::Result<Vec<ActivatedSocket>> {
             }
         }
     };
-    sockets.into_iter().map(read).collect()
+    sockets.iter().map(read).collect()
 }
 
 /// Returns how many sockets are for the process with this id, and not for the one that started it.
@@ -309,6 +316,7 @@ mod tests {
             if is_stopped {
                 Listeners {
                     all: Vec::new(),
+                    activated: Vec::new(),
                     unix_sockets: vec![(path.clone(), socket_id(&path, &path).unwrap())],
                 }
                 .hide();

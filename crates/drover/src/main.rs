@@ -10,6 +10,7 @@ mod engine_id;
 mod lab_command;
 mod listeners;
 mod manual;
+mod reexec;
 mod registry;
 mod runtime;
 mod service_manager;

@@ -38,6 +38,7 @@ const FILES: &[(&str, &str)] = files![
     "system",
     "task-spec",
     "tasks",
+    "upgrade",
     "users",
     "volumes",
 ];

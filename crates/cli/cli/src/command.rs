@@ -7,7 +7,7 @@ use engine_json::SecretKind;
 
 use crate::{
     audit, builder, completion, image, inspect, login, network, node, port_forward, secret, service, stack,
-    swarm, system, top, ui, user,
+    swarm, system, top, ui, upgrade, user,
 };
 
 /// A top-level command.
@@ -20,6 +20,8 @@ pub enum Command {
     /// Manage the cluster's nodes
     #[command(subcommand, arg_required_else_help = true)]
     Node(node::Command),
+    /// Replace the binary of the cluster's nodes, one at a time
+    Upgrade(upgrade::Arguments),
     /// Manage services
     #[command(subcommand, arg_required_else_help = true)]
     Service(service::Command),
@@ -105,6 +107,7 @@ impl Command {
         match self {
             Self::Swarm(command) => command.run(context).await,
             Self::Node(command) => command.run(context).await,
+            Self::Upgrade(arguments) => upgrade::run(context, arguments).await,
             Self::Service(command) => command.run(context).await,
             Self::Stack(command) => command.run(context).await,
             Self::Secret(command) => command.run(context, SecretKind::Secret).await,

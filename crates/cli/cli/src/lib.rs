@@ -25,6 +25,7 @@ mod system;
 mod task;
 mod top;
 mod ui;
+mod upgrade;
 mod usage;
 mod user;
 

@@ -68,6 +68,9 @@ pub struct Args {
     /// Stops removing unused images once the disk is no fuller than this [default: 80].
     #[arg(long, value_name = "PERCENT")]
     image_gc_low_threshold: Option<u8>,
+    /// Lets `drover upgrade` replace the binary of this daemon [default: true].
+    #[arg(long, value_name = "BOOL")]
+    remote_upgrade: Option<bool>,
     #[command(flatten)]
     monitoring: MonitoringArgs,
     #[command(flatten)]
@@ -106,6 +109,8 @@ pub struct Config {
     pub registry_port: Option<u16>,
     /// The disk usage at which unused images are removed, and at which that stops.
     pub watermark: Watermark,
+    /// Lets clients of the Engine API replace the binary.
+    pub allows_remote_upgrade: bool,
     pub monitoring: MonitoringConfig,
     /// The scheduled backups, if there are any.
     pub backups: Option<BackupConfig>,
@@ -151,6 +156,7 @@ impl Config {
             generic_resources: resources.unwrap_or_default(),
             registry_port: Some(registry_port).filter(|port| *port != 0),
             watermark: watermark.with_context(|| file.locate("image-gc-high-threshold"))?,
+            allows_remote_upgrade: file.value("remote-upgrade", args.remote_upgrade)?.unwrap_or(true),
             monitoring: MonitoringConfig::read(args.monitoring, &mut file, dockerd, registries.proxies())?,
             backups: BackupConfig::read(args.backups, &mut file)?,
             container_defaults: containers::read(args.containers, &mut file)?,

@@ -1,6 +1,7 @@
 //! Implementation of [`docker_api::Backend`] over the components of the daemon, one file per kind of object.
 
 mod audit;
+mod binary;
 mod build;
 mod connection;
 mod image;
@@ -42,6 +43,7 @@ pub struct Engine {
     /// Containers with their networks and volumes.
     pub engine: engine::Engine,
     pub image_gc: Arc<ImageGc>,
+    pub updater: self_update::Updater,
     pub audit_log: Arc<AuditLog>,
     pub node_metrics: Arc<NodeMetrics>,
     /// Empty unless this host is a manager.

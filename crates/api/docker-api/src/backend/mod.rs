@@ -5,6 +5,7 @@
 
 mod archive;
 mod audit;
+mod binary;
 mod build;
 mod container;
 mod event;
@@ -23,6 +24,7 @@ use std::sync::Arc;
 
 pub use archive::Archives;
 pub use audit::AuditLog;
+pub use binary::Binaries;
 pub use build::Builds;
 pub use container::{Containers, LogOutput};
 pub use event::EventSource;
@@ -54,6 +56,7 @@ pub trait Backend:
     + Swarm
     + Images
     + Builds
+    + Binaries
     + TaskLogs
     + Monitoring
     + NodeNetworks

@@ -3,6 +3,7 @@
 mod archive;
 mod attach;
 mod backup;
+mod binary;
 mod build;
 mod cluster_events;
 mod container;
@@ -66,6 +67,7 @@ fn all() -> Routes {
         .merge(swarm::routes())
         .merge(backup::routes())
         .merge(node::routes())
+        .merge(binary::routes())
         .merge(service::routes())
         .merge(explanation::routes())
         .merge(dry_run::routes())

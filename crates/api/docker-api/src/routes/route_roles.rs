@@ -112,6 +112,8 @@ mod tests {
             (Method::HEAD, "/containers/a/archive", UserRole::Deploy),
             (Method::POST, "/containers/create", UserRole::Admin),
             (Method::GET, "/swarm/unlockkey", UserRole::Admin),
+            (Method::POST, "/drover/nodes/a/binaries/b/stage", UserRole::Admin),
+            (Method::POST, "/drover/nodes/a/binaries/b/install", UserRole::Admin),
             (Method::POST, "/drover/swarm/backup", UserRole::Admin),
             (Method::POST, "/drover/swarm/restore", UserRole::Admin),
             (Method::PUT, "/services/a", UserRole::Admin),

@@ -1,5 +1,6 @@
 //! A fake engine, in place of a host.
 
+mod binary;
 mod build;
 mod cluster;
 mod container;

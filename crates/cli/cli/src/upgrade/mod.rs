@@ -1,0 +1,191 @@
+//! `upgrade`: replaces the binary of the cluster's nodes, one at a time.
+//!
+//! It keeps no state: the digests of the running binaries show what is left to do.
+
+mod plan;
+mod requests;
+mod rollout;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, anyhow, bail};
+use bytes::Bytes;
+use clap::Args;
+use client::{Context, EngineClient, Route, percent_encode};
+use engine_json::{ClusterInfo, Info, Node};
+use format::{align_columns, duration};
+use futures_util::{StreamExt as _, stream};
+use image_reference::Digest;
+use upgrade_json::StagedBinary;
+
+use plan::{NodeState, Plan, Role};
+use rollout::Rollout;
+
+const CONCURRENT_UPLOADS: usize = 4;
+const COLUMN_WIDTH_MIN: usize = 10;
+
+/// Arguments of `upgrade`.
+#[derive(Debug, Args)]
+pub struct Arguments {
+    /// The new binary, or the former one to go back
+    file: PathBuf,
+    /// Only this node; repeatable
+    #[arg(long = "node", value_name = "NODE", value_delimiter = ',')]
+    nodes: Vec<String>,
+    /// Leave this node out; repeatable
+    #[arg(long = "exclude", value_name = "NODE", value_delimiter = ',')]
+    excluded: Vec<String>,
+    /// Check the cluster, and the file on each node, but replace nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// How long to wait for each node
+    #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = parse_timeout)]
+    timeout: Duration,
+    /// Pause between nodes
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse_duration)]
+    delay: Duration,
+    /// Restart a manager even if the others are no majority, as with one or two managers
+    #[arg(long)]
+    allow_quorum_loss: bool,
+    /// Replace a binary that belongs to a Debian package
+    #[arg(long)]
+    overwrite_package: bool,
+}
+
+fn parse_duration(text: &str) -> Result<Duration> {
+    let nanoseconds =
+        u64::try_from(duration::parse(text)?).map_err(|_| anyhow!("it must not be negative"))?;
+    Ok(Duration::from_nanos(nanoseconds))
+}
+
+fn parse_timeout(text: &str) -> Result<Duration> {
+    Some(parse_duration(text)?).filter(|timeout| timeout.as_secs() > 0).context("it must be at least 1s")
+}
+
+pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
+    let file = arguments.file.display();
+    // It is read once, since it may be one of the files that the upgrade replaces.
+    let content =
+        Bytes::from(tokio::fs::read(&arguments.file).await.with_context(|| format!("read {file}"))?);
+    let plan = create_plan(&context.engine, &arguments, Digest::of(&content)).await?;
+    let nodes = requests::node_states(&context.engine, |node| plan.selected.contains(&node.id)).await?;
+    let mut order = plan.order(&nodes);
+    context.console.write(&format!("{file} is {}\n{}", plan.digest, table(&plan, &order)))?;
+    plan.check(&nodes).map_err(refusal)?;
+    order.retain(|state| plan.is_outdated(state));
+    if order.is_empty() {
+        return Ok(context.console.write_line("All selected nodes run this binary already.")?);
+    }
+    context.console.write_line(&format!("Checking the file on {}", names(&order)))?;
+    let staged = stage(&context.engine, &plan, &order, content).await;
+    if staged.is_err() || arguments.dry_run {
+        requests::discard(&context.engine, &order, &plan.digest).await;
+    }
+    let rollout = Rollout { plan: &plan, binary: staged?, timeout: arguments.timeout };
+    let version = &rollout.binary.version;
+    if arguments.dry_run {
+        return Ok(context
+            .console
+            .write_line(&format!("Drover {version} runs there. Nothing was changed."))?);
+    }
+    for (index, target) in order.iter().enumerate() {
+        if index > 0 {
+            tokio::time::sleep(arguments.delay).await;
+        }
+        if let Err(error) = rollout.upgrade(context, target).await {
+            requests::discard(&context.engine, &order[index..], &plan.digest).await;
+            bail!(
+                "{error}\nUpgraded: {}. Remaining: {}.\nThe same command continues; with the former file, it goes back.",
+                names(&order[..index]),
+                names(&order[index + 1..])
+            );
+        }
+    }
+    Ok(context.console.write_line(&format!("Upgraded to Drover {version}: {}", names(&order)))?)
+}
+
+async fn create_plan(engine: &EngineClient, arguments: &Arguments, digest: Digest) -> Result<Plan> {
+    let nodes: Vec<Node> = engine.get(Route::new("/nodes")).await?;
+    match requests::running_binary(engine, "self").await {
+        Err(error) if error.is_not_found() => bail!(plan::earlier_release_message()),
+        result => result?,
+    };
+    let id_of = async |name: &str| {
+        engine.get::<Node>(Route::new(format!("/nodes/{}", percent_encode(name)))).await.map(|node| node.id)
+    };
+    let mut selected = if arguments.nodes.is_empty() { plan::current_nodes(&nodes) } else { [].into() };
+    for name in &arguments.nodes {
+        selected.insert(id_of(name).await?);
+    }
+    for name in &arguments.excluded {
+        selected.remove(&id_of(name).await?);
+    }
+    if selected.is_empty() {
+        bail!("no node is selected");
+    }
+    Ok(Plan {
+        digest: digest.to_string(),
+        selected,
+        serving: engine.get::<Info>(Route::new("/info")).await?.swarm.node_id,
+        allows_quorum_loss: arguments.allow_quorum_loss,
+        overwrites_package: arguments.overwrite_package,
+    })
+}
+
+/// Sends the binary to all nodes, which check it.
+async fn stage(
+    engine: &EngineClient,
+    plan: &Plan,
+    nodes: &[&NodeState],
+    content: Bytes,
+) -> Result<StagedBinary> {
+    let uploads = stream::iter(nodes)
+        .map(|state| requests::stage(engine, &state.node.id, &plan.digest, content.clone()));
+    let results: Vec<_> = uploads.buffered(CONCURRENT_UPLOADS).collect().await;
+    let failures =
+        nodes.iter().zip(&results).filter_map(|(state, result)| Some((state.name(), result.clone().err()?)));
+    let failures = plan::group_by_reason(failures);
+    let binary = results.into_iter().flatten().next().filter(|_| failures.is_empty());
+    let binary = binary.ok_or_else(|| refusal(failures.join("\n")))?;
+    if !binary.supports_upgrade
+        && nodes.iter().any(|state| state.role() != Role::Worker)
+        && engine.get::<ClusterInfo>(Route::new("/swarm")).await?.spec.encryption_config.auto_lock_managers
+    {
+        return Err(refusal(
+            "The release of the file cannot take over the unlock key, so that each manager would be locked. Replace \
+             their binaries by hand and run `drover swarm unlock`, or disable autolock for the upgrade."
+                .into(),
+        ));
+    }
+    Ok(binary)
+}
+
+fn refusal(obstacles: String) -> anyhow::Error {
+    anyhow!("{obstacles}\nThe upgrade was not started.")
+}
+
+fn names(nodes: &[&NodeState]) -> String {
+    let names: Vec<&str> = nodes.iter().map(|state| state.name()).collect();
+    if names.is_empty() { "none".to_owned() } else { names.join(", ") }
+}
+
+fn table(plan: &Plan, nodes: &[&NodeState]) -> String {
+    let row = |state: &&NodeState| {
+        let role = match state.role() {
+            Role::Worker => "worker",
+            Role::Follower => "manager",
+            Role::Leader => "leader",
+        };
+        let digest = state.running().and_then(|binary| binary.digest.parse::<Digest>().ok());
+        let action = match digest {
+            Some(_) if plan.is_outdated(state) => "upgrade",
+            Some(_) => "skip",
+            None => "",
+        };
+        let digest = digest.map_or_else(|| "unknown".to_owned(), |digest| digest.short());
+        format!("{}\t{role}\t{digest}\t{action}", state.name())
+    };
+    let header = "NODE\tROLE\tBINARY\tACTION".to_owned();
+    align_columns(&std::iter::once(header).chain(nodes.iter().map(row)).collect::<Vec<_>>(), COLUMN_WIDTH_MIN)
+}

@@ -1,0 +1,124 @@
+//! The restart after an upgrade: the daemon executes the new binary in its own process.
+//!
+//! This needs no service manager, and is faster than one: a node is down after three missed heartbeats. The next
+//! program inherits the sockets of systemd, the child processes, and the unlock key in a pipe on its standard input.
+
+use std::io::Write;
+use std::os::fd::OwnedFd;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::Context;
+use docker_api::LocalState;
+use docker_api::backend::Swarm;
+use nix::fcntl::{FcntlArg, FdFlag, fcntl};
+use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+use nix::unistd::Pid;
+use self_update::Updater;
+
+use crate::config::Config;
+use crate::engine::Engine;
+
+/// The variable with the id of the process that has executed a new binary. Other processes that inherit it ignore it.
+const PID_VARIABLE: &str = "DROVER_REEXEC_PID";
+/// The time for the response to the request that has installed the binary, before all connections are closed.
+const RESPONSE_DELAY: Duration = Duration::from_millis(250);
+const REAP_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Returns the updater of this daemon's binary.
+pub fn updater(config: &Config) -> anyhow::Result<Updater> {
+    Ok(Updater::new(self_update::Config {
+        path: std::env::current_exe().context("find this program")?,
+        running: "/proc/self/exe".into(),
+        args: std::env::args_os().skip(1).collect(),
+        is_enabled: config.allows_remote_upgrade,
+    }))
+}
+
+/// What the daemon passes to the new binary.
+pub struct Handover {
+    /// Empty without autolock. A locked manager could not be reached to unlock it.
+    unlock_key: String,
+}
+
+impl Handover {
+    /// Waits until a new binary is installed.
+    pub async fn wait(engine: &Engine) -> Self {
+        let binary = engine.updater.installed().await;
+        tokio::time::sleep(RESPONSE_DELAY).await;
+        // A release that does not read the key would leave it to its child processes.
+        let control = engine.membership().control.filter(|_| binary.supports_upgrade);
+        let key = control.and_then(|control| Some(control.view().cluster()?.unlock_key.0.clone()));
+        Self { unlock_key: key.unwrap_or_default() }
+    }
+
+    /// Executes a program with the arguments of this one. It returns only after an error.
+    pub fn exec(self, program: &Path, activated_sockets: &[OwnedFd]) -> anyhow::Result<()> {
+        let (reader, mut writer) = std::io::pipe().context("create a pipe")?;
+        writer.write_all(self.unlock_key.as_bytes()).context("pass the unlock key")?;
+        drop(writer);
+        for socket in activated_sockets {
+            fcntl(socket, FcntlArg::F_SETFD(FdFlag::empty())).context("pass a socket of systemd")?;
+        }
+        tracing::info!(program = %program.display(), "executing the new binary");
+        let mut command = Command::new(program);
+        command.args(std::env::args_os().skip(1)).env(PID_VARIABLE, std::process::id().to_string());
+        Err(command.stdin(reader).exec()).with_context(|| format!("execute {}", program.display()))
+    }
+}
+
+/// What this process has from the binary that it has executed before.
+#[derive(Default)]
+pub struct Inherited {
+    unlock_key: String,
+    /// Shims and other processes, for which nothing in this program waits.
+    children: Vec<Pid>,
+}
+
+impl Inherited {
+    /// Must be called before any process is started.
+    pub fn take() -> Self {
+        if std::env::var(PID_VARIABLE) != Ok(std::process::id().to_string()) {
+            return Self::default();
+        }
+        Self {
+            unlock_key: std::io::read_to_string(std::io::stdin()).unwrap_or_default(),
+            children: children(),
+        }
+    }
+
+    /// Unlocks the manager with the inherited key, if it is locked. An error is logged.
+    pub async fn unlock(&mut self, engine: &Engine) {
+        let key = std::mem::take(&mut self.unlock_key);
+        if !key.is_empty()
+            && engine.membership().state == LocalState::Locked
+            && let Err(error) = engine.swarm_unlock(&key).await
+        {
+            tracing::warn!(%error, "cannot unlock this manager after its upgrade");
+        }
+    }
+
+    /// Reaps the inherited processes when they exit. Waiting for any child would take the statuses of new ones.
+    pub async fn reap_children(mut self) {
+        while !self.children.is_empty() {
+            tokio::time::sleep(REAP_INTERVAL).await;
+            self.children
+                .retain(|pid| waitpid(*pid, Some(WaitPidFlag::WNOHANG)) == Ok(WaitStatus::StillAlive));
+        }
+    }
+}
+
+/// Returns the children of this process. Not all kernels have `/proc/PID/task/TID/children`.
+fn children() -> Vec<Pid> {
+    let own = std::process::id().to_string();
+    let child = |entry: std::fs::DirEntry| {
+        let pid = entry.file_name().to_str()?.parse().ok()?;
+        let stat = std::fs::read(entry.path().join("stat")).ok()?;
+        // The state and the parent follow the name, which may contain any bytes.
+        let is_child = String::from_utf8_lossy(&stat).rsplit_once(") ")?.1.split(' ').nth(1)? == own;
+        is_child.then(|| Pid::from_raw(pid))
+    };
+    std::fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(child).collect()
+}
