@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use tonic_prost_build::FileDescriptorSet;
+
 /// The files of `proto/drover/v1`.
 const FILES: [&str; 9] = [
     "attachment.proto",
@@ -27,6 +29,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     let files = FILES.map(|file| root.join("drover/v1").join(file));
     let descriptors = protox::compile(files, [&root])?;
+    std::fs::write(
+        Path::new(&std::env::var("OUT_DIR")?).join("declarations.txt"),
+        declarations(&descriptors),
+    )?;
     tonic_prost_build::configure()
         .bytes(".")
         // Ordered maps, so that equal objects have equal encodings.
@@ -45,4 +51,35 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         ])
         .compile_fds(descriptors)?;
     Ok(())
+}
+
+/// Returns a line for each field, enum value and call, which `tests/formats.rs` compares with `proto/formats/`.
+fn declarations(descriptors: &FileDescriptorSet) -> String {
+    let short = |name: &str| name.trim_start_matches(".drover.v1.").to_owned();
+    let mut lines = Vec::new();
+    let files = || descriptors.file.iter();
+    let mut enums: Vec<_> = files().flat_map(|file| &file.enum_type).collect();
+    let messages = files().flat_map(|file| &file.message_type);
+    let mut messages: Vec<_> = messages.map(|message| (message.name().to_owned(), message)).collect();
+    while let Some((name, message)) = messages.pop() {
+        messages.extend(message.nested_type.iter().map(|inner| (format!("{name}.{}", inner.name()), inner)));
+        enums.extend(&message.enum_type);
+        for field in &message.field {
+            let scalar = field.r#type().as_str_name().trim_start_matches("TYPE_").to_lowercase();
+            let kind = field.type_name.as_deref().map_or(scalar, short);
+            let list = if field.label().as_str_name() == "LABEL_REPEATED" { "[]" } else { "" };
+            lines.push(format!("{name}.{} = {} {kind}{list}", field.name(), field.number()));
+        }
+    }
+    for choice in enums {
+        let values = choice.value.iter();
+        lines.extend(values.map(|value| format!("{}.{} = {}", choice.name(), value.name(), value.number())));
+    }
+    for service in files().flat_map(|file| &file.service) {
+        for call in &service.method {
+            let (input, output) = (short(call.input_type()), short(call.output_type()));
+            lines.push(format!("{}.{}({input}) {output}", service.name(), call.name()));
+        }
+    }
+    lines.join("\n")
 }

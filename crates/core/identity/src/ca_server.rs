@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use format_version::FormatVersion;
 use tonic::{Request, Response, Status, async_trait};
 use wire::pb;
 
@@ -70,6 +71,8 @@ pub struct NewNode {
     pub availability: String,
     /// `false` for a node of an earlier version, which always sends VXLAN packets to the default port.
     pub supports_data_path_port: bool,
+    /// The newest format version that it supports.
+    pub format_version: FormatVersion,
 }
 
 /// The cluster state that certificates depend on.
@@ -113,13 +116,20 @@ impl<S: CaSource> pb::ca_server::Ca for CaServer<S> {
     }
 
     async fn issue(&self, request: Request<pb::IssueRequest>) -> Result<Response<pb::IssueResponse>, Status> {
-        let pb::IssueRequest { token, csr_pem, availability, supports_data_path_port } = request.into_inner();
+        let pb::IssueRequest { token, csr_pem, availability, supports_data_path_port, format_version } =
+            request.into_inner();
+        let format_version = match format_version {
+            0 if supports_data_path_port => FormatVersion::V2,
+            number => FormatVersion::new(number),
+        };
         let authority = self.source.authority().await?;
         let role = role_of_token(&authority.tokens, &token)?;
         let node_id = base36::random_id();
         // The certificate is signed first, so that an invalid request adds no node.
         let response = sign(&authority, &csr_pem, &node_id, role)?;
-        self.source.admit(NewNode { node_id, role, availability, supports_data_path_port }).await?;
+        self.source
+            .admit(NewNode { node_id, role, availability, supports_data_path_port, format_version })
+            .await?;
         Ok(Response::new(response))
     }
 

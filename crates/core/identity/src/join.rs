@@ -77,6 +77,7 @@ pub async fn join(remote: &str, token: &JoinToken, availability: &str) -> Result
         csr_pem: request_pem,
         availability: availability.to_owned(),
         supports_data_path_port: true,
+        format_version: format_version::FormatVersion::CURRENT.number(),
     };
     let mut client = CaClient::new(connect_with(remote, joining_node_config(Some(anchors))));
     let issued = with_timeout(client.issue(request)).await.map_err(|status| to_join_error(remote, status))?;

@@ -48,6 +48,7 @@ pub use drain_label::{DRAIN_TIMEOUT_LABEL, drain_timeout};
 pub use endpoint::{
     Endpoint, EndpointMode, EndpointSpec, PortSpec, Protocol, PublishMode, PublishedPort, VirtualIp,
 };
+pub use format_version::FormatVersion;
 pub use host_label::{
     DEVICES_LABEL, HostDevice, PRIVILEGED_LABEL, cdi_devices, host_devices, is_cdi_name, is_privileged,
 };

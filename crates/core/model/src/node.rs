@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use format_version::FormatVersion;
+
 use crate::{GenericResource, Labels, Meta, NodeId, Protocol, Subnet, Timestamp, Version};
 
 /// A host of the cluster.
@@ -44,6 +46,18 @@ impl Node {
             && self.status.address.is_some()
             && self.status.address == other.status.address
             && hostnames.is_some_and(|(own, other)| own.hostname == other.hostname)
+    }
+
+    /// Returns the newest format version that the node supports, or `None` if it has not reported anything yet.
+    pub fn format_version(&self) -> Option<FormatVersion> {
+        let description = self.description.as_ref()?;
+        let mut plugins = description.engine.plugins.iter().filter(|plugin| plugin.kind == Plugin::FORMAT);
+        Some(match plugins.find_map(|plugin| plugin.name.parse().ok()) {
+            Some(number) => FormatVersion::new(number),
+            // The releases of version 2 that do not announce it are recognized by a field that they always send.
+            None if !description.host_networks.is_empty() => FormatVersion::V2,
+            None => FormatVersion::V1,
+        })
     }
 
     /// Returns `true` if the node has reported a volume with this name.
@@ -228,14 +242,22 @@ pub struct EngineDescription {
 /// A plugin (driver) of an engine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plugin {
-    /// `Network`, `Volume`, `Log` or `Registry`.
+    /// `Network`, `Volume`, `Log`, `Registry` or `Format`.
     pub kind: String,
     pub name: String,
 }
 
 impl Plugin {
-    /// Returns the plugin by which a manager announces that it can store [`ManifestReference`](crate::ManifestReference)s.
-    /// One without it, of an earlier version, cannot read a log that contains them.
+    const FORMAT: &str = "Format";
+
+    /// Returns the plugin by which a node announces the newest format version that it supports. It is not a field of
+    /// the description, which a manager of an earlier release would drop whenever it writes the node.
+    pub fn format(version: FormatVersion) -> Self {
+        Self { kind: Self::FORMAT.to_owned(), name: version.to_string() }
+    }
+
+    /// Returns the plugin without which managers of earlier releases refuse to store
+    /// [`ManifestReference`](crate::ManifestReference)s.
     pub fn image_registry() -> Self {
         Self { kind: "Registry".to_owned(), name: "drover".to_owned() }
     }

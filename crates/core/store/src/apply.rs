@@ -23,7 +23,11 @@ impl View {
         let mut after = self.clone();
         let mut node_changes = NodeTaskChanges::default();
         let meta = Meta { version: Version(index), created_at: time, updated_at: time };
-        let mut changes = changes.into_iter().peekable();
+        let mut format_version = self.format_version;
+        let changes = changes
+            .into_iter()
+            .inspect(|change| format_version = format_version.max(change.format_version()));
+        let mut changes = changes.peekable();
         while changes.peek().is_some() {
             let created_tasks = iter::from_fn(|| changes.next_if_map(created_task)).map(|mut task| {
                 Arc::make_mut(&mut task).meta = meta;
@@ -38,6 +42,7 @@ impl View {
         }
         after.indexes.update_nodes(node_changes);
         after.index = index;
+        after.format_version = format_version;
         *self = after;
         Ok(())
     }
@@ -94,6 +99,7 @@ impl View {
                 return Err(Conflict::AlreadyExists(existing.key()));
             }
             view.check_unique(&object)?;
+            view.raise_format_version(object.format_version());
             view.write(object, &mut node_changes);
         }
         view.indexes.update_nodes(node_changes);
@@ -525,7 +531,10 @@ mod tests {
         fn a_restored_view_is_the_same_with_all_indexes(random_changes in any_changes()) {
             let view = view_with(&random_changes);
 
-            let restored = View::restore(view.index(), view.objects());
+            let restored = View::restore(view.index(), view.objects()).map(|mut restored| {
+                restored.raise_format_version(view.format_version());
+                restored
+            });
 
             prop_assert_eq!(restored, Ok(view));
         }

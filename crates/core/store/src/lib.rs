@@ -4,6 +4,7 @@
 //! * [`View`]: an immutable snapshot of all objects, which is cheap to clone at any size.
 //! * [`Change`]: a put or delete with optimistic concurrency control. It names the version it was based on;
 //!   [`View::apply`] applies a batch atomically.
+//! * [`Feature`]: what managers of earlier releases do not support.
 //! * [`Draft`] and [`Plan`]: the working copy of a planning stage and its result; [`Wakeups`]: the times at which it
 //!   has to run again.
 //! * [`differences`] and [`Touched`]: the difference between two views, at a cost proportional to what changed.
@@ -15,6 +16,7 @@ mod change;
 mod diff;
 mod draft;
 mod env;
+mod feature;
 mod index;
 mod load;
 mod object;
@@ -34,6 +36,7 @@ pub use change::{Change, Conflict};
 pub use diff::{Difference, differences, named_object_differences};
 pub use draft::Draft;
 pub use env::Env;
+pub use feature::{Feature, UpgradeRequired};
 pub use object::{Key, Object};
 pub use plan::Plan;
 pub use tasks::TaskKey;

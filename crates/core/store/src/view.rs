@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use image_reference::RepositoryName;
 use model::{
-    Cluster, ClusterId, ManifestReference, ManifestReferenceId, Network, NetworkId, Node, NodeId, Secret,
-    SecretId, SecretKind, Service, ServiceId, Spec, SpecId, SpecVersion, Task, TaskId, Timestamp,
+    Cluster, ClusterId, FormatVersion, ManifestReference, ManifestReferenceId, Network, NetworkId, Node,
+    NodeId, Secret, SecretId, SecretKind, Service, ServiceId, Spec, SpecId, SpecVersion, Task, TaskId,
+    Timestamp,
 };
 
 use crate::index::Indexes;
@@ -17,6 +18,7 @@ use crate::{Key, Object};
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct View {
     pub(crate) index: u64,
+    pub(crate) format_version: FormatVersion,
     pub(crate) clusters: Table<ClusterId, Cluster>,
     pub(crate) nodes: Table<NodeId, Node>,
     pub(crate) services: Table<ServiceId, Service>,
@@ -246,6 +248,7 @@ impl View {
     pub fn object_count(&self) -> usize {
         let Self {
             index: _,
+            format_version: _,
             clusters,
             nodes,
             services,

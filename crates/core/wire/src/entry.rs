@@ -1,6 +1,7 @@
 //! The encoding of Raft log entries: a batch of changes, with the time at which it was proposed.
 
-use model::Timestamp;
+use format_version::NewerFormat;
+use model::{FormatVersion, Timestamp};
 use prost::Message;
 use store::Change;
 
@@ -27,6 +28,12 @@ pub fn size_of(change: &Change) -> usize {
     pb::Change::from(change).encoded_len() + 8
 }
 
+/// Returns an error if an entry requires a later release, without decoding its changes.
+pub fn check_format(bytes: &[u8]) -> Result<(), NewerFormat> {
+    let header = pb::LogEntryHeader::decode(bytes).unwrap_or_default();
+    FormatVersion::new(header.format_version).check().map(drop)
+}
+
 /// Decodes an entry.
 pub fn decode(bytes: &[u8]) -> Result<LogEntry, Error> {
     let entry = pb::LogEntry::decode(bytes).map_err(|source| Error::Decode { what: "log entry", source })?;
@@ -36,7 +43,8 @@ pub fn decode(bytes: &[u8]) -> Result<LogEntry, Error> {
 impl From<&LogEntry> for pb::LogEntry {
     fn from(entry: &LogEntry) -> Self {
         let LogEntry { at, changes } = entry;
-        Self { at: at.0, changes: to_messages(changes) }
+        let version = changes.iter().map(Change::format_version).max().unwrap_or_default();
+        Self { at: at.0, changes: to_messages(changes), format_version: version.number() }
     }
 }
 
@@ -44,7 +52,8 @@ impl TryFrom<pb::LogEntry> for LogEntry {
     type Error = Error;
 
     fn try_from(entry: pb::LogEntry) -> Result<Self, Error> {
-        let pb::LogEntry { at, changes } = entry;
+        let pb::LogEntry { at, changes, format_version } = entry;
+        FormatVersion::new(format_version).check()?;
         Ok(Self { at: Timestamp(at), changes: convert_list(changes, "changes")? })
     }
 }
@@ -70,7 +79,7 @@ mod tests {
     fn check_refused(task: pb::Task, expected_error: &str) {
         let object = pb::Object { kind: Some(pb::object::Kind::Task(task)) };
         let change = pb::Change { kind: Some(pb::change::Kind::Put(object)) };
-        let entry = pb::LogEntry { at: 1, changes: vec![change] };
+        let entry = pb::LogEntry { at: 1, changes: vec![change], format_version: 1 };
 
         let refused = decode(&entry.encode_to_vec()).unwrap_err();
 
@@ -96,11 +105,21 @@ mod tests {
         );
         let missing = "is missing, or is of a kind that this version does not know";
         check_refused(pb::Task { service: None, ..one_task() }, &format!("{at}.service: {missing}"));
-        let entry = pb::LogEntry { at: 1, changes: vec![pb::Change { kind: None }] };
+        let entry = pb::LogEntry { at: 1, changes: vec![pb::Change { kind: None }], format_version: 1 };
         assert_eq!(
             decode(&entry.encode_to_vec()).unwrap_err().to_string(),
             format!("changes[0].kind: {missing}")
         );
+    }
+
+    #[test]
+    fn an_entry_of_a_later_release_names_its_version_whatever_its_changes_are() {
+        let mut bytes = pb::LogEntry { at: 1, changes: Vec::new(), format_version: 99 }.encode_to_vec();
+        assert!(matches!(decode(&bytes), Err(Error::Format(_))));
+        // A change that is no valid message.
+        bytes.extend([0x12, 0x01, 0xff]);
+
+        assert_eq!(check_format(&bytes), Err(NewerFormat { required: FormatVersion::new(99) }));
     }
 
     #[test]

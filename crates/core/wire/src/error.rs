@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 
+use format_version::NewerFormat;
 use store::Conflict;
 
 /// An error returned when bytes or a message cannot be decoded.
@@ -17,15 +18,12 @@ pub enum Error {
         field: String,
         problem: String,
     },
-    /// The data was written by a newer version.
-    #[error("the {what} has format {found}, this version reads up to {known}: upgrade this node")]
-    Format {
-        what: &'static str,
-        /// The format version of the data.
-        found: u32,
-        /// The latest format version that is supported.
-        known: u32,
-    },
+    /// The data was written by a later release.
+    #[error(transparent)]
+    Format(#[from] NewerFormat),
+    /// The managers could not read a log entry, which therefore had no effect.
+    #[error("the managers rejected the change: {0}")]
+    Rejected(String),
     /// The data is truncated or has trailing objects.
     #[error("the {what} ends after {found} of {expected} objects, or goes on after them")]
     Length {
@@ -51,7 +49,11 @@ impl Error {
         match self {
             Self::Field { field, problem } if field.is_empty() => Self::field(outer, problem),
             Self::Field { field, problem } => Self::field(format!("{outer}.{field}"), problem),
-            Self::Decode { .. } | Self::Format { .. } | Self::Length { .. } | Self::Inconsistent(_) => self,
+            Self::Decode { .. }
+            | Self::Format(_)
+            | Self::Rejected(_)
+            | Self::Length { .. }
+            | Self::Inconsistent(_) => self,
         }
     }
 }

@@ -4,12 +4,15 @@
 
 use std::collections::BTreeMap;
 
-use model::{TaskId, TaskStatus};
+use model::{FormatVersion, TaskId, TaskStatus};
 use prost::Message;
 
 use crate::assignment::{AssignmentItem, AssignmentItems, ItemKey, differences};
 use crate::field::{convert_list, convert_required};
 use crate::{Error, pb};
+
+/// The oldest format version that can read a journal: all fields that were added since are optional.
+const FORMAT_VERSION: FormatVersion = FormatVersion::V1;
 
 /// The observed statuses of an agent's tasks.
 pub type Statuses = BTreeMap<TaskId, TaskStatus>;
@@ -20,7 +23,7 @@ pub fn encode_entry(
     written: (&AssignmentItems, &Statuses),
     latest: (&AssignmentItems, &Statuses),
 ) -> Vec<u8> {
-    let mut entry = pb::JournalEntry::default();
+    let mut entry = pb::JournalEntry { format_version: FORMAT_VERSION.number(), ..Default::default() };
     let may_be_written = |(old_item, new_item): &(Option<&AssignmentItem>, Option<&AssignmentItem>)| {
         !matches!(new_item.or(*old_item), Some(AssignmentItem::Secret(_)))
     };
@@ -50,11 +53,13 @@ fn redact_credentials(item: &AssignmentItem) -> pb::Item {
 }
 
 /// Replays a journal. An incomplete or invalid entry and everything after it are ignored; fails if that is the first
-/// entry.
+/// entry, or if any entry requires a later release.
 pub fn replay(mut bytes: &[u8]) -> Result<(AssignmentItems, Statuses), Error> {
     let (mut items, mut statuses) = (AssignmentItems::default(), Statuses::new());
     let mut is_first = true;
     while !bytes.is_empty() {
+        let header = pb::JournalEntryHeader::decode_length_delimited(bytes).unwrap_or_default();
+        FormatVersion::new(header.format_version).check()?;
         let entry = pb::JournalEntry::decode_length_delimited(&mut bytes)
             .map_err(|source| Error::Decode { what: "journal", source });
         match entry.and_then(|entry| apply(entry, &mut items, &mut statuses)) {
@@ -68,7 +73,8 @@ pub fn replay(mut bytes: &[u8]) -> Result<(AssignmentItems, Statuses), Error> {
 
 /// Applies an entry completely, or returns an error without changes.
 fn apply(entry: pb::JournalEntry, items: &mut AssignmentItems, statuses: &mut Statuses) -> Result<(), Error> {
-    let pb::JournalEntry { items: new_items, statuses: new_statuses, removed, forgotten } = entry;
+    let pb::JournalEntry { items: new_items, statuses: new_statuses, removed, forgotten, format_version: _ } =
+        entry;
     let new_items: Vec<AssignmentItem> = convert_list(new_items, "items")?;
     let removed: Vec<ItemKey> = convert_list(removed, "removed")?;
     let reports = new_statuses.into_iter().map(|report| {
@@ -128,6 +134,15 @@ mod tests {
             previous = (items.clone(), statuses.clone());
         }
         (bytes, ends)
+    }
+
+    #[test]
+    fn an_entry_of_a_later_release_is_not_taken_for_a_torn_end() {
+        let (mut bytes, _) = written(&[Default::default()]);
+        let later = pb::JournalEntry { format_version: 99, ..Default::default() };
+        bytes.extend(later.encode_length_delimited_to_vec());
+
+        assert!(matches!(replay(&bytes), Err(Error::Format(newer)) if newer.required.number() == 99));
     }
 
     proptest! {

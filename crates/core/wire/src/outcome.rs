@@ -1,5 +1,5 @@
-//! The encoding of the result of applying a log entry: the index at which it took effect, or the conflict for which
-//! it was refused.
+//! The encoding of the result of applying a log entry: the index at which it took effect, or the reason for which it
+//! was refused.
 
 use prost::Message;
 use store::Conflict;
@@ -17,7 +17,12 @@ pub fn encode(outcome: &Result<u64, Conflict>) -> Vec<u8> {
     pb::Outcome { kind: Some(kind) }.encode_to_vec()
 }
 
-/// Decodes an outcome.
+/// Encodes the outcome of an invalid entry.
+pub fn encode_rejection(reason: &impl std::fmt::Display) -> Vec<u8> {
+    pb::Outcome { kind: Some(pb::outcome::Kind::Rejected(reason.to_string())) }.encode_to_vec()
+}
+
+/// Decodes an outcome. That of an invalid entry is [`Error::Rejected`].
 pub fn decode(bytes: &[u8]) -> Result<Result<u64, Conflict>, Error> {
     use pb::outcome::Kind;
     let outcome = pb::Outcome::decode(bytes).map_err(|source| Error::Decode { what: "outcome", source })?;
@@ -25,6 +30,7 @@ pub fn decode(bytes: &[u8]) -> Result<Result<u64, Conflict>, Error> {
     match required(kind, "kind")? {
         Kind::Applied(index) => Ok(Ok(index)),
         Kind::Conflict(conflict) => convert_message(conflict, "conflict").map(Err),
+        Kind::Rejected(reason) => Err(Error::Rejected(reason)),
     }
 }
 

@@ -1,13 +1,12 @@
 //! The encoding of snapshots: a header, then one object after the other, so that neither side needs a second copy of
 //! all objects.
 
+use model::FormatVersion;
 use prost::Message;
 use store::{Object, View};
 
 use crate::{Error, pb};
 
-/// The format version that [`encode`] writes.
-const FORMAT: u32 = 1;
 /// The estimated encoded size of an object; most are tasks of about 200 bytes.
 const BYTES_PER_OBJECT: usize = 224;
 
@@ -15,7 +14,13 @@ const BYTES_PER_OBJECT: usize = 224;
 pub fn encode(view: &View) -> Vec<u8> {
     let count = view.object_count();
     let mut bytes = Vec::with_capacity(BYTES_PER_OBJECT.saturating_mul(count));
-    let header = pb::SnapshotHeader { format: FORMAT, index: view.index(), object_count: count as u64 };
+    let version = view.format_version();
+    let header = pb::SnapshotHeader {
+        format: if version <= FormatVersion::V2 { 1 } else { version.number() },
+        index: view.index(),
+        object_count: count as u64,
+        format_version: version.number(),
+    };
     append(&header, &mut bytes);
     for object in view.objects() {
         append(&pb::Object::from(&object), &mut bytes);
@@ -28,17 +33,19 @@ pub fn decode(bytes: &[u8]) -> Result<View, Error> {
     let mut rest = bytes;
     let header = pb::SnapshotHeader::decode_length_delimited(&mut rest)
         .map_err(|source| Error::Decode { what: "snapshot header", source })?;
-    let pb::SnapshotHeader { format, index, object_count } = header;
-    if format == 0 || format > FORMAT {
-        return Err(Error::Format { what: "snapshot", found: format, known: FORMAT });
+    let pb::SnapshotHeader { format, index, object_count, format_version } = header;
+    if format == 0 {
+        return Err(Error::field("format", "is missing"));
     }
+    let version = FormatVersion::new(format.max(format_version)).check()?;
     let mut objects = Objects { rest, read: 0, failure: None };
     let view = View::restore(index, &mut objects);
     let Objects { rest: _, read, failure } = objects;
     if let Some(failure) = failure {
         return Err(failure);
     }
-    let view = view.map_err(Error::Inconsistent)?;
+    let mut view = view.map_err(Error::Inconsistent)?;
+    view.raise_format_version(version);
     if read != object_count {
         return Err(Error::Length { what: "snapshot", found: read, expected: object_count });
     }
@@ -119,19 +126,27 @@ mod tests {
 
     #[test]
     fn a_newer_format_says_what_to_do() {
-        let header = pb::SnapshotHeader { format: 2, index: 1, object_count: 0 };
+        let header = pb::SnapshotHeader { format: 99, index: 1, object_count: 0, format_version: 99 };
 
-        let refused = decode(&framed(&[], header)).unwrap_err();
+        let refused = decode(&framed(&[], header)).unwrap_err().to_string();
 
-        assert_eq!(
-            refused.to_string(),
-            "the snapshot has format 2, this version reads up to 1: upgrade this node"
-        );
+        assert!(refused.contains("requires format version 99") && refused.contains("upgrade"), "{refused}");
+    }
+
+    #[test]
+    fn version_2_is_recorded_in_a_field_that_its_earlier_releases_ignore() {
+        let mut view = View::default();
+        view.raise_format_version(FormatVersion::V2);
+
+        let bytes = encode(&view);
+
+        assert_eq!(pb::SnapshotHeader::decode_length_delimited(bytes.as_slice()).unwrap().format, 1);
+        assert_eq!(decode(&bytes).unwrap().format_version(), FormatVersion::V2);
     }
 
     #[test]
     fn a_wrong_object_is_named() {
-        let header = pb::SnapshotHeader { format: 1, index: 1, object_count: 1 };
+        let header = pb::SnapshotHeader { format: 1, index: 1, object_count: 1, format_version: 1 };
         let task = pb::Object { kind: Some(pb::object::Kind::Task(pb::Task::default())) };
 
         let refused = decode(&framed(&[task], header)).unwrap_err();
@@ -145,7 +160,7 @@ mod tests {
     #[test]
     fn nothing_is_not_a_snapshot() {
         assert!(matches!(decode(&[]), Err(Error::Decode { what: "snapshot header", .. })));
-        assert!(matches!(decode(&[0]), Err(Error::Format { found: 0, .. })));
+        assert!(matches!(decode(&[0]), Err(Error::Field { .. })));
     }
 
     proptest! {
@@ -165,7 +180,7 @@ mod tests {
         fn a_cut_or_doubled_snapshot_is_refused(view in any_view(), index in any::<prop::sample::Index>()) {
             let bytes = encode(&view);
             let objects: Vec<pb::Object> = view.objects().map(|object| (&object).into()).collect();
-            let header = |object_count| pb::SnapshotHeader { format: 1, index: 1, object_count };
+            let header = |object_count| pb::SnapshotHeader { format: 1, index: 1, object_count, format_version: 1 };
 
             let less = framed(&objects, header(objects.len() as u64 + 1));
             let repeated = [objects.clone(), objects.clone()].concat();

@@ -13,13 +13,18 @@ pub struct ClusterState {
 impl StateMachine for ClusterState {
     type View = View;
 
+    fn check(&self, entry: &[u8]) -> Result<(), String> {
+        wire::entry::check_format(entry).map_err(|newer| newer.to_string())
+    }
+
     fn apply(&mut self, index: u64, entry: &[u8]) -> Vec<u8> {
         let outcome = match wire::entry::decode(entry) {
             Ok(entry) => self.view.apply(index, entry.at, entry.changes).map(|()| index),
             Err(error) => {
-                // Every manager of this version rejects the same bytes, so that their states stay equal.
-                tracing::error!(index, %error, "a log entry cannot be decoded and is skipped");
-                Ok(index)
+                // The entry is invalid in the format version that it states, so that every manager rejects it.
+                tracing::error!(index, %error, "an invalid log entry is rejected");
+                self.view.advance_to(index);
+                return wire::outcome::encode_rejection(&error);
             }
         };
         if outcome.is_err() {

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use model::{NodeId, Role, Timestamp};
 use prometheus_text::DurationHistogram;
-use store::{Change, Conflict, View};
+use store::{Change, Conflict, UpgradeRequired, View};
 use tokio::sync::watch;
 use wire::pb::raft_server::RaftServer;
 
@@ -34,8 +34,11 @@ pub enum UpdateError {
     /// The linearizable read before the decision failed.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// The outcome that the log returned cannot be decoded.
-    #[error("the outcome of a change cannot be read: {0}")]
+    /// Not all managers support the changes.
+    #[error(transparent)]
+    UpgradeRequired(#[from] UpgradeRequired),
+    /// The managers could not decode the entry, or this one cannot decode its outcome.
+    #[error("{0}")]
     Outcome(String),
 }
 
@@ -56,6 +59,7 @@ impl Proposer {
 
     /// Applies the changes atomically and returns the log index at which this manager's view contains them.
     pub async fn propose(&self, changes: Vec<Change>) -> Result<u64, UpdateError> {
+        self.check_support(&changes)?;
         let entry = wire::entry::encode(&wire::entry::LogEntry { at: (self.clock)(), changes });
         let started_at = Instant::now();
         let applied = self.raft.propose(entry).await?;
@@ -63,6 +67,15 @@ impl Proposer {
         let outcome = wire::outcome::decode(&applied.outcome)
             .map_err(|error| UpdateError::Outcome(error.to_string()))?;
         Ok(outcome?)
+    }
+
+    /// Refuses changes that a manager of an earlier release would skip or lose.
+    fn check_support(&self, changes: &[Change]) -> Result<(), UpgradeRequired> {
+        if changes.iter().all(|change| change.feature().is_none()) {
+            return Ok(());
+        }
+        let (view, own_node) = (self.view(), self.raft.config().node_id.parse().ok());
+        changes.iter().try_for_each(|change| view.check_support(change, own_node))
     }
 
     /// Applies the changes in as many entries as their size requires, in order. The state must be valid after
@@ -136,13 +149,20 @@ impl Proposer {
     /// Returns the gRPC service for the other managers. Only nodes with the role of a manager in the
     /// cluster's state may join.
     pub fn service(&self) -> RaftServer<Service<View>> {
-        self.raft.service_for(is_manager)
+        self.raft.service_for(is_manager, reject_newer_entry)
     }
 
     /// Returns the underlying consensus.
     pub fn raft(&self) -> &Raft<View> {
         &self.raft
     }
+}
+
+/// Returns the outcome for a forwarded entry of a later release, which would stop this manager once it is committed.
+fn reject_newer_entry(entry: &[u8]) -> Option<Vec<u8>> {
+    let required = wire::entry::check_format(entry).err()?.required;
+    let reason = format!("it requires format version {required}: upgrade Drover on the leader");
+    Some(wire::outcome::encode_rejection(&reason))
 }
 
 /// Returns `true` if the state has a node as a manager. Before its first entry a cluster has no nodes, and

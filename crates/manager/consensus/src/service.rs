@@ -19,18 +19,21 @@ use crate::transport::{FORK_INDEX_KEY, FORK_TERM_KEY, MESSAGE_BYTES_MAX, REMOVED
 /// Decides from the state whether a node may join the group.
 pub(crate) type MayJoin<V> = fn(&V, node_id: &str) -> bool;
 
+/// Returns the outcome of a forwarded entry that must not be appended to the log.
+pub(crate) type RejectEntry = fn(entry: &[u8]) -> Option<Vec<u8>>;
+
 /// The gRPC service of a manager's consensus. It serves managers only.
-pub struct Service<V: Clone + Send + Sync + 'static>(Raft<V>, MayJoin<V>);
+pub struct Service<V: Clone + Send + Sync + 'static>(Raft<V>, MayJoin<V>, RejectEntry);
 
 impl<V: Clone + Send + Sync + 'static> Raft<V> {
     /// Returns the gRPC service for the other managers. Any node with a manager's certificate may join.
     pub fn service(&self) -> RaftServer<Service<V>> {
-        self.service_for(|_, _| true)
+        self.service_for(|_, _| true, |_| None)
     }
 
-    /// Returns the gRPC service with an additional condition for joining.
-    pub(crate) fn service_for(&self, may_join: MayJoin<V>) -> RaftServer<Service<V>> {
-        RaftServer::new(Service(self.clone(), may_join)).max_decoding_message_size(MESSAGE_BYTES_MAX)
+    /// Returns the gRPC service with additional conditions for joining and for entries.
+    pub(crate) fn service_for(&self, may_join: MayJoin<V>, reject: RejectEntry) -> RaftServer<Service<V>> {
+        RaftServer::new(Service(self.clone(), may_join, reject)).max_decoding_message_size(MESSAGE_BYTES_MAX)
     }
 }
 
@@ -165,6 +168,9 @@ impl<V: Clone + Send + Sync + 'static> raft_server::Raft for Service<V> {
     ) -> Result<Response<pb::ProposeResponse>, Status> {
         self.require_member(&identity::require_manager(&request)?.node_id)?;
         let entry = request.into_inner().entry.to_vec();
+        if let Some(outcome) = (self.2)(&entry) {
+            return Ok(Response::new(pb::ProposeResponse { outcome: outcome.into(), ..Default::default() }));
+        }
         let response = match self.0.propose_local(entry).await {
             Ok(applied) => pb::ProposeResponse {
                 refusal: pb::ProposeRefusal::None.into(),

@@ -16,7 +16,7 @@ use crate::disk::{Disk, snapshot_file};
 use crate::error::StartError;
 use crate::log::{Log, Position};
 use crate::member::{Membership, Peer};
-use crate::replica::ReplicaError;
+use crate::replica::{ReplicaError, apply_entry};
 use crate::snapshot::SnapshotMeta;
 use crate::state_machine::StateMachine;
 
@@ -129,7 +129,7 @@ fn force_new_cluster<S: StateMachine>(
     for entry in log.after(snapshot.map_or(0, |meta| meta.position.index)) {
         match entry.entry_type {
             EntryType::EntryNormal if entry.data.is_empty() => {}
-            EntryType::EntryNormal => drop(state_machine.apply(entry.index, &entry.data)),
+            EntryType::EntryNormal => drop(apply_entry(state_machine, entry)?),
             EntryType::EntryConfChange | EntryType::EntryConfChangeV2 => {
                 let mut change = ConfChange::default();
                 if change.merge_from_bytes(&entry.data).is_ok() {

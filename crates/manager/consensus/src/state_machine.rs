@@ -5,6 +5,12 @@ pub trait StateMachine: Send + 'static {
     /// An immutable snapshot of the state that is cheap to clone.
     type View: Clone + Send + Sync + 'static;
 
+    /// Returns an error if an entry requires a later release. The manager then stops before that entry: others apply
+    /// it, so that skipping it would make their states differ.
+    fn check(&self, _entry: &[u8]) -> Result<(), String> {
+        Ok(())
+    }
+
     /// Applies one entry and returns the outcome for its proposer. The same entries in the same order must
     /// give the same state and outcomes on every manager.
     fn apply(&mut self, index: u64, entry: &[u8]) -> Vec<u8>;

@@ -7,7 +7,7 @@ use model::{Availability, Cluster, Node, NodeId, NodeState, Role, Version};
 use store::{Change, View};
 use tonic::Status;
 
-use crate::{Error, cluster::admitted_node};
+use crate::{Error, ErrorKind, cluster::admitted_node, manager_version};
 
 /// Admits nodes to the cluster, on any manager.
 #[derive(Clone)]
@@ -30,7 +30,7 @@ impl CaSource for Admission {
     }
 
     async fn admit(&self, node: NewNode) -> Result<(), Status> {
-        let NewNode { node_id, role, availability, supports_data_path_port } = node;
+        let NewNode { node_id, role, availability, supports_data_path_port, format_version } = node;
         let port = self.proposer.view().cluster().map(|cluster| cluster.data_path_port);
         if let Some(port) =
             port.filter(|port| *port != Cluster::DATA_PATH_PORT_DEFAULT && !supports_data_path_port)
@@ -52,10 +52,16 @@ impl CaSource for Admission {
             if view.node(id).is_some() {
                 return Ok::<_, Error>(Vec::new());
             }
+            if node.role == Role::Manager {
+                manager_version::check(view, "this node", Some(format_version))?;
+            }
             let node = Node { spec_based_on: Version(view.index()), ..node.clone() };
             Ok(vec![Change::Put(node.into())])
         });
-        admitted.await.map(|_| ()).map_err(unavailable)
+        admitted.await.map(|_| ()).map_err(|error| match error.kind {
+            ErrorKind::FailedPrecondition => Status::failed_precondition(error.message),
+            _ => unavailable(error),
+        })
     }
 
     async fn role(&self, node_id: &str) -> Result<identity::Role, Status> {

@@ -4,14 +4,14 @@ use std::pin::Pin;
 
 use consensus::Proposer;
 use image_reference::{Digest, RepositoryName, Tag};
-use model::{ManifestReference, ManifestReferenceId, ManifestReferenceKind, Meta, Plugin, Role};
+use model::{ManifestReference, ManifestReferenceId, ManifestReferenceKind, Meta};
 use store::{Change, Key, View};
 use tokio_stream::Stream;
 use tonic::{Request, Response, Status};
 use wire::pb;
 use wire::pb::image_registry_server::{self, ImageRegistryServer};
 
-use crate::{Error, error::ErrorKind};
+use crate::Error;
 
 /// The number of entries in a message of a stream.
 const ENTRIES_PER_MESSAGE: usize = 1000;
@@ -103,7 +103,6 @@ fn find<'a>(
 /// The manifest is written together with its tag even if it exists, so that one of two concurrent changes fails if the
 /// other one deletes the manifest.
 fn put_changes(view: &View, manifest: &NewManifest) -> Result<Vec<Change>, Error> {
-    check_managers(view)?;
     let NewManifest { repository, digest, media_type, subject, tag } = manifest;
     let kind = ManifestReferenceKind::Manifest { media_type: media_type.clone(), subject: *subject };
     let names = [(ReferenceName::Digest(*digest), kind)].into_iter();
@@ -141,21 +140,6 @@ fn delete_changes(
     let of_manifest =
         view.references_of_repository(repository).filter(|other| other.digest == reference.digest);
     Ok(of_manifest.map(|reference| delete(reference)).collect())
-}
-
-/// Refuses to write what a manager of an earlier version could not read.
-fn check_managers(view: &View) -> Result<(), Error> {
-    let is_current = |node: &model::Node| {
-        let description = node.description.as_ref();
-        description.is_some_and(|description| description.engine.plugins.contains(&Plugin::image_registry()))
-    };
-    match view.nodes().find(|node| node.role == Role::Manager && !is_current(node)) {
-        Some(node) => Err(Error::new(
-            ErrorKind::FailedPrecondition,
-            format!("the cluster has no image registry before its manager {} is upgraded", node.name()),
-        )),
-        None => Ok(()),
-    }
 }
 
 type Messages<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;

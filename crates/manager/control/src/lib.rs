@@ -23,6 +23,7 @@ mod error;
 pub mod find;
 mod former_node;
 mod image_registry;
+mod manager_version;
 mod network;
 mod network_references;
 mod node;

@@ -6,7 +6,7 @@ use consensus::Member;
 use model::{Node, NodeId, NodeSpec, NodeState, Role, Version};
 use store::{Change, Key, Object, View};
 
-use crate::{Control, Error, error::ErrorKind, find, version_check};
+use crate::{Control, Error, error::ErrorKind, find, manager_version, version_check};
 
 impl Control {
     /// Replaces the spec of a node, based on the version that the user has read.
@@ -16,6 +16,9 @@ impl Control {
             version_check::check(version, &node.meta, node.spec_based_on)?;
             if spec.role == Role::Worker && node.spec.role == Role::Manager {
                 check_demotion(view, &self.proposer.status().members, id)?;
+            }
+            if spec.role == Role::Manager && node.spec.role == Role::Worker {
+                manager_version::check(view, &format!("node {}", node.name()), node.format_version())?;
             }
             let next = Node { spec: spec.clone(), spec_based_on: node.meta.version, ..(**node).clone() };
             Ok(vec![Change::Put(next.into())])

@@ -58,7 +58,7 @@ pub(crate) fn read_all(directory: &Path) -> io::Result<Vec<NetworkDefinition>> {
 
 fn read(text: &[u8]) -> io::Result<NetworkDefinition> {
     // The types of the API write null for what is empty, which only their own reader takes.
-    let value: Value = serde_json::from_slice(text)?;
+    let value: Value = format_version::record::parse(text)?;
     NetworkDefinition::deserialize(GoDeserializer(value)).map_err(io::Error::other)
 }
 

@@ -15,6 +15,8 @@ use wire::journal::Statuses;
 pub enum Error {
     #[error("read the agent's journal {path}")]
     Read { path: PathBuf, source: std::io::Error },
+    #[error("read the agent's journal {path}")]
+    NewerFormat { path: PathBuf, source: wire::Error },
     #[error("write the agent's journal {path}")]
     Write { path: PathBuf, source: std::io::Error },
 }
@@ -56,10 +58,14 @@ impl Journal {
     pub fn open(file_system: Arc<dyn FileSystem>, dir: &Path) -> Result<(Self, AgentState), Error> {
         let path = dir.join("agent.journal");
         let state = match file_system.read(&path) {
-            Ok(bytes) => replay(&bytes).unwrap_or_else(|error| {
-                tracing::warn!(path = %path.display(), %error, "the agent's journal is damaged and will be ignored");
-                AgentState::default()
-            }),
+            Ok(bytes) => match replay(&bytes) {
+                Ok(state) => state,
+                Err(source @ wire::Error::Format(_)) => return Err(Error::NewerFormat { path, source }),
+                Err(error) => {
+                    tracing::warn!(path = %path.display(), %error, "the agent's journal is damaged and will be ignored");
+                    AgentState::default()
+                }
+            },
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => AgentState::default(),
             Err(source) => return Err(Error::Read { path, source }),
         };
@@ -112,6 +118,17 @@ mod tests {
 
     use super::*;
     use crate::fake;
+
+    #[test]
+    fn journal_of_a_later_release_is_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        // An entry of two bytes, whose field 5 states format version 99.
+        std::fs::write(dir.path().join("agent.journal"), [2, 0x28, 99]).unwrap();
+
+        let refused = Journal::open(file_system::real(), dir.path()).unwrap_err();
+
+        assert!(matches!(refused, Error::NewerFormat { .. }), "{refused}");
+    }
 
     #[test]
     fn a_journal_grows_by_what_changes_and_is_replaced_when_that_is_much() {

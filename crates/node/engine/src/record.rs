@@ -187,7 +187,7 @@ impl Record {
                 fs::remove_file(&path)?;
             } else if extension == Some(EXTENSION) {
                 let text = fs::read(&path);
-                let parsed = text.as_ref().map(|text| serde_json::from_slice::<Record>(text));
+                let parsed = text.as_ref().map(|text| format_version::record::parse::<Record>(text));
                 let error = match parsed {
                     Ok(Ok(record)) => {
                         records.push(record);

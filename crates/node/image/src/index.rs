@@ -17,6 +17,9 @@ pub enum Error {
     /// The file has invalid content.
     #[error("the list of images {} is damaged ({reason}); restore it from a backup, or move it away to start without images", .path.display())]
     Damaged { path: PathBuf, reason: String },
+    /// The file was written by a later release.
+    #[error("read the list of images {}", .path.display())]
+    NewerFormat { path: PathBuf, source: format_version::NewerFormat },
 }
 
 /// The metadata of an image, in addition to its configuration.
@@ -71,8 +74,12 @@ impl Index {
     pub(crate) fn open(path: &Path, changes: watch::Sender<()>) -> Result<Self, Error> {
         let tables = match disk::read_if_present(path)? {
             None => Tables::default(),
-            Some(bytes) => serde_json::from_slice(&bytes)
-                .map_err(|error| Error::Damaged { path: path.to_owned(), reason: error.to_string() })?,
+            Some(bytes) => {
+                format_version::record::check(&bytes)
+                    .map_err(|source| Error::NewerFormat { path: path.to_owned(), source })?;
+                serde_json::from_slice(&bytes)
+                    .map_err(|error| Error::Damaged { path: path.to_owned(), reason: error.to_string() })?
+            }
         };
         Ok(Self { path: path.to_owned(), tables, changes })
     }

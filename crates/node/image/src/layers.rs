@@ -157,6 +157,11 @@ impl Layers {
             // Numbers of invalid directories are not used again.
             state.next_number = state.next_number.max(number.map_or(0, |number| number + 1));
             let record = fs::read(path.join(RECORD_FILE)).ok();
+            if let Some(Err(error)) = record.as_deref().map(format_version::record::check) {
+                // Unlike the leftovers of a crash, it is never removed.
+                tracing::error!(%error, path = %path.display(), "a layer cannot be used");
+                continue;
+            }
             let record = record.and_then(|bytes| serde_json::from_slice::<LayerRecord>(&bytes).ok());
             let (Some(_), Some(record)) = (number, record) else {
                 state.unreadable.push(path);

@@ -160,14 +160,17 @@ impl StateDir {
             }
             Err(error) => return Err(error).with_context(|| format!("read {}", file.display())),
         };
+        format_version::record::check(&bytes).with_context(|| format!("read {}", file.display()))?;
         let record = serde_json::from_slice(&bytes);
         Ok(Stored::Complete(
             record.with_context(|| format!("{} is damaged: {RECOVERY_HINT}", file.display()))?,
         ))
     }
 
-    /// Reconstructs the record of a manager from the logs in the directory.
+    /// Reconstructs the record of a manager from the logs in the directory, unless a later release has written it.
     pub fn recover_record(&self, addresses: Addresses) -> Option<NodeRecord> {
+        format_version::record::check(&self.file_system().read(&self.record_path()).unwrap_or_default())
+            .ok()?;
         let stepped_down = self.newest_log().ok()??;
         Some(NodeRecord { stepped_down, ..NodeRecord::new(addresses, Vec::new()) })
     }
@@ -298,6 +301,20 @@ mod tests {
         assert_eq!((record.stepped_down, record.managers.len()), (2, 1));
         let value = |text: &str| serde_json::from_str::<serde_json::Value>(text).unwrap();
         assert_eq!(value(&std::fs::read_to_string(state_dir.record_path()).unwrap()), value(WRITTEN));
+    }
+
+    #[test]
+    fn record_that_requires_a_later_release_is_neither_used_nor_reconstructed() {
+        let (_root, state_dir) = new_state_dir();
+        std::fs::create_dir(state_dir.path().join("raft")).unwrap();
+        std::fs::write(state_dir.record_path(), WRITTEN.replacen('{', r#"{"format_version": 99,"#, 1))
+            .unwrap();
+
+        let message = format!("{:#}", state_dir.read().unwrap_err());
+
+        assert!(message.contains("requires format version 99") && !message.contains("damaged"), "{message}");
+        let NodeRecord { addresses, .. } = serde_json::from_str(WRITTEN).unwrap();
+        assert_eq!(state_dir.recover_record(addresses), None);
     }
 
     #[test]

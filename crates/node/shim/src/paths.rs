@@ -178,7 +178,7 @@ pub(crate) fn write<T: Serialize>(path: &Path, value: &T) -> io::Result<()> {
 }
 
 fn read<T: for<'a> Deserialize<'a>>(path: &Path) -> io::Result<T> {
-    Ok(serde_json::from_slice(&fs::read(path)?)?)
+    Ok(format_version::record::parse(&fs::read(path)?)?)
 }
 
 /// Returns the name of a container's socket: the ID or, if the address would be too long, a prefix of it and a hash.

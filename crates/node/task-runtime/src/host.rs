@@ -57,7 +57,12 @@ impl Host {
     pub fn description(&self) -> NodeDescription {
         let plugin = |kind: &str, name: &str| Plugin { kind: kind.into(), name: name.into() };
         let log_plugins = LOG_DRIVERS.iter().map(|name| plugin("Log", name));
-        let others = [plugin("Network", "overlay"), Plugin::image_registry(), plugin("Volume", "local")];
+        let others = [
+            plugin("Network", "overlay"),
+            Plugin::image_registry(),
+            plugin("Volume", "local"),
+            Plugin::format(model::FormatVersion::CURRENT),
+        ];
         NodeDescription {
             hostname: self.hostname.clone(),
             platform: Platform { architecture: std::env::consts::ARCH.into(), os: "linux".into() },

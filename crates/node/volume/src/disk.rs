@@ -66,7 +66,7 @@ impl Disk {
         }
         let path = self.root.join(name).join(METADATA);
         let metadata = match fs::read(&path) {
-            Ok(bytes) => serde_json::from_slice(&bytes)
+            Ok(bytes) => format_version::record::parse(&bytes)
                 .map_err(|error| Error::unreadable(name, &path, error.into()))?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 let modified = fs::metadata(&mount_point).and_then(|found| found.modified());

@@ -78,6 +78,9 @@ pub enum ReplicaError {
     /// The state machine rejected a snapshot.
     #[error("restore the snapshot that ends at entry {index}: {reason}")]
     Restore { index: u64, reason: String },
+    /// An entry requires a later release.
+    #[error("apply entry {index} of the log: {reason}")]
+    NewerEntry { index: u64, reason: String },
     /// The directory lacks entries that this manager once confirmed.
     #[error(
         "the log of this manager ends at entry {last}, but it had confirmed entry {confirmed}: its folder was put \
@@ -97,6 +100,7 @@ impl ReplicaError {
     pub(crate) fn is_lasting(&self) -> bool {
         match self {
             Self::Disk(Error::Damaged { .. } | Error::DamagedLog { .. } | Error::Unsuitable { .. })
+            | Self::NewerEntry { .. }
             | Self::Outdated { .. } => true,
             Self::Disk(_) | Self::Raft(_) | Self::Restore { .. } => false,
         }
@@ -368,7 +372,7 @@ impl<S: StateMachine> Replica<S> {
     fn apply_one(&mut self, entry: Entry) -> Result<(), ReplicaError> {
         let outcome = match entry.entry_type {
             EntryType::EntryNormal if entry.data.is_empty() => Vec::new(),
-            EntryType::EntryNormal => self.state_machine.apply(entry.index, &entry.data),
+            EntryType::EntryNormal => apply_entry(&mut self.state_machine, &entry)?,
             EntryType::EntryConfChange => {
                 self.apply_change(&entry)?;
                 Vec::new()
@@ -442,6 +446,16 @@ impl<S: StateMachine> Replica<S> {
         let id = self.node.raft.leader_id;
         (id != raft::INVALID_ID).then_some(id)
     }
+}
+
+/// Applies an entry and returns its outcome, unless it requires a later release.
+pub(crate) fn apply_entry(
+    state_machine: &mut impl StateMachine,
+    entry: &Entry,
+) -> Result<Vec<u8>, ReplicaError> {
+    let index = entry.index;
+    state_machine.check(&entry.data).map_err(|reason| ReplicaError::NewerEntry { index, reason })?;
+    Ok(state_machine.apply(index, &entry.data))
 }
 
 fn raft_config(config: &Config, applied: u64) -> raft::Config {

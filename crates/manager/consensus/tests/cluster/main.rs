@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod crash;
+mod formats;
 mod full;
 mod group;
 mod joining;

@@ -8,12 +8,13 @@ fn admission(cluster: &Cluster) -> Admission {
     Admission::new(cluster.control.proposer().clone())
 }
 
-fn newcomer(id: NodeId, role: identity::Role, availability: &str) -> NewNode {
+pub fn newcomer(id: NodeId, role: identity::Role, availability: &str) -> NewNode {
     NewNode {
         node_id: id.to_string(),
         role,
         availability: availability.into(),
         supports_data_path_port: true,
+        format_version: model::FormatVersion::CURRENT,
     }
 }
 

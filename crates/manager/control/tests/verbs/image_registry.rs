@@ -2,34 +2,12 @@ use std::sync::Arc;
 
 use control::{ErrorKind, ImageRegistry, NewManifest, ReferenceName};
 use image_reference::{Digest, RepositoryName};
-use model::{EngineDescription, NodeDescription, Platform, Plugin, TlsInfo};
-use store::Change;
 
 use crate::support::Cluster;
 
 async fn cluster_with_registry() -> (Cluster, ImageRegistry) {
     let cluster = Cluster::new().await;
     let registry = ImageRegistry::new(cluster.control.proposer().clone());
-    let refused = registry.put_manifest(&manifest("shop", "early", None)).await.unwrap_err();
-    assert_eq!(
-        refused.kind,
-        ErrorKind::FailedPrecondition,
-        "its manager may be of an earlier version: {refused}"
-    );
-    let mut node = (**cluster.view().node(cluster.manager).unwrap()).clone();
-    node.description = Some(Box::new(NodeDescription {
-        hostname: "m1".into(),
-        platform: Platform::default(),
-        nano_cpus: 0,
-        memory_bytes: 0,
-        generic: Vec::new(),
-        engine: EngineDescription { plugins: vec![Plugin::image_registry()], ..EngineDescription::default() },
-        tls_info: TlsInfo::default(),
-        volumes: Vec::new(),
-        port_failures: Vec::new(),
-        host_networks: Vec::new(),
-    }));
-    cluster.put(vec![Change::Put(node.into())]).await;
     (cluster, registry)
 }
 
@@ -41,7 +19,7 @@ fn tag(name: &str) -> ReferenceName {
     ReferenceName::Tag(name.parse().unwrap())
 }
 
-fn manifest(repository: &str, content: &str, tag: Option<&str>) -> NewManifest {
+pub fn manifest(repository: &str, content: &str, tag: Option<&str>) -> NewManifest {
     NewManifest {
         repository: repository.parse().unwrap(),
         digest: Digest::of(content.as_bytes()),

@@ -6,6 +6,7 @@ mod admission;
 mod attachments;
 mod cluster;
 mod find;
+mod format_versions;
 mod former_nodes;
 mod image_registry;
 mod networks;

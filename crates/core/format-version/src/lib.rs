@@ -1,0 +1,62 @@
+//! The format version: one number for everything that Drover stores, and for the protocol between nodes.
+//!
+//! * [`FormatVersion`]: the newest format that a binary supports, or the oldest one that can read some data.
+//! * [`NewerFormat`]: the error for data that a later release has written.
+//! * [`record`]: reads the JSON records of the data root.
+//!
+//! It does no I/O, and does not know which data needs which version. `docs/reference/formats.md` has the rules.
+
+pub mod record;
+
+use std::fmt;
+
+/// A format version. A binary reads data of its own version and of all earlier ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FormatVersion(u32);
+
+impl FormatVersion {
+    /// The first release.
+    pub const V1: Self = Self(1);
+    /// Adds users of the Engine API, and the manifests and tags of the image registry.
+    pub const V2: Self = Self(2);
+    /// The newest version that this binary supports.
+    pub const CURRENT: Self = Self::V2;
+
+    /// Returns the version with this number. Zero, the value of an absent field, is the first version.
+    pub fn new(number: u32) -> Self {
+        Self(number).max(Self::V1)
+    }
+
+    /// Returns the number of the version.
+    pub fn number(self) -> u32 {
+        self.0
+    }
+
+    /// Returns an error if this binary cannot read data of this version.
+    pub fn check(self) -> Result<Self, NewerFormat> {
+        if self <= Self::CURRENT { Ok(self) } else { Err(NewerFormat { required: self }) }
+    }
+}
+
+impl Default for FormatVersion {
+    fn default() -> Self {
+        Self::V1
+    }
+}
+
+impl fmt::Display for FormatVersion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// An error returned for data that only a later release can read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "written by a later release of Drover: it requires format version {required}, and this binary supports up to \
+     {current}; upgrade Drover on this node",
+    current = FormatVersion::CURRENT
+)]
+pub struct NewerFormat {
+    pub required: FormatVersion,
+}

@@ -1,0 +1,122 @@
+//! The features that managers of earlier releases would skip or lose, and the checks that keep them out of the log
+//! until all managers support them.
+
+use model::{FormatVersion, Node, NodeId, Role};
+
+use crate::{Change, Key, Object, View};
+
+/// A kind of object, or a field, that was added after the first release and that every manager must know.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Feature {
+    /// A manager without it drops the users whenever it writes the cluster.
+    Users,
+    /// A manager without it skips the entries with manifest references.
+    ImageRegistry,
+}
+
+impl Feature {
+    /// Returns the format version that introduced the feature.
+    pub fn format_version(self) -> FormatVersion {
+        match self {
+            Self::Users | Self::ImageRegistry => FormatVersion::V2,
+        }
+    }
+
+    fn operation(self) -> &'static str {
+        match self {
+            Self::Users => "creating users",
+            Self::ImageRegistry => "pushing to the registry of the cluster",
+        }
+    }
+}
+
+/// An error returned for a change that not all managers support.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "{} requires format version {} on all managers: upgrade Drover on {}",
+    feature.operation(), feature.format_version(), managers.join(", ")
+)]
+pub struct UpgradeRequired {
+    pub feature: Feature,
+    /// The names of the managers, each with what it has reported.
+    pub managers: Vec<String>,
+}
+
+impl Object {
+    /// Returns the newest feature that the object uses.
+    pub fn feature(&self) -> Option<Feature> {
+        match self {
+            Self::Cluster(cluster) if !cluster.users.is_empty() => Some(Feature::Users),
+            Self::Cluster(_)
+            | Self::Node(_)
+            | Self::Service(_)
+            | Self::Spec(_)
+            | Self::Task(_)
+            | Self::Network(_)
+            | Self::Secret(_) => None,
+            Self::ManifestReference(_) => Some(Feature::ImageRegistry),
+        }
+    }
+
+    /// Returns the oldest format version that can store the object.
+    pub fn format_version(&self) -> FormatVersion {
+        self.feature().map_or(FormatVersion::V1, Feature::format_version)
+    }
+}
+
+impl Change {
+    /// Returns the newest feature that the change uses.
+    pub fn feature(&self) -> Option<Feature> {
+        match self {
+            Self::Put(object) => object.feature(),
+            Self::Delete(key, _) => match key {
+                Key::Cluster(_)
+                | Key::Node(_)
+                | Key::Service(_)
+                | Key::Spec(_)
+                | Key::Task(_)
+                | Key::Network(_)
+                | Key::Secret(_) => None,
+                Key::ManifestReference(_) => Some(Feature::ImageRegistry),
+            },
+        }
+    }
+
+    /// Returns the oldest format version that can apply the change.
+    pub fn format_version(&self) -> FormatVersion {
+        self.feature().map_or(FormatVersion::V1, Feature::format_version)
+    }
+}
+
+impl View {
+    /// Returns the format version that a manager of this cluster must support. It never decreases: the log may
+    /// contain objects that were deleted since.
+    pub fn format_version(&self) -> FormatVersion {
+        self.format_version
+    }
+
+    /// Records that the log has required this version, as a snapshot states.
+    pub fn raise_format_version(&mut self, version: FormatVersion) {
+        self.format_version = self.format_version.max(version);
+    }
+
+    /// Refuses a change that starts to use a feature which not all managers support. Objects that use it already
+    /// remain writable. `proposer` is the node of this binary, which need not have reported its version yet.
+    pub fn check_support(&self, change: &Change, proposer: Option<NodeId>) -> Result<(), UpgradeRequired> {
+        let Some(feature) = change.feature() else { return Ok(()) };
+        let required = feature.format_version();
+        if self.get(change.key()).is_some_and(|current| current.format_version() >= required) {
+            return Ok(());
+        }
+        // A node that is being promoted will receive the log, and one that is being demoted still does.
+        let is_manager = |node: &Node| node.role == Role::Manager || node.spec.role == Role::Manager;
+        let describe_if_older = |node: &Node| match node.format_version() {
+            Some(version) if version >= required => None,
+            Some(version) => Some(format!("{} (format version {version})", node.name())),
+            None => Some(format!("{} (has not reported its version)", node.name())),
+        };
+        let others = self.nodes().filter(|node| is_manager(node) && Some(node.id) != proposer);
+        let managers: Vec<String> = others.filter_map(|node| describe_if_older(node)).collect();
+        if managers.is_empty() { Ok(()) } else { Err(UpgradeRequired { feature, managers }) }
+    }
+}

@@ -1,0 +1,71 @@
+//! Each declaration in `proto/` has a format version in `proto/formats/`.
+
+#![allow(clippy::unwrap_used)]
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use format_version::FormatVersion;
+use store::Feature;
+
+/// The fields, enum values and calls of `proto/`, as `build.rs` lists them.
+const DECLARED: &str = include_str!(concat!(env!("OUT_DIR"), "/declarations.txt"));
+/// The features, by their names in the headings of `proto/formats/`.
+const FEATURES: [Feature; 2] = [Feature::Users, Feature::ImageRegistry];
+
+/// Returns the lines of `proto/formats/`, each with its version and the heading above it.
+fn decisions() -> BTreeMap<String, (FormatVersion, String)> {
+    let dir = Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap()).join("../../../proto/formats");
+    let mut decisions = BTreeMap::new();
+    for number in 1..=FormatVersion::CURRENT.number() {
+        let text = std::fs::read_to_string(dir.join(format!("{number}.txt"))).unwrap();
+        let mut heading = "";
+        for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+            match line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
+                Some(name) => heading = name,
+                None => {
+                    drop(decisions.insert(line.to_owned(), (FormatVersion::new(number), heading.to_owned())))
+                }
+            }
+        }
+    }
+    decisions
+}
+
+#[test]
+fn each_declaration_has_a_format_version() {
+    let decisions = decisions();
+
+    let undecided: Vec<&str> = DECLARED.lines().filter(|line| !decisions.contains_key(*line)).collect();
+
+    assert!(
+        undecided.is_empty(),
+        "decide what an earlier release does with these, and add them to proto/formats/ as \
+         docs/reference/formats.md says:\n{}",
+        undecided.join("\n")
+    );
+}
+
+#[test]
+fn no_released_declaration_is_changed_or_removed() {
+    let mut missing = decisions();
+    for line in DECLARED.lines() {
+        missing.remove(line);
+    }
+
+    assert!(missing.is_empty(), "stored data or other nodes may use these: {:#?}", missing.keys());
+}
+
+#[test]
+fn each_later_declaration_is_optional_or_belongs_to_a_feature_of_its_version() {
+    for (line, (version, heading)) in decisions() {
+        let is_feature = |feature: &Feature| {
+            heading == format!("feature {feature:?}") && feature.format_version() == version
+        };
+
+        assert!(
+            version == FormatVersion::V1 || heading == "optional" || FEATURES.iter().any(is_feature),
+            "{line} is below [{heading}], which is neither [optional] nor a feature of version {version}"
+        );
+    }
+}
