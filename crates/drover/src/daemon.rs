@@ -41,7 +41,7 @@ use crate::engine::Engine;
 use crate::listeners::Listeners;
 use crate::reexec::{self, Handover, Inherited};
 use crate::registry::{self, NodeRegistry};
-use crate::{engine_id, service_manager, tls_connections, unauthenticated_api};
+use crate::{data_root_format, engine_id, service_manager, tls_connections, unauthenticated_api};
 
 /// Timeout for the lock of a directory that another daemon holds.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -67,8 +67,10 @@ pub async fn run(mut config: Config) -> anyhow::Result<()> {
     for warning in &config.warnings {
         tracing::warn!("{warning}");
     }
+    data_root_format::check(&config.data_root)?;
     create_data_root(&config)?;
     let _lock = lock_directory(&config.data_root, LOCK_FILE, "--data-root").await?;
+    data_root_format::record(&config.data_root);
     unauthenticated_api::record(&config.api.unconfirmed_addresses, &config.data_root)?;
     let engine_id = engine_id::read_or_create(&config.data_root);
     // The directory may be shared with other programs, so that its own mode is not changed.

@@ -4,6 +4,7 @@ mod audit;
 mod backup_schedule;
 mod config;
 mod daemon;
+mod data_root_format;
 mod docker_socket;
 mod engine;
 mod engine_id;
@@ -128,6 +129,7 @@ fn with_config(args: config::Args, run: impl FnOnce(Config) -> anyhow::Result<()
 }
 
 fn validate(config: Config) -> anyhow::Result<()> {
+    data_root_format::check(&config.data_root)?;
     if let Tls::Files(files) = &config.api.tls {
         tls_connections::acceptor(files)?;
     }
