@@ -213,9 +213,7 @@ impl Agent {
                 Some(result) = self.writing.join_next() => self.on_journal_write(result),
                 _ = stop.wait_for(|stop| *stop) => break,
             }
-            while let Ok(report) = self.reports.1.try_recv() {
-                self.on_report(report);
-            }
+            self.drain_reports();
             if let Some(manager) = &mut self.session {
                 manager.flush(*self.applied.borrow());
             }
@@ -223,9 +221,7 @@ impl Agent {
         }
         helpers.shutdown().await;
         self.runners.shutdown().await;
-        while let Ok(report) = self.reports.1.try_recv() {
-            self.on_report(report);
-        }
+        self.drain_reports();
         while let Some(result) = self.writing.join_next().await {
             self.on_journal_write(result);
         }
@@ -419,7 +415,9 @@ impl Agent {
     }
 
     fn on_report(&mut self, report: StatusReport) {
-        if !self.state.items.contains_key(&ItemKey::Task(report.task)) {
+        // The runner of a withdrawn assignment reports the stop of its container. If the task has been assigned again
+        // meanwhile, that status would end it.
+        if !self.assignments.contains_key(&report.task) {
             return;
         }
         Arc::make_mut(&mut self.state).statuses.insert(report.task, report.status.clone());
@@ -429,12 +427,20 @@ impl Agent {
         }
     }
 
+    fn drain_reports(&mut self) {
+        while let Ok(report) = self.reports.1.try_recv() {
+            self.on_report(report);
+        }
+    }
+
     fn on_runner_exit(&mut self, result: Result<RunnerExit, tokio::task::JoinError>) {
         let RunnerExit { task, has_panicked } = match result {
             Ok(exit) => exit,
             // Panics are caught inside, and the work is not aborted before the main loop has ended.
             Err(error) => return tracing::error!(%error, "the work on a task was aborted"),
         };
+        // Its last reports must not be taken for those of the next runner.
+        self.drain_reports();
         self.active_tasks.remove(&task);
         if has_panicked {
             self.report_panic(task);

@@ -78,7 +78,10 @@ async fn a_task_that_comes_back_waits_until_its_former_container_is_gone() {
     fake.script(|script| script.remove_hangs = true);
 
     agent.on_assignment(assignment(1, vec![], vec![ItemKey::Task(assigned.task.id)]));
-    run_until(&mut agent, |_| fake.calls().contains(&"remove")).await;
+    // The agent has not read the last report of the former runner when the task comes back.
+    while !fake.calls().contains(&"remove") {
+        tokio::task::yield_now().await;
+    }
     agent.on_assignment(assignment(2, items_of(&assigned), vec![]));
     assert_eq!(fake.calls().iter().filter(|call| **call == "prepare").count(), 1);
     fake.script(|script| script.remove_hangs = false);
