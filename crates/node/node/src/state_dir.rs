@@ -129,7 +129,8 @@ impl StateDir {
     pub fn begin(&self) -> io::Result<()> {
         self.file_system().create_dir_all(self.path(), 0o700)?;
         self.file_system().open(&self.path().join(INCOMPLETE), OpenMode::Truncate)?.sync_all()?;
-        self.sync()
+        self.sync()?;
+        self.sync_data_root()
     }
 
     /// Marks the state as complete, so that a restart uses it.
@@ -140,6 +141,11 @@ impl StateDir {
 
     fn sync(&self) -> io::Result<()> {
         self.file_system().sync_dir(self.path())
+    }
+
+    /// Makes the creation or the removal of the directory durable.
+    fn sync_data_root(&self) -> io::Result<()> {
+        self.file_system().sync_dir(self.path().parent().expect("the directory is in a data root"))
     }
 
     /// Reads the state. Unreadable files are not removed.
@@ -251,7 +257,7 @@ impl StateDir {
         self.remove_leftovers()?;
         // The rename is atomic: a crash during the removal leaves nothing that looks like damaged state.
         match self.file_system().rename(self.path(), &self.removal_path()) {
-            Ok(()) => self.remove_leftovers(),
+            Ok(()) => self.sync_data_root().and_then(|()| self.remove_leftovers()),
             // A mount point can be neither renamed nor removed, but emptied.
             Err(_) => match self.remove_all(self.path()) {
                 Err(_) if self.names().is_ok_and(|names| names.is_empty()) => Ok(()),
