@@ -319,7 +319,7 @@ async fn assemble(
     let mut content_providers: Vec<Box<dyn ContentProvider>> = vec![Box::new(images.clone())];
     content_providers.extend(registry.as_ref().map(NodeRegistry::content));
     let node_metrics = Arc::new(NodeMetrics::new(engine.clone(), dataplane.clone()));
-    let member = Member::open(NodeParts {
+    let parts = NodeParts {
         host: host.clone(),
         image_gc: collector.clone(),
         images: images.clone(),
@@ -330,11 +330,11 @@ async fn assemble(
         engine: engine.clone(),
         network: network.clone(),
         dns_server: names,
-        overlays,
+        overlays: overlays.clone(),
         dataplane,
-        data_root: config.data_root.clone(),
-    })
-    .await;
+    };
+    let member = Member::open(Arc::new(parts), file_system::real(), &config.data_root).await;
+    overlays.set_inactive_if_unknown();
     let data_root = config.data_root.display().to_string();
     let audit_log = Arc::new(AuditLog::new(config.data_root.join("audit.log")));
     let engine = Engine {
@@ -353,6 +353,7 @@ async fn assemble(
         state_history: Arc::default(),
         backups: config.backups.clone().map(BackupSchedule::new),
         member,
+        overlays,
     };
     Ok((engine, network, registry))
 }

@@ -7,11 +7,11 @@ use std::time::Duration;
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
 use rustls_pki_types::ServerName;
-use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint, Uri};
 
+use crate::tcp::{self, Stream};
 use crate::tls::Tls;
 
 /// The time limit of name resolution, the TCP connection and the TLS handshake together.
@@ -72,9 +72,8 @@ fn open(address: &str, config: Arc<ClientConfig>, window_bytes: u32) -> Channel 
         .connect_with_connector_lazy(connector)
 }
 
-async fn connect(address: &str, config: Arc<ClientConfig>) -> io::Result<TlsStream<TcpStream>> {
-    let stream = TcpStream::connect(address).await?;
-    stream.set_nodelay(true)?;
+async fn connect(address: &str, config: Arc<ClientConfig>) -> io::Result<TlsStream<Box<dyn Stream>>> {
+    let stream = tcp::connect(address).await?;
     let name = ServerName::try_from("manager.drover").expect("the name is a valid host name");
     TlsConnector::from(config).connect(name, stream).await
 }

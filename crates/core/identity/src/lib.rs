@@ -31,6 +31,7 @@ mod peer;
 mod role;
 mod root;
 mod serve;
+pub mod tcp;
 mod tls;
 mod token;
 mod tunnel;

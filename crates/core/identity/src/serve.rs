@@ -10,7 +10,6 @@ use std::task::{Context, Poll};
 use std::time::{Duration, SystemTime};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
@@ -21,6 +20,7 @@ use tonic::transport::Server;
 use tonic::transport::server::Connected;
 
 use crate::peer::{Caller, Peer};
+use crate::tcp::{Listener, Stream};
 use crate::tls::Tls;
 use unauthenticated::{Slot, UnauthenticatedConnections};
 
@@ -50,7 +50,7 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 /// with it the streams of a node that has not renewed it. On shutdown the listener closes, calls may finish for two seconds,
 /// and what is still open is cut.
 pub async fn serve(
-    listener: TcpListener,
+    listener: impl Listener,
     tls: Tls,
     routes: Routes,
     shutdown: impl Future<Output = ()>,
@@ -60,7 +60,7 @@ pub async fn serve(
 
 /// Serves like [`serve`], with another maximum age of connections.
 pub(crate) async fn serve_with_age_max(
-    listener: TcpListener,
+    listener: impl Listener,
     tls: Tls,
     routes: Routes,
     shutdown: impl Future<Output = ()>,
@@ -99,7 +99,7 @@ async fn wait_until_set(mut flag: watch::Receiver<bool>) {
 }
 
 async fn accept(
-    listener: TcpListener,
+    listener: impl Listener,
     tls: Tls,
     connections: mpsc::Sender<io::Result<Connection>>,
     aborted: watch::Receiver<bool>,
@@ -108,7 +108,7 @@ async fn accept(
     let mut handshakes = JoinSet::new();
     loop {
         while handshakes.try_join_next().is_some() {}
-        let (stream, remote) = match listener.accept().await {
+        let (stream, remote) = match std::future::poll_fn(|context| listener.poll_accept(context)).await {
             Ok(accepted) => accepted,
             Err(error) => {
                 tracing::warn!(%error, "accept a connection");
@@ -135,12 +135,11 @@ async fn accept(
 
 async fn handshake(
     tls: Tls,
-    stream: TcpStream,
+    stream: Box<dyn Stream>,
     remote: SocketAddr,
     mut slot: Slot,
     aborted: watch::Receiver<bool>,
 ) -> io::Result<Connection> {
-    stream.set_nodelay(true)?;
     let acceptor = TlsAcceptor::from(tls.server_config());
     let stream = tokio::select! {
         accepted = acceptor.accept(stream) => accepted?,
@@ -175,7 +174,7 @@ async fn until_refused(tls: Tls, peer: Option<Peer>, mut slot: Slot) {
 /// An accepted connection that ends when its certificate expires or is revoked, when another one needs its room, or when the
 /// server's shutdown has waited long enough.
 struct Connection {
-    stream: TlsStream<TcpStream>,
+    stream: TlsStream<Box<dyn Stream>>,
     caller: Caller,
     abort: Pin<Box<dyn Future<Output = ()> + Send>>,
 }

@@ -4,12 +4,14 @@
 //!   stage, applies its plan and advances the clock.
 //! * [`check`]: compares the changes of a stage with the expected ones.
 //! * [`scenario`]: the same for a sequence of events.
+//! * [`invariants`]: what holds for every view.
 //! * [`describe`]: a readable diff of two views.
 //!
 //! It is used only by tests, and panics on invalid notation.
 
 mod cluster;
 mod describe;
+pub mod invariants;
 pub mod notation;
 mod scenario;
 

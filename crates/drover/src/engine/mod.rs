@@ -51,6 +51,8 @@ pub struct Engine {
     pub backups: Option<BackupSchedule>,
     /// The cluster membership of this host.
     pub member: Arc<Member>,
+    /// The networks of the cluster that are in use on this host.
+    pub overlays: task_runtime::Overlays,
 }
 
 impl Engine {

@@ -13,14 +13,15 @@ use task_runtime::network_report;
 #[async_trait]
 impl NodeNetworks for Engine {
     fn networks_of_cluster(&self) -> Vec<Network> {
-        self.member.networks_in_use()
+        self.overlays.in_use()
     }
 
     async fn report_networks(&self) -> Result<Vec<NetworkReport>, ApiError> {
         let (Some(dispatcher), Some(control)) = (self.member.dispatcher(), self.member.membership().control)
         else {
             let own_report =
-                network_report::report(&self.host.hostname, &self.engine, &self.member.port_failures()).await;
+                network_report::report(&self.host.hostname, &self.engine, &self.overlays.port_failures())
+                    .await;
             return Ok(vec![own_report.map_err(ApiError::internal)?]);
         };
         let responses = dispatcher.network_reports(identity::random_id()).await;

@@ -67,7 +67,9 @@ where
     let response =
         match timeout_at(deadline, client.propose(pb::ProposeRequest { entry: entry.into() })).await {
             Ok(Ok(response)) => response.into_inner(),
-            Ok(Err(status)) if was_never_sent(&status) => return Attempt::Retry,
+            Ok(Err(status)) if was_never_sent(&status) || mutant::is_active("retry-unknown-outcome") => {
+                return Attempt::Retry;
+            }
             Ok(Err(status)) => {
                 tracing::debug!(%status, "a forwarded change got no answer");
                 return Attempt::Done(Err(ProposeError::Unknown));

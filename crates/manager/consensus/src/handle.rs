@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{SyncSender, TrySendError, sync_channel};
 use std::sync::{Arc, Mutex};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use file_system::unblock;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::mpsc::error::TrySendError;
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 use tonic::transport::Channel;
 use wire::pb::raft_client::RaftClient;
@@ -22,7 +21,7 @@ use crate::replica::{Applied, Refusal, Replica};
 use crate::runner::{Runner, Shared};
 use crate::state_machine::StateMachine;
 use crate::status::{Role, Status, StopReason};
-use crate::transport::{Transport, client, deliver};
+use crate::transport::{Transport, client};
 use crate::{forward, join, start};
 
 /// The number of commands that may wait for the thread. They accumulate while it syncs the disk. When the
@@ -39,10 +38,9 @@ pub struct Raft<V> {
 struct Inner<V> {
     config: Config,
     tls: identity::Tls,
-    commands: SyncSender<Command>,
+    commands: mpsc::Sender<Command>,
     shared: Arc<Shared<V>>,
     clients: Mutex<BTreeMap<String, RaftClient<Channel>>>,
-    thread: Mutex<Option<JoinHandle<()>>>,
 }
 
 /// The reason why this manager did not change the membership.
@@ -87,7 +85,7 @@ impl<V: Clone + Send + Sync + 'static> Raft<V> {
             Start::Join { via } => join::join(&config, via, &tls).await?,
             Start::Bootstrap | Start::Restore(_) | Start::Resume | Start::ForceNewCluster => BTreeMap::new(),
         };
-        let (commands, queue) = sync_channel(QUEUE_MAX);
+        let (commands, queue) = mpsc::channel(QUEUE_MAX);
         let shared = Arc::new(Shared {
             views: watch::Sender::new(replica.state_machine().view()),
             status: watch::Sender::new(first_status(&config)),
@@ -105,28 +103,9 @@ impl<V: Clone + Send + Sync + 'static> Raft<V> {
             peers,
             shared.disk_full.clone(),
         );
-        let (tick, key_store) = (config.tick, config.key_store.clone());
-        let runner = Runner {
-            replica,
-            store,
-            shared: shared.clone(),
-            transport: outgoing,
-            commands: commands.clone(),
-            tick,
-            key_store,
-        };
-        let thread = std::thread::Builder::new()
-            .name("drover-raft".into())
-            .spawn(move || runner.run(queue))
-            .map_err(StartError::Thread)?;
-        let inner = Inner {
-            config,
-            tls,
-            commands,
-            shared,
-            clients: Mutex::new(BTreeMap::new()),
-            thread: Mutex::new(Some(thread)),
-        };
+        let runner = Runner::new(&config, replica, store, outgoing, shared.clone(), commands.clone());
+        runner.spawn(queue).map_err(StartError::Thread)?;
+        let inner = Inner { config, tls, commands, shared, clients: Mutex::new(BTreeMap::new()) };
         let raft = Self { inner: Arc::new(inner) };
         raft.announce_address();
         Ok(raft)
@@ -225,12 +204,8 @@ impl<V: Clone + Send + Sync + 'static> Raft<V> {
             tracing::debug!(%error, "leadership was not transferred");
         }
         self.inner.shared.stopping.store(true, Ordering::Relaxed);
-        deliver(&self.inner.commands, Command::Stop).await;
-        let thread = self.inner.thread.lock().expect("no holder of the lock panics").take();
-        if let Some(thread) = thread {
-            // A panic of the thread is already reported in the status.
-            let _ = unblock(&**self.inner.config.key_store.file_system(), move || thread.join()).await;
-        }
+        let _stopped = self.inner.commands.send(Command::Stop).await;
+        self.stopped().await;
     }
 
     pub(crate) fn config(&self) -> &Config {
@@ -244,7 +219,7 @@ impl<V: Clone + Send + Sync + 'static> Raft<V> {
         force_removed.get(&removed).copied().unwrap_or(Position::MAX)
     }
 
-    pub(crate) fn commands(&self) -> &SyncSender<Command> {
+    pub(crate) fn commands(&self) -> &mpsc::Sender<Command> {
         &self.inner.commands
     }
 
@@ -323,7 +298,7 @@ impl<V: Clone + Send + Sync + 'static> Raft<V> {
     fn command(&self, command: Command) -> Result<(), CommandNotSent> {
         self.inner.commands.try_send(command).map_err(|error| match error {
             TrySendError::Full(_) => CommandNotSent::Full,
-            TrySendError::Disconnected(_) => CommandNotSent::Stopped(self.stop_reason()),
+            TrySendError::Closed(_) => CommandNotSent::Stopped(self.stop_reason()),
         })
     }
 

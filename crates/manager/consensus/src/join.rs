@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 use wire::pb;
 
@@ -84,7 +83,7 @@ async fn ask(config: &Config, address: &str, tls: &identity::Tls) -> JoinOutcome
 /// Checks that this manager can connect to one that wants to join. A cluster of two with a member that nobody reaches
 /// would have no quorum.
 pub(crate) async fn check_reachable(address: &str) -> Result<(), String> {
-    let reason = match timeout(REACHABLE_TIMEOUT, TcpStream::connect(address)).await {
+    let reason = match timeout(REACHABLE_TIMEOUT, identity::tcp::connect(address)).await {
         Ok(Ok(_)) => return Ok(()),
         Ok(Err(error)) => error.to_string(),
         Err(_) => format!("no answer within {} s", REACHABLE_TIMEOUT.as_secs()),

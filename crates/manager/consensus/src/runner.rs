@@ -4,17 +4,19 @@
 //! a single sync (group commit).
 
 use std::collections::{BTreeMap, HashMap};
-use std::panic::AssertUnwindSafe;
+use std::ops::ControlFlow;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender};
 use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, Wake, Waker};
 use std::time::{Duration, Instant};
 
 use raft::StateRole;
 use raft::eraftpb::{Entry, HardState, Message};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::command::{ChangeRefused, Command, Reply};
+use crate::config::Config;
 use crate::disk::store::Store;
 use crate::disk::{Disk, Error, archive};
 use crate::error::{MemberError, ProposeError};
@@ -45,15 +47,29 @@ pub(crate) struct Shared<V> {
 }
 
 pub(crate) struct Runner<S: StateMachine> {
-    pub replica: Replica<S>,
+    replica: Replica<S>,
     /// Declared before `store`, because fields are dropped in order: writing a snapshot must end before the
     /// directory is unlocked.
-    pub transport: Transport,
-    pub store: Store,
-    pub shared: Arc<Shared<S::View>>,
-    pub commands: SyncSender<Command>,
-    pub tick: Duration,
-    pub key_store: identity::KeyStore,
+    transport: Transport,
+    store: Store,
+    shared: Arc<Shared<S::View>>,
+    commands: mpsc::Sender<Command>,
+    tick: Duration,
+    key_store: identity::KeyStore,
+    waiting: HashMap<Token, PendingRequest>,
+    last_token: Token,
+    next_tick: Instant,
+    /// Set once other members have refused this one as removed.
+    is_removed: bool,
+}
+
+/// Ends the parking of a thread.
+struct Unpark(std::thread::Thread);
+
+impl Wake for Unpark {
+    fn wake(self: Arc<Self>) {
+        self.0.unpark();
+    }
 }
 
 enum PendingRequest {
@@ -63,10 +79,78 @@ enum PendingRequest {
 }
 
 impl<S: StateMachine> Runner<S> {
-    /// Runs until a command stops it or an error ends it, and publishes the reason in the status.
-    pub fn run(mut self, queue: Receiver<Command>) {
+    pub fn new(
+        config: &Config,
+        replica: Replica<S>,
+        store: Store,
+        transport: Transport,
+        shared: Arc<Shared<S::View>>,
+        commands: mpsc::Sender<Command>,
+    ) -> Self {
+        Self {
+            replica,
+            transport,
+            store,
+            shared,
+            commands,
+            tick: config.tick,
+            key_store: config.key_store.clone(),
+            waiting: HashMap::new(),
+            last_token: 0,
+            next_tick: Instant::now() + config.tick,
+            is_removed: false,
+        }
+    }
+
+    /// Runs in the background until a command stops it or an error ends it, and publishes the reason in the status. It
+    /// takes a thread, unless the file system never blocks.
+    pub fn spawn(mut self, mut queue: mpsc::Receiver<Command>) -> std::io::Result<()> {
+        if !self.key_store.file_system().is_blocking() {
+            tokio::spawn(async move {
+                let ended = self.serve_in_task(&mut queue).await;
+                self.finish(queue, Ok(ended));
+            });
+            return Ok(());
+        }
+        let run = move || {
+            let ended = catch_unwind(AssertUnwindSafe(|| self.serve_in_thread(&mut queue)));
+            self.finish(queue, ended);
+        };
+        std::thread::Builder::new().name("drover-raft".into()).spawn(run).map(drop)
+    }
+
+    fn serve_in_thread(&mut self, queue: &mut mpsc::Receiver<Command>) -> Result<(), ReplicaError> {
+        let waker = Waker::from(Arc::new(Unpark(std::thread::current())));
+        self.begin()?;
+        loop {
+            let first = match queue.poll_recv(&mut Context::from_waker(&waker)) {
+                Poll::Ready(command) => command,
+                Poll::Pending => match self.next_tick.checked_duration_since(Instant::now()) {
+                    Some(timeout) => {
+                        std::thread::park_timeout(timeout);
+                        continue;
+                    }
+                    None => None,
+                },
+            };
+            if self.round(first, queue)?.is_break() {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn serve_in_task(&mut self, queue: &mut mpsc::Receiver<Command>) -> Result<(), ReplicaError> {
+        self.begin()?;
+        loop {
+            let first = tokio::time::timeout_at(self.next_tick.into(), queue.recv()).await;
+            if self.round(first.ok().flatten(), queue)?.is_break() {
+                return Ok(());
+            }
+        }
+    }
+
+    fn finish(self, queue: mpsc::Receiver<Command>, ended: std::thread::Result<Result<(), ReplicaError>>) {
         let shared = self.shared.clone();
-        let ended = std::panic::catch_unwind(AssertUnwindSafe(|| self.serve(&queue)));
         let mut stopped = match ended {
             Ok(Ok(())) => StopReason::ShutDown,
             Ok(Err(failure)) => {
@@ -80,8 +164,7 @@ impl<S: StateMachine> Runner<S> {
             .replica
             .is_force_removed()
             .then(|| (self.store.snapshot_store().dir.path, self.key_store.clone()));
-        // Once the status reports the end, another process may open the directory. The queue is dropped first:
-        // the task that writes a snapshot could otherwise block on a full queue, while `drop(self)` waits for it.
+        // Once the status reports the end, another process may open the directory.
         drop(queue);
         drop(self);
         if let Some((dir, key_store)) = archived
@@ -95,60 +178,54 @@ impl<S: StateMachine> Runner<S> {
         });
     }
 
-    fn serve(&mut self, queue: &Receiver<Command>) -> Result<(), ReplicaError> {
-        let mut waiting = HashMap::new();
-        let mut next_token: Token = 0;
-        let mut next_tick = Instant::now() + self.tick;
-        let mut is_removed = false;
-        self.process(&mut waiting)?;
-        self.publish_status(is_removed);
+    fn begin(&mut self) -> Result<(), ReplicaError> {
+        self.process()?;
         self.replica.probes().into_iter().for_each(|probe| self.transport.send(probe));
-        loop {
-            let first = match queue.recv_timeout(next_tick.saturating_duration_since(Instant::now())) {
-                Ok(command) => Some(command),
-                Err(RecvTimeoutError::Timeout) => None,
-                Err(RecvTimeoutError::Disconnected) => return Ok(()),
-            };
-            let queued = std::iter::from_fn(|| queue.try_recv().ok());
-            for command in first.into_iter().chain(queued).take(ROUND_MAX) {
-                match command {
-                    Command::Stop => return Ok(()),
-                    Command::Refused { by, fork_point } => {
-                        is_removed |= self.replica.record_refusal(by, fork_point)
-                    }
-                    command => {
-                        next_token += 1;
-                        self.handle_command(command, next_token, &mut waiting);
-                    }
-                }
-            }
-            if self.shared.stopping.load(Ordering::Relaxed) {
-                return Ok(());
-            }
-            let now = Instant::now();
-            if now >= next_tick {
-                // Ticks that were missed during a slow write are skipped. If they were made up for, followers
-                // or this replica would see an election timeout for which no time had passed.
-                next_tick = (next_tick + self.tick).max(now);
-                self.replica.tick();
-                let has_room = self.store.has_room();
-                self.shared.disk_full.store(!has_room, Ordering::Relaxed);
-                if !has_room {
-                    self.replica.transfer_leadership_if_possible();
-                }
-                waiting.retain(|_, waiting| !waiting.is_abandoned());
-            }
-            self.process(&mut waiting)?;
-            self.publish_status(is_removed);
-        }
+        Ok(())
     }
 
-    fn handle_command(
+    /// Handles the commands that are waiting and the tick that is due, and writes their entries at once.
+    fn round(
         &mut self,
-        command: Command,
-        token: Token,
-        waiting: &mut HashMap<Token, PendingRequest>,
-    ) {
+        first: Option<Command>,
+        queue: &mut mpsc::Receiver<Command>,
+    ) -> Result<ControlFlow<()>, ReplicaError> {
+        let queued = std::iter::from_fn(|| queue.try_recv().ok());
+        for command in first.into_iter().chain(queued).take(ROUND_MAX) {
+            if let Command::Stop = command {
+                return Ok(ControlFlow::Break(()));
+            }
+            self.handle_command(command);
+        }
+        if self.shared.stopping.load(Ordering::Relaxed) {
+            return Ok(ControlFlow::Break(()));
+        }
+        let now = Instant::now();
+        if now >= self.next_tick {
+            self.handle_tick(now);
+        }
+        self.process().map(ControlFlow::Continue)
+    }
+
+    fn handle_tick(&mut self, now: Instant) {
+        self.next_tick += self.tick;
+        // Ticks that were missed during a slow write are skipped. If they were made up for, followers or this replica
+        // would see an election timeout for which no time had passed.
+        if !mutant::is_active("missed-ticks-replayed") {
+            self.next_tick = self.next_tick.max(now);
+        }
+        self.replica.tick();
+        let has_room = self.store.has_room();
+        self.shared.disk_full.store(!has_room, Ordering::Relaxed);
+        if !has_room {
+            self.replica.transfer_leadership_if_possible();
+        }
+        self.waiting.retain(|_, waiting| !waiting.is_abandoned());
+    }
+
+    fn handle_command(&mut self, command: Command) {
+        self.last_token += 1;
+        let token = self.last_token;
         match command {
             Command::Step { message, is_disk_full } => {
                 self.replica.set_disk_full(message.from, is_disk_full);
@@ -156,21 +233,21 @@ impl<S: StateMachine> Runner<S> {
             }
             Command::Propose { entry, reply } => match self.propose(token, entry) {
                 Ok(()) => {
-                    waiting.insert(token, PendingRequest::Proposal(reply));
+                    self.waiting.insert(token, PendingRequest::Proposal(reply));
                 }
                 Err(error) => answer(reply, Err(error)),
             },
             Command::Read { reply } => {
                 self.replica.read(token);
-                waiting.insert(token, PendingRequest::Read(reply));
+                self.waiting.insert(token, PendingRequest::Read(reply));
             }
             Command::Add { raft_id, peer, reply } => {
                 let change = self.replica.add(token, raft_id, peer);
-                self.await_change(change, token, reply, waiting);
+                self.await_change(change, token, reply);
             }
             Command::Remove { raft_id, reply } => {
                 let change = self.replica.remove(token, raft_id);
-                self.await_change(change, token, reply, waiting);
+                self.await_change(change, token, reply);
             }
             Command::Transfer { to, reply } => answer(reply, self.replica.transfer_leadership(to)),
             Command::Unreachable(raft_id) => self.replica.report_unreachable(raft_id),
@@ -179,7 +256,10 @@ impl<S: StateMachine> Runner<S> {
             }
             Command::SnapshotWritten(meta) => self.replica.snapshot_written(meta, &mut self.store),
             Command::SnapshotFailed => self.replica.snapshot_failed(),
-            Command::Refused { .. } | Command::Stop => {}
+            Command::Refused { by, fork_point } => {
+                self.is_removed |= self.replica.record_refusal(by, fork_point)
+            }
+            Command::Stop => {}
         }
     }
 
@@ -201,15 +281,14 @@ impl<S: StateMachine> Runner<S> {
     }
 
     fn await_change(
-        &self,
+        &mut self,
         change: Result<MembershipChange, Refusal>,
         token: Token,
         reply: Reply<ChangeRefused>,
-        waiting: &mut HashMap<Token, PendingRequest>,
     ) {
         match change {
             Ok(MembershipChange::Proposed) => {
-                waiting.insert(token, PendingRequest::Change(reply));
+                self.waiting.insert(token, PendingRequest::Change(reply));
             }
             Ok(MembershipChange::Nothing) => {
                 answer(reply, Ok(Applied { index: self.replica.applied(), outcome: Vec::new() }));
@@ -218,16 +297,17 @@ impl<S: StateMachine> Runner<S> {
         }
     }
 
-    fn process(&mut self, waiting: &mut HashMap<Token, PendingRequest>) -> Result<(), ReplicaError> {
+    fn process(&mut self) -> Result<(), ReplicaError> {
         let mut disk = RetryingDisk { store: &mut self.store, shared: &self.shared };
         let mut effects = Effects {
             transport: &mut self.transport,
             shared: &self.shared,
-            waiting,
+            waiting: &mut self.waiting,
             commands: &self.commands,
         };
         self.replica.process(&mut disk, &mut effects)?;
         self.transport.set_peers(&self.replica.membership().peers);
+        self.publish_status();
         Ok(())
     }
 
@@ -236,12 +316,12 @@ impl<S: StateMachine> Runner<S> {
         self.shared.status.borrow().members.iter().find(|member| member.raft_id == leader).cloned()
     }
 
-    fn publish_status(&self, is_removed: bool) {
+    fn publish_status(&self) {
         let members = self.replica.members();
         let replica = &self.replica;
         let raft_id = self.shared.status.borrow().raft_id;
         let membership = replica.membership();
-        let role = if is_removed || membership.removed.contains(&raft_id) {
+        let role = if self.is_removed || membership.removed.contains(&raft_id) {
             Role::Removed
         } else if replica.is_ready_leader() {
             Role::Leader
@@ -361,7 +441,7 @@ struct Effects<'a, V> {
     transport: &'a mut Transport,
     shared: &'a Shared<V>,
     waiting: &'a mut HashMap<Token, PendingRequest>,
-    commands: &'a SyncSender<Command>,
+    commands: &'a mpsc::Sender<Command>,
 }
 
 impl<V> Outbox<V> for Effects<'_, V> {

@@ -1,9 +1,8 @@
 //! The gRPC service for other managers.
 
-use std::sync::mpsc::TrySendError;
-
 use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType};
+use tokio::sync::mpsc::error::TrySendError;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Response, Status, Streaming};
 use wire::pb;
@@ -14,7 +13,7 @@ use crate::error::{MemberError, ProposeError};
 use crate::handle::{LocalChangeError, Raft};
 use crate::join::check_reachable;
 use crate::member::Peer;
-use crate::transport::{FORK_INDEX_KEY, FORK_TERM_KEY, MESSAGE_BYTES_MAX, REMOVED, deliver};
+use crate::transport::{FORK_INDEX_KEY, FORK_TERM_KEY, MESSAGE_BYTES_MAX, REMOVED};
 
 /// Decides from the state whether a node may join the group.
 pub(crate) type MayJoin<V> = fn(&V, node_id: &str) -> bool;
@@ -49,7 +48,7 @@ impl<V: Clone + Send + Sync + 'static> Service<V> {
             return Err(Status::invalid_argument(reason));
         }
         let sender = status.members.iter().find(|member| member.raft_id == message.from);
-        if sender.is_some_and(|sender| sender.node_id != node_id) {
+        if sender.is_some_and(|sender| sender.node_id != node_id) && !mutant::is_active("sender-unchecked") {
             let reason = format!("node {node_id} is not manager {:x}", message.from);
             return Err(Status::permission_denied(reason));
         }
@@ -121,7 +120,7 @@ impl<V: Clone + Send + Sync + 'static> raft_server::Raft for Service<V> {
                 // If the queue is full, the message is dropped: raft retransmits it, and a longer queue would
                 // only add latency.
                 Ok(()) | Err(TrySendError::Full(_)) => {}
-                Err(TrySendError::Disconnected(_)) => {
+                Err(TrySendError::Closed(_)) => {
                     return Err(Status::unavailable("this manager stopped"));
                 }
             }
@@ -158,7 +157,7 @@ impl<V: Clone + Send + Sync + 'static> raft_server::Raft for Service<V> {
             data.extend_from_slice(&part);
         }
         message.mut_snapshot().data = data.into();
-        deliver(self.0.commands(), Command::Step { message, is_disk_full: false }).await;
+        let _stopped = self.0.commands().send(Command::Step { message, is_disk_full: false }).await;
         Ok(Response::new(pb::RaftStepped {}))
     }
 

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{SyncSender, TrySendError};
 use std::time::Duration;
 
 use file_system::unblock;
@@ -46,7 +45,7 @@ pub(crate) const FORK_TERM_KEY: &str = "drover-held-term";
 pub(crate) struct Transport {
     runtime: Handle,
     tls: identity::Tls,
-    commands: SyncSender<Command>,
+    commands: mpsc::Sender<Command>,
     snapshots: SnapshotStore,
     raft_id: u64,
     peers: BTreeMap<u64, Peer>,
@@ -92,7 +91,7 @@ impl Transport {
     pub fn new(
         runtime: Handle,
         tls: identity::Tls,
-        commands: SyncSender<Command>,
+        commands: mpsc::Sender<Command>,
         snapshot_store: SnapshotStore,
         raft_id: u64,
         peers: BTreeMap<u64, Peer>,
@@ -155,7 +154,7 @@ impl Transport {
     }
 
     /// Encodes and writes a snapshot in the background.
-    pub fn write_snapshot(&mut self, capture: CapturedState, commands: SyncSender<Command>) {
+    pub fn write_snapshot(&mut self, capture: CapturedState, commands: mpsc::Sender<Command>) {
         let snapshot_store = self.snapshots.clone();
         let raft_id = self.raft_id;
         let (done_sender, done_receiver) = std::sync::mpsc::channel();
@@ -172,8 +171,9 @@ impl Transport {
                 }
             }
         };
-        let task =
-            self.runtime.spawn(async move { deliver(&commands, unblock(&*file_system, write).await).await });
+        let task = self.runtime.spawn(async move {
+            let _stopped = commands.send(unblock(&*file_system, write).await).await;
+        });
         self.writing = Some(SnapshotWrite { task: task.abort_handle(), done: done_receiver });
     }
 }
@@ -190,7 +190,7 @@ pub(crate) const MESSAGE_BYTES_MAX: usize = 16 << 20;
 struct PeerSender {
     client: RaftClient<Channel>,
     to: u64,
-    commands: SyncSender<Command>,
+    commands: mpsc::Sender<Command>,
     messages: mpsc::Receiver<Message>,
     disk_full: Arc<AtomicBool>,
 }
@@ -265,7 +265,7 @@ async fn send_snapshot(
     mut client: RaftClient<Channel>,
     message: Message,
     snapshot_store: SnapshotStore,
-    commands: SyncSender<Command>,
+    commands: mpsc::Sender<Command>,
 ) {
     let raft_id = message.to;
     let file_system = snapshot_store.dir.file_system.clone();
@@ -284,7 +284,7 @@ async fn send_snapshot(
     if let Err(error) = &sent {
         tracing::warn!(to = %format_args!("{raft_id:x}"), %error, "a snapshot could not be sent");
     }
-    deliver(&commands, Command::SnapshotSent { raft_id, is_delivered: sent.is_ok() }).await;
+    let _stopped = commands.send(Command::SnapshotSent { raft_id, is_delivered: sent.is_ok() }).await;
 }
 
 fn chunks(
@@ -303,17 +303,4 @@ fn chunks(
     });
     let head = encode(&message).map(Part::Message);
     head.into_iter().chain(data).map(|part| pb::SnapshotChunk { part: Some(part) })
-}
-
-/// Sends a command that must not be lost, waiting while the queue is full.
-pub(crate) async fn deliver(commands: &SyncSender<Command>, mut command: Command) {
-    loop {
-        match commands.try_send(command) {
-            Err(TrySendError::Full(returned)) => {
-                command = returned;
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
-            Ok(()) | Err(TrySendError::Disconnected(_)) => return,
-        }
-    }
 }

@@ -240,7 +240,8 @@ impl<'a> NodeView<'a> {
             }
             ItemKey::Service(network, service) => self.service(network, service),
             ItemKey::Secret(id) => {
-                self.secrets().contains(&id).then(|| view.secret(id).cloned().map(AssignmentItem::Secret))?
+                let is_used = self.secrets().contains(&id) || mutant::is_active("secrets-of-other-nodes");
+                is_used.then(|| view.secret(id).cloned().map(AssignmentItem::Secret))?
             }
         }
     }
@@ -307,8 +308,8 @@ impl<'a> NodeView<'a> {
         let task = view.task(task)?;
         let address = task.addresses.iter().find(|address| address.network == network)?.address;
         let host = task.node?;
-        let is_assigned_and_live =
-            task.status.state >= TaskState::Assigned && !task.status.state.is_terminal();
+        let is_assigned_and_live = task.status.state >= TaskState::Assigned
+            && (!task.status.state.is_terminal() || mutant::is_active("endpoint-of-ended-task"));
         let on = view.network(network)?;
         if !is_assigned_and_live || !self.participates_in(on) {
             return None;

@@ -161,7 +161,8 @@ fn has_valid_size(change: &Change) -> bool {
 /// already later.
 fn status_change(view: &View, id: TaskId, node: NodeId, status: &TaskStatus) -> Option<Change> {
     let task = view.task(id)?;
-    if task.node != Some(node) || status.state < task.status.state || *status == task.status {
+    let is_owner = task.node == Some(node) || mutant::is_active("foreign-status-stored");
+    if !is_owner || status.state < task.status.state || *status == task.status {
         return None;
     }
     let mut task = (**task).clone();

@@ -171,6 +171,9 @@ impl Session {
     /// Returns the statuses of tasks that are assigned to the node. Statuses of other tasks must not compete with
     /// those from the tasks' own nodes.
     fn filter_own_tasks(&self, mut statuses: Vec<(TaskId, TaskStatus)>) -> Vec<(TaskId, TaskStatus)> {
+        if mutant::is_active("foreign-status-queued") || mutant::is_active("foreign-status-stored") {
+            return statuses;
+        }
         let (view, count) = (self.proposer.view(), statuses.len());
         statuses.retain(|(task, _)| report_batcher::is_assigned_to(&view, *task, self.node));
         if statuses.len() < count {

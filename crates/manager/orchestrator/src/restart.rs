@@ -71,7 +71,9 @@ fn replace(service_plan: &mut ServicePlan<'_, '_>, task: &Task) {
     }
     let is_due =
         needs_slot_replacement(service_plan, slot, task) && can_restart(service_plan.view(), slot, task);
-    service_plan.advance(task, TaskState::Shutdown);
+    if !(is_lost && mutant::is_active("lost-task-not-stopped")) {
+        service_plan.advance(task, TaskState::Shutdown);
+    }
     if is_due {
         service_plan.create(key, if is_lost { service_plan.started_state() } else { TaskState::Ready });
     }

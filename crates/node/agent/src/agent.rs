@@ -119,7 +119,13 @@ pub struct Agent {
     network_reports: NetworkReports,
     connections: Connections,
     existing_containers: BTreeMap<TaskId, TaskContainer>,
+    #[cfg(feature = "simulation")]
+    observer: Option<AssignmentObserver>,
 }
+
+/// Receives the revision and all items of an agent after each assignment.
+#[cfg(feature = "simulation")]
+type AssignmentObserver = Box<dyn FnMut(u64, &AssignmentItems) + Send + Sync>;
 
 /// The end of a runner.
 struct RunnerExit {
@@ -163,7 +169,14 @@ impl Agent {
             volumes: VolumeTransfers::default(),
             network_reports: NetworkReports::default(),
             existing_containers,
+            #[cfg(feature = "simulation")]
+            observer: None,
         })
+    }
+
+    #[cfg(feature = "simulation")]
+    pub fn observe_assignments(&mut self, observer: AssignmentObserver) {
+        self.observer = Some(observer);
     }
 
     /// Returns a watch on the addresses of all known managers.
@@ -314,6 +327,8 @@ impl Agent {
         let affects_networks = assignment.affects_networks();
         let affects_nodes = assignment.affects_nodes();
         assignment.apply(&mut Arc::make_mut(&mut self.state).items);
+        #[cfg(feature = "simulation")]
+        self.observer.iter_mut().for_each(|observe| observe(self.revision, &self.state.items));
         self.is_dirty = true;
         self.reconcile();
         if is_complete {

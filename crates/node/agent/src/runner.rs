@@ -192,7 +192,8 @@ impl Runner {
         }
         let mut applied_revision = self.applied_by_all.clone();
         // The assignment may come from an old journal, so any revision sent by a manager is sufficient.
-        let revision = assignment.revision.max(1);
+        let revision =
+            if mutant::is_active("stop-before-withdrawal") { 0 } else { assignment.revision.max(1) };
         let withdrawn = applied_revision.wait_for(|applied| *applied >= revision);
         if tokio::time::timeout(ENDPOINT_REMOVAL_TIMEOUT, withdrawn).await.is_err() {
             let task = assignment.task.id;

@@ -43,7 +43,7 @@ impl SessionSender {
         Self {
             outbox,
             clients,
-            unsent: statuses,
+            unsent: if mutant::is_active("statuses-not-resent") { BTreeMap::new() } else { statuses },
             in_flight: None,
             next_report: 1,
             applied: 0,

@@ -137,14 +137,14 @@ impl Addresses {
 /// Returns whether this host has an address now. Binding to it says nothing where `net.ipv4.ip_nonlocal_bind` is set.
 fn is_on_host(address: IpAddr) -> bool {
     // The kernel sends from an address to itself, except from a secondary one, which the list has.
-    if interfaces().iter().any(|(_, own)| *own == address) {
+    if address.is_loopback() || interfaces().iter().any(|(_, own)| *own == address) {
         return true;
     }
     let unspecified = match address {
         IpAddr::V4(_) => IpAddr::from(Ipv4Addr::UNSPECIFIED),
         IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
     };
-    address.is_loopback() || source_to(unspecified, (address, PORT_DEFAULT)) == Some(address)
+    source_to(unspecified, (address, PORT_DEFAULT)) == Some(address)
 }
 
 /// The name of an interface, and one of its addresses.

@@ -60,20 +60,13 @@ impl Member {
         let listener = listen(&request.addresses).await?;
         self.state_dir.begin().with_context(|| format!("make {}", self.state_dir.path().display()))?;
         let NewCluster { identity, record, mut initial_cluster } = NewCluster::generate(node, request)?;
-        initial_cluster.description = Some(self.describe_host().await?);
+        initial_cluster.description = Some(self.host.describe().await?);
         let mode = StartMode {
             start: Start::Bootstrap,
             listener: Some(listener),
             initial_cluster: Some(initial_cluster),
         };
         self.start_first_manager(identity, record, mode).await
-    }
-
-    /// Returns the description of this host, before its agent has reported it.
-    pub(super) async fn describe_host(&self) -> anyhow::Result<model::NodeDescription> {
-        let host_networks =
-            self.parts.network.list_host_networks().await.context("list this host's networks")?;
-        Ok(self.parts.host.description_with_networks(&host_networks))
     }
 
     /// Saves and starts the only node of a cluster, and marks its state as complete.

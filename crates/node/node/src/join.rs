@@ -57,11 +57,16 @@ impl Member {
         identity.save(self.state_dir.key_store())?;
         let record = NodeRecord::new(addresses, managers);
         self.state_dir.write(&record).context("write the state of this node")?;
-        self.state_dir.mark_complete().context("complete the state of this node")?;
+        if !mutant::is_active("join-saved-late") {
+            self.state_dir.mark_complete().context("complete the state of this node")?;
+        }
         let joined = self.start(identity, record, StartMode::new(Start::Resume)).await?;
         if let Err(error) = has_role(joined.role_controller.watch_status()).await {
             joined.leave().await;
             return Err(error);
+        }
+        if mutant::is_active("join-saved-late") {
+            self.state_dir.mark_complete()?;
         }
         Ok(joined)
     }

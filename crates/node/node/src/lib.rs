@@ -8,10 +8,12 @@
 
 mod addresses;
 mod autolock;
+mod host;
 mod init;
 mod join;
 mod leave;
 mod manager;
+mod parts;
 mod restore;
 mod role;
 mod role_controller;
@@ -22,25 +24,18 @@ mod tests;
 mod worker;
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::Mutex as StdMutex;
 
 use anyhow::Context;
 use consensus::Start;
-use content_exchange::{ContentExchange, ContentProvider};
-use dataplane::Dataplane;
 use docker_api::{ApiError, LocalState, Membership};
-use engine::Engine;
-use identity::{AnyManager, NodeIdentity, Role, Tls, Tunnel};
-use image::ImageStore;
+use file_system::FileSystem;
+use identity::tcp::Listener;
+use identity::{NodeIdentity, Role, Tls};
 use model::NodeId;
-use network::Network;
-use task_runtime::host::Host;
-use task_runtime::image_gc::ImageGc;
-use task_runtime::{DnsServer, Overlays};
-use tokio::net::TcpListener;
-use tokio::sync::{Mutex, mpsc, watch};
+use tokio::sync::{Mutex, watch};
 
 use addresses::Addresses;
 use manager::{Manager, ManagerHandle};
@@ -48,35 +43,12 @@ use role_controller::{ManagerStatus, RoleController};
 use state_dir::{NodeRecord, StateDir, Stored};
 use worker::Worker;
 
-/// The components that a node uses, in a cluster or not.
-#[derive(Clone)]
-pub struct NodeParts {
-    pub host: Host,
-    pub images: ImageStore,
-    pub image_gc: Arc<ImageGc>,
-    /// The images of other nodes.
-    pub content_exchange: ContentExchange,
-    /// The content that other nodes can read from this one.
-    pub content_providers: Arc<[Box<dyn ContentProvider>]>,
-    /// Receives the connections of managers to the Engine API of this host.
-    pub api_connections: mpsc::Sender<Tunnel>,
-    /// The managers, for components that ask them; set while the host is part of a cluster.
-    pub managers: watch::Sender<Option<AnyManager>>,
-    pub engine: Engine,
-    pub network: Network,
-    /// DNS for containers.
-    pub dns_server: DnsServer,
-    /// The overlays of the cluster, for standalone containers.
-    pub overlays: Overlays,
-    /// The proxy of published ports.
-    pub dataplane: Dataplane,
-    /// Contains the directory with the state of the node.
-    pub data_root: PathBuf,
-}
+pub use host::{BackgroundWork, Disconnect, Host, WorkerHost};
+pub use parts::NodeParts;
 
 /// The cluster membership of this host.
 pub struct Member {
-    parts: NodeParts,
+    host: Arc<dyn Host>,
     state_dir: StateDir,
     /// Locked during a whole change, so that changes are serialized.
     active: Mutex<Option<ActiveNode>>,
@@ -97,7 +69,7 @@ struct ActiveNode {
 struct StartMode {
     start: Start,
     /// The socket of the manager, if it is already bound.
-    listener: Option<TcpListener>,
+    listener: Option<Box<dyn Listener>>,
     /// The first log entry of a new cluster, which contains this node.
     initial_cluster: Option<control::InitialCluster>,
 }
@@ -132,10 +104,10 @@ impl MemberStatus {
 impl Member {
     /// Resumes the membership that this host had before, if any. Standalone containers do not depend on it: a failure
     /// is part of the status, and [`supervise`](Self::supervise) retries.
-    pub async fn open(parts: NodeParts) -> Arc<Self> {
+    pub async fn open(host: Arc<dyn Host>, file_system: Arc<dyn FileSystem>, data_root: &Path) -> Arc<Self> {
         let member = Arc::new(Self {
-            state_dir: StateDir::in_data_root(&parts.data_root),
-            parts,
+            state_dir: StateDir::new(file_system, data_root),
+            host,
             active: Mutex::new(None),
             status: StdMutex::new(MemberStatus::stopped(LocalState::Inactive, "")),
         });
@@ -146,7 +118,6 @@ impl Member {
             let mut active = member.active.lock().await;
             member.restore(&mut active).await;
         }
-        member.parts.overlays.set_inactive_if_unknown();
         member
     }
 
@@ -187,16 +158,6 @@ impl Member {
                 manager_status.borrow().handle.as_ref().map(|handle| handle.dispatcher.clone())
             }
         }
-    }
-
-    /// Returns the networks of the cluster that are in use on this host.
-    pub fn networks_in_use(&self) -> Vec<model::Network> {
-        self.parts.overlays.in_use()
-    }
-
-    /// Returns the published ports of the cluster on which this host cannot listen.
-    pub fn port_failures(&self) -> Vec<model::PortFailure> {
-        self.parts.overlays.port_failures()
     }
 
     /// Stops the node; containers keep running.
@@ -269,10 +230,8 @@ impl Member {
         let node: NodeId = identity.node_id().parse().context("the certificate names no node id")?;
         let tls = Tls::new(identity);
         // Comes first: other nodes would send traffic to a node whose network lacks its address.
-        let data_path = Some(record.addresses.data_path);
-        self.parts
-            .network
-            .set_underlay(data_path)
+        self.host
+            .set_underlay(record.addresses.data_path)
             .await
             .context("give this host's network the node's address")?;
         let manager = match tls.identity().role() {
@@ -284,7 +243,7 @@ impl Member {
             Role::Manager => Ok(self.start_manager(node, &tls, &record, mode).await?),
         };
         let managers = managers_to_try(&record, &manager);
-        let worker = match Worker::start(&self.parts, &self.state_dir, node, &tls, &record, managers).await {
+        let worker = match Worker::start(&*self.host, &self.state_dir, node, &tls, &record, managers).await {
             Ok(worker) => worker,
             Err(error) => {
                 if let Ok(Some(manager)) = manager {
@@ -417,6 +376,6 @@ fn managers_of_agent(
 }
 
 /// Binds the port of the manager.
-async fn listen(addresses: &Addresses) -> anyhow::Result<TcpListener> {
-    TcpListener::bind(addresses.listen).await.with_context(|| format!("listen on {}", addresses.listen))
+async fn listen(addresses: &Addresses) -> anyhow::Result<Box<dyn Listener>> {
+    identity::tcp::listen(addresses.listen).await.with_context(|| format!("listen on {}", addresses.listen))
 }

@@ -7,11 +7,11 @@ use consensus::{ClusterState, Proposer, Raft, Role, Start, StopReason};
 use content_tracker::ContentTracker;
 use control::{Admission, Attachments, Control, ImageRegistry};
 use dispatcher::{Dispatcher, ManagerAddresses};
+use identity::tcp::Listener;
 use identity::{CaServer, NodeIdentity, Tls};
 use model::NodeId;
 use store::View;
 use task_runtime::clock;
-use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tonic::service::Routes;
@@ -50,7 +50,7 @@ pub struct ManagerOptions<'a> {
     pub state_dir: &'a StateDir,
     /// The record with the node's address and its number of demotions.
     pub record: &'a NodeRecord,
-    pub listener: TcpListener,
+    pub listener: Box<dyn Listener>,
     /// The way in which the manager joins the Raft group.
     pub start: Start,
 }
@@ -201,7 +201,7 @@ impl ManagerHandle {
     }
 }
 
-async fn serve(listener: TcpListener, tls: Tls, routes: Routes, mut stopped: watch::Receiver<bool>) {
+async fn serve(listener: Box<dyn Listener>, tls: Tls, routes: Routes, mut stopped: watch::Receiver<bool>) {
     let stop = async move {
         // A dropped sender also means stop.
         let _gone = stopped.wait_for(|stop| *stop).await;

@@ -38,7 +38,7 @@ impl Member {
     ) -> anyhow::Result<ActiveNode> {
         let listener = listen(&addresses).await?;
         let id = NodeId::from_bits(rand::random());
-        let manager = NewManager { id, availability, description: Some(self.describe_host().await?) };
+        let manager = NewManager { id, availability, description: Some(self.host.describe().await?) };
         let view = control::restored_view(state, manager, clock::now()).context("add this node")?;
         // No certificate of the backup is needed, so that it does not matter whether they have expired.
         let authority =

@@ -261,7 +261,7 @@ impl ControlLoop {
     /// Requests a certificate from each manager in turn; from this node last, since it may no longer be a manager.
     async fn renew(&mut self, manager: Option<&Manager>) -> anyhow::Result<()> {
         let has_expired = self.options.tls.identity().not_after() < SystemTime::now();
-        if let (Some(manager), true) = (manager, has_expired) {
+        if let (Some(manager), true) = (manager, has_expired && !mutant::is_active("no-self-renewal")) {
             // Other managers reject an expired certificate, and theirs may have expired at the same time.
             let identity = manager.certify_self(self.options.node).await?;
             tracing::warn!("the certificate of this manager had expired: it issued itself a new one");

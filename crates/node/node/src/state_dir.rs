@@ -73,6 +73,7 @@ impl StateDir {
     }
 
     /// Returns the directory below a data root of this host.
+    #[cfg(test)]
     pub fn in_data_root(data_root: &Path) -> Self {
         Self::new(file_system::real(), data_root)
     }

@@ -7,7 +7,6 @@ use consensus::Start;
 use engine_json::InitRequest;
 use identity::{JoinToken, NodeIdentity, Role, RootCa, SigningRequest, Subject, Tls};
 use model::NodeId;
-use tokio::net::TcpListener;
 use tokio::sync::watch;
 
 use super::addresses::{AddressOptions, Addresses};
@@ -79,7 +78,7 @@ impl TestNode {
     }
 
     async fn try_manager(&self, node: NodeId, tls: &Tls, start: Start) -> anyhow::Result<Manager> {
-        let listener = TcpListener::bind(self.record.addresses.listen).await?;
+        let listener = identity::tcp::listen(self.record.addresses.listen).await?;
         let (tls, state_dir, record) = (tls.clone(), &self.state_dir, &self.record);
         Manager::start(manager::ManagerOptions { node, tls, state_dir, record, listener, start }).await
     }

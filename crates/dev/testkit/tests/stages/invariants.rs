@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use model::*;
 use store::View;
+use testkit::invariants::{check_addresses, check_host_ports, check_monotonic_states};
 
 use crate::events::CHANGED;
 
@@ -17,18 +18,12 @@ pub fn check(before: &View, view: &View, now: Timestamp) {
     check_references(view);
     view.nodes().for_each(|node| check_allocated_resources(view, node));
     check_addresses(view);
+    let numbers: BTreeSet<_> =
+        view.nodes().map(|node| node.number.expect("every node is numbered")).collect();
+    assert_eq!(numbers.len(), view.node_count());
     for task in view.pending_tasks() {
         let is_waiting = view.service(task.service).is_some_and(|service| service.is_awaiting_dependencies);
         assert!(is_waiting || !task.status.err.is_empty(), "{} waits and does not say why", task.id);
-    }
-}
-
-fn check_monotonic_states(before: &View, view: &View) {
-    for task in view.tasks() {
-        let Some(old) = before.task(task.id) else { continue };
-        assert!(old.status.state <= task.status.state, "the state of {} shrinks", task.id);
-        assert!(old.desired_state <= task.desired_state, "what is desired of {} shrinks", task.id);
-        assert!(old.node.is_none() || old.node == task.node, "{} moves", task.id);
     }
 }
 
@@ -118,7 +113,8 @@ fn check_references(view: &View) {
 /// Checks that ports, devices and other resources of a node are not allocated twice.
 fn check_allocated_resources(view: &View, node: &Node) {
     let description = node.description.as_ref().expect("every node of the test describes itself");
-    let (mut ports, mut named_resources) = (BTreeSet::new(), Vec::new());
+    check_host_ports(view, node.id);
+    let mut named_resources = Vec::new();
     let mut nano_cpus = 0;
     let mut of_service: BTreeMap<ServiceId, u64> = BTreeMap::new();
     let is_allocated =
@@ -128,9 +124,6 @@ fn check_allocated_resources(view: &View, node: &Node) {
     let is_counted = |task: &Task| task.is_live() || !is_changed;
     for task in view.tasks_on_node(node.id).filter(is_allocated) {
         let spec = view.spec(task.spec_id()).expect("checked above");
-        for port in spec.endpoint.host_ports() {
-            assert!(ports.insert((port.published, port.protocol)), "two tasks have {port:?} on one node");
-        }
         for resource in &task.generic {
             assert!(!named_resources.contains(&resource), "two tasks have {resource:?} of one node");
             named_resources.push(resource);
@@ -152,36 +145,4 @@ fn check_allocated_resources(view: &View, node: &Node) {
         "node {} is overbooked",
         node.id
     );
-}
-
-fn check_addresses(view: &View) {
-    let mut addresses = BTreeSet::new();
-    let mut ports = BTreeSet::new();
-    for service in view.services() {
-        for vip in &service.endpoint.virtual_ips {
-            assert!(addresses.insert((vip.network, vip.address)), "{} is given out twice", vip.address);
-        }
-        for port in service.endpoint.ports.iter().filter(|port| port.mode == PublishMode::Ingress) {
-            assert_ne!(port.published, 0);
-            assert!(ports.insert((port.protocol, port.published)), "{} is published twice", port.published);
-        }
-    }
-    let may_run = |task: &&Arc<Task>| {
-        !task.status.state.is_terminal() && (task.node.is_some() || !task.desired_state.is_stop())
-    };
-    for task in view.tasks().filter(may_run) {
-        for assigned in &task.addresses {
-            let network = view.network(assigned.network).expect("no network is removed");
-            let subnet = network.subnet.expect("addresses are given out of a subnet");
-            assert!(subnet.contains(assigned.address));
-            assert!(
-                addresses.insert((assigned.network, assigned.address)),
-                "{} is given out twice",
-                assigned.address
-            );
-        }
-    }
-    let numbers: BTreeSet<_> =
-        view.nodes().map(|node| node.number.expect("every node is numbered")).collect();
-    assert_eq!(numbers.len(), view.node_count());
 }

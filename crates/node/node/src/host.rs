@@ -1,0 +1,58 @@
+//! The interface between a node and its host.
+
+use std::convert::Infallible;
+use std::net::IpAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use agent::Agent;
+use identity::{Tls, Tunnel};
+use model::{NodeDescription, NodeId};
+use tokio::sync::mpsc;
+
+/// The containers, images and networks of a host, which exist in a cluster or not.
+#[tonic::async_trait]
+pub trait Host: Send + Sync {
+    /// Returns the description of this host for the first entry of a new cluster's log.
+    async fn describe(&self) -> anyhow::Result<NodeDescription>;
+
+    /// Sets the address at which other nodes reach the containers of this host.
+    async fn set_underlay(&self, address: IpAddr) -> anyhow::Result<()>;
+
+    /// Returns the maximum number of containers that are created or started concurrently.
+    fn start_concurrency(&self) -> usize;
+
+    /// Returns the receiver of the connections of managers to the Engine API of this host.
+    fn api_connections(&self) -> mpsc::Sender<Tunnel>;
+
+    /// Returns the part of this host that a worker uses.
+    fn for_worker(&self, node: NodeId) -> Arc<dyn WorkerHost>;
+}
+
+/// The part of a host that exists while it has a worker.
+#[tonic::async_trait]
+pub trait WorkerHost: Send + Sync {
+    /// Returns the runtime of tasks.
+    fn runtime(&self) -> Arc<dyn agent::Runtime>;
+
+    /// Connects the other components of the host to the cluster. Returns their work, which runs beside the agent.
+    async fn connect(&self, agent: &mut Agent, tls: &Tls, data_path: IpAddr) -> BackgroundWork;
+
+    /// Disconnects them, before the agent stops.
+    fn disconnect(&self, reason: Disconnect);
+
+    /// Removes the networks of the cluster, after the last task.
+    async fn remove_networks(&self);
+}
+
+/// Work that runs until it is dropped.
+pub type BackgroundWork = Pin<Box<dyn Future<Output = Infallible> + Send>>;
+
+/// The reason why a worker ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Disconnect {
+    /// The host remains a part of the cluster.
+    Stop,
+    /// The host leaves the cluster.
+    Leave,
+}

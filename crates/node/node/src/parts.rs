@@ -1,0 +1,172 @@
+//! The [`Host`] of the daemon: its real containers, images and networks.
+
+use std::convert::Infallible;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use agent::Agent;
+use anyhow::Context;
+use content_exchange::{ContentExchange, ContentProvider, Exchange, ImageToKeep};
+use dataplane::Dataplane;
+use engine::Engine;
+use identity::{AnyManager, Tls, Tunnel};
+use image::ImageStore;
+use model::{NodeDescription, NodeId};
+use network::Network;
+use task_runtime::image_gc::ImageGc;
+use task_runtime::{Cluster, ClusterAccess, DnsServer, Networks, Overlays, Runtime};
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
+
+use super::host::{BackgroundWork, Disconnect, Host, WorkerHost};
+
+/// Number of containers that are created or started concurrently, per CPU. Creating one mostly waits for the kernel.
+const STARTS_PER_CPU: u64 = 32;
+
+/// Number of times that a node tries to get an image that it should keep for a service.
+const KEEP_ATTEMPTS_MAX: u32 = 8;
+/// The pause after the first attempt, which doubles each time.
+const KEEP_BACKOFF: Duration = Duration::from_secs(10);
+
+/// The components that a node uses, in a cluster or not.
+#[derive(Clone)]
+pub struct NodeParts {
+    pub host: task_runtime::host::Host,
+    pub images: ImageStore,
+    pub image_gc: Arc<ImageGc>,
+    /// The images of other nodes.
+    pub content_exchange: ContentExchange,
+    /// The content that other nodes can read from this one.
+    pub content_providers: Arc<[Box<dyn ContentProvider>]>,
+    /// Receives the connections of managers to the Engine API of this host.
+    pub api_connections: mpsc::Sender<Tunnel>,
+    /// The managers, for components that ask them; set while the host is part of a cluster.
+    pub managers: watch::Sender<Option<AnyManager>>,
+    pub engine: Engine,
+    pub network: Network,
+    /// DNS for containers.
+    pub dns_server: DnsServer,
+    /// The overlays of the cluster, for standalone containers.
+    pub overlays: Overlays,
+    /// The proxy of published ports.
+    pub dataplane: Dataplane,
+}
+
+/// The components that a worker uses.
+struct WorkerParts {
+    parts: NodeParts,
+    runtime: Arc<Runtime>,
+}
+
+#[tonic::async_trait]
+impl Host for NodeParts {
+    async fn describe(&self) -> anyhow::Result<NodeDescription> {
+        let host_networks = self.network.list_host_networks().await.context("list this host's networks")?;
+        Ok(self.host.description_with_networks(&host_networks))
+    }
+
+    async fn set_underlay(&self, address: IpAddr) -> anyhow::Result<()> {
+        Ok(self.network.set_underlay(Some(address)).await?)
+    }
+
+    fn start_concurrency(&self) -> usize {
+        (self.host.cpus * STARTS_PER_CPU) as usize
+    }
+
+    fn api_connections(&self) -> mpsc::Sender<Tunnel> {
+        self.api_connections.clone()
+    }
+
+    fn for_worker(&self, node: NodeId) -> Arc<dyn WorkerHost> {
+        let runtime = Arc::new(Runtime {
+            node,
+            host: self.host.clone(),
+            images: self.images.clone(),
+            image_gc: self.image_gc.clone(),
+            engine: self.engine.clone(),
+            networks: Networks::new(self.network.clone(), self.dns_server.clone(), self.dataplane.clone()),
+        });
+        Arc::new(WorkerParts { parts: self.clone(), runtime })
+    }
+}
+
+#[tonic::async_trait]
+impl WorkerHost for WorkerParts {
+    fn runtime(&self) -> Arc<dyn agent::Runtime> {
+        self.runtime.clone()
+    }
+
+    async fn connect(&self, agent: &mut Agent, tls: &Tls, data_path: IpAddr) -> BackgroundWork {
+        let Self { parts, runtime } = self;
+        let managers = AnyManager::new(tls.clone(), agent.managers());
+        let attachments = agent::Attachments::new(managers.clone());
+        let cluster =
+            Cluster { node: runtime.node, managers: attachments, networks: runtime.networks.clone() };
+        parts.overlays.set(ClusterAccess::Active(Arc::new(cluster)));
+        parts.managers.send_replace(Some(managers));
+        let providers = parts.content_providers.clone();
+        let exchange = parts.content_exchange.join(data_path, tls.clone(), agent.managers(), providers).await;
+        let (overlays, runtime) = (parts.overlays.clone(), runtime.clone());
+        Box::pin(async move {
+            tokio::select! {
+                never = overlays.release_unused_forever() => match never {},
+                never = exchange_content(exchange, runtime) => never,
+            }
+        })
+    }
+
+    fn disconnect(&self, reason: Disconnect) {
+        match reason {
+            Disconnect::Stop => self.parts.overlays.set(ClusterAccess::Unknown),
+            Disconnect::Leave => {
+                self.parts.overlays.set(ClusterAccess::Inactive);
+                self.parts.managers.send_replace(None);
+            }
+        }
+    }
+
+    async fn remove_networks(&self) {
+        self.runtime.networks.leave().await;
+    }
+}
+
+/// Exchanges image content with the other nodes, and keeps the images that the leader chooses.
+async fn exchange_content(
+    exchange: std::io::Result<(Exchange, mpsc::Receiver<ImageToKeep>)>,
+    runtime: Arc<Runtime>,
+) -> Infallible {
+    match exchange {
+        Ok((exchange, images)) => {
+            tokio::join!(exchange.run(), keep_images(runtime, images));
+        }
+        Err(error) => tracing::error!(%error, "this node cannot exchange image content with others"),
+    }
+    std::future::pending().await
+}
+
+/// Pulls the images that this node has to keep for services.
+async fn keep_images(runtime: Arc<Runtime>, mut images: mpsc::Receiver<ImageToKeep>) {
+    let mut pulls = JoinSet::new();
+    loop {
+        tokio::select! {
+            image = images.recv() => match image {
+                Some(image) => drop(pulls.spawn(keep_image(runtime.clone(), image))),
+                None => return,
+            },
+            Some(_ended) = pulls.join_next() => {}
+        }
+    }
+}
+
+async fn keep_image(runtime: Arc<Runtime>, ImageToKeep { service_id, image }: ImageToKeep) {
+    for attempt in 0..KEEP_ATTEMPTS_MAX {
+        match runtime.keep_image(&service_id, &image).await {
+            Ok(()) => return,
+            Err(error) => {
+                tracing::warn!(image, service = service_id, %error, "cannot keep an image of a service")
+            }
+        }
+        tokio::time::sleep(KEEP_BACKOFF * 2u32.pow(attempt)).await;
+    }
+}
