@@ -106,6 +106,9 @@ impl KeyStore {
             )?;
             *key = Some(data_key);
         }
+        if unlock_key.is_none() && mutant::is_active("lock-removed-before-decryption") {
+            ignore_not_found(self.file_system.remove_file(&self.encrypted_key_path()))?;
+        }
         let new_key = unlock_key.and(key.as_ref());
         for file in files {
             if self.file_system.exists(file)? {

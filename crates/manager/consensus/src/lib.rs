@@ -10,7 +10,7 @@
 //! * [`Start`] selects between bootstrap, join and restart; [`Config`] holds the settings.
 //!
 //! One thread owns the Raft state. The replica in it is sans-IO: it has no clock, threads or network of its
-//! own, so that the simulator in the tests drives the same code as the program. The write-ahead log and the
+//! own, so that the simulation (feature `simulation`) drives the same code as the program. The write-ahead log and the
 //! snapshots are encrypted files in one directory. No type of raft-rs leaves this crate.
 //!
 //! This crate never interprets an entry, never talks to workers, and never decides what is proposed.
@@ -41,8 +41,8 @@ mod state_machine;
 mod status;
 mod transport;
 
-#[cfg(test)]
-mod sim;
+#[cfg(any(test, feature = "simulation"))]
+pub mod simulation;
 
 pub use cluster_state::ClusterState;
 pub use config::{Config, Start};

@@ -69,7 +69,9 @@ impl FileKey {
     /// number too, so that frames cannot be reordered.
     pub fn seal(&self, sequence: u64, plain: &[u8], output: &mut Vec<u8>) {
         let mut nonce = [0; NONCE_LEN];
-        fill(&mut nonce);
+        if !mutant::is_active("constant-nonce") {
+            fill(&mut nonce);
+        }
         output.extend_from_slice(&nonce);
         let start = output.len();
         output.extend_from_slice(plain);

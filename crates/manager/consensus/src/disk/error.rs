@@ -45,9 +45,6 @@ pub enum Error {
         /// The reason, and what to do.
         what: String,
     },
-    #[cfg(test)]
-    #[error("crashed")]
-    Crashed,
 }
 
 impl Error {

@@ -8,7 +8,7 @@ mod fault_tests;
 pub(crate) mod file;
 pub(crate) mod numbered_files;
 pub(crate) mod repair;
-mod segment;
+pub(crate) mod segment;
 pub(crate) mod snapshot_file;
 mod spare;
 pub(crate) mod store;

@@ -11,7 +11,7 @@ const MAGIC: &[u8; 8] = b"DRVRLOG1";
 /// The size of the header: magic number and salt.
 pub(crate) const HEADER_BYTES: usize = MAGIC.len() + SALT_BYTES;
 /// The size of the header of a frame: length and sequence number.
-const FRAME_HEAD_BYTES: usize = 4 + 8;
+pub(crate) const FRAME_HEAD_BYTES: usize = 4 + 8;
 /// The unit that a disk writes atomically.
 const SECTOR_BYTES: usize = 512;
 /// Twice the size of the uncommitted entries that raft allows. A greater length means that the frame's header
@@ -57,7 +57,9 @@ impl Segment {
         self.key.seal(sequence, plain, &mut self.buffer);
         self.partial_write_bytes = self.buffer.len();
         self.file.write(&self.buffer, self.offset)?;
-        self.file.sync_data()?;
+        if !mutant::is_active("log-not-synced") {
+            self.file.sync_data()?;
+        }
         self.partial_write_bytes = 0;
         self.offset += self.buffer.len() as u64;
         Ok(())

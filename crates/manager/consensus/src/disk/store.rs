@@ -132,7 +132,10 @@ impl SnapshotStore {
 
 impl Disk for Store {
     fn append(&mut self, hard: &HardState, entries: &[Entry]) -> Result<(), Error> {
-        self.wal.append(hard, entries)
+        match self.wal.append(hard, entries) {
+            Err(Error::Io { .. }) if mutant::is_active("io-error-ignored") => Ok(()),
+            appended => appended,
+        }
     }
 
     fn install(&mut self, hard: &HardState, meta: &SnapshotMeta, state: &[u8]) -> Result<(), Error> {
@@ -155,7 +158,7 @@ impl Disk for Store {
 
 /// The change that the log on disk needs to match the newest snapshot.
 #[derive(Debug, PartialEq)]
-pub(crate) enum LogAlignment {
+enum LogAlignment {
     AsIs,
     /// The log must restart after the snapshot.
     StartAgain,
@@ -163,7 +166,7 @@ pub(crate) enum LogAlignment {
 
 /// Matches the log with the newest snapshot: a crash may have happened between writing the snapshot and
 /// resetting the log.
-pub(crate) fn align_with_snapshot(
+fn align_with_snapshot(
     mut log: Log,
     mut hard: HardState,
     meta: Option<SnapshotMeta>,

@@ -18,7 +18,7 @@ use super::spare::{Spare, preallocate};
 use crate::codec::{Reader, Writer};
 use crate::log::{Log, Position};
 
-pub(super) const PREFIX: &str = "log-";
+pub(crate) const PREFIX: &str = "log-";
 const SPARE: &str = "log.spare";
 
 const FRAME_BASE: u64 = 1;
@@ -258,7 +258,9 @@ fn read(dir: &Directory, path: &Path, key: &DataKey, is_newest: bool) -> Result<
 /// durable, so this is needed for the newest alone.
 fn rewrite(dir: &Directory, path: &Path, bytes: &[u8]) -> Result<(), Error> {
     let file = dir.open(path)?;
-    file.write(bytes, 0)?;
+    if !mutant::is_active("failed-sync-counts-as-durable") {
+        file.write(bytes, 0)?;
+    }
     file.truncate(bytes.len() as u64)
 }
 

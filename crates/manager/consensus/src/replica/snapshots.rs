@@ -48,6 +48,7 @@ impl<S: StateMachine> Replica<S> {
             log.compact(index);
         }
         let base = log.base().index;
+        let base = if mutant::is_active("compaction-beyond-snapshot") { self.applied.index } else { base };
         disk.compact(base, index, policy.old_snapshots);
     }
 

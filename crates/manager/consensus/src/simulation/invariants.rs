@@ -1,0 +1,175 @@
+//! The invariants, and the history that they refer to.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use raft::eraftpb::{Message, MessageType};
+use ring::aead::NONCE_LEN;
+
+use crate::disk::segment::{FRAME_HEAD_BYTES, HEADER_BYTES};
+use crate::disk::wal;
+use crate::log::Log;
+use crate::member::Membership;
+use crate::replica::Token;
+
+/// The result of a check. The error describes the violation.
+pub(super) type Checked<T = ()> = Result<T, String>;
+
+/// The invariants of the whole group. The token of a write is also its content.
+#[derive(Default)]
+pub(super) struct Invariants {
+    /// The leader of each term.
+    leaders: BTreeMap<u64, u64>,
+    /// The longest sequence of writes that any member has applied.
+    applied: Vec<(u64, Token)>,
+    indexes: BTreeMap<Token, u64>,
+    replaced: BTreeSet<Token>,
+    /// The index of the latest acknowledged write.
+    acknowledged: u64,
+    /// The lowest index that a read may return: the highest one acknowledged when it started.
+    reads: BTreeMap<Token, u64>,
+}
+
+impl Invariants {
+    pub fn leader_count(&self) -> usize {
+        self.leaders.len()
+    }
+
+    /// Election safety: a term has at most one leader.
+    pub fn check_leader(&mut self, id: u64, term: u64) -> Checked {
+        match *self.leaders.entry(term).or_insert(id) {
+            leader if leader == id => Ok(()),
+            other => Err(format!("it leads term {term}, which node {other} has led")),
+        }
+    }
+
+    /// State machine safety: all members apply the same writes at the same indexes, each once. So none is lost.
+    pub fn check_applied(&mut self, writes: &[(u64, Token)]) -> Checked {
+        if let Some((own, other)) = writes.iter().zip(&self.applied).find(|(own, other)| own != other) {
+            return Err(format!("it applied (index, write) {own:?}, where {other:?} was applied before"));
+        }
+        for (index, token) in writes.iter().skip(self.applied.len()) {
+            if self.indexes.insert(*token, *index).is_some() || self.replaced.contains(token) {
+                return Err(format!("it applied write {token}, which was applied or reported as replaced"));
+            }
+            self.applied.push((*index, *token));
+        }
+        Ok(())
+    }
+
+    pub fn check_acknowledged(&mut self, token: Token, index: u64) -> Checked {
+        self.acknowledged = self.acknowledged.max(index);
+        if self.indexes.get(&token) != Some(&index) {
+            return Err(format!("it acknowledged write {token} at index {index}, where it is not applied"));
+        }
+        Ok(())
+    }
+
+    pub fn check_replaced(&mut self, token: Token) -> Checked {
+        self.replaced.insert(token);
+        match self.indexes.get(&token) {
+            Some(index) => Err(format!("it reported write {token} as replaced, which is applied at {index}")),
+            None => Ok(()),
+        }
+    }
+
+    pub fn start_read(&mut self, token: Token) {
+        self.reads.insert(token, self.acknowledged);
+    }
+
+    /// Linearizability: a read sees every write that was acknowledged before it started.
+    pub fn check_read(&mut self, token: Token, writes: &[(u64, Token)]) -> Checked {
+        let least = self.reads.remove(&token).ok_or("it completed a read twice")?;
+        let index = writes.last().map_or(0, |(index, _)| *index);
+        if index < least {
+            return Err(format!(
+                "it served a read at index {index}, although {least} was acknowledged before"
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// What one member has told others, and so must know after any restart.
+#[derive(Default)]
+pub(super) struct Promises {
+    /// The term and the candidate of its latest vote.
+    vote: (u64, u64),
+    /// The latest term in which it has confirmed entries to the leader, and the highest index.
+    confirmed: (u64, u64),
+    applied: u64,
+    /// The number of changes that led to its membership.
+    membership_version: usize,
+}
+
+impl Promises {
+    /// Records a message that was sent, and checks that there is at most one vote per term.
+    pub fn check_sent(&mut self, message: &Message) -> Checked {
+        let candidate = match message.msg_type {
+            MessageType::MsgRequestVote => message.from,
+            MessageType::MsgRequestVoteResponse if !message.reject => message.to,
+            MessageType::MsgAppendResponse if !message.reject => {
+                self.confirmed = self.confirmed.max((message.term, message.index));
+                return Ok(());
+            }
+            _ => return Ok(()),
+        };
+        let (term, earlier) = std::mem::replace(&mut self.vote, (message.term, candidate));
+        if term == message.term && earlier != candidate {
+            return Err(format!("it voted for {earlier} and {candidate} in term {term}"));
+        }
+        Ok(())
+    }
+
+    /// Records the state after a round, and checks that the membership never goes back.
+    pub fn check_round(&mut self, applied: u64, membership: &Membership) -> Checked {
+        self.applied = self.applied.max(applied);
+        // A member is added, promoted and removed.
+        let version =
+            membership.peers.len() + membership.conf_state.voters.len() + 3 * membership.removed.len();
+        if version < std::mem::replace(&mut self.membership_version, version) {
+            return Err("it has forgotten a membership change that it had applied".into());
+        }
+        Ok(())
+    }
+
+    /// Durability: the log after a restart has the term, the vote and the entries that others rely on.
+    pub fn check_restored(&self, log: &Log) -> Checked {
+        let (hard, last) = (&log.hard_state, log.last().index);
+        let (term, candidate) = self.vote;
+        if hard.term < term || hard.term == term && hard.vote != candidate {
+            return Err(format!("it has forgotten its vote for {candidate} in term {term}"));
+        }
+        // The leader of a later term may have truncated the log.
+        let (term, index) = self.confirmed;
+        if (hard.term, last) < (term, index) {
+            return Err(format!(
+                "it had confirmed entry {index} in term {term}, but restarts with {last} in term {}",
+                hard.term
+            ));
+        }
+        if last < self.applied {
+            return Err(format!("it had applied entry {}, but its log ends at {last}", self.applied));
+        }
+        Ok(())
+    }
+}
+
+/// Checks that no nonce is used twice with a key. Each segment of the log has its own key.
+pub(super) fn check_nonces(files: &BTreeMap<PathBuf, Vec<u8>>) -> Checked {
+    for (path, bytes) in files.iter().filter(|(path, _)| path.to_string_lossy().contains(wal::PREFIX)) {
+        let mut nonces = BTreeSet::new();
+        let mut offset = HEADER_BYTES;
+        while let Some(head) = bytes.get(offset..offset + FRAME_HEAD_BYTES + NONCE_LEN) {
+            let length = head.first_chunk().map_or(0, |length| u32::from_le_bytes(*length)) as usize;
+            if length == 0 {
+                break;
+            }
+            if !nonces.insert(&head[FRAME_HEAD_BYTES..]) {
+                return Err(format!("two frames of {} have the same nonce", path.display()));
+            }
+            offset += FRAME_HEAD_BYTES + length;
+        }
+    }
+    Ok(())
+}
