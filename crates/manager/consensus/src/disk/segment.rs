@@ -144,7 +144,7 @@ fn tail(bytes: &[u8], at: usize, last: u64, key: &FileKey) -> Tail {
             "the frame at byte {at} cannot be decrypted although the one at byte {} can",
             at + offset
         )),
-        None if has_damaged_header(rest, last + 1, key) => {
+        None if has_damaged_header(bytes, at, last + 1, key) => {
             Tail::Damaged(format!("the header of the frame at byte {at} was changed"))
         }
         None if is_torn(bytes, at) => Tail::Torn,
@@ -154,15 +154,22 @@ fn tail(bytes: &[u8], at: usize, last: u64, key: &FileKey) -> Tail {
     }
 }
 
-/// Returns `true` if a frame is complete but its header is damaged.
-fn has_damaged_header(rest: &[u8], sequence: u64, key: &FileKey) -> bool {
+/// Returns `true` if a frame is complete but its header is damaged, other than by a missing sector.
+fn has_damaged_header(bytes: &[u8], at: usize, sequence: u64, key: &FileKey) -> bool {
     /// The number of zeros that may belong to the end of a frame. Ciphertext is random, so more than these
     /// are preallocated ones.
     const ZEROS_MAX: usize = 4;
+    let rest = &bytes[at..];
     let written_len = rest.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
-    (written_len..=written_len + ZEROS_MAX)
+    let complete = (written_len..=written_len + ZEROS_MAX)
         .filter_map(|end| rest.get(FRAME_HEAD_BYTES..end))
-        .any(|ciphertext| key.open(sequence, ciphertext).is_some())
+        .find(|ciphertext| key.open(sequence, ciphertext).is_some());
+    let Some(ciphertext) = complete else { return false };
+    // A frame may start so late in a sector that a torn write without that sector lacks only a part of the header.
+    let mut torn_header =
+        [(ciphertext.len() as u32).to_le_bytes().as_slice(), &sequence.to_le_bytes()].concat();
+    torn_header[..FRAME_HEAD_BYTES.min(SECTOR_BYTES - at % SECTOR_BYTES)].fill(0);
+    !(rest.starts_with(&torn_header) && is_torn(bytes, at))
 }
 
 /// Returns `true` if a torn write explains the frame at `at`: the file was preallocated with zeros, so a

@@ -489,6 +489,29 @@ mod tests {
     }
 
     #[test]
+    fn a_last_write_without_a_sector_that_holds_only_its_header_is_cut_off() {
+        for header_bytes in 1..=segment::FRAME_HEAD_BYTES {
+            let fixture = Fixture::new();
+            let mut wal = fixture.create();
+            let start = 512 - header_bytes;
+            let end_with = |bytes: &usize| {
+                wal.current.offset
+                    + Segment::frame_bytes(encode_batch(&hard(1, 0), &[entry(1, 1, *bytes)]).len())
+            };
+            let bytes = (0..512).find(|bytes| end_with(bytes) == start as u64).unwrap();
+            wal.append(&hard(1, 0), &[entry(1, 1, bytes)]).unwrap();
+            wal.append(&hard(1, 0), &[entry(2, 1, 40)]).unwrap();
+            drop(wal);
+            let path = fixture.files().pop().unwrap();
+            let mut content = fs::read(&path).unwrap();
+
+            content[start..512].fill(0);
+
+            assert_eq!(reopened(&fixture, &path, &content).unwrap(), 1, "{header_bytes} bytes");
+        }
+    }
+
+    #[test]
     fn an_overwritten_sector_of_the_last_write_is_damage() {
         let fixture = Fixture::new();
         let (path, mut content, before, _) = four_writes(&fixture);
