@@ -42,7 +42,7 @@ const FAULTS: &[(Fault, u32)] = &[
     (Fault::PowerLoss, 75),
     (Fault::IoError, 60),
     (Fault::FullDisk, 30),
-    (Fault::Pause, 30),
+    (Fault::Pause, 55),
     (Fault::UnreliableNetwork, 50),
     (Fault::Partition, 50),
     (Fault::OneWayPartition, 40),
@@ -70,6 +70,10 @@ impl FaultMix {
     }
 }
 
+fn both_directions(inside: u64, outside: u64) -> Vec<(u64, u64)> {
+    vec![(inside, outside), (outside, inside)]
+}
+
 impl Group {
     pub(super) fn inject_fault(&mut self) -> Checked {
         let Some(fault) = self.faults.0.choose(&mut self.random).copied() else { return Ok(()) };
@@ -89,11 +93,9 @@ impl Group {
                 self.host(id).set_full(true);
                 self.schedule(100..1_200, Event::FreeSpace(id));
             }
-            Fault::Pause => self.host(id).paused_until = self.now + self.random.random_range(100..1_200),
+            Fault::Pause => self.pause(id),
             Fault::UnreliableNetwork => {}
-            Fault::Partition => {
-                self.partition(id, |inside, outside| vec![(inside, outside), (outside, inside)])
-            }
+            Fault::Partition => self.partition(id, both_directions),
             Fault::OneWayPartition if self.chance(50) => {
                 self.partition(id, |inside, outside| vec![(inside, outside)])
             }
@@ -124,6 +126,14 @@ impl Group {
 
     fn crash_all(&mut self) {
         (1..=self.hosts.len() as u64).for_each(|id| self.crash(id));
+    }
+
+    /// Stops the process and its clock for a while. A suspended virtual machine also loses its messages.
+    fn pause(&mut self, id: u64) {
+        self.host(id).paused_until = self.now + self.random.random_range(300..1_600);
+        if self.chance(50) {
+            self.partition(id, both_directions);
+        }
     }
 
     fn plan_crash(&mut self, id: u64) {
