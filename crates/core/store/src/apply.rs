@@ -20,7 +20,20 @@ impl View {
         time: Timestamp,
         changes: impl IntoIterator<Item = Change>,
     ) -> Result<(), Conflict> {
+        let changes: Vec<Change> = changes.into_iter().collect();
+        // A single change is checked before anything is written, unless it creates a task. It needs no copy to return to,
+        // which would make it copy a path of every table that it writes.
+        if matches!(&changes[..], [change] if !matches!(change, Change::Put(Object::Task(_)))) {
+            return self.apply_in_place(index, time, changes);
+        }
         let mut after = self.clone();
+        after.apply_in_place(index, time, changes)?;
+        *self = after;
+        Ok(())
+    }
+
+    /// Applies changes up to the first conflict.
+    fn apply_in_place(&mut self, index: u64, time: Timestamp, changes: Vec<Change>) -> Result<(), Conflict> {
         let mut node_changes = NodeTaskChanges::default();
         let meta = Meta { version: Version(index), created_at: time, updated_at: time };
         let mut format_version = self.format_version;
@@ -33,17 +46,15 @@ impl View {
                 Arc::make_mut(&mut task).meta = meta;
                 task
             });
-            after
-                .add_tasks(created_tasks, &mut node_changes)
+            self.add_tasks(created_tasks, &mut node_changes)
                 .map_err(|existing| Conflict::AlreadyExists(existing.into()))?;
             if let Some(change) = changes.next() {
-                after.apply_change(&meta, change, &mut node_changes)?;
+                self.apply_change(&meta, change, &mut node_changes)?;
             }
         }
-        after.indexes.update_nodes(node_changes);
-        after.index = index;
-        after.format_version = format_version;
-        *self = after;
+        self.indexes.update_nodes(node_changes);
+        self.index = index;
+        self.format_version = format_version;
         Ok(())
     }
 
