@@ -4,6 +4,10 @@ use store::View;
 
 use crate::state_machine::{SnapshotPolicy, StateMachine};
 
+/// The size of the state up to which the configured snapshot interval applies. It grows in proportion from there, because
+/// a snapshot writes every object: the cost per entry would otherwise grow with the state.
+const OBJECTS_PER_SNAPSHOT_INTERVAL: usize = 10_000;
+
 /// The cluster's state on one manager.
 #[derive(Debug, Clone, Default)]
 pub struct ClusterState {
@@ -49,8 +53,9 @@ impl StateMachine for ClusterState {
 
     fn snapshot_policy(&self) -> Option<SnapshotPolicy> {
         let raft = &self.view.cluster()?.spec.raft;
+        let scale = (self.view.object_count() / OBJECTS_PER_SNAPSHOT_INTERVAL).max(1) as u64;
         Some(SnapshotPolicy {
-            snapshot_every: raft.snapshot_interval,
+            snapshot_every: raft.snapshot_interval.saturating_mul(scale),
             keep_for_slow_followers: raft.entries_for_slow_followers,
             old_snapshots: raft.keep_old_snapshots,
         })

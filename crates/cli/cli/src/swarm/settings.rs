@@ -19,7 +19,7 @@ pub struct Settings {
     /// Number of old Raft snapshots to retain
     #[arg(long, value_name = "COUNT")]
     max_snapshots: Option<u64>,
-    /// Number of log entries between Raft snapshots [default: 10000]
+    /// Number of log entries between Raft snapshots, for each 10000 objects of the cluster [default: 10000]
     #[arg(long, value_name = "COUNT")]
     snapshot_interval: Option<u64>,
     /// Number of old tasks to retain per slot; a negative number retains all [default: 5]
