@@ -52,7 +52,8 @@ impl Engine {
         const MEMBERSHIP_CHECK: std::time::Duration = std::time::Duration::from_secs(1);
         loop {
             if let Some(control) = self.membership().control {
-                let views = control.proposer().views();
+                // An object that is created and removed between two views has no events.
+                let views = control.proposer().raft().unthrottled_views();
                 self.state_history.record(views, task_runtime::clock::now).await;
             }
             tokio::time::sleep(MEMBERSHIP_CHECK).await;

@@ -12,18 +12,31 @@ use crate::snapshot::SnapshotMeta;
 /// A command to the consensus thread. Its queue is bounded, and sending to a full queue fails.
 pub(crate) enum Command {
     Step { message: Message, is_disk_full: bool },
-    Propose { entry: Vec<u8>, reply: Reply<ProposeError> },
+    Propose { entry: Vec<u8>, origin: Origin, reply: Reply<ProposeError> },
     Read { reply: oneshot::Sender<()> },
     Add { raft_id: u64, peer: Peer, reply: Reply<ChangeRefused> },
     Remove { raft_id: u64, reply: Reply<ChangeRefused> },
     Transfer { to: Option<u64>, reply: oneshot::Sender<Result<(), Refusal>> },
     Unreachable(u64),
+    // Nothing listens at the address of a member: its process has ended.
+    ConnectionRefused(u64),
     // Another member rejects this one as removed. Former versions send no `fork_point`.
     Refused { by: u64, fork_point: Option<Position> },
     SnapshotSent { raft_id: u64, is_delivered: bool },
     SnapshotWritten(SnapshotMeta),
     SnapshotFailed,
     Stop,
+}
+
+/// Where a proposal comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// This manager.
+    Local,
+    /// This manager, from the view that it had as the leader of a term. The proposal is refused in any other term.
+    Leader { term: u64 },
+    /// Another manager.
+    Forwarded,
 }
 
 pub(crate) type Reply<E> = oneshot::Sender<Result<Applied, E>>;

@@ -89,16 +89,14 @@ where
         }
     }
     let applied = Applied { index: response.index, outcome: response.outcome.to_vec() };
-    let mut status = raft.status();
-    let applied_here = status.wait_for(|status| status.applied >= applied.index || status.stopped.is_some());
-    match timeout_at(deadline, applied_here).await {
-        Ok(Ok(status)) if status.applied >= applied.index => Attempt::Done(Ok(applied)),
-        Ok(_) | Err(_) => Attempt::Done(Err(ProposeError::Unknown)),
+    match timeout_at(deadline, raft.wait_until_applied(applied.index)).await {
+        Ok(true) => Attempt::Done(Ok(applied)),
+        Ok(false) | Err(_) => Attempt::Done(Err(ProposeError::Unknown)),
     }
 }
 
 /// Returns whether a call failed before anything of it was sent: no connection came about, or the one there was had closed.
-fn was_never_sent(status: &Failed) -> bool {
+pub(crate) fn was_never_sent(status: &Failed) -> bool {
     let mut source = std::error::Error::source(status);
     while let Some(error) = source {
         let is_unsent = error.is::<tonic::ConnectError>()

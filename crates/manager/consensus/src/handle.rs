@@ -1,7 +1,7 @@
 //! The handle of a running consensus thread.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout_at};
 use tonic::transport::Channel;
 use wire::pb::raft_client::RaftClient;
 
-use crate::command::{ChangeRefused, Command};
+use crate::command::{ChangeRefused, Command, Origin};
 use crate::config::{Config, Start};
 use crate::error::{MemberError, ProposeError, ReadError, StartError};
 use crate::log::Position;
@@ -88,6 +88,9 @@ impl<V: Clone + Send + Sync + 'static> Raft<V> {
         let (commands, queue) = mpsc::channel(QUEUE_MAX);
         let shared = Arc::new(Shared {
             views: watch::Sender::new(replica.state_machine().view()),
+            unthrottled_views: watch::Sender::new(replica.state_machine().view()),
+            applied: watch::Sender::new(0),
+            busy_leader_term: AtomicU64::new(0),
             status: watch::Sender::new(first_status(&config)),
             disk_full: Arc::default(),
             stopping: AtomicBool::new(false),
@@ -118,9 +121,13 @@ impl<V: Clone + Send + Sync + 'static> Raft<V> {
 
     /// Proposes an entry if this manager is the leader.
     pub async fn propose_local(&self, entry: Vec<u8>) -> Result<Applied, ProposeError> {
+        self.propose_from(Origin::Local, entry).await
+    }
+
+    pub(crate) async fn propose_from(&self, origin: Origin, entry: Vec<u8>) -> Result<Applied, ProposeError> {
         self.check(&entry)?;
         let (reply, answer) = oneshot::channel();
-        self.command(Command::Propose { entry, reply }).map_err(|refused| match refused {
+        self.command(Command::Propose { entry, origin, reply }).map_err(|refused| match refused {
             CommandNotSent::Full if self.inner.shared.disk_full.load(Ordering::Relaxed) => {
                 ProposeError::DiskFull
             }
@@ -133,9 +140,35 @@ impl<V: Clone + Send + Sync + 'static> Raft<V> {
         }
     }
 
-    /// Returns a receiver of the latest applied view.
+    /// Returns a receiver of the latest applied view. While many entries are applied, it is woken every 5 ms.
     pub fn views(&self) -> watch::Receiver<V> {
         self.inner.shared.views.subscribe()
+    }
+
+    /// Returns a receiver of the latest applied view that is woken by every commit.
+    pub fn unthrottled_views(&self) -> watch::Receiver<V> {
+        self.inner.shared.unthrottled_views.subscribe()
+    }
+
+    /// Returns the view and the term of a leader that is committing many entries.
+    ///
+    /// Such a leader has most likely a quorum. If it commits another entry in that term, this proves what a ReadIndex
+    /// round would have: that the view contained every acknowledged write.
+    pub(crate) fn view_of_busy_leader(&self) -> Option<(V, u64)> {
+        let shared = &self.inner.shared;
+        let term = shared.busy_leader_term.load(Ordering::Acquire);
+        (term != 0 && !shared.disk_full.load(Ordering::Relaxed))
+            .then(|| (shared.views.borrow().clone(), term))
+    }
+
+    /// Waits until this manager has applied an entry. Returns `false` if it stops before.
+    pub(crate) async fn wait_until_applied(&self, index: u64) -> bool {
+        let mut applied = self.inner.shared.applied.subscribe();
+        tokio::select! {
+            biased;
+            is_applied = async { applied.wait_for(|applied| *applied >= index).await.is_ok() } => is_applied,
+            _reason = self.stopped() => false,
+        }
     }
 
     /// Returns a receiver of this manager's status.

@@ -39,6 +39,7 @@ mod snapshot;
 mod start;
 mod state_machine;
 mod status;
+mod throttle;
 mod transport;
 
 #[cfg(any(test, feature = "simulation"))]

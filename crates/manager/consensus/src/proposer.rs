@@ -8,6 +8,7 @@ use store::{Change, Conflict, UpgradeRequired, View};
 use tokio::sync::watch;
 use wire::pb::raft_server::RaftServer;
 
+use crate::command::Origin;
 use crate::error::{ProposeError, ReadError};
 use crate::handle::Raft;
 use crate::service::Service;
@@ -59,10 +60,18 @@ impl Proposer {
 
     /// Applies the changes atomically and returns the log index at which this manager's view contains them.
     pub async fn propose(&self, changes: Vec<Change>) -> Result<u64, UpdateError> {
+        self.propose_in_term(None, changes).await
+    }
+
+    /// Proposes changes, with a term only if this manager still leads in it.
+    async fn propose_in_term(&self, term: Option<u64>, changes: Vec<Change>) -> Result<u64, UpdateError> {
         self.check_support(&changes)?;
         let entry = wire::entry::encode(&wire::entry::LogEntry { at: (self.clock)(), changes });
         let started_at = Instant::now();
-        let applied = self.raft.propose(entry).await?;
+        let applied = match term {
+            Some(term) => self.raft.propose_from(Origin::Leader { term }, entry).await?,
+            None => self.raft.propose(entry).await?,
+        };
         PROPOSAL_DURATION.observe(started_at.elapsed());
         let outcome = wire::outcome::decode(&applied.outcome)
             .map_err(|error| UpdateError::Outcome(error.to_string()))?;
@@ -103,6 +112,9 @@ impl Proposer {
     where
         E: From<UpdateError>,
     {
+        if self.update_without_read(|view| decide(view).unwrap_or_default()).await? {
+            return Ok(self.view());
+        }
         let mut round = 0;
         loop {
             let view = self.read_linearizable().await.map_err(|error| E::from(error.into()))?;
@@ -117,6 +129,27 @@ impl Proposer {
                 )) if round < ROUNDS_MAX => round += 1,
                 Err(error) => return Err(error.into()),
             }
+        }
+    }
+
+    /// Saves the ReadIndex round of an update on a busy leader, and returns `true` if the changes were applied. Only a commit
+    /// confirms the view: a decision that fails or changes nothing must be repeated after a linearizable read.
+    async fn update_without_read(
+        &self,
+        decide: impl FnOnce(&View) -> Vec<Change>,
+    ) -> Result<bool, UpdateError> {
+        let decided = self.raft.view_of_busy_leader().map(|(view, term)| (decide(&view), term));
+        let Some((changes, term)) = decided.filter(|(changes, _)| !changes.is_empty()) else {
+            return Ok(false);
+        };
+        match self.propose_in_term(Some(term), changes).await {
+            Ok(_) => Ok(true),
+            Err(
+                UpdateError::Conflict(_)
+                | UpdateError::UpgradeRequired(_)
+                | UpdateError::Propose(ProposeError::NotLeader { .. } | ProposeError::Busy),
+            ) => Ok(false),
+            Err(error) => Err(error),
         }
     }
 

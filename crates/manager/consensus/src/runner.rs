@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::{Duration, Instant};
@@ -15,7 +15,7 @@ use raft::StateRole;
 use raft::eraftpb::{Entry, HardState, Message};
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::command::{ChangeRefused, Command, Reply};
+use crate::command::{ChangeRefused, Command, Origin, Reply};
 use crate::config::Config;
 use crate::disk::store::Store;
 use crate::disk::{Disk, Error, archive};
@@ -27,6 +27,7 @@ use crate::replica::{
 use crate::snapshot::SnapshotMeta;
 use crate::state_machine::StateMachine;
 use crate::status::{Role, Status, StopReason};
+use crate::throttle::Throttle;
 use crate::transport::Transport;
 
 /// The number of commands in one round, so that ticks are not starved.
@@ -37,6 +38,12 @@ const DISK_FULL_BACKOFF: Duration = Duration::from_millis(200);
 /// The state that the thread shares with its handles.
 pub(crate) struct Shared<V> {
     pub views: watch::Sender<V>,
+    /// The same views, whose notifications the [`Throttle`] never defers.
+    pub unthrottled_views: watch::Sender<V>,
+    /// As in the status, but never deferred either.
+    pub applied: watch::Sender<u64>,
+    /// The term while this manager leads and is busy, otherwise zero.
+    pub busy_leader_term: AtomicU64,
     pub status: watch::Sender<Status>,
     /// Set while the log cannot grow.
     pub disk_full: Arc<AtomicBool>,
@@ -59,6 +66,7 @@ pub(crate) struct Runner<S: StateMachine> {
     waiting: HashMap<Token, PendingRequest>,
     last_token: Token,
     next_tick: Instant,
+    throttle: Throttle,
     /// Set once other members have refused this one as removed.
     is_removed: bool,
 }
@@ -88,6 +96,7 @@ impl<S: StateMachine> Runner<S> {
         commands: mpsc::Sender<Command>,
     ) -> Self {
         Self {
+            throttle: Throttle::new(replica.applied(), Instant::now()),
             replica,
             transport,
             store,
@@ -125,7 +134,7 @@ impl<S: StateMachine> Runner<S> {
         loop {
             let first = match queue.poll_recv(&mut Context::from_waker(&waker)) {
                 Poll::Ready(command) => command,
-                Poll::Pending => match self.next_tick.checked_duration_since(Instant::now()) {
+                Poll::Pending => match self.next_deadline().checked_duration_since(Instant::now()) {
                     Some(timeout) => {
                         std::thread::park_timeout(timeout);
                         continue;
@@ -142,11 +151,15 @@ impl<S: StateMachine> Runner<S> {
     async fn serve_in_task(&mut self, queue: &mut mpsc::Receiver<Command>) -> Result<(), ReplicaError> {
         self.begin()?;
         loop {
-            let first = tokio::time::timeout_at(self.next_tick.into(), queue.recv()).await;
+            let first = tokio::time::timeout_at(self.next_deadline().into(), queue.recv()).await;
             if self.round(first.ok().flatten(), queue)?.is_break() {
                 return Ok(());
             }
         }
+    }
+
+    fn next_deadline(&self) -> Instant {
+        self.throttle.deadline().map_or(self.next_tick, |deadline| deadline.min(self.next_tick))
     }
 
     fn finish(self, queue: mpsc::Receiver<Command>, ended: std::thread::Result<Result<(), ReplicaError>>) {
@@ -172,6 +185,7 @@ impl<S: StateMachine> Runner<S> {
         {
             stopped = StopReason::NotArchived(format!("{}: {error}", dir.display()));
         }
+        shared.busy_leader_term.store(0, Ordering::Release);
         shared.status.send_modify(|status| {
             status.step_down();
             status.stopped = Some(stopped);
@@ -215,6 +229,7 @@ impl<S: StateMachine> Runner<S> {
             self.next_tick = self.next_tick.max(now);
         }
         self.replica.tick();
+        self.throttle.tick();
         let has_room = self.store.has_room();
         self.shared.disk_full.store(!has_room, Ordering::Relaxed);
         if !has_room {
@@ -231,7 +246,7 @@ impl<S: StateMachine> Runner<S> {
                 self.replica.set_disk_full(message.from, is_disk_full);
                 self.replica.step(message);
             }
-            Command::Propose { entry, reply } => match self.propose(token, entry) {
+            Command::Propose { entry, origin, reply } => match self.propose(token, entry, origin) {
                 Ok(()) => {
                     self.waiting.insert(token, PendingRequest::Proposal(reply));
                 }
@@ -251,6 +266,7 @@ impl<S: StateMachine> Runner<S> {
             }
             Command::Transfer { to, reply } => answer(reply, self.replica.transfer_leadership(to)),
             Command::Unreachable(raft_id) => self.replica.report_unreachable(raft_id),
+            Command::ConnectionRefused(raft_id) => self.replica.report_connection_refused(raft_id),
             Command::SnapshotSent { raft_id, is_delivered } => {
                 self.replica.snapshot_sent(raft_id, is_delivered);
             }
@@ -263,7 +279,14 @@ impl<S: StateMachine> Runner<S> {
         }
     }
 
-    fn propose(&mut self, token: Token, entry: Vec<u8>) -> Result<(), ProposeError> {
+    fn propose(&mut self, token: Token, entry: Vec<u8>, origin: Origin) -> Result<(), ProposeError> {
+        match origin {
+            Origin::Leader { term } if term != self.replica.term() => {
+                return Err(ProposeError::NotLeader { leader: self.leader() });
+            }
+            Origin::Forwarded => self.throttle.record_forwarded_proposal(),
+            Origin::Local | Origin::Leader { .. } => {}
+        }
         if self.replica.is_leader() && !self.store.has_room() {
             self.shared.disk_full.store(true, Ordering::Relaxed);
             return Err(match self.replica.transfer_leadership_if_possible() {
@@ -301,14 +324,35 @@ impl<S: StateMachine> Runner<S> {
         let mut disk = RetryingDisk { store: &mut self.store, shared: &self.shared };
         let mut effects = Effects {
             transport: &mut self.transport,
+            throttle: &mut self.throttle,
             shared: &self.shared,
             waiting: &mut self.waiting,
             commands: &self.commands,
         };
         self.replica.process(&mut disk, &mut effects)?;
         self.transport.set_peers(&self.replica.membership().peers);
+        self.throttle.record_applied(self.replica.applied());
         self.publish_status();
+        self.publish_progress();
+        self.flush_deferred();
         Ok(())
+    }
+
+    fn publish_progress(&self) {
+        let applied = self.replica.applied();
+        self.shared.applied.send_if_modified(|published| std::mem::replace(published, applied) != applied);
+        let is_busy_leader = self.throttle.is_busy() && self.replica.is_ready_leader();
+        let term = if is_busy_leader { self.replica.term() } else { 0 };
+        self.shared.busy_leader_term.store(term, Ordering::Release);
+    }
+
+    fn flush_deferred(&mut self) {
+        let deferred = self.throttle.take_due(Instant::now());
+        deferred.messages.into_iter().for_each(|message| self.transport.send(message));
+        if deferred.has_notification {
+            self.shared.views.send_modify(|_| {});
+            self.shared.status.send_modify(|_| {});
+        }
     }
 
     fn leader(&self) -> Option<crate::Member> {
@@ -316,7 +360,7 @@ impl<S: StateMachine> Runner<S> {
         self.shared.status.borrow().members.iter().find(|member| member.raft_id == leader).cloned()
     }
 
-    fn publish_status(&self) {
+    fn publish_status(&mut self) {
         let members = self.replica.members();
         let replica = &self.replica;
         let raft_id = self.shared.status.borrow().raft_id;
@@ -356,9 +400,10 @@ impl<S: StateMachine> Runner<S> {
                 removed,
                 stopped: None,
             };
+            let has_applied = std::mem::replace(&mut status.applied, next.applied) != next.applied;
             let is_changed = *status != next;
             *status = next;
-            is_changed
+            is_changed || has_applied && self.throttle.admit_notification()
         });
     }
 }
@@ -439,18 +484,24 @@ impl<V> Disk for RetryingDisk<'_, V> {
 
 struct Effects<'a, V> {
     transport: &'a mut Transport,
+    throttle: &'a mut Throttle,
     shared: &'a Shared<V>,
     waiting: &'a mut HashMap<Token, PendingRequest>,
     commands: &'a mpsc::Sender<Command>,
 }
 
-impl<V> Outbox<V> for Effects<'_, V> {
+impl<V: Clone> Outbox<V> for Effects<'_, V> {
     fn send(&mut self, message: Message) {
-        self.transport.send(message);
+        self.throttle.admit_message(message).for_each(|message| self.transport.send(message));
     }
 
     fn publish(&mut self, view: V) {
-        self.shared.views.send_replace(view);
+        // The former view is dropped last, outside of the locks: that frees everything that was replaced.
+        let _former = self.shared.unthrottled_views.send_replace(view.clone());
+        self.shared.views.send_if_modified(|published| {
+            *published = view;
+            self.throttle.admit_notification()
+        });
     }
 
     fn complete(&mut self, token: Token, result: Result<Applied, LostProposal>) {

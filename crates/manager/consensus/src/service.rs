@@ -8,7 +8,7 @@ use tonic::{Code, Request, Response, Status, Streaming};
 use wire::pb;
 use wire::pb::raft_server::{self, RaftServer};
 
-use crate::command::Command;
+use crate::command::{Command, Origin};
 use crate::error::{MemberError, ProposeError};
 use crate::handle::{LocalChangeError, Raft};
 use crate::join::check_reachable;
@@ -170,7 +170,7 @@ impl<V: Clone + Send + Sync + 'static> raft_server::Raft for Service<V> {
         if let Some(outcome) = (self.2)(&entry) {
             return Ok(Response::new(pb::ProposeResponse { outcome: outcome.into(), ..Default::default() }));
         }
-        let response = match self.0.propose_local(entry).await {
+        let response = match self.0.propose_from(Origin::Forwarded, entry).await {
             Ok(applied) => pb::ProposeResponse {
                 refusal: pb::ProposeRefusal::None.into(),
                 index: applied.index,

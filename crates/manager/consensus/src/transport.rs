@@ -23,6 +23,7 @@ use wire::pb::raft_client::RaftClient;
 
 use crate::command::Command;
 use crate::disk::store::SnapshotStore;
+use crate::forward::was_never_sent;
 use crate::log::Position;
 use crate::member::Peer;
 use crate::replica::CapturedState;
@@ -34,6 +35,8 @@ const QUEUE_MAX: usize = 1024;
 const CHUNK_BYTES: usize = 1 << 20;
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_millis(1000);
+/// The time limit of the connection that tests whether a member still listens.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(100);
 /// The time limit of sending a snapshot. Raft then requests it again.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(600);
 /// The status details with which a removed member is rejected.
@@ -139,6 +142,7 @@ impl Transport {
             let feed = PeerSender {
                 client: client(&peer.address, &self.tls),
                 to,
+                address: peer.address.clone(),
                 commands: self.commands.clone(),
                 messages,
                 disk_full: self.disk_full.clone(),
@@ -190,6 +194,7 @@ pub(crate) const MESSAGE_BYTES_MAX: usize = 16 << 20;
 struct PeerSender {
     client: RaftClient<Channel>,
     to: u64,
+    address: String,
     commands: mpsc::Sender<Command>,
     messages: mpsc::Receiver<Message>,
     disk_full: Arc<AtomicBool>,
@@ -228,10 +233,24 @@ impl PeerSender {
             };
             // A stream that sent many messages had a healthy connection, so the backoff starts again.
             backoff = if sent > 64 { BACKOFF_MIN } else { (backoff * 2).min(BACKOFF_MAX) };
+            let was_connected = !status.as_ref().is_some_and(was_never_sent);
             self.report(status);
+            if was_connected {
+                self.probe().await;
+            }
             let jitter = rand::rng().random_range(0.5..1.0);
             tokio::time::sleep(backoff.mul_f64(jitter)).await;
             while self.messages.try_recv().is_ok() {}
+        }
+    }
+
+    /// Reports a member whose process has ended, which the loss of a connection alone does not show.
+    async fn probe(&self) {
+        // The kernel closes the sockets of a process one by one.
+        tokio::time::sleep(PROBE_TIMEOUT / 10).await;
+        let connected = tokio::time::timeout(PROBE_TIMEOUT, identity::tcp::connect(&self.address)).await;
+        if matches!(connected, Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused) {
+            let _ = self.commands.try_send(Command::ConnectionRefused(self.to));
         }
     }
 

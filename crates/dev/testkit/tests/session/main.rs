@@ -10,3 +10,4 @@ mod fake_runtime;
 mod linearizable_reads;
 mod logs;
 mod protocol;
+mod sustained_writes;

@@ -3,6 +3,7 @@
 //! Input arrives by method calls, and output leaves through an [`Outbox`], so that a running manager and the
 //! simulation drive the same code.
 
+mod coalesce;
 mod eviction;
 mod membership;
 mod read_index;
@@ -16,6 +17,7 @@ use raft::{RawNode, StateRole};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
+use coalesce::coalesce_appends;
 use eviction::Refusals;
 pub(crate) use membership::{MembershipChange, Refusal};
 use read_index::ReadIndexQueue;
@@ -257,6 +259,18 @@ impl<S: StateMachine> Replica<S> {
         self.node.report_unreachable(raft_id);
     }
 
+    /// Reports that nothing listens at a member's address. If it is the leader, most of the election timeout is skipped.
+    ///
+    /// A wrong report does no harm: there is time left for a heartbeat, which restarts the timeout, and a pre-vote fails
+    /// while a majority hears from the leader.
+    pub fn report_connection_refused(&mut self, raft_id: u64) {
+        let raft = &mut self.node.raft;
+        if raft.state == StateRole::Follower && raft.leader_id == raft_id {
+            let skipped = self.config.election_ticks.saturating_sub(3 * self.config.heartbeat_ticks);
+            raft.election_elapsed = raft.election_elapsed.max(skipped);
+        }
+    }
+
     /// Processes all pending work: persists entries, sends messages, applies committed entries and completes
     /// requests.
     pub fn process<D: Disk>(
@@ -295,7 +309,7 @@ impl<S: StateMachine> Replica<S> {
         }
         // A leader sends appends before they are on its own disk: it counts itself for the quorum only
         // afterwards.
-        for message in ready.take_messages() {
+        for message in coalesce_appends(ready.take_messages(), self.config.entry_bytes_max) {
             outbox.send(message);
         }
         if mutant::is_active("response-before-persist") {

@@ -75,6 +75,23 @@ async fn a_lost_leader_is_replaced_and_the_next_write_is_taken() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_leader_whose_process_has_ended_is_replaced_before_the_election_timeout() {
+    let mut hosts = Hosts::new();
+    hosts.configure = |config| {
+        config.tick = Duration::from_millis(20);
+        (config.election_ticks, config.election_ticks_max) = (100_000, 100_001);
+        // What is left of the timeout depends on this, so that the vote is not split.
+        config.heartbeat_ticks = if config.raft_id == 3 { 20 } else { 2 };
+    };
+    let mut managers = hosts.three().await;
+
+    managers.remove(&1).unwrap().crash().await;
+
+    managers[&2].wait_until(|status| status.leader.as_ref().is_some_and(|leader| leader.raft_id != 1)).await;
+    managers[&2].write("after").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_stops_in_order_hands_over_without_an_election_timeout() {
     let mut hosts = Hosts::new();
     let mut managers = hosts.three().await;
