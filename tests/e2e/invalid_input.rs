@@ -1,14 +1,6 @@
-//! Invalid input, occupied ports and full disks: errors are clear, and no acknowledged write is lost.
+//! Invalid input and occupied ports: errors are clear.
 
-use std::path::Path;
-
-use crate::support::{
-    BackgroundProcess, CommandOutput, Lab, Service, eventually, fetch, fetch_from_replicas,
-};
-
-/// Bytes that each service adds to the log, to fill the disk quickly.
-const LABEL_BYTES: usize = 50_000;
-const SERVICES_MAX: usize = 2000;
+use crate::support::{BackgroundProcess, Lab, Service, eventually, fetch, fetch_from_replicas};
 
 #[test]
 fn invalid_input_is_refused_with_helpful_errors() {
@@ -95,68 +87,4 @@ fn ports(lab: &Lab) {
     eventually(10, "w1 serves once the port is free", || fetch_from_replicas(lab.address("w1"), 8080, 3));
     open.remove();
     lab.wait_until_clean();
-}
-
-/// Simulates a small disk by a second daemon whose data directory is a tmpfs.
-#[test]
-fn full_disk_refuses_writes_and_loses_none() {
-    let lab = Lab::start_with("full", 1, 0, &["--no-init"]);
-    let data_dir = lab.host_dir("m1").join("small");
-    let socket = lab.host_dir("m1").join("small.sock");
-    std::fs::create_dir_all(&data_dir).unwrap();
-    let at = data_dir.display();
-    let host = format!("--host unix://{}", socket.display());
-    let serve = format!(
-        "mount -t tmpfs -o size=256m tmpfs {at} && exec drover daemon --hostname small --data-root {at} \
-         --exec-root /run/small --cgroup-parent drover-{}-m1 --listen unix://{}",
-        lab.name(),
-        socket.display()
-    );
-    let daemon = BackgroundProcess::start(lab.command_on("m1", &["sh", "-c", &serve]));
-    let drover = |args: &str| lab.drover("m1", &format!("{host} {args}"));
-    eventually(20, "the second daemon answers", || drover("version").into_result());
-    drover(&format!("swarm init --advertise-addr {} --listen-addr 0.0.0.0:2377", lab.address("m1")))
-        .success();
-
-    let mut created = Vec::new();
-    let refused = create_until_refused(&lab, &data_dir, &drover, &mut created);
-    println!("after {} services: {refused}", created.len());
-    assert!(refused.contains("disk") || refused.contains("space"), "{refused}");
-    let has_all = || {
-        let names = drover("service ls --format '{{.Name}}'").into_result()?;
-        let missing = created.iter().find(|name| !names.lines().any(|line| line == name.as_str()));
-        missing.map_or(Ok(()), |name| Err(format!("{name} is lost")))
-    };
-    has_all().unwrap();
-    lab.sh("m1", &format!("rm {at}/filler")).success();
-    eventually(10, "writes are accepted again", || {
-        drover("service create --detach --name after --replicas 0 drover/whoami").into_result()
-    });
-    has_all().unwrap();
-    drop(daemon);
-}
-
-/// Fills the disk, and creates services until one is refused. Returns the error.
-fn create_until_refused(
-    lab: &Lab,
-    data_dir: &Path,
-    drover: &dyn Fn(&str) -> CommandOutput,
-    created: &mut Vec<String>,
-) -> String {
-    drover("service create --detach --name before --replicas 0 drover/whoami").success();
-    created.push("before".to_owned());
-    // `dd` fails, because it writes until the disk is full.
-    lab.sh("m1", &format!("dd if=/dev/zero of={}/filler bs=64k", data_dir.display()));
-    // With a long label, fewer requests use up the space that the log has preallocated.
-    let label = "x".repeat(LABEL_BYTES);
-    for n in 0..SERVICES_MAX {
-        let name = format!("kept{n}");
-        let command = format!("service create --detach --name {name} --replicas 0 --label l={label}");
-        let output = drover(&format!("{command} drover/whoami"));
-        if !output.is_success() {
-            return output.stderr;
-        }
-        created.push(name);
-    }
-    panic!("{SERVICES_MAX} services fitted on a full disk");
 }

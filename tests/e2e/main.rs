@@ -4,7 +4,6 @@
 #![allow(clippy::unwrap_used)]
 
 mod attached_containers;
-mod autolock;
 mod backup;
 mod backup_schedule;
 mod build_sources;
@@ -37,7 +36,6 @@ mod log_drivers;
 mod metrics;
 mod network_reconciliation;
 mod network_settings;
-mod node_recovery;
 mod overlay_networks;
 mod partition;
 mod pending_tasks;
@@ -52,6 +50,7 @@ mod request_fields;
 mod roles;
 mod rolling_update;
 mod root_rotation;
+mod runbooks;
 mod secrets;
 mod service_flags;
 mod service_logs;

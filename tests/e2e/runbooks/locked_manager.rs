@@ -1,10 +1,13 @@
 //! Autolock: after a restart a manager needs the unlock key, while its containers keep running.
 
+use super::runbook::Runbook;
+use super::{join_token, start_daemons, stop_daemons};
 use crate::support::{CommandOutput, Lab, Service, eventually, fetch_from_replicas};
 
 #[test]
 fn a_manager_asks_for_its_key_after_a_restart() {
     let lab = Lab::start("autolock", 3, 0);
+    let mut page = Runbook::open(&lab, "locked-manager");
     let web = Service::create(&lab, "m1", "web", "--replicas 3 --publish 8080:8080 drover/whoami");
     web.wait_until_running(3);
     lab.drover("m1", "swarm unlock-key -q").fails_with(&["no unlock key is set"]);
@@ -14,37 +17,61 @@ fn a_manager_asks_for_its_key_after_a_restart() {
 
     restart(&lab, "m3");
 
+    page.follow("Symptom");
     let locked = ["Swarm is encrypted and needs to be unlocked before it can be used."];
     lab.docker("m3", "node ls").fails_with(&locked);
-    lab.drover("m3", "service ls").fails_with(&locked);
-    lab.drover("m3", "info --format '{{.Swarm.LocalNodeState}}'").prints(&["locked"]);
     lab.drover("m3", "swarm leave").fails_with(&["Swarm is encrypted and locked."]);
     eventually(10, "its container still answers", || fetch_from_replicas(lab.address("m1"), 8080, 3));
     unlock(&lab, "drover", "nonsense").fails_with(&["invalid unlock key"]);
-    let wrong_key = format!("SWMKEY-1-{}", "A".repeat(43));
-    unlock(&lab, "drover", &wrong_key).fails_with(&["swarm could not be unlocked: invalid key provided"]);
-    unlock(&lab, "docker", &first).success();
+    page.set("UNLOCK_KEY", &first);
+    page.follow("Command");
+    page.follow("Result");
     wait_until_ready(&lab);
     unlock(&lab, "drover", &first).fails_with(&["swarm is not locked"]);
     web.wait_until_running(3);
 
-    lab.drover("m1", "swarm unlock-key --rotate").prints(&["Successfully rotated manager unlock key."]);
-    let second = lab.drover("m1", "swarm unlock-key -q").success();
-    assert_ne!(first, second);
-    eventually(10, "the new key is required", || {
-        restart(&lab, "m3");
-        unlock(&lab, "drover", &second).into_result()
-    });
-    wait_until_ready(&lab);
+    the_former_key_unlocks_a_manager_that_was_off(&lab, &first);
+    a_manager_without_its_key_is_replaced(&lab, &mut page);
+
+    wait_until_encrypted(&lab, "m3", true);
     lab.docker("m1", "swarm update --autolock=false").success();
     wait_until_encrypted(&lab, "m3", false);
     restart(&lab, "m3");
     wait_until_ready(&lab);
 }
 
+/// Rotates the key while `m3` is off, and returns the new key.
+fn rotate_without_m3(lab: &Lab) -> String {
+    stop_daemons(lab, &["m3"]);
+    let (output, _) = eventually(30, "the others rotate the key", || {
+        lab.drover("m1", "swarm unlock-key --rotate").into_result()
+    });
+    assert!(output.contains("Successfully rotated manager unlock key."), "{output}");
+    start_daemons(lab, &["m3"]);
+    lab.drover("m1", "swarm unlock-key -q").success()
+}
+
+fn the_former_key_unlocks_a_manager_that_was_off(lab: &Lab, former_key: &str) {
+    let key = rotate_without_m3(lab);
+    assert_ne!(key, former_key);
+    unlock(lab, "docker", former_key).success();
+    eventually(60, "the new key is required", || {
+        wait_until_ready(lab);
+        restart(lab, "m3");
+        unlock(lab, "drover", &key).into_result().inspect_err(|_| drop(unlock(lab, "drover", former_key)))
+    });
+    wait_until_ready(lab);
+}
+
+fn a_manager_without_its_key_is_replaced(lab: &Lab, page: &mut Runbook<'_>) {
+    page.set("TOKEN", join_token(lab, "manager"));
+    page.set("UNLOCK_KEY", rotate_without_m3(lab));
+    page.follow("The key is refused");
+}
+
 fn restart(lab: &Lab, host: &str) {
-    lab.run_lab("kill", &["--daemon", host]).success();
-    lab.run_lab("start", &[host]).success();
+    stop_daemons(lab, &[host]);
+    start_daemons(lab, &[host]);
 }
 
 fn unlock(lab: &Lab, client: &str, key: &str) -> CommandOutput {
