@@ -18,6 +18,9 @@ paths:
     post:
       operationId: joinSwarm
       summary: Join a cluster
+      description: >-
+        A node of the same cluster that reports an error in `GET /info` reconnects with these addresses, and keeps its id, its
+        role and its containers.
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/JoinRequest'}}}}
       responses:
         '200': {description: This host is a node.}

@@ -262,7 +262,7 @@ components:
         NodeAddr: {type: string}
         LocalNodeState: {type: string, description: '`inactive`, `pending`, `active`, `error` or `locked`.'}
         ControlAvailable: {type: boolean, description: Set if the node is a manager that can be used.}
-        Error: {type: string, description: The reason if the node is not active.}
+        Error: {type: string, description: The reason if the node is not active or does not take its part in the cluster.}
         RemoteManagers:
           type: [array, 'null']
           items: {$ref: '#/components/schemas/Peer'}

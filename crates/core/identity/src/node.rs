@@ -11,10 +11,12 @@ use rustls::crypto::ring::default_provider;
 use rustls::sign::CertifiedKey;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use sha2::{Digest, Sha256};
 
 use crate::certificate::{self, CertificateFields, Issuer};
 use crate::key_store::KeyStore;
 use crate::role::Role;
+use crate::token::JoinToken;
 use crate::verify;
 
 /// An error of a node's identity.
@@ -26,7 +28,9 @@ pub enum Error {
     #[error("{action} {path}")]
     File { action: &'static str, path: PathBuf, source: std::io::Error },
     /// The stored identity is invalid.
-    #[error("read the node identity in {path}: move it away and join the cluster again")]
+    #[error(
+        "read the node identity in {path}: restore it, or run `drover swarm leave --force` and join the cluster again"
+    )]
     Stored { path: PathBuf, source: Box<Error> },
     #[error("read the node's certificate")]
     Certificate(#[from] certificate::Error),
@@ -176,6 +180,12 @@ impl NodeIdentity {
     /// Returns the first trusted root certificate as PEM, whose digest is in the cluster's join tokens.
     pub fn first_root_pem(&self) -> &str {
         split_after(&self.root_pem, "CERTIFICATE").0
+    }
+
+    /// Returns `true` if a join token has the digest of a trusted root, so that it is of this node's cluster.
+    pub fn trusts(&self, token: &JoinToken) -> bool {
+        let roots = certificate::read_pem(&self.root_pem).unwrap_or_default();
+        roots.iter().any(|root| Sha256::digest(root)[..] == *token.root_digest())
     }
 
     /// Returns the issuer of the node's certificate.

@@ -112,6 +112,7 @@ pub struct Agent {
     manager_nodes: watch::Sender<BTreeMap<NodeId, String>>,
     /// The desired certificate of this node, as sent in the last session.
     desired_certificate: watch::Sender<Option<DesiredCertificate>>,
+    connection_error: watch::Sender<String>,
     preferred: Vec<String>,
     session: Option<SessionSender>,
     logs: LogStreams,
@@ -163,6 +164,7 @@ impl Agent {
             managers: watch::channel(Vec::new()).0,
             manager_nodes: watch::Sender::default(),
             desired_certificate: watch::channel(None).0,
+            connection_error: watch::Sender::default(),
             preferred: Vec::new(),
             session: None,
             logs: LogStreams::default(),
@@ -194,6 +196,11 @@ impl Agent {
         self.desired_certificate.subscribe()
     }
 
+    /// Returns a watch on the reasons why no manager gives this node a session; empty while one does, or may.
+    pub fn connection_error(&self) -> watch::Receiver<String> {
+        self.connection_error.subscribe()
+    }
+
     /// Runs until `stop` is `true`. Containers keep running afterwards.
     pub async fn run(mut self, connection: Connection, mut stop: watch::Receiver<bool>) {
         let (event_sender, mut events) = mpsc::channel(EVENT_QUEUE_CAPACITY);
@@ -205,6 +212,7 @@ impl Agent {
             address: connection.address,
             managers: self.managers.subscribe(),
             events: event_sender,
+            connection_error: self.connection_error.clone(),
         };
         let mut helpers = JoinSet::new();
         helpers.spawn(sessions.run());

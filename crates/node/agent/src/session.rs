@@ -1,5 +1,6 @@
 //! The session loop: keeps a stream to one of the managers open.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -48,6 +49,8 @@ pub(crate) struct SessionLoop {
     /// The addresses of managers, the preferred one first.
     pub managers: watch::Receiver<Vec<String>>,
     pub events: mpsc::Sender<SessionEvent>,
+    /// The error of each manager, once all have failed; empty again when a session is opened.
+    pub connection_error: watch::Sender<String>,
 }
 
 impl SessionLoop {
@@ -55,6 +58,7 @@ impl SessionLoop {
     pub async fn run(self) {
         let mut failures = 0u32;
         let mut next_manager = 0usize;
+        let mut errors = BTreeMap::new();
         while !self.events.is_closed() {
             let managers = self.managers.borrow().clone();
             let Some(address) = managers.get(next_manager % managers.len().max(1)) else {
@@ -65,6 +69,12 @@ impl SessionLoop {
             let result = self.session(address).await;
             if let Err(error) = &result {
                 tracing::info!(manager = %address, %error, "could not open a session with this manager, trying the next");
+                errors.insert(address.clone(), format!("{address}: {}", error.message()));
+                let all: Option<Vec<&str>> =
+                    managers.iter().map(|manager| errors.get(manager).map(String::as_str)).collect();
+                self.connection_error.send_replace(all.unwrap_or_default().join("; "));
+            } else {
+                errors.clear();
             }
             // Whatever the reason was, another manager may work.
             next_manager += 1;
@@ -103,6 +113,7 @@ impl SessionLoop {
             return Err(tonic::Status::internal("the manager did not welcome this node"));
         };
         tracing::info!(manager = %address, "session opened");
+        self.connection_error.send_replace(String::new());
         let (session_guard, mut dropped) = oneshot::channel();
         // The connection is established when it is first used.
         let bulk = DispatcherClient::new(identity::channel(address, &self.tls));

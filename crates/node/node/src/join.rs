@@ -8,15 +8,19 @@ use identity::{JoinToken, NodeIdentity, Role};
 use tokio::sync::watch;
 
 use super::addresses::{AddressOptions, Addresses, PORT_DEFAULT};
+use super::reconnect::Reconnect;
 use super::role_controller::ManagerStatus;
 use super::state_dir::NodeRecord;
 use super::{ActiveNode, Member, StartMode};
 
 impl Member {
-    /// Joins this host to a cluster.
+    /// Joins this host to a cluster, or reconnects a node that reports an error to its own.
     pub async fn join(&self, request: JoinRequest) -> Result<(), ApiError> {
         let mut active = self.active.lock().await;
-        self.check_not_in_cluster(active.as_ref())?;
+        let has_error = !self.membership().error.is_empty();
+        if !has_error {
+            self.check_not_in_cluster(active.as_ref())?;
+        }
         let availability = request.availability()?;
         let token: JoinToken =
             request.join_token.parse().map_err(|_| ApiError::bad_request("invalid join token"))?;
@@ -24,12 +28,17 @@ impl Member {
         let Some(first) = remotes.first() else {
             return Err(ApiError::bad_request("at least 1 RemoteAddr is required to join"));
         };
-        let addresses = Addresses::choose(AddressOptions {
+        let addresses = AddressOptions {
             listen: &request.listen_addr,
             advertise: &request.advertise_addr,
             data_path: &request.data_path_addr,
             remote: Some(first),
-        })?;
+        };
+        if has_error {
+            let request = Reconnect { token: &token, managers: &remotes, addresses, availability };
+            return self.reconnect(&mut active, request).await;
+        }
+        let addresses = Addresses::choose(addresses)?;
         let identity = request_certificate(&remotes, &token, availability.as_str()).await?;
         match self.save_and_start(identity, addresses, remotes).await {
             Ok(joined) => {

@@ -5,6 +5,7 @@ use identity::Role;
 
 use super::role_controller::ManagerStatus;
 use super::state_dir::StateDir;
+use super::worker::Worker;
 use super::{ActiveNode, Member, MemberStatus};
 
 impl Member {
@@ -21,8 +22,9 @@ impl Member {
         {
             return Err(ApiError::new(Status::Unavailable, loss));
         }
-        if let Some(node) = active.take() {
-            node.leave().await;
+        match active.take() {
+            Some(node) => node.leave().await,
+            None => Worker::leave_stopped(&*self.host).await,
         }
         self.set_status(MemberStatus::stopped(LocalState::Inactive, ""));
         self.state_dir.remove().map_err(|error| {

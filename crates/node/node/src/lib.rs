@@ -14,6 +14,7 @@ mod join;
 mod leave;
 mod manager;
 mod parts;
+mod reconnect;
 mod restore;
 mod role;
 mod role_controller;
@@ -27,6 +28,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::Mutex as StdMutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Context;
 use consensus::Start;
@@ -54,6 +56,8 @@ pub struct Member {
     active: Mutex<Option<ActiveNode>>,
     /// The status for readers; set at the end of each change.
     status: StdMutex<MemberStatus>,
+    /// Set while the node runs, but the host lacks its address.
+    is_address_missing: AtomicBool,
 }
 
 /// A running node of a cluster.
@@ -92,6 +96,7 @@ enum MemberStatus {
         managers: watch::Receiver<Vec<String>>,
         manager_nodes: watch::Receiver<dispatcher::ManagerAddresses>,
         manager_status: watch::Receiver<ManagerStatus>,
+        connection_error: watch::Receiver<String>,
     },
 }
 
@@ -110,6 +115,7 @@ impl Member {
             host,
             active: Mutex::new(None),
             status: StdMutex::new(MemberStatus::stopped(LocalState::Inactive, "")),
+            is_address_missing: AtomicBool::new(false),
         });
         if let Err(error) = member.state_dir.remove_leftovers() {
             tracing::warn!(%error, "cannot remove the state of a former cluster");
@@ -132,8 +138,22 @@ impl Member {
                 error,
                 control: None,
             },
-            MemberStatus::Running { node, address, managers, manager_nodes, manager_status } => {
+            MemberStatus::Running {
+                node,
+                address,
+                managers,
+                manager_nodes,
+                manager_status,
+                connection_error,
+            } => {
                 let ManagerStatus { role: _, handle, error, has_failed } = manager_status.borrow().clone();
+                let error = if self.is_address_missing.load(Ordering::Relaxed) {
+                    reconnect::ADDRESS_MISSING.to_owned()
+                } else if error.is_empty() && handle.is_none() {
+                    reconnect::not_connected(&connection_error.borrow())
+                } else {
+                    error
+                };
                 let managers = match &handle {
                     Some(handle) => managers_in_group(handle),
                     None => managers_of_agent(&managers.borrow(), &manager_nodes.borrow(), address),
@@ -320,7 +340,9 @@ impl Member {
             managers,
             manager_nodes,
             manager_status,
+            connection_error: started.worker.connection_error.clone(),
         });
+        self.is_address_missing.store(false, Ordering::Relaxed);
         *active = Some(started);
     }
 

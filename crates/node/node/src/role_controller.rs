@@ -174,6 +174,9 @@ impl ControlLoop {
         let step = next_step(status);
         let result = match step {
             Step::Idle => return self.wait_for_change(manager.as_ref()).await,
+            Step::Renew if self.has_expired() => {
+                self.renew(manager.as_ref()).await.context("renew this node's expired certificate")
+            }
             Step::Renew => self.renew(manager.as_ref()).await.context("renew this node's certificate"),
             Step::Promote => self.promote(manager).await.context("make this node a manager"),
             Step::Restart => self.restart(manager).await.context("restart this manager"),
@@ -258,25 +261,24 @@ impl ControlLoop {
         }
     }
 
+    /// Returns `true` if this node's certificate has expired.
+    fn has_expired(&self) -> bool {
+        self.options.tls.identity().not_after() < SystemTime::now()
+    }
+
     /// Requests a certificate from each manager in turn; from this node last, since it may no longer be a manager.
     async fn renew(&mut self, manager: Option<&Manager>) -> anyhow::Result<()> {
-        let has_expired = self.options.tls.identity().not_after() < SystemTime::now();
-        if let (Some(manager), true) = (manager, has_expired && !mutant::is_active("no-self-renewal")) {
+        if let (Some(manager), true) = (manager, self.has_expired() && !mutant::is_active("no-self-renewal"))
+        {
             // Other managers reject an expired certificate, and theirs may have expired at the same time.
             let identity = manager.certify_self(self.options.node).await?;
             tracing::warn!("the certificate of this manager had expired: it issued itself a new one");
             return self.replace(identity);
         }
-        let own_address = self.options.record.addresses.advertise.to_string();
-        let tls = &self.options.tls;
-        let mut last = anyhow!("no manager is known");
-        for manager in self.other_managers().into_iter().chain([own_address]) {
-            match identity::renew(identity::channel(&manager, tls), &tls.identity()).await {
-                Ok(identity) => return self.replace(identity),
-                Err(error) => last = anyhow::Error::from(error).context(manager),
-            }
-        }
-        Err(last)
+        let mut managers = self.other_managers();
+        managers.extend(manager.map(|_| self.options.record.addresses.advertise.to_string()));
+        let identity = request_renewal(&self.options.tls, &managers).await?;
+        self.replace(identity)
     }
 
     /// Renews the certificate while the manager cannot be restarted, which may never work again. The worker uses the
@@ -453,6 +455,19 @@ impl ControlLoop {
         let managers = without_own(&self.options.managers.borrow());
         if managers.is_empty() { without_own(&self.options.record.managers) } else { managers }
     }
+}
+
+/// Requests a certificate from each manager in turn. The error has the reason of each: one that refuses the node must
+/// not be hidden by another that is down.
+pub async fn request_renewal(tls: &Tls, managers: &[String]) -> anyhow::Result<NodeIdentity> {
+    let mut errors = Vec::new();
+    for manager in managers {
+        match identity::renew(identity::channel(manager, tls), &tls.identity()).await {
+            Ok(identity) => return Ok(identity),
+            Err(error) => errors.push(format!("{manager}: {:#}", anyhow::Error::from(error))),
+        }
+    }
+    Err(if errors.is_empty() { anyhow!("no manager is known") } else { anyhow!(errors.join("; ")) })
 }
 
 /// Returns the pause after a failed step.

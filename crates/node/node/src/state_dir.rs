@@ -54,8 +54,8 @@ pub enum Stored {
 }
 
 /// The advice for a missing or damaged record.
-const RECOVERY_HINT: &str = "put it back from a backup; without one, a manager goes on with `drover swarm init \
-                      --force-new-cluster`, and a worker leaves with `drover swarm leave --force` and joins again";
+const RECOVERY_HINT: &str = "put it back from a backup, or run `drover swarm join` without leaving first; on the only \
+                      manager, run `drover swarm init --force-new-cluster`";
 
 /// The file that marks the state as incomplete, until other nodes may rely on this one.
 const INCOMPLETE: &str = "unfinished";
@@ -176,10 +176,16 @@ impl StateDir {
 
     /// Reconstructs the record of a manager from the logs in the directory, unless a later release has written it.
     pub fn recover_record(&self, addresses: Addresses) -> Option<NodeRecord> {
-        format_version::record::check(&self.file_system().read(&self.record_path()).unwrap_or_default())
-            .ok()?;
+        self.check_record_version().ok()?;
         let stepped_down = self.newest_log().ok()??;
         Some(NodeRecord { stepped_down, ..NodeRecord::new(addresses, Vec::new()) })
+    }
+
+    /// Returns an error if a later release has written the record, which must not be replaced then.
+    pub fn check_record_version(&self) -> anyhow::Result<()> {
+        let file = self.record_path();
+        let bytes = self.file_system().read(&file).unwrap_or_default();
+        format_version::record::check(&bytes).with_context(|| format!("read {}", file.display()))
     }
 
     /// Returns `true` if the directory contains the log of a manager, or cannot be read.

@@ -1,5 +1,6 @@
 //! Supervision of the node: retries a failed start, and follows changes of the host's address.
 
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use docker_api::LocalState;
@@ -51,6 +52,7 @@ impl Member {
                 Some(active) => active.addresses.are_on_host(),
                 None => self.membership().state != LocalState::Error,
             };
+            self.is_address_missing.store(active.is_some() && !is_well, Ordering::Relaxed);
             if is_well {
                 attempts = Attempts::default();
             } else {

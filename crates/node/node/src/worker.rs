@@ -22,6 +22,8 @@ pub struct Worker {
     pub manager_nodes: watch::Receiver<ManagerAddresses>,
     /// The certificate that they expect this node to have.
     pub desired_certificate: watch::Receiver<Option<DesiredCertificate>>,
+    /// The reasons why the agent has no session.
+    pub connection_error: watch::Receiver<String>,
     host: Arc<dyn WorkerHost>,
     stop: watch::Sender<bool>,
     running: JoinHandle<()>,
@@ -52,14 +54,14 @@ impl Worker {
         let background_work = host.connect(&mut agent, tls, data_path).await;
         let (stop, stopped) = watch::channel(false);
         let (managers, desired_certificate) = (agent.managers(), agent.desired_certificate());
-        let manager_nodes = agent.manager_nodes();
+        let (manager_nodes, connection_error) = (agent.manager_nodes(), agent.connection_error());
         let running = tokio::spawn(async move {
             tokio::select! {
                 () = agent.run(connection, stopped) => {}
                 never = background_work => match never {},
             }
         });
-        Ok(Self { managers, manager_nodes, desired_certificate, host, stop, running })
+        Ok(Self { managers, manager_nodes, desired_certificate, connection_error, host, stop, running })
     }
 
     /// Stops the agent; containers keep running.
@@ -69,15 +71,17 @@ impl Worker {
 
     /// Stops the agent, and removes all its tasks.
     pub async fn leave(self) {
-        let (host, runtime) = (self.host.clone(), self.host.runtime());
+        let host = self.host.clone();
         self.stop_agent(Disconnect::Leave).await;
-        for container in runtime.list_containers().await.unwrap_or_default() {
-            runtime.release(container.task).await;
-            if let Err(error) = runtime.remove(container.task).await {
-                tracing::warn!(task = %container.task, %error, "a task's container is not removed");
-            }
-        }
-        host.remove_networks().await;
+        remove_tasks(&*host).await;
+    }
+
+    /// Removes all tasks of a node that is locked or cannot start.
+    pub async fn leave_stopped(host: &dyn Host) {
+        // The id may be unreadable, and only new containers need it.
+        let host = host.for_worker(NodeId::from_bits(0));
+        host.disconnect(Disconnect::Leave);
+        remove_tasks(&*host).await;
     }
 
     async fn stop_agent(self, reason: Disconnect) {
@@ -87,4 +91,16 @@ impl Worker {
             tracing::error!(%error, "the agent panicked");
         }
     }
+}
+
+/// Removes the containers of all tasks, and the networks of the cluster.
+async fn remove_tasks(host: &dyn WorkerHost) {
+    let runtime = host.runtime();
+    for container in runtime.list_containers().await.unwrap_or_default() {
+        runtime.release(container.task).await;
+        if let Err(error) = runtime.remove(container.task).await {
+            tracing::warn!(task = %container.task, %error, "a task's container is not removed");
+        }
+    }
+    host.remove_networks().await;
 }

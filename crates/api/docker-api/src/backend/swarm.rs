@@ -57,7 +57,7 @@ pub struct Membership {
     pub address: String,
     /// The managers that it knows: node id and address.
     pub managers: Vec<(String, String)>,
-    /// The reason of the state `Error`.
+    /// The reason of the state `Error`, or why an active node does not take its part in the cluster.
     pub error: String,
     /// The operations on the cluster, if the host is a manager.
     pub control: Option<Control>,
