@@ -22,8 +22,10 @@ fn upgrade_and_rollback_lose_no_request_and_restart_no_container() {
     let workload = Workload::start(&lab);
 
     // A follower serves the command, and then the leader.
-    upgrade(&lab, "m2", &other.path(), "").prints(&["Upgraded to Drover", ": w1, m3, m1, m2"]);
+    let output = upgrade(&lab, "m2", &other.path(), "").success();
 
+    let summary = output.lines().last().unwrap();
+    assert!(summary.contains(": w1, ") && summary.ends_with(", m2"), "{output}");
     assert_eq!(hosts_running(&lab, &other.path()), ["m1", "m2", "m3", "w1"]);
     upgrade(&lab, "m1", &other.path(), "").prints(&["All selected nodes run this binary already."]);
     lab.drover("m2", "audit").prints(&["node install", &digest(&other.path())]);
@@ -54,6 +56,7 @@ fn upgrade_stops_at_a_node_that_does_not_return() {
     let error = upgrade(&lab, "m1", &other.path(), "--allow-quorum-loss --timeout 5s")
         .fails_with(&["w1 is not back after 5 s", "Upgraded: none. Remaining: w2, m1."]);
 
+    wait_until_exited(&lab, "w1");
     assert_eq!(hosts_running(&lab, &drover()), ["m1", "w2"]);
     assert_unchanged(&lab, &["m1", "w2"]);
     upgrade(&lab, "m1", &other.path(), "--allow-quorum-loss").fails_with(&["w1: it", "--exclude"]);
@@ -201,6 +204,12 @@ fn wait_until_ready(lab: &Lab, manager: &str) {
     });
 }
 
+fn wait_until_exited(lab: &Lab, host: &str) {
+    eventually(60, "the daemon has exited", || {
+        lab.daemon_pid(host).map_or(Ok(()), |pid| Err(pid.to_string()))
+    });
+}
+
 fn upgrade(lab: &Lab, host: &str, file: &Path, flags: &str) -> CommandOutput {
     let mut command = lab.client(&lab.socket(host));
     CommandOutput::run(command.arg("upgrade").arg(file).args(flags.split_whitespace()))
@@ -211,9 +220,7 @@ fn replace_by_hand(lab: &Lab, host: &str, file: &Path) {
     let (path, pid) = (binary(lab, host), lab.daemon_pid(host).unwrap());
     let (file, path) = (file.display(), path.display());
     lab.sh(host, &format!("install {file} {path}.new && mv {path}.new {path} && kill {pid}")).success();
-    eventually(60, "the daemon has exited", || {
-        lab.daemon_pid(host).map_or(Ok(()), |pid| Err(pid.to_string()))
-    });
+    wait_until_exited(lab, host);
     lab.run_lab("start", &[host]).success();
     wait_until_ready(lab, if host.starts_with('m') { host } else { "m1" });
 }

@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use engine_json::Node;
 use upgrade_json::RunningBinary;
 
-const MANUAL_STEPS: &str = "To upgrade a node by hand, run there: `apt install ./drover_*.deb`, or \
-    `install FILE /usr/local/bin/drover.new && mv /usr/local/bin/drover.new /usr/local/bin/drover && \
-    systemctl restart drover`.";
+const MANUAL_STEPS: &str = "\
+To upgrade a node by hand, run `apt install ./drover_*.deb` there, or without the package:
+    install FILE /usr/local/bin/drover.new
+    mv /usr/local/bin/drover.new /usr/local/bin/drover
+    systemctl restart drover";
 
 /// The state of a node.
 #[derive(Debug, Clone)]
@@ -174,7 +176,7 @@ pub(super) fn group_by_reason<'a>(refusals: impl Iterator<Item = (&'a str, Strin
 
 /// Returns the message for a manager whose release lacks the routes.
 pub(super) fn earlier_release_message() -> String {
-    format!("The release of this manager lacks `drover upgrade`. {MANUAL_STEPS}")
+    format!("The release of this manager lacks `drover upgrade`.\n{MANUAL_STEPS}")
 }
 
 #[cfg(test)]

@@ -36,7 +36,7 @@ pub(super) async fn node_states(
         }
         NodeState { node, binary }
     };
-    Ok(stream::iter(nodes).map(|node| state(node)).buffered(CONCURRENT_REQUESTS).collect().await)
+    Ok(stream::iter(nodes).map(state).buffered(CONCURRENT_REQUESTS).collect().await)
 }
 
 pub(super) async fn running_binary(engine: &EngineClient, node: &str) -> Result<RunningBinary, Error> {
