@@ -97,11 +97,13 @@ mod tests {
                 }
             }
         }
-        view.advance_to(u64::MAX);
+        *view = ended(view.clone());
     }
 
+    /// Equalizes what differences do not cover.
     fn ended(mut view: View) -> View {
         view.advance_to(u64::MAX);
+        view.raise_format_version(model::FormatVersion::CURRENT);
         view
     }
 
