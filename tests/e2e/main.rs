@@ -57,6 +57,7 @@ mod service_logs;
 mod ssh;
 mod stacks;
 mod start_order;
+mod stored_data;
 mod support;
 mod terminal_interface;
 mod tutorials;

@@ -1,0 +1,169 @@
+//! The data roots of `tests/stored`, which earlier releases have written, and data that requires a later release.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::Value;
+
+use crate::support::{CommandOutput, Lab, Service, eventually, tests_dir};
+
+/// Starts a lab whose host has a stored data root, and the address of the host that wrote it. `change` runs before the
+/// daemon starts.
+fn open(test: &str, format: &Path, change: impl FnOnce(&Path)) -> Lab {
+    let lab = Lab::start_with(test, 1, 0, &["--no-init"]);
+    lab.run_lab("kill", &["--daemon", "m1"]).success();
+    let (root, archive) = (data_root(&lab), format.join("data-root.tar.gz"));
+    fs::remove_dir_all(&root).unwrap();
+    fs::create_dir(&root).unwrap();
+    let (root_text, archive) = (root.display(), archive.display());
+    let extract = format!("-C {root_text} --xattrs --xattrs-include=* --numeric-owner -xf {archive}");
+    lab.run_program("m1", "tar", &extract).success();
+    lab.run_program("m1", "ip", "address add 192.0.2.1/24 dev eth0").success();
+    change(&root);
+    lab.run_lab("start", &["m1"]).success();
+    lab
+}
+
+fn data_root(lab: &Lab) -> PathBuf {
+    lab.host_dir("m1").join("data")
+}
+
+fn stored(version: u32) -> PathBuf {
+    tests_dir().join(format!("stored/format-{version}"))
+}
+
+fn get(lab: &Lab, url: &str) -> Value {
+    let socket = lab.socket("m1");
+    let request = format!("-sS --fail-with-body --unix-socket {} http://localhost{url}", socket.display());
+    let body = lab.run_program("m1", "curl", &request).success();
+    serde_json::from_str(&body.replace(data_root(lab).to_str().unwrap(), "DATA_ROOT")).unwrap()
+}
+
+/// Returns the fields of an object that change when its host starts again, possibly on another machine.
+fn changing_fields(object: &Value) -> &'static [&'static str] {
+    if object["ManagerStatus"].is_object() {
+        &["Version", "UpdatedAt", "Description"]
+    } else if object["Status"]["State"] == "running" {
+        &["Version", "UpdatedAt", "Status", "DesiredState"]
+    } else if object["Scope"] == "swarm" || object["DriverState"].is_object() {
+        // An overlay network, or its copy in a task: the new task gets an address.
+        &["Version", "UpdatedAt", "Containers"]
+    } else {
+        &[]
+    }
+}
+
+/// Lists the reported values that are different now. A later release may report more.
+fn compare(path: &str, reported: &Value, current: &Value, differences: &mut Vec<String>) {
+    match reported {
+        Value::Object(fields) => {
+            for (name, value) in fields {
+                if !changing_fields(reported).contains(&name.as_str()) {
+                    compare(&format!("{path}.{name}"), value, &current[name], differences);
+                }
+            }
+        }
+        Value::Array(objects) if objects.first().is_some_and(|object| object["ID"].is_string()) => {
+            let all = current.as_array().unwrap();
+            for object in objects {
+                let same = all.iter().find(|other| other["ID"] == object["ID"]).unwrap_or(&Value::Null);
+                compare(&format!("{path}[{}]", object["ID"]), object, same, differences);
+            }
+            // Only the task that was running is replaced.
+            if all.len() != objects.len() && !path.ends_with("/tasks") {
+                differences.push(format!("{path}: {} objects, now {}", objects.len(), all.len()));
+            }
+        }
+        Value::Array(items) if current.as_array().is_some_and(|other| other.len() == items.len()) => {
+            for (index, item) in items.iter().enumerate() {
+                compare(&format!("{path}[{index}]"), item, &current[index], differences);
+            }
+        }
+        _ if reported == current => {}
+        _ => differences.push(format!("{path}: {reported}, now {current}")),
+    }
+}
+
+fn opens_with_all_objects(version: u32) -> Lab {
+    let lab = open(&format!("stored{version}"), &stored(version), |_| ());
+    let task = ["drover", "ps", "--quiet", "--filter", "name=web.1"];
+    let (container, _) = eventually(60, "the task is replaced", || {
+        Some(lab.run("m1", &task).into_result()?).filter(|id| !id.is_empty()).ok_or("no container".into())
+    });
+    Service::named(&lab, "m1", "web").wait_until_running(1);
+
+    let reported: Value =
+        serde_json::from_slice(&fs::read(stored(version).join("reported.json")).unwrap()).unwrap();
+    let mut differences = Vec::new();
+    for (url, value) in reported.as_object().unwrap() {
+        compare(url, value, &get(&lab, url), &mut differences);
+    }
+
+    assert!(differences.is_empty(), "{}", differences.join("\n"));
+    let files = "/greeting /run/secrets/password /settings /files/file";
+    assert_eq!(
+        lab.drover("m1", &format!("exec {container} /busybox cat {files}")).success(),
+        "from the image\nfrom the secret\nfrom the config\nfrom the volume"
+    );
+    assert_eq!(lab.drover("m1", "logs stopped").success(), "from the log");
+    assert_eq!(
+        lab.drover("m1", "start --attach stopped").success(),
+        "from the image\nfrom the layer\nfrom the volume"
+    );
+    lab.drover("m1", "start --attach created").success();
+    let log = fs::read_to_string(lab.host_dir("m1").join("daemon.log")).unwrap();
+    assert!(!log.contains(" ERROR ") && !log.contains("damaged"), "{log}");
+    lab
+}
+
+#[test]
+fn data_of_format_1_opens_with_all_objects() {
+    opens_with_all_objects(1);
+}
+
+#[test]
+fn data_of_format_2_opens_with_all_objects() {
+    let lab = opens_with_all_objects(2);
+
+    lab.drover("m1", "rmi localhost:5000/stored/tiny:1").success();
+    lab.drover("m1", "pull localhost:5000/stored/tiny:1").success();
+    // Fails for a new format version, which needs a data root and a test of its own.
+    lab.drover("m1", "node inspect --pretty m1").prints(&["Format:\t\t2\n"]);
+}
+
+#[test]
+fn data_that_requires_a_later_release_is_refused_and_kept() {
+    const LATER: &str = "requires format version 99";
+    const RECORDS: &str = "swarm/place.json engine/*.json containers/*/container.json networks/*.json \
+                           volumes/*/volume.json images/layers/*/layer.json";
+    let run_in = |root: &Path, script: &str| {
+        let mut shell = Command::new("sh");
+        CommandOutput::run(shell.args(["-c", script]).current_dir(root)).success()
+    };
+    let (mut records, mut before) = (String::new(), String::new());
+    let lab = open("later", &stored(2), |root| {
+        records = run_in(root, &format!("echo {RECORDS}"));
+        run_in(root, &format!(r#"sed -i '1s/^{{/{{"format_version":99,/' {records}"#));
+        before = run_in(root, &format!("sha256sum {records} swarm/raft/*"));
+    });
+    let root = data_root(&lab);
+
+    lab.drover("m1", "info").prints(&[LATER]);
+    lab.drover("m1", "swarm init --force-new-cluster --advertise-addr 192.0.2.1").fails_with(&[LATER]);
+    lab.drover("m1", "start stopped").fails_with(&[LATER]);
+    lab.drover("m1", "volume inspect files").prints(&[LATER]);
+    lab.drover("m1", "network inspect bridge-net").fails_with(&["bridge-net"]);
+    lab.run_lab("kill", &["--daemon", "m1"]).success();
+    fs::write(root.join("format-version"), "99\n").unwrap();
+    lab.drover("m1", &format!("daemon --validate --data-root {}", root.display())).fails_with(&[LATER]);
+    // Its result says nothing: the socket of the API outlives the daemon.
+    lab.run_lab("start", &["m1"]);
+
+    eventually(20, "the daemon has refused the data root", || {
+        let log = fs::read_to_string(lab.host_dir("m1").join("daemon.log")).unwrap();
+        let is_refusal = |line: &str| line.contains("open the data root") && line.contains(LATER);
+        if log.lines().any(is_refusal) && lab.daemon_pid("m1").is_none() { Ok(()) } else { Err(log) }
+    });
+    assert_eq!(run_in(&root, &format!("sha256sum {records} swarm/raft/*")), before);
+}
