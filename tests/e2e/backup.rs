@@ -61,6 +61,11 @@ fn back_up(lab: &Lab, host: &str) -> String {
     arguments
 }
 
+fn push_image(lab: &Lab, host: &str) {
+    Client { lab, host, program: "drover" }.load("busybox");
+    lab.sh(host, "drover tag busybox localhost:5000/shop:1 && drover push localhost:5000/shop:1").success();
+}
+
 fn join(lab: &Lab, host: &str, role: &str, manager: &str) {
     let token = lab.drover(manager, &format!("swarm join-token -q {role}")).success();
     lab.drover(host, &format!("swarm join --token {token} {}", lab.address(manager))).success();
@@ -109,8 +114,7 @@ fn a_thousand_services_and_all_other_objects_are_restored() {
 
 /// Creates objects of each kind. Each service has a task, which no node can run.
 fn create_objects(lab: &Lab) {
-    Client { lab, host: "m1", program: "drover" }.load("busybox");
-    lab.sh("m1", "drover tag busybox localhost:5000/shop:1 && drover push localhost:5000/shop:1").success();
+    push_image(lab, "m1");
     lab.drover("m1", &format!("user create ci --role deploy --stack shop --output {}", path(lab, "ci")))
         .success();
     lab.drover("m1", "node update --label-add rack=a m1").success();
@@ -188,11 +192,12 @@ fn the_restored_manager_restarts_and_accepts_another(lab: &Lab, services: &BTree
 fn tasks_and_nodes_continue_after_a_restore() {
     let lab = Lab::start_with("restore-nodes", 2, 1, &["--no-init"]);
     init(&lab, "m1", "");
-    Client { lab: &lab, host: "m1", program: "drover" }.load("busybox");
+    push_image(&lab, "m1");
     let web = Service::create(&lab, "m1", "web", "--replicas 2 --publish 8080:8080 drover/whoami");
     let db = Service::create(&lab, "m1", "db", "--mount source=data,target=/data drover/whoami");
     lab.sh("m1", "echo hidden | drover secret create key -").success();
-    let reader = Service::create(&lab, "m1", "reader", "--secret key --init busybox sleep 1000");
+    let reader =
+        Service::create(&lab, "m1", "reader", "--secret key --init localhost:5000/shop:1 sleep 1000");
     for (service, count) in [(&web, 2), (&db, 1), (&reader, 1)] {
         service.wait_until_running(count);
     }
@@ -218,7 +223,7 @@ fn tasks_and_nodes_continue_after_a_restore() {
     db.wait_until("it runs on the new host", |tasks| {
         tasks.iter().any(|task| task.is_running() && task.node == "m2")
     });
-    Client { lab: &lab, host: "m2", program: "drover" }.load("busybox");
+    push_image(&lab, "m2");
     reader.wait_until("it runs on the new host", |tasks| {
         tasks.iter().any(|task| task.is_running() && task.node == "m2")
     });
@@ -328,11 +333,17 @@ fn bad_input_is_named_and_changes_nothing() {
         ("good --autolock", "cannot be used with"),
         ("good --force-new-cluster", "cannot be used with"),
         ("good --data-path-addr 192.0.2.1", "not an address of this host"),
-        ("good --listen-addr 127.0.0.1:5000", "Address already in use"),
+        // The port of the metrics.
+        ("good --listen-addr 0.0.0.0:9323 --advertise-addr eth0", "Address already in use"),
     ] {
         sh("m2", &format!("echo secret | drover swarm init --restore {arguments}")).fails_with(&[expected]);
         assert!(!lab.host_dir("m2").join("data/swarm").exists(), "{arguments}");
     }
+    let state = lab.host_dir("m2").join("data/swarm").display().to_string();
+    sh("m2", &format!("mkdir {state} && mount -t tmpfs -o size=64k tmpfs {state}")).success();
+    sh("m2", "echo secret | drover swarm init --restore good")
+        .fails_with(&["nothing was restored", "no space left"]);
+    assert_eq!(sh("m2", &format!("ls -A {state} && umount {state}")).success(), "");
     sh("m2", "drover swarm init --passphrase-file windows").fails_with(&["--restore"]);
     sh("m2", "drover swarm init --restore - --passphrase-file windows --availability drain < piped")
         .success();

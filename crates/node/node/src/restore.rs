@@ -26,7 +26,8 @@ impl Member {
             data_path: &data_path_addr,
             remote: None,
         })?;
-        let started = self.start_restored(state, addresses, availability).await;
+        let started =
+            self.start_restored(state, addresses, availability).await.context("nothing was restored");
         self.activate_or_discard(&mut active, started)
     }
 

@@ -13,7 +13,7 @@ use super::{join_token, unlock_key, verify_backup};
 
 const NEXT_STEPS: &str = "\
 Workers reconnect by themselves if this host has the address of a former manager.
-Other workers, and all former managers, need `drover swarm leave --force` before they join again.
+Otherwise run the join command below on them. Former managers need `drover swarm leave --force` first.
 Tasks that use a volume of a lost node wait for it: see `drover service why`.
 ";
 
