@@ -21,6 +21,13 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Changes of the cluster take {{ $value | humanizeDuration }}; check disks and network of the managers
+      - alert: BackupOverdue
+        expr: (time() - drover_backup_last_success_timestamp_seconds) / drover_backup_interval_seconds > 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The scheduled backup on {{ $labels.node }} is overdue: see `drover info` there"
+          runbook: /usr/share/doc/drover/docs/operate/backup-and-recovery.md
 
   - name: services
     rules:
