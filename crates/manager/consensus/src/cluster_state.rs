@@ -2,6 +2,7 @@
 
 use store::View;
 
+use crate::log_clock::LogClock;
 use crate::state_machine::{SnapshotPolicy, StateMachine};
 
 /// The size of the state up to which the configured snapshot interval applies. It grows in proportion from there, because
@@ -12,6 +13,14 @@ const OBJECTS_PER_SNAPSHOT_INTERVAL: usize = 10_000;
 #[derive(Debug, Clone, Default)]
 pub struct ClusterState {
     view: View,
+    clock: LogClock,
+}
+
+impl ClusterState {
+    /// Returns the clock that sees the time of each entry.
+    pub fn clock(&self) -> LogClock {
+        self.clock.clone()
+    }
 }
 
 impl StateMachine for ClusterState {
@@ -23,7 +32,10 @@ impl StateMachine for ClusterState {
 
     fn apply(&mut self, index: u64, entry: &[u8]) -> Vec<u8> {
         let outcome = match wire::entry::decode(entry) {
-            Ok(entry) => self.view.apply(index, entry.at, entry.changes).map(|()| index),
+            Ok(entry) => {
+                self.clock.observe(entry.at);
+                self.view.apply(index, entry.at, entry.changes).map(|()| index)
+            }
             Err(error) => {
                 // The entry is invalid in the format version that it states, so that every manager rejects it.
                 tracing::error!(index, %error, "an invalid log entry is rejected");
@@ -48,6 +60,8 @@ impl StateMachine for ClusterState {
 
     fn restore(&mut self, data: &[u8]) -> Result<(), String> {
         self.view = wire::snapshot::decode(data).map_err(|error| error.to_string())?;
+        let latest = self.view.objects().map(|object| object.meta().updated_at).max();
+        self.clock.observe(latest.unwrap_or_default());
         Ok(())
     }
 

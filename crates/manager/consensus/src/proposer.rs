@@ -11,6 +11,7 @@ use wire::pb::raft_server::RaftServer;
 use crate::command::Origin;
 use crate::error::{ProposeError, ReadError};
 use crate::handle::Raft;
+use crate::log_clock::LogClock;
 use crate::service::Service;
 use crate::status::Status;
 
@@ -48,14 +49,25 @@ pub enum UpdateError {
 #[derive(Clone)]
 pub struct Proposer {
     raft: Raft<View>,
-    clock: fn() -> Timestamp,
+    wall_clock: fn() -> Timestamp,
+    log_clock: LogClock,
     entry_bytes_max: usize,
 }
 
 impl Proposer {
     /// Creates a proposer on top of this manager's consensus.
     pub fn new(raft: Raft<View>, clock: fn() -> Timestamp, entry_bytes_max: usize) -> Self {
-        Self { raft, clock, entry_bytes_max }
+        Self { raft, wall_clock: clock, log_clock: LogClock::default(), entry_bytes_max }
+    }
+
+    /// Returns a proposer whose entries are not earlier than those that this clock has seen.
+    pub fn with_log_clock(self, log_clock: LogClock) -> Self {
+        Self { log_clock, ..self }
+    }
+
+    /// Returns the time that an entry would get now.
+    pub fn now(&self) -> Timestamp {
+        self.log_clock.now((self.wall_clock)())
     }
 
     /// Applies the changes atomically and returns the log index at which this manager's view contains them.
@@ -66,7 +78,7 @@ impl Proposer {
     /// Proposes changes, with a term only if this manager still leads in it.
     async fn propose_in_term(&self, term: Option<u64>, changes: Vec<Change>) -> Result<u64, UpdateError> {
         self.check_support(&changes)?;
-        let entry = wire::entry::encode(&wire::entry::LogEntry { at: (self.clock)(), changes });
+        let entry = wire::entry::encode(&wire::entry::LogEntry { at: self.now(), changes });
         let started_at = Instant::now();
         let applied = match term {
             Some(term) => self.raft.propose_from(Origin::Leader { term }, entry).await?,

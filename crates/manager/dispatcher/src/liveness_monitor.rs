@@ -19,7 +19,7 @@ use crate::liveness::Liveness;
 /// sensible heartbeat period, so that forwarding does not make a heartbeat late.
 const PERIOD: Duration = Duration::from_millis(300);
 /// The interruption after which a leader restarts failure detection, for example after its host was suspended:
-/// heartbeats that were sent in the meantime are lost.
+/// heartbeats that were sent in the meantime are lost. It also restarts after its clock was set back.
 const SUSPENSION_MAX: Duration = Duration::from_secs(2);
 /// The time for which a heartbeat waits for a leader. A node that lives has sent another one by then, and one that died must
 /// not be reported as alive when the leader is found.
@@ -82,7 +82,7 @@ impl LivenessMonitor {
         record(recent, self.heartbeats.drain(), now);
         match (&mut *role, status.is_leader()) {
             (MonitorRole::Leader { term, liveness, checked_at: last_check }, true)
-                if *term == status.term && now.duration_since(*last_check) < SUSPENSION_MAX =>
+                if *term == status.term && (*last_check..last_check.plus(SUSPENSION_MAX)).contains(&now) =>
             {
                 for node in std::mem::take(recent).into_keys() {
                     liveness.record_heartbeat(node, now);

@@ -23,14 +23,13 @@ const FULL_PASS_PERIOD: Duration = Duration::from_secs(60);
 pub static PLANNING_DURATION: DurationHistogram = DurationHistogram::new();
 
 /// Runs the planning stages while this manager is the leader, until Raft has stopped.
-pub async fn run(proposer: Proposer, clock: fn() -> Timestamp) {
-    PlanningLoop { proposer, clock, plan: stages::plan }.run().await;
+pub async fn run(proposer: Proposer) {
+    PlanningLoop { proposer, plan: stages::plan }.run().await;
 }
 
 /// The planning loop, generic over the planner for tests.
 struct PlanningLoop<P> {
     proposer: Proposer,
-    clock: fn() -> Timestamp,
     plan: P,
 }
 
@@ -76,7 +75,7 @@ impl<P: Fn(&View, &Touched, &mut Env<'_>) -> Plan> PlanningLoop<P> {
         let mut conflicts = 0;
         loop {
             let view = views.borrow_and_update().clone();
-            let now = (self.clock)();
+            let now = self.proposer.now();
             let touched = schedule.touched(last_view.as_ref(), &view, now);
             match self.pass(&view, &touched, now).await {
                 PassResult::Done { wakeups } => {
@@ -85,7 +84,7 @@ impl<P: Fn(&View, &Touched, &mut Env<'_>) -> Plan> PlanningLoop<P> {
                     schedule.update(now, &touched, wakeups);
                     tokio::select! {
                         changed = views.changed() => if changed.is_err() { return },
-                        () = tokio::time::sleep(schedule.time_to_next((self.clock)())) => {}
+                        () = tokio::time::sleep(schedule.time_to_next(self.proposer.now())) => {}
                     }
                 }
                 // The plan was based on an outdated view; the newer one is available now.

@@ -72,10 +72,12 @@ impl Manager {
             ..consensus::Config::default()
         };
         let entry_bytes_max = config.entry_bytes_max;
-        let raft = Raft::start(config, ClusterState::default(), options.start, options.tls.clone())
+        let state = ClusterState::default();
+        let log_clock = state.clock();
+        let raft = Raft::start(config, state, options.start, options.tls.clone())
             .await
             .context("start the cluster's log")?;
-        let proposer = Proposer::new(raft, clock::now, entry_bytes_max);
+        let proposer = Proposer::new(raft, clock::now, entry_bytes_max).with_log_clock(log_clock);
         let (stop, stopped) = watch::channel(false);
         let (managers_in, managers) = watch::channel(ManagerAddresses::new());
         let (dispatcher, dispatching) =
@@ -91,7 +93,7 @@ impl Manager {
         let mut loops = JoinSet::new();
         loops.spawn(tracking_content);
         loops.spawn(dispatching);
-        loops.spawn(leader::run(proposer.clone(), clock::now));
+        loops.spawn(leader::run(proposer.clone()));
         loops.spawn(leader::reconcile_roles(proposer.clone()));
         loops.spawn(leader::finish_ca_rotations(proposer.clone()));
         loops.spawn(autolock::keep_secrets_encrypted(

@@ -55,7 +55,7 @@ fn lead(
         recorded_passes.lock().unwrap().push(touched.clone());
         plan(view, touched, env)
     };
-    let leader = PlanningLoop { proposer: proposer.clone(), clock: now, plan };
+    let leader = PlanningLoop { proposer: proposer.clone(), plan };
     (passes, tokio::spawn(async move { leader.run().await }))
 }
 
