@@ -262,7 +262,7 @@ impl Member {
             }
             Role::Manager => Ok(self.start_manager(node, &tls, &record, mode).await?),
         };
-        let managers = managers_to_try(&record, &manager);
+        let managers = managers_to_try(&record, &manager, self.state_dir.known_managers()).await;
         let worker = match Worker::start(&*self.host, &self.state_dir, node, &tls, &record, managers).await {
             Ok(worker) => worker,
             Err(error) => {
@@ -367,14 +367,22 @@ impl ActiveNode {
 }
 
 /// Returns the managers that the agent tries first, as `host:port`.
-fn managers_to_try(record: &NodeRecord, manager: &anyhow::Result<Option<Manager>>) -> Vec<String> {
+async fn managers_to_try(
+    record: &NodeRecord,
+    manager: &anyhow::Result<Option<Manager>>,
+    known_managers: Vec<String>,
+) -> Vec<String> {
     let own_address = record.addresses.advertise.to_string();
-    match manager {
-        Ok(Some(_)) => vec![own_address],
-        Ok(None) => record.managers.clone(),
+    let mut managers = match manager {
+        // It may have been demoted while it was down.
+        Ok(Some(manager)) => [vec![own_address], manager.member_addresses().await].concat(),
+        Ok(None) => [record.managers.clone(), known_managers].concat(),
         // The manager of this node may be the only one, and work again later.
-        Err(_) => record.managers.iter().cloned().chain([own_address]).collect(),
-    }
+        Err(_) => [record.managers.clone(), known_managers, vec![own_address]].concat(),
+    };
+    let mut seen = std::collections::BTreeSet::new();
+    managers.retain(|address| seen.insert(address.clone()));
+    managers
 }
 
 fn managers_in_group(handle: &ManagerHandle) -> Vec<(String, String)> {

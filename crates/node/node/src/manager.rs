@@ -142,6 +142,14 @@ impl Manager {
         Ok(authority.certify_self(&node.to_string(), role)?)
     }
 
+    /// Returns the addresses of the members of the Raft group, as the log has them.
+    pub async fn member_addresses(&self) -> Vec<String> {
+        let mut statuses = self.handle.raft().status();
+        let is_known = |status: &consensus::Status| !status.members.is_empty() || status.stopped.is_some();
+        let _either_way = tokio::time::timeout(LOG_TIMEOUT, statuses.wait_for(is_known)).await.is_ok();
+        statuses.borrow().members.iter().map(|member| member.address.clone()).collect()
+    }
+
     /// Returns `true` if this manager is a voter.
     pub fn is_voter(&self) -> bool {
         let status = self.handle.raft().status();

@@ -61,6 +61,8 @@ const RECOVERY_HINT: &str = "put it back from a backup, or run `drover swarm joi
 const INCOMPLETE: &str = "unfinished";
 /// The file with the name of the interface that has the node's address.
 const INTERFACE_FILE: &str = "link";
+/// The addresses of the managers that the cluster has named last, one per line.
+const MANAGERS_FILE: &str = "managers";
 
 /// The directory of a node's cluster state.
 #[derive(Debug, Clone)]
@@ -244,6 +246,27 @@ impl StateDir {
                 .write_all(link.as_bytes()),
             Some(_) | None => Ok(()),
         }
+    }
+
+    /// Returns the managers that the cluster has named last, as `host:port`.
+    pub fn known_managers(&self) -> Vec<String> {
+        let bytes = self.file_system().read(&self.path().join(MANAGERS_FILE)).unwrap_or_default();
+        String::from_utf8_lossy(&bytes).lines().map(str::to_owned).collect()
+    }
+
+    /// Saves the managers that the cluster has named, unless they are saved already.
+    pub fn save_known_managers(&self, managers: &[String]) -> io::Result<()> {
+        if self.known_managers() == managers {
+            return Ok(());
+        }
+        let (path, text) = (self.path().join(MANAGERS_FILE), managers.join("\n"));
+        Ok(atomic_file::replace_in(
+            &**self.file_system(),
+            &path,
+            text.as_bytes(),
+            0o666,
+            SyncMode::FileAndDirectory,
+        )?)
     }
 
     /// Writes the record atomically.

@@ -1,6 +1,8 @@
 //! The worker on a node: its agent, over the containers and networks of this host.
 
+use std::convert::Infallible;
 use std::sync::Arc;
+use std::time::Duration;
 
 use agent::{Agent, Connection, DesiredCertificate};
 use anyhow::Context;
@@ -13,6 +15,9 @@ use tokio::task::JoinHandle;
 
 use super::host::{Disconnect, Host, WorkerHost};
 use super::state_dir::{NodeRecord, StateDir};
+
+/// The pause after the managers could not be saved.
+const SAVE_BACKOFF: Duration = Duration::from_secs(5);
 
 /// A running agent.
 pub struct Worker {
@@ -55,10 +60,12 @@ impl Worker {
         let (stop, stopped) = watch::channel(false);
         let (managers, desired_certificate) = (agent.managers(), agent.desired_certificate());
         let (manager_nodes, connection_error) = (agent.manager_nodes(), agent.connection_error());
+        let saving_managers = save_managers(state_dir.clone(), manager_nodes.clone());
         let running = tokio::spawn(async move {
             tokio::select! {
                 () = agent.run(connection, stopped) => {}
                 never = background_work => match never {},
+                never = saving_managers => match never {},
             }
         });
         Ok(Self { managers, manager_nodes, desired_certificate, connection_error, host, stop, running })
@@ -103,4 +110,21 @@ async fn remove_tasks(host: &dyn WorkerHost) {
         }
     }
     host.remove_networks().await;
+}
+
+/// Saves the managers after each change. The agent's journal has them as well, but is not synced: after a power loss, a
+/// node would know only the managers through which it joined, which may be gone.
+async fn save_managers(state_dir: StateDir, mut managers: watch::Receiver<ManagerAddresses>) -> Infallible {
+    while managers.changed().await.is_ok() {
+        let addresses: Vec<String> = managers.borrow_and_update().values().cloned().collect();
+        if addresses.is_empty() {
+            continue;
+        }
+        if let Err(error) = state_dir.save_known_managers(&addresses) {
+            tracing::warn!(%error, "cannot save the addresses of the managers; retrying");
+            tokio::time::sleep(SAVE_BACKOFF).await;
+            managers.mark_changed();
+        }
+    }
+    std::future::pending().await
 }
