@@ -22,7 +22,12 @@ const RELEASE_FLAGS: &[&str] = &[
 
 /// Flags of the build for tests. It shares its dependencies with the test programs. The binary is stripped, because
 /// every host of a lab has copies of it.
-pub const QUICK_FLAGS: &[&str] = &["--config", "profile.dev.package.drover.strip = true"];
+pub const QUICK_FLAGS: &[&str] = &[
+    "--config",
+    "profile.dev.package.drover.strip = true",
+    "--config",
+    "crates/dev/simulation/profile.toml",
+];
 
 /// Flags of the build.
 #[derive(Debug, Default, clap::Args)]

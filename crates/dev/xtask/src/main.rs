@@ -11,6 +11,7 @@ mod http;
 mod image;
 mod package;
 mod program;
+mod sim;
 mod test;
 mod tidy;
 mod vm;
@@ -43,6 +44,8 @@ enum Command {
     Image(image::Arguments),
     /// Run all checks and tests, and print their durations; needs root
     Test(test::Arguments),
+    /// Simulate clusters with faults, deterministically
+    Sim(sim::Arguments),
     /// Run benchmarks, mostly against other software on this machine
     #[command(subcommand)]
     Bench(bench::Bench),
@@ -57,6 +60,7 @@ fn main() -> ExitCode {
         Command::Demo(arguments) => demo::run(arguments),
         Command::Image(arguments) => image::run(arguments),
         Command::Test(arguments) => test::run(&arguments),
+        Command::Sim(arguments) => sim::run(&arguments),
         Command::Bench(bench) => bench::run(bench),
     };
     match result {

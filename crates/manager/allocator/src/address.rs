@@ -80,11 +80,10 @@ impl AddressPools {
         if !self.pools.contains_key(&network.id) {
             let mut pool = AddressPool::new(network)?;
             let users = self.services.get_or_insert_with(|| services_by_network(view));
-            pool.read(
-                view,
-                network.id,
-                users.get(&network.id).filter(|_| !mutant::is_active("address-reused")),
-            );
+            match mutant::is_active("address-reused") {
+                true => pool.last_offset = 0,
+                false => pool.read(view, network.id, users.get(&network.id)),
+            }
             self.pools.insert(network.id, pool);
         }
         self.pools.get_mut(&network.id)

@@ -39,15 +39,15 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
     ),
     // `image` uses it for errno values, `privilege` for system call numbers. Its functions are unsafe, which another
     // rule excludes.
-    (&["libc"], &["cgroup", "privilege", "shim", "archive", "netlink", "network", "image"]),
+    (&["libc"], &["cgroup", "privilege", "shim", "archive", "netlink", "network", "image", "simulation"]),
     (&["rtnetlink"], &["netlink"]),
     (&["reqwest"], &["http-client", "registry", "trace-export"]),
     (&["rcgen"], &["identity", "http-client", "image", "registry"]),
     (&["x509-parser"], &["identity", "http-client"]),
     (&["axum"], &["docker-api", "registry-server"]),
     (&["imbl"], &["store", "wire"]),
-    (&["clap"], &["flags", "container-cli", "cli", "drover", "xtask"]),
-    (&["anyhow"], &["cli", "node", "drover", "client", "container-cli", "xtask"]),
+    (&["clap"], &["flags", "container-cli", "cli", "drover", "xtask", "simulation"]),
+    (&["anyhow"], &["cli", "node", "drover", "client", "container-cli", "xtask", "simulation"]),
 ];
 
 fn check(repository: &Repository) -> Vec<Violation> {

@@ -9,18 +9,23 @@ use super::{Rule, Severity, Violation};
 pub const RULE: Rule = Rule {
     name: "unsafe code",
     description: "`unsafe` is allowed in `cgroup`, `shim`, `container` and `network`, for system calls without a safe wrapper, \
-           and in the file of `lab` that runs code between fork and exec",
+           in the file of `lab` that runs code between fork and exec, and in the file of `simulation` that replaces functions of \
+           the C library",
     severity: Severity::Error,
     check,
 };
 
 const ALLOWED_CRATES: &[&str] = &["cgroup", "shim", "container", "network"];
-const ALLOWED_FILE: &str = "crates/dev/lab/src/process.rs";
+const ALLOWED_FILES: &[&str] = &["crates/dev/lab/src/process.rs", "crates/dev/simulation/src/interpose.rs"];
 
 fn check(repository: &Repository) -> Vec<Violation> {
     let mut violations = Vec::new();
     for krate in repository.crates.iter().filter(|krate| !ALLOWED_CRATES.contains(&krate.name.as_str())) {
-        for source in krate.sources.iter().filter(|source| source.path != Path::new(ALLOWED_FILE)) {
+        for source in krate
+            .sources
+            .iter()
+            .filter(|source| !ALLOWED_FILES.iter().any(|file| source.path == Path::new(file)))
+        {
             for (line, code) in source.code().filter(|(_, code)| has_word(code, "unsafe")) {
                 let message = format!("`{}` has unsafe code: {}", krate.name, code.trim());
                 violations.push(Violation { file: source.path.clone(), line, message });

@@ -1,0 +1,230 @@
+//! The containers and published ports of a simulated host. Each operation takes a random time.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use agent::{
+    Agent, Archive, ContainerPhase, Exit, ImportTarget, LogOptions, LogStream, NetworkChange, NetworkState,
+    RuntimeError, StartedContainer, TaskAssignment, TaskContainer, VolumeError, VolumeErrorKind,
+};
+use bytes::Bytes;
+use identity::{Tls, Tunnel};
+use model::{NodeDescription, NodeId, TaskId};
+use node::{BackgroundWork, Disconnect, WorkerHost};
+use rand::Rng;
+use tokio::sync::{Notify, mpsc, watch};
+
+use crate::host::HostId;
+use crate::{history, invariants};
+
+pub struct FakeRuntime {
+    host: HostId,
+    state: Mutex<State>,
+    exited: Notify,
+    volumes: watch::Sender<Vec<String>>,
+}
+
+#[derive(Default)]
+struct State {
+    containers: BTreeMap<TaskId, ContainerPhase>,
+    /// The identity with which the latest worker was started.
+    tls: Option<Tls>,
+}
+
+impl FakeRuntime {
+    pub fn new(host: HostId) -> Self {
+        Self { host, state: Mutex::default(), exited: Notify::new(), volumes: watch::Sender::default() }
+    }
+
+    /// Returns the tasks whose containers run.
+    pub fn running_tasks(&self) -> BTreeSet<TaskId> {
+        let state = self.state();
+        let running =
+            state.containers.iter().filter(|(_, phase)| matches!(phase, ContainerPhase::Running(_)));
+        running.map(|(task, _)| *task).collect()
+    }
+
+    pub fn tls(&self) -> Option<Tls> {
+        self.state().tls.clone()
+    }
+
+    /// Ends the process of a container.
+    pub fn exit(&self, task: TaskId, code: i32) -> Exit {
+        let exit = Exit { code, out_of_memory: false };
+        self.state().containers.entry(task).and_modify(|phase| *phase = ContainerPhase::Exited(exit));
+        self.exited.notify_waiters();
+        exit
+    }
+
+    pub fn power_off(&self) {
+        self.state().containers.clear();
+        self.change_backends(BTreeSet::clear);
+    }
+
+    fn change_backends(&self, change: impl FnOnce(&mut BTreeSet<TaskId>)) {
+        history::with(|history| change(history.backends.entry(self.host).or_default()));
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("a panic ends the run")
+    }
+}
+
+async fn delay(millis_max: u64) {
+    let millis = rand::rng().random_range(0..=millis_max);
+    tokio::time::sleep(Duration::from_millis(millis)).await;
+}
+
+fn no_volumes() -> VolumeError {
+    VolumeError { kind: VolumeErrorKind::NotFound, message: "simulated hosts have no volumes".into() }
+}
+
+#[tonic::async_trait]
+impl agent::Runtime for FakeRuntime {
+    async fn prepare(&self, assignment: &TaskAssignment) -> Result<(), RuntimeError> {
+        delay(50).await;
+        self.state().containers.entry(assignment.task.id).or_insert(ContainerPhase::Created);
+        Ok(())
+    }
+
+    async fn start(&self, task: TaskId) -> Result<StartedContainer, RuntimeError> {
+        delay(10).await;
+        match self.state().containers.get_mut(&task) {
+            Some(phase @ (ContainerPhase::Created | ContainerPhase::Running(_))) => {
+                *phase = ContainerPhase::Running(1)
+            }
+            Some(ContainerPhase::Exited(_)) | None => {
+                return Err(RuntimeError::new("the container has ended"));
+            }
+        }
+        Ok(StartedContainer { pid: 1, ports: Vec::new() })
+    }
+
+    async fn wait_until_ready(&self, _task: TaskId) -> Result<(), RuntimeError> {
+        Ok(())
+    }
+
+    async fn wait(&self, task: TaskId) -> Result<Exit, RuntimeError> {
+        loop {
+            let exited = self.exited.notified();
+            match self.state().containers.get(&task) {
+                Some(ContainerPhase::Exited(exit)) => return Ok(*exit),
+                Some(ContainerPhase::Created | ContainerPhase::Running(_)) => {}
+                None => return Err(RuntimeError::new("no such container")),
+            }
+            exited.await;
+        }
+    }
+
+    async fn drain(&self, assignment: &TaskAssignment) {
+        invariants::check_drained(assignment.task.id);
+    }
+
+    async fn stop(&self, assignment: &TaskAssignment) -> Result<Exit, RuntimeError> {
+        delay(50).await;
+        Ok(self.exit(assignment.task.id, 143))
+    }
+
+    async fn release(&self, _task: TaskId) {}
+
+    async fn remove(&self, task: TaskId) -> Result<(), RuntimeError> {
+        self.state().containers.remove(&task);
+        Ok(())
+    }
+
+    async fn list_containers(&self) -> Result<Vec<TaskContainer>, RuntimeError> {
+        Ok(self.state().containers.iter().map(|(&task, &phase)| TaskContainer { task, phase }).collect())
+    }
+
+    async fn logs(&self, _task: TaskId, _options: LogOptions) -> Result<LogStream, RuntimeError> {
+        Ok(Box::pin(tokio_stream::empty()))
+    }
+
+    async fn export_volume(&self, _name: &str) -> Result<Archive, VolumeError> {
+        Err(no_volumes())
+    }
+
+    async fn import_volume(&self, _name: &str, _: ImportTarget, _: Archive) -> Result<(), VolumeError> {
+        Err(no_volumes())
+    }
+
+    async fn apply_networks(&self, state: NetworkState) -> Result<(), RuntimeError> {
+        delay(30).await;
+        let tasks = state.ports.iter().flat_map(|port| &port.backends).map(|backend| backend.task);
+        self.change_backends(|backends| *backends = tasks.collect());
+        Ok(())
+    }
+
+    async fn change_networks(&self, change: NetworkChange) -> Result<(), RuntimeError> {
+        delay(30).await;
+        self.change_backends(|backends| {
+            for delta in change.ports.values() {
+                backends.retain(|task| delta.removed.iter().all(|backend| backend.task != *task));
+                backends.extend(delta.added.iter().map(|backend| backend.task));
+            }
+        });
+        Ok(())
+    }
+
+    async fn report_networks(&self) -> Result<Bytes, RuntimeError> {
+        Ok(Bytes::new())
+    }
+
+    fn description(&self) -> NodeDescription {
+        *testkit::notation::node(&self.host.to_string()).description.expect("the notation describes nodes")
+    }
+
+    fn volumes(&self) -> watch::Receiver<Vec<String>> {
+        self.volumes.subscribe()
+    }
+}
+
+/// A simulated host, as its node sees it.
+#[derive(Clone)]
+pub struct FakeHost(pub Arc<FakeRuntime>);
+
+#[tonic::async_trait]
+impl node::Host for FakeHost {
+    async fn describe(&self) -> anyhow::Result<NodeDescription> {
+        Ok(agent::Runtime::description(&*self.0))
+    }
+
+    async fn set_underlay(&self, _address: IpAddr) -> anyhow::Result<()> {
+        Ok(())
+    }
+
+    fn start_concurrency(&self) -> usize {
+        4
+    }
+
+    fn api_connections(&self) -> mpsc::Sender<Tunnel> {
+        mpsc::channel(1).0
+    }
+
+    fn for_worker(&self, _node: NodeId) -> Arc<dyn WorkerHost> {
+        Arc::new(self.clone())
+    }
+}
+
+#[tonic::async_trait]
+impl WorkerHost for FakeHost {
+    fn runtime(&self) -> Arc<dyn agent::Runtime> {
+        self.0.clone()
+    }
+
+    async fn connect(&self, agent: &mut Agent, tls: &Tls, _data_path: IpAddr) -> BackgroundWork {
+        let node = tls.identity().node_id().parse().expect("a certificate names a node");
+        let mut checker = invariants::AssignmentChecker::new(node);
+        agent.observe_assignments(Box::new(move |revision, items| checker.check(revision, items)));
+        self.0.state().tls = Some(tls.clone());
+        Box::pin(std::future::pending())
+    }
+
+    fn disconnect(&self, _reason: Disconnect) {}
+
+    async fn remove_networks(&self) {
+        self.0.change_backends(BTreeSet::clear);
+    }
+}

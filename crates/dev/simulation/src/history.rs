@@ -1,0 +1,49 @@
+//! What has happened in a run, as far as invariants refer to it.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::{NodeId, TaskId};
+use store::View;
+
+use crate::host::HostId;
+
+thread_local! {
+    static HISTORY: RefCell<History> = RefCell::default();
+}
+
+/// Runs a function on the history.
+pub fn with<T>(function: impl FnOnce(&mut History) -> T) -> T {
+    HISTORY.with_borrow_mut(function)
+}
+
+#[derive(Default)]
+pub struct History {
+    /// Set while the nodes stay the same and nothing has failed.
+    pub is_fault_free: bool,
+    /// The Raft id of the leader in each term.
+    pub leaders: BTreeMap<u64, u64>,
+    /// The views that any manager has published, by their index.
+    pub views: BTreeMap<u64, View>,
+    /// The highest index that a user has seen, in a read or after a write.
+    pub acknowledged_index: u64,
+    /// The names of the configs whose creation was acknowledged, with an index that has them.
+    pub acknowledged_configs: BTreeMap<String, u64>,
+    /// For each task that has ended, an index at which it had.
+    pub ended_tasks: BTreeMap<TaskId, u64>,
+    /// The tasks to which each host routes published ports.
+    pub backends: BTreeMap<HostId, BTreeSet<TaskId>>,
+    /// The nodes that the operator has decided to remove.
+    pub retired_nodes: BTreeSet<NodeId>,
+    /// The hosts on which a join has returned an error, so that the operator knows to look for what it has left.
+    pub failed_joins: BTreeSet<HostId>,
+    /// The hosts on which a join or a leave is in progress.
+    pub busy_hosts: BTreeSet<HostId>,
+}
+
+impl History {
+    /// Returns the view with the highest index.
+    pub fn latest_view(&self) -> View {
+        self.views.values().next_back().cloned().unwrap_or_default()
+    }
+}

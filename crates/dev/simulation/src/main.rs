@@ -1,0 +1,160 @@
+//! The deterministic simulation, run as `cargo xtask sim`.
+//!
+//! A seed determines a run completely. There are two models: `raft` drives replicas and their storage
+//! (`consensus::simulation`), and `cluster` runs whole nodes as the daemon does, in one thread, on simulated time
+//! ([`clock`], [`interpose`]), a simulated [`network`] and simulated disks. [`scenario`] is the place to start reading.
+//!
+//! It runs no containers, kernel networks or Engine API: those have tests on the real kernel.
+
+mod campaign;
+mod clock;
+mod cluster;
+mod convergence;
+mod fake_runtime;
+mod faults;
+mod history;
+mod host;
+mod interpose;
+mod invariants;
+mod mutants;
+mod network;
+mod operator;
+mod probes;
+mod scenario;
+mod workload;
+
+use std::num::NonZeroU64;
+use std::process::ExitCode;
+
+use anyhow::{Context, Result, anyhow};
+use clap::{Parser, ValueEnum};
+use tracing_subscriber::filter::Targets;
+use tracing_subscriber::fmt::format::Writer;
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
+
+#[derive(Debug, Parser)]
+#[command(name = "cargo xtask sim", about = "Simulates clusters with faults, and checks their invariants")]
+struct Arguments {
+    /// Run this seed alone
+    #[arg(long, conflicts_with_all = ["seeds", "first_seed"])]
+    seed: Option<u64>,
+    /// The number of seeds to run
+    #[arg(long, default_value_t = 1000)]
+    seeds: u64,
+    /// The first of these seeds
+    #[arg(long, default_value_t = 0)]
+    first_seed: u64,
+    /// Run one model instead of both
+    #[arg(long)]
+    model: Option<Model>,
+    /// Of several seeds, every Nth runs both models, and the others only `raft`, which is much faster
+    #[arg(long, value_name = "N", default_value = "4", conflicts_with = "model")]
+    cluster_every: NonZeroU64,
+    /// The number of operations and faults in a run of the cluster model
+    #[arg(long, default_value_t = 24)]
+    operations: u32,
+    /// Print the logs of the simulated nodes: a level, or a list such as `info,consensus=debug`
+    #[arg(long, requires = "seed")]
+    log: Option<Targets>,
+    /// Activate a deliberate bug
+    #[arg(long)]
+    mutant: Option<String>,
+    /// Print the first seed that detects each deliberate bug
+    #[arg(long, exclusive = true)]
+    mutants: bool,
+}
+
+/// What a run simulates.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Model {
+    /// Raft replicas on their real storage code
+    Raft,
+    /// Managers, agents and users
+    Cluster,
+}
+
+impl Model {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Raft => "raft",
+            Self::Cluster => "cluster",
+        }
+    }
+}
+
+fn main() -> ExitCode {
+    match run(Arguments::parse()) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("{error:#}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn run(arguments: Arguments) -> Result<()> {
+    let Arguments { seed, seeds, first_seed, model, cluster_every, operations, log, mutant, mutants } =
+        arguments;
+    if mutants {
+        return campaign::run_mutants();
+    }
+    let find = |name: String| {
+        let mutant = mutants::all().into_iter().find(|mutant| mutant.name == name);
+        mutant
+            .map(|mutant| mutant.name)
+            .with_context(|| format!("there is no mutant {name}: `--mutants` lists them"))
+    };
+    let mutant = mutant.map(find).transpose()?;
+    let Some(seed) = seed else {
+        let arguments = |seed| {
+            let model = model.or((seed % cluster_every != 0).then_some(Model::Raft));
+            let model = model.map(|model| format!("--model={}", model.name()));
+            let mutant = mutant.map(|mutant| format!("--mutant={mutant}"));
+            [format!("--operations={operations}")].into_iter().chain(model).chain(mutant).collect()
+        };
+        return campaign::run_seeds(first_seed..first_seed.saturating_add(seeds), &arguments);
+    };
+    if let Some(targets) = log {
+        let timer: fn(&mut Writer<'_>) -> std::fmt::Result = write_time_and_host;
+        let layer = tracing_subscriber::fmt::layer().with_timer(timer).with_ansi(false);
+        tracing_subscriber::registry().with(layer).with(targets).init();
+    }
+    if model != Some(Model::Cluster) {
+        let statistics = in_new_thread(seed, mutant, move || consensus::simulation::run(seed));
+        println!("raft: {:?}", statistics.map_err(|violation| anyhow!("raft: {violation}"))?);
+    }
+    if model != Some(Model::Raft) {
+        std::panic::set_hook(Box::new(exit_with_violation));
+        println!("cluster: {}", in_new_thread(seed, mutant, move || scenario::run(seed, operations)));
+    }
+    Ok(())
+}
+
+/// Runs a model in a thread whose random state does not depend on what ran before.
+fn in_new_thread<T: Send + 'static>(
+    seed: u64,
+    mutant: Option<&'static str>,
+    model: impl FnOnce() -> T + Send + 'static,
+) -> T {
+    let thread = std::thread::Builder::new().stack_size(64 << 20).spawn(move || {
+        interpose::activate(seed);
+        mutant.into_iter().for_each(mutant::activate);
+        let _already_set = identity::tcp::simulation::NETWORK.set(Box::new(network::SocketApi));
+        model()
+    });
+    thread.expect("a thread can be started").join().expect("a panic ends the process")
+}
+
+/// Ends the run at the first panic: a violated invariant, or a bug that tokio would otherwise confine to its task.
+fn exit_with_violation(panic: &std::panic::PanicHookInfo<'_>) {
+    let message = panic.payload_as_str().unwrap_or("a panic").replace('\n', " ");
+    eprintln!("cluster, at {:.3?}: {message}", clock::now());
+    eprintln!("in {}", panic.location().map(ToString::to_string).unwrap_or_default());
+    std::process::exit(1);
+}
+
+fn write_time_and_host(writer: &mut Writer<'_>) -> std::fmt::Result {
+    let host = host::try_current().map_or("--".to_owned(), |host| host.to_string());
+    write!(writer, "{:9.4} {host}", clock::now().as_secs_f64())
+}

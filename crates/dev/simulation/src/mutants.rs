@@ -1,0 +1,38 @@
+//! The deliberate bugs that the simulation must detect. Each is an `if mutant::is_active(NAME)` in the product.
+
+use crate::Model;
+
+/// The mutants of the cluster model, with what each does wrong.
+const CLUSTER: [(&str, &str); 17] = [
+    ("no-revocation", "certificates of removed nodes stay valid"),
+    ("join-saved-late", "a manager saves its join after it has a vote"),
+    ("foreign-status-queued", "a report on a task of another node displaces the owner's"),
+    ("foreign-status-stored", "a report on a task of another node is stored"),
+    ("attach-unchecked", "containers can join networks that are not attachable"),
+    ("no-self-renewal", "a manager does not replace its expired certificate"),
+    ("sender-unchecked", "a manager can send Raft messages as another member"),
+    ("stale-read", "reads return the local view"),
+    ("retry-unknown-outcome", "a forwarded write is sent again after its answer was lost"),
+    ("missed-ticks-replayed", "ticks that were missed are made up for"),
+    ("secrets-of-other-nodes", "a node gets the secrets of all tasks"),
+    ("endpoint-of-ended-task", "a task that has ended keeps its endpoint"),
+    ("stop-before-withdrawal", "a task is stopped while nodes still route to it"),
+    ("statuses-not-resent", "a new session does not repeat the statuses of tasks"),
+    ("address-reused", "the allocator forgets the addresses that are in use"),
+    ("host-ports-unchecked", "the scheduler ignores host ports"),
+    ("lost-task-not-stopped", "a task on a lost node stays desired beside its replacement"),
+];
+
+#[derive(Debug, Clone, Copy)]
+pub struct Mutant {
+    pub name: &'static str,
+    pub description: &'static str,
+    /// The model that runs its code.
+    pub model: Model,
+}
+
+pub fn all() -> Vec<Mutant> {
+    let of = |model| move |&(name, description)| Mutant { name, description, model };
+    let storage = consensus::simulation::MUTANTS.iter().map(of(Model::Raft));
+    storage.chain(CLUSTER.iter().map(of(Model::Cluster))).collect()
+}

@@ -1,0 +1,138 @@
+//! One run of a cluster: it is formed, used without faults, used with faults, and must then converge.
+
+use std::fmt;
+use std::time::Duration;
+
+use model::Role;
+use rand::Rng;
+
+use crate::cluster::Cluster;
+use crate::host::HostId;
+use crate::{clock, convergence, faults, history, invariants, network, operator, probes, workload};
+
+/// The time in which a cluster must converge after the last fault. The longest backoff of a node is a minute.
+const CONVERGENCE_LIMIT: Duration = Duration::from_secs(120);
+/// The same for a cluster without faults.
+const FAULT_FREE_LIMIT: Duration = Duration::from_secs(15);
+/// Longer than two election timeouts.
+const STALL: Duration = Duration::from_millis(2200);
+
+/// The result of a run without violations.
+pub struct Summary {
+    duration: Duration,
+    convergence: Duration,
+    entries: u64,
+    terms: usize,
+    segments: u64,
+    trace_hash: u64,
+}
+
+impl fmt::Display for Summary {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { duration, convergence, entries, terms, segments, trace_hash } = self;
+        write!(
+            f,
+            "{duration:.1?} simulated, converged in {convergence:.1?}; {entries} log entries, {terms} leaders, \
+             {segments} segments, trace {trace_hash:016x}"
+        )
+    }
+}
+
+/// Runs the scenario of a seed with this number of operations during the faults, and panics at a violation.
+pub fn run(seed: u64, operation_count: u32) -> Summary {
+    let mut cluster = Cluster::new(seed);
+    let latency_max = cluster.millis(1..20);
+    network::with(|network| network.latency_max = latency_max);
+    form(&mut cluster);
+    run_without_faults(&mut cluster);
+    run_with_faults(&mut cluster, operation_count);
+    faults::heal(&mut cluster);
+    let healed_at = clock::now();
+    converge(&mut cluster);
+    let convergence = clock::now() - healed_at;
+    match cluster.rng.random_range(0..8) {
+        0 => check_stall(&mut cluster),
+        1 | 2 => {
+            probes::start_foreign_reports(&mut cluster);
+            cluster.run_for(Duration::from_millis(500));
+            converge(&mut cluster);
+        }
+        _ => {}
+    }
+    cluster.hosts.iter().for_each(invariants::check_disk);
+    let (entries, terms) = history::with(|history| (history.latest_view().index(), history.leaders.len()));
+    let (segments, trace_hash) = network::with(|network| (network.delivered_count, network.trace_hash()));
+    // The process ends, so that there is no need to stop the daemons.
+    std::mem::forget(cluster);
+    Summary { duration: clock::now(), convergence, entries, terms, segments, trace_hash }
+}
+
+/// Forms a cluster of four hosts, with one, two or, mostly, three managers. The fifth host may join later.
+fn form(cluster: &mut Cluster) {
+    cluster.run_for(Duration::from_millis(1));
+    operator::init(cluster, HostId(1));
+    cluster.run_until(FAULT_FREE_LIMIT, |cluster| convergence::check(cluster));
+    cluster.on_manager(workload::create_objects);
+    let manager_count = cluster.rng.random_range(1..=6).min(3);
+    for number in 2..=4 {
+        operator::join(
+            cluster,
+            HostId(number),
+            if number <= manager_count { Role::Manager } else { Role::Worker },
+        );
+    }
+    cluster.run_until(FAULT_FREE_LIMIT, |cluster| convergence::check(cluster));
+    assert!(history::with(|history| history.failed_joins.is_empty()), "a join has failed without a fault");
+}
+
+fn run_without_faults(cluster: &mut Cluster) {
+    history::with(|history| history.is_fault_free = true);
+    for _ in 0..4 {
+        workload::start_operation(cluster);
+        let pause = cluster.millis(0..150);
+        cluster.run_for(pause);
+    }
+    history::with(|history| history.is_fault_free = false);
+}
+
+fn run_with_faults(cluster: &mut Cluster, operation_count: u32) {
+    for _ in 0..operation_count {
+        match cluster.rng.random_range(0..20) {
+            0..11 => workload::start_operation(cluster),
+            11 => {
+                workload::start_write(cluster);
+                faults::lose_next_response(cluster);
+            }
+            12..15 => operator::start_operation(cluster),
+            15 => probes::start(cluster),
+            _ => faults::inject(cluster),
+        }
+        // Short pauses let faults hit operations in progress, long ones let timeouts expire.
+        let pause = if cluster.rng.random() { cluster.millis(0..40) } else { cluster.millis(0..600) };
+        cluster.run_for(pause);
+    }
+}
+
+fn converge(cluster: &mut Cluster) {
+    let mut clean_up_at = clock::now();
+    cluster.run_until(CONVERGENCE_LIMIT, |cluster| {
+        if clock::now() >= clean_up_at {
+            clean_up_at += Duration::from_secs(1);
+            operator::clean_up(cluster);
+        }
+        convergence::check(cluster)
+    });
+}
+
+/// Checks that there is no election after all hosts have stalled at once, as they do on shared storage.
+fn check_stall(cluster: &mut Cluster) {
+    // Connections that the faults have broken may take this long to be replaced.
+    cluster.run_for(Duration::from_secs(2));
+    let term = |cluster: &Cluster| cluster.leader().map(|(_, control)| control.proposer().status().term);
+    let before = term(cluster);
+    for id in cluster.hosts.iter().map(|host| host.id).collect::<Vec<_>>() {
+        faults::pause(cluster, id, STALL);
+    }
+    cluster.run_for(STALL + Duration::from_millis(300));
+    assert_eq!(term(cluster), before, "the leader has lost its term in a stall of all hosts");
+}

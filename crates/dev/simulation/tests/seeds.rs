@@ -1,0 +1,40 @@
+//! The seeds and the mutants that every change has to pass.
+
+use std::process::Command;
+
+/// Runs the simulation, and returns its output if it has succeeded.
+fn simulate(arguments: &[&str]) -> String {
+    let output =
+        Command::new(env!("CARGO_BIN_EXE_simulation")).args(arguments).output().expect("the program starts");
+    let text =
+        [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
+    assert!(output.status.success(), "{text}");
+    text
+}
+
+#[test]
+fn a_thousand_seeds_keep_all_invariants() {
+    let output = simulate(&["--seeds", "1000"]);
+
+    println!("{output}");
+    assert!(output.starts_with("1000 seeds in"), "{output}");
+}
+
+#[test]
+fn every_mutant_is_detected() {
+    let output = simulate(&["--mutants"]);
+
+    println!("{output}");
+    assert!(output.matches(" seed ").count() >= 25, "{output}");
+}
+
+#[test]
+fn a_seed_gives_the_same_run_with_and_without_logs() {
+    for seed in ["1", "2", "3", "4", "5"] {
+        let (summary, log) = (simulate(&["--seed", seed]), simulate(&["--seed", seed, "--log", "info"]));
+
+        assert_eq!(log, simulate(&["--seed", seed, "--log", "info"]));
+        assert_eq!(summary.lines().last(), log.lines().last());
+        assert!(summary.contains(" trace "), "{summary}");
+    }
+}
