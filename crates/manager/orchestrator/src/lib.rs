@@ -94,6 +94,7 @@ fn plan_service(
         }
         None => remove_tasks(draft, id, scope),
     }
+    node_loss::orphan_tasks(draft, id, scope, env.now);
     reaper::plan(draft, id, scope);
 }
 

@@ -1,7 +1,9 @@
 //! The effect of node failures and drains on tasks.
 
-use model::{Availability, NodeState, Task};
-use store::View;
+use model::{Availability, NodeState, ServiceId, Task, TaskState, Timestamp};
+use store::{Draft, View};
+
+use crate::scope::Scope;
 
 /// The reason why a task cannot stay on its node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,5 +28,18 @@ pub(crate) fn loss_of(view: &View, task: &Task) -> Option<NodeLoss> {
             NodeState::Unknown | NodeState::Ready | NodeState::Disconnected,
             Availability::Active | Availability::Pause,
         ) => None,
+    }
+}
+
+/// Marks the stopping tasks of removed nodes as orphaned. The removal does that itself, except for tasks that were
+/// assigned while it was in flight.
+pub(crate) fn orphan_tasks(draft: &mut Draft, id: ServiceId, scope: Scope<'_>, now: Timestamp) {
+    let view = draft.view();
+    let stopping =
+        scope.tasks(view, id).filter(|task| task.is_stopping() && task.desired_state < TaskState::Remove);
+    let orphans = stopping.filter(|task| task.node.is_some_and(|node| view.node(node).is_none()));
+    for mut task in orphans.map(|task| (**task).clone()).collect::<Vec<_>>() {
+        task.orphan(now, "Task belonged to a node that has been deleted");
+        draft.put(task);
     }
 }

@@ -110,6 +110,11 @@ mod removal {
     }
 
     #[test]
+    fn a_task_that_was_assigned_during_the_removal_of_its_node_is_orphaned() {
+        plans("node b | web : 1→a assigned to-shutdown, 1→b running", "web.1→a orphaned");
+    }
+
+    #[test]
     fn a_task_whose_node_is_gone_is_not_waited_for() {
         plans("gone web : 1→a running to-remove", "-web.1→a | -web v1");
     }
