@@ -262,7 +262,8 @@ impl Member {
             }
             Role::Manager => Ok(self.start_manager(node, &tls, &record, mode).await?),
         };
-        let managers = managers_to_try(&record, &manager, self.state_dir.known_managers()).await;
+        let managers =
+            managers_to_try(tls.identity().role(), &record, &manager, self.state_dir.known_managers()).await;
         let worker = match Worker::start(&*self.host, &self.state_dir, node, &tls, &record, managers).await {
             Ok(worker) => worker,
             Err(error) => {
@@ -368,6 +369,7 @@ impl ActiveNode {
 
 /// Returns the managers that the agent tries first, as `host:port`.
 async fn managers_to_try(
+    role: Role,
     record: &NodeRecord,
     manager: &anyhow::Result<Option<Manager>>,
     known_managers: Vec<String>,
@@ -376,9 +378,9 @@ async fn managers_to_try(
     let mut managers = match manager {
         // It may have been demoted while it was down.
         Ok(Some(manager)) => [vec![own_address], manager.member_addresses().await].concat(),
-        Ok(None) => [record.managers.clone(), known_managers].concat(),
-        // The manager of this node may be the only one, and work again later.
-        Err(_) => [record.managers.clone(), known_managers, vec![own_address]].concat(),
+        Ok(None) if role == Role::Worker => [record.managers.clone(), known_managers].concat(),
+        // The manager of this node may start later, and be the only one that is left.
+        Ok(None) | Err(_) => [record.managers.clone(), known_managers, vec![own_address]].concat(),
     };
     let mut seen = std::collections::BTreeSet::new();
     managers.retain(|address| seen.insert(address.clone()));
