@@ -7,7 +7,7 @@ use rand::Rng;
 use rand::seq::IteratorRandom;
 
 use crate::cluster::Cluster;
-use crate::host::HostId;
+use crate::host::{Host, HostId};
 use crate::network::address_of;
 use crate::workload::{log, read};
 use crate::{clock, faults, history, probes};
@@ -92,11 +92,11 @@ pub fn start_operation(cluster: &mut Cluster) {
     }
 }
 
-/// Does what an operator does after an incident: activates drained nodes, lets removed ones leave, and removes the
+/// Does what an operator does after an incident: activates drained nodes, lets removed ones leave, reconnects new ones, and removes the
 /// entries of nodes that no host has any more.
 pub fn clean_up(cluster: &mut Cluster) {
     leave_if_removed(cluster);
-    let is_settled = |host: &crate::host::Host| host.is_inactive() || host.node().is_some();
+    let is_settled = |host: &Host| host.is_inactive() || host.node().is_some();
     if !cluster.hosts.iter().all(is_settled) || history::with(|history| !history.busy_hosts.is_empty()) {
         return;
     }
@@ -113,6 +113,13 @@ pub fn clean_up(cluster: &mut Cluster) {
     for node in history::with(|history| history.latest_view()).nodes() {
         if !has_host(cluster, node.id) {
             remove(cluster, node.id);
+        } else if node.description.is_none() {
+            // It has not had a session yet, and knows only the manager through which it joined.
+            let is_lost = |host: &Host| {
+                host.membership()
+                    .is_some_and(|status| status.node == Some(node.id) && !status.error.is_empty())
+            };
+            cluster.choose(is_lost).into_iter().for_each(|id| join(cluster, id, node.role));
         } else if node.spec.availability != Availability::Active {
             cluster.on_manager(|control| {
                 update(control, node.id, |spec| spec.availability = Availability::Active)
