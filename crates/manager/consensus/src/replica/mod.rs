@@ -426,6 +426,12 @@ impl<S: StateMachine> Replica<S> {
             self.node.apply_conf_change(&change).map_err(|error| refused(error.to_string()))?;
         self.membership.record(&change);
         self.last_contact.insert(change.node_id, self.ticks);
+        // A leader never proposes its own removal, but may commit one of its predecessor. raft-rs lets it lead on, and panics
+        // at its next commit.
+        let raft = &mut self.node.raft;
+        if raft.state == StateRole::Leader && !self.membership.is_voter(raft.id) {
+            raft.become_follower(raft.term, raft::INVALID_ID);
+        }
         tracing::info!(
             raft_id = %format_args!("{:x}", change.node_id), kind = ?change.change_type,
             voters = self.membership.conf_state.voters.len(), "the membership of the managers changed"
