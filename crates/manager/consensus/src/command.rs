@@ -17,6 +17,8 @@ pub(crate) enum Command {
     Add { raft_id: u64, peer: Peer, reply: Reply<ChangeRefused> },
     Remove { raft_id: u64, reply: Reply<ChangeRefused> },
     Transfer { to: Option<u64>, reply: oneshot::Sender<Result<(), Refusal>> },
+    // The sender of the next message is not a member, as far as this log knows.
+    UnlistedPeer { raft_id: u64, peer: Peer },
     Unreachable(u64),
     // Nothing listens at the address of a member: its process has ended.
     ConnectionRefused(u64),

@@ -102,7 +102,7 @@ impl<V: Clone + Send + Sync + 'static> Raft<V> {
             tls.clone(),
             commands.clone(),
             store.snapshot_store(),
-            config.raft_id,
+            &config,
             peers,
             shared.disk_full.clone(),
         );

@@ -265,6 +265,7 @@ impl<S: StateMachine> Runner<S> {
                 self.await_change(change, token, reply);
             }
             Command::Transfer { to, reply } => answer(reply, self.replica.transfer_leadership(to)),
+            Command::UnlistedPeer { raft_id, peer } => self.transport.add_unlisted_peer(raft_id, peer),
             Command::Unreachable(raft_id) => self.replica.report_unreachable(raft_id),
             Command::ConnectionRefused(raft_id) => self.replica.report_connection_refused(raft_id),
             Command::SnapshotSent { raft_id, is_delivered } => {

@@ -13,7 +13,7 @@ use crate::error::{MemberError, ProposeError};
 use crate::handle::{LocalChangeError, Raft};
 use crate::join::check_reachable;
 use crate::member::Peer;
-use crate::transport::{FORK_INDEX_KEY, FORK_TERM_KEY, MESSAGE_BYTES_MAX, REMOVED};
+use crate::transport::{FORK_INDEX_KEY, FORK_TERM_KEY, MESSAGE_BYTES_MAX, REMOVED, SENDER_ADDRESS_KEY};
 
 /// Decides from the state whether a node may join the group.
 pub(crate) type MayJoin<V> = fn(&V, node_id: &str) -> bool;
@@ -73,6 +73,10 @@ impl<V: Clone + Send + Sync + 'static> Service<V> {
         Status::with_details_and_metadata(Code::FailedPrecondition, reason, REMOVED.into(), metadata)
     }
 
+    fn is_member(&self, raft_id: u64) -> bool {
+        self.0.status().borrow().members.iter().any(|member| member.raft_id == raft_id)
+    }
+
     /// Returns `true` if a manager is not in the group. Only the leader knows this for certain.
     fn has_left(&self, raft_id: u64) -> bool {
         let status = self.0.status();
@@ -99,6 +103,11 @@ impl<V: Clone + Send + Sync + 'static> raft_server::Raft for Service<V> {
         request: Request<Streaming<pb::RaftMessage>>,
     ) -> Result<Response<pb::RaftStepped>, Status> {
         let caller = identity::require_manager(&request);
+        let address = request
+            .metadata()
+            .get(SENDER_ADDRESS_KEY)
+            .and_then(|value| value.to_str().ok())
+            .map(str::to_owned);
         let mut stream = request.into_inner();
         let node_id = match caller {
             Ok(peer) => peer.node_id,
@@ -115,6 +124,11 @@ impl<V: Clone + Send + Sync + 'static> raft_server::Raft for Service<V> {
             let message = self.parse(&data, &node_id)?;
             if message.msg_type == MessageType::MsgSnapshot {
                 return Err(Status::invalid_argument("a snapshot must be sent with the install call"));
+            }
+            if let Some(address) = address.as_ref().filter(|_| !self.is_member(message.from)) {
+                let peer = Peer { node_id: node_id.clone(), address: address.clone() };
+                // If the queue is full, the next message repeats it.
+                let _ = self.0.commands().try_send(Command::UnlistedPeer { raft_id: message.from, peer });
             }
             match self.0.commands().try_send(Command::Step { message, is_disk_full: disk_full }) {
                 // If the queue is full, the message is dropped: raft retransmits it, and a longer queue would

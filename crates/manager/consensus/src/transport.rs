@@ -22,6 +22,7 @@ use wire::pb;
 use wire::pb::raft_client::RaftClient;
 
 use crate::command::Command;
+use crate::config::Config;
 use crate::disk::store::SnapshotStore;
 use crate::forward::was_never_sent;
 use crate::log::Position;
@@ -41,6 +42,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(100);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(600);
 /// The status details with which a removed member is rejected.
 pub(crate) const REMOVED: &[u8] = identity::NODE_REMOVED_DETAILS;
+/// The metadata key for the address of the manager that opens a stream. Earlier versions do not send it.
+pub(crate) const SENDER_ADDRESS_KEY: &str = "drover-sender-address";
 /// The metadata keys for the fork point in that status.
 pub(crate) const FORK_INDEX_KEY: &str = "drover-held-index";
 pub(crate) const FORK_TERM_KEY: &str = "drover-held-term";
@@ -51,7 +54,10 @@ pub(crate) struct Transport {
     commands: mpsc::Sender<Command>,
     snapshots: SnapshotStore,
     raft_id: u64,
+    own_address: String,
     peers: BTreeMap<u64, Peer>,
+    /// Managers that have sent messages, but whose addition is not in this log yet.
+    unlisted_peers: BTreeMap<u64, Peer>,
     links: BTreeMap<u64, Link>,
     disk_full: Arc<AtomicBool>,
     writing: Option<SnapshotWrite>,
@@ -96,7 +102,7 @@ impl Transport {
         tls: identity::Tls,
         commands: mpsc::Sender<Command>,
         snapshot_store: SnapshotStore,
-        raft_id: u64,
+        config: &Config,
         peers: BTreeMap<u64, Peer>,
         disk_full: Arc<AtomicBool>,
     ) -> Self {
@@ -106,8 +112,10 @@ impl Transport {
             tls,
             commands,
             snapshots: snapshot_store,
-            raft_id,
+            raft_id: config.raft_id,
+            own_address: config.address.clone(),
             peers,
+            unlisted_peers: BTreeMap::new(),
             links,
             disk_full,
             writing: None,
@@ -120,14 +128,26 @@ impl Transport {
             return;
         }
         self.peers = peers.clone();
-        self.links
-            .retain(|raft_id, link| peers.get(raft_id).is_some_and(|peer| peer.address == link.address));
+        self.unlisted_peers.retain(|raft_id, _| !peers.contains_key(raft_id));
+        self.links.retain(|raft_id, link| {
+            peers
+                .get(raft_id)
+                .or(self.unlisted_peers.get(raft_id))
+                .is_some_and(|peer| peer.address == link.address)
+        });
+    }
+
+    /// Records the address of a manager that is not among the members. If it was added while this one was away, and leads or
+    /// campaigns now, this one can only catch up by answering it.
+    pub fn add_unlisted_peer(&mut self, raft_id: u64, peer: Peer) {
+        self.unlisted_peers.retain(|_, other| other.node_id != peer.node_id);
+        self.unlisted_peers.insert(raft_id, peer);
     }
 
     /// Sends a message, or drops it.
     pub fn send(&mut self, message: Message) {
         let to = message.to;
-        let Some(peer) = self.peers.get(&to) else {
+        let Some(peer) = self.peers.get(&to).or_else(|| self.unlisted_peers.get(&to)) else {
             return tracing::debug!(to, "the address of a member is unknown");
         };
         // Creating a channel spawns the task of its connection.
@@ -143,6 +163,7 @@ impl Transport {
                 client: client(&peer.address, &self.tls),
                 to,
                 address: peer.address.clone(),
+                own_address: self.own_address.clone(),
                 commands: self.commands.clone(),
                 messages,
                 disk_full: self.disk_full.clone(),
@@ -195,6 +216,7 @@ struct PeerSender {
     client: RaftClient<Channel>,
     to: u64,
     address: String,
+    own_address: String,
     commands: mpsc::Sender<Command>,
     messages: mpsc::Receiver<Message>,
     disk_full: Arc<AtomicBool>,
@@ -206,7 +228,11 @@ impl PeerSender {
         while let Some(first) = self.messages.recv().await {
             let (stream, messages) = mpsc::channel(64);
             let mut client = self.client.clone();
-            let call = client.step(ReceiverStream::new(messages));
+            let mut request = tonic::Request::new(ReceiverStream::new(messages));
+            if let Ok(address) = self.own_address.parse() {
+                request.metadata_mut().insert(SENDER_ADDRESS_KEY, address);
+            }
+            let call = client.step(request);
             tokio::pin!(call);
             let mut next = Some(first);
             let mut sent = 0_u64;
