@@ -415,7 +415,7 @@ impl ControlLoop {
             tracing::info!("this node is no longer a manager");
         }
         // The role may have changed together with the removal from the group.
-        self.renew_at = SystemTime::now();
+        self.renew_at = SystemTime::UNIX_EPOCH;
         self.remove_manager_state()
     }
 
@@ -481,7 +481,11 @@ fn backoff(failures: u32, is_unusable: bool) -> Duration {
 /// Returns the time at which the certificate in use is to be renewed.
 fn renewal_time(tls: &Tls) -> SystemTime {
     let now = SystemTime::now();
-    now + tls.identity().renew_after(now, rand::random())
+    match tls.identity().renew_after(now, rand::random()) {
+        // It stays due if the clock is set back.
+        Duration::ZERO => SystemTime::UNIX_EPOCH,
+        delay => now + delay,
+    }
 }
 
 /// Sleeps until a time of the wall clock.
