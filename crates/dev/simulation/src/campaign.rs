@@ -102,7 +102,7 @@ fn run_one(seed: u64, arguments: &[String]) -> Result<Option<Failure>> {
         command.args(["--seed", &seed.to_string()]).args(arguments).output().context("start a run")?;
     let message = String::from_utf8_lossy(&output.stderr)
         .lines()
-        .next()
+        .find(|line| !line.is_empty() && !line.starts_with("thread '"))
         .map_or(output.status.to_string(), str::to_owned);
     Ok((!output.status.success()).then_some(Failure { seed, message }))
 }

@@ -49,7 +49,7 @@ struct Arguments {
     #[arg(long)]
     model: Option<Model>,
     /// Of several seeds, every Nth runs both models, and the others only `raft`, which is much faster
-    #[arg(long, value_name = "N", default_value = "4", conflicts_with = "model")]
+    #[arg(long, value_name = "N", default_value = "5", conflicts_with = "model")]
     cluster_every: NonZeroU64,
     /// The number of operations and faults in a run of the cluster model
     #[arg(long, default_value_t = 24)]
