@@ -61,3 +61,23 @@ async fn a_manager_leaves_through_any_other() {
     managers[&1].wait_until(|status| voters(status) == 2).await;
     managers[&1].write("without it").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_manager_catches_up_with_a_leader_that_joined_while_it_was_away() {
+    let mut hosts = Hosts::new();
+    let mut managers = hosts.three().await;
+    managers.remove(&3).unwrap().stop().await;
+    let newcomer = hosts.join(4, 1).await;
+    newcomer.wait_until(|status| voters(status) == 4).await;
+    while !newcomer.raft.status().borrow().is_leader() {
+        for manager in managers.values() {
+            let _retried = manager.raft.transfer_leadership(Some(4)).await;
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    newcomer.write("meanwhile").await;
+
+    let returned = hosts.start(3, Start::Resume).await.unwrap();
+
+    returned.wait_until_holds("meanwhile").await;
+}
