@@ -236,7 +236,7 @@ async fn the_loop_ends_with_the_consensus() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_real_stages_bring_a_service_to_its_node() {
     let (_dir, proposer) = manager(1 << 20).await;
-    let running = tokio::spawn(run(proposer.clone(), now));
+    let running = tokio::spawn(run(proposer.clone()));
     let create = |object: Object| Change::Put(object.with_meta(model::Meta::default()));
     let view = notation::parse("node a | web x3");
 
