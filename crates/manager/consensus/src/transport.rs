@@ -146,6 +146,11 @@ impl Transport {
 
     /// Sends a message, or drops it.
     pub fn send(&mut self, message: Message) {
+        // raft-rs lets a follower pass on the reads of others under their ids. If such a sender was removed, the refusal
+        // would be taken for the removal of this manager. The sender repeats its read.
+        if message.from != self.raft_id {
+            return;
+        }
         let to = message.to;
         let Some(peer) = self.peers.get(&to).or_else(|| self.unlisted_peers.get(&to)) else {
             return tracing::debug!(to, "the address of a member is unknown");
