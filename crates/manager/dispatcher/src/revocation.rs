@@ -29,7 +29,7 @@ impl Revocation {
 
     /// Runs until Raft has stopped.
     pub async fn run(mut self) {
-        let mut views = self.proposer.views();
+        let mut views = self.proposer.raft().unthrottled_views();
         loop {
             let view = views.borrow_and_update().clone();
             self.update(&view);
