@@ -301,12 +301,15 @@ impl ControlLoop {
     /// Joins the Raft group, or resumes the join after a restart. It fails if the node was removed from the group
     /// since.
     async fn promote(&mut self, manager: &mut Option<Manager>) -> anyhow::Result<()> {
-        let RoleOptions { node, tls, state_dir, record, .. } = &self.options;
-        let listener = listen(&record.addresses).await?;
-        let start = Start::Join { via: self.other_managers() };
-        let options =
-            manager::ManagerOptions { node: *node, tls: tls.clone(), state_dir, record, listener, start };
-        let started = match Manager::start(options).await {
+        let mut started = self.start_manager(Start::Join { via: self.other_managers() }).await;
+        let RoleOptions { state_dir, record, .. } = &self.options;
+        if started.as_ref().is_err_and(|error| matches!(error.downcast_ref(), Some(StartError::Join { .. })))
+            && consensus::has_joined(state_dir.file_system(), &state_dir.log_dir(record))?
+        {
+            // An earlier attempt may have made it a voter, without which the others cannot elect a leader.
+            started = self.start_manager(Start::Resume).await;
+        }
+        let started = match started {
             Ok(started) => started,
             Err(error) => {
                 // The node was added and removed again before it was notified: the next attempt uses another Raft id.
@@ -348,6 +351,20 @@ impl ControlLoop {
         Ok(())
     }
 
+    async fn start_manager(&self, start: Start) -> anyhow::Result<Manager> {
+        let RoleOptions { node, tls, state_dir, record, .. } = &self.options;
+        let listener = listen(&record.addresses).await?;
+        Manager::start(manager::ManagerOptions {
+            node: *node,
+            tls: tls.clone(),
+            state_dir,
+            record,
+            listener,
+            start,
+        })
+        .await
+    }
+
     /// Waits for an assignment, except for the first one if it only confirms the role in the certificate.
     async fn wait_for_other_role(&mut self) {
         wait_for_value(&mut self.options.desired_certificate).await;
@@ -377,11 +394,7 @@ impl ControlLoop {
         if let Some(failed) = manager.take() {
             return Err(self.stop_failed(failed).await);
         }
-        let RoleOptions { node, tls, state_dir, record, .. } = &self.options;
-        let (listener, start) = (listen(&record.addresses).await?, Start::Resume);
-        let options =
-            manager::ManagerOptions { node: *node, tls: tls.clone(), state_dir, record, listener, start };
-        let restarted = manager.insert(Manager::start(options).await?);
+        let restarted = manager.insert(self.start_manager(Start::Resume).await?);
         if self.is_unusable {
             // The other managers may reject the log again as soon as they answer. The status does not change before.
             let _either_way = timeout(TRIAL_PERIOD, restarted.wait_until_stopped()).await;
