@@ -252,7 +252,7 @@ mod losing_nodes {
 
     #[test]
     fn tasks_of_a_removed_node_are_replaced_at_once() {
-        plans("web : 1→a running", "web.1→a to-shutdown | +web.1 running");
+        plans("web : 1→a running", "web.1→a to-shutdown orphaned | +web.1 running");
         plans("web : 1→a orphaned", "web.1→a to-shutdown | +web.1 running");
     }
 
@@ -288,7 +288,10 @@ mod losing_nodes {
         );
         runs(
             "node a drain | web : 1→a running",
-            &[("", "web.1→a to-shutdown | +web.1 ready"), ("remove node a", "web.1 to-running")],
+            &[
+                ("", "web.1→a to-shutdown | +web.1 ready"),
+                ("remove node a", "web.1 to-running | web.1→a orphaned"),
+            ],
         );
     }
 
