@@ -113,8 +113,8 @@ pub fn clean_up(cluster: &mut Cluster) {
     for node in history::with(|history| history.latest_view()).nodes() {
         if !has_host(cluster, node.id) {
             remove(cluster, node.id);
-        } else if node.description.is_none() {
-            // It has not had a session yet, and knows only the manager through which it joined.
+        } else if !history::with(|history| history.assigned_nodes.contains(&node.id)) {
+            // It knows only the manager through which it joined.
             let is_lost = |host: &Host| {
                 host.membership()
                     .is_some_and(|status| status.node == Some(node.id) && !status.error.is_empty())
