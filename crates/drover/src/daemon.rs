@@ -39,7 +39,7 @@ use crate::backup_schedule::BackupSchedule;
 use crate::config::{Config, LOCK_FILE, Listen};
 use crate::engine::Engine;
 use crate::listeners::Listeners;
-use crate::reexec::{self, Handover, Inherited};
+use crate::reexec::{self, InheritedState, Reexec};
 use crate::registry::{self, NodeRegistry};
 use crate::{data_root_format, engine_id, service_manager, tls_connections, unauthenticated_api};
 
@@ -60,7 +60,7 @@ const PRIVATE_RUN_DIRS: &[&str] = &["c", "net"];
 /// Runs the daemon until it gets a stop signal. Containers keep running without it.
 pub async fn run(mut config: Config) -> anyhow::Result<()> {
     require_root()?;
-    let mut inherited = Inherited::take();
+    let mut inherited = InheritedState::take();
     raise_open_files_limit();
     config.warnings.extend(check_kernel(&config)?);
     crate::runtime::prepare_host(&mut config);
@@ -146,10 +146,10 @@ pub async fn run(mut config: Config) -> anyhow::Result<()> {
     }
     tracing::info!(data_root = %config.data_root.display(), listen = ?config.api.listen, config_file = ?config.file, "ready");
     service_manager::notify_ready();
-    let handover = tokio::select! {
+    let reexec = tokio::select! {
         _ = terminate.recv() => None,
         _ = interrupt.recv() => None,
-        handover = Handover::wait(&engine) => Some(handover),
+        reexec = Reexec::wait(&engine) => Some(reexec),
     };
     tracing::info!("shutting down; containers keep running");
     listeners.hide();
@@ -159,8 +159,8 @@ pub async fn run(mut config: Config) -> anyhow::Result<()> {
     reaper.abort();
     // The new binary would not learn of a signal that has arrived meanwhile.
     let is_stopped = [terminate, interrupt].iter_mut().any(|signal| signal.recv().now_or_never().is_some());
-    match handover.filter(|_| !is_stopped) {
-        Some(handover) => handover.exec(engine.updater.path(), &listeners.activated),
+    match reexec.filter(|_| !is_stopped) {
+        Some(reexec) => reexec.exec(engine.updater.path(), &listeners.activated),
         None => Ok(()),
     }
 }

@@ -37,13 +37,13 @@ pub fn updater(config: &Config) -> anyhow::Result<Updater> {
     }))
 }
 
-/// What the daemon passes to the new binary.
-pub struct Handover {
+/// A pending execution of the new binary, with what the daemon passes to it.
+pub struct Reexec {
     /// Empty without autolock. A locked manager could not be reached to unlock it.
     unlock_key: String,
 }
 
-impl Handover {
+impl Reexec {
     /// Waits until a new binary is installed.
     pub async fn wait(engine: &Engine) -> Self {
         let binary = engine.updater.installed().await;
@@ -71,13 +71,13 @@ impl Handover {
 
 /// What this process has from the binary that it has executed before.
 #[derive(Default)]
-pub struct Inherited {
+pub struct InheritedState {
     unlock_key: String,
     /// Shims and other processes, for which nothing in this program waits.
     children: Vec<Pid>,
 }
 
-impl Inherited {
+impl InheritedState {
     /// Must be called before any process is started.
     pub fn take() -> Self {
         if std::env::var(PID_VARIABLE) != Ok(std::process::id().to_string()) {

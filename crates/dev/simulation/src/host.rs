@@ -44,14 +44,14 @@ pub enum Crash {
 }
 
 /// The host whose code is running.
-struct Current {
+struct HostContext {
     id: HostId,
     disk: SimulatedFileSystem,
     disk_full_until: Option<Duration>,
 }
 
 thread_local! {
-    static CURRENT: RefCell<Option<Current>> = const { RefCell::new(None) };
+    static CURRENT: RefCell<Option<HostContext>> = const { RefCell::new(None) };
     /// Ends the step of the running daemon.
     static STEP_WAKER: RefCell<Option<Waker>> = const { RefCell::new(None) };
     static YIELDS: Cell<u32> = const { Cell::new(0) };
@@ -221,7 +221,7 @@ impl Host {
 
     fn as_current(&mut self, work: impl FnOnce(&mut Self)) {
         clock::select(self.clock);
-        CURRENT.set(Some(Current {
+        CURRENT.set(Some(HostContext {
             id: self.id,
             disk: self.disk.clone(),
             disk_full_until: self.disk_full_until,

@@ -6,7 +6,7 @@
 //!
 //! It runs no containers, kernel networks or Engine API: those have tests on the real kernel.
 
-mod campaign;
+mod batch;
 mod clock;
 mod cluster;
 mod convergence;
@@ -97,7 +97,7 @@ fn run(arguments: Arguments) -> Result<()> {
     let Arguments { seed, seeds, first_seed, model, cluster_every, operations, log, mutant, mutants } =
         arguments;
     if mutants {
-        return campaign::run_mutants();
+        return batch::run_mutants();
     }
     let find = |name: String| {
         let mutant = mutants::all().into_iter().find(|mutant| mutant.name == name);
@@ -113,7 +113,7 @@ fn run(arguments: Arguments) -> Result<()> {
             let mutant = mutant.map(|mutant| format!("--mutant={mutant}"));
             [format!("--operations={operations}")].into_iter().chain(model).chain(mutant).collect()
         };
-        return campaign::run_seeds(first_seed..first_seed.saturating_add(seeds), &arguments);
+        return batch::run_seeds(first_seed..first_seed.saturating_add(seeds), &arguments);
     };
     if let Some(targets) = log {
         let timer: fn(&mut Writer<'_>) -> std::fmt::Result = write_time_and_host;

@@ -31,7 +31,7 @@ const SIGNATURE_BYTES: u64 = 512;
 
 /// The fields of the header that all formats have.
 #[derive(Deserialize)]
-struct Framing {
+struct CommonHeader {
     format: u32,
     version: String,
     ciphertext_bytes: u64,
@@ -105,8 +105,8 @@ impl EncryptedBackup {
             });
         };
         let (json, ciphertext_start) = (&rest[..length], MAGIC.len() + length + 1);
-        let framing: Framing = serde_json::from_slice(json).map_err(|_| OpenError::Damaged)?;
-        let expected = framing.ciphertext_bytes.saturating_add((ciphertext_start + SHA256_OUTPUT_LEN) as u64);
+        let common: CommonHeader = serde_json::from_slice(json).map_err(|_| OpenError::Damaged)?;
+        let expected = common.ciphertext_bytes.saturating_add((ciphertext_start + SHA256_OUTPUT_LEN) as u64);
         if size_bytes < expected {
             return Err(OpenError::Truncated { size_bytes, expected_bytes: Some(expected) });
         }
@@ -114,9 +114,9 @@ impl EncryptedBackup {
         if size_bytes > expected || digest(&SHA256, content).as_ref() != checksum {
             return Err(OpenError::Damaged);
         }
-        if framing.format > FORMAT {
-            let version = framing.version.escape_debug().to_string();
-            return Err(OpenError::NewerFormat { format: framing.format, known: FORMAT, version });
+        if common.format > FORMAT {
+            let version = common.version.escape_debug().to_string();
+            return Err(OpenError::NewerFormat { format: common.format, known: FORMAT, version });
         }
         let header = serde_json::from_slice(json).map_err(|error| OpenError::Header(error.to_string()))?;
         Ok(Self { bytes, header, ciphertext_start })

@@ -17,8 +17,8 @@ const INTERVAL: Duration = Duration::from_millis(5);
 pub(crate) struct Throttle {
     applied: u64,
     /// What happened since the last tick.
-    current: Activity,
-    previous: Activity,
+    current: TickCounters,
+    previous: TickCounters,
     /// The latest append without entries for each follower.
     commit_messages: BTreeMap<u64, Message>,
     is_notification_deferred: bool,
@@ -26,7 +26,7 @@ pub(crate) struct Throttle {
 }
 
 #[derive(Default)]
-struct Activity {
+struct TickCounters {
     entries: u64,
     has_forwarded_proposal: bool,
 }
@@ -42,8 +42,8 @@ impl Throttle {
     pub fn new(applied: u64, now: Instant) -> Self {
         Self {
             applied,
-            current: Activity::default(),
-            previous: Activity::default(),
+            current: TickCounters::default(),
+            previous: TickCounters::default(),
             commit_messages: BTreeMap::new(),
             is_notification_deferred: false,
             flushed_at: now,

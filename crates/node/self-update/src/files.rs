@@ -14,13 +14,13 @@ const PACKAGE_LIST: &str = "/var/lib/dpkg/info/drover.list";
 const READ_BYTES: usize = 1 << 20;
 
 /// The paths of the binaries. They are in one directory, so that a rename replaces one by another.
-pub(crate) struct Files {
+pub(crate) struct BinaryPaths {
     pub current: PathBuf,
     pub staged: PathBuf,
     pub previous: PathBuf,
 }
 
-impl Files {
+impl BinaryPaths {
     pub fn beside(current: &Path) -> Self {
         let name = current.file_name().unwrap_or_default().display();
         Self {

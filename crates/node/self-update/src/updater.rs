@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncSeekExt, BufWriter};
 use tokio::sync::{Mutex, OwnedMutexGuard, SetOnce};
 use upgrade_json::{RunningBinary, StagedBinary};
 
-use crate::files::{self, Files};
+use crate::files::{self, BinaryPaths};
 use crate::{Error, elf, probe};
 
 /// Several times the size of a build with debug information.
@@ -37,7 +37,7 @@ pub struct Updater(Arc<Inner>);
 
 struct Inner {
     config: Config,
-    files: Files,
+    files: BinaryPaths,
     running_digest: OnceLock<Digest>,
     /// The staged binary, once it has passed all checks. Locked during each step.
     staged: Arc<Mutex<Option<(Digest, StagedBinary)>>>,
@@ -45,7 +45,7 @@ struct Inner {
 }
 
 /// Removes the staged file when it is dropped, as when a client disconnects.
-struct RemoveStaged<'a>(&'a Files);
+struct RemoveStaged<'a>(&'a BinaryPaths);
 
 impl Drop for RemoveStaged<'_> {
     fn drop(&mut self) {
@@ -56,7 +56,7 @@ impl Drop for RemoveStaged<'_> {
 impl Updater {
     /// Creates the updater, and removes what an interrupted upgrade has staged.
     pub fn new(config: Config) -> Self {
-        let files = Files::beside(&config.path);
+        let files = BinaryPaths::beside(&config.path);
         files.remove_staged();
         let (running_digest, installed) = (OnceLock::new(), SetOnce::new());
         Self(Arc::new(Inner { config, files, running_digest, staged: Arc::default(), installed }))

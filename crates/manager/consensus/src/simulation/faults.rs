@@ -10,7 +10,7 @@ use rand::seq::IndexedRandom;
 
 use super::group::{Event, Group};
 use super::host::Command;
-use super::invariants::Checked;
+use super::invariants::CheckResult;
 use crate::config::Start;
 
 const HOSTS_MAX: usize = 5;
@@ -75,7 +75,7 @@ fn both_directions(inside: u64, outside: u64) -> Vec<(u64, u64)> {
 }
 
 impl Group {
-    pub(super) fn inject_fault(&mut self) -> Checked {
+    pub(super) fn inject_fault(&mut self) -> CheckResult {
         let Some(fault) = self.faults.0.choose(&mut self.random).copied() else { return Ok(()) };
         self.schedule(20..450, Event::Fault);
         if self.chance(25) {
@@ -179,7 +179,7 @@ impl Group {
     }
 
     /// Sets, rotates or removes the unlock key a few times, perhaps with a fault in between.
-    fn change_unlock_key(&mut self, id: u64) -> Checked {
+    fn change_unlock_key(&mut self, id: u64) -> CheckResult {
         let count = self.random.random_range(0..45);
         if self.faults.has(Fault::CrashInOperation) && self.chance(60) {
             self.host(id).disk.crash_after(count);

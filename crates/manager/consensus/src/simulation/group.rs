@@ -11,8 +11,8 @@ use rand::{Rng, SeedableRng};
 use super::Statistics;
 use super::faults::{Fault, FaultMix};
 use super::history::{History, encode_write};
-use super::host::{Command, Failure, Host, NO_TOKEN, Output, WhileFull, peer};
-use super::invariants::{Checked, Invariants};
+use super::host::{Command, DiskFullAction, Failure, Host, NO_TOKEN, Output, peer};
+use super::invariants::{CheckResult, Invariants};
 use crate::DiskError;
 use crate::config::{Config, Start};
 use crate::log::Position;
@@ -155,7 +155,7 @@ impl Group {
             .max_by_key(|(_, replica)| replica.term())
     }
 
-    pub fn run(mut self) -> Checked<Statistics> {
+    pub fn run(mut self) -> CheckResult<Statistics> {
         while !self.has_recovered() {
             let ((now, _), event) = self.events.pop_first().expect("there is always a next tick");
             self.now = now;
@@ -192,7 +192,7 @@ impl Group {
         })
     }
 
-    fn handle(&mut self, event: Event) -> Checked {
+    fn handle(&mut self, event: Event) -> CheckResult {
         match event {
             Event::Tick(id) => {
                 self.schedule(TICK_MS..TICK_MS + 1, Event::Tick(id));
@@ -243,7 +243,7 @@ impl Group {
         &mut self,
         id: u64,
         operation: impl FnOnce(&mut Host) -> Result<T, Failure>,
-    ) -> Checked<Option<T>> {
+    ) -> CheckResult<Option<T>> {
         let host = self.host(id);
         let was_failure_pending = host.disk.is_failure_pending();
         let result = operation(host);
@@ -263,7 +263,7 @@ impl Group {
         Ok(None)
     }
 
-    fn start(&mut self, id: u64) -> Checked {
+    fn start(&mut self, id: u64) -> CheckResult {
         let seed = self.random.random();
         if self.hosts[&id].process.is_none() && self.attempt(id, |host| host.start(seed))?.is_some() {
             self.round(id)?;
@@ -271,12 +271,13 @@ impl Group {
         Ok(())
     }
 
-    fn round(&mut self, id: u64) -> Checked {
+    fn round(&mut self, id: u64) -> CheckResult {
         let Some(process) = &self.hosts[&id].process else { return Ok(()) };
         let mut view = process.view.clone();
         self.statistics.rounds += 1;
         self.statistics.batched_rounds += usize::from(process.queue.len() > 1);
-        let while_full = if self.chance(70) { WhileFull::SpaceIsFreed } else { WhileFull::ProcessIsStopped };
+        let while_full =
+            if self.chance(70) { DiskFullAction::SpaceIsFreed } else { DiskFullAction::ProcessIsStopped };
         let mut outputs = Vec::new();
         self.attempt(id, |host| host.round(while_full, &mut outputs))?;
         let of_node = |violation| format!("node {id}: {violation}");
@@ -309,7 +310,7 @@ impl Group {
         led_term.map_or(Ok(()), |term| self.invariants.check_leader(id, term)).map_err(of_node)
     }
 
-    fn complete(&mut self, token: Token, result: Result<u64, LostProposal>) -> Checked {
+    fn complete(&mut self, token: Token, result: Result<u64, LostProposal>) -> CheckResult {
         match result {
             Ok(_) if token == NO_TOKEN => self.statistics.membership_changes += 1,
             Ok(index) => {
@@ -328,8 +329,11 @@ impl Group {
         Ok(())
     }
 
-    fn send(&mut self, id: u64, mut message: Box<Message>) -> Checked {
-        self.host(id).promises.check_sent(&message).map_err(|violation| format!("node {id}: {violation}"))?;
+    fn send(&mut self, id: u64, mut message: Box<Message>) -> CheckResult {
+        self.host(id)
+            .acknowledged_state
+            .check_sent(&message)
+            .map_err(|violation| format!("node {id}: {violation}"))?;
         let is_unreliable = self.faults.has(Fault::UnreliableNetwork);
         let mut is_lost = is_unreliable && self.chance(5) || self.partitions.contains(&(id, message.to));
         if message.msg_type == MessageType::MsgSnapshot {
@@ -350,7 +354,7 @@ impl Group {
     }
 
     /// Puts the newest snapshot into a message, as the transport does. Returns `false` if it cannot be read.
-    fn attach_snapshot(&mut self, id: u64, message: &mut Message) -> Checked<bool> {
+    fn attach_snapshot(&mut self, id: u64, message: &mut Message) -> CheckResult<bool> {
         let read = self.attempt(id, |host| {
             match host.process.as_ref().map(|process| process.store.snapshot_store().newest_snapshot()) {
                 Some(Ok(snapshot)) => Ok(snapshot),
@@ -365,7 +369,7 @@ impl Group {
         Ok(true)
     }
 
-    fn write_snapshot(&mut self, id: u64, CapturedState { meta, encode }: CapturedState) -> Checked {
+    fn write_snapshot(&mut self, id: u64, CapturedState { meta, encode }: CapturedState) -> CheckResult {
         let is_written = self.attempt(id, |host| {
             let store = host.process.as_ref().map(|process| process.store.snapshot_store());
             Ok(store.is_some_and(|store| store.write_snapshot(&meta, &encode()).is_ok()))

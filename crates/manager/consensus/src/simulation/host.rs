@@ -7,7 +7,7 @@ use identity::{KeyStore, UnlockKey};
 use raft::eraftpb::{Entry, HardState, Message};
 
 use super::history::{History, Writes};
-use super::invariants::{Checked, Promises};
+use super::invariants::{AcknowledgedState, CheckResult};
 use crate::config::{Config, Start};
 use crate::disk::encryption::KEY_FILE;
 use crate::disk::store::Store;
@@ -28,7 +28,7 @@ const IDENTITY: &[u8] = b"private key";
 pub(super) struct Host {
     pub disk: SimulatedFileSystem,
     pub process: Option<Process>,
-    pub promises: Promises,
+    pub acknowledged_state: AcknowledgedState,
     /// The number of starts. Events for a former process are dropped.
     pub starts: u64,
     pub is_full: bool,
@@ -80,7 +80,7 @@ pub(super) enum Failure {
 
 /// What happens while a write waits for space.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum WhileFull {
+pub(super) enum DiskFullAction {
     SpaceIsFreed,
     ProcessIsStopped,
 }
@@ -100,7 +100,7 @@ impl Host {
         let host = Self {
             disk,
             process: None,
-            promises: Promises::default(),
+            acknowledged_state: AcknowledgedState::default(),
             starts: 0,
             is_full: false,
             paused_until: 0,
@@ -139,7 +139,7 @@ impl Host {
         let start = if has_joined { &Start::Resume } else { &self.first_start };
         let mut history = History::default();
         let (store, log) = start::open(&config, start, &mut history)?;
-        self.promises.check_restored(&log).map_err(Failure::Violation)?;
+        self.acknowledged_state.check_restored(&log).map_err(Failure::Violation)?;
         let view = history.view();
         let replica = Replica::new(config, history, log, seed)?;
         self.process = Some(Process { replica, store, queue: Vec::new(), view, key_store });
@@ -177,7 +177,7 @@ impl Host {
     }
 
     /// Handles all queued commands, and then processes their work at once.
-    pub fn round(&mut self, while_full: WhileFull, outputs: &mut Vec<Output>) -> Result<(), Failure> {
+    pub fn round(&mut self, while_full: DiskFullAction, outputs: &mut Vec<Output>) -> Result<(), Failure> {
         let Some(process) = &mut self.process else { return Ok(()) };
         for command in std::mem::take(&mut process.queue) {
             process.handle(command);
@@ -187,13 +187,13 @@ impl Host {
         if self.disk.has_crashed() {
             return Ok(());
         }
-        self.promises
+        self.acknowledged_state
             .check_round(process.replica.applied(), process.replica.membership())
             .map_err(Failure::Violation)
     }
 
     /// Checks that no nonce was used twice.
-    pub fn check_files(&self) -> Checked {
+    pub fn check_files(&self) -> CheckResult {
         super::invariants::check_nonces(&self.disk.files())
     }
 }
@@ -254,7 +254,7 @@ impl From<StartError> for Failure {
 struct RetryingDisk<'a> {
     store: &'a mut Store,
     disk: &'a SimulatedFileSystem,
-    while_full: WhileFull,
+    while_full: DiskFullAction,
 }
 
 impl RetryingDisk<'_> {
@@ -264,7 +264,7 @@ impl RetryingDisk<'_> {
                 Err(Error::Full { .. }) => {}
                 done => return done,
             }
-            if attempt == 1 && self.while_full == WhileFull::SpaceIsFreed {
+            if attempt == 1 && self.while_full == DiskFullAction::SpaceIsFreed {
                 self.disk.set_full(false);
             }
         }

@@ -13,7 +13,7 @@ use crate::member::Membership;
 use crate::replica::Token;
 
 /// The result of a check. The error describes the violation.
-pub(super) type Checked<T = ()> = Result<T, String>;
+pub(super) type CheckResult<T = ()> = Result<T, String>;
 
 /// The invariants of the whole group. The token of a write is also its content.
 #[derive(Default)]
@@ -36,7 +36,7 @@ impl Invariants {
     }
 
     /// Election safety: a term has at most one leader.
-    pub fn check_leader(&mut self, id: u64, term: u64) -> Checked {
+    pub fn check_leader(&mut self, id: u64, term: u64) -> CheckResult {
         match *self.leaders.entry(term).or_insert(id) {
             leader if leader == id => Ok(()),
             other => Err(format!("it leads term {term}, which node {other} has led")),
@@ -44,7 +44,7 @@ impl Invariants {
     }
 
     /// State machine safety: all members apply the same writes at the same indexes, each once. So none is lost.
-    pub fn check_applied(&mut self, writes: &[(u64, Token)]) -> Checked {
+    pub fn check_applied(&mut self, writes: &[(u64, Token)]) -> CheckResult {
         if let Some((own, other)) = writes.iter().zip(&self.applied).find(|(own, other)| own != other) {
             return Err(format!("it applied (index, write) {own:?}, where {other:?} was applied before"));
         }
@@ -57,7 +57,7 @@ impl Invariants {
         Ok(())
     }
 
-    pub fn check_acknowledged(&mut self, token: Token, index: u64) -> Checked {
+    pub fn check_acknowledged(&mut self, token: Token, index: u64) -> CheckResult {
         self.acknowledged = self.acknowledged.max(index);
         if self.indexes.get(&token) != Some(&index) {
             return Err(format!("it acknowledged write {token} at index {index}, where it is not applied"));
@@ -65,7 +65,7 @@ impl Invariants {
         Ok(())
     }
 
-    pub fn check_replaced(&mut self, token: Token) -> Checked {
+    pub fn check_replaced(&mut self, token: Token) -> CheckResult {
         self.replaced.insert(token);
         match self.indexes.get(&token) {
             Some(index) => Err(format!("it reported write {token} as replaced, which is applied at {index}")),
@@ -78,7 +78,7 @@ impl Invariants {
     }
 
     /// Linearizability: a read sees every write that was acknowledged before it started.
-    pub fn check_read(&mut self, token: Token, writes: &[(u64, Token)]) -> Checked {
+    pub fn check_read(&mut self, token: Token, writes: &[(u64, Token)]) -> CheckResult {
         let least = self.reads.remove(&token).ok_or("it completed a read twice")?;
         let index = writes.last().map_or(0, |(index, _)| *index);
         if index < least {
@@ -92,7 +92,7 @@ impl Invariants {
 
 /// What one member has told others, and so must know after any restart.
 #[derive(Default)]
-pub(super) struct Promises {
+pub(super) struct AcknowledgedState {
     /// The term and the candidate of its latest vote.
     vote: (u64, u64),
     /// The latest term in which it has confirmed entries to the leader, and the highest index.
@@ -102,9 +102,9 @@ pub(super) struct Promises {
     membership_version: usize,
 }
 
-impl Promises {
+impl AcknowledgedState {
     /// Records a message that was sent, and checks that there is at most one vote per term.
-    pub fn check_sent(&mut self, message: &Message) -> Checked {
+    pub fn check_sent(&mut self, message: &Message) -> CheckResult {
         let candidate = match message.msg_type {
             MessageType::MsgRequestVote => message.from,
             MessageType::MsgRequestVoteResponse if !message.reject => message.to,
@@ -122,7 +122,7 @@ impl Promises {
     }
 
     /// Records the state after a round, and checks that the membership never goes back.
-    pub fn check_round(&mut self, applied: u64, membership: &Membership) -> Checked {
+    pub fn check_round(&mut self, applied: u64, membership: &Membership) -> CheckResult {
         self.applied = self.applied.max(applied);
         // A member is added, promoted and removed.
         let version =
@@ -134,7 +134,7 @@ impl Promises {
     }
 
     /// Durability: the log after a restart has the term, the vote and the entries that others rely on.
-    pub fn check_restored(&self, log: &Log) -> Checked {
+    pub fn check_restored(&self, log: &Log) -> CheckResult {
         let (hard, last) = (&log.hard_state, log.last().index);
         let (term, candidate) = self.vote;
         if hard.term < term || hard.term == term && hard.vote != candidate {
@@ -156,7 +156,7 @@ impl Promises {
 }
 
 /// Checks that no nonce is used twice with a key. Each segment of the log has its own key.
-pub(super) fn check_nonces(files: &BTreeMap<PathBuf, Vec<u8>>) -> Checked {
+pub(super) fn check_nonces(files: &BTreeMap<PathBuf, Vec<u8>>) -> CheckResult {
     for (path, bytes) in files.iter().filter(|(path, _)| path.to_string_lossy().contains(wal::PREFIX)) {
         let mut nonces = BTreeSet::new();
         let mut offset = HEADER_BYTES;
