@@ -23,6 +23,7 @@ use summary::{Counts, Outcome, Stage};
 
 /// The crate of the end-to-end tests, each of which is a job of its own.
 const END_TO_END: &str = "tests";
+const SIMULATION: &str = "simulation";
 /// More than one, because most tests wait for processes, elections and timeouts.
 const JOBS_PER_CPU: usize = 2;
 /// The file with the duration of each job, by which the longest are started first.
@@ -123,6 +124,13 @@ fn lints() -> Vec<Job> {
 fn test_jobs(built: &BuildResult, filters: &[String]) -> Result<Vec<Job>> {
     let mut jobs = Vec::new();
     for program in &built.programs {
+        if program.package == SIMULATION {
+            // Each of its tests uses all processors, and shares them with the other jobs.
+            let mut command = program.command();
+            command.arg("--test-threads=1");
+            jobs.push(Job { time_limit: "40m", ..Job::new(&program.name, command) });
+            continue;
+        }
         if program.package != END_TO_END {
             jobs.push(Job::new(&program.name, program.command()));
             continue;
