@@ -120,7 +120,10 @@ async fn save_managers(state_dir: StateDir, mut managers: watch::Receiver<Manage
         if addresses.is_empty() {
             continue;
         }
-        if let Err(error) = state_dir.save_known_managers(&addresses) {
+        let writer = state_dir.clone();
+        let saved =
+            file_system::unblock(&**state_dir.file_system(), move || writer.save_known_managers(&addresses));
+        if let Err(error) = saved.await {
             tracing::warn!(%error, "cannot save the addresses of the managers; retrying");
             tokio::time::sleep(SAVE_BACKOFF).await;
             managers.mark_changed();
