@@ -97,7 +97,8 @@ fn on_disk_of<F: Future<Output = ()>>(megabytes: u32, work: impl FnOnce(std::pat
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(work(mountpoint.path().to_owned()));
         drop(runtime);
-        nix::mount::umount(mountpoint.path()).unwrap();
+        // A process that another test is starting has copies of open files until its `exec`.
+        nix::mount::umount2(mountpoint.path(), nix::mount::MntFlags::MNT_DETACH).unwrap();
     });
 }
 
