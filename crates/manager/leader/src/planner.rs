@@ -11,6 +11,8 @@ use crate::stages;
 
 /// The pause after a proposal that Raft rejected.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+/// The minimum interval between warnings about rejected proposals, whose cause may be a full disk.
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 /// The number of consecutive conflicts after which retries are delayed. A plan that conflicts every time is
 /// inconsistent in itself, and must not fill the log with rejected entries.
 const IMMEDIATE_RETRIES_MAX: u32 = 8;
@@ -40,7 +42,7 @@ enum PassResult {
     /// An object of the plan was written concurrently.
     Conflict,
     /// Raft rejected the proposal.
-    Rejected,
+    Rejected(UpdateError),
 }
 
 impl<P: Fn(&View, &Touched, &mut Env<'_>) -> Plan> PlanningLoop<P> {
@@ -73,6 +75,7 @@ impl<P: Fn(&View, &Touched, &mut Env<'_>) -> Plan> PlanningLoop<P> {
         let mut last_view: Option<View> = None;
         let mut schedule = Schedule::default();
         let mut conflicts = 0;
+        let mut warned_at: Option<Timestamp> = None;
         loop {
             let view = views.borrow_and_update().clone();
             let now = self.proposer.now();
@@ -89,7 +92,14 @@ impl<P: Fn(&View, &Touched, &mut Env<'_>) -> Plan> PlanningLoop<P> {
                 }
                 // The plan was based on an outdated view; the newer one is available now.
                 PassResult::Conflict if conflicts < IMMEDIATE_RETRIES_MAX => conflicts += 1,
-                PassResult::Conflict | PassResult::Rejected => tokio::time::sleep(RETRY_BACKOFF).await,
+                PassResult::Conflict => tokio::time::sleep(RETRY_BACKOFF).await,
+                PassResult::Rejected(error) => {
+                    if warned_at.is_none_or(|at| now.duration_since(at) >= WARNING_INTERVAL) {
+                        tracing::warn!(%error, "could not propose the plan, retrying");
+                        warned_at = Some(now);
+                    }
+                    tokio::time::sleep(RETRY_BACKOFF).await;
+                }
             }
         }
     }
@@ -108,10 +118,7 @@ impl<P: Fn(&View, &Touched, &mut Env<'_>) -> Plan> PlanningLoop<P> {
                 tracing::debug!(%conflict, "the plan conflicts with a concurrent write, planning again");
                 PassResult::Conflict
             }
-            Err(error) => {
-                tracing::warn!(%error, "could not propose the plan, retrying");
-                PassResult::Rejected
-            }
+            Err(error) => PassResult::Rejected(error),
         }
     }
 }
