@@ -84,6 +84,9 @@ pub trait CaSource: Send + Sync + 'static {
     /// Adds a node to the cluster before it receives its certificate.
     async fn admit(&self, node: NewNode) -> Result<(), Status>;
 
+    /// Returns the addresses of all managers, as `host:port`.
+    fn managers(&self) -> Vec<String>;
+
     /// Returns the current role of a node, or `permission_denied` if it was removed.
     async fn role(&self, node_id: &str) -> Result<Role, Status>;
 
@@ -130,7 +133,7 @@ impl<S: CaSource> pb::ca_server::Ca for CaServer<S> {
         self.source
             .admit(NewNode { node_id, role, availability, supports_data_path_port, format_version })
             .await?;
-        Ok(Response::new(response))
+        Ok(Response::new(pb::IssueResponse { managers: self.source.managers(), ..response }))
     }
 
     async fn renew(&self, request: Request<pb::RenewRequest>) -> Result<Response<pb::IssueResponse>, Status> {
@@ -190,5 +193,6 @@ fn sign(
         role: role.to_string(),
         certificate_pem: signed + &authority.cross_signed_pem,
         root_pem: authority.trusted_pem.clone(),
+        managers: Vec::new(),
     })
 }

@@ -16,6 +16,14 @@ use crate::token::JoinToken;
 /// The time limit of a call, which includes connecting and the commit of a new node.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// What a node receives when it joins a cluster.
+#[derive(Debug)]
+pub struct Joined {
+    pub identity: NodeIdentity,
+    /// The addresses of all managers. The one that was asked may be gone before the node has a session.
+    pub managers: Vec<String>,
+}
+
 /// An error returned when a node joins a cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum JoinError {
@@ -64,7 +72,7 @@ pub enum RenewError {
 ///
 /// The root certificate is fetched over an unverified connection and must match the digest in the token. The
 /// token is sent only over a second connection, to a manager with a certificate from that root.
-pub async fn join(remote: &str, token: &JoinToken, availability: &str) -> Result<NodeIdentity, JoinError> {
+pub async fn join(remote: &str, token: &JoinToken, availability: &str) -> Result<Joined, JoinError> {
     let root = fetch_root(remote).await?;
     if root.digest() != *token.root_digest() {
         return Err(JoinError::FingerprintMismatch { address: remote.to_owned() });
@@ -81,7 +89,9 @@ pub async fn join(remote: &str, token: &JoinToken, availability: &str) -> Result
     };
     let mut client = CaClient::new(connect_with(remote, joining_node_config(Some(anchors))));
     let issued = with_timeout(client.issue(request)).await.map_err(|status| to_join_error(remote, status))?;
-    NodeIdentity::from_pem(&issued.certificate_pem, &key_pem, &issued.root_pem).map_err(certificate_error)
+    let identity = NodeIdentity::from_pem(&issued.certificate_pem, &key_pem, &issued.root_pem)
+        .map_err(certificate_error)?;
+    Ok(Joined { identity, managers: issued.managers })
 }
 
 /// Renews a node's certificate over a channel that authenticates with the current one. The new certificate

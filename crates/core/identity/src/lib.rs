@@ -44,7 +44,7 @@ pub use base36::random_id;
 pub use ca_server::{Authority, CaServer, CaSource, CertifyError, NewNode, Tokens};
 pub use certificate::{Error as CertificateError, Issuer};
 pub use channel::{channel, node_channel, small_window_channel};
-pub use join::{JoinError, RenewError, join, renew};
+pub use join::{JoinError, Joined, RenewError, join, renew};
 pub use key_store::KeyStore;
 pub use node::{Error as NodeError, NodeIdentity, SigningRequest};
 pub use peer::{NODE_REMOVED_DETAILS, Peer, require_manager, require_node};

@@ -94,6 +94,10 @@ impl CaSource for Cluster {
         Ok(())
     }
 
+    fn managers(&self) -> Vec<String> {
+        vec!["192.0.2.1:2377".to_owned()]
+    }
+
     async fn role(&self, node_id: &str) -> Result<Role, Status> {
         let role = self.nodes.lock().unwrap().get(node_id).copied();
         role.ok_or_else(|| Status::permission_denied(format!("node {node_id} was removed")))
@@ -183,10 +187,12 @@ async fn token_gets_a_certificate_bound_to_id_role_and_cluster() {
     let manager = Manager::start(&cluster).await;
 
     for role in [Role::Worker, Role::Manager] {
-        let identity = join(&manager.address, &cluster.token(role), "drain").await.unwrap();
+        let crate::Joined { identity, managers } =
+            join(&manager.address, &cluster.token(role), "drain").await.unwrap();
 
         let admitted = cluster.admitted.lock().unwrap().pop().unwrap();
         assert_eq!(admitted.node_id, identity.node_id());
+        assert_eq!(managers, ["192.0.2.1:2377"]);
         assert_eq!((admitted.role, admitted.availability.as_str()), (role, "drain"));
         assert_eq!((identity.role(), identity.cluster_id()), (role, "cluster"));
         assert_eq!(identity.root_pem(), cluster.root.certificate_pem());
@@ -488,7 +494,7 @@ async fn renewed_certificate_is_used_by_new_connections_of_both_sides() {
 async fn renewal_keeps_the_id_and_takes_the_role_from_the_cluster() {
     let cluster = Cluster::generate();
     let manager = Manager::start(&cluster).await;
-    let identity = join(&manager.address, &cluster.token(Role::Worker), "active").await.unwrap();
+    let identity = join(&manager.address, &cluster.token(Role::Worker), "active").await.unwrap().identity;
     let tls = Tls::new(identity.clone());
     cluster.nodes.lock().unwrap().insert(identity.node_id().to_owned(), Role::Manager);
 

@@ -33,8 +33,6 @@ pub struct History {
     pub ended_tasks: BTreeMap<TaskId, u64>,
     /// The tasks to which each host routes published ports.
     pub backends: BTreeMap<HostId, BTreeSet<TaskId>>,
-    /// The nodes that have received an assignment, which names all managers.
-    pub assigned_nodes: BTreeSet<NodeId>,
     /// The nodes that the operator has decided to remove.
     pub retired_nodes: BTreeSet<NodeId>,
     /// The hosts on which a join has returned an error, so that the operator knows to look for what it has left.

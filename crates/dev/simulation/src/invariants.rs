@@ -123,7 +123,6 @@ impl AssignmentChecker {
             self.revision
         );
         self.revision = revision;
-        history::with(|history| history.assigned_nodes.insert(node));
         let has_ended =
             |task| history::with(|history| history.ended_tasks.get(&task).is_some_and(|at| *at <= revision));
         let mut used_secrets = BTreeSet::new();

@@ -92,7 +92,7 @@ pub fn start_operation(cluster: &mut Cluster) {
     }
 }
 
-/// Does what an operator does after an incident: activates drained nodes, lets removed ones leave, reconnects new ones, and removes the
+/// Does what an operator does after an incident: activates drained nodes, lets removed ones leave, and removes the
 /// entries of nodes that no host has any more.
 pub fn clean_up(cluster: &mut Cluster) {
     leave_if_removed(cluster);
@@ -113,13 +113,6 @@ pub fn clean_up(cluster: &mut Cluster) {
     for node in history::with(|history| history.latest_view()).nodes() {
         if !has_host(cluster, node.id) {
             remove(cluster, node.id);
-        } else if !history::with(|history| history.assigned_nodes.contains(&node.id)) {
-            // It knows only the manager through which it joined.
-            let is_lost = |host: &Host| {
-                host.membership()
-                    .is_some_and(|status| status.node == Some(node.id) && !status.error.is_empty())
-            };
-            cluster.choose(is_lost).into_iter().for_each(|id| join(cluster, id, node.role));
         } else if node.spec.availability != Availability::Active {
             cluster.on_manager(|control| {
                 update(control, node.id, |spec| spec.availability = Availability::Active)

@@ -64,6 +64,10 @@ impl CaSource for Admission {
         })
     }
 
+    fn managers(&self) -> Vec<String> {
+        self.proposer.status().members.iter().map(|member| member.address.clone()).collect()
+    }
+
     async fn role(&self, node_id: &str) -> Result<identity::Role, Status> {
         let id = parse_node_id(node_id)?;
         let view = self.proposer.read_linearizable().await.map_err(unavailable)?;

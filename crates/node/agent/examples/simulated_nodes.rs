@@ -48,7 +48,7 @@ async fn main() -> Result<()> {
     let (_stop, stopped) = watch::channel(false);
     let mut agents = JoinSet::new();
     for number in 0..node_count.parse()? {
-        let tls = Tls::new(identity::join(manager, &token, "active").await?);
+        let tls = Tls::new(identity::join(manager, &token, "active").await?.identity);
         let (node, dir) = (tls.identity().node_id().parse()?, dir.path().join(format!("{number}")));
         std::fs::create_dir(&dir)?;
         let host = Arc::new(SimulatedHost { number, events: events.clone(), ..SimulatedHost::default() });

@@ -4,7 +4,7 @@ use anyhow::{Context, bail};
 use consensus::Start;
 use docker_api::{ApiError, Status};
 use engine_json::JoinRequest;
-use identity::{JoinToken, NodeIdentity, Role};
+use identity::{JoinToken, Joined, Role};
 use tokio::sync::watch;
 
 use super::addresses::{AddressOptions, Addresses, PORT_DEFAULT};
@@ -39,10 +39,10 @@ impl Member {
             return self.reconnect(&mut active, request).await;
         }
         let addresses = Addresses::choose(addresses)?;
-        let identity = request_certificate(&remotes, &token, availability.as_str()).await?;
-        match self.save_and_start(identity, addresses, remotes).await {
-            Ok(joined) => {
-                self.activate(&mut active, joined);
+        let joined = request_certificate(&remotes, &token, availability.as_str()).await?;
+        match self.save_and_start(joined, addresses, remotes).await {
+            Ok(node) => {
+                self.activate(&mut active, node);
                 Ok(())
             }
             Err(error) => {
@@ -58,13 +58,14 @@ impl Member {
     /// resume the join.
     async fn save_and_start(
         &self,
-        identity: NodeIdentity,
+        Joined { identity, managers }: Joined,
         addresses: Addresses,
-        managers: Vec<String>,
+        remotes: Vec<String>,
     ) -> anyhow::Result<ActiveNode> {
         self.state_dir.begin().with_context(|| format!("make {}", self.state_dir.path().display()))?;
         identity.save(self.state_dir.key_store())?;
-        let record = NodeRecord::new(addresses, managers);
+        self.state_dir.save_known_managers(&managers).context("save the addresses of the managers")?;
+        let record = NodeRecord::new(addresses, remotes);
         self.state_dir.write(&record).context("write the state of this node")?;
         if !mutant::is_active("join-saved-late") {
             self.state_dir.mark_complete().context("complete the state of this node")?;
@@ -98,11 +99,11 @@ async fn request_certificate(
     remotes: &[String],
     token: &JoinToken,
     availability: &str,
-) -> Result<NodeIdentity, ApiError> {
+) -> Result<Joined, ApiError> {
     let mut last = None;
     for remote in remotes {
         match identity::join(remote, token, availability).await {
-            Ok(identity) => return Ok(identity),
+            Ok(joined) => return Ok(joined),
             Err(error) => last = Some(error),
         }
     }

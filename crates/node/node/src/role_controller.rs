@@ -173,6 +173,8 @@ impl ControlLoop {
         let status = self.observe(manager.as_ref());
         let step = next_step(status);
         let result = match step {
+            // The step that has failed is no longer needed.
+            Step::Idle if !self.status.borrow().error.is_empty() => Ok(()),
             Step::Idle => return self.wait_for_change(manager.as_ref()).await,
             Step::Renew if self.has_expired() => {
                 self.renew(manager.as_ref()).await.context("renew this node's expired certificate")

@@ -3,6 +3,7 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
+use agent::DesiredCertificate;
 use consensus::Start;
 use engine_json::InitRequest;
 use identity::{JoinToken, NodeIdentity, Role, RootCa, SigningRequest, Subject, Tls};
@@ -112,7 +113,7 @@ async fn request_certificate(manager: &Manager, record: &NodeRecord) -> NodeIden
         let view = manager.handle.control.view();
         view.cluster().unwrap().join_tokens.manager.parse().unwrap()
     };
-    identity::join(&record.addresses.advertise.to_string(), &token, "active").await.unwrap()
+    identity::join(&record.addresses.advertise.to_string(), &token, "active").await.unwrap().identity
 }
 
 /// Returns an expired certificate, as of a manager that was off for a long time.
@@ -186,6 +187,26 @@ async fn a_node_that_leaves_while_it_joins_the_managers_is_not_counted() {
     if let Some(manager) = manager {
         manager.stop().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_error_of_a_promotion_ends_when_the_promotion_is_withdrawn() {
+    let (first, leader) = create_cluster().await;
+    let token = leader.handle.control.view().cluster().unwrap().join_tokens.worker.parse().unwrap();
+    let joined =
+        identity::join(&first.record.addresses.advertise.to_string(), &token, "active").await.unwrap();
+    let without_managers = TestNode::new(NodeRecord::new(addresses(), Vec::new()));
+    let (certificates, desired_certificate) = watch::channel(None);
+    let assign =
+        |role| certificates.send_replace(Some(DesiredCertificate { role, roots_pem: String::new() }));
+    let options = RoleOptions { desired_certificate, ..without_managers.role_options(joined.identity) };
+    let controller = RoleController::start(options, Ok(None));
+    assign(Role::Manager);
+    wait_for_status(&controller, |status| !status.error.is_empty()).await;
+
+    assign(Role::Worker);
+
+    assert_eq!(wait_for_status(&controller, |status| status.error.is_empty()).await.role, Role::Worker);
 }
 
 #[tokio::test(flavor = "multi_thread")]

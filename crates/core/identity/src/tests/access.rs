@@ -66,6 +66,10 @@ impl CaSource for Unanswered {
         std::future::pending().await
     }
 
+    fn managers(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     async fn role(&self, _node_id: &str) -> Result<Role, Status> {
         std::future::pending().await
     }

@@ -57,7 +57,7 @@ async fn tokens_and_certificates_follow_the_root() {
     let cross_signed = first.cross_sign(&cluster.root, SystemTime::now()).unwrap();
     let manager = manager_of(&cluster.root, &cross_signed, &[&first, &cluster.root]);
     let rotating_manager = Manager::start_as(&cluster, manager, |_| Ok(())).await;
-    let new_node = join(&rotating_manager.address, &old_token, "active").await.unwrap();
+    let new_node = join(&rotating_manager.address, &old_token, "active").await.unwrap().identity;
     let renewed = renew(channel(&rotating_manager.address, &worker), &worker.identity()).await.unwrap();
 
     let issuer = Issuer::of_pem(cluster.root.certificate_pem()).unwrap();
