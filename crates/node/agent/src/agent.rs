@@ -110,6 +110,8 @@ pub struct Agent {
     managers: watch::Sender<Vec<String>>,
     /// The managers in the assignments, with their addresses.
     manager_nodes: watch::Sender<BTreeMap<NodeId, String>>,
+    /// The same without those of the journal, which may be outdated after a power loss.
+    assigned_managers: watch::Sender<Vec<String>>,
     /// The desired certificate of this node, as sent in the last session.
     desired_certificate: watch::Sender<Option<DesiredCertificate>>,
     connection_error: watch::Sender<String>,
@@ -163,6 +165,7 @@ impl Agent {
             applied_by_all: watch::channel(0).0,
             managers: watch::channel(Vec::new()).0,
             manager_nodes: watch::Sender::default(),
+            assigned_managers: watch::Sender::default(),
             desired_certificate: watch::channel(None).0,
             connection_error: watch::Sender::default(),
             preferred: Vec::new(),
@@ -189,6 +192,11 @@ impl Agent {
     /// Returns a watch on the managers that the cluster has named, with their addresses.
     pub fn manager_nodes(&self) -> watch::Receiver<BTreeMap<NodeId, String>> {
         self.manager_nodes.subscribe()
+    }
+
+    /// Returns a watch on the addresses of the managers, which changes only with the assignments of a session.
+    pub fn assigned_managers(&self) -> watch::Receiver<Vec<String>> {
+        self.assigned_managers.subscribe()
     }
 
     /// Returns a watch on the certificate that this node should have; `None` until a manager has sent it.
@@ -344,6 +352,7 @@ impl Agent {
         }
         if affects_nodes {
             self.update_managers();
+            self.assigned_managers.send_replace(self.manager_nodes.borrow().values().cloned().collect());
         }
         if affects_networks {
             let (revision, items) = (self.revision, self.state.items.clone());

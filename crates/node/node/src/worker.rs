@@ -60,7 +60,7 @@ impl Worker {
         let (stop, stopped) = watch::channel(false);
         let (managers, desired_certificate) = (agent.managers(), agent.desired_certificate());
         let (manager_nodes, connection_error) = (agent.manager_nodes(), agent.connection_error());
-        let saving_managers = save_managers(state_dir.clone(), manager_nodes.clone());
+        let saving_managers = save_managers(state_dir.clone(), agent.assigned_managers());
         let running = tokio::spawn(async move {
             tokio::select! {
                 () = agent.run(connection, stopped) => {}
@@ -114,9 +114,9 @@ async fn remove_tasks(host: &dyn WorkerHost) {
 
 /// Saves the managers after each change. The agent's journal has them as well, but is not synced: after a power loss, a
 /// node would know only the managers through which it joined, which may be gone.
-async fn save_managers(state_dir: StateDir, mut managers: watch::Receiver<ManagerAddresses>) -> Infallible {
+async fn save_managers(state_dir: StateDir, mut managers: watch::Receiver<Vec<String>>) -> Infallible {
     while managers.changed().await.is_ok() {
-        let addresses: Vec<String> = managers.borrow_and_update().values().cloned().collect();
+        let addresses = managers.borrow_and_update().clone();
         if addresses.is_empty() {
             continue;
         }

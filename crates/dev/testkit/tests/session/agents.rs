@@ -106,6 +106,23 @@ async fn an_agent_switches_to_a_manager_that_it_has_learned_of() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn managers_of_the_journal_are_tried_but_not_reported_as_assigned() {
+    let cluster = Cluster::bootstrap().await;
+    let server = cluster.serve().await;
+    let addresses = [server.address.clone()];
+    cluster.managers.send_replace([(node_id("m1"), server.address.clone())].into());
+    let worker = cluster.start_worker("w1", &[&server]).await;
+    wait_until("the manager is assigned", || *worker.assigned_managers.borrow() == addresses).await;
+    let (host, dir) = worker.stop().await;
+    server.stop().await;
+
+    let worker = start_agent(node_id("w1"), cluster.identity("w1"), Vec::new(), host, dir).await;
+
+    wait_until("the manager is tried", || *worker.managers.borrow() == addresses).await;
+    assert!(!worker.assigned_managers.has_changed().unwrap());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restarted_agent_adopts_its_containers() {
     let cluster = Cluster::bootstrap().await;
     let server = cluster.serve().await;

@@ -72,6 +72,8 @@ pub struct Server {
 /// A running agent.
 pub struct Worker {
     pub host: Arc<FakeRuntime>,
+    pub managers: watch::Receiver<Vec<String>>,
+    pub assigned_managers: watch::Receiver<Vec<String>>,
     stop: watch::Sender<bool>,
     running: JoinHandle<()>,
     pub dir: TempDir,
@@ -281,8 +283,10 @@ pub async fn start_agent(
     };
     let agent = Agent::open(config, host.clone()).await.unwrap();
     let (stop, stopped) = watch::channel(false);
-    let running = tokio::spawn(agent.run(Connection { tls, address: "127.0.0.9".into(), managers }, stopped));
-    Worker { host, stop, running, dir }
+    let connection = Connection { tls, address: "127.0.0.9".into(), managers };
+    let (managers, assigned_managers) = (agent.managers(), agent.assigned_managers());
+    let running = tokio::spawn(agent.run(connection, stopped));
+    Worker { host, managers, assigned_managers, stop, running, dir }
 }
 
 fn config(dir: &TempDir, raft_id: u64, node: NodeId, address: &str, tick: Duration) -> Config {
