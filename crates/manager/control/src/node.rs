@@ -20,8 +20,7 @@ impl Control {
             if spec.role == Role::Manager && node.spec.role == Role::Worker {
                 manager_version::check(view, &format!("node {}", node.name()), node.format_version())?;
             }
-            let next = Node { spec: spec.clone(), spec_based_on: node.meta.version, ..(**node).clone() };
-            Ok(vec![Change::Put(next.into())])
+            Ok(spec_changes(view, node, spec.clone()))
         });
         updated.await.map(|_| ())
     }
@@ -51,6 +50,20 @@ impl Control {
             .await
             .map(|_| ())
     }
+}
+
+/// Returns the changes that replace the spec of a node.
+///
+/// A demotion also writes a remaining manager, unchanged. It then conflicts with a concurrent demotion of that one,
+/// which would leave no manager (write skew).
+fn spec_changes(view: &View, node: &Node, spec: NodeSpec) -> Vec<Change> {
+    let is_demotion = spec.role == Role::Worker && node.spec.role == Role::Manager;
+    let remains = |other: &&Arc<Node>| {
+        other.id != node.id && other.role == Role::Manager && other.spec.role == Role::Manager
+    };
+    let remaining = view.nodes().find(remains).filter(|_| is_demotion).cloned();
+    let next = Node { spec, spec_based_on: node.meta.version, ..node.clone() };
+    [Arc::new(next)].into_iter().chain(remaining).map(|node| Change::Put(node.into())).collect()
 }
 
 /// Returns the error for the removal of a node that is ready. The user may have meant another node with its name.
@@ -130,6 +143,21 @@ mod tests {
     use testkit::notation::{id_bits, parse};
 
     use super::*;
+
+    #[test]
+    fn concurrent_demotions_of_the_last_two_managers_conflict() {
+        let mut view = parse("node a manager | node b manager");
+        let [first, second] = ["a", "b"].map(|name| {
+            let node = view.node(NodeId::from_bits(id_bits(name))).unwrap();
+            spec_changes(&view, node, NodeSpec { role: Role::Worker, ..node.spec.clone() })
+        });
+        let (index, now) = (view.index(), model::Timestamp(0));
+
+        view.apply(index + 1, now, first).unwrap();
+        let conflict = view.apply(index + 2, now, second).unwrap_err();
+
+        assert!(matches!(conflict, store::Conflict::Stale { .. }), "{conflict}");
+    }
 
     /// Each case: the managers with their state, the manager to demote, and the expected error.
     #[test]
