@@ -161,6 +161,16 @@ fn append(store: &mut Store, index: u64) -> Result<(), Error> {
 }
 
 #[test]
+fn log_opens_after_a_crash_between_a_snapshot_and_the_committed_entries_that_came_with_it() {
+    let disk = created(0);
+    open(&disk).unwrap().store.install(&hard(13), &meta(9), b"state").unwrap();
+
+    let log = open(&disk).unwrap().log;
+
+    assert_eq!((log.last().index, log.hard_state.commit), (9, 9));
+}
+
+#[test]
 fn new_directory_survives_a_power_loss() {
     let disk = created(0);
 

@@ -319,6 +319,10 @@ fn replay_base(replay: &mut Replay, base: Base, raft_id: u64, path: &Path) -> Re
         return Err(Error::damaged_log(path, "it does not continue the file before it"));
     }
     replay.hard = base.hard;
+    if base.reset {
+        // Entries that came with a snapshot may count as committed already, and are written after this frame.
+        replay.hard.commit = replay.hard.commit.min(base.last.index);
+    }
     Ok(())
 }
 
