@@ -33,6 +33,8 @@ pub struct History {
     pub ended_tasks: BTreeMap<TaskId, u64>,
     /// The tasks to which each host routes published ports.
     pub backends: BTreeMap<HostId, BTreeSet<TaskId>>,
+    /// The managers in the last assignment of each node.
+    pub assigned_managers: BTreeMap<NodeId, BTreeSet<NodeId>>,
     /// The nodes that the operator has decided to remove.
     pub retired_nodes: BTreeSet<NodeId>,
     /// The hosts on which a join has returned an error, so that the operator knows to look for what it has left.

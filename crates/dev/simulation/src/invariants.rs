@@ -123,6 +123,11 @@ impl AssignmentChecker {
             self.revision
         );
         self.revision = revision;
+        let managers = items.values().filter_map(|item| match item {
+            AssignmentItem::Node(node) => node.manager_address.as_ref().map(|_| node.id),
+            _ => None,
+        });
+        history::with(|history| history.assigned_managers.insert(node, managers.collect()));
         let has_ended =
             |task| history::with(|history| history.ended_tasks.get(&task).is_some_and(|at| *at <= revision));
         let mut used_secrets = BTreeSet::new();

@@ -92,8 +92,8 @@ pub fn start_operation(cluster: &mut Cluster) {
     }
 }
 
-/// Does what an operator does after an incident: activates drained nodes, lets removed ones leave, and removes the
-/// entries of nodes that no host has any more.
+/// Does what an operator does after an incident: activates drained nodes, lets removed ones leave, reconnects those
+/// that know no manager, and removes the entries of nodes that no host has any more.
 pub fn clean_up(cluster: &mut Cluster) {
     leave_if_removed(cluster);
     let is_settled = |host: &Host| host.is_inactive() || host.node().is_some();
@@ -113,12 +113,27 @@ pub fn clean_up(cluster: &mut Cluster) {
     for node in history::with(|history| history.latest_view()).nodes() {
         if !has_host(cluster, node.id) {
             remove(cluster, node.id);
+        } else if has_lost_all_managers(node.id) {
+            let has_error = |host: &Host| {
+                host.membership()
+                    .is_some_and(|status| status.node == Some(node.id) && !status.error.is_empty())
+            };
+            cluster.choose(has_error).into_iter().for_each(|id| join(cluster, id, node.role));
         } else if node.spec.availability != Availability::Active {
             cluster.on_manager(|control| {
                 update(control, node.id, |spec| spec.availability = Availability::Active)
             });
         }
     }
+}
+
+/// Returns `true` if all managers that a node knows were demoted or removed while it was cut off.
+fn has_lost_all_managers(node: NodeId) -> bool {
+    history::with(|history| {
+        let view = history.latest_view();
+        let is_manager = |id: &NodeId| view.node(*id).is_some_and(|node| node.role == Role::Manager);
+        history.assigned_managers.get(&node).is_some_and(|managers| !managers.iter().any(is_manager))
+    })
 }
 
 /// Takes the next step in the removal of a node: a manager is demoted first.
