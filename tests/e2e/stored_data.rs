@@ -128,8 +128,19 @@ fn data_of_format_2_opens_with_all_objects() {
 
     lab.drover("m1", "rmi localhost:5000/stored/tiny:1").success();
     lab.drover("m1", "pull localhost:5000/stored/tiny:1").success();
+}
+
+#[test]
+fn data_of_format_3_opens_with_all_objects() {
+    let lab = opens_with_all_objects(3);
+
+    let request = "-sSk --noproxy * --connect-to ::127.0.0.1: --write-out %{certs} https://shop.test/none";
+    eventually(30, "the certificate is served", || {
+        let text = lab.run_program("m1", "curl", request).into_result()?;
+        if text.contains("Pebble Intermediate") { Ok(()) } else { Err(text) }
+    });
     // Fails for a new format version, which needs a data root and a test of its own.
-    lab.drover("m1", "node inspect --pretty m1").prints(&["Format:\t\t2\n"]);
+    lab.drover("m1", "node inspect --pretty m1").prints(&["Format:\t\t3\n"]);
 }
 
 #[test]

@@ -50,6 +50,20 @@ class Swarm(TestCase):
         self.assertNotEqual(tokens["Worker"], before["JoinTokens"]["Worker"])
         self.assertEqual(tokens["Manager"], before["JoinTokens"]["Manager"])
 
+    def test_route_is_listed_with_its_problems(self) -> None:
+        spec = {
+            "Name": "routed",
+            "Labels": {"drover.route": "http://shop.test/api", "drover.route.weight": "3"},
+            "Mode": {"Replicated": {"Replicas": 0}},
+            "TaskTemplate": {"ContainerSpec": {"Image": "drover/whoami"}},
+        }
+        send(manager, "POST", "/services/create", json=spec)
+        routes = send(manager, "GET", "/drover/routes").json()
+        send(manager, "DELETE", "/services/routed")
+
+        listed = [(route["URL"], route["Weight"], route["Problems"]) for route in routes]
+        self.assertEqual(listed, [("http://shop.test/api", 3, ["no task is running"])])
+
     def test_user_is_created_and_audited(self) -> None:
         created = send(manager, "POST", "/drover/users/create", json={"Name": "ci", "Role": "deploy"}).json()
         users = send(manager, "GET", "/drover/users").json()

@@ -61,6 +61,17 @@ if ((version >= 2)); then
     drover push localhost:5000/stored/tiny:1
 fi
 
+if ((version >= 3)); then
+    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 7300 -subj /CN=pebble \
+        -addext subjectAltName=IP:127.0.0.1 -out "$work/pebble.crt" -keyout "$work/pebble.key"
+    echo "{\"pebble\": {\"listenAddress\": \"127.0.0.1:14000\", \"certificateValidityPeriod\": 630720000,
+        \"certificate\": \"$work/pebble.crt\", \"privateKey\": \"$work/pebble.key\"}}" >"$work/pebble.json"
+    on m1 env PEBBLE_VA_ALWAYS_VALID=1 PEBBLE_VA_NOSLEEP=1 pebble -config "$work/pebble.json" >/dev/null &
+    drover swarm update --acme-directory https://127.0.0.1:14000/dir --acme-ca "$work/pebble.crt"
+    drover service update --detach --no-resolve-image --route-add https://shop.test web
+    wait_for 'shop.test .* ready' route ls
+fi
+
 # What follows is only in the log, behind the last snapshot.
 drover swarm update --snapshot-interval 10000
 service --name pending --mode global --constraint node.labels.zone==c stored/tiny:1 /busybox true
@@ -76,6 +87,7 @@ drover rmi drover/whoami
 urls=(swarm nodes services tasks secrets configs networks/{ingress,overlay-net,bridge-net} volumes/files
     containers/{stopped,created}/json containers/stopped/changes images/stored/tiny:1/json)
 ((version < 2)) || urls+=(drover/users)
+((version < 3)) || urls+=(drover/routes)
 mkdir -p "$output"
 for url in "${urls[@]}"; do
     echo "\"/v1.47/$url\": $(curl -sSf --unix-socket $host/drover.sock "http://localhost/v1.47/$url")"

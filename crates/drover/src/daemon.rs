@@ -206,13 +206,15 @@ fn create_data_root(config: &Config) -> anyhow::Result<()> {
     set_mode(data_root, data_root_mode(data_root, &config.api.listen))
 }
 
-/// Records resource usage and the cluster state, makes scheduled backups, and exports traces, until it is dropped.
+/// Records resource usage and the cluster state, makes scheduled backups, orders certificates, and exports traces,
+/// until it is dropped.
 fn monitor(config: &Config, engine: Arc<Engine>) -> anyhow::Result<impl Future<Output = ()> + use<>> {
     let hostname = engine.host.description().hostname;
     let exporter =
         config.monitoring.traces.as_ref().map(|traces| TraceExporter::new(&traces.endpoint, hostname));
     let exporter = exporter.transpose().context("create the client for traces")?;
     let dataplane = dataplane_handle(config, DATAPLANE_SOCKET, 1)?;
+    let proxies = config.registries.proxies().clone();
     Ok(async move {
         let export = async {
             match &exporter {
@@ -224,6 +226,7 @@ fn monitor(config: &Config, engine: Arc<Engine>) -> anyhow::Result<impl Future<O
             never = engine.node_metrics.sample() => match never {},
             never = engine.record_state_history() => match never {},
             never = engine.make_scheduled_backups() => match never {},
+            never = engine.order_certificates(proxies) => match never {},
             () = export => {}
         }
     })

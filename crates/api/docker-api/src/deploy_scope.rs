@@ -4,18 +4,16 @@ use control::find;
 use engine_json::{DryRunRequest, Labels, NetworkCreate, SecretSpec, ServiceSpec, container_id, decode};
 use http::Method;
 use model::{
-    AppArmor, ContainerSpec, MountKind, PredefinedNetwork, Seccomp, SecretKind, TaskSpec, User, cdi_devices,
-    host_devices, is_privileged,
+    AppArmor, ContainerSpec, MountKind, PredefinedNetwork, STACK_LABEL, Seccomp, SecretKind, TaskSpec, User,
+    cdi_devices, host_devices, is_privileged,
 };
 use percent_encoding::percent_decode_str;
+use route::Host;
 use serde::Deserialize;
 use store::View;
 
 use crate::error::{ApiError, Status};
 use crate::forward::find_task;
-
-/// The label with the stack of an object.
-const STACK_LABEL: &str = "com.docker.stack.namespace";
 
 /// The objects that a user may change.
 pub(crate) struct DeployScope<'a> {
@@ -134,8 +132,10 @@ impl DeployScope<'_> {
     }
 
     fn check_service(&self, spec: ServiceSpec) -> Result<(), ApiError> {
-        let spec = model::ServiceSpec::try_from(spec)?;
+        let mut spec = model::ServiceSpec::try_from(spec)?;
         self.check_labels(&spec.labels)?;
+        spec.endpoint.route_format = control::label_format(self.view, &spec, None);
+        self.check_routes(&spec)?;
         check_host_access(&spec.task)?;
         for attachment in &spec.task.networks {
             let target = &attachment.target;
@@ -150,6 +150,42 @@ impl DeployScope<'_> {
             }
         }
         self.check_storage(&spec.labels, &spec.task.container)
+    }
+
+    /// Refuses new routes that could take requests of other stacks, and their certificates. Secrets outside of all stacks
+    /// are shared for this purpose, in which the user cannot read them.
+    fn check_routes(&self, spec: &model::ServiceSpec) -> Result<(), ApiError> {
+        for (_, secret) in
+            self.view.route_secrets(spec).filter(|(_, it)| it.spec.labels.contains_key(STACK_LABEL))
+        {
+            self.check_labels(&secret.spec.labels)?;
+        }
+        let own = self.view.service_by_name(&spec.name).filter(|service| self.includes(&service.spec.labels));
+        let present = own.map(|service| service.spec.routes()).unwrap_or_default();
+        let mut added = spec.routes();
+        added.retain(|route| {
+            !present
+                .iter()
+                .any(|it| (it.scheme, &it.host, &it.path) == (route.scheme, &route.host, &route.path))
+        });
+        if added.is_empty() {
+            return Ok(());
+        }
+        for other in self.view.services().filter(|service| !self.includes(&service.spec.labels)) {
+            for taken in other.spec.routes() {
+                // A route for all other hosts reserves none of them.
+                let overlaps = |host: &Host| {
+                    *host == taken.host || taken.host.as_str() != Host::ANY && host.overlaps(&taken.host)
+                };
+                if let Some(route) = added.iter().find(|route| overlaps(&route.host)) {
+                    return Err(refuse(&format!(
+                        "has the route {route}, whose host belongs to the service {}",
+                        other.spec.name
+                    )));
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Checks that secrets, configs and volumes belong to the user's stacks.

@@ -75,7 +75,7 @@ fn labels_of(object: &Value) -> Labels {
     labels.and_then(|labels| serde_json::from_value(labels.clone()).ok()).unwrap_or_default()
 }
 
-/// Masks the values of environment variables and of [`SECRET_FIELDS`], at any depth.
+/// Masks the values of environment variables, of password hashes and of [`SECRET_FIELDS`], at any depth.
 fn mask(value: &mut Value) {
     match value {
         Value::Array(values) => values.iter_mut().for_each(mask),
@@ -85,12 +85,21 @@ fn mask(value: &mut Value) {
                     ("Env", Value::Array(variables)) => variables.iter_mut().for_each(mask_variable),
                     (CONTENT_FIELD, Value::String(content)) => CONTENT_MASK.clone_into(content),
                     (name, value) if SECRET_FIELDS.contains(&name) => mask_strings(value),
+                    (name, value) if has_password_hashes(name) => mask_strings(value),
                     (_, value) => mask(value),
                 }
             }
         }
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
+}
+
+/// Returns `true` for the labels with the users of a route.
+fn has_password_hashes(label: &str) -> bool {
+    const ENDS: [&str; 2] = [".basic_auth", ".basicauth.users"];
+    ENDS.iter().any(|end| {
+        label.get(label.len().saturating_sub(end.len())..).is_some_and(|it| it.eq_ignore_ascii_case(end))
+    })
 }
 
 fn mask_strings(value: &mut Value) {

@@ -70,12 +70,16 @@ impl TryFrom<EndpointSpec> for model::EndpointSpec {
             "dnsrr" => EndpointMode::Dnsrr,
             other => return Err(Invalid::because(format!("invalid resolution mode: {other:?}"))),
         };
-        Ok(Self { mode, ports: ports.into_iter().map(PortSpec::try_from).collect::<Result<_, _>>()? })
+        Ok(Self {
+            route_format: None,
+            mode,
+            ports: ports.into_iter().map(PortSpec::try_from).collect::<Result<_, _>>()?,
+        })
     }
 }
 
 impl From<&model::EndpointSpec> for EndpointSpec {
-    fn from(model::EndpointSpec { mode, ports }: &model::EndpointSpec) -> Self {
+    fn from(model::EndpointSpec { mode, ports, route_format: _ }: &model::EndpointSpec) -> Self {
         let mode = match mode {
             EndpointMode::Vip => "vip",
             EndpointMode::Dnsrr => "dnsrr",

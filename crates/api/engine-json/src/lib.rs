@@ -30,6 +30,7 @@ mod node;
 mod omitempty;
 mod progress;
 mod resources;
+mod route;
 mod secret;
 mod service;
 mod stream;
@@ -65,8 +66,8 @@ pub use image::{
 };
 pub use meta::{Labels, ObjectVersion};
 pub use model::{
-    Condition, DEPENDS_ON_LABEL, DEVICES_LABEL, HostDevice, PORT_TIMEOUT_NAMES, PRIVILEGED_LABEL, SecretData,
-    SecretKind, dependencies, is_cdi_name, port_label,
+    AcmeSettings, CLIENT_ADDRESS, Condition, DEPENDS_ON_LABEL, DEVICES_LABEL, HostDevice, PORT_TIMEOUT_NAMES,
+    PRIVILEGED_LABEL, SecretData, SecretKind, TRAEFIK_LABELS_LABEL, dependencies, is_cdi_name, port_label,
 };
 pub use mount::{BindOptions, ImageOptions, Mount, TmpfsOptions, VolumeOptions};
 pub use network::{
@@ -83,6 +84,7 @@ pub use progress::{Aux, Built, ErrorDetail, Progress, ProgressDetail, Pushed};
 pub use resources::{
     DiscreteResource, GenericResource, Limits, NamedResource, Platform, Reservations, Resources,
 };
+pub use route::RouteSummary;
 pub use secret::{ConfigReference, FileTarget, Secret, SecretCreated, SecretReference, SecretSpec};
 pub use service::{
     EmptyObject, JobStatus, Mode, Replicated, ReplicatedJob, Service, ServiceCreated, ServiceSpec,

@@ -32,6 +32,7 @@ const FILES: &[(&str, &str)] = files![
     "networks",
     "nodes",
     "planning",
+    "routes",
     "secrets",
     "services",
     "swarm",

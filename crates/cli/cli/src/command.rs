@@ -6,8 +6,8 @@ use client::Context;
 use engine_json::SecretKind;
 
 use crate::{
-    audit, builder, completion, image, inspect, login, network, node, port_forward, secret, service, stack,
-    swarm, system, top, ui, upgrade, user,
+    audit, builder, completion, image, inspect, login, network, node, port_forward, route, secret, service,
+    stack, swarm, system, top, ui, upgrade, user,
 };
 
 /// A top-level command.
@@ -28,6 +28,9 @@ pub enum Command {
     /// Manage stacks, which are deployed from compose files
     #[command(subcommand, arg_required_else_help = true)]
     Stack(stack::Command),
+    /// Show the HTTP and HTTPS routes of services
+    #[command(subcommand, arg_required_else_help = true)]
+    Route(route::Command),
     /// Manage secrets
     #[command(subcommand, arg_required_else_help = true)]
     Secret(secret::Command),
@@ -110,6 +113,7 @@ impl Command {
             Self::Upgrade(arguments) => upgrade::run(context, arguments).await,
             Self::Service(command) => command.run(context).await,
             Self::Stack(command) => command.run(context).await,
+            Self::Route(command) => command.run(context).await,
             Self::Secret(command) => command.run(context, SecretKind::Secret).await,
             Self::Config(command) => command.run(context, SecretKind::Config).await,
             Self::Network(command) => command.run(context).await,

@@ -17,6 +17,7 @@ mod login;
 mod network;
 mod node;
 mod port_forward;
+mod route;
 mod secret;
 mod service;
 mod stack;

@@ -65,6 +65,11 @@ pub(crate) fn device(text: &str, at: &Location, _: &mut Diagnostics) -> LongSynt
     )])
 }
 
+/// Parses the URL of a route.
+pub(crate) fn route(text: &str, at: &Location, _: &mut Diagnostics) -> LongSyntax {
+    Ok(vec![Node::map([("url", Node::text(text, at))], at)])
+}
+
 /// `[[ADDRESS:]PUBLISHED:]TARGET[/PROTOCOL]`, with ranges
 pub(crate) fn ports(text: &str, at: &Location, _: &mut Diagnostics) -> LongSyntax {
     let refuse = |reason: &str| {

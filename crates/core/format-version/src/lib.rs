@@ -19,8 +19,10 @@ impl FormatVersion {
     pub const V1: Self = Self(1);
     /// Adds users of the Engine API, and the manifests and tags of the image registry.
     pub const V2: Self = Self(2);
+    /// Adds routes, and their certificates.
+    pub const V3: Self = Self(3);
     /// The newest version that this binary supports.
-    pub const CURRENT: Self = Self::V2;
+    pub const CURRENT: Self = Self::V3;
 
     /// Returns the version with this number. Zero, the value of an absent field, is the first version.
     pub fn new(number: u32) -> Self {

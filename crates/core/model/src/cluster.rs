@@ -39,6 +39,8 @@ pub struct Cluster {
     pub removed_nodes: BTreeMap<NodeId, Timestamp>,
     /// The users of the Engine API by their names. Written by: `control`.
     pub users: BTreeMap<String, User>,
+    /// Written by: `acme`.
+    pub acme_account: Option<crate::AcmeAccount>,
 }
 
 /// The settings of a cluster.
@@ -100,7 +102,7 @@ impl ClusterSpec {
         if self.raft.election_tick <= self.raft.heartbeat_tick {
             return Err(Invalid::because("invalid election tick: it must exceed the heartbeat tick"));
         }
-        Ok(())
+        crate::routing_settings::validate(&self.labels)
     }
 }
 
@@ -251,6 +253,7 @@ mod tests {
             last_subnet: None,
             last_vni: None,
             removed_nodes: BTreeMap::new(),
+            acme_account: None,
             users: BTreeMap::new(),
         }
     }

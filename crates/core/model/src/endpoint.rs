@@ -3,13 +3,15 @@
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
-use crate::{Invalid, NetworkId};
+use crate::{Invalid, LabelFormat, NetworkId};
 
 /// The endpoint specification of a service.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct EndpointSpec {
     pub mode: EndpointMode,
     pub ports: Vec<PortSpec>,
+    /// The labels of the service that have routes, if any. Written by `control` with each spec, never by users.
+    pub route_format: Option<LabelFormat>,
 }
 
 /// The way a service's name resolves.
@@ -89,6 +91,11 @@ impl EndpointSpec {
             }
         }
         Ok(())
+    }
+
+    /// Returns `true` if the ingress proxy connects to the tasks.
+    pub fn needs_ingress_network(&self) -> bool {
+        self.route_format.is_some() || self.ingress_ports().next().is_some()
     }
 
     /// Returns the ports published on every node.

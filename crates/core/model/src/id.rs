@@ -37,6 +37,12 @@ fn read(text: &str) -> Result<u128, NotAnId> {
     })
 }
 
+/// Returns the bits of an id that is derived from a name.
+pub(crate) fn bits_of_name(name: &str) -> u128 {
+    let digest = image_reference::Digest::of(name.as_bytes());
+    u128::from_be_bytes(*digest.as_bytes().first_chunk().expect("a digest has at least 32 bytes"))
+}
+
 macro_rules! id {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
@@ -106,6 +112,10 @@ id!(
 id!(
     /// The id of a manifest reference, derived from its name.
     ManifestReferenceId
+);
+id!(
+    /// The id of a certificate, derived from its host.
+    CertificateId
 );
 id!(
     /// The id of the cluster.

@@ -1,13 +1,14 @@
 //! The data model: ids, specs, objects and task states, as plain data with their validation.
 //!
-//! * [`Service`], [`Task`], [`Node`], [`Network`], [`Secret`], [`ManifestReference`], [`Cluster`]: the objects of a
-//!   cluster.
+//! * [`Service`], [`Task`], [`Node`], [`Network`], [`Secret`], [`Certificate`], [`ManifestReference`], [`Cluster`]: the
+//!   objects of a cluster.
 //! * [`TaskState`]: the state machine of a task, which only moves forward.
 //!
 //! It never does I/O, never reads a clock, and knows neither JSON nor a wire format.
 
 mod address_pool;
 mod attachment;
+mod certificate;
 mod cluster;
 mod container;
 mod dependency;
@@ -28,6 +29,8 @@ mod placement;
 mod port_label;
 mod resources;
 mod restart;
+mod route_labels;
+mod routing_settings;
 mod secret;
 mod service;
 mod spec;
@@ -41,6 +44,7 @@ mod volume_label;
 
 pub use address_pool::check_pools;
 pub use attachment::Attachment;
+pub use certificate::{AcmeAccount, Certificate, IssuedCertificate, OrderFailure};
 pub use cluster::{Cluster, ClusterSpec, JoinTokens, RaftSpec, RootCa, RootRotation, UnlockKey};
 pub use container::{AppArmor, ContainerSpec, Dns, Healthcheck, LogDriver, Privileges, Seccomp, Ulimit};
 pub use dependency::{Condition, DEPENDS_ON_LABEL, Dependency, dependencies};
@@ -53,7 +57,8 @@ pub use host_label::{
     DEVICES_LABEL, HostDevice, PRIVILEGED_LABEL, cdi_devices, host_devices, is_cdi_name, is_privileged,
 };
 pub use id::{
-    AttachmentId, ClusterId, ManifestReferenceId, NetworkId, NodeId, NotAnId, SecretId, ServiceId, TaskId,
+    AttachmentId, CertificateId, ClusterId, ManifestReferenceId, NetworkId, NodeId, NotAnId, SecretId,
+    ServiceId, TaskId,
 };
 pub use invalid::Invalid;
 pub use manifest_reference::{ManifestReference, ManifestReferenceKind};
@@ -66,9 +71,15 @@ pub use node::{
     Plugin, PortFailure, Role, TlsInfo,
 };
 pub use placement::{Constraint, Operator, Placement};
-pub use port_label::{ForwardingMode, PORT_TIMEOUT_NAMES, PortTimeouts, ProxyProtocolVersion, port_label};
+pub use port_label::{
+    CLIENT_ADDRESS, ForwardingMode, PORT_TIMEOUT_NAMES, PortTimeouts, ProxyProtocolVersion, port_label,
+    preserves_client_address,
+};
 pub use resources::{GenericResource, Limits, Reservations, ReservedResources, Resources};
 pub use restart::{RestartCondition, RestartPolicy};
+pub use route::LabelFormat;
+pub use route_labels::{RouteLabels, STACK_LABEL};
+pub use routing_settings::{AcmeSettings, ChallengeType, TRAEFIK_LABELS_LABEL, accepts_traefik_labels};
 pub use secret::{Secret, SecretData, SecretKind, SecretMount, SecretSpec};
 pub use service::{Mode, NetworkAttachment, Service, ServiceSpec, TaskSpec, is_host_name};
 pub use spec::{RegistryAuth, Spec, SpecId, SpecVersion};

@@ -54,9 +54,7 @@ impl ManifestReferenceId {
     }
 
     fn of_name(name: &str) -> Self {
-        let digest = Digest::of(name.as_bytes());
-        let half = digest.as_bytes().first_chunk().expect("a digest has at least 32 bytes");
-        Self::from_bits(u128::from_be_bytes(*half))
+        Self::from_bits(crate::id::bits_of_name(name))
     }
 }
 

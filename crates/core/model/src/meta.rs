@@ -15,6 +15,11 @@ pub struct Version(pub u64);
 pub struct Timestamp(pub i64);
 
 impl Timestamp {
+    /// Converts seconds since 1970. Certificates can name times beyond the range, which become its end.
+    pub fn from_seconds(seconds: i64) -> Self {
+        Self(seconds.saturating_mul(1_000_000_000))
+    }
+
     /// Returns the time `after` later, saturating at the last representable one.
     pub fn plus(self, after: Duration) -> Self {
         Self(self.0.saturating_add(i64::try_from(after.as_nanos()).unwrap_or(i64::MAX)))

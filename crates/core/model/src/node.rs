@@ -242,18 +242,29 @@ pub struct EngineDescription {
 /// A plugin (driver) of an engine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plugin {
-    /// `Network`, `Volume`, `Log`, `Registry` or `Format`.
+    /// `Network`, `Volume`, `Log`, `Registry`, `Ingress` or `Format`.
     pub kind: String,
     pub name: String,
 }
 
 impl Plugin {
+    const CLIENT_ADDRESS: (&str, &str) = ("Ingress", "client-address");
     const FORMAT: &str = "Format";
 
     /// Returns the plugin by which a node announces the newest format version that it supports. It is not a field of
     /// the description, which a manager of an earlier release would drop whenever it writes the node.
     pub fn format(version: FormatVersion) -> Self {
         Self { kind: Self::FORMAT.to_owned(), name: version.to_string() }
+    }
+
+    /// Returns the plugin of a node whose tasks can answer connections with the address of a client.
+    pub fn client_address() -> Self {
+        Self { kind: Self::CLIENT_ADDRESS.0.to_owned(), name: Self::CLIENT_ADDRESS.1.to_owned() }
+    }
+
+    /// Returns `true` for that plugin.
+    pub fn is_client_address(&self) -> bool {
+        (self.kind.as_str(), self.name.as_str()) == Self::CLIENT_ADDRESS
     }
 
     /// Returns the plugin without which managers of earlier releases refuse to store

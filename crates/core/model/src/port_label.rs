@@ -11,6 +11,8 @@ const PREFIX: &str = "drover.port.";
 const APP_PROTOCOL: &str = "app_protocol";
 /// The suffix of the label for the PROXY protocol.
 const PROXY_PROTOCOL: &str = "proxy_protocol";
+/// The suffix of the label that decides whether tasks see the address of the client.
+pub const CLIENT_ADDRESS: &str = "client_address";
 const CONNECT_TIMEOUT: &str = "connect_timeout";
 const HEADER_TIMEOUT: &str = "header_timeout";
 const IDLE_TIMEOUT: &str = "idle_timeout";
@@ -97,6 +99,19 @@ impl ForwardingMode {
     }
 }
 
+/// Returns `true` if the ingress proxy connects to a port with the address of its client. HTTP and the PROXY protocol carry
+/// it themselves, and their servers expect the address of a proxy. UDP has no fallback for a client that a task cannot
+/// answer, so that it has to be asked for.
+pub fn preserves_client_address(labels: &Labels, target: u16, protocol: Protocol) -> bool {
+    let value = labels.get(&port_label(target, CLIENT_ADDRESS)).map(String::as_str);
+    match protocol {
+        Protocol::Tcp => {
+            value != Some("hide") && ForwardingMode::from_labels(labels, target) == ForwardingMode::Bytes
+        }
+        Protocol::Udp | Protocol::Sctp => value == Some("preserve"),
+    }
+}
+
 /// Returns the label with this suffix for a port.
 pub fn port_label(target: u16, name: &str) -> String {
     format!("{PREFIX}{target}.{name}")
@@ -112,12 +127,13 @@ pub(crate) fn validate(labels: &Labels, endpoint: &EndpointSpec) -> Result<(), I
     for (label, value) in labels.range(PREFIX.to_owned()..) {
         let Some(rest) = label.strip_prefix(PREFIX) else { break };
         let parts = rest.split_once('.').and_then(|(target, name)| Some((target.parse().ok()?, name)));
-        let is_known =
-            |name| [APP_PROTOCOL, PROXY_PROTOCOL].contains(name) || PORT_TIMEOUT_NAMES.contains(name);
+        let is_known = |name| {
+            [APP_PROTOCOL, PROXY_PROTOCOL, CLIENT_ADDRESS].contains(name) || PORT_TIMEOUT_NAMES.contains(name)
+        };
         let Some((target, name)) = parts.as_ref().filter(|(_, name)| is_known(name)).copied() else {
             return Err(Invalid::because(format!(
                 "unknown label {label}: ports have {PREFIX}TARGET.NAME with the names {APP_PROTOCOL}, \
-                 {PROXY_PROTOCOL}, {}",
+                 {PROXY_PROTOCOL}, {CLIENT_ADDRESS}, {}",
                 PORT_TIMEOUT_NAMES.join(", ")
             )));
         };
@@ -127,6 +143,8 @@ pub(crate) fn validate(labels: &Labels, endpoint: &EndpointSpec) -> Result<(), I
         let ports: Vec<&PortSpec> = endpoint.ports.iter().filter(|port| port.target == target).collect();
         if PORT_TIMEOUT_NAMES.contains(&name) {
             validate_timeout(target, name, value, mode, &ports)?;
+        } else if name == CLIENT_ADDRESS {
+            validate_client_address(target, value, mode, &ports)?;
         } else if mode != ForwardingMode::Bytes
             && !ports.iter().any(is_proxied)
             && let Some(port) = ports.first()
@@ -138,6 +156,25 @@ pub(crate) fn validate(labels: &Labels, endpoint: &EndpointSpec) -> Result<(), I
         }
     }
     Ok(())
+}
+
+fn validate_client_address(
+    target: u16,
+    value: &str,
+    mode: ForwardingMode,
+    ports: &[&PortSpec],
+) -> Result<(), Invalid> {
+    let is_carried = mode != ForwardingMode::Bytes && ports.iter().all(|port| port.protocol == Protocol::Tcp);
+    match value {
+        "preserve" if is_carried => Err(refused(
+            target,
+            CLIENT_ADDRESS,
+            value,
+            "the header in which HTTP or the PROXY protocol has the address",
+        )),
+        "preserve" | "hide" => Ok(()),
+        _ => Err(refused(target, CLIENT_ADDRESS, value, "preserve or hide")),
+    }
 }
 
 /// Validates a timeout, which has to apply to one of the ports with its target if there are any.
@@ -205,6 +242,17 @@ mod tests {
     }
 
     #[test]
+    fn client_address_is_the_default_for_plain_tcp_only() {
+        let labels = labels("2.client_address=hide 3.client_address=preserve 4.proxy_protocol=v1");
+
+        let preserved = [1, 2, 3, 4].map(|target| {
+            [Protocol::Tcp, Protocol::Udp].map(|protocol| preserves_client_address(&labels, target, protocol))
+        });
+
+        assert_eq!(preserved, [[true, false], [false, false], [true, true], [false, false]]);
+    }
+
+    #[test]
     fn labels_set_the_timeouts_of_their_port() {
         let labels = labels(
             "80.connect_timeout=1s 80.header_timeout=1m30s 80.stream_idle_timeout=0 81.idle_timeout=1h",
@@ -248,6 +296,8 @@ mod tests {
                 "80.app_protocol=HTTP",
                 "invalid value \"HTTP\" of the label drover.port.80.app_protocol: use http or tcp",
             ),
+            ("80.client_address=false", "use preserve or hide"),
+            ("80.app_protocol=http 80.client_address=preserve", "use the header"),
             ("80.proxy_protocol=v3", "use v1 or v2"),
             ("80.app_protocol=http 80.proxy_protocol=v1", "port 80 cannot have both"),
             ("53.app_protocol=http", "port 53/udp is not"),

@@ -69,6 +69,7 @@ impl ServiceSpec {
         }
         self.endpoint.validate()?;
         port_label::validate(&self.labels, &self.endpoint)?;
+        self.parse_routes()?;
         drain_label::validate(&self.labels)?;
         volume_label::validate(&self.labels)?;
         dependency::validate(&self.name, &self.labels)?;
@@ -96,6 +97,9 @@ impl ServiceSpec {
         }
         if attachments.len() > 1 {
             return Err(Invalid::because("a service on the host network cannot be on others beside it"));
+        }
+        if self.endpoint.route_format.is_some() {
+            return Err(Invalid::because("a service on the host network cannot have routes"));
         }
         if self.endpoint.ingress_ports().next().is_some() {
             return Err(Invalid::because(

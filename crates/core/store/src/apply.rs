@@ -161,7 +161,11 @@ impl View {
                 self.secret_by_name(secret.kind, &secret.spec.name)
                     .map(|existing| (key_of(existing.id), &existing.spec.name)),
             ),
-            Object::Node(_) | Object::Spec(_) | Object::Task(_) | Object::ManifestReference(_) => {
+            Object::Node(_)
+            | Object::Spec(_)
+            | Object::Task(_)
+            | Object::ManifestReference(_)
+            | Object::Certificate(_) => {
                 return Ok(());
             }
         };
@@ -253,6 +257,9 @@ impl View {
                 let before = self.secrets.insert(secret.id, Arc::clone(&secret));
                 self.indexes.update_secret(before.as_deref(), Some(&secret));
             }
+            Object::Certificate(certificate) => {
+                self.certificates.insert(certificate.id, certificate);
+            }
             Object::ManifestReference(reference) => {
                 self.indexes.add_manifest_reference(&reference);
                 self.manifest_references.insert(reference.id, reference);
@@ -287,6 +294,9 @@ impl View {
             Key::Secret(id) => {
                 let before = self.secrets.remove(&id);
                 self.indexes.update_secret(before.as_deref(), None);
+            }
+            Key::Certificate(id) => {
+                self.certificates.remove(&id);
             }
             Key::ManifestReference(id) => {
                 if let Some(before) = self.manifest_references.remove(&id) {

@@ -47,6 +47,7 @@ pub fn differences(before: &View, after: &View) -> Vec<Difference> {
     collect(before.networks.differences(&after.networks), &mut found);
     collect(before.secrets.differences(&after.secrets), &mut found);
     collect(before.manifest_references.differences(&after.manifest_references), &mut found);
+    collect(before.certificates.differences(&after.certificates), &mut found);
     found
 }
 

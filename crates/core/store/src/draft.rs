@@ -64,7 +64,14 @@ impl Draft {
         changes.sort_by_key(|change| match change {
             Change::Delete(Key::Spec(_) | Key::Network(_) | Key::Secret(_) | Key::Cluster(_), _) => 2,
             Change::Put(_) => 1,
-            Change::Delete(Key::Task(_) | Key::Service(_) | Key::Node(_) | Key::ManifestReference(_), _) => 0,
+            Change::Delete(
+                Key::Task(_)
+                | Key::Service(_)
+                | Key::Node(_)
+                | Key::ManifestReference(_)
+                | Key::Certificate(_),
+                _,
+            ) => 0,
         });
         Plan { changes, wakeups: self.wakeups }
     }

@@ -12,6 +12,8 @@ pub enum Feature {
     Users,
     /// A manager without it skips the entries with manifest references.
     ImageRegistry,
+    /// A manager without it assigns no routes to its nodes, and skips the entries with certificates.
+    Routes,
 }
 
 impl Feature {
@@ -19,6 +21,7 @@ impl Feature {
     pub fn format_version(self) -> FormatVersion {
         match self {
             Self::Users | Self::ImageRegistry => FormatVersion::V2,
+            Self::Routes => FormatVersion::V3,
         }
     }
 
@@ -26,6 +29,7 @@ impl Feature {
         match self {
             Self::Users => "creating users",
             Self::ImageRegistry => "pushing to the registry of the cluster",
+            Self::Routes => "using routes",
         }
     }
 }
@@ -46,6 +50,10 @@ impl Object {
     /// Returns the newest feature that the object uses.
     pub fn feature(&self) -> Option<Feature> {
         match self {
+            Self::Certificate(_) => Some(Feature::Routes),
+            Self::Cluster(cluster) if cluster.acme_account.is_some() => Some(Feature::Routes),
+            Self::Service(service) if has_routes(service) => Some(Feature::Routes),
+            Self::Spec(spec) if spec.endpoint.route_format.is_some() => Some(Feature::Routes),
             Self::Cluster(cluster) if !cluster.users.is_empty() => Some(Feature::Users),
             Self::Cluster(_)
             | Self::Node(_)
@@ -64,6 +72,12 @@ impl Object {
     }
 }
 
+/// Returns `true` if the service has routes, or would have after a rollback.
+fn has_routes(service: &model::Service) -> bool {
+    let previous = service.previous.iter().map(|previous| &previous.0);
+    previous.chain([&service.spec]).any(|spec| spec.endpoint.route_format.is_some())
+}
+
 impl Change {
     /// Returns the newest feature that the change uses.
     pub fn feature(&self) -> Option<Feature> {
@@ -78,6 +92,7 @@ impl Change {
                 | Key::Network(_)
                 | Key::Secret(_) => None,
                 Key::ManifestReference(_) => Some(Feature::ImageRegistry),
+                Key::Certificate(_) => Some(Feature::Routes),
             },
         }
     }

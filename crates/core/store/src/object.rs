@@ -4,8 +4,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use model::{
-    Cluster, ClusterId, ManifestReference, ManifestReferenceId, Meta, Network, NetworkId, Node, NodeId,
-    Secret, SecretId, Service, ServiceId, Spec, SpecId, Task, TaskId,
+    Certificate, CertificateId, Cluster, ClusterId, ManifestReference, ManifestReferenceId, Meta, Network,
+    NetworkId, Node, NodeId, Secret, SecretId, Service, ServiceId, Spec, SpecId, Task, TaskId,
 };
 
 /// An object of the cluster. All views that contain it share the allocation.
@@ -22,6 +22,7 @@ pub enum Object {
     Secret(Arc<Secret>),
     /// A manifest or tag of the image registry.
     ManifestReference(Arc<ManifestReference>),
+    Certificate(Arc<Certificate>),
 }
 
 /// The key of an object.
@@ -38,6 +39,7 @@ pub enum Key {
     Secret(SecretId),
     /// A manifest or tag of the image registry.
     ManifestReference(ManifestReferenceId),
+    Certificate(CertificateId),
 }
 
 impl Object {
@@ -52,6 +54,7 @@ impl Object {
             Self::Network(network) => Key::Network(network.id),
             Self::Secret(secret) => Key::Secret(secret.id),
             Self::ManifestReference(reference) => Key::ManifestReference(reference.id),
+            Self::Certificate(certificate) => Key::Certificate(certificate.id),
         }
     }
 
@@ -66,6 +69,7 @@ impl Object {
             Self::Network(network) => network.meta,
             Self::Secret(secret) => secret.meta,
             Self::ManifestReference(reference) => reference.meta,
+            Self::Certificate(certificate) => certificate.meta,
         }
     }
 
@@ -84,6 +88,7 @@ impl Object {
             Self::Network(network) => Arc::make_mut(network).meta = meta,
             Self::Secret(secret) => Arc::make_mut(secret).meta = meta,
             Self::ManifestReference(reference) => Arc::make_mut(reference).meta = meta,
+            Self::Certificate(certificate) => Arc::make_mut(certificate).meta = meta,
         }
         self
     }
@@ -101,6 +106,7 @@ impl Key {
             Self::Network(_) => "network",
             Self::Secret(_) => "secret or config",
             Self::ManifestReference(_) => "manifest reference",
+            Self::Certificate(_) => "certificate",
         }
     }
 }
@@ -117,6 +123,7 @@ impl fmt::Display for Key {
             Self::Network(id) => write!(f, "{id}"),
             Self::Secret(id) => write!(f, "{id}"),
             Self::ManifestReference(id) => write!(f, "{id}"),
+            Self::Certificate(id) => write!(f, "{id}"),
         }
     }
 }
@@ -137,7 +144,7 @@ macro_rules! from {
     )*};
 }
 
-from!(Cluster, Node, Service, Spec, Task, Network, Secret, ManifestReference);
+from!(Cluster, Node, Service, Spec, Task, Network, Secret, ManifestReference, Certificate);
 
 macro_rules! key_from {
     ($($kind:ident($id:ident)),*) => {$(
@@ -157,5 +164,6 @@ key_from!(
     Task(TaskId),
     Network(NetworkId),
     Secret(SecretId),
-    ManifestReference(ManifestReferenceId)
+    ManifestReference(ManifestReferenceId),
+    Certificate(CertificateId)
 );

@@ -25,7 +25,7 @@ pub(crate) fn check(view: &View, change: &Change) -> Result<(), Conflict> {
             let is_ingress = view.ingress_network().is_some_and(|network| Key::Network(network.id) == *key);
             let uses = |service: &Service| {
                 referenced_keys(&service.spec).any(|named| named == *key)
-                    || (is_ingress && service.spec.endpoint.ingress_ports().next().is_some())
+                    || (is_ingress && service.spec.endpoint.needs_ingress_network())
             };
             match view.services().any(|service| uses(service)) {
                 true => Err(stale(*key, Some(*based_on))),

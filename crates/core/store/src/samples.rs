@@ -27,6 +27,7 @@ pub(crate) fn cluster(id: u128) -> Cluster {
         last_subnet: None,
         last_vni: None,
         removed_nodes: Default::default(),
+        acme_account: None,
         users: Default::default(),
     }
 }

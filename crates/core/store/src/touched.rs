@@ -99,7 +99,7 @@ impl Touched {
             Object::Network(_) => *networks = true,
             // No stage depends on secrets or configs; `dispatcher` sends them to the nodes whose tasks use them.
             // Images are resolved before a service is created.
-            Object::Secret(_) | Object::ManifestReference(_) => {}
+            Object::Secret(_) | Object::ManifestReference(_) | Object::Certificate(_) => {}
         }
     }
 
@@ -256,14 +256,14 @@ mod tests {
                         Object::Spec(spec) => touched.has_service(spec.id.service),
                         Object::Task(task) => touched.has_service(task.service),
                         Object::Network(_) => touched.has_networks(),
-                        Object::Secret(_) | Object::ManifestReference(_) => true,
+                        Object::Secret(_) | Object::ManifestReference(_) | Object::Certificate(_) => true,
                     };
                     prop_assert!(covered);
                 }
             }
             let decided_by = |view: &View| {
                 let is_decisive =
-                    |object: &Object| !matches!(object, Object::Secret(_) | Object::ManifestReference(_));
+                    |object: &Object| !matches!(object, Object::Secret(_) | Object::ManifestReference(_) | Object::Certificate(_));
                 view.objects().filter(is_decisive).collect::<Vec<_>>()
             };
             prop_assert_eq!(touched.is_empty(), decided_by(&before) == decided_by(&after));

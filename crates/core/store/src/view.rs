@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use image_reference::RepositoryName;
 use model::{
-    Cluster, ClusterId, FormatVersion, ManifestReference, ManifestReferenceId, Network, NetworkId, Node,
-    NodeId, Secret, SecretId, SecretKind, Service, ServiceId, Spec, SpecId, SpecVersion, Task, TaskId,
-    Timestamp,
+    Certificate, CertificateId, Cluster, ClusterId, FormatVersion, ManifestReference, ManifestReferenceId,
+    Network, NetworkId, Node, NodeId, Secret, SecretId, SecretKind, Service, ServiceId, Spec, SpecId,
+    SpecVersion, Task, TaskId, Timestamp,
 };
 
 use crate::index::Indexes;
@@ -27,6 +27,7 @@ pub struct View {
     pub(crate) networks: Table<NetworkId, Network>,
     pub(crate) secrets: Table<SecretId, Secret>,
     pub(crate) manifest_references: Table<ManifestReferenceId, ManifestReference>,
+    pub(crate) certificates: Table<CertificateId, Certificate>,
     pub(crate) indexes: Indexes,
 }
 
@@ -76,6 +77,29 @@ impl View {
         self.manifest_references.get(&id)
     }
 
+    /// Returns the certificate with this id.
+    pub fn certificate(&self, id: CertificateId) -> Option<&Arc<Certificate>> {
+        self.certificates.get(&id)
+    }
+
+    /// Returns all certificates, ordered by id.
+    pub fn certificates(&self) -> impl Iterator<Item = &Arc<Certificate>> {
+        self.certificates.rows()
+    }
+
+    /// Returns the secret that a route of a service names.
+    pub fn route_secret(&self, spec: &model::ServiceSpec, name: &str) -> Option<&Arc<Secret>> {
+        spec.secret_names(name).find_map(|name| self.secret_by_name(SecretKind::Secret, &name))
+    }
+
+    /// Returns the secrets with the certificates of a service, by their names in its labels.
+    pub fn route_secrets<'a>(
+        &'a self,
+        spec: &'a model::ServiceSpec,
+    ) -> impl Iterator<Item = (&'a str, &'a Arc<Secret>)> {
+        spec.certificate_secret_names().filter_map(|name| Some((name, self.route_secret(spec, name)?)))
+    }
+
     /// Returns the object with this key.
     pub fn get(&self, key: Key) -> Option<Object> {
         match key {
@@ -86,6 +110,9 @@ impl View {
             Key::Task(id) => self.tasks.get(id).map(|object| Object::Task(Arc::clone(object))),
             Key::Network(id) => self.networks.get(&id).map(|object| Object::Network(Arc::clone(object))),
             Key::Secret(id) => self.secrets.get(&id).map(|object| Object::Secret(Arc::clone(object))),
+            Key::Certificate(id) => {
+                self.certificates.get(&id).map(|object| Object::Certificate(Arc::clone(object)))
+            }
             Key::ManifestReference(id) => {
                 self.manifest_references.get(&id).map(|object| Object::ManifestReference(Arc::clone(object)))
             }
@@ -159,6 +186,7 @@ impl View {
             .chain(networks)
             .chain(secrets)
             .chain(references)
+            .chain(self.certificates().map(|object| Object::Certificate(Arc::clone(object))))
     }
 
     /// Returns the service with this name, ignoring case.
@@ -257,10 +285,11 @@ impl View {
             networks,
             secrets,
             manifest_references,
+            certificates,
             indexes: _,
         } = self;
         let tasks_and_specs = services.len() + specs.len() + tasks.len();
-        let files = secrets.len() + manifest_references.len();
+        let files = secrets.len() + manifest_references.len() + certificates.len();
         clusters.len() + nodes.len() + networks.len() + files + tasks_and_specs
     }
 

@@ -1,14 +1,15 @@
 //! Assignments: the tasks, networks, endpoints and other items that a node needs, sent as a complete set and then as
 //! differences.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use model::{
-    Attachment, ForwardingMode, Labels, NetworkId, NodeId, PortSpec, PortTimeouts, Protocol, Secret,
-    SecretId, ServiceId, Spec, SpecId, Subnet, Task, TaskId, Timestamp,
+    Attachment, CertificateId, ForwardingMode, Labels, NetworkId, NodeId, PortSpec, PortTimeouts, Protocol,
+    RouteLabels, Secret, SecretData, SecretId, ServiceId, Spec, SpecId, Subnet, Task, TaskId, Timestamp,
 };
 
 /// The complete assignments of a node, by key. Clones share all data, so that the journal and the runtime each have
@@ -46,6 +47,10 @@ pub enum AssignmentItem {
     Service(AssignedService),
     /// A secret or config that a task of the node uses.
     Secret(Arc<Secret>),
+    /// The routes of a service, which every node serves.
+    Routes(Arc<AssignedRoutes>),
+    /// The certificate of a host from an ACME server.
+    Certificate(Arc<AssignedCertificate>),
 }
 
 /// The key of an [`AssignmentItem`].
@@ -59,6 +64,8 @@ pub enum ItemKey {
     Port(u16, Protocol),
     Service(NetworkId, ServiceId),
     Secret(SecretId),
+    Routes(ServiceId),
+    Certificate(CertificateId),
 }
 
 /// A network that a node participates in.
@@ -122,6 +129,30 @@ pub struct AssignedEndpoint {
     pub name: String,
     /// The host name set by the service; empty if none.
     pub hostname: String,
+    /// Its node is down, so that requests that wait for it may be retried.
+    pub is_node_down: bool,
+    /// It can answer connections with the address of a client.
+    pub accepts_client_address: bool,
+}
+
+/// The routes of a service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AssignedRoutes {
+    pub service: ServiceId,
+    pub service_name: String,
+    pub labels: RouteLabels,
+    /// The secrets with certificates, by their names in the labels.
+    pub secrets: BTreeMap<String, SecretData>,
+}
+
+/// The certificate of a host from an ACME server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AssignedCertificate {
+    pub host: String,
+    /// The chain and its key, once they are issued.
+    pub pem: Option<SecretData>,
+    /// The response to the challenge of the order in progress.
+    pub key_authorization: Option<String>,
 }
 
 /// The properties of a cluster node that other nodes need.
@@ -150,6 +181,8 @@ pub struct AssignedPort {
     pub service_name: String,
     pub forwarding_mode: ForwardingMode,
     pub timeouts: PortTimeouts,
+    /// The proxy connects with the address of the client, to endpoints that accept that.
+    pub preserves_client_address: bool,
 }
 
 /// The DNS names of a service in a network.
@@ -188,6 +221,8 @@ impl AssignmentItem {
             Self::Port(port) => ItemKey::Port(port.published, port.protocol),
             Self::Service(service) => ItemKey::Service(service.network, service.service),
             Self::Secret(secret) => ItemKey::Secret(secret.id),
+            Self::Routes(routes) => ItemKey::Routes(routes.service),
+            Self::Certificate(certificate) => ItemKey::Certificate(CertificateId::of_host(&certificate.host)),
         }
     }
 }
@@ -220,7 +255,9 @@ impl Assignment {
             | ItemKey::Endpoint(..)
             | ItemKey::Node(_)
             | ItemKey::Port(..)
-            | ItemKey::Service(..) => true,
+            | ItemKey::Service(..)
+            | ItemKey::Routes(_)
+            | ItemKey::Certificate(_) => true,
         };
         self.sequence == 0
             || self.put.iter().map(AssignmentItem::key).chain(self.removed.iter().copied()).any(concerns)
@@ -270,6 +307,7 @@ mod tests {
                 service_name: "web".into(),
                 forwarding_mode,
                 timeouts: PortTimeouts::default(),
+                preserves_client_address: false,
             })
         };
         parts.iter().map(port).map(|item| (item.key(), item)).collect()
@@ -350,6 +388,8 @@ mod tests {
                     serving: true,
                     name: "web.1.x".into(),
                     hostname: "web-one".into(),
+                    is_node_down: false,
+                    accepts_client_address: false,
                 }),
                 AssignmentItem::Node(AssignedNode {
                     id: node,
@@ -365,6 +405,7 @@ mod tests {
                     service_name: "web".into(),
                     forwarding_mode: ForwardingMode::Http,
                     timeouts: PortTimeouts::default(),
+                    preserves_client_address: false,
                 }),
                 AssignmentItem::Service(AssignedService {
                     network,

@@ -1,6 +1,6 @@
 //! The encoding of an agent's journal: an append-only log of its assignments and the statuses of its tasks. The first
-//! entry is a complete snapshot, each further one a difference. Secrets, configs and credentials are never written to
-//! disk: managers send them again.
+//! entry is a complete snapshot, each further one a difference. Secrets, configs, credentials and routes, which
+//! have keys, are never written to disk: managers send them again.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,10 @@ pub fn encode_entry(
 ) -> Vec<u8> {
     let mut entry = pb::JournalEntry { format_version: FORMAT_VERSION.number(), ..Default::default() };
     let may_be_written = |(old_item, new_item): &(Option<&AssignmentItem>, Option<&AssignmentItem>)| {
-        !matches!(new_item.or(*old_item), Some(AssignmentItem::Secret(_)))
+        !matches!(
+            new_item.or(*old_item),
+            Some(AssignmentItem::Secret(_) | AssignmentItem::Routes(_) | AssignmentItem::Certificate(_))
+        )
     };
     for (old_item, new_item) in differences(written.0, latest.0).filter(may_be_written) {
         match (old_item, new_item) {
@@ -118,9 +121,13 @@ mod tests {
         (items, btree_map(samples::task_id(), samples::task_status(), 0..4))
     }
 
+    fn has_secrets(key: ItemKey) -> bool {
+        matches!(key, ItemKey::Secret(_) | ItemKey::Routes(_) | ItemKey::Certificate(_))
+    }
+
     /// Returns a state without the items that are not written to disk.
     fn persistent((items, statuses): &(AssignmentItems, Statuses)) -> (AssignmentItems, Statuses) {
-        let items = items.iter().filter(|(key, _)| !matches!(key, ItemKey::Secret(_)));
+        let items = items.iter().filter(|(key, _)| !has_secrets(**key));
         (items.map(|(key, item)| (*key, item.clone())).collect(), statuses.clone())
     }
 
@@ -154,7 +161,7 @@ mod tests {
 
             let bytes = encode_entry((&AssignmentItems::default(), &Statuses::new()), (&items, &Statuses::new()));
 
-            let expected = (!matches!(item, AssignmentItem::Secret(_))).then(|| without_credentials(item));
+            let expected = (!has_secrets(item.key())).then(|| without_credentials(item));
             prop_assert_eq!(replay(&bytes).unwrap().0.values().next().cloned(), expected);
         }
 

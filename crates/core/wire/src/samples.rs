@@ -14,6 +14,7 @@ use store::{Change, Conflict, Key, Object};
 use crate::entry::LogEntry;
 
 mod item;
+mod routes;
 
 pub(crate) use item::item;
 
@@ -97,8 +98,17 @@ fn cluster() -> BoxedStrategy<Cluster> {
     let secrets = (text(), text(), text(), text(), text(), maybe(root_rotation()));
     let pools = (vec(subnet(), 0..3), any::<u8>(), any::<u16>(), maybe(subnet()), any::<Option<u32>>());
     let removed_nodes = btree_map(node_id(), any::<i64>().prop_map(Timestamp), 0..3);
-    (cluster_id(), meta(), cluster_spec(), secrets, pools, removed_nodes, btree_map(text(), user(), 0..3))
-        .prop_map(|(id, meta, spec, secrets, pools, removed_nodes, users)| {
+    (
+        cluster_id(),
+        meta(),
+        cluster_spec(),
+        secrets,
+        pools,
+        removed_nodes,
+        btree_map(text(), user(), 0..3),
+        maybe(routes::account()),
+    )
+        .prop_map(|(id, meta, spec, secrets, pools, removed_nodes, users, acme_account)| {
             let (certificate_pem, key_pem, worker, manager, unlock_key, root_rotation) = secrets;
             let (address_pools, subnet_prefix, data_path_port, last_subnet, last_vni) = pools;
             Cluster {
@@ -116,6 +126,7 @@ fn cluster() -> BoxedStrategy<Cluster> {
                 last_vni,
                 removed_nodes,
                 users,
+                acme_account,
             }
         })
         .boxed()
@@ -274,8 +285,8 @@ fn port() -> BoxedStrategy<PortSpec> {
 }
 
 fn endpoint_spec() -> BoxedStrategy<EndpointSpec> {
-    (select(vec![EndpointMode::Vip, EndpointMode::Dnsrr]), vec(port(), 0..3))
-        .prop_map(|(mode, ports)| EndpointSpec { mode, ports })
+    (select(vec![EndpointMode::Vip, EndpointMode::Dnsrr]), vec(port(), 0..3), maybe(routes::format()))
+        .prop_map(|(mode, ports, route_format)| EndpointSpec { mode, ports, route_format })
         .boxed()
 }
 
@@ -690,6 +701,7 @@ pub(crate) fn object() -> impl Strategy<Value = Object> {
         network().prop_map(Object::from),
         secret().prop_map(Object::from),
         manifest_reference().prop_map(Object::from),
+        routes::certificate().prop_map(Object::from),
     ]
 }
 
@@ -702,6 +714,7 @@ fn key() -> impl Strategy<Value = Key> {
         task_id().prop_map(Key::Task),
         network_id().prop_map(Key::Network),
         secret_id().prop_map(Key::Secret),
+        routes::certificate().prop_map(|certificate| Key::Certificate(certificate.id)),
         any::<u128>().prop_map(|bits| Key::ManifestReference(ManifestReferenceId::from_bits(bits))),
     ]
 }

@@ -11,7 +11,7 @@ use store::Feature;
 /// The fields, enum values and calls of `proto/`, as `build.rs` lists them.
 const DECLARED: &str = include_str!(concat!(env!("OUT_DIR"), "/declarations.txt"));
 /// The features, by their names in the headings of `proto/formats/`.
-const FEATURES: [Feature; 2] = [Feature::Users, Feature::ImageRegistry];
+const FEATURES: [Feature; 3] = [Feature::Users, Feature::ImageRegistry, Feature::Routes];
 
 /// Returns the lines of `proto/formats/`, each with its version and the heading above it.
 fn decisions() -> BTreeMap<String, (FormatVersion, String)> {

@@ -57,6 +57,7 @@ impl Names<'_> {
             Object::Task(task) => self.task_label(task),
             Object::Network(network) => format!("net {}", network.spec.name),
             Object::Secret(secret) => format!("{} {}", secret.kind, secret.spec.name),
+            Object::Certificate(certificate) => format!("certificate {}", certificate.host),
             Object::ManifestReference(reference) => format!("manifest {}", reference.digest),
         }
     }

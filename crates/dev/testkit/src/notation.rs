@@ -135,6 +135,7 @@ fn default_cluster() -> Cluster {
         last_subnet: None,
         last_vni: None,
         removed_nodes: Default::default(),
+        acme_account: None,
         users: Default::default(),
     }
 }

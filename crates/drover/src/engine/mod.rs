@@ -3,6 +3,7 @@
 mod audit;
 mod binary;
 mod build;
+mod certificates;
 mod connection;
 mod image;
 mod log;

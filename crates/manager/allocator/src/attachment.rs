@@ -9,7 +9,7 @@ use store::View;
 use crate::network::UnallocatedNetworks;
 
 /// Returns the overlay networks on which a task of this spec needs an address: the ingress network if it
-/// publishes ports there, and those in its spec. Other drivers, including the predefined networks of each
+/// has routes or publishes ports there, and those in its spec. Other drivers, including the predefined networks of each
 /// node, allocate addresses on the node.
 pub(crate) fn networks(
     view: &View,
@@ -17,7 +17,7 @@ pub(crate) fn networks(
     endpoint: &EndpointSpec,
 ) -> Result<Vec<Arc<Network>>, String> {
     let mut networks: Vec<Arc<Network>> = Vec::new();
-    if endpoint.ingress_ports().next().is_some() {
+    if endpoint.needs_ingress_network() {
         let ingress = view.ingress_network();
         networks
             .push(Arc::clone(ingress.ok_or("published ports need the ingress network, and there is none")?));
@@ -40,7 +40,7 @@ pub(crate) fn possible_networks(
     task: &TaskSpec,
     endpoint: &EndpointSpec,
 ) -> BTreeSet<NetworkId> {
-    let ingress = view.ingress_network().filter(|_| endpoint.ingress_ports().next().is_some());
+    let ingress = view.ingress_network().filter(|_| endpoint.needs_ingress_network());
     let named = task.networks.iter().filter_map(|attachment| by_id_or_name(view, &attachment.target));
     ingress.into_iter().chain(named).map(|network| network.id).collect()
 }

@@ -1,12 +1,10 @@
 //! Conversion of the cluster state to [`WatchEvent`]s. Pure.
 
 use engine_json::UpdateStatus;
-use model::{Mode, Node, Service, Task};
+use model::{Mode, Node, STACK_LABEL, Service, Task};
 use monitoring_json::{NodeEntry, PortEntry, ServiceEntry, TaskEntry, WatchEvent};
 use store::{Difference, Object, View};
 
-/// The label with the name of a service's stack.
-const STACK_LABEL: &str = "com.docker.stack.namespace";
 const NANOSECONDS_PER_MILLISECOND: i64 = 1_000_000;
 
 /// Returns the complete state. The time is in milliseconds since 1970-01-01 UTC.
@@ -40,7 +38,8 @@ pub fn changes(before: &View, after: &View, time: i64) -> WatchEvent {
             | Object::Spec(_)
             | Object::Network(_)
             | Object::Secret(_)
-            | Object::ManifestReference(_) => {}
+            | Object::ManifestReference(_)
+            | Object::Certificate(_) => {}
         }
     }
     event
@@ -56,7 +55,8 @@ fn id(object: &Object) -> Option<String> {
         | Object::Spec(_)
         | Object::Network(_)
         | Object::Secret(_)
-        | Object::ManifestReference(_) => None,
+        | Object::ManifestReference(_)
+        | Object::Certificate(_) => None,
     }
 }
 

@@ -30,7 +30,11 @@ pub(crate) fn event(difference: &Difference, now: Timestamp) -> Option<json::Eve
             let name = ("name".to_owned(), secret.spec.name.clone());
             (secret.kind.as_str(), secret.id.to_string(), [name].into())
         }
-        Object::Task(_) | Object::Spec(_) | Object::Cluster(_) | Object::ManifestReference(_) => return None,
+        Object::Task(_)
+        | Object::Spec(_)
+        | Object::Cluster(_)
+        | Object::ManifestReference(_)
+        | Object::Certificate(_) => return None,
     };
     Some(json::Event {
         kind: kind.into(),

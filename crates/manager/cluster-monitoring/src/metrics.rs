@@ -3,14 +3,11 @@
 use std::collections::BTreeMap;
 
 use consensus::Status;
-use model::{Mode, Service, TaskState};
+use model::{Mode, STACK_LABEL, Service, TaskState};
 use prometheus_text::{Encoder, LabelSet, MetricType};
 use store::View;
 
 use crate::StateHistory;
-
-/// The label with the name of a service's stack.
-const STACK_LABEL: &str = "com.docker.stack.namespace";
 
 /// Writes the metrics of the cluster, as this manager knows it.
 pub fn write_metrics(encoder: &mut Encoder, view: &View, status: &Status, history: &StateHistory) {
@@ -18,6 +15,7 @@ pub fn write_metrics(encoder: &mut Encoder, view: &View, status: &Status, histor
     write_planning(encoder, view);
     write_nodes(encoder, view);
     write_tasks(encoder, view);
+    write_certificates(encoder, view);
     write_services(encoder, view, history);
 }
 
@@ -71,6 +69,19 @@ fn write_tasks(encoder: &mut Encoder, view: &View) {
         encoder.family("drover_tasks", MetricType::Gauge, "Tasks by state, including ended ones.");
     for (state, count) in counts {
         family.sample_with(&LabelSet::default(), &[("state", state.as_str())], count);
+    }
+}
+
+fn write_certificates(encoder: &mut Encoder, view: &View) {
+    let help = "The end of the validity of the certificate of a host with an HTTPS route; 0 if it has none.";
+    let mut family =
+        encoder.family("drover_route_certificate_expiry_timestamp_seconds", MetricType::Gauge, help);
+    for (host, end) in control::certificate_expiries(view) {
+        family.sample_with(
+            &LabelSet::default(),
+            &[("host", host.as_str())],
+            end.unwrap_or_default().0 / 1_000_000_000,
+        );
     }
 }
 

@@ -65,6 +65,7 @@ pub fn initial_changes(initial: InitialCluster) -> Vec<Change> {
         last_subnet: None,
         last_vni: None,
         removed_nodes: Default::default(),
+        acme_account: None,
         users: Default::default(),
     };
     let ingress = Network {

@@ -13,12 +13,13 @@ pub struct Control {
     pub(crate) clock: fn() -> Timestamp,
     /// The registry credentials of the client, for the images of services.
     pub(crate) registry_auth: Option<RegistryAuth>,
+    pub(crate) is_dry_run: bool,
 }
 
 impl Control {
     /// Creates the operations with this manager's proposer.
     pub fn new(proposer: Proposer, clock: fn() -> Timestamp) -> Self {
-        Self { proposer, clock, registry_auth: None }
+        Self { proposer, clock, registry_auth: None, is_dry_run: false }
     }
 
     /// Returns the operations for a client that sends registry credentials. Without them, a service keeps its present

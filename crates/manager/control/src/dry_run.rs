@@ -14,7 +14,10 @@ pub struct DryRun {
 impl Control {
     /// Starts a dry run on the present state.
     pub async fn dry_run(&self) -> Result<DryRun, Error> {
-        Ok(DryRun { control: self.clone(), view: self.linearizable_view().await? })
+        Ok(DryRun {
+            control: Self { is_dry_run: true, ..self.clone() },
+            view: self.linearizable_view().await?,
+        })
     }
 }
 

@@ -8,6 +8,7 @@
 //! * [`ImageRegistry`] has the manifests and tags of the image registry, which all nodes use.
 //! * [`find`] resolves ids, names and id prefixes with Docker's rules.
 //! * [`former_nodes`] returns the former entries of hosts that have joined again.
+//! * [`route_statuses`] lists the routes, with their certificates and problems.
 //! * [`restored_view`] returns the state with which a cluster continues from a backup.
 //! * [`Error`] is an error for the user, with a kind.
 //!
@@ -28,6 +29,8 @@ mod network;
 mod network_references;
 mod node;
 mod restore;
+mod route_status;
+mod routes;
 mod secret;
 mod service;
 mod unsupported;
@@ -45,4 +48,6 @@ pub use former_node::{FormerNode, former_nodes};
 pub use image_registry::{ImageRegistry, NewManifest, ReferenceName};
 pub use network::is_used;
 pub use restore::{NewManager, restored_view};
+pub use route_status::{RouteStatus, certificate_expiries, route_statuses};
+pub use routes::label_format;
 pub use user::NewUserCredentials;

@@ -159,7 +159,7 @@ fn service_uses(service: &Service, network: &Network) -> bool {
 
 fn uses_network(task: &TaskSpec, endpoint: &EndpointSpec, network: &Network) -> bool {
     let id = network.id.to_string();
-    (network.spec.ingress && endpoint.ingress_ports().next().is_some())
+    (network.spec.ingress && endpoint.needs_ingress_network())
         || task
             .networks
             .iter()

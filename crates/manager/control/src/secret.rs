@@ -65,8 +65,10 @@ fn with_labels(secret: &Secret, labels: Labels) -> Secret {
 }
 
 fn check_unused(view: &View, secret: &Secret) -> Result<(), Error> {
-    let is_used_by =
-        |spec: &ServiceSpec| spec.task.container.secrets.iter().any(|reference| reference.id == secret.id);
+    let is_used_by = |spec: &ServiceSpec| {
+        let mounted = spec.task.container.secrets.iter().map(|reference| reference.id);
+        mounted.chain(view.route_secrets(spec).map(|(_, secret)| secret.id)).any(|id| id == secret.id)
+    };
     let services = view.services().filter(|service| is_used_by(&service.spec));
     let services: Vec<&str> = services.map(|service| service.spec.name.as_str()).collect();
     let service_word = match services.len() {

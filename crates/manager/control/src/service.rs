@@ -8,7 +8,9 @@ use model::{
 };
 use store::{Change, Key, View};
 
-use crate::{Control, Error, error::ErrorKind, find, network_references, secret, unsupported, version_check};
+use crate::{
+    Control, Error, error::ErrorKind, find, network_references, routes, secret, unsupported, version_check,
+};
 
 /// The maximum number of replicas of a service, which is the number of tasks that a whole cluster is designed for.
 /// Without a limit, a typing error could create a plan that exceeds the memory of every manager.
@@ -47,7 +49,8 @@ impl Control {
             };
             let (mut spec, spec_version) = (**previous).clone();
             let is_possible = network_references::resolve(view, &mut spec)
-                .and_then(|()| secret::check_references(view, &spec));
+                .and_then(|()| secret::check_references(view, &spec))
+                .and_then(|()| self.check_routes(view, &spec, Some(service)));
             is_possible.map_err(|error| {
                 let name = &service.spec.name;
                 Error::new(
@@ -82,6 +85,7 @@ impl Control {
         if let Some(existing) = view.service_by_name(&spec.name) {
             return Err(name_conflict(&existing.spec.name));
         }
+        self.check_routes(view, &spec, None)?;
         let version = SpecVersion(1);
         let service = Service {
             id,
@@ -113,6 +117,7 @@ impl Control {
         if !is_same_mode(&spec.mode, &service.spec.mode) {
             return Err(Error::new(ErrorKind::Unimplemented, "service mode change is not allowed"));
         }
+        self.check_routes(view, &spec, Some(service))?;
         Ok(self.replace_spec(view, service, spec, None))
     }
 
@@ -184,7 +189,11 @@ impl Control {
 /// match may stay, and the orchestrator moves the others.
 fn has_same_tasks(a: &ServiceSpec, b: &ServiceSpec) -> bool {
     let without_placement = |spec: &ServiceSpec| TaskSpec { placement: None, ..spec.task.clone() };
-    a.endpoint == b.endpoint && without_placement(a) == without_placement(b)
+    let (one, other) = (&a.endpoint, &b.endpoint);
+    // Routes concern tasks only through the ingress network.
+    (one.mode, &one.ports, one.needs_ingress_network())
+        == (other.mode, &other.ports, other.needs_ingress_network())
+        && without_placement(a) == without_placement(b)
 }
 
 fn find_version(view: &View, id: ServiceId, version: Version) -> Result<&Arc<Service>, Error> {
@@ -195,6 +204,7 @@ fn find_version(view: &View, id: ServiceId, version: Version) -> Result<&Arc<Ser
 
 /// Validates a spec by itself and against the state of the cluster, and resolves the names in it.
 fn validate(view: &View, mut spec: ServiceSpec, previous: Option<&Service>) -> Result<ServiceSpec, Error> {
+    spec.endpoint.route_format = routes::label_format(view, &spec, previous);
     spec.validate()?;
     placeholder::check_service(&spec).map_err(|error| Error::new(ErrorKind::Invalid, error.to_string()))?;
     unsupported::check_service(&spec)?;
@@ -221,7 +231,7 @@ fn validate(view: &View, mut spec: ServiceSpec, previous: Option<&Service>) -> R
 fn check_ports(view: &View, spec: &ServiceSpec, previous: Option<&Service>) -> Result<(), Error> {
     allocator::check_ports(view, &spec.endpoint.ports, previous.map(|service| service.id))
         .map_err(|conflict| Error::new(ErrorKind::Invalid, conflict))?;
-    if spec.endpoint.ingress_ports().next().is_some() && view.ingress_network().is_none() {
+    if spec.endpoint.needs_ingress_network() && view.ingress_network().is_none() {
         return Err(Error::new(
             ErrorKind::FailedPrecondition,
             "service needs ingress network, but no ingress network is present",
@@ -269,7 +279,7 @@ mod tests {
             task,
             update: None,
             rollback: None,
-            endpoint: EndpointSpec { mode: EndpointMode::Vip, ports },
+            endpoint: EndpointSpec { mode: EndpointMode::Vip, ports, route_format: None },
         }
     }
 

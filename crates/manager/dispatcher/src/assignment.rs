@@ -3,6 +3,8 @@
 //! A changed task status alone is not sent to the node of the task, which has reported it. Other nodes receive it
 //! only if it adds or removes an endpoint.
 
+mod routes;
+
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,6 +47,7 @@ pub fn complete(input: AssignmentInput<'_>, node: NodeId) -> AssignmentItems {
     keys.extend(input.view.nodes().map(|node| ItemKey::Node(node.id)));
     keys.extend(input.view.services().flat_map(|service| port_keys(service)));
     keys.extend(input.view.services().flat_map(|service| service_keys(input.view, service)));
+    keys.extend(routes::keys(input.view));
     keys.into_iter().filter_map(|key| node_view.item(key)).map(|item| (item.key(), item)).collect()
 }
 
@@ -77,12 +80,23 @@ pub fn difference(
 
 /// Returns the keys of all items that may differ for `node`.
 fn changed_keys(before: AssignmentInput<'_>, after: AssignmentInput<'_>, node: NodeId) -> BTreeSet<ItemKey> {
-    let mut touched =
-        ChangedItems { node, keys: BTreeSet::new(), networks: BTreeSet::new(), may_change_networks: false };
+    let mut touched = ChangedItems {
+        node,
+        keys: BTreeSet::new(),
+        networks: BTreeSet::new(),
+        may_change_networks: false,
+        has_secrets: false,
+    };
     for difference in store::differences(before.view, after.view) {
         touched.add(&difference, before.view, after.view);
     }
-    let ChangedItems { node, mut keys, networks: mut changed_networks, may_change_networks } = touched;
+    let ChangedItems { node, mut keys, networks: mut changed_networks, may_change_networks, has_secrets } =
+        touched;
+    if has_secrets {
+        let services =
+            after.view.services().filter(|service| service.spec.certificate_secret_names().next().is_some());
+        keys.extend(services.map(|service| ItemKey::Routes(service.id)));
+    }
     if may_change_networks {
         let (joined_before, joined_after) = (networks_of(before.view, node), networks_of(after.view, node));
         changed_networks.extend(joined_before.symmetric_difference(&joined_after));
@@ -95,6 +109,9 @@ fn changed_keys(before: AssignmentInput<'_>, after: AssignmentInput<'_>, node: N
             let names = view.services().flat_map(|service| service_keys(view, service));
             keys.extend(names.filter(|key| is_on(key, &changed_networks)));
         }
+    }
+    if routes::are_supported(before.view, node) != routes::are_supported(after.view, node) {
+        keys.extend(routes::keys(before.view).chain(routes::keys(after.view)));
     }
     if before.managers != after.managers {
         keys.extend(before.managers.keys().chain(after.managers.keys()).map(|node| ItemKey::Node(*node)));
@@ -110,6 +127,8 @@ struct ChangedItems {
     networks: BTreeSet<NetworkId>,
     /// Set if the node may have joined or left a network.
     may_change_networks: bool,
+    /// Set if a secret has changed, to which routes may refer by name.
+    has_secrets: bool,
 }
 
 impl ChangedItems {
@@ -141,6 +160,7 @@ impl ChangedItems {
                 }
                 Object::Service(service) => {
                     keys.extend(port_keys(service));
+                    keys.extend(service.spec.endpoint.route_format.map(|_| ItemKey::Routes(service.id)));
                     keys.extend([before, after].into_iter().flat_map(|view| service_keys(view, service)));
                 }
                 Object::Network(network) => {
@@ -153,6 +173,10 @@ impl ChangedItems {
                 }
                 Object::Secret(secret) => {
                     keys.insert(ItemKey::Secret(secret.id));
+                    self.has_secrets = true;
+                }
+                Object::Certificate(certificate) => {
+                    keys.insert(ItemKey::Certificate(certificate.id));
                 }
                 Object::Cluster(_) | Object::ManifestReference(_) => {}
             }
@@ -243,6 +267,9 @@ impl<'a> NodeView<'a> {
                 let is_used = self.secrets().contains(&id) || mutant::is_active("secrets-of-other-nodes");
                 is_used.then(|| view.secret(id).cloned().map(AssignmentItem::Secret))?
             }
+            ItemKey::Routes(_) | ItemKey::Certificate(_) if !routes::are_supported(view, self.node) => None,
+            ItemKey::Routes(id) => routes::routes(view, view.service(id)?),
+            ItemKey::Certificate(id) => Some(routes::certificate(view.certificate(id)?)),
         }
     }
 
@@ -327,7 +354,16 @@ impl<'a> NodeView<'a> {
             serving,
             name: spec.map(|spec| container_name(task, &spec.service_name)).unwrap_or_default(),
             hostname: spec.map(|spec| self.hostname(task, spec, host)).unwrap_or_default(),
+            is_node_down: on.spec.ingress && !self.is_live(host),
+            accepts_client_address: on.spec.ingress && self.accepts_client_address(host),
         }))
+    }
+
+    fn accepts_client_address(&self, host: NodeId) -> bool {
+        let description = self.input.view.node(host).and_then(|node| node.description.as_deref());
+        description.is_some_and(|description| {
+            description.engine.plugins.iter().any(model::Plugin::is_client_address)
+        })
     }
 
     /// Returns the host name that a service gives to a task's container; empty if its placeholders cannot be
@@ -386,6 +422,11 @@ impl<'a> NodeView<'a> {
                         service_name,
                         forwarding_mode,
                         timeouts: PortTimeouts::from_labels(&service.spec.labels, target),
+                        preserves_client_address: model::preserves_client_address(
+                            &service.spec.labels,
+                            target,
+                            protocol,
+                        ),
                     };
                     ports.entry((published, protocol)).or_insert(port);
                 }

@@ -12,7 +12,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-use ingress::{EndpointDelta, PortCounters, Span, Table};
+use ingress::{EndpointDelta, PortCounters, RouteDelta, Routing, Span, Table};
 
 use crate::frame;
 use crate::message::{Hello, ListenFailure, Reply, Request, diff};
@@ -101,16 +101,43 @@ impl Dataplane {
 
     /// Adds and removes backends of ports in the last table. Blocks until the change is in force.
     pub fn apply_deltas(&self, deltas: Vec<EndpointDelta>) -> Result<Vec<ListenFailure>, Error> {
+        let change = |table: &mut Table| deltas.iter().for_each(|delta| table.apply_delta(delta));
+        self.change(change, &Request::ApplyDeltas(deltas.clone()))
+    }
+
+    /// Does the same for services with routes.
+    pub fn apply_route_deltas(&self, deltas: Vec<RouteDelta>) -> Result<Vec<ListenFailure>, Error> {
+        let change = |table: &mut Table| deltas.iter().for_each(|delta| table.routing.apply_delta(delta));
+        self.change(change, &Request::ApplyRouteDeltas(deltas.clone()))
+    }
+
+    /// Retries the requests that wait for removed tasks whose nodes are down.
+    pub fn mark_lost(&self, tasks: Vec<String>) -> Result<Vec<ListenFailure>, Error> {
+        self.change(|_| {}, &Request::MarkLost(tasks))
+    }
+
+    /// Changes the table, and sends the request with the same effect.
+    fn change(&self, change: impl Fn(&mut Table), request: &Request) -> Result<Vec<ListenFailure>, Error> {
         let mut state = self.shared.state();
-        deltas.iter().for_each(|delta| state.desired.apply_delta(delta));
+        change(&mut state.desired);
         if let Some((stream, applied_table)) = &mut state.connection {
-            deltas.iter().for_each(|delta| applied_table.apply_delta(delta));
-            if let Ok(problems) = ask(stream, &Request::ApplyDeltas(deltas)) {
+            change(applied_table);
+            if let Ok(problems) = ask(stream, request) {
                 return Ok(problems);
             }
             state.connection = None;
         }
         self.shared.update(&mut state)
+    }
+
+    /// Returns the routes and certificates that an earlier daemon has applied. There are none if no process runs, or one
+    /// of a release without routes. Blocks until they are received.
+    pub fn routing(&self) -> Routing {
+        let reply = self.shared.connect().and_then(|(stream, _)| {
+            frame::send(&stream, &Request::Routing)?;
+            frame::receive(&stream)
+        });
+        if let Ok(Some(Reply::Routing(routing))) = reply { routing } else { Routing::default() }
     }
 
     /// Returns the traffic counters of all ports; none if no process runs. Blocks until they are received.
@@ -322,9 +349,14 @@ fn ask(stream: &UnixStream, request: &Request) -> io::Result<Vec<ListenFailure>>
 fn receive_reply(stream: &UnixStream) -> io::Result<Vec<ListenFailure>> {
     match frame::receive(stream)? {
         Some(Reply::Done(problems)) => Ok(problems),
-        Some(Reply::Counters(_) | Reply::Spans(_) | Reply::StoredFds(_) | Reply::HandedOver(_)) | None => {
-            Err(io::ErrorKind::UnexpectedEof.into())
-        }
+        Some(
+            Reply::Counters(_)
+            | Reply::Spans(_)
+            | Reply::Routing(_)
+            | Reply::StoredFds(_)
+            | Reply::HandedOver(_),
+        )
+        | None => Err(io::ErrorKind::UnexpectedEof.into()),
     }
 }
 

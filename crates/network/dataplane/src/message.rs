@@ -2,8 +2,12 @@
 //! serialized names must stay.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 
-use ingress::{EndpointDelta, ListenError, PortCounters, PublishedPort, Span, Table, Transport};
+use ingress::{
+    EndpointDelta, HostCertificate, ListenError, PortCounters, PublishedPort, RouteDelta, RoutedService,
+    Routing, Span, Table, Transport,
+};
 use serde::{Deserialize, Serialize};
 
 /// The first message of the process on each connection.
@@ -19,11 +23,17 @@ pub(crate) struct Hello {
 pub(crate) enum Request {
     /// Replace the table.
     Replace(Table),
-    /// Replace and remove single ports of the table.
-    Change { put: BTreeMap<u16, PublishedPort>, removed: Vec<u16> },
+    /// Replace and remove single entries of the table.
+    Change(TableChange),
     /// Add and remove backends of ports.
     #[serde(rename = "Turn")]
     ApplyDeltas(Vec<EndpointDelta>),
+    /// Add and remove backends of services with routes.
+    ApplyRouteDeltas(Vec<RouteDelta>),
+    /// Retry requests that wait for these tasks, whose nodes are down.
+    MarkLost(Vec<String>),
+    /// Send the routes and certificates of the table.
+    Routing,
     /// Change the log level.
     Log { level: String },
     /// Change the share of HTTP requests that begin a trace.
@@ -54,6 +64,7 @@ pub(crate) enum Reply {
     Done(Vec<ListenFailure>),
     Counters(Vec<PortCounters>),
     Spans(Vec<Span>),
+    Routing(Routing),
     /// The number of frames with stored sockets that follow.
     #[serde(rename = "Kept")]
     StoredFds(usize),
@@ -90,13 +101,55 @@ impl From<ListenError> for ListenFailure {
     }
 }
 
+/// The difference between two tables. Only processes of the daemon's own build receive it.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct TableChange {
+    ports: MapChange<u16, PublishedPort>,
+    services: MapChange<String, RoutedService>,
+    certificates: MapChange<String, HostCertificate>,
+    local_subnets: Vec<(Ipv4Addr, u8)>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct MapChange<K: Ord, V> {
+    put: BTreeMap<K, V>,
+    removed: Vec<K>,
+}
+
 /// Returns the request that turns one table into another.
 pub(crate) fn diff(before: &Table, after: &Table) -> Request {
-    let differs = |(port, published): &(&u16, &PublishedPort)| before.ports.get(port) != Some(*published);
-    let changed =
-        after.ports.iter().filter(differs).map(|(port, published)| (*port, published.clone())).collect();
-    let removed = before.ports.keys().filter(|port| !after.ports.contains_key(port)).copied().collect();
-    Request::Change { put: changed, removed }
+    let Table { ports, routing: Routing { services, certificates }, local_subnets } = after;
+    Request::Change(TableChange {
+        ports: MapChange::between(&before.ports, ports),
+        services: MapChange::between(&before.routing.services, services),
+        certificates: MapChange::between(&before.routing.certificates, certificates),
+        local_subnets: local_subnets.clone(),
+    })
+}
+
+impl TableChange {
+    pub(crate) fn apply(self, table: &mut Table) {
+        let TableChange { ports, services, certificates, local_subnets } = self;
+        ports.apply(&mut table.ports);
+        services.apply(&mut table.routing.services);
+        certificates.apply(&mut table.routing.certificates);
+        table.local_subnets = local_subnets;
+    }
+}
+
+impl<K: Ord + Clone, V: PartialEq + Clone> MapChange<K, V> {
+    fn between(before: &BTreeMap<K, V>, after: &BTreeMap<K, V>) -> Self {
+        let changed = after.iter().filter(|(key, value)| before.get(key) != Some(value));
+        Self {
+            put: changed.map(|(key, value)| (key.clone(), value.clone())).collect(),
+            removed: before.keys().filter(|key| !after.contains_key(key)).cloned().collect(),
+        }
+    }
+
+    fn apply(self, map: &mut BTreeMap<K, V>) {
+        self.removed.iter().for_each(|key| drop(map.remove(key)));
+        map.extend(self.put);
+    }
 }
 
 #[cfg(test)]
@@ -105,12 +158,13 @@ mod tests {
 
     fn table(ports: &[(u16, usize)]) -> Table {
         let backends = |count: usize| {
-            (0..count).map(|index| ingress::Backend {
-                address: ([10, 0, 0, index as u8], 80).into(),
-                task: index.to_string(),
-            })
+            (0..count)
+                .map(|index| ingress::Backend::new(([10, 0, 0, index as u8], 80).into(), index.to_string()))
         };
-        Table { ports: ports.iter().map(|(port, count)| (*port, backends(*count).collect())).collect() }
+        Table {
+            ports: ports.iter().map(|(port, count)| (*port, backends(*count).collect())).collect(),
+            ..Table::default()
+        }
     }
 
     #[test]
@@ -118,9 +172,12 @@ mod tests {
         let before = table(&[(1, 1), (2, 2), (3, 3)]);
         let after = table(&[(1, 1), (2, 3), (4, 1)]);
 
-        let Request::Change { put: changed, removed } = diff(&before, &after) else { panic!("a change") };
+        let Request::Change(change) = diff(&before, &after) else { panic!("a change") };
 
-        assert_eq!(changed.keys().copied().collect::<Vec<_>>(), [2, 4]);
-        assert_eq!(removed, [3]);
+        assert_eq!(change.ports.put.keys().copied().collect::<Vec<_>>(), [2, 4]);
+        assert_eq!(change.ports.removed, [3]);
+        let mut changed = before;
+        change.apply(&mut changed);
+        assert_eq!(changed, after);
     }
 }

@@ -174,14 +174,26 @@ fn serve_connection(
                 *table = new_table;
                 ingress.apply(table.clone())
             }
-            Request::Change { put: changed, removed } => {
-                removed.iter().for_each(|port| drop(table.ports.remove(port)));
-                table.ports.extend(changed);
+            Request::Change(change) => {
+                change.apply(table);
                 ingress.apply(table.clone())
             }
             Request::ApplyDeltas(deltas) => {
                 deltas.iter().for_each(|delta| table.apply_delta(delta));
                 ingress.apply_deltas(&deltas)
+            }
+            Request::ApplyRouteDeltas(deltas) => {
+                deltas.iter().for_each(|delta| table.routing.apply_delta(delta));
+                ingress.apply_route_deltas(&deltas);
+                ingress.problems()
+            }
+            Request::MarkLost(tasks) => {
+                ingress.mark_lost(&tasks);
+                ingress.problems()
+            }
+            Request::Routing => {
+                frame::send(stream, &Reply::Routing(table.routing.clone()))?;
+                continue;
             }
             Request::Log { level } => {
                 set_log_level(&level);

@@ -83,8 +83,8 @@ impl Host {
     }
 
     fn table(&self) -> Table {
-        let backend = Backend { address: self.server, task: "echo".into() };
-        Table { ports: [(self.port, [backend].into_iter().collect())].into() }
+        let backend = Backend::new(self.server, "echo");
+        Table { ports: [(self.port, [backend].into_iter().collect())].into(), ..Table::default() }
     }
 
     fn publish(&self, handle: &Dataplane, network: &str) {

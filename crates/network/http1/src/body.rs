@@ -49,6 +49,14 @@ impl Body {
         Body(Framing::UntilClose)
     }
 
+    /// Returns the same body, to be forwarded without the chunked transfer coding.
+    pub fn decoded(self) -> Body {
+        match self.0 {
+            Framing::Chunked(chunks, _) => Body(Framing::Chunked(chunks, Chunking::Decoded)),
+            Framing::Length(_) | Framing::UntilClose => self,
+        }
+    }
+
     /// Returns `true` if the end of the body has been reached.
     pub fn is_done(&self) -> bool {
         match &self.0 {

@@ -12,11 +12,43 @@ use crate::fields::{HeaderKind, HeaderKinds, write_field};
 pub struct ClientInfo {
     /// The remote address of the client's connection.
     pub client: SocketAddr,
+    pub role: ProxyRole,
+}
+
+/// The place of the proxy between client and backend.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ProxyRole {
+    /// Other proxies may come before it, so that their fields are kept.
+    Intermediate,
+    /// It is the first proxy of a client without TLS. Fields of proxies are forged, and are removed.
+    EdgeHttp,
+    /// The same with TLS.
+    EdgeHttps,
+}
+
+impl ProxyRole {
+    pub fn is_edge(self) -> bool {
+        self != ProxyRole::Intermediate
+    }
+
+    /// Returns the scheme of the client's connection.
+    pub fn scheme(self) -> &'static str {
+        if self == ProxyRole::EdgeHttps { "https" } else { "http" }
+    }
+}
+
+/// Returns `true` for the fields by which proxies describe a client. CGI and WSGI make no difference between `-` and `_`.
+pub fn is_proxy_field(name: &str) -> bool {
+    let starts_with = |prefix: &str| {
+        let canonical = name.bytes().map(|byte| if byte == b'_' { b'-' } else { byte.to_ascii_lowercase() });
+        canonical.take(prefix.len()).eq(prefix.bytes())
+    };
+    starts_with("x-forwarded-") || name.len() == 9 && (starts_with("x-real-ip") || starts_with("forwarded"))
 }
 
 /// Writes `Forwarded` and `X-Forwarded-*`.
 ///
-/// The client's address is appended to the lists of earlier proxies. An existing protocol and host are kept: the
+/// An intermediate proxy appends the client's address to the lists of earlier ones. An existing protocol and host are kept: the
 /// first proxy knows them, and a client that forges them could as well forge `Host`.
 pub(crate) fn write_forwarded(
     caller: &ClientInfo,
@@ -25,12 +57,18 @@ pub(crate) fn write_forwarded(
     kinds: &HeaderKinds,
     out: &mut Vec<u8>,
 ) {
+    let headers = if caller.role.is_edge() { &[] } else { headers };
     let forwarded_values = |wanted| kinds.forwarded(headers, wanted);
+    if caller.role.is_edge() {
+        out.extend_from_slice(b"X-Real-IP: ");
+        caller.write_address(out);
+        out.extend_from_slice(b"\r\n");
+    }
     begin_list(b"X-Forwarded-For: ", forwarded_values(HeaderKind::ForwardedFor), out);
     caller.write_address(out);
     out.extend_from_slice(b"\r\n");
     if forwarded_values(HeaderKind::ForwardedProto).next().is_none() {
-        out.extend_from_slice(b"X-Forwarded-Proto: http\r\n");
+        write_field("X-Forwarded-Proto", caller.role.scheme().as_bytes(), out);
     }
     if !host.is_empty() && forwarded_values(HeaderKind::ForwardedHost).next().is_none() {
         write_field("X-Forwarded-Host", host, out);
@@ -67,7 +105,8 @@ impl ClientInfo {
             out.extend_from_slice(host);
             out.extend_from_slice(b"\";");
         }
-        out.extend_from_slice(b"proto=http");
+        out.extend_from_slice(b"proto=");
+        out.extend_from_slice(self.role.scheme().as_bytes());
     }
 }
 

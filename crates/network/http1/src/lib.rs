@@ -17,13 +17,15 @@ mod chunked;
 mod error;
 mod fields;
 mod forwarded;
+mod head;
 mod request;
 mod response;
 
 pub use body::{Body, Chunking, Consumed};
 pub use chunked::ChunkError;
 pub use error::{RequestError, ResponseError};
-pub use forwarded::ClientInfo;
+pub use forwarded::{ClientInfo, ProxyRole, is_proxy_field};
+pub use head::Head;
 pub use request::{Request, Version, is_valid_host, read_request};
 pub use response::{Response, ResponseContext, read_response};
 

@@ -9,7 +9,7 @@ use crate::fields::{
     BodyLength, ConnectionOptions, HeaderKind, HeaderKinds, has_bare_lf, is_connection_option, list_elements,
     write_field,
 };
-use crate::forwarded::{ClientInfo, write_forwarded};
+use crate::forwarded::{ClientInfo, ProxyRole, is_proxy_field, write_forwarded};
 use crate::{FIELDS_MAX, RequestError};
 
 /// The properties of a request that matter to a proxy.
@@ -76,7 +76,7 @@ pub fn read_request(
     if let Some(host) = host {
         write_field("Host", host, out);
     }
-    write_fields(headers, &kinds, &info, version, out);
+    write_fields(headers, &kinds, &info, version, caller.role, out);
     write_forwarded(caller, host.unwrap_or_default(), headers, &kinds, out);
     if offers_upgrade {
         write_upgrade(headers, &kinds, out);
@@ -238,10 +238,12 @@ fn write_fields(
     kinds: &HeaderKinds,
     info: &HeaderInfo<'_>,
     version: Version,
+    role: ProxyRole,
     out: &mut Vec<u8>,
 ) {
     for (kind, header) in kinds.with(headers) {
         let is_forwarded = match kind {
+            _ if role.is_edge() && is_proxy_field(header.name) => false,
             // Hop-by-hop, or written elsewhere.
             HeaderKind::Connection
             | HeaderKind::Host
@@ -272,6 +274,7 @@ mod tests {
     use super::*;
 
     const CALLER: ClientInfo = ClientInfo {
+        role: crate::ProxyRole::Intermediate,
         client: std::net::SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 9),
     };
 
@@ -363,7 +366,7 @@ mod tests {
             ("[fd00::1]:5", "fd00::1", "for=\"[fd00::1]\";"),
         ] {
             let mut out = Vec::new();
-            let caller = ClientInfo { client: client.parse().unwrap() };
+            let caller = ClientInfo { client: client.parse().unwrap(), role: ProxyRole::Intermediate };
             read_request(b"GET / HTTP/1.0\r\n\r\n", &caller, &mut out).unwrap().unwrap();
             let out = String::from_utf8(out).unwrap();
             assert!(out.contains(&format!("\r\nX-Forwarded-For: {plain}\r\n")), "{out}");

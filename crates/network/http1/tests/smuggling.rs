@@ -6,7 +6,7 @@ use http1::{ClientInfo, ResponseContext, Version, read_request, read_response};
 use proptest::prelude::*;
 
 fn caller() -> ClientInfo {
-    ClientInfo { client: "[fd00::1]:5".parse().unwrap() }
+    ClientInfo { client: "[fd00::1]:5".parse().unwrap(), role: http1::ProxyRole::Intermediate }
 }
 
 /// Generates heads from the building blocks of attacks.

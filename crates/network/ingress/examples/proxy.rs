@@ -1,5 +1,5 @@
-//! The proxy alone, for `cargo xtask bench net`: `proxy THREADS PORT bytes|http BACKEND…`. Runs until its standard
-//! input is closed.
+//! The proxy alone, for `cargo xtask bench net`: `proxy THREADS PORT bytes|http|PEM BACKEND…`. Runs until its standard
+//! input is closed. With a PEM file that has a certificate and its key, it serves the route `https://*`.
 //!
 //! Each line of the input is the address of a further backend; the answer is the time that its addition took, in
 //! microseconds.
@@ -7,19 +7,21 @@
 use std::error::Error;
 use std::time::Instant;
 
-use ingress::{AppProtocol, Backend, Config, Ingress, PublishedPort, Table, TcpPort};
+use ingress::{
+    AppProtocol, Backend, Config, Ingress, Pem, PublishedPort, RoutedService, Routing, Table, TcpPort,
+};
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
 fn main() -> Result<()> {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let [threads, port, protocol, backends @ ..] = args.as_slice() else {
-        return Err("usage: proxy THREADS PORT bytes|http BACKEND…".into());
+        return Err("usage: proxy THREADS PORT bytes|http|PEM BACKEND…".into());
     };
-    let protocol = match protocol.as_str() {
-        "bytes" => AppProtocol::Bytes,
-        "http" => AppProtocol::Http,
-        other => return Err(format!("{other} is neither bytes nor http").into()),
+    let (protocol, pem) = match protocol.as_str() {
+        "bytes" => (AppProtocol::Bytes, None),
+        "http" => (AppProtocol::Http, None),
+        path => (AppProtocol::RoutedHttps, Some(Pem(std::fs::read_to_string(path)?))),
     };
     let ingress = Ingress::start(Config { threads: threads.parse()?, ..Config::default() })?;
     let mut tcp = TcpPort { carries: protocol, backends: Vec::new() };
@@ -27,22 +29,34 @@ fn main() -> Result<()> {
         tcp.backends.push(backend(address)?);
     }
     let port = port.parse()?;
-    apply(&ingress, port, &tcp)?;
+    apply(&ingress, port, &tcp, pem.as_ref())?;
     for line in std::io::stdin().lines() {
         tcp.backends.push(backend(&line?)?);
-        println!("{}", apply(&ingress, port, &tcp)?);
+        println!("{}", apply(&ingress, port, &tcp, pem.as_ref())?);
     }
     Ok(())
 }
 
 fn backend(address: &str) -> Result<Backend> {
-    Ok(Backend { address: address.parse()?, task: address.to_owned() })
+    Ok(Backend::new(address.parse()?, address))
 }
 
 /// Applies the table. Returns the duration in microseconds.
-fn apply(ingress: &Ingress, port: u16, tcp: &TcpPort) -> Result<u128> {
+fn apply(ingress: &Ingress, port: u16, tcp: &TcpPort, pem: Option<&Pem>) -> Result<u128> {
     let began = Instant::now();
     let published = PublishedPort { tcp: Some(tcp.clone()), ..PublishedPort::default() };
-    let problem = ingress.apply(Table { ports: [(port, published)].into() }).pop();
+    let mut routing = Routing::default();
+    if let Some(pem) = pem {
+        let labels = [("drover.route", "https://*"), ("drover.route.certificate", "pem")];
+        let labels = labels.map(|(label, value)| (label.to_owned(), value.to_owned())).into();
+        let routes =
+            route::LabelFormat::Drover.parse(&labels, tcp.backends.first().map(|it| it.address.port()))?;
+        let (backends, secrets) = (tcp.backends.clone(), [("pem".to_owned(), pem.clone())].into());
+        routing
+            .services
+            .insert(String::new(), RoutedService { name: String::new(), routes, backends, secrets });
+    }
+    let problem =
+        ingress.apply(Table { ports: [(port, published)].into(), routing, ..Table::default() }).pop();
     problem.map_or(Ok(began.elapsed().as_micros()), |problem| Err(problem.into()))
 }

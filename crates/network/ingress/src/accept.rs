@@ -6,16 +6,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use http1::{ClientInfo, ProxyRole};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc::error::SendError;
 use tokio::sync::{oneshot, watch};
 
+use crate::client_stream::ClientStream;
 use crate::port::{Port, PortGuard};
 use crate::timer::EvictionScope;
 use crate::worker::Command;
 use crate::worker_pool::{ConnectionSlot, WorkerPool};
 use crate::worker_state::WorkerState;
-use crate::{AppProtocol, http, stream, timer};
+use crate::{AppProtocol, http, stream, timer, tls};
 
 /// The context in which a worker serves connections.
 #[derive(Clone)]
@@ -148,9 +150,14 @@ fn begin(
         AppProtocol::Bytes | AppProtocol::ProxyProtocol(_) => {
             tokio::spawn(async move {
                 let _busy = state.begin();
-                stream::serve(stream, &guard, protocol, &state.connect_policy).await;
+                stream::serve(stream, address, &guard, protocol, &state).await;
             });
         }
-        AppProtocol::Http => http::serve(stream, address, guard, state),
+        AppProtocol::Http | AppProtocol::RoutedHttp => {
+            let role =
+                if protocol == AppProtocol::Http { ProxyRole::Intermediate } else { ProxyRole::EdgeHttp };
+            http::serve(ClientStream::Plain(stream), ClientInfo { client: address, role }, guard, state);
+        }
+        AppProtocol::RoutedHttps => drop(tokio::spawn(tls::serve(stream, address, guard, state))),
     }
 }

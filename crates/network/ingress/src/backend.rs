@@ -30,6 +30,8 @@ pub(crate) struct PoolMember {
     http_version: AtomicU8,
     /// The backend is in no table any more and gets nothing new.
     is_draining: AtomicBool,
+    /// It is draining because its node is down.
+    is_lost: AtomicBool,
     /// Notified when nothing is in flight to a draining backend any more.
     ended: Arc<Notify>,
 }
@@ -65,6 +67,7 @@ impl PoolMember {
             ejected_until_ms: AtomicU64::new(0),
             http_version: AtomicU8::new(UNKNOWN),
             is_draining: AtomicBool::new(false),
+            is_lost: AtomicBool::new(false),
             ended,
         }
     }
@@ -115,6 +118,15 @@ impl PoolMember {
 
     pub(crate) fn is_draining(&self) -> bool {
         self.is_draining.load(Ordering::SeqCst)
+    }
+
+    /// Records that the node of a draining backend is down.
+    pub(crate) fn mark_lost(&self) {
+        self.is_lost.store(self.is_draining(), Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_lost(&self) -> bool {
+        self.is_lost.load(Ordering::Relaxed)
     }
 
     /// Returns the number of connections, requests and flows in flight.
@@ -190,7 +202,7 @@ mod tests {
 
     fn member() -> Arc<PoolMember> {
         let address = "127.0.0.1:1".parse().unwrap();
-        Arc::new(PoolMember::new(Backend { address, task: "t".into() }, Arc::default()))
+        Arc::new(PoolMember::new(Backend::new(address, "t"), Arc::default()))
     }
 
     #[test]

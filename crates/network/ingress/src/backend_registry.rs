@@ -55,6 +55,14 @@ impl BackendRegistry {
         })
     }
 
+    /// Records that the nodes of draining tasks are down.
+    pub(crate) fn mark_lost(&self, lost_tasks: &[String]) {
+        self.with_tasks(|tasks| {
+            let members = lost_tasks.iter().filter_map(|task| tasks.get(task)).flatten();
+            members.filter_map(Weak::upgrade).for_each(|member| member.mark_lost());
+        });
+    }
+
     /// Waits until nothing is in flight to a draining task. Returns what is left after `deadline`.
     pub(crate) async fn drained(&self, task: &str, deadline: Duration) -> usize {
         let drained = async {

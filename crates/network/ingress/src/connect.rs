@@ -2,7 +2,7 @@
 //! and retries.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
@@ -13,6 +13,7 @@ use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 
 use crate::backend::BackendGuard;
+use crate::client_address;
 use crate::p2c::TriedBackends;
 use crate::port::Port;
 
@@ -45,11 +46,12 @@ pub(crate) enum ConnectError {
 
 /// Connects to `first`, or else to a backend that was not tried. If a backend is slow to accept, further attempts
 /// start in parallel, and the first that succeeds is used. If all refuse, they are retried for a while, as they may
-/// be about to listen.
+/// be about to listen. `source` is the address of the client, for backends that are to see it.
 pub(crate) async fn connect_with_failover(
     port: &Port,
     mut first: Option<BackendGuard>,
     tried: &mut TriedBackends,
+    source: Option<Ipv4Addr>,
     policy: &ConnectPolicy,
 ) -> Result<(BackendGuard, TcpStream), ConnectError> {
     let mut attempts = FuturesUnordered::new();
@@ -60,7 +62,7 @@ pub(crate) async fn connect_with_failover(
         let next = first.take().or_else(further);
         let is_next = next.is_some();
         if let Some(counted) = next {
-            attempts.push(attempt(counted, port, policy));
+            attempts.push(attempt(counted, port, source, policy));
         } else if attempts.is_empty() {
             if outcome != ConnectError::Refused || began.elapsed() >= policy.refused {
                 return Err(outcome);
@@ -88,9 +90,11 @@ pub(crate) async fn connect_with_failover(
 async fn attempt(
     counted: BackendGuard,
     port: &Port,
+    source: Option<Ipv4Addr>,
     policy: &ConnectPolicy,
 ) -> Result<(BackendGuard, TcpStream), ConnectError> {
-    let connecting = connect(counted.backend().address);
+    let source = source.filter(|_| counted.backend().preserves_client_address);
+    let connecting = connect_with_fallback(counted.backend().address, source, policy.attempt_delay / 2);
     tokio::pin!(connecting);
     let limit = port.timeouts.connect.or(policy.attempt_delay + policy.attempt_timeout);
     let mut connected = timeout(policy.attempt_delay.min(limit), &mut connecting).await;
@@ -114,14 +118,37 @@ async fn attempt(
     }
 }
 
+/// Connects with the address of the client, and after a delay also with that of the proxy: a backend cannot answer an
+/// address that it has itself, or if it has changed its own routes.
+async fn connect_with_fallback(
+    address: SocketAddr,
+    source: Option<Ipv4Addr>,
+    delay: Duration,
+) -> io::Result<TcpStream> {
+    let mut preferred = std::pin::pin!(connect(address, source));
+    if source.is_none() {
+        return preferred.await;
+    }
+    match timeout(delay, &mut preferred).await {
+        Ok(Err(error)) if error.kind() != io::ErrorKind::ConnectionRefused => connect(address, None).await,
+        Ok(connected) => connected,
+        Err(_) => tokio::select! {
+            biased;
+            Ok(server) = preferred => Ok(server),
+            connected = connect(address, None) => connected,
+        },
+    }
+}
+
 /// Connects to a backend and delays the last ACK of the handshake, so that it goes with the first data: one packet
 /// less. Without data to send, [`acknowledge`] has to be called.
-async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
+async fn connect(address: SocketAddr, source: Option<Ipv4Addr>) -> io::Result<TcpStream> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
     socket.set_nodelay(true)?;
     // TCP keepalive ends connections to backends whose node has died.
     socket.set_keepalive(true)?;
     SockRef::from(&socket).set_tcp_quickack(false)?;
+    source.map_or(Ok(()), |source| client_address::bind(&socket, source))?;
     socket.connect(address).await
 }
 

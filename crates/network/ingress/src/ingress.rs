@@ -16,11 +16,10 @@ use crate::datagram;
 use crate::http;
 use crate::ports::Ports;
 use crate::timeouts::UNLIMITED;
-use crate::tracer::Tracer;
 use crate::worker::{Command, WorkerThread};
 use crate::worker_pool::WorkerPool;
-use crate::worker_state::WorkerState;
-use crate::{EndpointDelta, ListenError, ListeningSockets, PortCounters, Span, Table};
+use crate::worker_state::{SharedState, WorkerState};
+use crate::{EndpointDelta, ListenError, ListeningSockets, PortCounters, RouteDelta, Span, Table};
 
 /// The interval at which ports that could not be opened are retried.
 const RETRY: Duration = Duration::from_secs(1);
@@ -136,7 +135,7 @@ impl fmt::Debug for Config {
 
 impl Config {
     /// Returns the configuration and the drain state of one worker.
-    fn worker_state(&self, tracer: Arc<Tracer>) -> WorkerState {
+    fn worker_state(&self, shared: SharedState) -> WorkerState {
         let connect_policy = ConnectPolicy {
             attempt_delay: self.attempt_delay,
             attempt_timeout: self.attempt_timeout,
@@ -152,7 +151,7 @@ impl Config {
         };
         let limits =
             http::Timeouts { idle: self.idle_timeout, head: self.head_timeout, stall: self.stall_timeout };
-        WorkerState::new(connect_policy, limits, flows, tracer)
+        WorkerState::new(connect_policy, limits, flows, shared)
     }
 }
 
@@ -172,7 +171,7 @@ pub enum Error {
 pub struct Ingress {
     ports: Arc<Ports>,
     workers: Vec<WorkerThread>,
-    tracer: Arc<Tracer>,
+    shared: SharedState,
     /// Wakes the retry thread; closing the channel ends it.
     retry: Option<mpsc::Sender<()>>,
     retrying: Option<JoinHandle<()>>,
@@ -199,7 +198,7 @@ impl Ingress {
         let allowed =
             connections_allowed().map_or(connections_max, |(_, allowed)| allowed.min(connections_max));
         let pool = Arc::new(WorkerPool::new(pool, allowed));
-        let tracer = Arc::<Tracer>::default();
+        let shared = SharedState::default();
         let start = |(worker, channel)| {
             let prepare = config.on_thread_start.clone();
             WorkerThread::start(
@@ -207,7 +206,7 @@ impl Ingress {
                 pool.clone(),
                 channel,
                 move || prepare(),
-                config.worker_state(tracer.clone()),
+                config.worker_state(shared.clone()),
             )
             .map_err(|source| Error::Worker { worker, source })
         };
@@ -229,7 +228,7 @@ impl Ingress {
         let retrying =
             std::thread::Builder::new().name("ingress-retry".into()).spawn(run).map_err(Error::Retry)?;
         let (retry, retrying, limit_warning) = (Some(retry), Some(retrying), Once::new());
-        Ok(Ingress { ports, workers, tracer, retry, retrying, connections_max, limit_warning })
+        Ok(Ingress { ports, workers, shared, retry, retrying, connections_max, limit_warning })
     }
 
     /// Replaces the table: opens and closes ports and sets their backends. Established connections go on.
@@ -237,10 +236,13 @@ impl Ingress {
     /// Returns the ports that could not be opened. They are retried every second and with the next table. The number
     /// of a closed port is free when this function returns, which may have to wait for the workers.
     pub fn apply(&self, table: Table) -> Vec<ListenError> {
-        if !table.ports.is_empty() {
+        let Table { ports, routing, local_subnets } = table;
+        if !ports.is_empty() {
             self.limit_warning.call_once(|| log_connection_limit(self.connections_max));
         }
-        let problems = self.ports.apply(table);
+        self.shared.local_subnets.set(local_subnets);
+        self.shared.routes.apply(routing, &self.ports.registry);
+        let problems = self.ports.apply(ports);
         if let Some(retry) = self.retry.as_ref().filter(|_| !problems.is_empty()) {
             let _ = retry.send(());
         }
@@ -255,25 +257,37 @@ impl Ingress {
         self.ports.apply_deltas(deltas)
     }
 
+    /// Does the same for services with routes.
+    pub fn apply_route_deltas(&self, deltas: &[RouteDelta]) {
+        self.shared.routes.apply_deltas(deltas);
+        self.ports.trim();
+    }
+
+    /// Records that the nodes of tasks are down, after these were removed. Idempotent HTTP requests that wait for one of
+    /// them are retried on another backend.
+    pub fn mark_lost(&self, tasks: &[String]) {
+        self.ports.registry.mark_lost(tasks);
+    }
+
     /// Returns the ports of the last table that are not open.
     pub fn problems(&self) -> Vec<ListenError> {
         self.ports.problems()
     }
 
-    /// Returns the traffic counters of each port.
+    /// Returns the traffic counters of each port, and of each service behind a port with routes.
     pub fn counters(&self) -> Vec<PortCounters> {
-        self.ports.counters()
+        [self.ports.counters(), self.shared.routes.counters()].concat()
     }
 
     /// Sets the share of HTTP requests that begin a trace, from 0 to 1. Callers decide for their own traces, unless the
     /// share is 0: then there are no traces.
     pub fn set_trace_ratio(&self, ratio: f64) {
-        self.tracer.set_ratio(ratio);
+        self.shared.tracer.set_ratio(ratio);
     }
 
     /// Removes and returns the spans of traced requests. If they are never taken, the oldest are lost.
     pub fn take_spans(&self) -> Vec<Span> {
-        self.tracer.take()
+        self.shared.tracer.take()
     }
 
     /// Returns duplicated descriptors of all listening sockets, to hand them over to another process for

@@ -7,6 +7,9 @@
 //! backend that is in no table any more is drained: it gets nothing new, and [`Ingress::drained`] waits until
 //! its last connection, request or flow has ended.
 //!
+//! Ports for routes are shared by services: the crate `router` chooses one for each request by its host and path, after
+//! TLS was terminated here.
+//!
 //! Listeners belong to the caller's network namespace. Connections to backends are made on worker threads, which
 //! [`Config::on_thread_start`] may move to another namespace.
 //!
@@ -19,6 +22,8 @@
 mod accept;
 mod backend;
 mod backend_registry;
+mod client_address;
+mod client_stream;
 mod connect;
 mod counters;
 mod datagram;
@@ -31,11 +36,13 @@ mod p2c;
 mod port;
 mod ports;
 mod read_buffer;
+mod routes;
 mod splice;
 mod stream;
 mod table;
 mod timeouts;
 mod timer;
+mod tls;
 mod trace_context;
 mod tracer;
 mod worker;
@@ -45,8 +52,9 @@ mod worker_state;
 pub use counters::{BackendCounters, PortCounters};
 pub use http_metrics::HttpCounters;
 pub use ingress::{Config, Error, Ingress};
+pub use router::{HostCertificate, Pem};
 pub use table::{
-    AppProtocol, Backend, EndpointDelta, ListenError, ListeningSockets, ProxyVersion, PublishedPort, Table,
-    TcpPort, Timeouts, Transport,
+    AppProtocol, Backend, EndpointDelta, ListenError, ListeningSockets, ProxyVersion, PublishedPort,
+    RouteDelta, RoutedService, Routing, Table, TcpPort, Timeouts, Transport,
 };
 pub use tracer::Span;

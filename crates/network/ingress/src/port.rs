@@ -12,8 +12,7 @@ use crate::http_metrics::HttpMetrics;
 use crate::p2c::{Candidate, TriedBackends, choose};
 use crate::timeouts::PortTimeouts;
 use crate::{
-    AppProtocol, Backend, BackendCounters, EndpointDelta, PortCounters, PublishedPort, TcpPort, Timeouts,
-    Transport,
+    AppProtocol, Backend, BackendCounters, PortCounters, PublishedPort, TcpPort, Timeouts, Transport,
 };
 
 /// The number and the transport protocol of a port.
@@ -128,11 +127,11 @@ impl Port {
     }
 
     /// Adds and removes backends; the others stay as they are. Copies one pointer for each.
-    pub(crate) fn apply_delta(&self, delta: &EndpointDelta) {
+    pub(crate) fn apply_delta(&self, removed: &[Backend], added: &[Backend]) {
         let previous = self.snapshot();
-        let is_removed = |member: &&Arc<PoolMember>| delta.removed.contains(&member.backend);
+        let is_removed = |member: &&Arc<PoolMember>| removed.contains(&member.backend);
         let (removed, remaining): (Vec<_>, Vec<_>) = previous.members.iter().partition(is_removed);
-        let added = delta.added.iter().map(|backend| self.registry.register(backend.clone()));
+        let added = added.iter().map(|backend| self.registry.register(backend.clone()));
         let members = remaining.into_iter().cloned().chain(added).collect();
         let service = previous.service.clone();
         self.install(PortSnapshot { protocol: previous.protocol, service, members }, removed);
@@ -185,6 +184,26 @@ impl Port {
             }
         }
         None
+    }
+
+    /// Returns a backend that was chosen before and adds it to `tried`, or else picks one.
+    pub(crate) fn pick_after(
+        &self,
+        chosen: Option<BackendGuard>,
+        tried: &mut TriedBackends,
+    ) -> Option<BackendGuard> {
+        chosen.inspect(|chosen| tried.add(chosen.member().id)).or_else(|| self.pick(tried))
+    }
+
+    /// Picks the backend of a task, unless it is ejected.
+    pub(crate) fn pick_task(&self, task: &[u8]) -> Option<BackendGuard> {
+        let snapshot = self.snapshot();
+        let member = snapshot.members.iter().find(|member| member.backend.task.as_bytes() == task)?;
+        matches!(member.state(), Candidate::Available(_)).then(|| member.begin())?
+    }
+
+    pub(crate) fn has_backends(&self) -> bool {
+        !self.snapshot().members.is_empty()
     }
 
     pub(crate) fn track_connection(self: &Arc<Self>) -> PortGuard {
@@ -263,8 +282,7 @@ mod tests {
     use super::*;
 
     fn port_config(ports: &[u16]) -> PortConfig {
-        let backend =
-            |port: &u16| Backend { address: ([127, 0, 0, 1], *port).into(), task: format!("t{port}") };
+        let backend = |port: &u16| Backend::new(([127, 0, 0, 1], *port).into(), format!("t{port}"));
         PortConfig {
             protocol: AppProtocol::Bytes,
             service: String::new(),
@@ -315,7 +333,7 @@ mod tests {
         let backends = |ports: &[u16]| port_config(ports).backends;
 
         let (removed, added) = (backends(&[2]), backends(&[4]));
-        port.apply_delta(&EndpointDelta { port: 80, transport: Transport::Tcp, removed, added });
+        port.apply_delta(&removed, &added);
 
         let counters = port.counters().backends;
         let seen: Vec<_> = counters.iter().map(|found| (found.backend.address.port(), found.total)).collect();

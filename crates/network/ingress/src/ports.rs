@@ -14,7 +14,7 @@ use crate::backend_registry::BackendRegistry;
 use crate::listen::{Listener, listen};
 use crate::port::{Port, PortConfig, PortKey};
 use crate::worker::Command;
-use crate::{EndpointDelta, ListenError, ListeningSockets, PortCounters, Table, table};
+use crate::{EndpointDelta, ListenError, ListeningSockets, PortCounters, PublishedPort, table};
 
 /// The limit for waiting until listeners are closed. Workers do so between two events of their loop; one that hangs
 /// must not block the caller.
@@ -59,12 +59,9 @@ impl Ports {
     }
 
     /// Makes the open ports equal to those of the table, as far as possible.
-    pub(crate) fn apply(&self, table: Table) -> Vec<ListenError> {
-        let mut desired: BTreeMap<PortKey, PortConfig> = table
-            .ports
-            .into_iter()
-            .flat_map(|(number, published)| PortConfig::of(number, published))
-            .collect();
+    pub(crate) fn apply(&self, ports: BTreeMap<u16, PublishedPort>) -> Vec<ListenError> {
+        let mut desired: BTreeMap<PortKey, PortConfig> =
+            ports.into_iter().flat_map(|(number, published)| PortConfig::of(number, published)).collect();
         let mut state = self.state();
         let is_removed = |key: &PortKey, _: &mut Open| !desired.contains_key(key);
         let removed: BTreeMap<PortKey, Open> = state.open.extract_if(.., is_removed).collect();
@@ -92,7 +89,7 @@ impl Ports {
         for delta in deltas {
             let key = (delta.port, delta.transport);
             if let Some(open) = state.open.get(&key) {
-                open.port.apply_delta(delta);
+                open.port.apply_delta(&delta.removed, &delta.added);
             } else if let Some((config, _)) = state.waiting.get_mut(&key) {
                 table::apply_delta(&mut config.backends, &delta.removed, &delta.added);
             }
@@ -104,7 +101,7 @@ impl Ports {
     }
 
     /// Has the workers close idle connections to draining backends.
-    fn trim(&self) {
+    pub(crate) fn trim(&self) {
         for worker in &self.workers {
             let _ = worker.send(Command::Trim);
         }

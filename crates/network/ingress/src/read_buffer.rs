@@ -7,7 +7,6 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, ReadBuf};
-use tokio::net::TcpStream;
 
 /// The size of the buffer: a larger one gained nothing with 1 MiB bodies, a smaller one costs system calls.
 pub(crate) const READ_BUFFER_BYTES: usize = 128 * 1024;
@@ -38,10 +37,10 @@ impl ReadBudget {
 /// Reads available data and passes it to `take`; an empty slice means the end of the stream.
 ///
 /// `take` must not call this function itself, as the buffer is borrowed.
-pub(crate) fn poll_read<T>(
-    stream: &mut TcpStream,
+pub(crate) fn poll_read<S: AsyncRead + Unpin, T>(
+    stream: &mut S,
     context: &mut Context<'_>,
-    take: impl FnOnce(&mut TcpStream, &[u8], &mut Context<'_>) -> T,
+    take: impl FnOnce(&mut S, &[u8], &mut Context<'_>) -> T,
 ) -> Poll<io::Result<T>> {
     READ_BUFFER.with_borrow_mut(|chunk| {
         let mut buffer = ReadBuf::new(chunk);

@@ -4,10 +4,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
+use route::Route;
+use router::{HostCertificate, Pem};
 use serde::{Deserialize, Serialize};
 
 /// The published ports of the node.
@@ -15,6 +17,41 @@ use serde::{Deserialize, Serialize};
 pub struct Table {
     /// The ports, by number.
     pub ports: BTreeMap<u16, PublishedPort>,
+    #[serde(default)]
+    pub routing: Routing,
+    /// Subnets, each with its prefix length, whose addresses exist on every node. Backends could not answer such a client,
+    /// and see the address of the proxy instead.
+    #[serde(default)]
+    pub local_subnets: Vec<(Ipv4Addr, u8)>,
+}
+
+/// What the ports with [`AppProtocol::RoutedHttp`] and [`AppProtocol::RoutedHttps`] serve.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Routing {
+    /// The services with routes, by id.
+    pub services: BTreeMap<String, RoutedService>,
+    /// The certificates from ACME, by host.
+    pub certificates: BTreeMap<String, HostCertificate>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RoutedService {
+    /// The name, for metrics and traces.
+    pub name: String,
+    pub routes: Vec<Route>,
+    /// Their ports are ignored: each route has its own.
+    pub backends: Vec<Backend>,
+    /// The secrets with the certificates of its routes, by name.
+    pub secrets: BTreeMap<String, Pem>,
+}
+
+/// The backends that were added to and removed from a service with routes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RouteDelta {
+    /// The id of the service.
+    pub service: String,
+    pub removed: Vec<Backend>,
+    pub added: Vec<Backend>,
 }
 
 /// The TCP and the UDP port of one number.
@@ -66,6 +103,10 @@ pub enum AppProtocol {
     ProxyProtocol(ProxyVersion),
     /// HTTP/1 and HTTP/2 without TLS: each request is balanced on its own.
     Http,
+    /// The same for the routes of all services. The port has no backends of its own.
+    RoutedHttp,
+    /// The same with TLS.
+    RoutedHttps,
 }
 
 /// The version of the PROXY protocol.
@@ -83,6 +124,16 @@ pub struct Backend {
     pub address: SocketAddr,
     /// The id of its task.
     pub task: String,
+    /// Connections and flows to it are opened with the address of their client as the source.
+    #[serde(default)]
+    pub preserves_client_address: bool,
+}
+
+impl Backend {
+    /// Creates a backend that sees the address of the proxy.
+    pub fn new(address: SocketAddr, task: impl Into<String>) -> Backend {
+        Backend { address, task: task.into(), preserves_client_address: false }
+    }
 }
 
 /// The backends that were added to and removed from a published port.
@@ -121,6 +172,15 @@ pub struct ListenError {
     pub transport: Transport,
     #[source]
     pub error: io::Error,
+}
+
+impl Routing {
+    /// Adds and removes backends of a service. Does nothing if it has no routes.
+    pub fn apply_delta(&mut self, delta: &RouteDelta) {
+        if let Some(service) = self.services.get_mut(&delta.service) {
+            apply_delta(&mut service.backends, &delta.removed, &delta.added);
+        }
+    }
 }
 
 impl Table {

@@ -144,10 +144,11 @@ impl EventLoop {
                 let accepting = accept(listener, port, self.context.clone(), stop);
                 ListenerTask::Connections(tokio::spawn(accepting), stop_sender)
             }),
-            Listener::Udp(socket) => {
-                let flows = self.context.state.flows;
-                Ok(ListenerTask::Datagrams(tokio::spawn(carry(socket, port, flows))))
-            }
+            Listener::Udp(socket) => Ok(ListenerTask::Datagrams(tokio::spawn(serve_datagrams(
+                socket,
+                port,
+                self.context.state.clone(),
+            )))),
         };
         match serving {
             Ok(serving) => {
@@ -217,9 +218,9 @@ impl EventLoop {
 }
 
 /// Serves a UDP port until the task is aborted.
-async fn carry(socket: std::net::UdpSocket, port: Arc<Port>, bounds: datagram::FlowLimits) {
+async fn serve_datagrams(socket: std::net::UdpSocket, port: Arc<Port>, state: Arc<WorkerState>) {
     let number = port.key.0;
-    if let Err(error) = datagram::serve(socket, port, bounds).await {
+    if let Err(error) = datagram::serve(socket, port, state.flows, state.local_subnets.clone()).await {
         tracing::error!(port = number, %error, "cannot serve a published UDP port on one worker");
     }
 }

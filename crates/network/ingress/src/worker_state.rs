@@ -5,9 +5,19 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use tokio::sync::Notify;
 
+use crate::client_address::LocalSubnets;
 use crate::connect::ConnectPolicy;
+use crate::routes::Routes;
 use crate::tracer::Tracer;
 use crate::{datagram, http};
+
+/// The state that all workers share.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct SharedState {
+    pub(crate) tracer: Arc<Tracer>,
+    pub(crate) routes: Arc<Routes>,
+    pub(crate) local_subnets: Arc<LocalSubnets>,
+}
 
 /// The configuration and the drain state of one worker.
 #[derive(Debug)]
@@ -15,8 +25,9 @@ pub(crate) struct WorkerState {
     pub(crate) connect_policy: ConnectPolicy,
     pub(crate) timeouts: http::Timeouts,
     pub(crate) flows: datagram::FlowLimits,
-    /// Shared by all workers.
     pub(crate) tracer: Arc<Tracer>,
+    pub(crate) routes: Arc<Routes>,
+    pub(crate) local_subnets: Arc<LocalSubnets>,
     /// The number of active connections, or of active requests on HTTP ports.
     busy: AtomicUsize,
     is_draining: AtomicBool,
@@ -34,13 +45,15 @@ impl WorkerState {
         connect_policy: ConnectPolicy,
         timeouts: http::Timeouts,
         flows: datagram::FlowLimits,
-        tracer: Arc<Tracer>,
+        SharedState { tracer, routes, local_subnets }: SharedState,
     ) -> WorkerState {
         WorkerState {
             connect_policy,
             timeouts,
             flows,
             tracer,
+            routes,
+            local_subnets,
             busy: AtomicUsize::new(0),
             is_draining: AtomicBool::new(false),
             drain_started: Notify::new(),

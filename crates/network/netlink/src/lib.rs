@@ -17,6 +17,7 @@ pub mod link;
 mod monitor;
 pub mod neighbour;
 pub mod nft;
+pub mod policy_routing;
 mod reader;
 pub mod route;
 mod socket;

@@ -29,7 +29,7 @@ const RT_TABLE_MAIN: u8 = 254;
 
 /// The errors of a request that are ignored because its goal is already reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum IgnoredError {
+pub(crate) enum IgnoredError {
     /// None.
     None,
     /// The object to add exists.
@@ -223,7 +223,7 @@ impl Batch {
         self.push(action, 0, IgnoredError::Missing, Message::DelNeighbour(entry));
     }
 
-    fn push(
+    pub(crate) fn push(
         &mut self,
         action: impl Into<Cow<'static, str>>,
         flags: u16,
@@ -388,7 +388,7 @@ pub fn routes_of_all_tables(socket: &Socket) -> Result<Vec<Route>, Error> {
 }
 
 /// Lists the IPv4 routes that `is_wanted` accepts by their table and type.
-fn list_routes(socket: &Socket, is_wanted: impl Fn(u8, u8) -> bool) -> Result<Vec<Route>, Error> {
+pub(crate) fn list_routes(socket: &Socket, is_wanted: impl Fn(u8, u8) -> bool) -> Result<Vec<Route>, Error> {
     const FIXED_BYTES: usize = 12;
     const RTA_DST: u16 = 1;
     const RTA_OIF: u16 = 4;

@@ -76,6 +76,7 @@ fn overlay(nodes: Nodes, count: u32) -> Result<Overlay> {
         peers,
         virtual_ips: vec![VirtualIp { address: VIRTUAL, backends }],
         is_isolated: false,
+        transparent_proxies: None,
     })
 }
 

@@ -1,5 +1,5 @@
-//! The packet filter of a container's namespace: redirection of DNS queries, and load balancing of virtual
-//! IPs.
+//! The packet filter of a container's namespace: redirection of DNS queries, load balancing of virtual IPs, and the
+//! return path to the ingress proxy.
 
 use std::net::{IpAddr, Ipv4Addr, TcpListener, UdpSocket};
 use std::path::PathBuf;
@@ -8,10 +8,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use netlink::nft::{self, VerifiedGeneration};
 use netlink::{ChangeMonitor, Protocol, Socket, conntrack};
 use packet_filter::dns_redirect::{self, DnsTarget};
+use packet_filter::return_path::ReturnPath;
 use packet_filter::{BackendTable, balance};
 
-use crate::difference::{Action, NamespaceSnapshot};
+use crate::difference::{Action, CheckResult, CheckScope, NamespaceSnapshot};
 use crate::namespace::{self, NamespaceHandle};
+use crate::return_path::ReturnPathState;
 use crate::{Difference, Error};
 
 /// The address of the resolver in containers, as in Docker.
@@ -53,6 +55,7 @@ struct Filter {
     socket: Option<Socket>,
     balanced: BalanceState,
     dns_target: Option<DnsTarget>,
+    return_path: ReturnPathState,
     verified: VerifiedTables,
 }
 
@@ -92,7 +95,13 @@ impl ContainerFilter {
     }
 
     fn new(path: PathBuf, balanced: BalanceState) -> ContainerFilter {
-        let filter = Filter { socket: None, balanced, dns_target: None, verified: VerifiedTables::default() };
+        let filter = Filter {
+            socket: None,
+            balanced,
+            dns_target: None,
+            return_path: ReturnPathState::default(),
+            verified: VerifiedTables::default(),
+        };
         ContainerFilter { path, filter: Mutex::new(filter), interfaces: Mutex::default() }
     }
 
@@ -194,6 +203,29 @@ impl ContainerFilter {
         Ok(([names, balance].concat(), repaired))
     }
 
+    /// Installs a return path, unless the namespace has it already.
+    pub(crate) fn set_return_path(&self, desired: ReturnPath) -> Result<(), Error> {
+        let mut filter = self.filter();
+        if filter.return_path.is(&desired) {
+            return Ok(());
+        }
+        let (namespace, mut state) = (self.namespace()?, ReturnPathState::default());
+        state.set(desired, &namespace, filter.socket(&namespace)?);
+        filter.return_path = state;
+        Ok(())
+    }
+
+    pub(crate) fn reconcile_return_path(
+        &self,
+        scope: CheckScope,
+        action: Action,
+    ) -> Result<CheckResult, Error> {
+        let Filter { socket: Some(socket), return_path, .. } = &mut *self.filter() else {
+            return Ok(CheckResult::default());
+        };
+        return_path.reconcile(scope, action, || self.namespace(), socket)
+    }
+
     pub(crate) fn namespace(&self) -> Result<NamespaceHandle, Error> {
         let not_found = || Error::kernel("open a container's namespace")(std::io::ErrorKind::NotFound.into());
         NamespaceHandle::open(&self.path)?.ok_or_else(not_found)
@@ -272,6 +304,7 @@ impl Filter {
         let ((), states) = nft::track_generation(socket, || change(socket))?;
         let Some((before, after)) = states else { return Ok(()) };
         let advance = |seen: VerifiedGeneration| seen.filter(|seen| *seen == before).map(|_| after);
+        self.return_path.verified = advance(self.return_path.verified);
         self.verified = match touched {
             Touched::Names => VerifiedTables { names: Some(after), balance: advance(seen.balance) },
             Touched::BalanceInPart => {

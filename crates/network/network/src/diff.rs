@@ -32,6 +32,9 @@ pub struct Overlay {
     pub virtual_ips: Vec<VirtualIp>,
     /// `true` if containers reach only `routes`, not each other.
     pub is_isolated: bool,
+    /// The subnet of the `node_addresses` of all nodes, if proxies there connect with the addresses of their clients. It
+    /// needs [`supports_transparent_proxies`](crate::supports_transparent_proxies), and a prefix of at least 16 bits.
+    pub transparent_proxies: Option<Ipv4Net>,
 }
 
 /// An endpoint of an overlay and its node.
@@ -337,6 +340,7 @@ mod tests {
             peers: Vec::new(),
             virtual_ips: Vec::new(),
             is_isolated: false,
+            transparent_proxies: None,
         };
         for part in text.split('|').map(str::trim).filter(|part| !part.is_empty()) {
             match part.split_once(' ') {

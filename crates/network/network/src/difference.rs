@@ -58,6 +58,15 @@ pub(crate) struct CheckResult {
     pub(crate) repaired: Result<(), Error>,
 }
 
+impl CheckResult {
+    /// Adds the result of a further check of the same subject.
+    pub(crate) fn and(mut self, other: Result<CheckResult, Error>) -> CheckResult {
+        let other = other.unwrap_or_else(CheckResult::failed);
+        self.differences.extend(other.differences);
+        CheckResult { repaired: self.repaired.and(other.repaired), ..self }
+    }
+}
+
 impl Default for CheckResult {
     fn default() -> CheckResult {
         CheckResult { is_checked: false, differences: Vec::new(), repaired: Ok(()) }

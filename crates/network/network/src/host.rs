@@ -193,9 +193,11 @@ impl Host {
                 let attached = self.describe(&self.state().pools, id, &resources.record);
                 self.end_busy(id, Some(Box::new(resources)));
                 // The container is registered by now, so later changes of its overlays reach it.
-                self.update_virtual_ips(id).inspect_err(|_| {
-                    let _ = self.detach(id);
-                })?;
+                self.update_virtual_ips(id).and_then(|()| self.update_return_paths(Some(id))).inspect_err(
+                    |_| {
+                        let _ = self.detach(id);
+                    },
+                )?;
                 Ok(attached)
             }
             Err(error) => {
@@ -416,7 +418,7 @@ impl Host {
                 .and_then(|namespace| namespace.apply(overlay, underlay, &self.socket));
             result = result.and(applied);
         }
-        result.and(self.update_all_virtual_ips())
+        result.and(self.update_all_virtual_ips()).and(self.update_return_paths(None))
     }
 
     pub(crate) fn apply_deltas(&self, deltas: &[EndpointDelta]) -> Result<(), Error> {

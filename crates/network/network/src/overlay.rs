@@ -11,6 +11,7 @@ use netlink::link::{self, Link, Vxlan, links};
 use netlink::neighbour::{self, FdbTable, fdb_entries, neighbours};
 use netlink::route::{addresses, routes};
 use netlink::{Batch, ChangeMonitor, MonitorScope, Protocol, Socket};
+use packet_filter::return_path::{ReturnPath, Side};
 use packet_filter::{BackendTable, assign_backends, replace_backends};
 
 use crate::diff::{
@@ -18,6 +19,7 @@ use crate::diff::{
 };
 use crate::difference::{self, Action, CheckResult, CheckScope};
 use crate::namespace::{self, NamespaceHandle};
+use crate::return_path::{self, ReturnPathState};
 use crate::{EndpointDelta, Error, Ipv4Net, Mac, Overlay};
 
 pub(crate) const BRIDGE: &str = "br0";
@@ -34,6 +36,8 @@ pub(crate) struct OverlayNamespace {
     /// Locked after `status`.
     monitor: Mutex<ChangeMonitor>,
     status: Mutex<OverlayStatus>,
+    /// With a netfilter socket, if the proxy in this namespace is transparent. Locked after `status`.
+    return_path: Mutex<Option<(ReturnPathState, Socket)>>,
     /// The number of attached containers on this host.
     container_count: AtomicUsize,
 }
@@ -59,6 +63,7 @@ pub(crate) struct AttachSettings {
     /// `true` if containers reach only the routes, not each other.
     pub(crate) is_isolated: bool,
     pub(crate) subnet: Ipv4Net,
+    pub(crate) transparent_proxies: Option<Ipv4Net>,
 }
 
 impl AttachSettings {
@@ -67,6 +72,7 @@ impl AttachSettings {
         self.routes.clone_from(&overlay.routes);
         self.is_isolated = overlay.is_isolated;
         self.subnet = overlay.subnet;
+        self.transparent_proxies = overlay.transparent_proxies;
     }
 }
 
@@ -104,6 +110,7 @@ impl OverlayNamespace {
             socket,
             monitor: Mutex::new(watch),
             status: Mutex::default(),
+            return_path: Mutex::default(),
             container_count: AtomicUsize::new(0),
         })
     }
@@ -176,11 +183,40 @@ impl OverlayNamespace {
         if status.attach_settings.is_none() {
             let bridge = self.index_of(BRIDGE)?;
             let (routes, subnet) = (Vec::new(), overlay.subnet);
-            let mut settings = AttachSettings { bridge, mtu: 0, routes, is_isolated: false, subnet };
+            let mut settings = AttachSettings {
+                bridge,
+                mtu: 0,
+                routes,
+                is_isolated: false,
+                subnet,
+                transparent_proxies: None,
+            };
             settings.set(overlay, underlay);
             status.attach_settings = Some(settings);
         }
+        overlay.transparent_proxies.map_or(Ok(()), |proxies| self.set_return_path(proxies))
+    }
+
+    fn set_return_path(&self, proxies: Ipv4Net) -> Result<(), Error> {
+        let desired = ReturnPath { link: BRIDGE.to_owned(), proxies, side: Side::Proxy };
+        let mut current = self.return_path.lock().unwrap_or_else(PoisonError::into_inner);
+        if current.as_ref().is_none_or(|(state, _)| !state.is(&desired)) {
+            let open = || return_path::open(Protocol::Netfilter);
+            let netfilter = namespace::run_inside(&self.namespace, "open a socket in a network", open)?;
+            let (state, netfilter) = current.insert((ReturnPathState::default(), netfilter));
+            state.set(desired, &self.namespace, netfilter);
+        }
         Ok(())
+    }
+
+    pub(crate) fn reconcile_return_path(
+        &self,
+        scope: CheckScope,
+        action: Action,
+    ) -> Result<CheckResult, Error> {
+        let mut current = self.return_path.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some((state, netfilter)) = &mut *current else { return Ok(CheckResult::default()) };
+        state.reconcile(scope, action, || self.namespace(), netfilter)
     }
 
     /// Adds and removes endpoints, at a cost independent of the number of other endpoints.

@@ -178,6 +178,7 @@ impl Host {
         for (id, overlay) in &overlays {
             let check_result =
                 overlay.reconcile(scope, action, &self.socket).unwrap_or_else(CheckResult::failed);
+            let check_result = check_result.and(overlay.reconcile_return_path(scope, action));
             if check_result.is_checked
                 && let Ok(links) = links(overlay.socket())
             {
@@ -312,12 +313,15 @@ impl Host {
             return Ok(CheckResult { is_checked: false, differences, repaired: filter_repaired });
         };
         let wired = self.check_interfaces(check, inside, &build, &interfaces)?;
+        // An interface that was down or missing has lost its routes.
+        let scope = if wired.differences.is_empty() { check.scope } else { CheckScope::Full };
         differences.extend(wired.differences);
-        Ok(CheckResult {
+        let result = CheckResult {
             is_checked: wired.is_checked,
             differences,
             repaired: filter_repaired.and(wired.repaired),
-        })
+        };
+        Ok(result.and(inside.reconcile_return_path(scope, check.action)))
     }
 
     fn check_interfaces(

@@ -20,6 +20,7 @@ use crate::journal::{self, AgentState, Journal};
 use crate::logs::LogStreams;
 use crate::network_reconciler::{self, NetworkSnapshot};
 use crate::network_report::NetworkReports;
+use crate::network_state::JOURNAL_REVISION;
 use crate::recovery::recover_status;
 use crate::runner::{self, Runner, StatusReport};
 use crate::runtime::{self, Runtime, TaskAssignment, TaskContainer};
@@ -263,7 +264,10 @@ impl Agent {
         self.reconcile();
         self.update_managers();
         if !self.state.items.is_empty() {
-            self.networks.send_replace(NetworkSnapshot { revision: 0, items: self.state.items.clone() });
+            self.networks.send_replace(NetworkSnapshot {
+                revision: JOURNAL_REVISION,
+                items: self.state.items.clone(),
+            });
         }
     }
 

@@ -32,7 +32,9 @@ pub use agent::{Agent, Config, Connection, DesiredCertificate, OpenError};
 pub use attachment::{AttachError, AttachedContainer, Attachments};
 pub use journal::Error as JournalError;
 pub use network_change::{EndpointDelta, NetworkChange, OverlayChange};
-pub use network_state::{Backend, NamedService, NetworkState, Overlay, Peer, PublishedPort, ServiceEndpoint};
+pub use network_state::{
+    Backend, NamedService, NetworkState, Overlay, Peer, PublishedPort, Routing, ServiceEndpoint,
+};
 pub use runtime::{
     Archive, ContainerPhase, Error as RuntimeError, Exit, ImportTarget, LogLine, LogOptions, LogStream,
     Runtime, StartedContainer, TaskAssignment, TaskContainer, VolumeError, VolumeErrorKind,

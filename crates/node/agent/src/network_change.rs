@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
-use model::{NetworkId, NodeId, Protocol, ServiceId};
+use model::{NetworkId, NodeId, Protocol, ServiceId, TaskId};
 use wire::assignment::{
     AssignedEndpoint, AssignedNetwork, AssignedNode, AssignmentItem, AssignmentItems, ItemKey, differences,
 };
@@ -18,6 +18,10 @@ pub struct NetworkChange {
     pub revision: u64,
     pub overlays: BTreeMap<NetworkId, OverlayChange>,
     pub ports: BTreeMap<(u16, Protocol), EndpointDelta<Backend>>,
+    /// The backends of services with routes.
+    pub routes: BTreeMap<ServiceId, EndpointDelta<Backend>>,
+    /// The tasks on the ingress network whose nodes have gone down.
+    pub lost_tasks: Vec<TaskId>,
 }
 
 /// The changes of an overlay network.
@@ -94,6 +98,7 @@ impl NetworkChange {
         let overlay = self.overlays.entry(key).or_default();
         let peer = |endpoint| context.peer(endpoint);
         overlay.peers.add(old.and_then(peer), new.and_then(peer));
+        self.lost_tasks.extend(new.filter(|endpoint| endpoint.is_node_down).map(|endpoint| endpoint.task));
         let (old, new) = (old.filter(|endpoint| endpoint.serving), new.filter(|endpoint| endpoint.serving));
         if network.ingress {
             if context.ingress() == Some(key) {
@@ -125,10 +130,19 @@ impl NetworkChange {
         old: Option<&AssignedEndpoint>,
         new: Option<&AssignedEndpoint>,
     ) {
+        // A task never changes its service.
+        let service = old.or(new).map(|endpoint| endpoint.service);
+        if let Some(service) =
+            service.filter(|service| context.items.contains_key(&ItemKey::Routes(*service)))
+        {
+            self.routes
+                .entry(service)
+                .or_default()
+                .add(old.map(Backend::of_routes), new.map(Backend::of_routes));
+        }
         for port in context.ports() {
             let backend = |endpoint: &AssignedEndpoint| {
-                let AssignedEndpoint { task, address, .. } = *endpoint;
-                (endpoint.service == port.service).then_some(Backend { task, address, port: port.target })
+                (endpoint.service == port.service).then(|| Backend::of_port(endpoint, port))
             };
             let (old, new) = (old.and_then(backend), new.and_then(backend));
             if old != new {
@@ -196,9 +210,9 @@ impl<'a> NetworkContext<'a> {
 mod tests {
     use std::collections::BTreeSet;
 
-    use model::{ForwardingMode, PortTimeouts, TaskId};
+    use model::{ForwardingMode, PortTimeouts};
     use proptest::prelude::*;
-    use wire::assignment::{AssignedPort, AssignedService};
+    use wire::assignment::{AssignedPort, AssignedRoutes, AssignedService};
 
     use super::*;
     use crate::NetworkState;
@@ -220,6 +234,8 @@ mod tests {
             serving,
             name: format!("s{service}.{task}"),
             hostname: if is_named { "host".into() } else { String::new() },
+            is_node_down: false,
+            accepts_client_address: node != 0,
         })
     }
 
@@ -265,6 +281,7 @@ mod tests {
                 service_name: String::new(),
                 forwarding_mode: traffic,
                 timeouts: PortTimeouts::default(),
+                preserves_client_address: id == 0,
             })
         };
         let fixed = [network(INGRESS, true), network(BACK, false)].into_iter();
@@ -346,6 +363,33 @@ mod tests {
             prop_assert_eq!(changed_virtual_ips, virtual_ips(&latter));
             prop_assert_eq!(sorted(changed), sorted(latter));
         }
+    }
+
+    #[test]
+    fn task_of_a_node_that_goes_down_leaves_its_routes_and_is_lost() {
+        let (service, task) = (ServiceId::from_bits(1), (5, 2, 1, true, false));
+        let labels = model::RouteLabels {
+            format: model::LabelFormat::Drover,
+            labels: BTreeMap::new(),
+            default_port: None,
+        };
+        let routes =
+            AssignedRoutes { service, service_name: String::new(), labels, secrets: BTreeMap::new() };
+        let before = items(&[((true, 5), task)].into())
+            .update(ItemKey::Routes(service), AssignmentItem::Routes(routes.into()));
+        let AssignmentItem::Endpoint(live) = endpoint(INGRESS, task) else { panic!("an endpoint") };
+        let down =
+            AssignmentItem::Endpoint(AssignedEndpoint { serving: false, is_node_down: true, ..live.clone() });
+
+        let change =
+            NetworkChange::between(NodeId::from_bits(1), 2, &before, &before.update(down.key(), down))
+                .unwrap();
+
+        assert_eq!(
+            change.routes[&service],
+            EndpointDelta { removed: vec![Backend::of_routes(&live)], added: Vec::new() }
+        );
+        assert_eq!(change.lost_tasks, [live.task]);
     }
 
     #[test]

@@ -7,6 +7,7 @@ use model::NodeId;
 use tokio::sync::watch;
 use wire::assignment::AssignmentItems;
 
+use crate::network_state::JOURNAL_REVISION;
 use crate::runtime::{Error, Runtime};
 use crate::{NetworkChange, NetworkState};
 
@@ -43,7 +44,8 @@ pub(crate) async fn reconcile(
         failed = result.is_err();
         match result {
             Ok(()) => {
-                applied_items = Some(items);
+                // The routes of the proxy may differ from those in the items of the journal, which has none.
+                applied_items = (revision != JOURNAL_REVISION).then_some(items);
                 applied.send_replace(revision);
             }
             Err(error) => tracing::warn!(%error, "could not configure the networks, retrying"),
@@ -102,6 +104,8 @@ mod tests {
             serving: true,
             name: format!("web.{task}"),
             hostname: String::new(),
+            is_node_down: false,
+            accepts_client_address: false,
         };
         let tasks = (2..2 + tasks).map(|task| AssignmentItem::Endpoint(endpoint(task)));
         let all_items =

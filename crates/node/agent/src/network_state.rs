@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
 
 use model::{
     Attachment, ForwardingMode, Ipam, IpamPool, Meta, NetworkId, NetworkSpec, NodeId, PortSpec, PortTimeouts,
     Protocol, ServiceId, Subnet, TaskId,
 };
 use wire::assignment::{
-    AssignedEndpoint, AssignedNetwork, AssignedNode, AssignedPort, AssignedService, AssignmentItem,
-    AssignmentItems,
+    AssignedCertificate, AssignedEndpoint, AssignedNetwork, AssignedNode, AssignedPort, AssignedRoutes,
+    AssignedService, AssignmentItem, AssignmentItems,
 };
 
 /// The desired state of a node's networks and published ports.
@@ -23,6 +24,18 @@ pub struct NetworkState {
     pub ports: Vec<PublishedPort>,
     /// The same networks as objects of the Engine API.
     pub networks: Vec<model::Network>,
+    /// `None` in a state from the journal, which has no routes since they come with keys.
+    pub routing: Option<Routing>,
+    /// The tasks on the ingress network whose nodes are down.
+    pub lost_tasks: Vec<TaskId>,
+}
+
+/// What is served on the ports of routes.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Routing {
+    /// The routes of each service, with its backends. These have no port, since each route has its own.
+    pub services: Vec<(Arc<AssignedRoutes>, Vec<Backend>)>,
+    pub certificates: Vec<Arc<AssignedCertificate>>,
 }
 
 /// An overlay network that the node participates in.
@@ -108,7 +121,23 @@ pub struct Backend {
     pub address: Ipv4Addr,
     /// The port inside the container.
     pub port: u16,
+    /// It sees the address of the client.
+    pub preserves_client_address: bool,
 }
+
+impl Backend {
+    pub(crate) fn of_port(endpoint: &AssignedEndpoint, port: &AssignedPort) -> Self {
+        let preserves_client_address = port.preserves_client_address && endpoint.accepts_client_address;
+        Self { port: port.target, preserves_client_address, ..Self::of_routes(endpoint) }
+    }
+
+    pub(crate) fn of_routes(endpoint: &AssignedEndpoint) -> Self {
+        Self { task: endpoint.task, address: endpoint.address, port: 0, preserves_client_address: false }
+    }
+}
+
+/// The revision of a state that was read from the journal.
+pub(crate) const JOURNAL_REVISION: u64 = 0;
 
 impl NetworkState {
     /// Derives the state of node `own_node` from its assignments.
@@ -163,8 +192,20 @@ impl NetworkState {
             })
             .collect();
         let ingress = networks.iter().find(|network| network.ingress);
-        let ports = ports(items, ingress.map(|network| endpoints_on(network.id)).unwrap_or_default());
-        Self { revision, overlays, ports, networks: networks.iter().map(to_model).collect() }
+        let ingress = ingress.map(|network| endpoints_on(network.id)).unwrap_or_default();
+        let serving = serving_by_service(ingress);
+        Self {
+            revision,
+            overlays,
+            ports: ports(items, &serving),
+            networks: networks.iter().map(to_model).collect(),
+            routing: (revision != JOURNAL_REVISION).then(|| routing(items, &serving)),
+            lost_tasks: ingress
+                .iter()
+                .filter(|endpoint| endpoint.is_node_down)
+                .map(|endpoint| endpoint.task)
+                .collect(),
+        }
     }
 }
 
@@ -235,22 +276,55 @@ fn serving_endpoints(endpoints: &[&AssignedEndpoint]) -> Vec<ServiceEndpoint> {
 
 impl ServiceEndpoint {
     pub(crate) fn from_endpoint(endpoint: &AssignedEndpoint) -> Self {
-        let AssignedEndpoint { network: _, task, service, address, node: _, serving: _, name, hostname } =
-            endpoint;
+        let AssignedEndpoint {
+            network: _,
+            task,
+            service,
+            address,
+            node: _,
+            serving: _,
+            name,
+            hostname,
+            is_node_down: _,
+            accepts_client_address: _,
+        } = endpoint;
         let (name, hostname) = (name.clone(), hostname.clone());
         Self { task: *task, service: *service, address: *address, name, hostname }
     }
 }
 
-fn ports(items: &AssignmentItems, endpoints: &[&AssignedEndpoint]) -> Vec<PublishedPort> {
-    let mut serving: BTreeMap<ServiceId, Vec<&AssignedEndpoint>> = BTreeMap::new();
+type EndpointsByService<'e> = BTreeMap<ServiceId, Vec<&'e AssignedEndpoint>>;
+
+fn serving_by_service<'e>(endpoints: &[&'e AssignedEndpoint]) -> EndpointsByService<'e> {
+    let mut serving = EndpointsByService::new();
     for endpoint in endpoints.iter().filter(|endpoint| endpoint.serving) {
         serving.entry(endpoint.service).or_default().push(endpoint);
     }
+    serving
+}
+
+fn routing(items: &AssignmentItems, serving: &EndpointsByService<'_>) -> Routing {
+    let mut routing = Routing::default();
+    for item in items.values() {
+        if let AssignmentItem::Routes(routes) = item {
+            let endpoints = serving.get(&routes.service).into_iter().flatten();
+            routing
+                .services
+                .push((routes.clone(), endpoints.map(|endpoint| Backend::of_routes(endpoint)).collect()));
+        } else if let AssignmentItem::Certificate(certificate) = item {
+            routing.certificates.push(certificate.clone());
+        }
+    }
+    routing
+}
+
+fn ports(items: &AssignmentItems, serving: &EndpointsByService<'_>) -> Vec<PublishedPort> {
     let backends = |port: &AssignedPort| {
-        let endpoints = serving.get(&port.service).into_iter().flatten();
-        endpoints
-            .map(|endpoint| Backend { task: endpoint.task, address: endpoint.address, port: port.target })
+        serving
+            .get(&port.service)
+            .into_iter()
+            .flatten()
+            .map(|endpoint| Backend::of_port(endpoint, port))
             .collect()
     };
     items
@@ -295,6 +369,8 @@ mod tests {
             serving,
             name: format!("web.{task}"),
             hostname: String::new(),
+            is_node_down: false,
+            accepts_client_address: false,
         })
     }
 
@@ -347,6 +423,7 @@ mod tests {
                 service_name: "web".into(),
                 forwarding_mode: ForwardingMode::Http,
                 timeouts: PortTimeouts::default(),
+                preserves_client_address: false,
             }),
         ];
         NetworkState::from_items(HERE, 9, &items.into_iter().map(|item| (item.key(), item)).collect())

@@ -50,7 +50,12 @@ impl Host {
     /// Returns the description that this node reports to the cluster, given the networks that the host reaches.
     pub fn description_with_networks(&self, networks: &[Ipv4Net]) -> NodeDescription {
         let subnets = networks.iter().filter_map(|net| Subnet::containing(net.address(), net.prefix()));
-        NodeDescription { host_networks: subnets.collect(), ..self.description() }
+        let mut description = NodeDescription { host_networks: subnets.collect(), ..self.description() };
+        description
+            .engine
+            .plugins
+            .extend(network::supports_transparent_proxies().then(Plugin::client_address));
+        description
     }
 
     /// Returns the part of the node's description that does not change.

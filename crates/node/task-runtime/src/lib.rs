@@ -16,6 +16,7 @@ mod error_chain;
 mod expansion;
 pub mod host;
 pub mod image_gc;
+mod ingress_table;
 mod inspect;
 pub mod network_report;
 mod networks;

@@ -1,26 +1,28 @@
 //! The networks and published ports of this node, as managers assign them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent::{EndpointDelta, NetworkChange, NetworkState, OverlayChange};
+use agent::{NetworkChange, NetworkState, OverlayChange};
 use dataplane::{Dataplane, ListenFailure};
-use ingress::{AppProtocol, Backend, ProxyVersion, Table, TcpPort, Timeouts, Transport};
-use model::{
-    AttachmentId, ForwardingMode, NetworkId, PortFailure, PortTimeouts, Protocol, ProxyProtocolVersion,
-    ServiceId,
+use model::{AttachmentId, NetworkId, PortFailure, ServiceId, TaskId};
+use network::{
+    Attachment, AttachmentStatus, Bridge, Ipv4Net, Network, Overlay, Peer, Resolver, VirtualIp, mac_of,
 };
-use network::{Attachment, AttachmentStatus, Ipv4Net, Network, Overlay, Peer, Resolver, VirtualIp, mac_of};
 use tokio::sync::{Mutex, watch};
 
 use super::DnsServer;
+use crate::ingress_table::{self, port_delta, route_delta, service_ports};
 use crate::{clock, error_chain, port_failures};
 
 /// The range of the nodes' own addresses on the ingress network, so that they take none from its subnet. RFC 2544
 /// reserves it for benchmarks, so that it is not in use on the public internet.
 const NODE_SUBNET: (Ipv4Addr, u8) = (Ipv4Addr::new(198, 18, 0, 0), 15);
+
+/// The prefix length of the part of that range in which nodes have their numbers.
+const PROXIES_PREFIX: u8 = 16;
 
 /// Timeout for a network to be applied again that was removed with its last container. Managers have already assigned
 /// it for the next one.
@@ -235,7 +237,7 @@ impl Networks {
 
     /// Applies added and removed tasks to the networks and published ports.
     pub async fn change(&self, change: NetworkChange) -> Result<(), String> {
-        let NetworkChange { revision, overlays, ports } = change;
+        let NetworkChange { revision, overlays, ports, routes, lost_tasks } = change;
         self.dns_server.apply_changes(&overlays);
         let deltas: Vec<_> = overlays.iter().map(|(id, overlay)| endpoint_delta(*id, overlay)).collect();
         if !deltas.is_empty() {
@@ -243,10 +245,16 @@ impl Networks {
         }
         let ports: Vec<_> = ports.iter().filter_map(|(port, backends)| port_delta(*port, backends)).collect();
         let serves_ports = self.serves_ports.lock().await;
-        if !ports.is_empty() && *serves_ports {
-            let dataplane = self.dataplane.clone();
-            let result = run_blocking(move || dataplane.apply_deltas(ports)).await?;
-            self.set_port_failures(result.map_err(|error| error_chain::format(&error))?);
+        let routes: Vec<_> =
+            routes.iter().map(|(service, backends)| route_delta(*service, backends)).collect();
+        if *serves_ports {
+            if !ports.is_empty() {
+                self.change_table(move |dataplane| dataplane.apply_deltas(ports)).await?;
+            }
+            if !routes.is_empty() {
+                self.change_table(move |dataplane| dataplane.apply_route_deltas(routes)).await?;
+            }
+            self.mark_lost(&lost_tasks).await?;
         }
         self.network.set_revision(revision);
         Ok(())
@@ -268,12 +276,38 @@ impl Networks {
         let network = ingress_overlay.id.to_string();
         let namespace =
             self.network.overlay_namespace(&network).map_err(|error| error_chain::format(&error))?;
-        let table = table(state);
+        let routing = match &state.routing {
+            Some(routing) => ingress_table::routing(routing),
+            // The proxy keeps the routes while the daemon restarts.
+            None => run_blocking(move || dataplane.routing()).await?,
+        };
+        let mut table = ingress_table::table(state, routing);
+        let bridges = Bridge::ALL.map(|bridge| self.network.subnet_of(bridge));
+        table.local_subnets =
+            bridges.iter().map(|net| (net.address(), net.prefix())).chain([NODE_SUBNET]).collect();
         self.network.set_service_ports(service_ports(&table));
-        let applied = run_blocking(move || dataplane.apply(&network, namespace.into_file(), table)).await?;
         *serves_ports = true;
-        self.set_port_failures(applied.map_err(|error| error_chain::format(&error))?);
+        self.change_table(move |dataplane| dataplane.apply(&network, namespace.into_file(), table)).await?;
+        self.mark_lost(&state.lost_tasks).await
+    }
+
+    /// Changes the table of the proxy. `serves_ports` must be locked.
+    async fn change_table(
+        &self,
+        change: impl FnOnce(Dataplane) -> Result<Vec<ListenFailure>, dataplane::Error> + Send + 'static,
+    ) -> Result<(), String> {
+        let dataplane = self.dataplane.clone();
+        let result = run_blocking(move || change(dataplane)).await?;
+        self.set_port_failures(result.map_err(|error| error_chain::format(&error))?);
         Ok(())
+    }
+
+    async fn mark_lost(&self, tasks: &[TaskId]) -> Result<(), String> {
+        if tasks.is_empty() {
+            return Ok(());
+        }
+        let tasks = tasks.iter().map(TaskId::to_string).collect();
+        self.change_table(move |dataplane| dataplane.mark_lost(tasks)).await
     }
 
     fn set_port_failures(&self, reported: Vec<ListenFailure>) {
@@ -368,6 +402,8 @@ fn overlay(overlay: &agent::Overlay) -> Result<Overlay, String> {
         virtual_ips: virtual_ips(overlay),
         // Otherwise services of different networks could reach each other through the ingress network.
         is_isolated: overlay.is_ingress,
+        transparent_proxies: Ipv4Net::new(NODE_SUBNET.0, PROXIES_PREFIX)
+            .filter(|_| overlay.is_ingress && network::supports_transparent_proxies()),
     })
 }
 
@@ -403,72 +439,4 @@ fn virtual_ips(overlay: &agent::Overlay) -> Vec<VirtualIp> {
 /// Returns the address of a node's proxy on the ingress network.
 fn node_address(number: u32) -> Ipv4Addr {
     Ipv4Addr::from_bits(NODE_SUBNET.0.to_bits() + number)
-}
-
-fn table(state: &NetworkState) -> Table {
-    let mut table = Table::default();
-    for port in &state.ports {
-        let backends = port.backends.iter().map(backend).collect();
-        let published = table.ports.entry(port.published).or_default();
-        match port.protocol {
-            Protocol::Tcp => {
-                published.tcp = Some(TcpPort { carries: app_protocol(port.forwarding_mode), backends });
-                published.tcp_service.clone_from(&port.service);
-                published.tcp_timeouts = timeouts(port.timeouts);
-            }
-            Protocol::Udp => {
-                published.udp = Some(backends);
-                published.udp_service.clone_from(&port.service);
-                published.udp_timeouts = timeouts(port.timeouts);
-            }
-            // Rejected when the service is created.
-            Protocol::Sctp => {}
-        }
-    }
-    table
-}
-
-fn service_ports(table: &Table) -> BTreeSet<(network::Protocol, u16)> {
-    let protocols = table.ports.iter().flat_map(|(number, port)| {
-        let tcp = port.tcp.is_some().then_some((network::Protocol::Tcp, *number));
-        tcp.into_iter().chain(port.udp.is_some().then_some((network::Protocol::Udp, *number)))
-    });
-    protocols.collect()
-}
-
-fn backend(backend: &agent::Backend) -> Backend {
-    let address = SocketAddr::new(IpAddr::V4(backend.address), backend.port);
-    Backend { address, task: backend.task.to_string() }
-}
-
-fn port_delta(
-    (port, protocol): (u16, Protocol),
-    backends: &EndpointDelta<agent::Backend>,
-) -> Option<ingress::EndpointDelta> {
-    let transport = match protocol {
-        Protocol::Tcp => Transport::Tcp,
-        Protocol::Udp => Transport::Udp,
-        Protocol::Sctp => return None,
-    };
-    let [removed, added] =
-        [&backends.removed, &backends.added].map(|endpoints| endpoints.iter().map(backend).collect());
-    Some(ingress::EndpointDelta { port, transport, removed, added })
-}
-
-fn timeouts(timeouts: PortTimeouts) -> Timeouts {
-    let PortTimeouts { connect, header, idle, stream_idle } = timeouts;
-    Timeouts { connect, header, idle, stream_idle }
-}
-
-fn app_protocol(forwarding_mode: ForwardingMode) -> AppProtocol {
-    match forwarding_mode {
-        ForwardingMode::Bytes => AppProtocol::Bytes,
-        ForwardingMode::Http => AppProtocol::Http,
-        ForwardingMode::ProxyProtocol(ProxyProtocolVersion::V1) => {
-            AppProtocol::ProxyProtocol(ProxyVersion::V1)
-        }
-        ForwardingMode::ProxyProtocol(ProxyProtocolVersion::V2) => {
-            AppProtocol::ProxyProtocol(ProxyVersion::V2)
-        }
-    }
 }

@@ -28,6 +28,7 @@ mod route_table_tests;
 mod secret;
 mod service;
 mod service_logs;
+mod service_routes;
 mod stats;
 mod swarm;
 mod system;
@@ -72,6 +73,7 @@ fn all() -> Routes {
         .merge(explanation::routes())
         .merge(dry_run::routes())
         .merge(service_logs::routes())
+        .merge(service_routes::routes())
         .merge(task::routes())
         .merge(secret::routes())
         .merge(network::routes())

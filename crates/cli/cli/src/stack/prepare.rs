@@ -244,6 +244,9 @@ fn complete_spec(
     container.configs = configs
         .map(|(config_name, config_id, file)| ConfigReference { file, config_id, config_name, runtime: None })
         .collect();
+    let version_of =
+        |name: &str| Some(versions.resolved.get(&(SecretKind::Secret, name.to_owned()))?.0.clone());
+    ::route::rename_certificate_secrets(&mut spec.labels, version_of);
     let placement = spec.task_template.placement.get_or_insert_default();
     if placement.platforms.is_empty() {
         placement.platforms = platforms;

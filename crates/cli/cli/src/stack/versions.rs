@@ -174,6 +174,9 @@ pub(super) fn unused_versions<'a>(
     let is_used = |kind: SecretKind, name: &str| match kind {
         SecretKind::Secret => {
             containers().any(|spec| spec.secrets.iter().any(|reference| reference.secret_name == name))
+                || used_specs
+                    .iter()
+                    .any(|spec| ::route::certificate_secret_names(&spec.labels).any(|used| used == name))
         }
         SecretKind::Config => {
             containers().any(|spec| spec.configs.iter().any(|reference| reference.config_name == name))

@@ -1,12 +1,24 @@
 //! Settings that `swarm init` and `swarm update` share.
 
 use clap::Args;
-use engine_json::SwarmSpec;
+use engine_json::{AcmeSettings, SwarmSpec, TRAEFIK_LABELS_LABEL};
 use format::duration;
 
 /// Settings of the cluster.
 #[derive(Debug, Default, PartialEq, Eq, Args)]
 pub struct Settings {
+    /// File with certificates that are trusted for the ACME server, in PEM format; empty removes them
+    #[arg(long, value_name = "FILE", value_parser = read_text)]
+    acme_ca: Option<String>,
+    /// The only ACME challenge to use; empty for both in turn
+    #[arg(long, value_name = "TYPE", value_parser = ["http-01", "tls-alpn-01", ""])]
+    acme_challenge: Option<String>,
+    /// The ACME server for the certificates of routes: its URL, `letsencrypt-staging` or `none` [default: letsencrypt]
+    #[arg(long, value_name = "URL")]
+    acme_directory: Option<String>,
+    /// Contact address of the ACME account
+    #[arg(long, value_name = "ADDRESS")]
+    acme_email: Option<String>,
     /// Lock managers: require the unlock key after a restart
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub autolock: Option<bool>,
@@ -25,19 +37,42 @@ pub struct Settings {
     /// Number of old tasks to retain per slot; a negative number retains all [default: 5]
     #[arg(long, value_name = "COUNT", allow_negative_numbers = true)]
     task_history_limit: Option<i64>,
+    /// Serve the routes in Traefik's labels of services
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    traefik_labels: Option<bool>,
 }
 
 impl Settings {
     /// Applies the given flags to a spec.
     pub(super) fn apply(&self, spec: &mut SwarmSpec) {
         let Self {
+            acme_ca,
+            acme_challenge,
+            acme_directory,
+            acme_email,
             autolock,
             cert_expiry,
             dispatcher_heartbeat,
             max_snapshots,
             snapshot_interval,
             task_history_limit,
+            traefik_labels,
         } = self;
+        for (name, value) in [
+            ("ca", acme_ca),
+            ("challenge", acme_challenge),
+            ("directory", acme_directory),
+            ("email", acme_email),
+        ] {
+            match value.as_deref() {
+                Some("") => drop(spec.labels.remove(&AcmeSettings::label(name))),
+                Some(value) => drop(spec.labels.insert(AcmeSettings::label(name), value.to_owned())),
+                None => {}
+            }
+        }
+        spec.labels.extend(
+            traefik_labels.map(|is_enabled| (TRAEFIK_LABELS_LABEL.to_owned(), is_enabled.to_string())),
+        );
         if let Some(autolock) = autolock {
             spec.encryption_config.auto_lock_managers = *autolock;
         }
@@ -58,5 +93,18 @@ impl Settings {
     /// Returns `true` if no flag is given.
     pub(super) fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+}
+
+/// Reads a file of certificates, without the byte order mark that some editors write.
+fn read_text(path: &str) -> std::io::Result<String> {
+    if path.is_empty() {
+        return Ok(String::new());
+    }
+    let text = String::from_utf8_lossy(&std::fs::read(path)?).trim_start_matches('\u{feff}').to_owned();
+    if text.contains("BEGIN CERTIFICATE") {
+        Ok(text)
+    } else {
+        Err(std::io::Error::other("it has no certificate in PEM format"))
     }
 }

@@ -8,6 +8,7 @@ mod endpoint;
 mod link;
 mod mount;
 mod network;
+mod routes;
 mod secret;
 mod validation;
 
@@ -54,11 +55,12 @@ pub(crate) fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -
     let used_names = |references: fn(&Service) -> &Vec<FileReference>| -> BTreeSet<&str> {
         services.iter().flat_map(references).map(|reference| reference.name.as_str()).collect()
     };
-    let [secrets, configs] = [
-        (SecretKind::Secret, used_names(|service| &service.secrets)),
-        (SecretKind::Config, used_names(|service| &service.configs)),
-    ]
-    .map(|(kind, names)| secret::all(kind, &names, &namespace, project, host, &mut diagnostics));
+    let mut secret_names = used_names(|service| &service.secrets);
+    secret_names
+        .extend(services.iter().flat_map(|service| route::certificate_secret_names(&service.spec.labels)));
+    let [secrets, configs] =
+        [(SecretKind::Secret, secret_names), (SecretKind::Config, used_names(|service| &service.configs))]
+            .map(|(kind, names)| secret::all(kind, &names, &namespace, project, host, &mut diagnostics));
     let networks = network::all(&services, &namespace, &validator, &mut diagnostics);
     diagnostics.finish()?;
     let definitions = definitions(&namespace, &networks);
@@ -221,6 +223,7 @@ fn service(key: &str, node: &Node, namespace: &Namespace<'_>) -> Result<Service,
     let mut labels = namespace.labeled(deploy.labels_of("labels"));
     labels.insert(IMAGE_LABEL.into(), image.to_owned());
     labels.extend(port_labels);
+    routes::add_labels(&mut labels, node, namespace)?;
     labels.extend(
         dependency::label(node, namespace)?.map(|dependencies| (DEPENDS_ON_LABEL.to_owned(), dependencies)),
     );

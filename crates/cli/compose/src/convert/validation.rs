@@ -4,7 +4,7 @@
 //! the error stays the same (delta debugging): what remains is its cause.
 
 use engine_json::{ConfigReference, FileTarget, NetworkCreate, SecretKind, SecretReference};
-use model::Invalid;
+use model::{Invalid, LabelFormat};
 
 use crate::budget::Budget;
 use crate::location::{Location, Problem};
@@ -33,7 +33,10 @@ pub(super) fn service(service: &Service) -> Verdict {
     container.configs = configs
         .map(|(file, config_id, config_name)| ConfigReference { file, config_id, config_name, runtime: None })
         .collect();
-    let spec = model::ServiceSpec::try_from(spec)?;
+    let mut spec = model::ServiceSpec::try_from(spec)?;
+    // Whether the labels of Traefik count depends on the cluster.
+    spec.endpoint.route_format =
+        LabelFormat::detect(&spec.labels).filter(|format| *format == LabelFormat::Drover);
     spec.validate()?;
     placeholder::check_service(&spec).map_err(|error| {
         Invalid::because(format!(

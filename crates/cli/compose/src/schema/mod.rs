@@ -2,6 +2,7 @@
 
 mod deploy;
 mod object;
+pub(crate) mod route;
 mod service;
 
 use std::collections::BTreeMap;

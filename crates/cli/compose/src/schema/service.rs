@@ -47,6 +47,12 @@ const SERVICE_KEYS: &[Key] = &[
         "published ports, on every node unless `mode` is `host`",
     ),
     supported(
+        "routes",
+        ValueSyntax::MappingList(&super::route::ROUTE),
+        "[\"https://shop.example.com\"]",
+        "URLs that every node serves ([routes](routes.md)); an extension that `docker` rejects",
+    ),
+    supported(
         "expose",
         ValueSyntax::Scalars,
         "[80]",

@@ -83,9 +83,13 @@ pub struct CreateFlags {
     placement_pref: Vec<String>,
     /// Publish a port, `PUBLISHED:TARGET[/PROTOCOL]` or `published=,target=,protocol=,mode=`, with `app_protocol=http`
     /// to balance HTTP requests individually, or `proxy_protocol=v1` or `v2` to send a PROXY protocol header with the
-    /// client's address. Timeouts: `connect_timeout=`, `header_timeout=`, `idle_timeout=`, `stream_idle_timeout=`
+    /// client's address, or `client_address=hide`. Timeouts: `connect_timeout=`, `header_timeout=`, `idle_timeout=`, `stream_idle_timeout=`
     #[arg(short, long, value_name = "PORT", value_parser = Ports::parse)]
     publish: Vec<Ports>,
+    /// Serve a URL on ports 80 and 443 of every node, such as `https://shop.example.com/api`. Options are labels, such as
+    /// `drover.route.port=8080`
+    #[arg(long, value_name = "URL")]
+    route: Vec<String>,
     /// Mount a secret as a file, `NAME` or `source=,target=,uid=,gid=,mode=`
     #[arg(long, value_name = "SECRET", value_parser = secret::secret)]
     secret: Vec<SecretReference>,
@@ -142,7 +146,10 @@ impl CreateFlags {
 
     fn labels(&self) -> Labels {
         let label_flags = self.label.iter().map(|text| pair(text));
-        label_flags.chain(self.publish.iter().flat_map(|ports| ports.labels.clone())).collect()
+        let mut labels =
+            label_flags.chain(self.publish.iter().flat_map(|ports| ports.labels.clone())).collect();
+        super::routes::add(&mut labels, &self.route);
+        labels
     }
 
     fn mode(&self) -> Mode {

@@ -13,7 +13,7 @@ use engine_json::{
 
 use super::pairs::edit_keyed_list;
 use super::port::{self, Ports};
-use super::{capability, host, pairs, secret};
+use super::{capability, host, pairs, routes, secret};
 
 /// Flags that edit lists.
 #[derive(Debug, Args)]
@@ -120,6 +120,12 @@ pub struct ListFlags {
     /// Remove a published port by its target port
     #[arg(long, value_name = "TARGET", value_parser = Ports::parse)]
     publish_rm: Vec<Ports>,
+    /// Add a route
+    #[arg(long, value_name = "URL")]
+    route_add: Vec<String>,
+    /// Remove a route
+    #[arg(long, value_name = "URL")]
+    route_rm: Vec<String>,
     /// Add a secret as a file
     #[arg(long, value_name = "SECRET", value_parser = secret::secret)]
     secret_add: Vec<SecretReference>,
@@ -146,6 +152,7 @@ impl ListFlags {
         self.check(spec)?;
         edit_map(&mut spec.labels, &self.label_rm, &self.label_add);
         self.port_labels(spec);
+        routes::edit(&mut spec.labels, &self.route_rm, &self.route_add)?;
         edit_optional(&mut spec.endpoint_spec, |endpoint| self.ports(&mut endpoint.ports));
         let task = &mut spec.task_template;
         edit_optional(&mut task.placement, |placement| self.placement(placement));

@@ -15,6 +15,7 @@ mod host;
 mod pairs;
 mod port;
 mod rollout;
+mod routes;
 mod scalars;
 mod secret;
 mod update;

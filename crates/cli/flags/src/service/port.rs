@@ -5,11 +5,14 @@ use std::ops::RangeInclusive;
 
 use crate::text::split_commas;
 use crate::{InvalidFlag, Result, refuse};
-use engine_json::{PORT_TIMEOUT_NAMES, PortConfig};
+use engine_json::{CLIENT_ADDRESS, PORT_TIMEOUT_NAMES, PortConfig};
 
 /// The proxy options of a port with their values. Each is also the name of the label that stores it.
-const PROXY_OPTIONS: [(&str, &[&str]); 2] =
-    [("app_protocol", &["http", "tcp"]), ("proxy_protocol", &["v1", "v2"])];
+const PROXY_OPTIONS: [(&str, &[&str]); 3] = [
+    ("app_protocol", &["http", "tcp"]),
+    ("proxy_protocol", &["v1", "v2"]),
+    (CLIENT_ADDRESS, &["preserve", "hide"]),
+];
 
 /// The ports of one flag, which may be a range.
 #[derive(Debug, Clone)]

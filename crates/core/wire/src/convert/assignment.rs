@@ -60,6 +60,8 @@ impl From<ItemKey> for pb::ItemKey {
                 Kind::Service(pb::ServiceKey { network: Some(network.into()), service: Some(service.into()) })
             }
             ItemKey::Secret(id) => Kind::Payload(id.into()),
+            ItemKey::Routes(id) => Kind::Routes(id.into()),
+            ItemKey::Certificate(id) => Kind::Certificate(id.into()),
         };
         Self { kind: Some(kind) }
     }
@@ -89,6 +91,8 @@ impl TryFrom<pb::ItemKey> for ItemKey {
                 convert_required(service, "service.service")?,
             ),
             Kind::Payload(id) => Self::Secret(id.into()),
+            Kind::Routes(id) => Self::Routes(id.into()),
+            Kind::Certificate(id) => Self::Certificate(id.into()),
         })
     }
 }
@@ -105,6 +109,8 @@ impl From<&AssignmentItem> for pb::Item {
             AssignmentItem::Port(port) => Kind::Port(port.into()),
             AssignmentItem::Service(service) => Kind::Service(service.into()),
             AssignmentItem::Secret(secret) => Kind::Payload((&**secret).into()),
+            AssignmentItem::Routes(routes) => Kind::Routes((&**routes).into()),
+            AssignmentItem::Certificate(certificate) => Kind::Certificate((&**certificate).into()),
         };
         Self { kind: Some(kind) }
     }
@@ -125,6 +131,8 @@ impl TryFrom<pb::Item> for AssignmentItem {
             Kind::Port(port) => Self::Port(convert_message(port, "port")?),
             Kind::Service(service) => Self::Service(convert_message(service, "service")?),
             Kind::Payload(secret) => Self::Secret(Arc::new(convert_message(secret, "payload")?)),
+            Kind::Routes(routes) => Self::Routes(Arc::new(convert_message(routes, "routes")?)),
+            Kind::Certificate(certificate) => Self::Certificate(Arc::new(certificate.into())),
         })
     }
 }
@@ -206,7 +214,18 @@ impl TryFrom<pb::AssignedNetwork> for AssignedNetwork {
 
 impl From<&AssignedEndpoint> for pb::AssignedEndpoint {
     fn from(endpoint: &AssignedEndpoint) -> Self {
-        let AssignedEndpoint { network, task, service, address, node, serving, name, hostname } = endpoint;
+        let AssignedEndpoint {
+            network,
+            task,
+            service,
+            address,
+            node,
+            serving,
+            name,
+            hostname,
+            is_node_down,
+            accepts_client_address,
+        } = endpoint;
         Self {
             network: Some((*network).into()),
             task: Some((*task).into()),
@@ -216,6 +235,8 @@ impl From<&AssignedEndpoint> for pb::AssignedEndpoint {
             serving: *serving,
             name: name.clone(),
             hostname: hostname.clone(),
+            is_node_down: *is_node_down,
+            accepts_client_address: *accepts_client_address,
         }
     }
 }
@@ -224,8 +245,18 @@ impl TryFrom<pb::AssignedEndpoint> for AssignedEndpoint {
     type Error = Error;
 
     fn try_from(endpoint: pb::AssignedEndpoint) -> Result<Self, Error> {
-        let pb::AssignedEndpoint { network, task, service, address, node, serving, name, hostname } =
-            endpoint;
+        let pb::AssignedEndpoint {
+            network,
+            task,
+            service,
+            address,
+            node,
+            serving,
+            name,
+            hostname,
+            is_node_down,
+            accepts_client_address,
+        } = endpoint;
         Ok(Self {
             network: convert_required(network, "network")?,
             task: convert_required(task, "task")?,
@@ -235,6 +266,8 @@ impl TryFrom<pb::AssignedEndpoint> for AssignedEndpoint {
             serving,
             name,
             hostname,
+            is_node_down,
+            accepts_client_address,
         })
     }
 }
@@ -269,8 +302,16 @@ impl TryFrom<pb::AssignedNode> for AssignedNode {
 
 impl From<&AssignedPort> for pb::AssignedPort {
     fn from(port: &AssignedPort) -> Self {
-        let AssignedPort { published, protocol, target, service, service_name, forwarding_mode, timeouts } =
-            port;
+        let AssignedPort {
+            published,
+            protocol,
+            target,
+            service,
+            service_name,
+            forwarding_mode,
+            timeouts,
+            preserves_client_address,
+        } = port;
         let PortTimeouts { connect, header, idle, stream_idle } = timeouts;
         Self {
             published: (*published).into(),
@@ -278,6 +319,7 @@ impl From<&AssignedPort> for pb::AssignedPort {
             target: (*target).into(),
             service: Some((*service).into()),
             service_name: service_name.clone(),
+            preserves_client_address: *preserves_client_address,
             connect_timeout: connect.as_ref().map(Into::into),
             header_timeout: header.as_ref().map(Into::into),
             idle_timeout: idle.as_ref().map(Into::into),
@@ -308,6 +350,7 @@ impl TryFrom<pb::AssignedPort> for AssignedPort {
             header_timeout,
             idle_timeout,
             stream_idle_timeout,
+            preserves_client_address,
         } = port;
         Ok(Self {
             published: convert_number(published, "published")?,
@@ -316,6 +359,7 @@ impl TryFrom<pb::AssignedPort> for AssignedPort {
             service: convert_required(service, "service")?,
             service_name,
             forwarding_mode: convert_enum(forwarding_mode, "traffic")?,
+            preserves_client_address,
             timeouts: PortTimeouts {
                 connect: convert_optional(connect_timeout, "connect_timeout")?,
                 header: convert_optional(header_timeout, "header_timeout")?,

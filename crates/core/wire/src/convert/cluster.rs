@@ -25,6 +25,7 @@ impl From<&Cluster> for pb::Cluster {
             root_rotation,
             removed_nodes,
             users,
+            acme_account,
         } = cluster;
         Self {
             id: Some((*id).into()),
@@ -41,6 +42,7 @@ impl From<&Cluster> for pb::Cluster {
             root_rotation: to_optional_message(root_rotation),
             removed_nodes: removed_nodes.iter().map(pb::RemovedNode::from).collect(),
             users: users.iter().map(pb::User::from).collect(),
+            acme_account: to_optional_message(acme_account),
         }
     }
 }
@@ -64,6 +66,7 @@ impl TryFrom<pb::Cluster> for Cluster {
             root_rotation,
             removed_nodes,
             users,
+            acme_account,
         } = cluster;
         Ok(Self {
             id: convert_required(id, "id")?,
@@ -80,6 +83,7 @@ impl TryFrom<pb::Cluster> for Cluster {
             root_rotation: convert_optional(root_rotation, "root_rotation")?,
             removed_nodes: removed_nodes.into_iter().map(removed_node).collect::<Result<_, _>>()?,
             users: users.into_iter().map(user).collect::<Result<_, _>>()?,
+            acme_account: acme_account.map(Into::into),
         })
     }
 }

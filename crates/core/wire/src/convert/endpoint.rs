@@ -12,8 +12,12 @@ use crate::{Error, pb};
 
 impl From<&EndpointSpec> for pb::EndpointSpec {
     fn from(spec: &EndpointSpec) -> Self {
-        let EndpointSpec { mode, ports } = spec;
-        Self { mode: pb::EndpointMode::from(*mode).into(), ports: to_messages(ports) }
+        let EndpointSpec { mode, ports, route_format } = spec;
+        Self {
+            mode: pb::EndpointMode::from(*mode).into(),
+            ports: to_messages(ports),
+            route_format: pb::RouteFormat::from(*route_format).into(),
+        }
     }
 }
 
@@ -21,8 +25,12 @@ impl TryFrom<pb::EndpointSpec> for EndpointSpec {
     type Error = Error;
 
     fn try_from(spec: pb::EndpointSpec) -> Result<Self, Error> {
-        let pb::EndpointSpec { mode, ports } = spec;
-        Ok(Self { mode: convert_enum(mode, "mode")?, ports: convert_list(ports, "ports")? })
+        let pb::EndpointSpec { mode, ports, route_format } = spec;
+        Ok(Self {
+            mode: convert_enum(mode, "mode")?,
+            ports: convert_list(ports, "ports")?,
+            route_format: convert_enum(route_format, "route_format")?,
+        })
     }
 }
 

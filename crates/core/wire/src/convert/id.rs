@@ -1,8 +1,8 @@
 //! Conversion of ids and keys.
 
 use model::{
-    AttachmentId, ClusterId, ManifestReferenceId, NetworkId, NodeId, SecretId, ServiceId, SpecId,
-    SpecVersion, TaskId,
+    AttachmentId, CertificateId, ClusterId, ManifestReferenceId, NetworkId, NodeId, SecretId, ServiceId,
+    SpecId, SpecVersion, TaskId,
 };
 use store::Key;
 
@@ -27,7 +27,17 @@ macro_rules! id {
     )*};
 }
 
-id!(AttachmentId, ClusterId, ManifestReferenceId, NetworkId, NodeId, SecretId, ServiceId, TaskId);
+id!(
+    AttachmentId,
+    CertificateId,
+    ClusterId,
+    ManifestReferenceId,
+    NetworkId,
+    NodeId,
+    SecretId,
+    ServiceId,
+    TaskId
+);
 
 impl From<SpecId> for pb::SpecId {
     fn from(id: SpecId) -> Self {
@@ -56,6 +66,7 @@ impl From<Key> for pb::Key {
             Key::Task(id) => Kind::Task(id.into()),
             Key::Network(id) => Kind::Network(id.into()),
             Key::Secret(id) => Kind::Payload(id.into()),
+            Key::Certificate(id) => Kind::Certificate(id.into()),
             Key::ManifestReference(id) => Kind::ManifestReference(id.into()),
         };
         Self { kind: Some(kind) }
@@ -76,6 +87,7 @@ impl TryFrom<pb::Key> for Key {
             Kind::Task(id) => Self::Task(id.into()),
             Kind::Network(id) => Self::Network(id.into()),
             Kind::Payload(id) => Self::Secret(id.into()),
+            Kind::Certificate(id) => Self::Certificate(id.into()),
             Kind::ManifestReference(id) => Self::ManifestReference(id.into()),
         })
     }

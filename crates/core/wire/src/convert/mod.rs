@@ -23,6 +23,7 @@ macro_rules! same {
 }
 
 mod assignment;
+mod certificate;
 mod change;
 mod cluster;
 mod container;
@@ -38,6 +39,7 @@ mod object;
 mod placement;
 mod resources;
 mod restart;
+mod routes;
 mod secret;
 mod service;
 mod spec;

@@ -17,6 +17,7 @@ impl From<&Object> for pb::Object {
             Object::Task(task) => Kind::Task(task.as_ref().into()),
             Object::Network(network) => Kind::Network(network.as_ref().into()),
             Object::Secret(secret) => Kind::Payload(secret.as_ref().into()),
+            Object::Certificate(certificate) => Kind::Certificate(certificate.as_ref().into()),
             Object::ManifestReference(reference) => Kind::ManifestReference(reference.as_ref().into()),
         };
         Self { kind: Some(kind) }
@@ -37,6 +38,9 @@ impl TryFrom<pb::Object> for Object {
             Kind::Task(task) => convert_message::<_, model::Task>(task, "task")?.into(),
             Kind::Network(network) => convert_message::<_, model::Network>(network, "network")?.into(),
             Kind::Payload(secret) => convert_message::<_, model::Secret>(secret, "payload")?.into(),
+            Kind::Certificate(certificate) => {
+                convert_message::<_, model::Certificate>(certificate, "certificate")?.into()
+            }
             Kind::ManifestReference(reference) => {
                 convert_message::<_, model::ManifestReference>(reference, "manifest_reference")?.into()
             }

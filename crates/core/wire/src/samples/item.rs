@@ -27,8 +27,14 @@ pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
         },
     );
     let ids = (network_id(), task_id(), service_id(), node_id());
-    let endpoint = (ids, address(), any::<bool>(), text(), text()).prop_map(
-        |((network, task, service, node), address, serving, name, hostname)| assignment::AssignedEndpoint {
+    let endpoint = (ids, address(), any::<[bool; 3]>(), text(), text()).prop_map(
+        |(
+            (network, task, service, node),
+            address,
+            [serving, is_node_down, accepts_client_address],
+            name,
+            hostname,
+        )| assignment::AssignedEndpoint {
             network,
             task,
             service,
@@ -37,6 +43,8 @@ pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
             serving,
             name,
             hostname,
+            is_node_down,
+            accepts_client_address,
         },
     );
     let service = (network_id(), service_id(), text(), texts(), maybe(address()), vec(super::port(), 0..3))
@@ -71,6 +79,7 @@ pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
                 service_name: format!("service-{published}"),
                 forwarding_mode,
                 timeouts: PortTimeouts { connect, header, idle, stream_idle },
+                preserves_client_address: target % 2 == 0,
             }
         },
     );
@@ -83,5 +92,8 @@ pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
         port.prop_map(AssignmentItem::Port),
         service.prop_map(AssignmentItem::Service),
         secret().prop_map(|secret| AssignmentItem::Secret(secret.into())),
+        super::routes::assigned_routes().prop_map(|routes| AssignmentItem::Routes(routes.into())),
+        super::routes::assigned_certificate()
+            .prop_map(|certificate| AssignmentItem::Certificate(certificate.into())),
     ]
 }

@@ -41,9 +41,13 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
     // rule excludes.
     (&["libc"], &["cgroup", "privilege", "shim", "archive", "netlink", "network", "image", "simulation"]),
     (&["rtnetlink"], &["netlink"]),
-    (&["reqwest"], &["http-client", "registry", "trace-export"]),
-    (&["rcgen"], &["identity", "http-client", "image", "registry"]),
-    (&["x509-parser"], &["identity", "http-client"]),
+    (&["reqwest"], &["http-client", "registry", "trace-export", "acme"]),
+    (&["instant-acme"], &["acme"]),
+    (
+        &["rcgen"],
+        &["identity", "server-certificate", "control", "ingress", "http-client", "image", "registry"],
+    ),
+    (&["x509-parser"], &["identity", "server-certificate", "http-client"]),
     (&["axum"], &["docker-api", "registry-server"]),
     (&["imbl"], &["store", "wire"]),
     (&["clap"], &["flags", "container-cli", "cli", "drover", "xtask", "simulation"]),

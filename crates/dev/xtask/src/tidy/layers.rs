@@ -19,7 +19,9 @@ const TABLE: &[(&str, &[&str])] = &[
     ("atomic-file", &["file-system"]),
     ("prometheus-text", &[]),
     ("format-version", &[]),
-    ("model", &["format-version", "image-reference"]),
+    ("route", &[]),
+    ("server-certificate", &[]),
+    ("model", &["format-version", "image-reference", "route"]),
     ("store", &["image-reference", "model"]),
     ("orchestrator", &["mutant", "model", "store"]),
     ("allocator", &["mutant", "model", "store"]),
@@ -39,6 +41,8 @@ const TABLE: &[(&str, &[&str])] = &[
     (
         "control",
         &[
+            "route",
+            "server-certificate",
             "mutant",
             "image-reference",
             "model",
@@ -51,11 +55,21 @@ const TABLE: &[(&str, &[&str])] = &[
         ],
     ),
     ("dispatcher", &["mutant", "model", "store", "wire", "identity", "placeholder", "consensus"]),
+    ("acme", &["route", "server-certificate", "model", "store", "consensus"]),
     ("content-tracker", &["image-reference", "model", "store", "wire", "identity", "consensus"]),
     ("leader", &["prometheus-text", "model", "store", "orchestrator", "allocator", "scheduler", "consensus"]),
     (
         "cluster-monitoring",
-        &["prometheus-text", "model", "store", "engine-json", "monitoring-json", "consensus", "leader"],
+        &[
+            "control",
+            "prometheus-text",
+            "model",
+            "store",
+            "engine-json",
+            "monitoring-json",
+            "consensus",
+            "leader",
+        ],
     ),
     ("agent", &["mutant", "file-system", "atomic-file", "model", "wire", "identity"]),
     ("http-client", &[]),
@@ -84,7 +98,8 @@ const TABLE: &[(&str, &[&str])] = &[
     ("local-network", &["format-version", "atomic-file", "model", "engine-json", "network"]),
     ("dns", &[]),
     ("http1", &[]),
-    ("ingress", &["prometheus-text", "http1"]),
+    ("router", &["http1", "route", "server-certificate"]),
+    ("ingress", &["route", "router", "prometheus-text", "http1"]),
     ("dataplane", &["ingress"]),
     (
         "container-config",
@@ -121,6 +136,7 @@ const TABLE: &[(&str, &[&str])] = &[
     (
         "task-runtime",
         &[
+            "route",
             "atomic-file",
             "model",
             "engine-json",
@@ -157,6 +173,7 @@ const TABLE: &[(&str, &[&str])] = &[
     (
         "docker-api",
         &[
+            "route",
             "prometheus-text",
             "monitoring-json",
             "consensus",
@@ -205,9 +222,12 @@ const TABLE: &[(&str, &[&str])] = &[
             "docker-api",
         ],
     ),
-    ("flags", &["image-reference", "engine-json", "container-json", "format"]),
+    ("flags", &["route", "image-reference", "engine-json", "container-json", "format"]),
     ("compose-syntax", &["format"]),
-    ("compose", &["image-reference", "model", "placeholder", "engine-json", "flags", "compose-syntax"]),
+    (
+        "compose",
+        &["route", "image-reference", "model", "placeholder", "engine-json", "flags", "compose-syntax"],
+    ),
     ("client", &["image-reference", "atomic-file", "engine-json", "format"]),
     (
         "container-cli",
@@ -227,6 +247,7 @@ const TABLE: &[(&str, &[&str])] = &[
     (
         "cli",
         &[
+            "route",
             "ui-proxy",
             "top",
             "upgrade-json",
@@ -286,6 +307,7 @@ const ALL: &[&str] = &[
     "control",
     "dispatcher",
     "leader",
+    "acme",
     "agent",
     "http-client",
     "registry",

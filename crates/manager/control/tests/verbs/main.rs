@@ -11,6 +11,7 @@ mod former_nodes;
 mod image_registry;
 mod networks;
 mod nodes;
+mod routes;
 mod secrets;
 mod services;
 mod support;

@@ -47,6 +47,10 @@ fn describe(items: &AssignmentItems) -> Vec<String> {
         AssignmentItem::Port(port) => {
             format!("port {}:{} {}", port.published, port.target, name(port.service.bits()))
         }
+        AssignmentItem::Routes(routes) => {
+            format!("routes {} {:?}", routes.service_name, routes.secrets.keys())
+        }
+        AssignmentItem::Certificate(certificate) => format!("certificate {}", certificate.host),
         AssignmentItem::Secret(secret) => format!("{} {}", secret.kind, secret.spec.name),
         AssignmentItem::Service(service) => {
             let leads =
@@ -75,6 +79,28 @@ fn whoever_has_a_container_on_a_network_takes_part_and_hears_of_those_on_living_
     check(cluster, "a", &[&["net back 10.0.1.5→a"], &nodes[..]].concat());
     check(cluster, "b", &[&["net back 10.0.1.5→a 10.0.1.6→b"], &nodes[..]].concat());
     check(cluster, "c", &nodes);
+}
+
+#[test]
+fn routes_and_certificates_reach_a_node_once_its_release_knows_them() {
+    let with_routes = |nodes: &str| {
+        let mut view = notation::parse(&format!("{nodes} | web"));
+        let mut web = (**view.service(service_id("web")).unwrap()).clone();
+        web.spec.labels.insert("drover.route".into(), "https://a.test".into());
+        web.spec.endpoint.route_format = Some(model::LabelFormat::Drover);
+        let objects = [web.into(), model::Certificate::new("a.test").into()];
+        view.apply(view.index() + 1, Timestamp(0), objects.map(Change::Put)).unwrap();
+        view
+    };
+    let (before, after, managers) =
+        (with_routes("node a"), with_routes("node a plugin=Format:3"), ManagerAddresses::new());
+    let [before, after] = [&before, &after].map(|view| AssignmentInput { view, managers: &managers });
+
+    let sent = difference(before, after, node_id("a"), 1).unwrap().put;
+
+    assert_eq!(describe(&complete(before, node_id("a"))), ["node a"]);
+    let sent = sent.into_iter().map(|item| (item.key(), item)).collect();
+    assert_eq!(describe(&sent), ["routes web []", "certificate a.test"]);
 }
 
 #[test]

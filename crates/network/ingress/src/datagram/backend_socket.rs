@@ -2,7 +2,7 @@
 //! clients.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -11,6 +11,7 @@ use socket2::{Domain, Protocol, Socket, Type};
 
 use super::socket::{BatchedSocket, DatagramBatch};
 use crate::backend::BackendGuard;
+use crate::client_address;
 use crate::p2c::TriedBackends;
 
 /// Datagrams up to this size are kept until the backend replies, to resend them to another: the usual MTU, which
@@ -40,10 +41,14 @@ impl BackendSocket {
     pub(crate) fn open(
         counted: BackendGuard,
         tried: TriedBackends,
+        source: Option<Ipv4Addr>,
         offload: Arc<UdpSocketState>,
     ) -> io::Result<BackendSocket> {
         let address = counted.backend().address;
         let socket = Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
+        if let Some(source) = source.filter(|_| counted.backend().preserves_client_address) {
+            client_address::bind(&socket, source)?;
+        }
         // Connected, so that the kernel drops datagrams of other senders and reports ICMP port unreachable as an
         // error.
         socket.connect(&address.into())?;

@@ -10,6 +10,7 @@ use tokio::task::JoinHandle;
 use super::backend_socket::{BackendSocket, FailoverState};
 use super::flows::{FlowKey, FlowTable};
 use super::socket::{BatchedSocket, DatagramBatch, detect_offload};
+use crate::client_address::LocalSubnets;
 use crate::p2c::TriedBackends;
 use crate::port::{Port, PortGuard};
 
@@ -33,6 +34,7 @@ struct UdpPort {
     socket: BatchedSocket,
     offload: Arc<UdpSocketState>,
     bounds: FlowLimits,
+    local_subnets: Arc<LocalSubnets>,
     born: Instant,
     flows: Mutex<FlowTable<Flow>>,
 }
@@ -52,13 +54,15 @@ pub(crate) async fn serve(
     socket: std::net::UdpSocket,
     port: Arc<Port>,
     bounds: FlowLimits,
+    local_subnets: Arc<LocalSubnets>,
 ) -> io::Result<()> {
     let mut changes = port.changes();
     let offload = detect_offload()?;
     let socket = BatchedSocket::new(socket, offload.clone())?;
     socket.enable_pktinfo()?;
     let flows = Mutex::new(FlowTable::new(bounds.flows_max));
-    let served = Arc::new(UdpPort { port, socket, offload, bounds, born: Instant::now(), flows });
+    let served =
+        Arc::new(UdpPort { port, socket, offload, bounds, local_subnets, born: Instant::now(), flows });
     let closing = CloseGuard(served.clone());
     let mut interval = served.expiry_interval();
     loop {
@@ -106,9 +110,10 @@ impl UdpPort {
 
     /// Starts a flow, or moves it to another backend.
     fn begin(self: &Arc<Self>, key: FlowKey, mut tried: TriedBackends) -> Option<Arc<BackendSocket>> {
+        let source = self.local_subnets.source_for(key.client);
         let backend_socket = loop {
             let counted = self.port.pick(&mut tried)?;
-            match BackendSocket::open(counted, tried, self.offload.clone()) {
+            match BackendSocket::open(counted, tried, source, self.offload.clone()) {
                 Ok(backend_socket) => break Arc::new(backend_socket),
                 Err(error) => {
                     tracing::debug!(port = self.port.key.0, %error, "cannot open a UDP socket to a backend");

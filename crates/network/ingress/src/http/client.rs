@@ -1,11 +1,10 @@
 //! The connection of an HTTP client, from which requests are read.
 
-use std::net::SocketAddr;
 use std::task::{Context, Poll, ready};
 
 use http1::{ClientInfo, Request, RequestError, read_request};
-use tokio::net::TcpStream;
 
+use crate::client_stream::ClientStream;
 use crate::read_buffer;
 
 /// The limit of a request head; nginx has the same.
@@ -15,7 +14,7 @@ pub(crate) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// The connection of an HTTP client.
 pub(crate) struct ClientConnection {
-    pub(crate) stream: TcpStream,
+    pub(crate) stream: ClientStream,
     pub(crate) parser: RequestParser,
 }
 
@@ -41,9 +40,8 @@ pub(crate) enum ClientEvent {
 }
 
 impl ClientConnection {
-    pub(crate) fn new(stream: TcpStream, address: SocketAddr) -> ClientConnection {
-        let parser =
-            RequestParser { buffered: Vec::new(), caller: ClientInfo { client: address }, is_http1: false };
+    pub(crate) fn new(stream: ClientStream, caller: ClientInfo) -> ClientConnection {
+        let parser = RequestParser { buffered: Vec::new(), caller, is_http1: false };
         ClientConnection { stream, parser }
     }
 

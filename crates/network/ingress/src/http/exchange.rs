@@ -5,21 +5,22 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use http1::{Request, Response, ResponseContext};
-use tokio::net::TcpStream;
+use http1::{Head, Request, Response, ResponseContext, Version};
+use router::{Admitted, Reply};
 
+use super::backend_selector::{BackendConnection, BackendSelector};
 use super::client::ClientConnection;
-use super::connection_pool::{self, Retry};
+use super::connection_pool;
 use super::half_close::HalfCloseWatch;
 use super::local_reply::{Persistence, ProxyError, send_local_reply};
+use super::lost_backend::LostBackendWatch;
 use super::observation::Observation;
 use super::request_stream::{self, RequestStream};
-use super::response_stream::{self, ResponseStream};
-use crate::backend::BackendGuard;
-use crate::connect::{ConnectError, connect_with_failover, shorten_keepalive};
-use crate::p2c::TriedBackends;
+use super::response_stream::{self, ResponseOptions, ResponseStream};
+use super::routing::{self, FORWARDED_PREFIX, Refused, Routed};
+use super::tunnel::tunnel;
 use crate::port::Port;
-use crate::stream::{BufferedData, RelayEnd, RetryBuffer, relay};
+use crate::stream::{BufferedData, RelayEnd};
 use crate::timer::Timer;
 use crate::worker_state::WorkerState;
 
@@ -45,19 +46,39 @@ pub(crate) async fn exchange(
     timer: &mut Timer,
 ) -> Disposition {
     let _busy = state.begin();
+    let keeps_alive = request.keeps_alive && !state.is_draining();
+    let (mut route, mut first_backend) = (None, None);
+    if client.parser.caller.role.is_edge() {
+        // Hashing a password may wait for others, and the connection must not be evicted meanwhile.
+        timer.set_work(state.timeouts.of(port).stall);
+        match route_request(client, &request, &mut head, state).await {
+            Ok(Routed { admitted, backend }) => (route, first_backend) = (Some(admitted), backend),
+            Err(Refused { reply, upstream }) => {
+                upstream.as_deref().unwrap_or(port).http_metrics().record(reply.status, Duration::ZERO);
+                let is_reusable = keeps_alive && request.version == Version::Http11 && request.body.is_done();
+                return reply_locally(client, &reply, &request, is_reusable).await;
+            }
+        }
+    }
+    let route = route.as_ref();
+    let port = route.map_or(port, |route| &route.target.upstream);
     let observation = Observation::begin(port, &state.tracer, state.tracer.begin(&mut head));
     let whole_bytes_max = state.connect_policy.retry_buffer_bytes_max.max(head.len());
-    let (request_stream, begin_result) =
-        RequestStream::new(head, request.body, &mut client.parser.buffered, whole_bytes_max);
-    let keeps_alive = request.keeps_alive && !state.is_draining();
+    let body_limit_bytes = route.and_then(Admitted::body_limit_bytes);
+    let (request_stream, begin_result) = RequestStream::new(
+        head,
+        request.body,
+        &mut client.parser.buffered,
+        whole_bytes_max,
+        body_limit_bytes,
+    );
     let response_stream = ResponseStream::new();
     let mut exchange =
-        Exchange { client, request, keeps_alive, request_stream, response_stream, observation };
-    if begin_result.is_err() {
-        return exchange.refuse(ProxyError::BadBody).await;
+        Exchange { client, request, port, route, keeps_alive, request_stream, response_stream, observation };
+    if let Err(fault) = begin_result {
+        return exchange.refuse(body_error(fault)).await;
     }
-    let mut selector =
-        BackendSelector { tried: TriedBackends::default(), has_broken: false, is_pool_stale: false };
+    let mut selector = BackendSelector::new(first_backend);
     loop {
         let mut connection = match selector.next(port, &exchange.request, state).await {
             Ok(connection) => connection,
@@ -78,74 +99,58 @@ pub(crate) async fn exchange(
     }
 }
 
-/// A connection to the backend that serves a request.
-struct BackendConnection {
-    counted: BackendGuard,
-    server: TcpStream,
-    /// It has served other requests before.
-    is_reused: bool,
+/// Finds the route of a request, and applies it to the head.
+async fn route_request(
+    client: &ClientConnection,
+    request: &Request,
+    head: &mut Vec<u8>,
+    state: &WorkerState,
+) -> Result<Routed, Refused> {
+    let (caller, mut head) = (client.parser.caller, Head::new(head, 0));
+    let authority = head.values("host").next().unwrap_or_default();
+    let routed_request = router::Request {
+        scheme: routing::scheme(caller.role),
+        client: caller.client.ip(),
+        authority,
+        target: head.target(),
+        is_head: request.is_head,
+        fields: &head,
+    };
+    let mut routed = routing::route(&routed_request, &state.routes).await?;
+    if request.version == Version::Http10 {
+        routed.admitted.disable_compression();
+    }
+    if let Some((prefix, target)) = routed.admitted.strip_prefix(head.target()) {
+        head.set_target(&target);
+        head.append(FORWARDED_PREFIX, prefix.as_bytes());
+    }
+    Ok(routed)
 }
 
-/// Selects connections for a request, one after another.
-struct BackendSelector {
-    tried: TriedBackends,
-    /// A backend accepted the request and closed the connection without a response.
-    has_broken: bool,
-    /// A pooled connection was closed by its backend, so that others are probably stale too.
-    is_pool_stale: bool,
+/// Sends a local reply, and decides on the further use of the connection.
+async fn reply_locally(
+    client: &mut ClientConnection,
+    reply: &Reply,
+    request: &Request,
+    is_reusable: bool,
+) -> Disposition {
+    let then = if is_reusable { Persistence::KeepAlive } else { Persistence::Close };
+    match Box::pin(send_local_reply(&mut client.stream, reply, request.is_head, then)).await {
+        Persistence::KeepAlive => Disposition::KeepAlive,
+        Persistence::Close => Disposition::LingeringClose,
+    }
 }
 
-impl BackendSelector {
-    async fn next(
-        &mut self,
-        port: &Port,
-        request: &Request,
-        state: &WorkerState,
-    ) -> Result<BackendConnection, ProxyError> {
-        let is_first = self.tried.is_empty();
-        let Some(counted) = port.pick(&mut self.tried) else {
-            return Err(match (self.has_broken, is_first) {
-                (true, _) => ProxyError::BackendClosed,
-                (false, true) => ProxyError::NoBackend,
-                (false, false) => ProxyError::Unreachable,
-            });
-        };
-        let repeat = if request.is_idempotent { Retry::Allowed } else { Retry::Forbidden };
-        if !self.is_pool_stale
-            && let Some(server) = connection_pool::take(counted.member(), repeat)
-        {
-            return Ok(BackendConnection { counted, server, is_reused: true });
-        }
-        // Boxed, as the future is large and rarely needed.
-        match Box::pin(connect_with_failover(port, Some(counted), &mut self.tried, &state.connect_policy))
-            .await
-        {
-            Ok((counted, server)) => {
-                shorten_keepalive(&server);
-                Ok(BackendConnection { counted, server, is_reused: false })
-            }
-            Err(_) if self.has_broken => Err(ProxyError::BackendClosed),
-            Err(ConnectError::TimedOut) => Err(ProxyError::BackendTimeout),
-            Err(ConnectError::Refused | ConnectError::NoBackend) => Err(ProxyError::Unreachable),
-        }
-    }
-
-    /// Records that a backend closed the connection before it answered.
-    fn record_disconnect(&mut self, connection: &BackendConnection, state: &WorkerState) {
-        if connection.is_reused {
-            // It may have closed an idle connection, which says nothing about a new one.
-            self.is_pool_stale = true;
-            self.tried.forget(connection.counted.member().id);
-        } else {
-            self.has_broken = true;
-            connection.counted.record_failure(state.connect_policy.ejection_time);
-        }
-    }
+fn body_error(fault: request_stream::Fault) -> ProxyError {
+    if fault == request_stream::Fault::TooLarge { ProxyError::BodyTooLarge } else { ProxyError::BadBody }
 }
 
 struct Exchange<'c> {
     client: &'c mut ClientConnection,
     request: Request,
+    /// The published port, or the upstream of the route.
+    port: &'c Port,
+    route: Option<&'c Admitted<Port>>,
     /// The client's connection may carry more requests.
     keeps_alive: bool,
     request_stream: RequestStream,
@@ -160,9 +165,9 @@ enum Outcome {
     Done { is_writable: bool },
     /// The client closed its connection.
     ClientClosed,
-    /// The request has a malformed body.
-    BadBody,
-    /// The backend closed the connection early.
+    /// The body of the request is refused.
+    BadBody(ProxyError),
+    /// The backend closed the connection early, or its node is down.
     BackendClosed,
     /// The backend sent no valid response.
     BadResponse(&'static str),
@@ -178,10 +183,20 @@ impl Exchange<'_> {
         stall_timeout: Duration,
         timer: &mut Timer,
     ) -> Outcome {
-        let Exchange { client, request, keeps_alive, request_stream, response_stream, observation: _ } = self;
+        let Exchange {
+            client,
+            request,
+            port,
+            route,
+            keeps_alive,
+            request_stream,
+            response_stream,
+            observation: _,
+        } = self;
         let BackendConnection { counted, server, .. } = connection;
         let (mut is_sending, mut is_all_sent) = (true, false);
         let mut half_close = HalfCloseWatch::default();
+        let mut lost_backend = request.is_idempotent.then(LostBackendWatch::start);
         timer.set_work(stall_timeout);
         poll_fn(|context| {
             let (mut sent, mut received) = (0, 0);
@@ -194,17 +209,17 @@ impl Exchange<'_> {
                     Poll::Ready(Err(request_stream::Fault::Client)) => {
                         return Poll::Ready(Outcome::ClientClosed);
                     }
-                    Poll::Ready(Err(request_stream::Fault::Malformed)) => {
-                        return Poll::Ready(Outcome::BadBody);
-                    }
+                    Poll::Ready(Err(fault)) => return Poll::Ready(Outcome::BadBody(body_error(fault))),
                 }
             }
-            let reply = ResponseContext {
+            let response_context = ResponseContext {
                 version: request.version,
                 is_head: request.is_head,
                 offers_upgrade: request.offers_upgrade,
                 keeps_alive: *keeps_alive && request_stream.is_fully_read(),
             };
+            let reply =
+                ResponseOptions { context: response_context, route: *route, task: &counted.backend().task };
             let passed = response_stream.poll(server, &mut client.stream, context, &reply, &mut received);
             if response_stream.has_begun() {
                 request_stream.discard_retry_buffer();
@@ -241,6 +256,11 @@ impl Exchange<'_> {
             if !is_sending && half_close.poll(client, request, server, context).is_ready() {
                 return Poll::Ready(Outcome::ClientClosed);
             }
+            if let Some(watch) = lost_backend.as_mut().filter(|_| request_stream.is_replayable())
+                && watch.poll(counted.member(), port, context).is_ready()
+            {
+                return Poll::Ready(Outcome::BackendClosed);
+            }
             timer.poll(context).map(|()| Outcome::TimedOut)
         })
         .await
@@ -267,7 +287,7 @@ impl Exchange<'_> {
             // A client that still reads must not take a partial response for complete.
             Outcome::ClientClosed if self.response_stream.has_sent_to_client() => Disposition::Reset,
             Outcome::ClientClosed => Disposition::Close,
-            Outcome::BadBody => self.refuse(ProxyError::BadBody).await,
+            Outcome::BadBody(error) => self.refuse(error).await,
             Outcome::BackendClosed => self.refuse(ProxyError::BackendClosed).await,
             Outcome::BadResponse(reason) => self.refuse(ProxyError::BadResponse(reason)).await,
             Outcome::TimedOut => self.refuse(ProxyError::BackendTimeout).await,
@@ -285,14 +305,9 @@ impl Exchange<'_> {
             let buffered_data =
                 BufferedData { to_backend: std::mem::take(&mut client.parser.buffered), to_client: rest };
             let mut server = connection.server;
-            let tunnel = relay(
-                &mut client.stream,
-                &mut server,
-                buffered_data,
-                RetryBuffer::disabled(),
-                &connection.counted,
-            );
-            return match Box::pin(tunnel).await {
+            return match Box::pin(tunnel(&mut client.stream, &mut server, buffered_data, &connection.counted))
+                .await
+            {
                 RelayEnd::Closed => Disposition::Close,
                 RelayEnd::Aborted | RelayEnd::Retryable(_) => Disposition::Reset,
             };
@@ -315,10 +330,6 @@ impl Exchange<'_> {
         self.observation.set_status(problem.status());
         let keeps_client =
             self.keeps_alive && self.request_stream.is_fully_read() && problem != ProxyError::NoBackend;
-        let then = if keeps_client { Persistence::KeepAlive } else { Persistence::Close };
-        match Box::pin(send_local_reply(&mut self.client.stream, problem, self.request.is_head, then)).await {
-            Persistence::KeepAlive => Disposition::KeepAlive,
-            Persistence::Close => Disposition::LingeringClose,
-        }
+        reply_locally(self.client, &problem.into(), &self.request, keeps_client).await
     }
 }

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use http1::Request;
 use socket2::SockRef;
-use tokio::io::ReadBuf;
 use tokio::net::TcpStream;
 
 use super::client::ClientConnection;
@@ -36,25 +35,27 @@ impl HalfCloseWatch {
     /// Ready if the client's connection is broken: it was reset, or TCP keepalive has failed.
     pub(super) fn poll(
         &mut self,
-        client: &ClientConnection,
+        client: &mut ClientConnection,
         request: &Request,
         server: &TcpStream,
         context: &mut Context<'_>,
     ) -> Poll<()> {
-        let peek = |context: &mut Context<'_>| client.stream.poll_peek(context, &mut ReadBuf::new(&mut [0]));
-        if self.timer.is_none() && ready!(peek(context)).is_err() {
+        if self.timer.is_none() && ready!(client.stream.poll_peek_end(context)).is_err() {
             return Poll::Ready(());
         }
         let timer = self.timer.get_or_insert_with(|| Timer::work(DELAY));
         loop {
             ready!(timer.poll(context));
             timer.set_work(DELAY);
-            if !matches!(client.stream.take_error(), Ok(None)) {
+            if !matches!(client.stream.socket().take_error(), Ok(None)) {
                 return Poll::Ready(());
             }
             // A FIN after `Connection: close`, or after further requests, is no sign that the client has left.
             let may_have_left = request.keeps_alive && client.parser.buffered.is_empty();
-            if may_have_left && !self.is_forwarded && matches!(peek(context), Poll::Ready(Ok(0))) {
+            if may_have_left
+                && !self.is_forwarded
+                && matches!(client.stream.poll_peek_end(context), Poll::Ready(Ok(true)))
+            {
                 // An error shows up in the next read.
                 let _ = SockRef::from(server).shutdown(Shutdown::Write);
                 self.is_forwarded = true;

@@ -5,7 +5,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{SocketAddr, TcpStream};
+use std::net::TcpStream;
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::sync::Arc;
 
@@ -36,7 +36,7 @@ struct IdleConnections {
 /// A connection that waits for its next request.
 pub(super) struct IdleConnection {
     pub(super) stream: TcpStream,
-    pub(super) address: SocketAddr,
+    pub(super) caller: http1::ClientInfo,
     /// The client is known to speak HTTP/1.
     pub(super) is_http1: bool,
     pub(super) timer: Timer,

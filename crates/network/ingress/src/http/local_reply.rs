@@ -2,10 +2,14 @@
 
 use std::time::Duration;
 
+use futures_util::FutureExt;
+use http::StatusCode;
 use http1::RequestError;
+use router::Reply;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
+
+use crate::client_stream::ClientStream;
 
 /// The limit for writing a local reply, and for the lingering close.
 const LINGERING_TIMEOUT: Duration = Duration::from_secs(2);
@@ -18,6 +22,8 @@ pub(crate) enum ProxyError {
     Refused(RequestError),
     /// The body of the request is malformed.
     BadBody,
+    /// The body is above the limit of the route.
+    BodyTooLarge,
     /// The head of the request did not arrive in time.
     RequestTimeout,
     NoBackend,
@@ -45,6 +51,7 @@ impl ProxyError {
         match self {
             ProxyError::Refused(refusal) => refusal.status(),
             ProxyError::BadBody => 400,
+            ProxyError::BodyTooLarge => 413,
             ProxyError::RequestTimeout => 408,
             ProxyError::NoBackend => 503,
             ProxyError::Unreachable
@@ -55,24 +62,11 @@ impl ProxyError {
         }
     }
 
-    fn reason(self) -> &'static str {
-        match self.status() {
-            400 => "Bad Request",
-            408 => "Request Timeout",
-            431 => "Request Header Fields Too Large",
-            501 => "Not Implemented",
-            502 => "Bad Gateway",
-            503 => "Service Unavailable",
-            504 => "Gateway Timeout",
-            505 => "HTTP Version Not Supported",
-            _ => "Error",
-        }
-    }
-
-    pub(crate) fn text(self) -> String {
+    fn text(self) -> String {
         match self {
             ProxyError::Refused(refusal) => format!("{refusal}\n"),
             ProxyError::BadBody => "malformed chunked body\n".to_owned(),
+            ProxyError::BodyTooLarge => Reply::body_too_large().text,
             ProxyError::RequestTimeout => "the request header did not arrive in time\n".to_owned(),
             ProxyError::NoBackend => "no replica of the service is ready\n".to_owned(),
             ProxyError::Unreachable => "no replica of the service accepts connections\n".to_owned(),
@@ -82,41 +76,62 @@ impl ProxyError {
             ProxyError::BackendTimeout => "the replica did not answer in time\n".to_owned(),
         }
     }
+}
 
-    /// Encodes the response; without its body for a HEAD request.
-    fn write(self, is_head: bool, then: Persistence) -> Vec<u8> {
-        let text = self.text();
-        let connection = match then {
-            Persistence::KeepAlive => "",
-            Persistence::Close => "Connection: close\r\n",
-        };
-        let (status, reason, length) = (self.status(), self.reason(), text.len());
-        let body = if is_head { "" } else { &text };
-        format!(
-            "HTTP/1.1 {status} {reason}\r\nContent-Type: text/plain; charset=utf-8\r\n\
-             Content-Length: {length}\r\n{connection}\r\n{body}"
-        )
-        .into_bytes()
+impl From<ProxyError> for Reply {
+    fn from(error: ProxyError) -> Reply {
+        Reply::new(error.status(), error.text())
     }
+}
+
+/// Encodes a response; without its body for a HEAD request.
+fn encode(reply: &Reply, is_head: bool, then: Persistence) -> Vec<u8> {
+    let Reply { status, field, text } = reply;
+    let reason =
+        StatusCode::from_u16(*status).ok().and_then(|status| status.canonical_reason()).unwrap_or("Error");
+    let length = text.len();
+    let mut encoded = format!(
+        "HTTP/1.1 {status} {reason}\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: {length}\r\n\r\n"
+    )
+    .into_bytes();
+    let mut head = http1::Head::new(&mut encoded, 0);
+    field.iter().for_each(|(name, value)| head.append(name, value));
+    if then == Persistence::Close {
+        head.append("Connection", b"close");
+    }
+    encoded.extend_from_slice(if is_head { b"" } else { text.as_bytes() });
+    encoded
 }
 
 /// Sends a local reply. Returns the further use of the connection.
 pub(crate) async fn send_local_reply(
-    client: &mut TcpStream,
-    problem: ProxyError,
+    client: &mut ClientStream,
+    reply: &Reply,
     is_head: bool,
     then: Persistence,
 ) -> Persistence {
-    let answer = problem.write(is_head, then);
-    match timeout(LINGERING_TIMEOUT, client.write_all(&answer)).await {
+    let send = async {
+        client.write_all(&encode(reply, is_head, then)).await?;
+        client.flush().await
+    };
+    match timeout(LINGERING_TIMEOUT, send).await {
         Ok(Ok(())) => then,
         Ok(Err(_)) | Err(_) => Persistence::Close,
     }
 }
 
+/// Ends the stream to a client. This sends the last write, which the kernel holds back until the FIN: closing alone would
+/// reset a connection with unread data, and lose that write.
+pub(crate) async fn close(client: &mut ClientStream) {
+    // Only TLS has to write for it, and hardly ever has to wait. An error means that the connection is gone.
+    if client.shutdown().now_or_never().is_none() {
+        let _ = Box::pin(timeout(LINGERING_TIMEOUT, client.shutdown())).await;
+    }
+}
+
 /// Closes a connection on which the client may still be sending (lingering close). Data that arrives at a closed
 /// socket causes a reset, and the client's kernel then discards the response if it was not read yet.
-pub(crate) async fn lingering_close(client: &mut TcpStream) {
+pub(crate) async fn lingering_close(client: &mut ClientStream) {
     let discard_rest = async {
         client.shutdown().await?;
         let (mut buffer, mut left) = ([0; 4096], LINGERING_BYTES_MAX);
@@ -138,10 +153,11 @@ mod tests {
 
     #[test]
     fn answer_says_what_is_wrong_and_what_happens_next() {
-        let answer = ProxyError::NoBackend.write(false, Persistence::KeepAlive);
+        let answer = encode(&ProxyError::NoBackend.into(), false, Persistence::KeepAlive);
         let head = "HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: 35\r\n\r\n";
         assert_eq!(String::from_utf8(answer).unwrap(), format!("{head}no replica of the service is ready\n"));
-        let answer = String::from_utf8(ProxyError::BackendTimeout.write(true, Persistence::Close)).unwrap();
+        let answer =
+            String::from_utf8(encode(&ProxyError::BackendTimeout.into(), true, Persistence::Close)).unwrap();
         assert!(answer.starts_with("HTTP/1.1 504 Gateway Timeout\r\n"), "{answer}");
         assert!(answer.ends_with("\r\nConnection: close\r\n\r\n"), "{answer}");
     }

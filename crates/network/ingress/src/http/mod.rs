@@ -1,5 +1,6 @@
 //! HTTP ports: each request is balanced on its own, whatever connection it came on.
 
+mod backend_selector;
 mod client;
 mod connection_pool;
 mod exchange;
@@ -7,10 +8,13 @@ mod half_close;
 mod http2;
 mod idle_connections;
 mod local_reply;
+mod lost_backend;
 mod observation;
 mod request_stream;
 mod response_stream;
+mod routing;
 mod session;
+mod tunnel;
 
 pub(crate) use idle_connections::close_expired;
 pub(crate) use session::serve;
@@ -45,7 +49,7 @@ pub(crate) struct Timeouts {
 
 impl Timeouts {
     /// Returns the timeouts of a port, with these as defaults.
-    fn of(self, port: &Port) -> Timeouts {
+    pub(crate) fn of(self, port: &Port) -> Timeouts {
         Timeouts {
             idle: port.timeouts.idle.or(self.idle),
             head: port.timeouts.header.or(self.head),

@@ -21,6 +21,8 @@ pub(crate) struct RequestStream {
     /// Nothing of the request was discarded yet, so that it can be sent to another backend.
     is_replayable: bool,
     whole_bytes_max: usize,
+    /// The bytes by which a body of unknown length may still grow, with the lines of its chunks.
+    allowed_bytes: u64,
     /// Used for long bodies.
     pipe: Option<Pipe>,
     has_no_pipe: bool,
@@ -33,6 +35,8 @@ pub(crate) enum Fault {
     Client,
     /// The body is malformed.
     Malformed,
+    /// The body is above the limit.
+    TooLarge,
     /// The backend closed the connection or its read side.
     Server,
 }
@@ -44,6 +48,7 @@ impl RequestStream {
         body: Body,
         rest: &mut Vec<u8>,
         whole_bytes_max: usize,
+        body_limit_bytes: Option<u64>,
     ) -> (RequestStream, Result<(), Fault>) {
         let mut request_stream = RequestStream {
             buffer: head,
@@ -51,6 +56,7 @@ impl RequestStream {
             body,
             is_replayable: true,
             whole_bytes_max,
+            allowed_bytes: body_limit_bytes.unwrap_or(u64::MAX),
             pipe: None,
             has_no_pipe: false,
         };
@@ -113,7 +119,8 @@ impl RequestStream {
             }
             ready!(budget.poll(context));
             let ClientConnection { stream, parser } = client;
-            if !self.has_no_pipe
+            if let Some(stream) = stream.plain()
+                && !self.has_no_pipe
                 && self.body.verbatim_bytes() >= splice::SPLICE_BYTES_MIN.max(self.whole_bytes_max as u64)
             {
                 let limit = self.body.verbatim_bytes();
@@ -141,7 +148,7 @@ impl RequestStream {
         if rest.is_empty() || self.body.is_done() {
             return Ok(());
         }
-        let passed = self.body.consume(rest, &mut self.buffer).map_err(|_| Fault::Malformed)?;
+        let passed = self.consume(rest)?;
         match passed {
             Consumed::Unchanged(bytes) => self.buffer.extend(rest.drain(..bytes)),
             Consumed::Rewritten(bytes) => drop(rest.drain(..bytes)),
@@ -168,7 +175,7 @@ impl RequestStream {
             self.buffer.clear();
             self.sent = 0;
         }
-        let used = match self.body.consume(bytes, &mut self.buffer).map_err(|_| Fault::Malformed)? {
+        let used = match self.consume(bytes)? {
             Consumed::Rewritten(used) => used,
             Consumed::Unchanged(used) => {
                 let own = &bytes[..used];
@@ -180,6 +187,13 @@ impl RequestStream {
         };
         rest.extend_from_slice(&bytes[used..]);
         Ok(())
+    }
+
+    fn consume(&mut self, bytes: &[u8]) -> Result<Consumed, Fault> {
+        let consumed = self.body.consume(bytes, &mut self.buffer).map_err(|_| Fault::Malformed)?;
+        let (Consumed::Unchanged(used) | Consumed::Rewritten(used)) = consumed;
+        self.allowed_bytes = self.allowed_bytes.checked_sub(used as u64).ok_or(Fault::TooLarge)?;
+        Ok(consumed)
     }
 
     fn bound(&mut self) {

@@ -4,11 +4,13 @@ use std::io::IoSlice;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-use http1::{Body, Consumed, Response, ResponseContext, ResponseError, Version, read_response};
+use http1::{Body, Consumed, Head, Response, ResponseContext, ResponseError, Version, read_response};
+use router::{Admitted, Gzip};
 use tokio::io::AsyncWrite;
 use tokio::net::TcpStream;
 
-use crate::final_write;
+use crate::client_stream::ClientStream;
+use crate::port::Port;
 use crate::read_buffer::{self, ReadBudget};
 use crate::splice::{self, FillResult, Pipe};
 
@@ -21,6 +23,17 @@ const COALESCED_BYTES_MAX: usize = 8 * 1024;
 /// Capacity for the fields that the proxy adds.
 const ADDED_BYTES: usize = 64;
 
+const MALFORMED_BODY: Fault = Fault::Bad("malformed chunked body");
+
+/// What determines how a response is forwarded.
+pub(super) struct ResponseOptions<'r> {
+    pub(super) context: ResponseContext,
+    /// The route of the request, if the port has routes.
+    pub(super) route: Option<&'r Admitted<Port>>,
+    /// The task that answers.
+    pub(super) task: &'r str,
+}
+
 /// A response that is being forwarded.
 pub(crate) struct ResponseStream {
     /// Bytes for the client; those from `written` on have not been written yet.
@@ -31,6 +44,8 @@ pub(crate) struct ResponseStream {
     has_begun: bool,
     response: Option<Response>,
     body: Body,
+    /// Set if the body is compressed, and sent in chunks.
+    gzip: Option<Box<Gzip>>,
     /// Used for long bodies.
     pipe: Option<Pipe>,
     has_no_pipe: bool,
@@ -58,6 +73,7 @@ impl ResponseStream {
             has_begun: false,
             response,
             body,
+            gzip: None,
             pipe: None,
             has_no_pipe: false,
         }
@@ -85,12 +101,12 @@ impl ResponseStream {
 
     /// Receives and forwards as much as possible; ready once the client has the whole response. Adds the bytes
     /// received to `moved`.
-    pub(crate) fn poll(
+    pub(super) fn poll(
         &mut self,
         server: &mut TcpStream,
-        client: &mut TcpStream,
+        client: &mut ClientStream,
         context: &mut Context<'_>,
-        reply: &ResponseContext,
+        reply: &ResponseOptions<'_>,
         moved: &mut usize,
     ) -> Poll<Result<(), Fault>> {
         let mut budget = ReadBudget::default();
@@ -98,7 +114,7 @@ impl ResponseStream {
             while self.written < self.out.len() {
                 let left = &self.out[self.written..];
                 let written = match self.is_last_write() {
-                    true => final_write::poll_write(client, context, left),
+                    true => client.poll_write_last(context, left),
                     false => Pin::new(&mut *client).poll_write(context, left),
                 };
                 self.written += ready!(written).map_err(|_| Fault::Client)?;
@@ -107,12 +123,15 @@ impl ResponseStream {
                 self.out = Vec::new();
                 self.written = 0;
             }
-            ready!(splice::poll_drain(&mut self.pipe, client, context)).map_err(|_| Fault::Client)?;
+            ready!(Pin::new(&mut *client).poll_flush(context)).map_err(|_| Fault::Client)?;
+            ready!(splice::poll_drain(&mut self.pipe, client.socket(), context))
+                .map_err(|_| Fault::Client)?;
             if self.response.is_some() && self.body.is_done() {
                 return Poll::Ready(Ok(()));
             }
             ready!(budget.poll(context));
-            if !self.has_no_pipe && self.body.verbatim_bytes() >= splice::SPLICE_BYTES_MIN {
+            let can_splice = !self.has_no_pipe && self.gzip.is_none() && client.plain().is_some();
+            if can_splice && self.body.verbatim_bytes() >= splice::SPLICE_BYTES_MIN {
                 let limit = self.body.verbatim_bytes();
                 match ready!(splice::poll_fill(&mut self.pipe, server, limit, context)) {
                     FillResult::Bytes(bytes) => {
@@ -143,9 +162,9 @@ impl ResponseStream {
     fn take(
         &mut self,
         bytes: &[u8],
-        client: &mut TcpStream,
+        client: &mut ClientStream,
         context: &mut Context<'_>,
-        reply: &ResponseContext,
+        reply: &ResponseOptions<'_>,
     ) -> Result<(), Fault> {
         if bytes.is_empty() {
             return self.take_end();
@@ -166,14 +185,14 @@ impl ResponseStream {
     fn take_heads(
         &mut self,
         mut bytes: &[u8],
-        client: &mut TcpStream,
+        client: &mut ClientStream,
         context: &mut Context<'_>,
-        reply: &ResponseContext,
+        reply: &ResponseOptions<'_>,
     ) -> Result<(), Fault> {
         self.out.reserve(bytes.len().min(COALESCED_BYTES_MAX) + ADDED_BYTES);
         while !bytes.is_empty() {
             let before = self.out.len();
-            let read = read_response(bytes, reply, &mut self.out);
+            let read = read_response(bytes, &reply.context, &mut self.out);
             let Some(response) = read.map_err(|ResponseError(reason)| Fault::Bad(reason))? else {
                 self.out.truncate(before);
                 if bytes.len() > HEAD_BYTES_MAX {
@@ -186,12 +205,43 @@ impl ResponseStream {
             if !response.is_interim() {
                 self.response = Some(response);
                 self.body = response.body;
+                self.filter_head(before, response.status, reply);
                 return self.take_body(bytes, client, context);
             }
-            if reply.version == Version::Http10 {
+            if reply.context.version == Version::Http10 {
                 // A client of HTTP/1.0 does not know interim responses.
                 self.out.truncate(before);
             }
+        }
+        Ok(())
+    }
+
+    /// Applies the route to the head that begins at `start`.
+    fn filter_head(&mut self, start: usize, status: u16, options: &ResponseOptions<'_>) {
+        let mut head = Head::new(&mut self.out, start);
+        self.gzip = options.route.and_then(|route| route.filter_response(status, &mut head, options.task));
+        if self.gzip.is_some() {
+            head.remove("transfer-encoding");
+            head.append("Transfer-Encoding", b"chunked");
+            self.body = self.body.decoded();
+        }
+    }
+
+    /// Consumes a part of a body that is compressed.
+    fn compress(&mut self, bytes: &[u8]) -> Result<(), Fault> {
+        let Some(gzip) = &mut self.gzip else { return Ok(()) };
+        let mut decoded = Vec::new();
+        let (used, data) = match self.body.consume(bytes, &mut decoded).map_err(|_| MALFORMED_BODY)? {
+            Consumed::Unchanged(used) => (used, &bytes[..used]),
+            Consumed::Rewritten(used) => (used, &decoded[..]),
+        };
+        self.rest.extend_from_slice(&bytes[used..]);
+        let chunk = if self.body.is_done() { gzip.finish(data) } else { gzip.compress(data) };
+        if !chunk.is_empty() {
+            self.out.extend([format!("{:x}\r\n", chunk.len()).as_bytes(), &chunk, b"\r\n"].concat());
+        }
+        if self.body.is_done() {
+            self.out.extend_from_slice(b"0\r\n\r\n");
         }
         Ok(())
     }
@@ -200,11 +250,14 @@ impl ResponseStream {
     fn take_body(
         &mut self,
         bytes: &[u8],
-        client: &mut TcpStream,
+        client: &mut ClientStream,
         context: &mut Context<'_>,
     ) -> Result<(), Fault> {
+        if self.gzip.is_some() {
+            return self.compress(bytes);
+        }
         let passed = self.body.consume(bytes, &mut self.out);
-        let (used, own) = match passed.map_err(|_| Fault::Bad("malformed chunked body"))? {
+        let (used, own) = match passed.map_err(|_| MALFORMED_BODY)? {
             Consumed::Unchanged(used) => (used, &bytes[..used]),
             Consumed::Rewritten(used) => (used, &[][..]),
         };
@@ -237,7 +290,7 @@ impl ResponseStream {
     fn take_end(&mut self) -> Result<(), Fault> {
         if self.response.is_some() && self.body.is_close_delimited() {
             self.body = Body::empty();
-            return Ok(());
+            return self.compress(&[]);
         }
         Err(Fault::Server)
     }

@@ -1,20 +1,20 @@
 //! The connection of an HTTP client, request after request.
 
 use std::future::poll_fn;
-use std::net::{Shutdown, SocketAddr};
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use socket2::SockRef;
+use http1::ClientInfo;
 use tokio::net::TcpStream;
 
 use super::client::{ClientConnection, ClientEvent};
 use super::exchange::{Disposition, exchange};
 use super::http2;
 use super::idle_connections::{self, IdleConnection};
-use super::local_reply::{Persistence, ProxyError, lingering_close, send_local_reply};
+use super::local_reply::{Persistence, ProxyError, close, lingering_close, send_local_reply};
 use crate::accept::ConnectionGuard;
+use crate::client_stream::ClientStream;
 use crate::connect::abort_on_close;
 use crate::port::Port;
 use crate::timer::Timer;
@@ -47,20 +47,25 @@ enum WaitResult {
 }
 
 /// Spawns the task that serves a client until its connection ends.
-pub(crate) fn serve(stream: TcpStream, address: SocketAddr, guard: ConnectionGuard, state: Arc<WorkerState>) {
+pub(crate) fn serve(
+    stream: ClientStream,
+    caller: ClientInfo,
+    guard: ConnectionGuard,
+    state: Arc<WorkerState>,
+) {
     // A client that sends nothing has the same time as one with a slow head.
     let port = guard.port_guard.port();
     let timer = Timer::idle(port.key.0, state.timeouts.of(port).head);
-    begin(Session { client: ClientConnection::new(stream, address), timer }, guard, state);
+    begin(Session { client: ClientConnection::new(stream, caller), timer }, guard, state);
 }
 
 /// Spawns a task for an idle connection that has become readable.
 pub(super) fn resume(connection: IdleConnection, state: &Arc<WorkerState>) {
-    let IdleConnection { stream, address, is_http1, mut timer, guard } = connection;
+    let IdleConnection { stream, caller, is_http1, mut timer, guard } = connection;
     timer.set_idle(state.timeouts.of(guard.port_guard.port()).head);
     // A connection that cannot be registered with the runtime is broken.
     if let Ok(stream) = TcpStream::from_std(stream) {
-        let mut client = ClientConnection::new(stream, address);
+        let mut client = ClientConnection::new(ClientStream::Plain(stream), caller);
         client.parser.is_http1 = is_http1;
         begin(Session { client, timer }, guard, state.clone());
     }
@@ -97,9 +102,11 @@ impl Session {
         let ClientConnection { stream, parser } = client;
         timer.clear_waker();
         // A connection that cannot be deregistered from the runtime is broken.
-        if let Ok(stream) = stream.into_std() {
-            let (address, is_http1) = (parser.caller.client, parser.is_http1);
-            idle_connections::insert(IdleConnection { stream, address, is_http1, timer, guard }, state);
+        if let ClientStream::Plain(stream) = stream
+            && let Ok(stream) = stream.into_std()
+        {
+            let (caller, is_http1) = (parser.caller, parser.is_http1);
+            idle_connections::insert(IdleConnection { stream, caller, is_http1, timer, guard }, state);
         }
     }
 
@@ -126,13 +133,9 @@ impl Session {
         };
         match after {
             Disposition::KeepAlive => return Some(()),
-            Disposition::Close => {
-                // Needed for the last write, which the kernel holds back until the FIN. Closing alone would reset a
-                // connection with unread data, and lose that write. An error means that the connection is gone.
-                let _ = SockRef::from(&self.client.stream).shutdown(Shutdown::Write);
-            }
+            Disposition::Close => close(&mut self.client.stream).await,
             Disposition::LingeringClose => Box::pin(lingering_close(&mut self.client.stream)).await,
-            Disposition::Reset => abort_on_close(&self.client.stream),
+            Disposition::Reset => abort_on_close(self.client.stream.socket()),
         }
         None
     }
@@ -153,7 +156,9 @@ impl Session {
             if timer.poll(context).is_ready() {
                 return Poll::Ready(WaitResult::TimedOut);
             }
-            let is_silent = client.parser.buffered.is_empty() && timer.is_inactive();
+            // The state of TLS is much larger than a task, so that its connections keep theirs.
+            let is_silent =
+                client.parser.buffered.is_empty() && client.stream.plain().is_some() && timer.is_inactive();
             if is_silent { Poll::Ready(WaitResult::Inactive) } else { Poll::Pending }
         })
         .await
@@ -162,7 +167,7 @@ impl Session {
     /// Answers a request of which there is no complete head.
     async fn refuse(&mut self, problem: ProxyError, port: &Port) -> Disposition {
         port.http_metrics().record(problem.status(), Duration::ZERO);
-        Box::pin(send_local_reply(&mut self.client.stream, problem, false, Persistence::Close)).await;
+        Box::pin(send_local_reply(&mut self.client.stream, &problem.into(), false, Persistence::Close)).await;
         Disposition::LingeringClose
     }
 }

@@ -5,5 +5,5 @@ mod proxy_protocol;
 mod relay;
 mod retry_safety;
 
-pub(crate) use connection::serve;
+pub(crate) use connection::{forward, serve};
 pub(crate) use relay::{BufferedData, RelayEnd, RetryBuffer, relay};

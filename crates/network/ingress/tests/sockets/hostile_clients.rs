@@ -39,7 +39,7 @@ fn publish_both(ingress: &Ingress) -> (u16, u16) {
         };
         let ports =
             [(bytes, tcp(AppProtocol::Bytes, &echo)), (http, tcp(AppProtocol::Http, &echo_backends))].into();
-        if bytes != http && ingress.apply(Table { ports }).is_empty() {
+        if bytes != http && ingress.apply(Table { ports, ..Table::default() }).is_empty() {
             return (bytes, http);
         }
     }

@@ -10,5 +10,6 @@ mod http2_backends;
 mod limit;
 mod nginx;
 mod proxy;
+mod routes;
 mod support;
 mod timeouts;

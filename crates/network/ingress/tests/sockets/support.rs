@@ -29,19 +29,20 @@ pub fn task(address: SocketAddr) -> String {
 }
 
 pub fn members(backends: &[SocketAddr]) -> Vec<Backend> {
-    backends.iter().map(|address| Backend { address: *address, task: task(*address) }).collect()
+    backends.iter().map(|address| Backend::new(*address, task(*address))).collect()
 }
 
 /// Publishes one TCP port.
 pub fn table(port: u16, protocol: AppProtocol, backends: &[SocketAddr]) -> Table {
     let tcp = Some(TcpPort { carries: protocol, backends: members(backends) });
-    Table { ports: [(port, PublishedPort { tcp, ..PublishedPort::default() })].into() }
+    Table { ports: [(port, PublishedPort { tcp, ..PublishedPort::default() })].into(), ..Table::default() }
 }
 
 /// Publishes one UDP port.
 pub fn datagrams(port: u16, backends: &[SocketAddr]) -> Table {
     Table {
         ports: [(port, PublishedPort { udp: Some(members(backends)), ..PublishedPort::default() })].into(),
+        ..Table::default()
     }
 }
 

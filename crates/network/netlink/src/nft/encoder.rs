@@ -19,6 +19,7 @@ const NFNL_MSG_BATCH_END: u16 = 17;
 const NFNL_SUBSYS_NFTABLES: u16 = 10;
 pub(super) const NFPROTO_INET: u8 = 1;
 pub(super) const NFPROTO_IPV4: u8 = 2;
+pub(super) const NFPROTO_NETDEV: u8 = 5;
 pub(super) const NFPROTO_BRIDGE: u8 = 7;
 pub(super) const NFPROTO_IPV6: u8 = 10;
 /// The verdict that continues in another chain and returns.
@@ -225,6 +226,15 @@ impl Transaction {
 
     /// Adds a chain; with a hook it is a base chain.
     pub fn add_chain(&mut self, name: &str, hook: Option<Hook>) {
+        self.add_chain_on(name, hook, None);
+    }
+
+    /// Adds a base chain of the `netdev` family, which belongs to a link.
+    pub fn add_link_chain(&mut self, name: &str, hook: Hook, link: &str) {
+        self.add_chain_on(name, Some(hook), Some(link));
+    }
+
+    fn add_chain_on(&mut self, name: &str, hook: Option<Hook>, link: Option<&str>) {
         const NFTA_CHAIN_NAME: u16 = 3;
         const NFTA_CHAIN_HOOK: u16 = 4;
         const NFTA_CHAIN_POLICY: u16 = 5;
@@ -235,6 +245,7 @@ impl Transaction {
                 chain.nest(NFTA_CHAIN_HOOK, |attributes| {
                     attributes.number(1, hook.number);
                     attributes.bytes(2, &hook.priority.to_be_bytes());
+                    link.into_iter().for_each(|link| attributes.text(3, link));
                 });
                 chain.number(NFTA_CHAIN_POLICY, libc::NF_ACCEPT as u32);
                 chain.text(NFTA_CHAIN_TYPE, hook.kind);

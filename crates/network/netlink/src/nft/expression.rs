@@ -17,6 +17,9 @@ pub const TYPE_PORT: u32 = 13;
 
 /// The attribute of an immediate expression that holds its value or verdict.
 const NFTA_IMMEDIATE_DATA: u16 = 2;
+/// The key of the mark, in `meta` and in `ct`.
+const KEY_MARK: u32 = 3;
+const LINK_HEADER: u32 = 0;
 
 /// One of the sixteen 4-byte registers of a rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,6 +64,10 @@ pub enum Field {
     ConnectionStatus,
     /// The conntrack state bits.
     ConnectionState,
+    Mark,
+    ConnectionMark,
+    /// So many last bytes of the source MAC address.
+    SourceMacSuffix(u32),
     /// Whether the socket that receives the packet has `IP_TRANSPARENT`, as one byte. Ends the rule if there is no such
     /// socket, neither a connected nor a listening one.
     SocketTransparent,
@@ -100,6 +107,16 @@ pub enum Expression<'a> {
     TransparentProxy(Register),
     /// Drops the packet and answers with ICMP port unreachable.
     Reject,
+    /// Drops a TCP segment and answers with a reset.
+    RejectWithReset,
+    /// Sets the mark of the packet to the register.
+    SetMark(Register),
+    /// Does the same for its connection.
+    SetConnectionMark(Register),
+    /// Sets the conntrack zone of the original direction to the first two bytes of the register.
+    SetOriginalZone(Register),
+    /// Replaces the last four bytes of the destination MAC address by the register.
+    SetDestinationMacSuffix(Register),
     /// Rewrites the source address to that of the output interface.
     Masquerade,
     /// Continues in another chain and returns.
@@ -125,14 +142,16 @@ impl Expression<'_> {
                 | Field::InputName
                 | Field::OutputName
                 | Field::InputKind
-                | Field::OutputKind => "meta",
+                | Field::OutputKind
+                | Field::Mark => "meta",
                 Field::Source
                 | Field::Destination
                 | Field::Ipv6Source
                 | Field::Ipv6Destination
-                | Field::DestinationPort => "payload",
+                | Field::DestinationPort
+                | Field::SourceMacSuffix(_) => "payload",
                 Field::DestinationKind => "fib",
-                Field::ConnectionStatus | Field::ConnectionState => "ct",
+                Field::ConnectionStatus | Field::ConnectionState | Field::ConnectionMark => "ct",
                 Field::SocketTransparent => "socket",
             },
             Expression::Mask(..) | Expression::Ipv6Mask(..) => "bitwise",
@@ -141,7 +160,10 @@ impl Expression<'_> {
             Expression::Random(..) => "numgen",
             Expression::Dnat(_) | Expression::Ipv6Dnat(_) | Expression::DnatAddress(_) => "nat",
             Expression::TransparentProxy(_) => "tproxy",
-            Expression::Reject => "reject",
+            Expression::Reject | Expression::RejectWithReset => "reject",
+            Expression::SetMark(_) => "meta",
+            Expression::SetConnectionMark(_) | Expression::SetOriginalZone(_) => "ct",
+            Expression::SetDestinationMacSuffix(_) => "payload",
             Expression::Masquerade => "masq",
             Expression::Immediate(..) | Expression::Jump(_) | Expression::Accept | Expression::Drop => {
                 "immediate"
@@ -210,6 +232,23 @@ impl Expression<'_> {
                 data.number(1, NFT_REJECT_ICMP_UNREACH);
                 data.bytes(2, &[ICMP_PORT_UNREACH]);
             }
+            Expression::RejectWithReset => {
+                const NFT_REJECT_TCP_RST: u32 = 1;
+                data.number(1, NFT_REJECT_TCP_RST);
+            }
+            Expression::SetMark(register) => store(data, KEY_MARK, 3, register),
+            Expression::SetConnectionMark(register) => store(data, KEY_MARK, 4, register),
+            Expression::SetOriginalZone(register) => {
+                const NFT_CT_ZONE: u32 = 17;
+                const IP_CT_DIR_ORIGINAL: u8 = 0;
+                store(data, NFT_CT_ZONE, 4, register);
+                data.bytes(3, &[IP_CT_DIR_ORIGINAL]);
+            }
+            Expression::SetDestinationMacSuffix(register) => {
+                store(data, LINK_HEADER, 5, register);
+                data.number(3, 2);
+                data.number(4, 4);
+            }
             Expression::Masquerade => {}
             Expression::Jump(chain) => {
                 verdict(data, NFT_JUMP, Some(chain));
@@ -235,6 +274,12 @@ fn redirect(data: &mut AttributeWriter<'_>, family: u8, address: Register) {
     data.number(3, address.0);
 }
 
+/// Writes the second attribute of an expression that stores a register, and that register as the attribute `source`.
+fn store(data: &mut AttributeWriter<'_>, key: u32, source: u16, register: Register) {
+    data.number(2, key);
+    data.number(source, register.0);
+}
+
 fn load(data: &mut AttributeWriter<'_>, field: Field, to: Register) {
     const NETWORK_HEADER: u32 = 1;
     const TRANSPORT_HEADER: u32 = 2;
@@ -252,6 +297,8 @@ fn load(data: &mut AttributeWriter<'_>, field: Field, to: Register) {
         // The key `status`; the attributes have the layout of `meta`.
         Field::ConnectionStatus => meta(2),
         Field::ConnectionState => meta(0),
+        Field::Mark | Field::ConnectionMark => meta(KEY_MARK),
+        Field::SourceMacSuffix(bytes) => payload(data, to, LINK_HEADER, 12 - bytes, bytes),
         Field::Source => payload(data, to, NETWORK_HEADER, 12, 4),
         Field::Destination => payload(data, to, NETWORK_HEADER, 16, 4),
         Field::Ipv6Source => payload(data, to, NETWORK_HEADER, 8, 16),

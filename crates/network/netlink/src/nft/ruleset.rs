@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::contents::{attribute, big_endian, generation};
 use super::encoder::{
-    AttributeWriter, COMMENT_TYPE, NFPROTO_BRIDGE, NFPROTO_INET, NFPROTO_IPV4, NFPROTO_IPV6, NFT_GOTO,
-    NFT_JUMP, NFT_RETURN, Request, Transaction,
+    AttributeWriter, COMMENT_TYPE, NFPROTO_BRIDGE, NFPROTO_INET, NFPROTO_IPV4, NFPROTO_IPV6, NFPROTO_NETDEV,
+    NFT_GOTO, NFT_JUMP, NFT_RETURN, Request, Transaction,
 };
 use crate::reader::{Attributes, text};
 use crate::{Error, Socket};
@@ -28,6 +28,8 @@ pub enum Family {
     Inet,
     /// The frames that bridges forward.
     Bridge,
+    /// The frames of one link.
+    Netdev,
 }
 
 impl Family {
@@ -37,6 +39,7 @@ impl Family {
             Family::Ipv6 => NFPROTO_IPV6,
             Family::Inet => NFPROTO_INET,
             Family::Bridge => NFPROTO_BRIDGE,
+            Family::Netdev => NFPROTO_NETDEV,
         }
     }
 
@@ -53,6 +56,7 @@ impl Family {
             Family::Ipv6 => "ip6",
             Family::Inet => "inet",
             Family::Bridge => "bridge",
+            Family::Netdev => "netdev",
         }
     }
 }

@@ -15,6 +15,7 @@ mod path_mtu;
 mod port;
 mod reconcile;
 mod resolver;
+mod return_path;
 mod settings;
 mod support;
 mod unused_port;

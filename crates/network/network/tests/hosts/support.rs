@@ -172,6 +172,7 @@ pub fn overlay(id: &str, vni: u32, endpoints: &[(Ipv4Addr, usize)]) -> Overlay {
         peers: endpoints.iter().map(peer).collect(),
         virtual_ips: Vec::new(),
         is_isolated: false,
+        transparent_proxies: None,
     }
 }
 

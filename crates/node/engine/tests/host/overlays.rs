@@ -48,6 +48,7 @@ impl FakeClusterNetworks {
             peers: Vec::new(),
             virtual_ips: Vec::new(),
             is_isolated: false,
+            transparent_proxies: None,
         };
         self.network.set_underlay(Some(Ipv4Addr::LOCALHOST.into())).await.unwrap();
         self.network.apply(if is_present { std::slice::from_ref(&overlay) } else { &[] }).await.unwrap();

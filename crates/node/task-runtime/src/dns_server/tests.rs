@@ -253,7 +253,8 @@ async fn containers_are_served_also_after_a_restart_of_the_daemon() {
         backends: [(VIRTUAL, backends)].into(),
         ..OverlayChange::default()
     };
-    let change = NetworkChange { revision: 4, overlays: [(BACK, overlay)].into(), ports: BTreeMap::new() };
+    let change =
+        NetworkChange { revision: 4, overlays: [(BACK, overlay)].into(), ..NetworkChange::default() };
     networks.change(change).await.unwrap();
     assert_eq!(query(&attached.namespace, "tasks.web"), Ok(vec![5, 7]));
     assert_eq!(query(&attached.namespace, "app_web.4.x"), Err(FAILURE), "nobody has that name");

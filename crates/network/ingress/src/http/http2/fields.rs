@@ -13,6 +13,7 @@ use crate::backend::HttpVersion;
 
 const KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
 const PROXY_CONNECTION: HeaderName = HeaderName::from_static("proxy-connection");
+const REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
@@ -38,9 +39,15 @@ pub(super) fn add_forwarded(parts: &mut Parts, caller: &ClientInfo, host: &Autho
     let (mut address, mut element) = (Vec::new(), Vec::new());
     caller.write_address(&mut address);
     caller.write_element(host.as_str().as_bytes(), &mut element);
+    if caller.role.is_edge() {
+        let forged: Vec<HeaderName> =
+            headers.keys().filter(|name| http1::is_proxy_field(name.as_str())).cloned().collect();
+        forged.into_iter().for_each(|name| drop(headers.remove(name)));
+        append(headers, REAL_IP, &address);
+    }
     append(headers, FORWARDED_FOR, &address);
     append(headers, FORWARDED, &element);
-    headers.entry(FORWARDED_PROTO).or_insert(HeaderValue::from_static("http"));
+    headers.entry(FORWARDED_PROTO).or_insert(HeaderValue::from_static(caller.role.scheme()));
     if let Ok(host) = HeaderValue::from_str(host.as_str()) {
         headers.entry(FORWARDED_HOST).or_insert(host);
     }
@@ -123,7 +130,11 @@ mod tests {
     fn check(fields: &[(&str, &str)], http_version: HttpVersion, uri: &str, expected: &[(&str, &str)]) {
         let mut parts = request(fields);
         let host = host(&parts).unwrap();
-        add_forwarded(&mut parts, &ClientInfo { client: "[fd00::1]:5".parse().unwrap() }, &host);
+        add_forwarded(
+            &mut parts,
+            &ClientInfo { client: "[fd00::1]:5".parse().unwrap(), role: http1::ProxyRole::Intermediate },
+            &host,
+        );
         convert(&mut parts, &host, http_version);
         let mut seen: Vec<_> =
             parts.headers.iter().map(|(name, value)| (name.as_str(), value.to_str().unwrap())).collect();

@@ -11,6 +11,7 @@ mod backend_connection;
 mod client_pool;
 mod fields;
 mod forward;
+mod pending_request;
 mod prefixed_io;
 mod request_body;
 mod response_body;

@@ -5,16 +5,17 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
+
+use crate::client_stream::ClientStream;
 
 /// Reads the prefix first, and then the stream.
 pub(super) struct PrefixedIo<'c> {
     read: Vec<u8>,
-    stream: &'c mut TcpStream,
+    stream: &'c mut ClientStream,
 }
 
 impl<'c> PrefixedIo<'c> {
-    pub(super) fn new(read: Vec<u8>, stream: &'c mut TcpStream) -> PrefixedIo<'c> {
+    pub(super) fn new(read: Vec<u8>, stream: &'c mut ClientStream) -> PrefixedIo<'c> {
         PrefixedIo { read, stream }
     }
 }

@@ -1,6 +1,9 @@
 //! The body of an HTTP/2 request, with a buffer for retries.
 
+use std::error::Error;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
@@ -24,11 +27,45 @@ pub(super) struct RequestBody {
     next: usize,
     buffered_bytes: usize,
     is_replayable: bool,
+    limit: Option<BodyLimit>,
+}
+
+/// The limit of a body whose length is not known in advance.
+#[derive(Clone)]
+pub(super) struct BodyLimit {
+    allowed_bytes: u64,
+    /// Shared, since the body may be gone when its request fails.
+    is_exceeded: Arc<AtomicBool>,
+}
+
+impl BodyLimit {
+    pub(super) fn new(allowed_bytes: u64) -> BodyLimit {
+        BodyLimit { allowed_bytes, is_exceeded: Arc::default() }
+    }
+
+    pub(super) fn is_exceeded(&self) -> bool {
+        self.is_exceeded.load(Ordering::Relaxed)
+    }
+
+    fn consume(&mut self, frame: &Frame<Bytes>) -> Result<(), h2::Error> {
+        let left = self.allowed_bytes.checked_sub(frame.data_ref().map_or(0, Bytes::len) as u64);
+        self.is_exceeded.fetch_or(left.is_none(), Ordering::Relaxed);
+        self.allowed_bytes = left.ok_or(h2::Reason::CANCEL)?;
+        Ok(())
+    }
 }
 
 impl RequestBody {
-    pub(super) fn new(client: Incoming, timer: StreamTimer) -> RequestBody {
-        RequestBody { client, timer, frames: Vec::new(), next: 0, buffered_bytes: 0, is_replayable: true }
+    pub(super) fn new(client: Incoming, timer: StreamTimer, limit: Option<BodyLimit>) -> RequestBody {
+        RequestBody {
+            client,
+            timer,
+            frames: Vec::new(),
+            next: 0,
+            buffered_bytes: 0,
+            is_replayable: true,
+            limit,
+        }
     }
 
     /// Starts again from the beginning. Returns `false` if that was discarded.
@@ -64,24 +101,24 @@ fn copy(frame: &Frame<Bytes>) -> Frame<Bytes> {
 
 impl Body for RequestBody {
     type Data = Bytes;
-    type Error = hyper::Error;
+    type Error = Box<dyn Error + Send + Sync>;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
+    ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
         if let Some(frame) = self.frames.get(self.next).map(copy) {
             self.next += 1;
             return Poll::Ready(Some(Ok(frame)));
         }
         let polled = ready!(Pin::new(&mut self.client).poll_frame(context));
         self.timer.restart();
-        if let Some(Ok(frame)) = &polled
-            && self.is_replayable
-        {
-            self.keep(frame);
+        let Some(frame) = polled.transpose()? else { return Poll::Ready(None) };
+        self.limit.as_mut().map_or(Ok(()), |limit| limit.consume(&frame))?;
+        if self.is_replayable {
+            self.keep(&frame);
         }
-        Poll::Ready(polled)
+        Poll::Ready(Some(Ok(frame)))
     }
 
     fn is_end_stream(&self) -> bool {

@@ -3,11 +3,12 @@
 use std::error::Error;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use http_body_util::Either;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
+use router::Gzip;
 
 use super::active_requests::ActiveRequestGuard;
 use super::backend_connection::Download;
@@ -23,8 +24,41 @@ pub(super) type BackendBody = Either<Incoming, Download>;
 /// The body of a backend's response. The request counts as active until the body is dropped.
 pub(super) struct ResponseBody {
     pub(super) body: BackendBody,
+    pub(super) encoding: Encoding,
     pub(super) timer: StreamTimer,
     pub(super) _held: (BackendGuard, ActiveGuard, ActiveRequestGuard, Observation<Arc<Port>>),
+}
+
+pub(super) enum Encoding {
+    Identity,
+    Gzip(Box<Gzip>),
+    /// The compressed body has ended.
+    Finished,
+}
+
+impl ResponseBody {
+    fn poll_encoded(
+        &mut self,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, <Self as Body>::Error>>> {
+        let gzip = match &mut self.encoding {
+            Encoding::Identity => return Pin::new(&mut self.body).poll_frame(context),
+            Encoding::Gzip(gzip) => gzip,
+            Encoding::Finished => return Poll::Ready(None),
+        };
+        // Trailers end the data, and are dropped.
+        let data =
+            ready!(Pin::new(&mut self.body).poll_frame(context)?).and_then(|frame| frame.into_data().ok());
+        let compressed = match data {
+            Some(data) if !self.body.is_end_stream() => gzip.compress(&data),
+            last => {
+                let compressed = gzip.finish(&last.unwrap_or_default());
+                self.encoding = Encoding::Finished;
+                compressed
+            }
+        };
+        Poll::Ready(Some(Ok(Frame::data(compressed.into()))))
+    }
 }
 
 impl Body for ResponseBody {
@@ -36,7 +70,7 @@ impl Body for ResponseBody {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
-        let polled = Pin::new(&mut self.body).poll_frame(context);
+        let polled = self.poll_encoded(context);
         if polled.is_ready() {
             self.timer.restart();
             return polled;
@@ -45,10 +79,14 @@ impl Body for ResponseBody {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
+        match self.encoding {
+            Encoding::Identity => self.body.is_end_stream(),
+            Encoding::Gzip(_) => false,
+            Encoding::Finished => true,
+        }
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
+        if matches!(self.encoding, Encoding::Identity) { self.body.size_hint() } else { SizeHint::default() }
     }
 }

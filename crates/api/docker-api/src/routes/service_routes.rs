@@ -1,0 +1,33 @@
+//! The list of the routes of services, an extension to Docker's API.
+
+use axum::extract::State;
+use control::RouteStatus;
+use engine_json::RouteSummary;
+use model::UserRole;
+
+use super::route_roles::Routes;
+use crate::request::{App, RouteResult};
+use crate::respond;
+
+pub(super) fn routes() -> Routes {
+    Routes::default().get(UserRole::View, "/drover/routes", list)
+}
+
+async fn list(State(app): State<App>) -> RouteResult {
+    let control = app.control()?;
+    let view = control.linearizable_view().await?;
+    let statuses = control::route_statuses(&view, control.proposer().now());
+    Ok(respond::ok(&statuses.into_iter().map(summary).collect::<Vec<_>>()))
+}
+
+fn summary(RouteStatus { service, route, expires_at, problems }: RouteStatus<'_>) -> RouteSummary {
+    RouteSummary {
+        url: route.to_string(),
+        service_id: service.id.to_string(),
+        service_name: service.spec.name.clone(),
+        target_port: route.port,
+        weight: route.weight,
+        certificate_expires_at: expires_at.map(Into::into),
+        problems,
+    }
+}

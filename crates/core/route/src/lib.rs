@@ -1,0 +1,120 @@
+//! Routes: which requests to ports 80 and 443 go to a service, and what happens to them on the way. Users write them
+//! as labels of the service, so that any client can set them.
+//!
+//! * [`LabelFormat::detect`] tells whether labels have routes, and [`LabelFormat::parse`] returns them as [`Route`]s.
+//! * [`Route::conflict_with`] compares the routes of two services.
+//!
+//! It does no I/O, and matches no requests: that is done by the crate `router`.
+
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod htpasswd;
+mod labels;
+mod policy;
+mod route;
+mod traefik;
+mod url;
+mod values;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+pub use htpasswd::{HashScheme, User};
+pub use labels::{
+    NAMED_ROUTE_PREFIX, ROUTE_LABEL, certificate_secret_names, rename_certificate_secrets, split_urls,
+};
+pub use policy::{Policy, RateLimit, Redirect};
+pub use route::{Conflict, Host, PathKind, PathMatch, Route, Scheme};
+
+/// The port of `http` routes, of redirects to HTTPS, and of the HTTP-01 challenge.
+pub const HTTP_PORT: u16 = 80;
+/// The port of `https` and `tls` routes.
+pub const HTTPS_PORT: u16 = 443;
+/// The limit of routes of one service.
+const ROUTES_MAX: usize = 1000;
+
+type Labels = BTreeMap<String, String>;
+
+/// An error in a label.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("invalid label {label}: {reason}")]
+pub struct Error {
+    pub label: String,
+    pub reason: String,
+}
+
+impl Error {
+    fn new(label: &str, reason: impl Into<String>) -> Self {
+        Self { label: shorten(label), reason: reason.into() }
+    }
+}
+
+/// The labels in which a service has its routes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LabelFormat {
+    /// `drover.route` and `drover.routes.NAME`.
+    Drover,
+    /// `traefik.http.…`.
+    Traefik,
+}
+
+impl LabelFormat {
+    /// Returns the format of the routes in these labels, if there are any. Drover's own labels come first.
+    pub fn detect(labels: &Labels) -> Option<Self> {
+        if labels.keys().any(|label| Self::Drover.includes(label)) {
+            return Some(Self::Drover);
+        }
+        traefik::is_enabled(labels).then_some(Self::Traefik)
+    }
+
+    /// Returns `true` if a label belongs to this format.
+    pub fn includes(self, label: &str) -> bool {
+        match self {
+            Self::Drover => labels::split_label(label).is_some(),
+            Self::Traefik => traefik::strip_prefix(label).is_some(),
+        }
+    }
+
+    /// Returns the routes in the labels. Those that name no port of the container get `default_port`, or else the
+    /// port of their scheme.
+    pub fn parse(self, labels: &Labels, default_port: Option<u16>) -> Result<Vec<Route>, Error> {
+        let mut routes = Routes::default();
+        match self {
+            Self::Drover => labels::parse(labels, default_port, &mut routes)?,
+            Self::Traefik => traefik::parse(labels, default_port, &mut routes)?,
+        }
+        Ok(routes.list)
+    }
+}
+
+/// The routes of a service, while they are parsed.
+#[derive(Default)]
+struct Routes {
+    list: Vec<Route>,
+    urls: BTreeSet<(Scheme, Host, PathMatch)>,
+}
+
+impl Routes {
+    fn add(&mut self, label: &str, route: Route) -> Result<(), Error> {
+        if self.list.len() == ROUTES_MAX {
+            return Err(Error::new(label, format!("a service can have {ROUTES_MAX} routes")));
+        }
+        if !self.urls.insert((route.scheme, route.host.clone(), route.path.clone())) {
+            return Err(Error::new(label, format!("the service has the route {route} twice")));
+        }
+        if self.list.iter().any(|other| other.conflict_with(&route) == Some(Conflict::Passthrough)) {
+            return Err(Error::new(label, format!("{} has both a tls:// and an https:// route", route.host)));
+        }
+        self.list.push(route);
+        Ok(())
+    }
+}
+
+/// Returns text of a user as it is shown in a message.
+fn shorten(text: &str) -> String {
+    const CHARS_MAX: usize = 120;
+    let shown = text.chars().take(CHARS_MAX).map(|c| if c.is_control() { '\u{fffd}' } else { c });
+    shown.chain(text.chars().nth(CHARS_MAX).map(|_| '…')).collect()
+}
+
+#[cfg(test)]
+mod tests;

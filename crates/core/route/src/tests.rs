@@ -1,0 +1,213 @@
+use std::time::Duration;
+
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+
+use super::*;
+
+const APR1: &str = "$apr1$salt$Xxd1irWT9ycqoYxGFn4cb.";
+
+/// Returns labels that are written as `KEY=VALUE` between ` | `.
+fn labels(prefix: &str, text: &str) -> Labels {
+    let pairs = text.split(" | ").map(|pair| pair.split_once('=').unwrap());
+    pairs.map(|(key, value)| (format!("{prefix}{key}"), value.to_owned())).collect()
+}
+
+fn parse(prefix: &str, text: &str) -> Result<Vec<Route>, Error> {
+    let labels = labels(prefix, text);
+    LabelFormat::detect(&labels).unwrap().parse(&labels, None)
+}
+
+fn describe(routes: &[Route]) -> String {
+    routes.iter().map(|route| format!("{route} {}", route.port)).collect::<Vec<_>>().join(", ")
+}
+
+#[test]
+fn urls_are_read_as_people_write_them() {
+    for (text, expected) in [
+        ("route=https://shop.example.com/api", "https://shop.example.com/api 80"),
+        ("route=Shop.Example.com.", "https://shop.example.com 80"),
+        (
+            "route= HTTP://a:80/ ,\r\n https://a:443/api/* | route.port= 8080",
+            "http://a 8080, https://a/api 8080",
+        ),
+        ("route=http://*.a/b/ tls://b http://*", "http://*.a/b 80, tls://b 443, http://* 80"),
+        (
+            "route=a/größe | routes.admin=a/admin | routes.admin.port=9",
+            "https://a/größe 80, https://a/admin 9",
+        ),
+    ] {
+        assert_eq!(describe(&parse("drover.", text).unwrap()), expected, "{text}");
+    }
+}
+
+#[test]
+fn options_apply_to_all_urls_of_their_label() {
+    let text = format!(
+        "=a/x,b | .weight=10% | .certificate=crt, key | .strip_prefix=True | .basic_auth=ann:{APR1}\r\n | \
+         .rate_limit=5/m | .body_limit=10 MB | .sticky=true | .compress=yes | .hsts=60 | .redirect=https://c/"
+    );
+
+    let routes = parse(ROUTE_LABEL, &text).unwrap();
+
+    let expected = Policy {
+        redirect: Some(Redirect::Url("https://c".into())),
+        strip_prefixes: vec!["/x".into()],
+        users: vec![User { name: "ann".into(), scheme: HashScheme::Apr1, hash: APR1.into() }],
+        rate_limit: Some(RateLimit { requests: 5.try_into().unwrap(), period: Duration::from_secs(60) }),
+        body_limit_bytes: Some(10 << 20),
+        sticky_cookie: Some("drover_replica".into()),
+        compresses: true,
+        hsts_seconds: Some(60),
+    };
+    assert_eq!(routes[0].policy, expected);
+    assert_eq!(routes[1].policy, Policy { strip_prefixes: Vec::new(), ..expected });
+    assert_eq!((routes[1].weight, routes[1].certificate_secrets.join("+")), (Some(10), "crt+key".into()));
+}
+
+#[test]
+fn errors_name_the_label_and_the_remedy() {
+    for (text, expected) in [
+        ("=", "drover.route: it is empty"),
+        ("=ftp://a", "use https://, http:// or tls://"),
+        ("=a:8080", "the option port names that of the container"),
+        ("=bücher.example.com", "Punycode"),
+        ("=a.*.b", "is not a host name"),
+        ("=a/b?c=d", "write a plain path"),
+        ("=a/b/../c", "no empty, . or .. segments"),
+        ("=a a/", "has the route https://a twice"),
+        ("=a tls://a", "both a tls:// and an https:// route"),
+        ("=tls://a/b", "cannot see"),
+        ("=tls://a | .compress=true", "only the options port and weight"),
+        ("=*.a", "needs the option certificate"),
+        (".port=80", "the label drover.route with the URL is missing"),
+        ("=a | .prot=80", "drover.route.prot: the option is unknown: routes have port,"),
+        ("=a | .port=0", "from 1 to 65535"),
+        ("=a | .rate_limit=100", "such as 100/s"),
+        ("=a | .body_limit=1.5M", "a whole size"),
+        ("=a | .sticky=a;b", "the name of a cookie"),
+        ("=a | .redirect=https://b\r\nX: y", "is not a URL"),
+        ("=a | .certificate=/etc/a.pem", "names of up to 4 secrets"),
+        ("=a | .basic_auth=ann:secret", "the password of ann is not a hash"),
+        ("=a | .basic_auth=ann:$$apr1$$a$$b", "needed only in compose files"),
+    ] {
+        let error = parse(ROUTE_LABEL, text).unwrap_err().to_string();
+
+        assert!(error.contains(expected) && !error.contains("secret\""), "{text}: {error}");
+    }
+}
+
+#[test]
+fn common_labels_of_traefik_become_routes() {
+    let text = format!(
+        "routers.a.rule=Host(`a`, `b`) && (PathPrefix(`/api`) || Path(\"/x\")) | routers.a.TLS.certResolver=le | \
+         routers.a.middlewares=auth@docker,strip | routers.b.rule=Host(`a`) | routers.b.entrypoints=web | \
+         routers.b.middlewares=secure | middlewares.secure.redirectscheme.scheme=https | \
+         middlewares.secure.redirectscheme.permanent=true | middlewares.auth.basicauth.users=ann:{APR1} | \
+         middlewares.strip.stripprefix.prefixes=/api | services.s.loadbalancer.server.port=3000"
+    );
+
+    let routes = parse("traefik.http.", &text).unwrap();
+
+    let expected =
+        "https://a/api 3000, https://a/x 3000, https://b/api 3000, https://b/x 3000, http://a 3000";
+    assert_eq!(describe(&routes), expected);
+    assert_eq!((routes[0].path.kind, routes[1].path.kind), (PathKind::Prefix, PathKind::Exact));
+    assert_eq!((routes[0].policy.users.len(), routes[0].policy.strip_prefixes.concat()), (1, "/api".into()));
+    assert_eq!(routes[4].policy.redirect, Some(Redirect::Https { is_permanent: true }));
+}
+
+#[test]
+fn other_labels_of_traefik_are_refused_by_name() {
+    for (text, expected) in [
+        (
+            "middlewares.m.ipallowlist.sourcerange=10.0.0.0/8",
+            "traefik.http.middlewares.m.ipallowlist.sourcerange: Drover does not",
+        ),
+        ("routers.a.rule=Host(`a`) | routers.a.priority=1", "traefik.http.routers.a.priority"),
+        ("routers.a.rule=HostRegexp(`.+`)", "and not HostRegexp"),
+        ("routers.a.rule=Host(`a`) && !Path(`/b`)", "negation"),
+        ("routers.a.rule=Host(a)", "expected a value between backticks before a)"),
+        ("routers.a.rule=Host(`a`) && Host(`b`)", "use ||"),
+        ("routers.a.rule=Host(`a`) | routers.a.entrypoints=internal", "and not internal"),
+        (
+            "routers.a.rule=Host(`a`) | routers.a.middlewares=sso@file",
+            "the middleware sso@file must be defined",
+        ),
+        ("routers.a.rule=Host(`a`) | routers.a.service=api@internal", "the service api@internal"),
+        ("routers.a.tls=true", "traefik.http.routers.a.rule: it is missing"),
+    ] {
+        let error = parse("traefik.http.", text).unwrap_err().to_string();
+
+        assert!(error.contains(expected), "{text}: {error}");
+    }
+}
+
+#[test]
+fn own_labels_come_first_and_traefik_can_be_disabled() {
+    for (text, expected) in [
+        ("drover.route=a | traefik.enable=true", Some(LabelFormat::Drover)),
+        ("traefik.enable=true", Some(LabelFormat::Traefik)),
+        ("traefik.enable=false | traefik.port=80", None),
+        ("drover.router=a", None),
+    ] {
+        assert_eq!(LabelFormat::detect(&labels("", text)), expected, "{text}");
+    }
+}
+
+#[test]
+fn services_share_a_url_only_with_weights() {
+    for (one, other, expected) in [
+        ("=a", "=a/", Some(Conflict::SameUrl)),
+        ("=a | .weight=1", "=a", Some(Conflict::SameUrl)),
+        ("=a | .weight=1", "=a | .weight=0", None),
+        ("=a", "=a/b", None),
+        ("=a", "=http://a", None),
+        ("=a/b", "=tls://a", Some(Conflict::Passthrough)),
+    ] {
+        let [one, other] = [one, other].map(|text| parse(ROUTE_LABEL, text).unwrap().remove(0));
+
+        assert_eq!(
+            (one.conflict_with(&other), other.conflict_with(&one)),
+            (expected, expected),
+            "{one} {other}"
+        );
+    }
+}
+
+#[test]
+fn huge_input_is_refused_with_a_short_message() {
+    let urls: Vec<String> = (0..100_000).map(|number| format!("h{number}")).collect();
+    let alternatives = |name: &str| format!("{name}({})", ["`/a`"; 900].join(","));
+    let product = format!("{} && Host({})", alternatives("Path"), ["`a`"; 900].join(","));
+
+    for (prefix, text, expected) in [
+        (ROUTE_LABEL, format!("={}", urls.join(",")), "1000 routes"),
+        (ROUTE_LABEL, format!("=a/{}", "x".repeat(1 << 20)), "2048 bytes"),
+        ("traefik.http.routers.a.rule", format!("={}", "(".repeat(1 << 20)), "levels of parentheses"),
+        ("traefik.http.routers.a.rule", format!("={product}"), "1000 alternatives"),
+    ] {
+        let error = parse(prefix, &text).unwrap_err().to_string();
+
+        assert!(error.contains(expected) && error.len() < 400, "{error}");
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+    #[test]
+    fn a_printed_route_is_read_as_the_same(url in "(http://|tls://)?(\\*\\.)?[a-cA.é]{1,5}(/[a-c./é*]{0,6})?") {
+        if let Ok(routes) = parse(ROUTE_LABEL, &format!("={url}")) {
+            prop_assert_eq!(&parse(ROUTE_LABEL, &format!("={}", routes[0])).unwrap(), &routes);
+        }
+    }
+
+    #[test]
+    fn any_rule_has_routes_or_an_error(rule in "(Host\\(|Path\\(|`a`|`/é`|`|\\(|\\)|,|&&|\\|\\||é){0,12}") {
+        match parse("traefik.http.routers.a.rule", &format!("={rule}")) {
+            Ok(routes) => prop_assert!(!routes.is_empty()),
+            Err(error) => prop_assert_eq!(error.label, "traefik.http.routers.a.rule"),
+        }
+    }
+}

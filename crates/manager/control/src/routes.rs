@@ -1,0 +1,135 @@
+//! Checks of the routes of a service against the cluster.
+
+use std::collections::BTreeMap;
+
+use model::{LabelFormat, Protocol, Service, ServiceSpec, Timestamp};
+use route::{Conflict, HTTP_PORT, HTTPS_PORT, Host, Route};
+use server_certificate::ServerCertificate;
+use store::View;
+
+use crate::{Control, Error, ErrorKind};
+
+/// Returns the format in which a spec has routes.
+///
+/// The decision stands until the labels change or the update is forced. Otherwise a change of the cluster's settings
+/// could add or remove routes in the middle of `service scale`, or refuse it.
+pub fn label_format(view: &View, spec: &ServiceSpec, previous: Option<&Service>) -> Option<LabelFormat> {
+    if let Some(Service { spec: previous, .. }) = previous
+        && (&previous.labels, previous.task.force_update) == (&spec.labels, spec.task.force_update)
+    {
+        return previous.endpoint.route_format;
+    }
+    let accepts_traefik =
+        view.cluster().is_some_and(|cluster| model::accepts_traefik_labels(&cluster.spec.labels));
+    LabelFormat::detect(&spec.labels).filter(|format| *format == LabelFormat::Drover || accepts_traefik)
+}
+
+impl Control {
+    /// Refuses routes that cannot be served, and ports that routes need.
+    pub(crate) fn check_routes(
+        &self,
+        view: &View,
+        spec: &ServiceSpec,
+        previous: Option<&Service>,
+    ) -> Result<(), Error> {
+        let others = || view.services().map(|other| &other.spec).filter(|other| other.name != spec.name);
+        if publishes(spec, HTTP_PORT) || publishes(spec, HTTPS_PORT) {
+            others()
+                .chain([spec])
+                .try_for_each(|routed| check_ports(&routed.name, &routed.routes(), spec))?;
+        }
+        // An expired certificate must not prevent other changes of its service.
+        if previous.and_then(|previous| previous.spec.route_labels()) == spec.route_labels() {
+            return Ok(());
+        }
+        let routes = spec.routes();
+        let mut by_host: BTreeMap<&Host, Vec<&Route>> = BTreeMap::new();
+        routes.iter().for_each(|route| by_host.entry(&route.host).or_default().push(route));
+        for other in others() {
+            check_ports(&spec.name, &routes, other)?;
+            check_conflicts(&by_host, other)?;
+        }
+        let with_secrets = routes.iter().filter(|route| !route.certificate_secrets.is_empty());
+        // A dry run has no secrets that are yet to be created.
+        let is_missing = |name: &String| self.is_dry_run && view.route_secret(spec, name).is_none();
+        for route in with_secrets.filter(|route| !route.certificate_secrets.iter().any(is_missing)) {
+            let checked = read_certificate(view, spec, route)
+                .and_then(|read| check_certificate(&read, route, (self.clock)()));
+            checked.map_err(|reason| {
+                let secrets = route.certificate_secrets.join(",");
+                Error::new(
+                    ErrorKind::Invalid,
+                    format!("invalid certificate {secrets} of the route {route}: {reason}"),
+                )
+            })?;
+        }
+        Ok(())
+    }
+}
+
+fn publishes(spec: &ServiceSpec, number: u16) -> bool {
+    spec.endpoint.ports.iter().any(|port| (port.published, port.protocol) == (number, Protocol::Tcp))
+}
+
+/// Refuses routes of the service `name` that need a port of the `publisher`.
+fn check_ports(name: &str, routes: &[Route], publisher: &ServiceSpec) -> Result<(), Error> {
+    for port in [HTTP_PORT, HTTPS_PORT].into_iter().filter(|port| publishes(publisher, *port)) {
+        if let Some(route) = routes.iter().find(|route| route.scheme.listen_ports().contains(&port)) {
+            let text = format!(
+                "port {port} cannot be published by service '{}' and serve the route {route} of service '{name}': \
+                 replace the published port by a route, such as http://* for all other hosts",
+                publisher.name
+            );
+            return Err(Error::new(ErrorKind::Invalid, text));
+        }
+    }
+    Ok(())
+}
+
+fn check_conflicts(by_host: &BTreeMap<&Host, Vec<&Route>>, other: &ServiceSpec) -> Result<(), Error> {
+    for existing in other.routes() {
+        for route in by_host.get(&existing.host).into_iter().flatten() {
+            let name = &other.name;
+            let text = match route.conflict_with(&existing) {
+                None => continue,
+                Some(Conflict::SameUrl) => format!(
+                    "route {route} is already in use by service '{name}': to split its requests, give both the option weight"
+                ),
+                Some(Conflict::Passthrough) => format!(
+                    "route {route} conflicts with {existing} of service '{name}': TLS of a host is either terminated or \
+                     passed through"
+                ),
+            };
+            return Err(Error::new(ErrorKind::Invalid, text));
+        }
+    }
+    Ok(())
+}
+
+/// Reads the certificate in the secrets of a route.
+pub(crate) fn read_certificate(
+    view: &View,
+    spec: &ServiceSpec,
+    route: &Route,
+) -> Result<ServerCertificate, String> {
+    let data = |name: &String| match view.route_secret(spec, name) {
+        Some(secret) => Ok(secret.spec.data.0.as_slice()),
+        None => Err(format!("secret {name} not found")),
+    };
+    let files: Vec<&[u8]> = route.certificate_secrets.iter().map(data).collect::<Result<_, _>>()?;
+    ServerCertificate::from_pem(files).map_err(|error| error.to_string())
+}
+
+fn check_certificate(certificate: &ServerCertificate, route: &Route, now: Timestamp) -> Result<(), String> {
+    let host = route.host.as_str();
+    if host != Host::ANY && !certificate.covers(host) {
+        return Err(match certificate.names.as_slice() {
+            [] => "it has no subject alternative names, which clients require".to_owned(),
+            names => format!("it is for {}, not for {host}", names.join(", ")),
+        });
+    }
+    if Timestamp::from_seconds(certificate.not_after) < now {
+        return Err("it has expired".to_owned());
+    }
+    Ok(())
+}

@@ -1,0 +1,170 @@
+use control::{Error, Rotation, route_statuses};
+use model::{LabelFormat, SecretData, SecretKind, SecretSpec, ServiceSpec, TRAEFIK_LABELS_LABEL, Timestamp};
+
+use crate::support::{Cluster, spec};
+
+/// Returns a spec with labels, in which `route` stands for `drover.route`.
+fn labeled(words: &str, labels: &str) -> ServiceSpec {
+    let labels = labels.split_whitespace().map(|label| label.split_once('=').unwrap());
+    let name =
+        |name: &str| if name.starts_with("route") { format!("drover.{name}") } else { name.to_owned() };
+    ServiceSpec {
+        labels: labels.map(|(label, value)| (name(label), value.to_owned())).collect(),
+        ..spec(words)
+    }
+}
+
+async fn update(cluster: &Cluster, spec: ServiceSpec) -> Result<(), Error> {
+    let service = cluster.service(&spec.name);
+    cluster.control.update_service(service.id, service.meta.version, spec).await
+}
+
+/// Creates the secrets `NAME.crt` and `NAME.key` for a host, valid until the start of a year.
+async fn create_certificate(cluster: &Cluster, name: &str, host: &str, year: i32) {
+    let (key, mut params) =
+        (rcgen::KeyPair::generate().unwrap(), rcgen::CertificateParams::new([host.to_owned()]).unwrap());
+    params.not_after = rcgen::date_time_ymd(year, 1, 1);
+    for (extension, pem) in [("crt", params.self_signed(&key).unwrap().pem()), ("key", key.serialize_pem())] {
+        let spec = SecretSpec {
+            name: format!("{name}.{extension}"),
+            data: SecretData(pem.into()),
+            ..SecretSpec::default()
+        };
+        cluster.control.create_secret(SecretKind::Secret, spec).await.unwrap();
+    }
+}
+
+/// A time in the year 2001.
+fn clock() -> Timestamp {
+    Timestamp::from_seconds(1_000_000_000)
+}
+
+#[tokio::test]
+async fn conflicts_name_the_other_service() {
+    let cases = [
+        (("a", "route=https://x.test/p"), ("b", "route=https://X.test/p/"), "already in use by service 'a'"),
+        (
+            ("a", "route=https://x.test route.weight=9"),
+            ("b", "route=https://x.test"),
+            "give both the option weight",
+        ),
+        (("a", "route=https://x.test route.weight=9"), ("b", "route=https://x.test route.weight=1"), ""),
+        (("a", "route=https://x.test"), ("b", "route=https://x.test/api"), ""),
+        (
+            ("a", "route=https://x.test/p"),
+            ("b", "route=tls://x.test"),
+            "with https://x.test/p of service 'a'",
+        ),
+        (
+            ("a publish=80:80", ""),
+            ("b", "route=https://x.test"),
+            "port 80 cannot be published by service 'a'",
+        ),
+        (("a publish=80:80", ""), ("b", "route=tls://x.test"), ""),
+        (("a", "route=https://x.test"), ("b host=443:80", ""), "the route https://x.test of service 'a'"),
+        (("a", ""), ("b publish=80:80", "route=http://x.test"), "port 80 cannot be published by service 'b'"),
+    ];
+    for ((first, first_labels), (second, second_labels), expected) in cases {
+        let cluster = Cluster::new().await;
+        cluster.control.create_service(labeled(first, first_labels)).await.unwrap();
+
+        let error = cluster.control.create_service(labeled(second, second_labels)).await.err();
+
+        let message = error.map(|error| error.message).unwrap_or_default();
+        assert!(
+            message.contains(expected) && message.is_empty() == expected.is_empty(),
+            "{second_labels}: {message}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn only_the_first_route_replaces_tasks() {
+    let cluster = Cluster::new().await;
+    cluster.control.create_service(spec("web")).await.unwrap();
+    let mut versions = Vec::new();
+
+    for labels in ["route=http://a.test", "route=https://b.test route.compress=true", ""] {
+        update(&cluster, labeled("web", labels)).await.unwrap();
+        versions.push(cluster.service("web").spec_version.0);
+    }
+
+    assert_eq!(versions, [2, 2, 3]);
+}
+
+#[tokio::test]
+async fn rollback_does_not_take_a_route_back_from_another_service() {
+    let cluster = Cluster::new().await;
+    let id = cluster.control.create_service(labeled("old", "route=http://a.test")).await.unwrap();
+    update(&cluster, spec("old")).await.unwrap();
+    cluster.control.create_service(labeled("new", "route=http://a.test")).await.unwrap();
+
+    let error = cluster.control.rollback_service(id, cluster.service("old").meta.version).await.unwrap_err();
+
+    assert!(error.message.contains("already in use by service 'new'"), "{error}");
+}
+
+#[tokio::test]
+async fn certificates_in_secrets_are_checked_and_kept() {
+    let cluster = Cluster::with_clock(clock).await;
+    create_certificate(&cluster, "a", "*.a.test", 2030).await;
+    create_certificate(&cluster, "old", "www.a.test", 2000).await;
+    let create = async |host: &str, secrets: &str| {
+        let labels = format!("route=https://{host} route.certificate={secrets}");
+        cluster.control.create_service(labeled("web", &labels)).await
+    };
+
+    for (host, secrets, expected) in [
+        ("www.a.test", "a.crt,b.key", "secret b.key not found"),
+        ("www.a.test", "a.crt,old.key", "the private key does not belong to the certificate"),
+        ("a.test", "a.crt,a.key", "it is for *.a.test, not for a.test"),
+        ("www.a.test", "old.crt,old.key", "it has expired"),
+    ] {
+        let error = create(host, secrets).await.unwrap_err();
+        assert_eq!(
+            error.message,
+            format!("invalid certificate {secrets} of the route https://{host}: {expected}")
+        );
+    }
+    create("www.a.test", "a.crt,a.key").await.unwrap();
+
+    let error = cluster.control.remove_secret(SecretKind::Secret, "a.key").await.unwrap_err();
+    assert_eq!(error.message, "secret 'a.key' is in use by the following service: web");
+}
+
+#[tokio::test]
+async fn labels_of_traefik_count_once_they_are_enabled_and_the_update_is_forced() {
+    let cluster = Cluster::new().await;
+    let mut web = labeled("web", "traefik.enable=true traefik.http.routers.web.rule=Host(`a.test`)");
+    cluster.control.create_service(web.clone()).await.unwrap();
+    let mut settings = (**cluster.view().cluster().unwrap()).clone();
+    settings.spec.labels.insert(TRAEFIK_LABELS_LABEL.into(), "true".into());
+    cluster.control.update_cluster(settings.meta.version, settings.spec, Rotation::default()).await.unwrap();
+
+    update(&cluster, web.clone()).await.unwrap();
+    assert_eq!(cluster.service("web").spec.endpoint.route_format, None);
+
+    web.task.force_update += 1;
+    update(&cluster, web).await.unwrap();
+    assert_eq!(cluster.service("web").spec.endpoint.route_format, Some(LabelFormat::Traefik));
+}
+
+#[tokio::test]
+async fn status_says_what_keeps_a_route_from_working() {
+    let cluster = Cluster::with_clock(clock).await;
+    create_certificate(&cluster, "a", "a.test", 2030).await;
+    let labels = "route=https://b.test routes.a=https://a.test routes.a.certificate=a.crt,a.key";
+    cluster.control.create_service(labeled("web", labels)).await.unwrap();
+    cluster.put_words("node old | node busy plugin=Format:3 port-in-use=443").await;
+    let view = cluster.view();
+
+    let statuses = route_statuses(&view, Timestamp(i64::MAX));
+
+    let problems: Vec<String> = statuses.iter().map(|status| status.problems.join("; ")).collect();
+    assert!(problems[0].starts_with("the certificate has expired"), "{problems:?}");
+    assert!(problems[1].starts_with("self-signed certificate: Let's Encrypt issues no"), "{problems:?}");
+    for expected in ["node old serves no routes", "node busy cannot listen on port 443", "no task is running"]
+    {
+        assert!(problems[1].contains(expected), "{problems:?}");
+    }
+}

@@ -1,0 +1,227 @@
+//! An HTTP/2 request until the head of its response: selection of a backend, and retries.
+
+use std::future::poll_fn;
+use std::time::Duration;
+
+use http::Response;
+use http::request::Parts;
+use http::uri::Authority;
+
+use super::client_pool::{self, LastConnect};
+use super::fields::{convert, is_grpc};
+use super::request_body::RequestBody;
+use super::response_body::BackendBody;
+use super::sender::{SendError, Sender};
+use super::stream_timer::StreamTimer;
+use super::version_probe::detect_http_version;
+use crate::backend::{BackendGuard, HttpVersion, PoolMember};
+use crate::connect::{connect_with_failover, shorten_keepalive};
+use crate::http::connection_pool::Retry;
+use crate::http::local_reply::ProxyError;
+use crate::http::lost_backend::LostBackendWatch;
+use crate::p2c::TriedBackends;
+use crate::port::Port;
+use crate::worker_state::WorkerState;
+
+/// The limit of attempts for a request. It is high because a burst of requests needs many connections if the backend
+/// serves only a few on each.
+const ATTEMPTS_MAX: u32 = 256;
+/// The number of refusals after which a backend that refuses is not asked again, and the backoff that each adds.
+const REFUSALS_MAX: u32 = 5;
+const REFUSAL_BACKOFF: Duration = Duration::from_millis(10);
+
+/// The reason for which the client gets no response of a backend.
+pub(super) enum Failure {
+    Local(ProxyError),
+    /// The backend has reset the stream.
+    Reset(h2::Reason),
+    /// The client has reset the stream.
+    Cancelled,
+}
+
+/// A request that has not been answered yet.
+pub(super) struct PendingRequest {
+    parts: Parts,
+    host: Authority,
+    body: Option<RequestBody>,
+    tried: TriedBackends,
+}
+
+/// A connection to the backend that serves a request.
+struct BackendConnection {
+    counted: BackendGuard,
+    sender: Sender,
+    /// It was opened for another request.
+    is_reused: bool,
+}
+
+impl PendingRequest {
+    pub(super) fn new(parts: Parts, host: Authority, body: Option<RequestBody>) -> PendingRequest {
+        PendingRequest { parts, host, body, tried: TriedBackends::default() }
+    }
+
+    /// Sends the request until a backend answers, or until it is not safe or not possible to repeat it.
+    pub(super) async fn serve(
+        mut self,
+        port: &Port,
+        mut first: Option<BackendGuard>,
+        state: &WorkerState,
+        timer: &StreamTimer,
+    ) -> Result<(Response<BackendBody>, BackendGuard), Failure> {
+        const TIMED_OUT: Failure = Failure::Local(ProxyError::BackendTimeout);
+        let (has_body, ejection_time) = (self.body.is_some(), state.connect_policy.ejection_time);
+        let (mut problem, mut refusals, mut is_pool_stale) = (ProxyError::NoBackend, 0, false);
+        for _ in 0..ATTEMPTS_MAX {
+            let Some(counted) = port.pick_after(first.take(), &mut self.tried) else { break };
+            let connection = match self.pooled(counted.member()) {
+                Some(sender) => Some(BackendConnection { counted, sender, is_reused: true }),
+                None => {
+                    let member = counted.member().clone();
+                    // Boxed, as the future is large and rarely needed.
+                    let connecting = Box::pin(self.connect(counted, port, state));
+                    timer.limit(unless_lost(connecting, &member, port)).await.ok_or(TIMED_OUT)?.flatten()
+                }
+            };
+            let Some(BackendConnection { counted, sender, is_reused }) = connection else {
+                problem = ProxyError::Unreachable;
+                continue;
+            };
+            let error = match timer.limit(self.send(sender, &counted, port)).await {
+                Some(Ok(response)) => {
+                    counted.record_success();
+                    return Ok((response, counted));
+                }
+                Some(Err(error)) => error,
+                None => {
+                    counted.record_failure(ejection_time);
+                    return Err(TIMED_OUT);
+                }
+            };
+            problem = if error == SendError::Refused {
+                ProxyError::BackendRefused
+            } else {
+                ProxyError::BackendClosed
+            };
+            let can_repeat = self.body.as_mut().map_or(!has_body, RequestBody::rewind);
+            match error {
+                SendError::Reset(reason) => return Err(Failure::Reset(reason)),
+                SendError::Cancelled => return Err(Failure::Cancelled),
+                _ if !can_repeat => break,
+                SendError::Closed if !self.parts.method.is_idempotent() => break,
+                SendError::Unprocessed => self.tried.forget(counted.member().id),
+                // The backend may have closed an idle connection, which says nothing about another one.
+                SendError::Closed if is_reused && !is_pool_stale => {
+                    is_pool_stale = true;
+                    self.tried.forget(counted.member().id);
+                }
+                SendError::Refused if refusals < REFUSALS_MAX => {
+                    self.tried.forget(counted.member().id);
+                    tokio::time::sleep(REFUSAL_BACKOFF * refusals).await;
+                    refusals += 1;
+                }
+                SendError::Closed | SendError::Refused => counted.record_failure(ejection_time),
+            }
+        }
+        Err(Failure::Local(problem))
+    }
+
+    async fn send(
+        &mut self,
+        sender: Sender,
+        counted: &BackendGuard,
+        port: &Port,
+    ) -> Result<Response<BackendBody>, SendError> {
+        let mut parts = self.parts.clone();
+        convert(&mut parts, &self.host, sender.http_version());
+        let can_repeat = parts.method.is_idempotent() && self.body.is_none();
+        let mut sending = std::pin::pin!(sender.send(counted.member(), parts, &mut self.body));
+        if can_repeat {
+            return unless_lost(&mut sending, counted.member(), port).await.unwrap_or(Err(SendError::Closed));
+        }
+        sending.await
+    }
+
+    /// Returns the version for a backend that has not answered a version probe.
+    fn presumed_version(&self) -> HttpVersion {
+        if is_grpc(&self.parts) { HttpVersion::Http2 } else { HttpVersion::Http1 }
+    }
+
+    /// Returns the version for a backend; `None` if it has to be probed.
+    fn http_version(&self, member: &PoolMember) -> Option<HttpVersion> {
+        member
+            .http_version()
+            .or_else(|| client_pool::has_probe_failed(member).then(|| self.presumed_version()))
+    }
+
+    /// Returns an open connection to a backend.
+    fn pooled(&self, member: &PoolMember) -> Option<Sender> {
+        let can_repeat = self.parts.method.is_idempotent() && self.body.is_none();
+        let retry = if can_repeat { Retry::Allowed } else { Retry::Forbidden };
+        client_pool::take(member, retry, member.http_version().unwrap_or_else(|| self.presumed_version()))
+    }
+
+    /// Returns a connection to the given backend, or to another if that accepts none.
+    async fn connect(
+        &mut self,
+        counted: BackendGuard,
+        port: &Port,
+        state: &WorkerState,
+    ) -> Option<BackendConnection> {
+        // With HTTP/1 each request needs a connection of its own.
+        if self.http_version(counted.member()) == Some(HttpVersion::Http1) {
+            return self.open(counted, port, state).await;
+        }
+        let (id, was_ejected) = (counted.member().id, counted.is_ejected());
+        let mut last_connect = client_pool::lock_connect(counted.member()).await;
+        if let Some(sender) = self.pooled(counted.member()) {
+            return Some(BackendConnection { counted, sender, is_reused: true });
+        }
+        // An earlier request that held the lock may have found out that the backend refuses.
+        if *last_connect == LastConnect::Failed && !was_ejected && counted.is_ejected() {
+            return None;
+        }
+        let opened = self.open(counted, port, state).await;
+        let is_reached = opened.as_ref().is_some_and(|opened| opened.counted.member().id == id);
+        *last_connect = if is_reached { LastConnect::Succeeded } else { LastConnect::Failed };
+        opened
+    }
+
+    /// Opens a new connection, after a version probe if need be.
+    async fn open(
+        &mut self,
+        mut counted: BackendGuard,
+        port: &Port,
+        state: &WorkerState,
+    ) -> Option<BackendConnection> {
+        let mut probed = None;
+        loop {
+            let connecting =
+                connect_with_failover(port, Some(counted), &mut self.tried, None, &state.connect_policy);
+            let stream;
+            (counted, stream) = connecting.await.ok()?;
+            shorten_keepalive(&stream);
+            let member = counted.member();
+            let is_probed = probed == Some(member.id);
+            if let Some(version) = self.http_version(member).or(is_probed.then(|| self.presumed_version())) {
+                let sender = Sender::handshake(member, stream, version).await?;
+                return Some(BackendConnection { counted, sender, is_reused: false });
+            }
+            // The probe ends before the next connection begins: some servers serve one at a time.
+            match detect_http_version(stream).await {
+                Some(version) => member.set_http_version(version),
+                None => client_pool::record_failed_probe(member),
+            }
+            probed = Some(member.id);
+        }
+    }
+}
+
+/// Runs a future. Returns `None` if the node of its backend goes down first.
+async fn unless_lost<T>(future: impl Future<Output = T>, member: &PoolMember, port: &Port) -> Option<T> {
+    let mut watch = LostBackendWatch::start();
+    tokio::select! {
+        biased;
+        output = future => Some(output),
+        () = poll_fn(|context| watch.poll(member, port, context)) => None,
+    }
+}

@@ -1,0 +1,79 @@
+//! Chooses the service and the first backend for a request to a port with routes.
+
+use std::sync::Arc;
+
+use http1::ProxyRole;
+use route::Scheme;
+use router::{Admitted, Fields, Reply, Request, Target, Targets};
+
+use crate::backend::BackendGuard;
+use crate::port::Port;
+use crate::routes::Routes;
+
+/// The field that tells a backend which prefix was removed from the path.
+pub(super) const FORWARDED_PREFIX: &str = "X-Forwarded-Prefix";
+
+/// A request that is forwarded to a service.
+pub(super) struct Routed {
+    pub(super) admitted: Admitted<Port>,
+    /// `None` if the service has no backend.
+    pub(super) backend: Option<BackendGuard>,
+}
+
+/// A request that the proxy answers itself.
+pub(super) struct Refused {
+    pub(super) reply: Reply,
+    /// The upstream of its route, if it has one.
+    pub(super) upstream: Option<Arc<Port>>,
+}
+
+struct Selection {
+    target: Arc<Target<Port>>,
+    backend: Option<BackendGuard>,
+    /// The backend is that of the client's cookie.
+    is_sticky: bool,
+}
+
+pub(super) fn scheme(role: ProxyRole) -> Scheme {
+    if role == ProxyRole::EdgeHttps { Scheme::Https } else { Scheme::Http }
+}
+
+pub(super) async fn route<F: Fields>(request: &Request<'_, F>, routes: &Routes) -> Result<Routed, Refused> {
+    let unrouted = |reply| Refused { reply, upstream: None };
+    let mut selection = select(request, routes).map_err(unrouted)?;
+    if selection.backend.is_none() {
+        // Another thread may just have replaced the route, or removed the last backend of one of its services.
+        selection = select(request, routes).map_err(unrouted)?;
+    }
+    let Selection { target, backend, is_sticky } = selection;
+    let admitted = target.admit(request).await;
+    let mut admitted =
+        admitted.map_err(|reply| Refused { reply, upstream: Some(target.upstream.clone()) })?;
+    if let Some(backend) = backend.as_ref().filter(|_| is_sticky) {
+        admitted.set_sticky_task(&backend.backend().task);
+    }
+    Ok(Routed { admitted, backend })
+}
+
+fn select<F: Fields>(request: &Request<'_, F>, routes: &Routes) -> Result<Selection, Reply> {
+    let routes = routes.snapshot();
+    if let Some(reply) = routes.certificates.answer_http_challenge(request) {
+        return Err(reply);
+    }
+    let targets = routes.router.select(request)?;
+    Ok(select_sticky(targets, request.fields).unwrap_or_else(|| {
+        let target = targets.choose(Port::has_backends).clone();
+        let backend = target.upstream.pick(&mut Default::default());
+        Selection { target, backend, is_sticky: false }
+    }))
+}
+
+fn select_sticky(targets: &Targets<Port>, fields: &impl Fields) -> Option<Selection> {
+    /// Nested routes have a cookie each. The limit bounds the searches that a client can cause.
+    const COOKIES_MAX: usize = 8;
+    targets.iter().find_map(|target| {
+        let backend =
+            target.sticky_tasks(fields).take(COOKIES_MAX).find_map(|task| target.upstream.pick_task(task))?;
+        Some(Selection { target: target.clone(), backend: Some(backend), is_sticky: true })
+    })
+}

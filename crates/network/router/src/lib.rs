@@ -1,0 +1,30 @@
+//! The decisions of the ingress proxy for ports 80 and 443.
+//!
+//! * [`Router::select`] finds the [`Target`]s of a request by its host and path.
+//! * [`Target::admit`] applies the policy of the route: redirect, limits and authentication. The result is a [`Reply`] of
+//!   the proxy, or an [`Admitted`] request, which is rewritten and whose response is filtered.
+//! * [`Certificates`] has the TLS configuration of each host, and the responses to ACME challenges.
+//!
+//! It opens no sockets and moves no bodies: that is done by the crate `ingress`, for HTTP/1 and HTTP/2 alike.
+
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod admitted;
+mod apr1;
+mod basic_auth;
+mod certificates;
+mod compression;
+mod message;
+mod path;
+mod rate_limit;
+mod reply;
+mod router;
+mod target;
+
+pub use admitted::Admitted;
+pub use certificates::{Certificates, HostCertificate, Pem};
+pub use compression::Gzip;
+pub use message::{Fields, Request};
+pub use reply::Reply;
+pub use router::{Router, Targets};
+pub use target::Target;

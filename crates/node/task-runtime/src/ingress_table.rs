@@ -1,0 +1,123 @@
+//! Conversion of published ports and routes to the table of the ingress proxy.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
+
+use agent::{EndpointDelta, NetworkState};
+use ingress::{
+    AppProtocol, Backend, HostCertificate, Pem, ProxyVersion, RouteDelta, RoutedService, Routing, Table,
+    TcpPort, Timeouts, Transport,
+};
+use model::{ForwardingMode, PortTimeouts, Protocol, ProxyProtocolVersion, SecretData, ServiceId};
+
+/// Returns the table with the published ports of a state, and with those of the routes.
+pub(crate) fn table(state: &NetworkState, routing: Routing) -> Table {
+    let mut table = Table::default();
+    let routes = routing.services.values().flat_map(|service| &service.routes);
+    for port in routes.flat_map(|route| route.scheme.listen_ports()) {
+        let carries =
+            if *port == route::HTTP_PORT { AppProtocol::RoutedHttp } else { AppProtocol::RoutedHttps };
+        table.ports.entry(*port).or_default().tcp = Some(TcpPort { carries, backends: Vec::new() });
+    }
+    table.routing = routing;
+    for port in &state.ports {
+        let backends = port.backends.iter().map(backend).collect();
+        let published = table.ports.entry(port.published).or_default();
+        match port.protocol {
+            Protocol::Tcp => {
+                published.tcp = Some(TcpPort { carries: app_protocol(port.forwarding_mode), backends });
+                published.tcp_service.clone_from(&port.service);
+                published.tcp_timeouts = timeouts(port.timeouts);
+            }
+            Protocol::Udp => {
+                published.udp = Some(backends);
+                published.udp_service.clone_from(&port.service);
+                published.udp_timeouts = timeouts(port.timeouts);
+            }
+            // Rejected when the service is created.
+            Protocol::Sctp => {}
+        }
+    }
+    table
+}
+
+pub(crate) fn service_ports(table: &Table) -> BTreeSet<(network::Protocol, u16)> {
+    let protocols = table.ports.iter().flat_map(|(number, port)| {
+        let tcp = port.tcp.is_some().then_some((network::Protocol::Tcp, *number));
+        tcp.into_iter().chain(port.udp.is_some().then_some((network::Protocol::Udp, *number)))
+    });
+    protocols.collect()
+}
+
+fn backend(backend: &agent::Backend) -> Backend {
+    let address = SocketAddr::new(IpAddr::V4(backend.address), backend.port);
+    let preserves_client_address =
+        backend.preserves_client_address && network::supports_transparent_proxies();
+    Backend { address, task: backend.task.to_string(), preserves_client_address }
+}
+
+pub(crate) fn port_delta(
+    (port, protocol): (u16, Protocol),
+    backends: &EndpointDelta<agent::Backend>,
+) -> Option<ingress::EndpointDelta> {
+    let transport = match protocol {
+        Protocol::Tcp => Transport::Tcp,
+        Protocol::Udp => Transport::Udp,
+        Protocol::Sctp => return None,
+    };
+    let [removed, added] =
+        [&backends.removed, &backends.added].map(|endpoints| endpoints.iter().map(backend).collect());
+    Some(ingress::EndpointDelta { port, transport, removed, added })
+}
+
+pub(crate) fn route_delta(service: ServiceId, backends: &EndpointDelta<agent::Backend>) -> RouteDelta {
+    let [removed, added] =
+        [&backends.removed, &backends.added].map(|endpoints| endpoints.iter().map(backend).collect());
+    RouteDelta { service: service.to_string(), removed, added }
+}
+
+pub(crate) fn routing(assigned: &agent::Routing) -> Routing {
+    let mut routing = Routing::default();
+    for (assigned, backends) in &assigned.services {
+        let name = assigned.service_name.clone();
+        // Managers of a later release may accept options that this one lacks. Serving without them could be unsafe.
+        let routes = assigned
+            .labels
+            .parse()
+            .inspect_err(|error| tracing::warn!(service = name, %error, "cannot serve routes"));
+        let secrets = assigned.secrets.iter().map(|(name, data)| (name.clone(), pem(data))).collect();
+        let backends = backends.iter().map(backend).collect();
+        let service = RoutedService { name, routes: routes.unwrap_or_default(), backends, secrets };
+        routing.services.insert(assigned.service.to_string(), service);
+    }
+    for assigned in &assigned.certificates {
+        let certificate = HostCertificate {
+            pem: assigned.pem.as_ref().map(pem),
+            key_authorization: assigned.key_authorization.clone(),
+        };
+        routing.certificates.insert(assigned.host.clone(), certificate);
+    }
+    routing
+}
+
+fn pem(data: &SecretData) -> Pem {
+    Pem(String::from_utf8_lossy(&data.0).into_owned())
+}
+
+fn timeouts(timeouts: PortTimeouts) -> Timeouts {
+    let PortTimeouts { connect, header, idle, stream_idle } = timeouts;
+    Timeouts { connect, header, idle, stream_idle }
+}
+
+fn app_protocol(forwarding_mode: ForwardingMode) -> AppProtocol {
+    match forwarding_mode {
+        ForwardingMode::Bytes => AppProtocol::Bytes,
+        ForwardingMode::Http => AppProtocol::Http,
+        ForwardingMode::ProxyProtocol(ProxyProtocolVersion::V1) => {
+            AppProtocol::ProxyProtocol(ProxyVersion::V1)
+        }
+        ForwardingMode::ProxyProtocol(ProxyProtocolVersion::V2) => {
+            AppProtocol::ProxyProtocol(ProxyVersion::V2)
+        }
+    }
+}
