@@ -37,7 +37,7 @@ test-arm64: packages-arm64 ## Build for arm64, and run the pure tests under qemu
 test-affected: root packages-test ## Run the tests that a change in CRATE can make fail; needs root
 	@$(CARGO) xtask test --affected-by $(CRATE)
 
-bench: root packages-bench ## Compare with Docker, etcd, HAProxy and nginx on this machine
+bench: root packages-bench ## Compare with Docker, etcd, HAProxy, nginx and Caddy on this machine
 	@$(CARGO) xtask bench start
 	@$(CARGO) xtask bench container
 	@$(CARGO) xtask bench build
@@ -84,7 +84,7 @@ packages-demo:
 packages-test:
 	@./deploy/packages.sh cc=build-essential ip=iproute2 nft=nftables curl=curl ps=procps busybox-static \
 		docker-registry=docker-registry skopeo=skopeo docker=docker.io mmdebstrap=mmdebstrap \
-		openssl=openssl htpasswd=apache2-utils nginx=nginx-light tmux=tmux sshd=openssh-server ssh=openssh-client \
+		openssl=openssl htpasswd=apache2-utils nginx=nginx-light pebble=pebble tmux=tmux sshd=openssh-server ssh=openssh-client \
 		prometheus=prometheus chromium=chromium chromedriver=chromium-driver node=nodejs tsc=node-typescript \
 		python3-docker python3-jsonschema \
 		rsyslog rsyslog-gnutls journalctl=systemd python3-msgpack
@@ -93,4 +93,5 @@ packages-bench:
 	@./deploy/packages.sh cc=build-essential ip=iproute2 unshare=util-linux dockerd=docker.io containerd=containerd runc=runc \
 		mmdebstrap=mmdebstrap busybox-static docker-registry=docker-registry skopeo=skopeo \
 		nft=nftables haproxy=haproxy nginx=nginx-light wrk=wrk iperf3=iperf3 etcd=etcd-server openssl=openssl ps=procps \
+		caddy=caddy h2load=nghttp2-client pebble=pebble curl=curl \
 		prometheus-node-exporter=prometheus-node-exporter chromium=chromium chromedriver=chromium-driver
