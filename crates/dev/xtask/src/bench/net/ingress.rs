@@ -1,18 +1,23 @@
-//! Published ports: Drover's proxy compared with HAProxy and nginx.
+//! Published ports: Drover's proxy compared with HAProxy, nginx and Caddy.
 
 use anyhow::Result;
 
 use super::NetEnvironment;
 use super::comparison::{Direction, Series, interleaved_order};
+use super::load::{self, Client, Load};
 use super::testbed::{Capacity, DataPath, LARGE, Proxy, SMALL, Testbed};
-use super::wrk::{self, Load};
 use crate::bench::memory;
 
-const LOADS: [Load; 3] = [
-    Load { title: "keep-alive", path: SMALL, headers: &[], connections: 64 },
-    Load { title: "a connection per request", path: SMALL, headers: &["Connection: close"], connections: 64 },
-    Load { title: "1 MiB bodies", path: LARGE, headers: &[], connections: 16 },
-];
+const KEEP_ALIVE: Load =
+    Load { title: "keep-alive", path: SMALL, client: Client::KeepAlive, connections: 64 };
+const CONNECTION_PER_REQUEST: Load =
+    Load { title: "a connection per request", client: Client::ConnectionPerRequest, ..KEEP_ALIVE };
+const LARGE_BODIES: Load = Load { title: "1 MiB bodies", path: LARGE, connections: 16, ..KEEP_ALIVE };
+const FULL_HANDSHAKES: Load =
+    Load { title: "full handshakes", path: SMALL, client: Client::FullHandshakes, connections: 900 };
+const HTTP2: Load = Load { title: "HTTP/2", path: SMALL, client: Client::Http2, connections: 8 };
+/// The loads with small responses.
+pub const SMALL_LOADS: [Load; 2] = [KEEP_ALIVE, CONNECTION_PER_REQUEST];
 
 /// The samples of one data path under one load.
 #[derive(Debug, Default)]
@@ -24,34 +29,46 @@ struct Samples {
     errors: u64,
 }
 
-/// Measures all data paths under all loads, and prints a table per load.
+/// Measures the data paths without TLS.
 pub fn measure(environment: &NetEnvironment) -> Result<()> {
-    let testbed = Testbed::new(environment)?;
-    let proxies = DataPath::ALL.map(|data_path| testbed.start(data_path, Capacity::Full));
-    let proxies: Vec<Option<Proxy>> = proxies.into_iter().collect::<Result<_>>()?;
     println!("\ningress: a client host, a node with the proxies, a host with two servers (nginx); wrk");
-    for load in &LOADS {
-        let mut samples: Vec<Samples> = DataPath::ALL.iter().map(|_| Samples::default()).collect();
+    compare(environment, &DataPath::PLAIN, &[KEEP_ALIVE, CONNECTION_PER_REQUEST, LARGE_BODIES])
+}
+
+/// Measures those with TLS.
+pub fn measure_https(environment: &NetEnvironment) -> Result<()> {
+    println!("\nHTTPS: the same hosts, TLS 1.3 with ECDSA; wrk, which resumes sessions, and h2load");
+    compare(
+        environment,
+        &DataPath::TLS,
+        &[KEEP_ALIVE, HTTP2, CONNECTION_PER_REQUEST, FULL_HANDSHAKES, LARGE_BODIES],
+    )
+}
+
+/// Measures data paths under loads, and prints a table per load.
+fn compare(environment: &NetEnvironment, paths: &[DataPath], loads: &[Load]) -> Result<()> {
+    let testbed = Testbed::new(environment)?;
+    let proxies = paths.iter().map(|data_path| testbed.start(*data_path, Capacity::Full));
+    let proxies: Vec<Option<Proxy>> = proxies.collect::<Result<_>>()?;
+    for load in loads {
+        let mut samples: Vec<Samples> = paths.iter().map(|_| Samples::default()).collect();
         for round in 0..environment.rounds {
-            for index in interleaved_order(DataPath::ALL.len(), round) {
-                let _translation = match DataPath::ALL[index] {
-                    DataPath::Dnat => Some(testbed.enable_dnat()?),
-                    _ => None,
-                };
-                let address = DataPath::ALL[index].address();
+            for index in interleaved_order(paths.len(), round) {
+                let _translation =
+                    (paths[index] == DataPath::Dnat).then(|| testbed.enable_dnat()).transpose()?;
                 let cpu_time =
                     || proxies[index].as_ref().map_or(0.0, |proxy| memory::process_tree_cpu_us(proxy.id()));
                 let cpu_start = cpu_time();
-                let report = wrk::run(&testbed.client.path(), load, &address, environment.seconds)?;
-                let requests = report.requests_per_second * environment.seconds as f64;
+                let report =
+                    load::run(&testbed.client.path(), load, &paths[index].url(), environment.seconds)?;
                 let row = &mut samples[index];
                 row.rate.add(report.requests_per_second);
                 row.p99.add(report.p99_ms);
-                row.cpu_us.add((cpu_time() - cpu_start) / requests);
+                row.cpu_us.add((cpu_time() - cpu_start) / report.requests as f64);
                 row.errors += report.errors;
             }
         }
-        print(load, &samples);
+        print(load, paths, &samples);
     }
     Ok(())
 }
@@ -60,26 +77,29 @@ pub fn measure(environment: &NetEnvironment) -> Result<()> {
 fn competitors(data_path: DataPath) -> &'static [DataPath] {
     match data_path {
         DataPath::DroverTcp => &[DataPath::HaproxyTcp],
-        DataPath::DroverHttp => &[DataPath::HaproxyHttp, DataPath::NginxHttp],
+        DataPath::DroverHttp => &[DataPath::HaproxyHttp, DataPath::NginxHttp, DataPath::CaddyHttp],
+        DataPath::DroverHttps => &DataPath::TLS[1..],
         DataPath::Direct
         | DataPath::Dnat
         | DataPath::HaproxyTcp
         | DataPath::HaproxyHttp
-        | DataPath::NginxHttp => &[],
+        | DataPath::NginxHttp
+        | DataPath::CaddyHttp
+        | DataPath::HaproxyHttps
+        | DataPath::NginxHttps
+        | DataPath::CaddyHttps => &[],
     }
 }
 
-fn print(load: &Load, samples: &[Samples]) {
+fn print(load: &Load, paths: &[DataPath], samples: &[Samples]) {
     println!(
         "\n  {:<26} {:>10} {:>7} {:>10} {:>7} {:>10} {:>7} {:>7}",
         load.title, "requests/s", "ratio", "p99", "ratio", "CPU", "ratio", "errors"
     );
-    for (data_path, row) in DataPath::ALL.iter().zip(samples) {
+    for (data_path, row) in paths.iter().zip(samples) {
         let format_ratio = |series: fn(&Samples) -> &Series, direction| {
-            let competing = DataPath::ALL
-                .iter()
-                .zip(samples)
-                .filter(|(other, _)| competitors(*data_path).contains(other));
+            let competing =
+                paths.iter().zip(samples).filter(|(other, _)| competitors(*data_path).contains(other));
             let ratio =
                 series(row).ratio_to_best(competing.map(|(_, competitor)| series(competitor)), direction);
             ratio.map_or_else(String::new, |ratio| format!("{ratio:.2}"))

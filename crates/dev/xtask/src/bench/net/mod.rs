@@ -1,4 +1,4 @@
-//! Network benchmarks: published ports against HAProxy and nginx, virtual IPs against direct connections, and
+//! Network benchmarks: published ports and routes against HAProxy, nginx and Caddy, virtual IPs against direct connections, and
 //! overlays against a plain VXLAN.
 //!
 //! Each part creates its own hosts, which are network namespaces, and measures all competitors in interleaved rounds.
@@ -6,16 +6,17 @@
 //! other work would disturb the measurement.
 
 pub mod comparison;
+mod daemons;
 mod endpoint_update;
 mod hosts;
 mod idle;
 mod ingress;
+mod load;
 mod overlay;
 pub mod processes;
 mod role;
 mod testbed;
 mod virtual_ip;
-mod wrk;
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -33,7 +34,7 @@ use crate::{dist, program};
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
     /// Number of rounds; medians are printed
-    #[arg(long, default_value_t = 5)]
+    #[arg(long, default_value_t = 12)]
     rounds: usize,
     /// Duration of each load in seconds
     #[arg(long, default_value_t = 1)]
@@ -54,6 +55,10 @@ pub struct Arguments {
 enum Part {
     /// Published ports
     Ingress,
+    /// Routes with TLS
+    Https,
+    /// With daemons: the time until HTTPS works, and the cost of client addresses
+    Daemons,
     /// Memory of idle connections
     Idle,
     /// Virtual IPs
@@ -71,6 +76,7 @@ type Measure = fn(&NetEnvironment) -> Result<()>;
 
 const PARTS: &[(Part, Measure)] = &[
     (Part::Ingress, ingress::measure),
+    (Part::Https, ingress::measure_https),
     (Part::Idle, idle::measure),
     (Part::Vip, virtual_ip::measure),
     (Part::Overlay, overlay::measure),
@@ -92,6 +98,11 @@ impl NetEnvironment {
         self.programs.join("proxy")
     }
 
+    /// Returns the path of the certificate and key of the proxies.
+    fn pem(&self) -> String {
+        self.work_dir.join("proxy.pem").display().to_string()
+    }
+
     /// Returns the path of the program that manages the networks of one host alone.
     fn host(&self) -> PathBuf {
         self.programs.join("host")
@@ -99,13 +110,24 @@ impl NetEnvironment {
 }
 
 pub fn run(arguments: &Arguments) -> Result<()> {
-    let Some(work_dir) = &arguments.work_dir else { return start_child() };
+    let rounds = if arguments.quick { 2 } else { arguments.rounds.max(1) };
+    let is_selected = |part: &Part| arguments.only.is_empty() || arguments.only.contains(part);
+    let Some(work_dir) = &arguments.work_dir else {
+        require_root()?;
+        if PARTS.iter().any(|(part, _)| is_selected(part)) {
+            start_child()?;
+        }
+        return if is_selected(&Part::Daemons) {
+            daemons::measure(rounds, arguments.seconds.max(1))
+        } else {
+            Ok(())
+        };
+    };
     exit_when_stdin_closes(work_dir.clone());
     // The mount namespace is this process's own, so that names of hosts cannot collide with others.
     mount_tmpfs(Path::new("/run/netns"))?;
     mount_tmpfs(&work_dir.join(WORK_DIR))?;
     report::warn_about_load();
-    let rounds = if arguments.quick { 2 } else { arguments.rounds.max(1) };
     let environment = NetEnvironment {
         programs: work_dir.clone(),
         work_dir: work_dir.join(WORK_DIR),
@@ -116,7 +138,7 @@ pub fn run(arguments: &Arguments) -> Result<()> {
         "medians of {rounds} rounds; ratios are computed within a round, to the best competitor of the same kind"
     );
     for (part, measure) in PARTS {
-        if arguments.only.is_empty() || arguments.only.contains(part) {
+        if is_selected(part) {
             measure(&environment).with_context(|| format!("measure {part:?}"))?;
         }
     }
@@ -126,7 +148,6 @@ pub fn run(arguments: &Arguments) -> Result<()> {
 /// Runs this command again as PID 1 of a new PID namespace, with new network and mount namespaces. When it ends for
 /// any reason, the kernel kills all processes that it started and removes the hosts.
 fn start_child() -> Result<()> {
-    require_root()?;
     let dir = PathBuf::from(format!("/var/tmp/drover-bench-net-{}", std::process::id()));
     std::fs::create_dir_all(&dir).with_context(|| format!("create {}", dir.display()))?;
     let result = build(&dir).and_then(|()| run_in_namespaces(&dir));

@@ -4,6 +4,7 @@
 use std::fmt::Write;
 use std::fs;
 use std::path::Path;
+use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result};
 
@@ -36,11 +37,20 @@ pub enum DataPath {
     HaproxyHttp,
     /// nginx balances HTTP requests.
     NginxHttp,
+    /// Caddy balances HTTP requests.
+    CaddyHttp,
+    /// The same four, behind TLS with an ECDSA key.
+    DroverHttps,
+    HaproxyHttps,
+    NginxHttps,
+    CaddyHttps,
 }
 
 impl DataPath {
-    /// Every data path; those of a kind are adjacent.
-    pub const ALL: [Self; 7] = [
+    /// The data paths with TLS.
+    pub const TLS: [Self; 4] = [Self::DroverHttps, Self::HaproxyHttps, Self::NginxHttps, Self::CaddyHttps];
+    /// The others; those of a kind are adjacent.
+    pub const PLAIN: [Self; 8] = [
         Self::Direct,
         Self::Dnat,
         Self::DroverTcp,
@@ -48,6 +58,7 @@ impl DataPath {
         Self::DroverHttp,
         Self::HaproxyHttp,
         Self::NginxHttp,
+        Self::CaddyHttp,
     ];
 
     pub fn name(self) -> &'static str {
@@ -59,12 +70,26 @@ impl DataPath {
             Self::DroverHttp => "drover L7",
             Self::HaproxyHttp => "haproxy http",
             Self::NginxHttp => "nginx http",
+            Self::CaddyHttp => "caddy http",
+            Self::DroverHttps => "drover https",
+            Self::HaproxyHttps => "haproxy https",
+            Self::NginxHttps => "nginx https",
+            Self::CaddyHttps => "caddy https",
         }
     }
 
     fn port(self) -> u16 {
         // Any port is free in the host's own namespace.
         8000 + self as u16
+    }
+
+    fn has_tls(self) -> bool {
+        Self::TLS.contains(&self)
+    }
+
+    /// Returns the URL that the client requests, without a path.
+    pub fn url(self) -> String {
+        format!("{}://{}", if self.has_tls() { "https" } else { "http" }, self.address())
     }
 
     /// Returns the address that the client connects to.
@@ -128,6 +153,7 @@ impl<'s> Testbed<'s> {
         client.shell("ip route add default via 10.1.0.1")?;
         server.shell("ip addr add 10.2.0.3/24 dev eth0; ip route add default via 10.2.0.1")?;
         let servers = start_servers(environment, &server.path(), &SERVERS)?;
+        create_certificate(&environment.pem(), NODE)?;
         Ok(Self { client, node, _server: server, environment, _servers: servers })
     }
 
@@ -138,8 +164,10 @@ impl<'s> Testbed<'s> {
             DataPath::DroverTcp => self.drover(data_path, "bytes")?,
             DataPath::DroverHttp => self.drover(data_path, "http")?,
             DataPath::HaproxyTcp => self.haproxy(data_path, "tcp", capacity)?,
-            DataPath::HaproxyHttp => self.haproxy(data_path, "http", capacity)?,
-            DataPath::NginxHttp => Proxy::Other(self.nginx(data_path, capacity)?),
+            DataPath::DroverHttps => self.drover(data_path, &self.environment.pem())?,
+            DataPath::HaproxyHttp | DataPath::HaproxyHttps => self.haproxy(data_path, "http", capacity)?,
+            DataPath::NginxHttp | DataPath::NginxHttps => Proxy::Other(self.nginx(data_path, capacity)?),
+            DataPath::CaddyHttp | DataPath::CaddyHttps => self.caddy(data_path)?,
         };
         wait_for_port(&self.node.path(), data_path.port())
             .with_context(|| format!("start {}", data_path.name()))?;
@@ -166,9 +194,14 @@ impl<'s> Testbed<'s> {
 
     fn haproxy(&self, data_path: DataPath, mode: &str, capacity: Capacity) -> Result<Proxy> {
         let option = if mode == "http" { "option forwardfor" } else { "" };
+        let tls = if data_path.has_tls() {
+            format!("ssl crt {} alpn h2,http/1.1", self.environment.pem())
+        } else {
+            String::new()
+        };
         let mut rules = format!(
             "global\n nbthread 2\n maxconn {}\ndefaults\n mode {mode}\n timeout connect 5s\n timeout client 60s\n \
-             timeout server 60s\n option splice-auto\n {option}\nfrontend f\n bind :{}\n default_backend b\n\
+             timeout server 60s\n option splice-auto\n {option}\nfrontend f\n bind :{} {tls}\n default_backend b\n\
              backend b\n balance random\n",
             capacity.connections(),
             data_path.port(),
@@ -176,7 +209,7 @@ impl<'s> Testbed<'s> {
         for (number, server) in SERVERS.iter().enumerate() {
             writeln!(rules, " server s{number} {server}")?;
         }
-        let path = self.environment.work_dir.join(format!("haproxy-{mode}.cfg"));
+        let path = self.environment.work_dir.join(format!("haproxy-{}.cfg", data_path.port()));
         write(&path, &rules)?;
         Ok(Proxy::Other(BackgroundProcess::start(self.node.command("haproxy").args(["-q", "-f"]).arg(path))?))
     }
@@ -186,14 +219,42 @@ impl<'s> Testbed<'s> {
         for server in SERVERS {
             write!(rules, " server {server};")?;
         }
+        let pem = self.environment.pem();
+        let tls = format!(
+            "ssl http2; ssl_protocols TLSv1.2 TLSv1.3; ssl_certificate {pem}; ssl_certificate_key {pem}"
+        );
+        let tls = if data_path.has_tls() { &tls } else { "" };
         write!(
             rules,
-            " }} server {{ listen {} backlog=4096 reuseport; location / {{ proxy_pass http://u; \
+            " }} server {{ listen {} backlog=4096 reuseport {tls}; location / {{ proxy_pass http://u; \
              proxy_http_version 1.1; proxy_set_header Connection \"\"; proxy_set_header Host $host; \
              proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for; }} }}",
             data_path.port()
         )?;
-        nginx(self.environment, &self.node.path(), "proxy", &rules, capacity.connections())
+        nginx(
+            self.environment,
+            &self.node.path(),
+            &data_path.port().to_string(),
+            &rules,
+            capacity.connections(),
+        )
+    }
+
+    fn caddy(&self, data_path: DataPath) -> Result<Proxy> {
+        let (dir, pem) = (&self.environment.work_dir, self.environment.pem());
+        let tls = if data_path.has_tls() { format!("tls {pem} {pem}") } else { String::new() };
+        let rules = format!(
+            "{{\nadmin off\nauto_https off\ndefault_sni {NODE}\nlog {{\noutput discard\n}}\n}}\n\
+             {} {{\n{tls}\nreverse_proxy {} {{\ntransport http {{\nkeepalive_idle_conns_per_host 256\n}}\n}}\n}}\n",
+            data_path.url(),
+            SERVERS.join(" "),
+        );
+        let path = dir.join(format!("caddy-{}", data_path.port()));
+        write(&path, &rules)?;
+        let mut command = self.node.command("caddy");
+        command.args(["run", "--adapter", "caddyfile", "--config"]).arg(path).env("GOMAXPROCS", "2");
+        command.env("XDG_DATA_HOME", dir).env("XDG_CONFIG_HOME", dir).stderr(Stdio::null());
+        Ok(Proxy::Other(BackgroundProcess::start(&mut command)?))
     }
 }
 
@@ -244,6 +305,24 @@ fn nginx(
     write(&path, &text)?;
     let mut command = super::hosts::command_in_namespace(namespace, "nginx");
     BackgroundProcess::start(command.arg("-c").arg(path).arg("-p").arg(&dir))
+}
+
+/// Writes a self-signed certificate for an IP address, and its key, into one file.
+pub fn create_certificate(path: &str, address: &str) -> Result<()> {
+    let mut command = Command::new("openssl");
+    command.args([
+        "req",
+        "-x509",
+        "-newkey",
+        "ec",
+        "-pkeyopt",
+        "ec_paramgen_curve:P-256",
+        "-nodes",
+        "-keyout",
+        "-",
+    ]);
+    command.args(["-subj", "/CN=bench", "-addext", &format!("subjectAltName=IP:{address}")]);
+    write(Path::new(path), &(crate::program::output(&mut command)? + "\n"))
 }
 
 fn write(path: &Path, text: &str) -> Result<()> {

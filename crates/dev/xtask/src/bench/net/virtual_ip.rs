@@ -7,15 +7,12 @@ use anyhow::{Context, Result};
 use super::NetEnvironment;
 use super::comparison::{Series, interleaved_order};
 use super::hosts::{self, Host};
+use super::ingress::SMALL_LOADS;
+use super::load;
 use super::processes::{BackgroundProcess, InteractiveProcess};
-use super::testbed::{SMALL, start_servers};
-use super::wrk::{self, Load};
+use super::testbed::start_servers;
 use crate::program;
 
-const LOADS: [Load; 2] = [
-    Load { title: "keep-alive", path: SMALL, headers: &[], connections: 64 },
-    Load { title: "a connection per request", path: SMALL, headers: &["Connection: close"], connections: 64 },
-];
 /// Connections to each address that are opened sequentially per round.
 const CONNECTS: usize = 2000;
 
@@ -58,7 +55,7 @@ impl HostPair {
 /// The samples of one target.
 #[derive(Debug, Default)]
 struct Samples {
-    rates: [Series; LOADS.len()],
+    rates: [Series; SMALL_LOADS.len()],
     connect: ConnectTimes,
     /// Connect times of the replica itself, measured in the same rounds.
     replica_connect: ConnectTimes,
@@ -110,8 +107,8 @@ fn measure_target(
         }
     };
     let client = &pair.containers[0];
-    for (load, rates) in LOADS.iter().zip(&mut samples.rates) {
-        let report = wrk::run(client, load, address, environment.seconds)?;
+    for (load, rates) in SMALL_LOADS.iter().zip(&mut samples.rates) {
+        let report = load::run(client, load, &format!("http://{address}"), environment.seconds)?;
         anyhow::ensure!(report.errors == 0, "{} requests to {address} failed", report.errors);
         rates.add(report.requests_per_second);
     }
