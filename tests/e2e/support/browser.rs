@@ -89,7 +89,8 @@ impl Browser {
         let read = || {
             let script = "return document.querySelector(arguments[0])?.innerText ?? ''";
             let text = self.run(script, &[css.into()]).as_str().unwrap_or_default().to_owned();
-            if predicate(&text) { Ok(text) } else { Err(text) }
+            let notice = || self.run(script, &[".notice".into()]);
+            if predicate(&text) { Ok(text) } else { Err(format!("{text}; notice: {}", notice())) }
         };
         eventually(SECONDS_MAX, &format!("{css}: {condition}"), read).0
     }

@@ -312,6 +312,33 @@ mod tests {
     }
 
     #[test]
+    fn hosts_of_other_stacks_cannot_be_routed() {
+        let mut view = notation::parse("bank stack=bank");
+        let mut bank = (**view.services().next().unwrap()).clone();
+        bank.spec
+            .labels
+            .insert("drover.route".into(), "https://bank.test http://*.wild.test http://*".into());
+        bank.spec.endpoint.route_format = Some(model::LabelFormat::Drover);
+        view.apply(view.index() + 1, Timestamp(0), [store::Change::Put(bank.into())]).unwrap();
+        let user = user(&["shop"]);
+
+        for (url, is_allowed) in [
+            ("https://shop.test", true),
+            ("http://bank.test/login", false),
+            ("a.wild.test", false),
+            ("http://*/x", false),
+        ] {
+            let mut body = service("shop", &json!({}));
+            body["Labels"]["drover.route"] = url.into();
+
+            let checked = DeployScope { view: &view, user: &user }
+                .check("/services/create", body.to_string().as_bytes());
+
+            assert_eq!(checked.is_ok(), is_allowed, "{url}");
+        }
+    }
+
+    #[test]
     fn objects_are_named_by_their_complete_ids() {
         let view = notation::parse("node a | other : 1→a running");
         let user = user(&[]);

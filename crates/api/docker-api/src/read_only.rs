@@ -158,6 +158,7 @@ mod tests {
         let mut value = json!([{
             "Spec": { "Data": "c2VjcmV0", "Name": "conf", "TaskTemplate": { "ContainerSpec": { "Env": ["A=b=c", "D"] } } },
             "JoinTokens": { "Worker": "SWMTKN-1-x" },
+            "Labels": { "drover.route.basic_auth": "a:b", "traefik.http.middlewares.a.basicAuth.users": "a:b" },
             "GraphDriver": { "Data": { "UpperDir": "/x" } },
         }]);
 
@@ -166,6 +167,7 @@ mod tests {
         let expected = json!([{
             "Spec": { "Data": "Kioq", "Name": "conf", "TaskTemplate": { "ContainerSpec": { "Env": ["A=***", "D"] } } },
             "JoinTokens": { "Worker": "***" },
+            "Labels": { "drover.route.basic_auth": "***", "traefik.http.middlewares.a.basicAuth.users": "***" },
             "GraphDriver": { "Data": { "UpperDir": "/x" } },
         }]);
         assert_eq!(value, expected);

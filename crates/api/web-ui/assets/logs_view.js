@@ -13,6 +13,7 @@ import { element } from "./dom.js";
 const LINES_MAX = 2000;
 /** The pause after an input before the search begins. */
 const INPUT_DELAY_MS = 300;
+const RETRY_DELAY_MS = 2000;
 const RANGES = /** @type {const} */ ([
   ["", "latest lines"],
   ["5", "last 5 minutes"],
@@ -72,6 +73,8 @@ export class LogsView {
       }, signal);
     } catch (error) {
       if (!signal.aborted) this.error = message(error);
+      // Browsers end requests with a TypeError when the connection breaks, or a network of their host changes.
+      if (error instanceof TypeError) setTimeout(() => signal.aborted || this.restart(), RETRY_DELAY_MS);
     }
     if (!signal.aborted) this.isReading = false;
     show();

@@ -35,3 +35,47 @@ pub(super) fn add_labels(labels: &mut Labels, node: &Node, namespace: &Namespace
     route::rename_certificate_secrets(labels, rename);
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::fixture::stack;
+
+    fn file(keys: &str) -> String {
+        format!("services:\n  web:\n    image: a\n{keys}\nsecrets:\n  pem: {{content: a}}\n")
+    }
+
+    #[test]
+    fn routes_become_labels_and_their_secrets_are_created() {
+        let text =
+            file("    routes:\n      - a.test\n      - {url: b.test, port: 81, certificate: [pem, other]}");
+
+        let stack = stack(&[("compose.yaml", &text)]).unwrap();
+
+        let labels =
+            stack.services[0].spec.labels.iter().filter(|(label, _)| label.starts_with("drover.route"));
+        let labels: Vec<String> = labels.map(|(label, value)| format!("{label}={value}")).collect();
+        let name = &stack.secrets[0].name;
+        let certificate = format!("drover.routes.2.certificate={name},other");
+        assert_eq!(
+            labels,
+            ["drover.route=a.test", "drover.routes.2=b.test", &certificate, "drover.routes.2.port=81"]
+        );
+        assert!(name.ends_with("_pem"), "{name}");
+    }
+
+    #[test]
+    fn errors_name_their_line() {
+        for (keys, expected) in [
+            (
+                "    routes:\n      - a.test\n      - {url: b.test, rate_limit: fast}",
+                [":6:", "a rate such as"],
+            ),
+            ("    routes:\n      - {port: 80}", [":5:", "needs its `url`"]),
+            ("    routes: [a.test]\n    deploy: {labels: [drover.route=b.test]}", [":4:", "use either"]),
+        ] {
+            let error = stack(&[("compose.yaml", &file(keys))]).unwrap_err().to_string();
+
+            assert!(expected.iter().all(|text| error.contains(text)), "{error}");
+        }
+    }
+}

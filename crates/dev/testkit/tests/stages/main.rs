@@ -45,15 +45,34 @@ fn plan_as_leader(cluster: &mut TestCluster, before: &View, wakeups: &mut Wakeup
     let next_pass = cluster.plan_stages(STAGES, &Touched::between(&planned_view, &cluster.view));
     assert_eq!(next_pass.changes, second.changes, "a full pass and one over the last plan differ");
     wakeups.advance(cluster.now, next_pass.wakeups);
-    // When a pending task gets a node, the next task of its service may be replaced: another pass is needed.
-    let is_newly_assigned = |task: &Arc<Task>| {
-        task.node.is_some() && planned_view.task(task.id).is_some_and(|old| old.node.is_none())
+    // When a pending task gets a node or is given up, the next task of its service may be replaced: another pass is needed.
+    let has_stopped_waiting = |old: &Arc<Task>| {
+        let is_waiting = |task: &Arc<Task>| task.node.is_none() && !task.desired_state.is_stop();
+        is_waiting(old) && !cluster.view.task(old.id).is_some_and(is_waiting)
     };
-    if !second.changes.is_empty() && cluster.view.tasks().any(is_newly_assigned) {
+    if !second.changes.is_empty() && planned_view.tasks().any(has_stopped_waiting) {
         return plan_as_leader(cluster, &planned_view, wakeups);
     }
     assert_eq!(second.changes, [], "a plan applied twice is not empty");
     assert!(second.wakeups.next_at().is_none_or(|time| time > cluster.now), "a wakeup is due immediately");
+}
+
+fn check_events(actions: &[Event]) {
+    let mut cluster = TestCluster::parse(START);
+    let mut wakeups = Wakeups::default();
+    plan_as_leader(&mut cluster, &View::default(), &mut wakeups);
+    for action in actions {
+        let before = cluster.view.clone();
+        cluster.advance_clock(Duration::from_millis(1));
+        apply_event(&mut cluster, action);
+        let is_due = wakeups.next_at().is_some_and(|time| time <= cluster.now);
+        if matches!(action, Event::AdvanceClock(_)) && !is_due {
+            let early = cluster.plan_stages(STAGES, &Touched::Everything);
+            assert_eq!(early.changes, [], "a change was due before the next wakeup");
+        }
+        plan_as_leader(&mut cluster, &before, &mut wakeups);
+        invariants::check(&before, &cluster.view, cluster.now);
+    }
 }
 
 proptest! {
@@ -61,22 +80,24 @@ proptest! {
 
     #[test]
     fn invariants_hold_for_any_sequence_of_events(actions in prop::collection::vec(any_event(), 1..80)) {
-        let mut cluster = TestCluster::parse(START);
-        let mut wakeups = Wakeups::default();
-        plan_as_leader(&mut cluster, &View::default(), &mut wakeups);
-        for action in &actions {
-            let before = cluster.view.clone();
-            cluster.advance_clock(Duration::from_millis(1));
-            apply_event(&mut cluster, action);
-            let is_due = wakeups.next_at().is_some_and(|time| time <= cluster.now);
-            if matches!(action, Event::AdvanceClock(_)) && !is_due {
-                let early = cluster.plan_stages(STAGES, &Touched::Everything);
-                prop_assert_eq!(early.changes, [], "a change was due before the next wakeup");
-            }
-            plan_as_leader(&mut cluster, &before, &mut wakeups);
-            invariants::check(&before, &cluster.view, cluster.now);
-        }
+        check_events(&actions);
     }
+}
+
+#[test]
+fn rollback_of_a_task_without_a_node_lets_the_next_one_move() {
+    use Event::{AdvanceClock, Constrain, Create, RemoveNode, RollBack, Update};
+
+    check_events(&[
+        Create(3),
+        RemoveNode(2),
+        Create(0),
+        AdvanceClock(5),
+        Constrain(3, 2),
+        Update(3),
+        AdvanceClock(5),
+        RollBack(3),
+    ]);
 }
 
 #[test]

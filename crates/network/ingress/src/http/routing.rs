@@ -8,7 +8,7 @@ use router::{Admitted, Fields, Reply, Request, Target, Targets};
 
 use crate::backend::BackendGuard;
 use crate::port::Port;
-use crate::routes::Routes;
+use crate::routes::{Routes, RoutesSnapshot};
 
 /// The field that tells a backend which prefix was removed from the path.
 pub(super) const FORWARDED_PREFIX: &str = "X-Forwarded-Prefix";
@@ -39,13 +39,8 @@ pub(super) fn scheme(role: ProxyRole) -> Scheme {
 }
 
 pub(super) async fn route<F: Fields>(request: &Request<'_, F>, routes: &Routes) -> Result<Routed, Refused> {
-    let unrouted = |reply| Refused { reply, upstream: None };
-    let mut selection = select(request, routes).map_err(unrouted)?;
-    if selection.backend.is_none() {
-        // Another thread may just have replaced the route, or removed the last backend of one of its services.
-        selection = select(request, routes).map_err(unrouted)?;
-    }
-    let Selection { target, backend, is_sticky } = selection;
+    let Selection { target, backend, is_sticky } =
+        select_with_retry(request, routes).map_err(|reply| Refused { reply, upstream: None })?;
     let admitted = target.admit(request).await;
     let mut admitted =
         admitted.map_err(|reply| Refused { reply, upstream: Some(target.upstream.clone()) })?;
@@ -55,8 +50,22 @@ pub(super) async fn route<F: Fields>(request: &Request<'_, F>, routes: &Routes) 
     Ok(Routed { admitted, backend })
 }
 
-fn select<F: Fields>(request: &Request<'_, F>, routes: &Routes) -> Result<Selection, Reply> {
-    let routes = routes.snapshot();
+/// Selects again if there is no backend: another thread may just have replaced the route, or removed the last backend of
+/// one of its services.
+fn select_with_retry<F: Fields>(request: &Request<'_, F>, routes: &Routes) -> Result<Selection, Reply> {
+    let mut previous = None;
+    loop {
+        let snapshot = routes.snapshot();
+        let selection = select(request, &snapshot)?;
+        let is_final = || previous.is_some_and(|previous| Arc::ptr_eq(&previous, &routes.snapshot()));
+        if selection.backend.is_some() || is_final() {
+            return Ok(selection);
+        }
+        previous = Some(snapshot);
+    }
+}
+
+fn select<F: Fields>(request: &Request<'_, F>, routes: &RoutesSnapshot) -> Result<Selection, Reply> {
     if let Some(reply) = routes.certificates.answer_http_challenge(request) {
         return Err(reply);
     }

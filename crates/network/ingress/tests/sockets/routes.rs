@@ -120,15 +120,15 @@ fn read_head(reader: &mut impl BufRead) -> String {
 }
 
 /// Answers each request with a text, which is all that it has of HTTP.
-fn respond_with(text: String) -> impl Fn(TcpStream) {
+fn respond_with(text: &str) -> impl Fn(TcpStream) + use<> {
+    let response = format!(
+        "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: {}\r\n\r\n{text}",
+        text.len()
+    );
     move |mut stream| {
         let mut reader = BufReader::new(stream.try_clone().unwrap());
         while read_head(&mut reader).starts_with("GET") {
-            let _ = write!(
-                stream,
-                "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: {}\r\n\r\n{text}",
-                text.len()
-            );
+            let _ = stream.write_all(response.as_bytes());
         }
     }
 }
@@ -136,7 +136,7 @@ fn respond_with(text: String) -> impl Fn(TcpStream) {
 /// Starts a backend that answers `first`, and one with the same port on another address.
 fn pair(second: impl Fn(TcpStream) + Send + Sync + 'static) -> [SocketAddr; 2] {
     let (first, listener) = loop {
-        let first = backend(respond_with("first".into()));
+        let first = backend(respond_with("first"));
         if let Ok(listener) = TcpListener::bind(("127.0.0.2", first.port())) {
             break (first, listener);
         }
@@ -183,7 +183,7 @@ fn requests_reach_the_service_of_their_host_and_path_in_its_version_of_http() {
 #[test]
 fn options_apply_in_both_versions_of_http() {
     let (echo, text) =
-        ([echo_request(false, "web")], [backend(respond_with("compressible ".repeat(100_000)))]);
+        ([echo_request(false, "web")], [backend(respond_with(&"compressible ".repeat(100_000)))]);
     let edge = Edge::start(&[
         ("https://shop.test/auth", "basic_auth=ann:{SHA}EfatjsUqKYSrqv18O1FlA3hcIHI= hsts=true", &echo),
         ("https://shop.test/upload", "body_limit=1k", &echo),
@@ -214,7 +214,7 @@ fn options_apply_in_both_versions_of_http() {
 
 #[test]
 fn weights_split_requests_and_a_cookie_keeps_the_replica() {
-    let backends = pair(respond_with("second".into()));
+    let backends = pair(respond_with("second"));
     let edge = Edge::start(&[
         ("https://shop.test/split", "weight=9", &backends[..1]),
         ("https://shop.test/split", "weight=1", &backends[1..]),
@@ -301,7 +301,7 @@ fn idempotent_request_to_a_lost_backend_is_retried() {
 
 #[test]
 fn no_request_fails_while_routes_and_replicas_change() {
-    let backends = pair(respond_with("second".into()));
+    let backends = pair(respond_with("second"));
     let edge = Edge::start(&[("https://shop.test", "", &backends)]);
     let is_done = AtomicBool::new(false);
 
@@ -319,5 +319,8 @@ fn no_request_fails_while_routes_and_replicas_change() {
         outputs
     });
 
-    assert_eq!(outputs.map(|output| output.matches(" 200 ").count()), [500, 500]);
+    for output in outputs {
+        let failure = output.split("http/").skip(1).find(|response| !response.contains(" 200 "));
+        assert_eq!((failure, output.matches(" 200 ").count()), (None, 500));
+    }
 }
