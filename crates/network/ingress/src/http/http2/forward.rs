@@ -16,7 +16,7 @@ use router::{Admitted, Fields, Reply};
 use super::active_requests::ActiveRequestGuard;
 use super::fields::{add_forwarded, host, remove_hop_by_hop};
 use super::pending_request::{Failure, PendingRequest};
-use super::request_body::{BodyLimit, RequestBody};
+use super::request_body::{BodyLimit, RequestBody, discard};
 use super::response_body::{Encoding, ResponseBody};
 use super::stream_timer::StreamTimer;
 use crate::http::local_reply::ProxyError;
@@ -43,6 +43,7 @@ pub(super) async fn forward(
         Ok(prepared) => prepared,
         Err(Refused { reply, upstream }) => {
             upstream.unwrap_or(port).http_metrics().record(reply.status, Duration::ZERO);
+            discard(body);
             return Ok(local_reply(reply, is_head));
         }
     };

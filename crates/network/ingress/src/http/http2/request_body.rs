@@ -5,8 +5,10 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::Bytes;
+use http_body_util::BodyExt;
 use hyper::body::{Body, Frame, Incoming};
 
 use super::stream_timer::StreamTimer;
@@ -19,7 +21,8 @@ const FRAME_BYTES_MIN: usize = 256;
 
 /// The body of a request. It can be read again as long as it is short.
 pub(super) struct RequestBody {
-    client: Incoming,
+    /// `None` once the limit is exceeded.
+    client: Option<Incoming>,
     timer: StreamTimer,
     /// All frames that were read from the client, as long as the body `is_replayable`.
     frames: Vec<Frame<Bytes>>,
@@ -58,7 +61,7 @@ impl BodyLimit {
 impl RequestBody {
     pub(super) fn new(client: Incoming, timer: StreamTimer, limit: Option<BodyLimit>) -> RequestBody {
         RequestBody {
-            client,
+            client: Some(client),
             timer,
             frames: Vec::new(),
             next: 0,
@@ -91,6 +94,18 @@ impl RequestBody {
     }
 }
 
+/// Reads the rest of a refused body for a moment, like the lingering close of HTTP/1. Dropping it would reset the stream,
+/// and curl before version 8 then reports that instead of the response.
+pub(super) fn discard(mut body: Incoming) {
+    const TIMEOUT: Duration = Duration::from_secs(2);
+    if !body.is_end_stream() {
+        tokio::spawn(tokio::time::timeout(
+            TIMEOUT,
+            async move { while let Some(Ok(_)) = body.frame().await {} },
+        ));
+    }
+}
+
 /// Copies a frame; its data is shared.
 fn copy(frame: &Frame<Bytes>) -> Frame<Bytes> {
     match frame.trailers_ref() {
@@ -111,10 +126,14 @@ impl Body for RequestBody {
             self.next += 1;
             return Poll::Ready(Some(Ok(frame)));
         }
-        let polled = ready!(Pin::new(&mut self.client).poll_frame(context));
+        let client = self.client.as_mut().ok_or_else(|| h2::Error::from(h2::Reason::CANCEL))?;
+        let polled = ready!(Pin::new(client).poll_frame(context));
         self.timer.restart();
         let Some(frame) = polled.transpose()? else { return Poll::Ready(None) };
-        self.limit.as_mut().map_or(Ok(()), |limit| limit.consume(&frame))?;
+        if let Some(Err(error)) = self.limit.as_mut().map(|limit| limit.consume(&frame)) {
+            self.client.take().into_iter().for_each(discard);
+            return Poll::Ready(Some(Err(error.into())));
+        }
         if self.is_replayable {
             self.keep(&frame);
         }
@@ -122,6 +141,6 @@ impl Body for RequestBody {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.next == self.frames.len() && self.client.is_end_stream()
+        self.next == self.frames.len() && self.client.as_ref().is_some_and(Body::is_end_stream)
     }
 }
