@@ -10,19 +10,19 @@ use anyhow::{Result, bail};
 
 use super::comparison::{Series, interleaved_order};
 use super::ingress::SMALL_LOADS;
-use super::load;
 use super::testbed::create_certificate;
+use super::{NetEnvironment, load};
 use crate::bench::lab_hosts::LabHosts;
 use crate::{dist, program};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-pub fn measure(rounds: usize, seconds: u64) -> Result<()> {
+pub fn measure(environment: &NetEnvironment) -> Result<()> {
     let drover = dist::build(false, &["--package", "drover", "--bin", "drover"])?;
     let lab = LabHosts::up(drover, "bench-net", &["--managers", "3", "--workers", "2"])?;
-    measure_time_to_https(&lab, rounds)?;
-    measure_client_address(&lab, rounds, seconds)
+    measure_time_to_https(&lab, environment.rounds)?;
+    measure_client_address(&lab, environment)
 }
 
 fn measure_time_to_https(lab: &LabHosts, rounds: usize) -> Result<()> {
@@ -84,7 +84,7 @@ fn wait_for(args: &[&str]) -> Result<()> {
     Ok(())
 }
 
-fn measure_client_address(lab: &LabHosts, rounds: usize, seconds: u64) -> Result<()> {
+fn measure_client_address(lab: &LabHosts, environment: &NetEnvironment) -> Result<()> {
     let ports = [(8001, "preserve"), (8002, "hide")];
     let node = lab.address("w1")?;
     for (port, value) in ports {
@@ -98,9 +98,9 @@ fn measure_client_address(lab: &LabHosts, rounds: usize, seconds: u64) -> Result
     println!("  {:<26} {:>10} {:>10} {:>7} {:>7}", "requests/s", "preserved", "hidden", "ratio", "errors");
     for load in &SMALL_LOADS {
         let (mut rates, mut errors) = ([Series::default(), Series::default()], 0);
-        for index in (0..rounds).flat_map(|round| interleaved_order(ports.len(), round)) {
+        for index in (0..environment.rounds).flat_map(|round| interleaved_order(ports.len(), round)) {
             let url = format!("http://{node}:{}", ports[index].0);
-            let report = load::run(Path::new("/proc/self/ns/net"), load, &url, seconds)?;
+            let report = load::run(environment, Path::new("/proc/self/ns/net"), load, &url)?;
             rates[index].add(report.requests_per_second);
             errors += report.errors;
         }

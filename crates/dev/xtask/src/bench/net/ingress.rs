@@ -13,9 +13,13 @@ const KEEP_ALIVE: Load =
 const CONNECTION_PER_REQUEST: Load =
     Load { title: "a connection per request", client: Client::ConnectionPerRequest, ..KEEP_ALIVE };
 const LARGE_BODIES: Load = Load { title: "1 MiB bodies", path: LARGE, connections: 16, ..KEEP_ALIVE };
-const FULL_HANDSHAKES: Load =
-    Load { title: "full handshakes", path: SMALL, client: Client::FullHandshakes, connections: 900 };
-const HTTP2: Load = Load { title: "HTTP/2", path: SMALL, client: Client::Http2, connections: 8 };
+const TLS_LOADS: [Load; 5] = [
+    Load { client: Client::TlsKeepAlive, ..KEEP_ALIVE },
+    Load { title: "HTTP/2", client: Client::Http2, connections: 8, ..KEEP_ALIVE },
+    Load { title: "full handshakes", client: Client::FullHandshakes, ..KEEP_ALIVE },
+    Load { title: "resumed handshakes", client: Client::ResumedHandshakes, ..KEEP_ALIVE },
+    Load { client: Client::TlsKeepAlive, ..LARGE_BODIES },
+];
 /// The loads with small responses.
 pub const SMALL_LOADS: [Load; 2] = [KEEP_ALIVE, CONNECTION_PER_REQUEST];
 
@@ -37,12 +41,8 @@ pub fn measure(environment: &NetEnvironment) -> Result<()> {
 
 /// Measures those with TLS.
 pub fn measure_https(environment: &NetEnvironment) -> Result<()> {
-    println!("\nHTTPS: the same hosts, TLS 1.3 with ECDSA; wrk, which resumes sessions, and h2load");
-    compare(
-        environment,
-        &DataPath::TLS,
-        &[KEEP_ALIVE, HTTP2, CONNECTION_PER_REQUEST, FULL_HANDSHAKES, LARGE_BODIES],
-    )
+    println!("\nHTTPS: the same hosts, TLS 1.3 with ECDSA; h2load, and a client with rustls for handshakes");
+    compare(environment, &DataPath::TLS, &TLS_LOADS)
 }
 
 /// Measures data paths under loads, and prints a table per load.
@@ -59,8 +59,7 @@ fn compare(environment: &NetEnvironment, paths: &[DataPath], loads: &[Load]) -> 
                 let cpu_time =
                     || proxies[index].as_ref().map_or(0.0, |proxy| memory::process_tree_cpu_us(proxy.id()));
                 let cpu_start = cpu_time();
-                let report =
-                    load::run(&testbed.client.path(), load, &paths[index].url(), environment.seconds)?;
+                let report = load::run(environment, &testbed.client.path(), load, &paths[index].url())?;
                 let row = &mut samples[index];
                 row.rate.add(report.requests_per_second);
                 row.p99.add(report.p99_ms);

@@ -1,11 +1,14 @@
-//! Load generation with wrk, and with h2load for what that cannot do.
+//! Load generation with wrk, with h2load for TLS, and with the example `tls_client` for TLS handshakes.
 
 use std::path::Path;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 
-use super::hosts;
+use super::{NetEnvironment, hosts};
 use crate::program;
+
+/// The time in which h2load makes its handshakes, and does not measure.
+const WARM_UP_SECONDS: f64 = 0.4;
 
 /// A kind of load.
 #[derive(Debug, Clone, Copy)]
@@ -20,12 +23,14 @@ pub struct Load {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Client {
     KeepAlive,
-    /// With TLS, wrk resumes the session of its last connection.
     ConnectionPerRequest,
-    /// All connections are opened at once, each for one request.
-    FullHandshakes,
+    /// Keep-alive, measured after the handshakes.
+    TlsKeepAlive,
     /// Eight concurrent streams per connection.
     Http2,
+    /// A TLS connection per request.
+    FullHandshakes,
+    ResumedHandshakes,
 }
 
 /// The results of a load.
@@ -38,28 +43,62 @@ pub struct Report {
 }
 
 /// Runs a load against a URL without a path, from inside a network namespace.
-pub fn run(namespace: &Path, load: &Load, url: &str, seconds: u64) -> Result<Report> {
-    let (connections, duration) = (load.connections.to_string(), format!("{seconds}s"));
-    let (program, args): (_, &[&str]) = match load.client {
-        Client::KeepAlive => ("wrk", &["-d", &duration, "--latency"]),
-        Client::ConnectionPerRequest => ("wrk", &["-d", &duration, "--latency", "-H", "Connection: close"]),
-        Client::FullHandshakes => ("h2load", &["-n", &connections, "--h1", "--log-file", "/dev/stdout"]),
-        Client::Http2 => ("h2load", &["-D", &duration, "-m", "8", "--log-file", "/dev/stdout"]),
+pub fn run(environment: &NetEnvironment, namespace: &Path, load: &Load, url: &str) -> Result<Report> {
+    let (url, seconds) = (format!("{url}{}", load.path), environment.seconds);
+    let (connections, duration) = (load.connections.to_string(), seconds.to_string());
+    let run = |program: &str, args: &[&str]| {
+        let mut command = hosts::command_in_namespace(namespace, program);
+        program::output(command.args(["-t", "1", "-c", &connections]).args(args).arg(&url))
     };
-    let mut command = hosts::command_in_namespace(namespace, program);
-    let output = program::output(
-        command.args(["-t", "1", "-c", &connections]).args(args).arg(format!("{url}{}", load.path)),
-    )?;
-    if program == "wrk" { parse_report(&output) } else { parse_h2load(&output) }
+    let wrk = |args: &[&str]| parse_report(&run("wrk", &[&["-d", &duration, "--latency"], args].concat())?);
+    let h2load = |flag| {
+        let warm_up = format!("--warm-up-time={}ms", WARM_UP_SECONDS * 1000.0);
+        parse_h2load(&run("h2load", &["-D", &duration, &warm_up, "--log-file=/dev/stdout", flag])?, seconds)
+    };
+    let handshakes = |kind: &str| {
+        let mut command = hosts::command_in_namespace(namespace, environment.programs.join("tls_client"));
+        parse_tls_client(
+            &program::output(command.args([
+                url.as_str(),
+                &connections,
+                &duration,
+                kind,
+                &environment.pem(),
+            ]))?,
+            seconds,
+        )
+    };
+    match load.client {
+        Client::KeepAlive => wrk(&[]),
+        Client::ConnectionPerRequest => wrk(&["-H", "Connection: close"]),
+        Client::TlsKeepAlive => h2load("--h1"),
+        Client::Http2 => h2load("--max-concurrent-streams=8"),
+        Client::FullHandshakes => handshakes("full"),
+        Client::ResumedHandshakes => handshakes("resumed"),
+    }
+}
+
+fn parse_tls_client(text: &str, seconds: u64) -> Result<Report> {
+    let [requests, p99_ms, errors] = text.split_whitespace().collect::<Vec<_>>()[..] else {
+        bail!("tls_client printed {text:?}");
+    };
+    let requests: u64 = requests.parse()?;
+    Ok(Report {
+        requests,
+        requests_per_second: requests as f64 / seconds as f64,
+        p99_ms: p99_ms.parse()?,
+        errors: errors.parse()?,
+    })
 }
 
 /// Parses the summary of h2load, and its log of requests: start, status and microseconds, between tabs.
-fn parse_h2load(text: &str) -> Result<Report> {
+fn parse_h2load(text: &str, seconds: u64) -> Result<Report> {
     let before = |label: &str| text.split_once(label)?.0.rsplit(' ').next();
     let mut times: Vec<u64> = text.lines().filter_map(|line| line.split('\t').nth(2)?.parse().ok()).collect();
     times.sort_unstable();
     Ok(Report {
-        requests: times.len() as u64,
+        // The CPU time that is divided by it includes the warm-up.
+        requests: (times.len() as f64 * (1.0 + WARM_UP_SECONDS / seconds as f64)) as u64,
         requests_per_second: before(" req/s,")
             .and_then(|word| word.parse().ok())
             .context("h2load printed no rate")?,

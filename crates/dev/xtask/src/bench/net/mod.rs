@@ -112,13 +112,20 @@ impl NetEnvironment {
 pub fn run(arguments: &Arguments) -> Result<()> {
     let rounds = if arguments.quick { 2 } else { arguments.rounds.max(1) };
     let is_selected = |part: &Part| arguments.only.is_empty() || arguments.only.contains(part);
+    let environment_in = |dir: &Path| NetEnvironment {
+        programs: dir.to_owned(),
+        work_dir: dir.join(WORK_DIR),
+        rounds,
+        seconds: arguments.seconds.max(1),
+    };
     let Some(work_dir) = &arguments.work_dir else {
         require_root()?;
         if PARTS.iter().any(|(part, _)| is_selected(part)) {
             start_child()?;
         }
+        // A lab has namespaces of its own, and needs none of the programs.
         return if is_selected(&Part::Daemons) {
-            daemons::measure(rounds, arguments.seconds.max(1))
+            daemons::measure(&environment_in(Path::new("")))
         } else {
             Ok(())
         };
@@ -128,12 +135,7 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     mount_tmpfs(Path::new("/run/netns"))?;
     mount_tmpfs(&work_dir.join(WORK_DIR))?;
     report::warn_about_load();
-    let environment = NetEnvironment {
-        programs: work_dir.clone(),
-        work_dir: work_dir.join(WORK_DIR),
-        rounds,
-        seconds: arguments.seconds.max(1),
-    };
+    let environment = environment_in(work_dir);
     println!(
         "medians of {rounds} rounds; ratios are computed within a round, to the best competitor of the same kind"
     );
@@ -173,7 +175,7 @@ fn run_in_namespaces(dir: &Path) -> Result<()> {
 /// Builds the programs that drive the crates, with the flags of the release binary, and copies them into the
 /// directory.
 fn build(dir: &Path) -> Result<()> {
-    for (package, name) in [("ingress", "proxy"), ("network", "host")] {
+    for (package, name) in [("ingress", "proxy"), ("ingress", "tls_client"), ("network", "host")] {
         let from = dist::build(false, &["--package", package, "--example", name])?;
         std::fs::copy(&from, dir.join(name)).with_context(|| format!("copy {}", from.display()))?;
     }

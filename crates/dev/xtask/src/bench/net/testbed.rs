@@ -321,7 +321,14 @@ pub fn create_certificate(path: &str, address: &str) -> Result<()> {
         "-keyout",
         "-",
     ]);
-    command.args(["-subj", "/CN=bench", "-addext", &format!("subjectAltName=IP:{address}")]);
+    command.args([
+        "-subj",
+        "/CN=bench",
+        "-addext",
+        "basicConstraints=CA:FALSE",
+        "-addext",
+        &format!("subjectAltName=IP:{address}"),
+    ]);
     write(Path::new(path), &(crate::program::output(&mut command)? + "\n"))
 }
 

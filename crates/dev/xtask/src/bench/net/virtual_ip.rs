@@ -108,7 +108,7 @@ fn measure_target(
     };
     let client = &pair.containers[0];
     for (load, rates) in SMALL_LOADS.iter().zip(&mut samples.rates) {
-        let report = load::run(client, load, &format!("http://{address}"), environment.seconds)?;
+        let report = load::run(environment, client, load, &format!("http://{address}"))?;
         anyhow::ensure!(report.errors == 0, "{} requests to {address} failed", report.errors);
         rates.add(report.requests_per_second);
     }

@@ -86,7 +86,9 @@ impl PendingRequest {
                 problem = ProxyError::Unreachable;
                 continue;
             };
-            let error = match timer.limit(self.send(sender, &counted, port)).await {
+            // Pinned here, since an async function keeps two copies of a future that it is given.
+            let sent = timer.limit(std::pin::pin!(self.send(sender, &counted, port))).await;
+            let error = match sent {
                 Some(Ok(response)) => {
                     counted.record_success();
                     return Ok((response, counted));
