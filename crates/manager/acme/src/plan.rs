@@ -85,8 +85,12 @@ fn hosts(view: &View) -> BTreeMap<String, Version> {
 /// Returns the time of the next order. `changed` is the latest version of the settings and services that concern it.
 fn due_at(certificate: &Certificate, directory: &str, changed: Version) -> Timestamp {
     let issued = certificate.issued.as_ref().filter(|issued| issued.directory == directory);
-    // A server or a clock that is wrong must not cause orders in a loop.
-    let earliest = certificate.meta.updated_at.plus(BACKOFF[0]);
+    let is_result_of_last_order = certificate.failure.is_none() && certificate.key_authorization.is_none();
+    // With a clock that is ahead, a new certificate is due at once. That must not cause orders in a loop.
+    let pause = issued
+        .filter(|_| is_result_of_last_order)
+        .map(|issued| issued.not_after.duration_since(issued.not_before) / 3);
+    let earliest = certificate.meta.updated_at.plus(pause.unwrap_or_default().max(BACKOFF[0]));
     let retry_at = match &certificate.failure {
         Some(failure) if failure.rate_limited_by.as_deref() == Some(directory) => failure.retry_at,
         // After a change, the user may have removed the cause.
@@ -149,6 +153,14 @@ mod tests {
 
             assert_eq!(time, Timestamp::from_seconds(expected), "{issuer:?} {failure:?} {changed}");
         }
+    }
+
+    #[test]
+    fn certificate_that_is_due_when_it_arrives_is_not_ordered_again_at_once() {
+        let mut certificate = certificate(Some(DIRECTORY), None);
+        certificate.meta.updated_at = Timestamp::from_seconds(5000);
+
+        assert_eq!(due_at(&certificate, DIRECTORY, Version(9)), Timestamp::from_seconds(5300));
     }
 
     #[test]
