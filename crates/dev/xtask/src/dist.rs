@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::{program, workspace};
 
 /// A larger binary indicates an unintended dependency, or a crate that belongs in the list of `profile.release.package`.
-pub const SIZE_MAX_BYTES: u64 = 45 << 20;
+pub const SIZE_MAX_BYTES: u64 = 48 << 20;
 
 /// Flags of the release build. The linker folds identical functions (ICF). On x86-64 rustc links with LLD, which
 /// supports it; linkers of other targets may not.

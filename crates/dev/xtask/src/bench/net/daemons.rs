@@ -34,6 +34,13 @@ fn measure_time_to_https(lab: &LabHosts, rounds: usize) -> Result<()> {
         "httpPort": 80, "tlsPort": 443,
     }});
     fs::write(format!("{dir}/pebble.json"), config.to_string())?;
+    // Pebble caches the file.
+    let names: String = (0..rounds).map(|round| format!(" site{round}.test")).collect();
+    writeln!(
+        OpenOptions::new().append(true).open(format!("{dir}/hosts/w1/hosts"))?,
+        "{}{names}",
+        lab.address("w2")?
+    )?;
     let mut pebble = lab.cluster.lab_command("exec");
     pebble.args([
         "w1",
@@ -53,11 +60,6 @@ fn measure_time_to_https(lab: &LabHosts, rounds: usize) -> Result<()> {
     let mut times = Series::default();
     for round in 0..rounds {
         let host = format!("site{round}.test");
-        writeln!(
-            OpenOptions::new().append(true).open(format!("{dir}/hosts/w1/hosts"))?,
-            "{} {host}",
-            lab.address("w2")?
-        )?;
         let (started, url) = (Instant::now(), format!("https://{host}"));
         let flags = format!("--detach --name site{round} --route {url} --label drover.route.port=8080");
         lab.sh("m1", &format!("drover service create {flags} drover/whoami"))?;
