@@ -1,8 +1,11 @@
 //! The state shared by all operations.
 
+use std::sync::Arc;
+
 use consensus::{Proposer, ReadError, UpdateError};
 use model::{RegistryAuth, Timestamp};
 use store::View;
+use tokio::sync::Mutex;
 
 use crate::Error;
 
@@ -14,12 +17,14 @@ pub struct Control {
     /// The registry credentials of the client, for the images of services.
     pub(crate) registry_auth: Option<RegistryAuth>,
     pub(crate) is_dry_run: bool,
+    /// Held from the check of routes until their commit.
+    pub(crate) route_lock: Arc<Mutex<()>>,
 }
 
 impl Control {
     /// Creates the operations with this manager's proposer.
     pub fn new(proposer: Proposer, clock: fn() -> Timestamp) -> Self {
-        Self { proposer, clock, registry_auth: None, is_dry_run: false }
+        Self { proposer, clock, registry_auth: None, is_dry_run: false, route_lock: Arc::default() }
     }
 
     /// Returns the operations for a client that sends registry credentials. Without them, a service keeps its present

@@ -6,7 +6,7 @@ use model::{AcmeSettings, CertificateId, Protocol, Service, TaskState, Timestamp
 use route::{Host, Route, Scheme};
 use store::View;
 
-use crate::routes::read_certificate;
+use crate::routes::{describe_conflict, read_certificate};
 
 /// A route with its state.
 #[derive(Debug)]
@@ -29,7 +29,8 @@ pub fn route_statuses(view: &View, now: Timestamp) -> Vec<RouteStatus<'_>> {
     let provided: BTreeMap<Host, CertificateState> = with_secrets
         .map(|(service, route)| (route.host.clone(), provided_certificate(view, service, route)))
         .collect();
-    let status = |(service, route): (_, Route)| {
+    let conflicts = conflicts(&routes);
+    let status = |((service, route), conflict): ((_, Route), Option<String>)| {
         let CertificateState { expires_at, problem } = match provided.get(&route.host) {
             _ if route.scheme != Scheme::Https => CertificateState::default(),
             Some(state) => state.clone(),
@@ -39,13 +40,30 @@ pub fn route_statuses(view: &View, now: Timestamp) -> Vec<RouteStatus<'_>> {
         let mut problems: Vec<String> =
             has_expired.then(|| "the certificate has expired".to_owned()).into_iter().collect();
         problems.extend(problem);
+        problems.extend(conflict);
         problems.extend(node_problems(view, route.scheme));
         if route.policy.redirect.is_none() && !has_running_task(view, service) {
             problems.push("no task is running".to_owned());
         }
         RouteStatus { service, route, expires_at, problems }
     };
-    routes.into_iter().map(status).collect()
+    routes.into_iter().zip(conflicts).map(status).collect()
+}
+
+/// Returns for each route its conflict with another service, which two managers can accept at the same moment.
+fn conflicts(routes: &[(&Service, Route)]) -> Vec<Option<String>> {
+    let mut by_url: BTreeMap<(&Host, &str), Vec<&(&Service, Route)>> = BTreeMap::new();
+    for entry @ (_, route) in routes {
+        by_url.entry((&route.host, route.path.path.as_str())).or_default().push(entry);
+    }
+    let conflict = |(service, route): &(&Service, Route)| {
+        // Routes that pass TLS through have no path.
+        let paths = [route.path.path.as_str(), ""].into_iter();
+        let candidates = paths.filter_map(|path| by_url.get(&(&route.host, path))).flatten();
+        let mut others = candidates.filter(|(other, _)| other.id != service.id);
+        others.find_map(|(other, existing)| describe_conflict(route, existing, &other.spec.name))
+    };
+    routes.iter().map(conflict).collect()
 }
 
 /// Returns the hosts of HTTPS routes, each with the end of the validity of its certificate.

@@ -6,6 +6,7 @@ use model::{LabelFormat, Protocol, Service, ServiceSpec, Timestamp};
 use route::{Conflict, HTTP_PORT, HTTPS_PORT, Host, Route};
 use server_certificate::ServerCertificate;
 use store::View;
+use tokio::sync::MutexGuard;
 
 use crate::{Control, Error, ErrorKind};
 
@@ -25,6 +26,22 @@ pub fn label_format(view: &View, spec: &ServiceSpec, previous: Option<&Service>)
 }
 
 impl Control {
+    /// Waits for other changes of routes on this manager, if a spec may claim a URL or a port of routes.
+    ///
+    /// The log detects conflicts only between writes of one object. Routes that two managers accept at the same moment
+    /// are reported by [`route_statuses`](crate::route_statuses).
+    pub(crate) async fn lock_routes(
+        &self,
+        spec: &ServiceSpec,
+        previous: Option<&ServiceSpec>,
+    ) -> Option<MutexGuard<'_, ()>> {
+        let is_unchanged = previous.is_some_and(|previous| {
+            (&previous.labels, &previous.endpoint.ports) == (&spec.labels, &spec.endpoint.ports)
+        });
+        let may_claim = LabelFormat::detect(&spec.labels).is_some() || publishes_route_port(spec);
+        if may_claim && !is_unchanged { Some(self.route_lock.lock().await) } else { None }
+    }
+
     /// Refuses routes that cannot be served, and ports that routes need.
     pub(crate) fn check_routes(
         &self,
@@ -33,7 +50,7 @@ impl Control {
         previous: Option<&Service>,
     ) -> Result<(), Error> {
         let others = || view.services().map(|other| &other.spec).filter(|other| other.name != spec.name);
-        if publishes(spec, HTTP_PORT) || publishes(spec, HTTPS_PORT) {
+        if publishes_route_port(spec) {
             others()
                 .chain([spec])
                 .try_for_each(|routed| check_ports(&routed.name, &routed.routes(), spec))?;
@@ -67,6 +84,10 @@ impl Control {
     }
 }
 
+fn publishes_route_port(spec: &ServiceSpec) -> bool {
+    publishes(spec, HTTP_PORT) || publishes(spec, HTTPS_PORT)
+}
+
 fn publishes(spec: &ServiceSpec, number: u16) -> bool {
     spec.endpoint.ports.iter().any(|port| (port.published, port.protocol) == (number, Protocol::Tcp))
 }
@@ -87,23 +108,23 @@ fn check_ports(name: &str, routes: &[Route], publisher: &ServiceSpec) -> Result<
 }
 
 fn check_conflicts(by_host: &BTreeMap<&Host, Vec<&Route>>, other: &ServiceSpec) -> Result<(), Error> {
-    for existing in other.routes() {
-        for route in by_host.get(&existing.host).into_iter().flatten() {
-            let name = &other.name;
-            let text = match route.conflict_with(&existing) {
-                None => continue,
-                Some(Conflict::SameUrl) => format!(
-                    "route {route} is already in use by service '{name}': to split its requests, give both the option weight"
-                ),
-                Some(Conflict::Passthrough) => format!(
-                    "route {route} conflicts with {existing} of service '{name}': TLS of a host is either terminated or \
-                     passed through"
-                ),
-            };
-            return Err(Error::new(ErrorKind::Invalid, text));
-        }
-    }
-    Ok(())
+    let conflict = other.routes().iter().find_map(|existing| {
+        by_host.get(&existing.host)?.iter().find_map(|route| describe_conflict(route, existing, &other.name))
+    });
+    conflict.map_or(Ok(()), |text| Err(Error::new(ErrorKind::Invalid, text)))
+}
+
+/// Returns the reason why a route cannot be served beside the `existing` one of the service `name`.
+pub(crate) fn describe_conflict(route: &Route, existing: &Route, name: &str) -> Option<String> {
+    Some(match route.conflict_with(existing)? {
+        Conflict::SameUrl => format!(
+            "route {route} is already in use by service '{name}': to split its requests, give both the option weight"
+        ),
+        Conflict::Passthrough => format!(
+            "route {route} conflicts with {existing} of service '{name}': TLS of a host is either terminated or \
+             passed through"
+        ),
+    })
 }
 
 /// Reads the certificate in the secrets of a route.

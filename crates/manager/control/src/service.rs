@@ -20,6 +20,7 @@ impl Control {
     /// Creates a service and returns its id.
     pub async fn create_service(&self, spec: ServiceSpec) -> Result<ServiceId, Error> {
         let id = ServiceId::from_bits(rand::random());
+        let _routes = self.lock_routes(&spec, None).await;
         self.proposer.update(|view| self.create_changes(view, id, spec.clone())).await.map(|_| id)
     }
 
@@ -30,6 +31,8 @@ impl Control {
         version: Version,
         spec: ServiceSpec,
     ) -> Result<(), Error> {
+        let current = self.view().service(id).cloned();
+        let _routes = self.lock_routes(&spec, current.as_ref().map(|service| &service.spec)).await;
         let updated = self.proposer.update(|view| {
             let service = find_version(view, id, version)?;
             self.update_changes(view, service, spec.clone())
@@ -39,6 +42,7 @@ impl Control {
 
     /// Rolls back to the spec before the last update.
     pub async fn rollback_service(&self, id: ServiceId, version: Version) -> Result<(), Error> {
+        let _routes = self.route_lock.lock().await;
         let result = self.proposer.update(|view| {
             let service = find_version(view, id, version)?;
             let Some(previous) = &service.previous else {

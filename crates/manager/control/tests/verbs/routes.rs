@@ -1,5 +1,8 @@
+use std::collections::BTreeMap;
+
 use control::{Error, Rotation, route_statuses};
 use model::{LabelFormat, SecretData, SecretKind, SecretSpec, ServiceSpec, TRAEFIK_LABELS_LABEL, Timestamp};
+use store::Change;
 
 use crate::support::{Cluster, spec};
 
@@ -76,6 +79,47 @@ async fn conflicts_name_the_other_service() {
             "{second_labels}: {message}"
         );
     }
+}
+
+#[tokio::test]
+async fn only_one_of_two_concurrent_claims_succeeds() {
+    let cases = [
+        (("a", "route=https://x.test"), ("b", "route=https://x.test"), "is already in use by service"),
+        (("a", "route=https://x.test"), ("b publish=443:443", ""), "port 443 cannot be published"),
+    ];
+    // Repeated, since the two overlap only in some runs.
+    for ((first, first_labels), (second, second_labels), expected) in cases.repeat(8) {
+        let cluster = Cluster::new().await;
+
+        let (first, second) = tokio::join!(
+            cluster.control.create_service(labeled(first, first_labels)),
+            cluster.control.create_service(labeled(second, second_labels)),
+        );
+
+        let errors: Vec<Error> = [first, second].into_iter().filter_map(Result::err).collect();
+        assert!(matches!(&errors[..], [error] if error.message.contains(expected)), "{errors:?}");
+        assert_eq!(cluster.view().services().count(), 1);
+    }
+}
+
+#[tokio::test]
+async fn conflict_between_writes_on_two_managers_is_reported() {
+    let cluster = Cluster::new().await;
+    for (name, url) in [("a", "http://x.test/p"), ("b", "http://y.test"), ("c", "http://x.test/p/q")] {
+        cluster.control.create_service(labeled(name, &format!("route={url}"))).await.unwrap();
+    }
+    let mut second = cluster.service("b");
+    second.spec.labels = cluster.service("a").spec.labels;
+    cluster.put(vec![Change::Put(second.into())]).await;
+
+    let view = cluster.view();
+    let statuses = route_statuses(&view, clock());
+
+    let problems: BTreeMap<&str, &str> =
+        statuses.iter().map(|status| (&*status.service.spec.name, &*status.problems[0])).collect();
+    assert!(problems["a"].contains("already in use by service 'b'"), "{problems:?}");
+    assert!(problems["b"].contains("already in use by service 'a'"), "{problems:?}");
+    assert_eq!(problems["c"], "no task is running");
 }
 
 #[tokio::test]
