@@ -25,8 +25,9 @@ pub(super) struct ActiveRequestGuard(Arc<Counter>);
 
 impl ActiveRequests {
     pub(super) fn begin(&self) -> ActiveRequestGuard {
-        self.0.count.fetch_add(1, Ordering::Relaxed);
-        self.0.changed.notify_one();
+        if self.0.count.fetch_add(1, Ordering::Relaxed) == 0 {
+            self.0.changed.notify_one();
+        }
         ActiveRequestGuard(self.0.clone())
     }
 
@@ -49,7 +50,8 @@ impl ActiveRequests {
 
 impl Drop for ActiveRequestGuard {
     fn drop(&mut self) {
-        self.0.count.fetch_sub(1, Ordering::Relaxed);
-        self.0.changed.notify_one();
+        if self.0.count.fetch_sub(1, Ordering::Relaxed) == 1 {
+            self.0.changed.notify_one();
+        }
     }
 }

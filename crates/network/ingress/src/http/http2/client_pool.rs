@@ -71,9 +71,14 @@ pub(super) fn share(member: &Arc<PoolMember>, connection: Http2Connection) {
 
 /// Returns an HTTP/1 connection to the pool, once its response has ended.
 pub(super) fn put_back(member: Arc<PoolMember>, mut sender: Http1Connection) {
+    let put = move |sender| keep(&member, |senders| senders.idle.push((sender, Instant::now())));
+    // A short response has ended already, and needs no task.
+    if sender.is_ready() {
+        return put(sender);
+    }
     tokio::spawn(async move {
         if sender.ready().await.is_ok() {
-            keep(&member, |senders| senders.idle.push((sender, Instant::now())));
+            put(sender);
         }
     });
 }

@@ -54,8 +54,10 @@ pub(super) async fn serve(
     let caller = client.parser.caller;
     let count = ActiveRequests::default();
     let io = TokioIo::new(PrefixedIo::new(std::mem::take(&mut client.parser.buffered), &mut client.stream));
-    let service =
-        service_fn(|request| forward::forward(request, caller, port.clone(), state.clone(), count.begin()));
+    // Boxed, since hyper and tokio would copy the large future several times on its way into a task.
+    let service = service_fn(|request| {
+        Box::pin(forward::forward(request, caller, port.clone(), state.clone(), count.begin()))
+    });
     let connection = http2::Builder::new(TokioExecutor::new())
         .max_concurrent_streams(STREAMS_MAX)
         .max_header_list_size(FIELDS_BYTES_MAX)
