@@ -138,3 +138,12 @@ fn a_host_that_joins_again_has_one_entry_unless_its_labels_would_be_lost() {
     let managers = "info --format '{{range .Swarm.RemoteManagers}}{{.NodeID}}{{end}}'";
     assert_eq!(lab.docker("w1", managers).success(), id_of("m1"));
 }
+
+#[test]
+fn nodes_are_ready_once_their_lab_is_up() {
+    let lab = Lab::start("ready", 1, 2);
+
+    let nodes = lab.drover("m1", "node ls --format {{.Hostname}}:{{.Status}}").success();
+
+    assert_eq!(nodes.lines().collect::<Vec<_>>(), ["m1:Ready", "w1:Ready", "w2:Ready"]);
+}

@@ -10,6 +10,8 @@ use lab::{DaemonCommand, Direction, Host, KillTarget, Lab, LabSpec, Role};
 
 /// Timeout for a daemon to accept connections after its start.
 const READY_DEADLINE: Duration = Duration::from_secs(20);
+/// Timeout for all nodes to register with a manager after they have joined.
+const REGISTRATION_DEADLINE: Duration = Duration::from_secs(120);
 const READY_PAUSE: Duration = Duration::from_millis(20);
 
 /// A command of the lab.
@@ -265,7 +267,22 @@ fn init_cluster(lab: &Lab) -> anyhow::Result<()> {
         )?;
         println!("{} joined as {role}", host.name);
     }
-    Ok(())
+    wait_until_registered(first)
+}
+
+/// Waits until all nodes are ready. Before that they have no hostname, and get no tasks.
+fn wait_until_registered(manager: &Host) -> anyhow::Result<()> {
+    let deadline = Instant::now() + REGISTRATION_DEADLINE;
+    loop {
+        let nodes = run_client(manager, &["node", "ls", "--format", "{{.ID}} {{.Status}}"]);
+        if nodes.as_ref().is_ok_and(|nodes| nodes.lines().all(|node| node.ends_with(" Ready"))) {
+            return Ok(());
+        }
+        if Instant::now() > deadline {
+            bail!("not all nodes are ready after {} s:\n{}", REGISTRATION_DEADLINE.as_secs(), nodes?.trim());
+        }
+        std::thread::sleep(READY_PAUSE);
+    }
 }
 
 /// Runs a client command of this binary against a host's daemon.
