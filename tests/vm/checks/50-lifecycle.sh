@@ -4,6 +4,10 @@ serves() {
     curl --silent --fail --max-time 10 http://127.0.0.1:8080/
 }
 
+sees_client_address() {
+    expect_contains "$(curl --silent --max-time 10 http://192.0.2.10:8080/)" "client: 192.0.2.10:"
+}
+
 has_replicas() {
     expect_eq "$(docker service ls --format '{{.Replicas}}')" 2/2
 }
@@ -29,6 +33,10 @@ test_service_answers_at_its_published_port() {
 
     wait_for has_replicas
     wait_for serves
+}
+
+test_service_sees_the_address_of_its_client() {
+    wait_for sees_client_address
 }
 
 test_upgrade_keeps_containers_and_connections() {
