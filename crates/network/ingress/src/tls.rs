@@ -23,7 +23,7 @@ const PLAIN_HTTP_REPLY: &[u8] =
     b"HTTP/1.1 400 Bad Request\r\nContent-Length: 25\r\nConnection: close\r\n\r\nthis port needs https://\n";
 
 /// A client whose ClientHello was handled.
-enum Opened {
+enum AcceptedConnection {
     Terminated(Box<TlsStream<TcpStream>>),
     /// With its upstream, and the bytes that were read.
     Passthrough(TcpStream, Arc<Port>, Vec<u8>),
@@ -39,14 +39,14 @@ pub(crate) async fn serve(
     let port = guard.port_guard.port();
     // Like a client with a slow head, one with a slow handshake is among the first to be evicted.
     let mut timer = Timer::idle(port.key.0, state.timeouts.of(port).head);
-    let opened = tokio::select! {
+    let connection = tokio::select! {
         biased;
-        opened = Box::pin(open(stream, &state)) => opened,
+        connection = Box::pin(open(stream, &state)) => connection,
         () = poll_fn(|context| timer.poll(context)) => None,
     };
     drop(timer);
-    match opened {
-        Some(Opened::Terminated(tls)) => {
+    match connection {
+        Some(AcceptedConnection::Terminated(tls)) => {
             http::serve(
                 ClientStream::Tls(tls),
                 ClientInfo { client: address, role: ProxyRole::EdgeHttps },
@@ -54,7 +54,7 @@ pub(crate) async fn serve(
                 state,
             );
         }
-        Some(Opened::Passthrough(stream, upstream, hello)) => {
+        Some(AcceptedConnection::Passthrough(stream, upstream, hello)) => {
             let (_busy, _connection) = (state.begin(), upstream.track_connection());
             Box::pin(stream::forward(stream, address, &upstream, hello, &state)).await;
         }
@@ -62,14 +62,14 @@ pub(crate) async fn serve(
     }
 }
 
-async fn open(mut stream: TcpStream, state: &WorkerState) -> Option<Opened> {
+async fn open(mut stream: TcpStream, state: &WorkerState) -> Option<AcceptedConnection> {
     let (mut acceptor, mut received) = (Acceptor::default(), Vec::new());
     let accepted = poll_fn(|context| poll_hello(&mut stream, &mut acceptor, &mut received, context)).await?;
     let (config, is_challenge) = {
         let (routes, hello) = (state.routes.snapshot(), accepted.client_hello());
         let server_name = hello.server_name().unwrap_or_default();
         if let Some(targets) = routes.router.select_passthrough(server_name) {
-            return Some(Opened::Passthrough(
+            return Some(AcceptedConnection::Passthrough(
                 stream,
                 targets.choose(Port::has_backends).upstream.clone(),
                 received,
@@ -82,7 +82,7 @@ async fn open(mut stream: TcpStream, state: &WorkerState) -> Option<Opened> {
     };
     let tls = StartHandshake::from_parts(accepted, stream).into_stream(config).await.ok()?;
     // The handshake is the whole response to a challenge.
-    (!is_challenge).then(|| Opened::Terminated(Box::new(tls)))
+    (!is_challenge).then(|| AcceptedConnection::Terminated(Box::new(tls)))
 }
 
 /// Reads the ClientHello, whose size rustls limits. Returns `None` if it is invalid or the connection has ended.

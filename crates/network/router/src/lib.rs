@@ -2,14 +2,14 @@
 //!
 //! * [`Router::select`] finds the [`Target`]s of a request by its host and path.
 //! * [`Target::admit`] applies the policy of the route: redirect, limits and authentication. The result is a [`Reply`] of
-//!   the proxy, or an [`Admitted`] request, which is rewritten and whose response is filtered.
+//!   the proxy, or an [`AdmittedRequest`] request, which is rewritten and whose response is filtered.
 //! * [`Certificates`] has the TLS configuration of each host, and the responses to ACME challenges.
 //!
 //! It opens no sockets and moves no bodies: that is done by the crate `ingress`, for HTTP/1 and HTTP/2 alike.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-mod admitted;
+mod admitted_request;
 mod apr1;
 mod basic_auth;
 mod certificates;
@@ -21,7 +21,7 @@ mod reply;
 mod router;
 mod target;
 
-pub use admitted::Admitted;
+pub use admitted_request::AdmittedRequest;
 pub use certificates::{Certificates, HostCertificate, Pem};
 pub use compression::Gzip;
 pub use message::{Fields, Request};

@@ -8,7 +8,7 @@ use route::{Redirect, Route};
 use crate::basic_auth::BasicAuth;
 use crate::rate_limit::RateLimiter;
 use crate::router::https_url;
-use crate::{Admitted, Fields, Reply, Request, path};
+use crate::{AdmittedRequest, Fields, Reply, Request, path};
 
 /// A route and its upstream.
 pub struct Target<U> {
@@ -35,7 +35,10 @@ impl<U> Target<U> {
     }
 
     /// Applies the policy to a request. The rate limit comes first, since it also protects the passwords.
-    pub async fn admit<F: Fields>(self: &Arc<Self>, request: &Request<'_, F>) -> Result<Admitted<U>, Reply> {
+    pub async fn admit<F: Fields>(
+        self: &Arc<Self>,
+        request: &Request<'_, F>,
+    ) -> Result<AdmittedRequest<U>, Reply> {
         let policy = &self.route.policy;
         if let Some(limiter) = &self.rate_limiter
             && let Err(wait) = limiter.acquire(request.client, Instant::now())
@@ -53,7 +56,7 @@ impl<U> Target<U> {
         if policy.body_limit_bytes.is_some_and(|limit| request.fields.content_length() > Some(limit)) {
             return Err(Reply::body_too_large());
         }
-        Ok(Admitted::new(self.clone(), request))
+        Ok(AdmittedRequest::new(self.clone(), request))
     }
 
     /// Both statuses keep the method and the body of the request.

@@ -6,7 +6,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use http1::{Head, Request, Response, ResponseContext, Version};
-use router::{Admitted, Reply};
+use router::{AdmittedRequest, Reply};
 
 use super::backend_selector::{BackendConnection, BackendSelector};
 use super::client::ClientConnection;
@@ -17,7 +17,7 @@ use super::lost_backend::LostBackendWatch;
 use super::observation::Observation;
 use super::request_stream::{self, RequestStream};
 use super::response_stream::{self, ResponseOptions, ResponseStream};
-use super::routing::{self, FORWARDED_PREFIX, Refused, Routed};
+use super::routing::{self, FORWARDED_PREFIX, RefusedRequest, RoutedRequest};
 use super::tunnel::tunnel;
 use crate::port::Port;
 use crate::stream::{BufferedData, RelayEnd};
@@ -52,8 +52,8 @@ pub(crate) async fn exchange(
         // Hashing a password may wait for others, and the connection must not be evicted meanwhile.
         timer.set_work(state.timeouts.of(port).stall);
         match route_request(client, &request, &mut head, state).await {
-            Ok(Routed { admitted, backend }) => (route, first_backend) = (Some(admitted), backend),
-            Err(Refused { reply, upstream }) => {
+            Ok(RoutedRequest { admitted, backend }) => (route, first_backend) = (Some(admitted), backend),
+            Err(RefusedRequest { reply, upstream }) => {
                 upstream.as_deref().unwrap_or(port).http_metrics().record(reply.status, Duration::ZERO);
                 let is_reusable = keeps_alive && request.version == Version::Http11 && request.body.is_done();
                 return reply_locally(client, &reply, &request, is_reusable).await;
@@ -64,7 +64,7 @@ pub(crate) async fn exchange(
     let port = route.map_or(port, |route| &route.target.upstream);
     let observation = Observation::begin(port, &state.tracer, state.tracer.begin(&mut head));
     let whole_bytes_max = state.connect_policy.retry_buffer_bytes_max.max(head.len());
-    let body_limit_bytes = route.and_then(Admitted::body_limit_bytes);
+    let body_limit_bytes = route.and_then(AdmittedRequest::body_limit_bytes);
     let (request_stream, begin_result) = RequestStream::new(
         head,
         request.body,
@@ -105,7 +105,7 @@ async fn route_request(
     request: &Request,
     head: &mut Vec<u8>,
     state: &WorkerState,
-) -> Result<Routed, Refused> {
+) -> Result<RoutedRequest, RefusedRequest> {
     let (caller, mut head) = (client.parser.caller, Head::new(head, 0));
     let authority = head.values("host").next().unwrap_or_default();
     let routed_request = router::Request {
@@ -150,7 +150,7 @@ struct Exchange<'c> {
     request: Request,
     /// The published port, or the upstream of the route.
     port: &'c Port,
-    route: Option<&'c Admitted<Port>>,
+    route: Option<&'c AdmittedRequest<Port>>,
     /// The client's connection may carry more requests.
     keeps_alive: bool,
     request_stream: RequestStream,

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use http1::{Body, Consumed, Head, Response, ResponseContext, ResponseError, Version, read_response};
-use router::{Admitted, Gzip};
+use router::{AdmittedRequest, Gzip};
 use tokio::io::AsyncWrite;
 use tokio::net::TcpStream;
 
@@ -29,7 +29,7 @@ const MALFORMED_BODY: Fault = Fault::Bad("malformed chunked body");
 pub(super) struct ResponseOptions<'r> {
     pub(super) context: ResponseContext,
     /// The route of the request, if the port has routes.
-    pub(super) route: Option<&'r Admitted<Port>>,
+    pub(super) route: Option<&'r AdmittedRequest<Port>>,
     /// The task that answers.
     pub(super) task: &'r str,
 }

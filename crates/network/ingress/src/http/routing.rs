@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use http1::ProxyRole;
 use route::Scheme;
-use router::{Admitted, Fields, Reply, Request, Target, Targets};
+use router::{AdmittedRequest, Fields, Reply, Request, Target, Targets};
 
 use crate::backend::BackendGuard;
 use crate::port::Port;
@@ -14,14 +14,14 @@ use crate::routes::{Routes, RoutesSnapshot};
 pub(super) const FORWARDED_PREFIX: &str = "X-Forwarded-Prefix";
 
 /// A request that is forwarded to a service.
-pub(super) struct Routed {
-    pub(super) admitted: Admitted<Port>,
+pub(super) struct RoutedRequest {
+    pub(super) admitted: AdmittedRequest<Port>,
     /// `None` if the service has no backend.
     pub(super) backend: Option<BackendGuard>,
 }
 
 /// A request that the proxy answers itself.
-pub(super) struct Refused {
+pub(super) struct RefusedRequest {
     pub(super) reply: Reply,
     /// The upstream of its route, if it has one.
     pub(super) upstream: Option<Arc<Port>>,
@@ -38,16 +38,19 @@ pub(super) fn scheme(role: ProxyRole) -> Scheme {
     if role == ProxyRole::EdgeHttps { Scheme::Https } else { Scheme::Http }
 }
 
-pub(super) async fn route<F: Fields>(request: &Request<'_, F>, routes: &Routes) -> Result<Routed, Refused> {
+pub(super) async fn route<F: Fields>(
+    request: &Request<'_, F>,
+    routes: &Routes,
+) -> Result<RoutedRequest, RefusedRequest> {
     let Selection { target, backend, is_sticky } =
-        select_with_retry(request, routes).map_err(|reply| Refused { reply, upstream: None })?;
+        select_with_retry(request, routes).map_err(|reply| RefusedRequest { reply, upstream: None })?;
     let admitted = target.admit(request).await;
     let mut admitted =
-        admitted.map_err(|reply| Refused { reply, upstream: Some(target.upstream.clone()) })?;
+        admitted.map_err(|reply| RefusedRequest { reply, upstream: Some(target.upstream.clone()) })?;
     if let Some(backend) = backend.as_ref().filter(|_| is_sticky) {
         admitted.set_sticky_task(&backend.backend().task);
     }
-    Ok(Routed { admitted, backend })
+    Ok(RoutedRequest { admitted, backend })
 }
 
 /// Selects again if there is no backend: another thread may just have replaced the route, or removed the last backend of

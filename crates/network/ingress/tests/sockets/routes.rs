@@ -19,7 +19,7 @@ const HOST: &str = "shop.test";
 const PROTOCOLS: [&str; 2] = ["--http1.1", "--http2"];
 
 /// A proxy with both ports of routes.
-struct Edge {
+struct EdgeProxy {
     ingress: Ingress,
     http: u16,
     https: u16,
@@ -36,10 +36,15 @@ fn generate() -> (String, String) {
     (generated.cert.pem(), generated.signing_key.serialize_pem())
 }
 
-impl Edge {
-    fn start(services: &[Service<'_>]) -> Edge {
-        let mut edge =
-            Edge { ingress: start(), http: 0, https: 0, pem: generate(), dir: tempfile::tempdir().unwrap() };
+impl EdgeProxy {
+    fn start(services: &[Service<'_>]) -> EdgeProxy {
+        let mut edge = EdgeProxy {
+            ingress: start(),
+            http: 0,
+            https: 0,
+            pem: generate(),
+            dir: tempfile::tempdir().unwrap(),
+        };
         std::fs::write(edge.dir.path().join("ca.pem"), &edge.pem.0).unwrap();
         loop {
             (edge.http, edge.https) = (free_port(), free_port());
@@ -154,7 +159,7 @@ fn pair(second: impl Fn(TcpStream) + Send + Sync + 'static) -> [SocketAddr; 2] {
 #[test]
 fn requests_reach_the_service_of_their_host_and_path_in_its_version_of_http() {
     let (web, api) = ([echo_request(false, "web")], [echo_request(true, "api")]);
-    let edge = Edge::start(&[
+    let edge = EdgeProxy::start(&[
         ("https://shop.test http://*.plain.test", "", &web),
         ("https://shop.test/api", "strip_prefix=true", &api),
     ]);
@@ -184,7 +189,7 @@ fn requests_reach_the_service_of_their_host_and_path_in_its_version_of_http() {
 fn options_apply_in_both_versions_of_http() {
     let (echo, text) =
         ([echo_request(false, "web")], [backend(respond_with(&"compressible ".repeat(100_000)))]);
-    let edge = Edge::start(&[
+    let edge = EdgeProxy::start(&[
         ("https://shop.test/auth", "basic_auth=ann:{SHA}EfatjsUqKYSrqv18O1FlA3hcIHI= hsts=true", &echo),
         ("https://shop.test/upload", "body_limit=1k", &echo),
         ("https://shop.test/old", "redirect=https://new.test/shop", &[]),
@@ -215,7 +220,7 @@ fn options_apply_in_both_versions_of_http() {
 #[test]
 fn weights_split_requests_and_a_cookie_keeps_the_replica() {
     let backends = pair(respond_with("second"));
-    let edge = Edge::start(&[
+    let edge = EdgeProxy::start(&[
         ("https://shop.test/split", "weight=9", &backends[..1]),
         ("https://shop.test/split", "weight=1", &backends[1..]),
         ("https://shop.test/sticky", "sticky=true", &backends),
@@ -247,7 +252,7 @@ fn websocket_outlives_its_certificate_and_its_route() {
             .unwrap();
         let _ = std::io::copy(&mut reader, &mut stream);
     });
-    let mut edge = Edge::start(&[("https://shop.test", "compress=true", &[upgraded])]);
+    let mut edge = EdgeProxy::start(&[("https://shop.test", "compress=true", &[upgraded])]);
     let mut client = BufReader::new(edge.connect_tls());
     client
         .get_mut()
@@ -267,8 +272,8 @@ fn websocket_outlives_its_certificate_and_its_route() {
 
 #[test]
 fn tls_is_passed_through_by_its_server_name() {
-    let inner = Edge::start(&[("https://shop.test", "", &[echo_request(false, "inner")])]);
-    let outer = Edge::start(&[("tls://shop.test", "", &[([127, 0, 0, 1], inner.https).into()])]);
+    let inner = EdgeProxy::start(&[("https://shop.test", "", &[echo_request(false, "inner")])]);
+    let outer = EdgeProxy::start(&[("tls://shop.test", "", &[([127, 0, 0, 1], inner.https).into()])]);
 
     let ca = inner.dir.path().join("ca.pem");
     outer.expect(&format!("--cacert {} https://shop.test/", ca.display()), &["http/2 200", "inner"]);
@@ -284,7 +289,7 @@ fn idempotent_request_to_a_lost_backend_is_retried() {
             let _ = arrived.send(());
             let _ = stream.read_to_end(&mut Vec::new());
         });
-        let edge = Edge::start(&[("https://shop.test", "", &backends[1..])]);
+        let edge = EdgeProxy::start(&[("https://shop.test", "", &backends[1..])]);
 
         let output = std::thread::scope(|scope| {
             let client = scope.spawn(|| edge.curl(&format!("{protocol} https://shop.test/")));
@@ -302,7 +307,7 @@ fn idempotent_request_to_a_lost_backend_is_retried() {
 #[test]
 fn no_request_fails_while_routes_and_replicas_change() {
     let backends = pair(respond_with("second"));
-    let edge = Edge::start(&[("https://shop.test", "", &backends)]);
+    let edge = EdgeProxy::start(&[("https://shop.test", "", &backends)]);
     let is_done = AtomicBool::new(false);
 
     let outputs = std::thread::scope(|scope| {

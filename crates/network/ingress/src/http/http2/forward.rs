@@ -11,7 +11,7 @@ use http::{Method, Request, Response, StatusCode, Uri, Version};
 use http_body_util::{Either, Full};
 use http1::{ClientInfo, RequestError};
 use hyper::body::{Body, Incoming};
-use router::{Admitted, Fields, Reply};
+use router::{AdmittedRequest, Fields, Reply};
 
 use super::active_requests::ActiveRequestGuard;
 use super::fields::{add_forwarded, host, remove_hop_by_hop};
@@ -21,7 +21,7 @@ use super::response_body::{Encoding, ResponseBody};
 use super::stream_timer::StreamTimer;
 use crate::http::local_reply::ProxyError;
 use crate::http::observation::Observation;
-use crate::http::routing::{self, FORWARDED_PREFIX, Refused, Routed};
+use crate::http::routing::{self, FORWARDED_PREFIX, RefusedRequest, RoutedRequest};
 use crate::port::Port;
 use crate::worker_state::WorkerState;
 
@@ -41,7 +41,7 @@ pub(super) async fn forward(
     let is_head = parts.method == Method::HEAD;
     let (host, routed) = match prepare(&mut parts, caller, &state).await {
         Ok(prepared) => prepared,
-        Err(Refused { reply, upstream }) => {
+        Err(RefusedRequest { reply, upstream }) => {
             upstream.unwrap_or(port).http_metrics().record(reply.status, Duration::ZERO);
             discard(body);
             return Ok(local_reply(reply, is_head));
@@ -53,7 +53,7 @@ pub(super) async fn forward(
     let mut observation =
         Observation::begin(port.clone(), &state.tracer, state.tracer.begin_http2(&mut parts));
     let timer = StreamTimer::start(state.timeouts.of(&port).stall);
-    let limit = route.as_ref().and_then(Admitted::body_limit_bytes).map(BodyLimit::new);
+    let limit = route.as_ref().and_then(AdmittedRequest::body_limit_bytes).map(BodyLimit::new);
     let body = (!body.is_end_stream()).then(|| RequestBody::new(body, timer.clone(), limit.clone()));
     let problem =
         match PendingRequest::new(parts, host, body).serve(&port, first_backend, &state, &timer).await {
@@ -90,8 +90,8 @@ async fn prepare(
     parts: &mut Parts,
     caller: ClientInfo,
     state: &WorkerState,
-) -> Result<(Authority, Option<Routed>), Refused> {
-    let refuse = |error| Refused { reply: ProxyError::Refused(error).into(), upstream: None };
+) -> Result<(Authority, Option<RoutedRequest>), RefusedRequest> {
+    let refuse = |error| RefusedRequest { reply: ProxyError::Refused(error).into(), upstream: None };
     if parts.method == Method::CONNECT {
         return Err(refuse(RequestError::NotImplemented("CONNECT is not supported")));
     }

@@ -8,18 +8,18 @@ use crate::compression::{self, Gzip};
 use crate::{Fields, Request, Target, path};
 
 /// A request that is forwarded.
-pub struct Admitted<U> {
+pub struct AdmittedRequest<U> {
     pub target: Arc<Target<U>>,
     accepts_gzip: bool,
     /// The task of the sticky cookie, if the client has one that is valid.
     sticky_task: Option<String>,
 }
 
-impl<U> Admitted<U> {
-    pub(crate) fn new<F: Fields>(target: Arc<Target<U>>, request: &Request<'_, F>) -> Admitted<U> {
+impl<U> AdmittedRequest<U> {
+    pub(crate) fn new<F: Fields>(target: Arc<Target<U>>, request: &Request<'_, F>) -> AdmittedRequest<U> {
         let accepts_gzip =
             target.route.policy.compresses && !request.is_head && compression::is_accepted(request.fields);
-        Admitted { target, accepts_gzip, sticky_task: None }
+        AdmittedRequest { target, accepts_gzip, sticky_task: None }
     }
 
     /// Records that the client has the cookie of this task.
