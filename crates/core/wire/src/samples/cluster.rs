@@ -1,0 +1,102 @@
+//! Random cluster objects.
+
+use super::*;
+
+pub(super) fn cluster() -> BoxedStrategy<Cluster> {
+    let secrets = (text(), text(), text(), text(), text(), maybe(root_rotation()));
+    let pools = (vec(subnet(), 0..3), any::<u8>(), any::<u16>(), maybe(subnet()), any::<Option<u32>>());
+    let removed_nodes = btree_map(node_id(), any::<i64>().prop_map(Timestamp), 0..3);
+    (
+        cluster_id(),
+        meta(),
+        cluster_spec(),
+        secrets,
+        pools,
+        removed_nodes,
+        btree_map(text(), user(), 0..3),
+        maybe(routes::account()),
+    )
+        .prop_map(|(id, meta, spec, secrets, pools, removed_nodes, users, acme_account)| {
+            let (certificate_pem, key_pem, worker, manager, unlock_key, root_rotation) = secrets;
+            let (address_pools, subnet_prefix, data_path_port, last_subnet, last_vni) = pools;
+            Cluster {
+                id,
+                meta,
+                spec,
+                root_ca: RootCa { certificate_pem, key_pem },
+                root_rotation,
+                join_tokens: JoinTokens { worker, manager },
+                unlock_key: UnlockKey(unlock_key),
+                address_pools,
+                subnet_prefix,
+                data_path_port,
+                last_subnet,
+                last_vni,
+                removed_nodes,
+                users,
+                acme_account,
+            }
+        })
+        .boxed()
+}
+
+fn user() -> impl Strategy<Value = User> {
+    (select(UserRole::ALL.to_vec()), vec(text(), 0..3), any::<Vec<u8>>(), time(), time()).prop_map(
+        |(role, stacks, certificate_digest, created_at, expires_at)| User {
+            role,
+            stacks,
+            certificate_digest,
+            created_at,
+            expires_at,
+        },
+    )
+}
+
+pub(super) fn tls_info() -> impl Strategy<Value = TlsInfo> {
+    (text(), any::<Vec<u8>>(), any::<Vec<u8>>()).prop_map(|(root_pem, issuer_subject, issuer_public_key)| {
+        TlsInfo { trust_root_pem: root_pem, issuer_subject, issuer_public_key }
+    })
+}
+
+fn root_rotation() -> impl Strategy<Value = RootRotation> {
+    (text(), text(), text(), tls_info(), text(), text()).prop_map(
+        |(certificate_pem, key_pem, cross_signed_pem, tls_info, worker, manager)| RootRotation {
+            root_ca: RootCa { certificate_pem, key_pem },
+            cross_signed_pem,
+            tls_info,
+            join_tokens: JoinTokens { worker, manager },
+        },
+    )
+}
+
+fn raft_spec() -> impl Strategy<Value = RaftSpec> {
+    any::<(u64, u64, u64, u32, u32)>().prop_map(
+        |(interval, old_snapshots, for_slow_followers, election_tick, heartbeat_tick)| RaftSpec {
+            snapshot_interval: interval,
+            keep_old_snapshots: old_snapshots,
+            entries_for_slow_followers: for_slow_followers,
+            election_tick,
+            heartbeat_tick,
+        },
+    )
+}
+
+fn cluster_spec() -> BoxedStrategy<ClusterSpec> {
+    let rest = (any::<bool>(), any::<u64>(), maybe(log_driver()));
+    (text(), labels(), any::<i64>(), raft_spec(), span(), span(), rest)
+        .prop_map(|(name, labels, task_history_limit, raft, heartbeat_period, certificate_validity, rest)| {
+            let (autolock, ca_force_rotate, log_driver) = rest;
+            ClusterSpec {
+                name,
+                labels,
+                task_history_limit,
+                raft,
+                heartbeat_period,
+                certificate_validity,
+                autolock,
+                ca_force_rotate,
+                log_driver,
+            }
+        })
+        .boxed()
+}

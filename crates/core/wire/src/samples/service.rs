@@ -1,0 +1,119 @@
+//! Random services.
+
+use super::*;
+
+pub(super) fn port() -> BoxedStrategy<PortSpec> {
+    let protocol = select(vec![Protocol::Tcp, Protocol::Udp, Protocol::Sctp]);
+    let mode = select(vec![PublishMode::Ingress, PublishMode::Host]);
+    (text(), protocol, any::<u16>(), any::<u16>(), mode)
+        .prop_map(|(name, protocol, target, published, mode)| PortSpec {
+            name,
+            protocol,
+            target,
+            published,
+            mode,
+        })
+        .boxed()
+}
+
+pub(super) fn endpoint_spec() -> BoxedStrategy<EndpointSpec> {
+    (select(vec![EndpointMode::Vip, EndpointMode::Dnsrr]), vec(port(), 0..3), maybe(routes::format()))
+        .prop_map(|(mode, ports, route_format)| EndpointSpec { mode, ports, route_format })
+        .boxed()
+}
+
+fn endpoint() -> BoxedStrategy<Endpoint> {
+    let vip = (network_id(), address()).prop_map(|(network, address)| VirtualIp { network, address });
+    (maybe(endpoint_spec()), vec(port(), 0..3), vec(vip, 0..3))
+        .prop_map(|(spec, ports, virtual_ips)| Endpoint { spec, ports, virtual_ips })
+        .boxed()
+}
+
+fn update_config() -> BoxedStrategy<UpdateConfig> {
+    let action = select(vec![FailureAction::Pause, FailureAction::Continue, FailureAction::Rollback]);
+    let order = select(vec![UpdateOrder::StopFirst, UpdateOrder::StartFirst]);
+    (any::<u64>(), span(), action, maybe(span()), any::<f32>(), order)
+        .prop_map(|(parallelism, delay, failure_action, monitor, max_failure_ratio, order)| UpdateConfig {
+            parallelism,
+            delay,
+            failure_action,
+            monitor,
+            max_failure_ratio,
+            order,
+        })
+        .boxed()
+}
+
+fn mode() -> impl Strategy<Value = Mode> {
+    prop_oneof![
+        any::<u64>().prop_map(|replicas| Mode::Replicated { replicas }),
+        Just(Mode::Global),
+        any::<(u64, u64)>().prop_map(|(max_concurrent, total_completions)| Mode::ReplicatedJob {
+            max_concurrent,
+            total_completions
+        }),
+        Just(Mode::GlobalJob),
+    ]
+}
+
+fn service_spec() -> BoxedStrategy<ServiceSpec> {
+    let rollouts = (maybe(update_config()), maybe(update_config()));
+    (text(), labels(), mode(), task_spec(), rollouts, endpoint_spec())
+        .prop_map(|(name, labels, mode, task, (update, rollback), endpoint)| ServiceSpec {
+            name,
+            labels,
+            mode,
+            task,
+            update,
+            rollback,
+            endpoint,
+        })
+        .boxed()
+}
+
+fn update_status() -> impl Strategy<Value = UpdateStatus> {
+    use UpdateState::*;
+    let state = select(vec![Updating, Paused, Completed, RollbackStarted, RollbackPaused, RollbackCompleted]);
+    (state, maybe(time()), maybe(time()), text()).prop_map(|(state, started_at, completed_at, message)| {
+        UpdateStatus { state, started_at, completed_at, message }
+    })
+}
+
+pub(super) fn service() -> BoxedStrategy<Service> {
+    let previous = maybe((service_spec(), spec_version()).prop_map(Box::new));
+    let versions = (spec_version(), spec_version());
+    (
+        service_id(),
+        meta(),
+        (service_spec(), version()),
+        versions,
+        previous,
+        endpoint(),
+        (maybe(update_status()), any::<bool>()),
+    )
+        .prop_map(
+            |(
+                id,
+                meta,
+                (spec, spec_based_on),
+                (spec_version, spec_version_max),
+                previous,
+                endpoint,
+                (update_status, held),
+            )| {
+                Service {
+                    id,
+                    meta,
+                    spec,
+                    spec_based_on,
+                    spec_version,
+                    previous,
+                    spec_version_max,
+                    endpoint,
+                    update_status,
+                    is_awaiting_dependencies: held,
+                }
+            },
+        )
+        .boxed()
+}
