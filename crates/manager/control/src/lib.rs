@@ -3,6 +3,7 @@
 //!
 //! * [`Control`] has the operations on services, nodes, networks, secrets and the cluster, on any manager; followers
 //!   forward proposals to the leader.
+//! * [`NodeVolumes`] has the calls to nodes with which it moves and binds volumes.
 //! * [`DryRun`] applies some of them to a copy of the state.
 //! * [`Attachments`] has those with which nodes attach standalone containers to networks.
 //! * [`ImageRegistry`] has the manifests and tags of the image registry, which all nodes use.
@@ -36,6 +37,10 @@ mod service;
 mod unsupported;
 mod user;
 mod version_check;
+mod volume_binding;
+mod volume_move;
+mod volume_move_plan;
+mod volume_nodes;
 
 pub use admission::{Admission, authority_from_view};
 pub use attachment::Attachments;
@@ -51,3 +56,6 @@ pub use restore::{NewManager, restored_view};
 pub use route_status::{RouteStatus, certificate_expiries, route_statuses};
 pub use routes::label_format;
 pub use user::NewUserCredentials;
+pub use volume_binding::BindRequest;
+pub use volume_move::MoveRequest;
+pub use volume_nodes::{CopyRemoval, CopyStatus, NodeVolumes, Transfer, VolumeContainer};

@@ -1,0 +1,225 @@
+//! `volume bind`: the choice of the copy that replicas use.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::{
+    BoundCopy, CopyState, FormatVersion, Node, NodeId, NodeState, Task, VolumeBinding, VolumeContent,
+    VolumeId,
+};
+use store::{Change, View};
+
+use crate::{Control, Error, ErrorKind, NodeVolumes, find};
+
+/// The time for which a command waits until a node has reported a change of its volumes.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The arguments of [`Control::bind_volume`]. Nodes are given by name or id.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BindRequest {
+    pub name: String,
+    pub node: String,
+    /// The node whose replicas are meant; may be empty if one copy is bound.
+    pub from: String,
+    /// Whether replicas may leave their data behind.
+    pub force: bool,
+}
+
+impl Control {
+    /// Binds replicas to a node's copy of a volume, without copying or removing anything. Returns warnings that name the
+    /// data which is left behind.
+    pub async fn bind_volume(
+        &self,
+        nodes: &dyn NodeVolumes,
+        request: &BindRequest,
+    ) -> Result<Vec<String>, Error> {
+        let view = self.linearizable_view().await?;
+        let target = find::node(&view, &request.node)?;
+        if target.status.state == NodeState::Ready && target.format_version() >= Some(FormatVersion::V4) {
+            // The node may not have reported an import that has just finished.
+            let status = nodes.status(target.id, &request.name).await?;
+            self.wait_for_report(&request.name, target.id, status.map(|status| status.id)).await;
+        }
+        let mut warnings = Vec::new();
+        let decide = |view: &View| {
+            let changes;
+            (changes, warnings) = bind(view, request)?;
+            Ok::<_, Error>(changes)
+        };
+        self.proposer.update(decide).await?;
+        Ok(warnings)
+    }
+
+    /// Waits a limited time until a node has reported the copy with this id, or none.
+    pub(crate) async fn wait_for_report(&self, name: &str, node: NodeId, id: Option<VolumeId>) {
+        let is_reported = |view: &View| {
+            view.node(node).is_none_or(|node| node.volume(name).and_then(|volume| volume.id) == id)
+        };
+        let mut views = self.proposer.views();
+        let _is_late = tokio::time::timeout(REPORT_TIMEOUT, views.wait_for(is_reported)).await.is_err();
+    }
+}
+
+/// Returns the changes of a request, and its warnings.
+fn bind(view: &View, request: &BindRequest) -> Result<(Vec<Change>, Vec<String>), Error> {
+    let name = request.name.as_str();
+    let target = find::node(view, &request.node)?;
+    let volume = target.volume(name);
+    if volume.is_some_and(|volume| !volume.is_local()) {
+        return Err(refusal(format!(
+            "volume {name} has mount options, so replicas are not bound to a copy of it"
+        )));
+    }
+    let mut binding =
+        view.volume_binding(name).map_or_else(|| VolumeBinding::new(name), |old| (**old).clone());
+    let source = find_bound(view, &binding, &request.from, target)?;
+    let is_lost = binding.copies.get(&target.id).is_some_and(|copy| copy.is_lost(name, target));
+    if source == Some(target.id) && !is_lost {
+        return Ok((Vec::new(), Vec::new()));
+    }
+    source.map_or(Ok(()), |source| check_unused(view, name, source))?;
+    let losses = losses(view, &binding, source, target);
+    let others = other_copies(view, &binding, target);
+    let warnings: Vec<String> = losses.iter().cloned().chain(others).collect();
+    if !losses.is_empty() && !request.force {
+        let (target, warnings) = (target.name(), warnings.join("; "));
+        return Err(refusal(format!("binding volume {name} to node {target} needs --force: {warnings}")));
+    }
+    let state = volume.map_or(CopyState::Pending, |volume| CopyState::Created(volume.id));
+    binding.rebind(source.unwrap_or(target.id), target.id, state);
+    // This cancels moves, whose leftovers may now be the only copies of their data.
+    binding.obsolete.clear();
+    Ok((vec![Change::Put(binding.into())], warnings))
+}
+
+/// Returns the node of the bound copy whose replicas are meant, if there is one.
+fn find_bound(
+    view: &View,
+    binding: &VolumeBinding,
+    from: &str,
+    target: &Node,
+) -> Result<Option<NodeId>, Error> {
+    let name = &binding.name;
+    if !from.is_empty() {
+        let source = find_owner(view, name, from)?;
+        if !binding.copies.contains_key(&source) {
+            return Err(refusal(format!("no replica is bound to a copy of volume {name} on node {from}")));
+        }
+        return Ok(Some(source));
+    }
+    if binding.copies.get(&target.id).is_some_and(|copy| copy.is_lost(name, target)) {
+        return Ok(Some(target.id));
+    }
+    if binding.copies.len() <= 1 {
+        return Ok(binding.copies.keys().next().copied());
+    }
+    let describe = |(node, copy): (&NodeId, _)| format!("{} ({})", node_name(view, *node), replicas(copy));
+    let copies: Vec<String> = binding.copies.iter().map(describe).collect();
+    Err(refusal(format!(
+        "several copies of volume {name} are bound: choose one of {} with --from",
+        copies.join(", ")
+    )))
+}
+
+/// Refuses to leave a copy that a task goes on using. The tasks of a node that is down are replaced.
+fn check_unused(view: &View, name: &str, node: NodeId) -> Result<(), Error> {
+    let live = tasks_using(view, name, node).filter(|task| task.is_live());
+    let names: Vec<String> = live.map(|task| task_name(view, task)).collect();
+    if names.is_empty() || view.node(node).is_none_or(|node| node.status.state == NodeState::Down) {
+        return Ok(());
+    }
+    Err(refusal(format!(
+        "volume {name} is in use on node {} by {}: stop these first; `service scale NAME=0` stops a service",
+        node_name(view, node),
+        names.join(", ")
+    )))
+}
+
+/// Describes the consequences that need `--force`.
+fn losses(view: &View, binding: &VolumeBinding, source: Option<NodeId>, target: &Node) -> Vec<String> {
+    let (name, target_name) = (&binding.name, target.name());
+    let volume = target.volume(name);
+    let mut losses = Vec::new();
+    let left =
+        source.filter(|source| *source != target.id).and_then(|source| binding.copies.get_key_value(&source));
+    // A host that has joined again has the same copy as its former entry.
+    let is_same =
+        |copy: &BoundCopy| volume.is_some_and(|volume| volume.id.is_some() && volume.id == copy.state.id());
+    if let Some((source, copy)) = left.filter(|(_, copy)| !is_same(copy)) {
+        let (source, replicas) = (node_name(view, *source), replicas(copy));
+        losses.push(format!("the data of {replicas} in volume {name} on node {source} is left behind"));
+    }
+    if let Some(copy) = binding.copies.get(&target.id).filter(|copy| copy.is_lost(name, target)) {
+        losses.push(format!(
+            "the data of {} is left behind: node {target_name} no longer has the copy of volume {name} that was bound",
+            replicas(copy)
+        ));
+    }
+    match volume.map(|volume| volume.content) {
+        None => losses.push(format!("node {target_name} has no volume {name}, so an empty one is created")),
+        Some(_) if losses.is_empty() => {}
+        Some(VolumeContent::Empty) => losses.push(format!("the copy on node {target_name} is empty")),
+        Some(VolumeContent::Files | VolumeContent::Mounted) => {
+            losses.push(format!("the files that node {target_name} has now are used instead"));
+        }
+    }
+    losses
+}
+
+/// Describes the copies with files that are not bound.
+fn other_copies(view: &View, binding: &VolumeBinding, target: &Node) -> Vec<String> {
+    let name = &binding.name;
+    let others = nodes_with_files(view, name).filter(|node| node.id != target.id);
+    let unbound = others.filter(|node| !binding.copies.contains_key(&node.id));
+    unbound
+        .map(|node| format!("the copy of volume {name} on node {} has files, and is not used", node.name()))
+        .collect()
+}
+
+/// Returns the nodes whose copy of a volume is not empty.
+pub(crate) fn nodes_with_files<'a>(view: &'a View, name: &'a str) -> impl Iterator<Item = &'a Arc<Node>> {
+    view.nodes()
+        .filter(move |node| node.volume(name).is_some_and(|volume| volume.content == VolumeContent::Files))
+}
+
+/// Returns the node that `--from` names. Of several with that name, it is the one with a bound copy.
+pub(crate) fn find_owner(view: &View, name: &str, text: &str) -> Result<NodeId, Error> {
+    let bound = view.volume_binding(name).into_iter().flat_map(|binding| binding.copies.keys());
+    match bound.filter(|node| node_name(view, **node) == text).collect::<Vec<_>>()[..] {
+        [node] => Ok(*node),
+        _ => Ok(find::node(view, text)?.id),
+    }
+}
+
+/// Returns the tasks that are assigned to a bound copy and have not ended.
+pub(crate) fn tasks_using<'a>(
+    view: &'a View,
+    name: &'a str,
+    node: NodeId,
+) -> impl Iterator<Item = &'a Arc<Task>> {
+    let tasks = view.tasks_on_node(node).filter(|task| !task.status.state.is_terminal());
+    tasks.filter(move |task| task.volumes.iter().any(|volume| volume.name == name))
+}
+
+/// Returns the replicas of a copy, for a message.
+pub(crate) fn replicas(copy: &BoundCopy) -> String {
+    let names: Vec<String> = copy.replica_names().collect();
+    if names.is_empty() { "future replicas".to_owned() } else { names.join(", ") }
+}
+
+/// Returns the name of a task, which is also that of its container.
+pub(crate) fn task_name(view: &View, task: &Task) -> String {
+    let Some(spec) = view.spec(task.spec_id()) else { return task.id.to_string() };
+    match task.node.filter(|_| task.slot == 0) {
+        Some(node) => format!("{}.{node}.{}", spec.service_name, task.id),
+        None => format!("{}.{}.{}", spec.service_name, task.slot, task.id),
+    }
+}
+
+pub(crate) fn node_name(view: &View, node: NodeId) -> String {
+    view.node(node).map_or_else(|| node.to_string(), |node| node.name())
+}
+
+pub(crate) fn refusal(message: String) -> Error {
+    Error::new(ErrorKind::FailedPrecondition, message)
+}
