@@ -15,7 +15,8 @@ pub const RULE: Rule = Rule {
 /// The crates that make decisions, and the data model.
 pub const CRATES: &[&str] = &["model", "store", "orchestrator", "allocator", "scheduler", "explanation"];
 /// The only other crates that they may use.
-const LIBRARIES: &[&str] = &["thiserror", "imbl", "image-reference", "format-version", "route", "mutant"];
+const LIBRARIES: &[&str] =
+    &["thiserror", "placeholder", "imbl", "image-reference", "format-version", "route", "mutant"];
 /// Words that their code may not contain.
 const WORDS: &[&str] = &[
     "async",
