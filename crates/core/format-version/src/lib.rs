@@ -21,8 +21,10 @@ impl FormatVersion {
     pub const V2: Self = Self(2);
     /// Adds routes, and their certificates.
     pub const V3: Self = Self(3);
+    /// Adds the bindings of volumes, and fencing.
+    pub const V4: Self = Self(4);
     /// The newest version that this binary supports.
-    pub const CURRENT: Self = Self::V3;
+    pub const CURRENT: Self = Self::V4;
 
     /// Returns the version with this number. Zero, the value of an absent field, is the first version.
     pub fn new(number: u32) -> Self {

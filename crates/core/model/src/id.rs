@@ -118,6 +118,14 @@ id!(
     CertificateId
 );
 id!(
+    /// The id of one copy of a volume, which tells it from others of the same name.
+    VolumeId
+);
+id!(
+    /// The id of a volume binding, derived from the name of the volume.
+    VolumeBindingId
+);
+id!(
     /// The id of the cluster.
     ClusterId
 );

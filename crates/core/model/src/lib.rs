@@ -1,7 +1,7 @@
 //! The data model: ids, specs, objects and task states, as plain data with their validation.
 //!
-//! * [`Service`], [`Task`], [`Node`], [`Network`], [`Secret`], [`Certificate`], [`ManifestReference`], [`Cluster`]: the
-//!   objects of a cluster.
+//! * [`Service`], [`Task`], [`Node`], [`Network`], [`Secret`], [`Certificate`], [`ManifestReference`],
+//!   [`VolumeBinding`], [`Cluster`]: the objects of a cluster.
 //! * [`TaskState`]: the state machine of a task, which only moves forward.
 //!
 //! It never does I/O, never reads a clock, and knows neither JSON nor a wire format.
@@ -14,6 +14,7 @@ mod container;
 mod dependency;
 mod drain_label;
 mod endpoint;
+mod fencing_label;
 mod host_label;
 mod id;
 mod invalid;
@@ -40,6 +41,8 @@ mod task_state;
 mod unsupported;
 mod update;
 mod user;
+mod volume;
+mod volume_binding;
 mod volume_label;
 
 pub use address_pool::check_pools;
@@ -52,13 +55,14 @@ pub use drain_label::{DRAIN_TIMEOUT_LABEL, drain_timeout};
 pub use endpoint::{
     Endpoint, EndpointMode, EndpointSpec, PortSpec, Protocol, PublishMode, PublishedPort, VirtualIp,
 };
+pub use fencing_label::{FENCING_TIMEOUT_LABEL, fencing_timeout};
 pub use format_version::FormatVersion;
 pub use host_label::{
     DEVICES_LABEL, HostDevice, PRIVILEGED_LABEL, cdi_devices, host_devices, is_cdi_name, is_privileged,
 };
 pub use id::{
     AttachmentId, CertificateId, ClusterId, ManifestReferenceId, NetworkId, NodeId, NotAnId, SecretId,
-    ServiceId, TaskId,
+    ServiceId, TaskId, VolumeBindingId, VolumeId,
 };
 pub use invalid::Invalid;
 pub use manifest_reference::{ManifestReference, ManifestReferenceKind};
@@ -88,4 +92,6 @@ pub use task::{ContainerStatus, Task, TaskAddress, TaskStatus};
 pub use task_state::TaskState;
 pub use update::{FailureAction, UpdateConfig, UpdateOrder, UpdateState, UpdateStatus};
 pub use user::{User, UserRole};
+pub use volume::{NodeVolume, VolumeContent, VolumeInventory};
+pub use volume_binding::{BoundCopy, CopyState, TaskVolume, VolumeBinding};
 pub use volume_label::{VOLUMES_LABEL, has_volumes_per_node};

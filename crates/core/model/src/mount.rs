@@ -98,6 +98,22 @@ impl MountKind {
 }
 
 impl Mount {
+    /// Returns the options of a volume that has a name, and is therefore kept after its container.
+    pub fn named_volume(&self) -> Option<&VolumeOptions> {
+        match &self.kind {
+            MountKind::Volume(options) => (!self.source.is_empty()).then_some(options),
+            MountKind::Bind(_) | MountKind::Tmpfs(_) | MountKind::Image { .. } => None,
+        }
+    }
+
+    /// Returns `true` for a named volume without mount options, whose files are therefore on one node.
+    pub fn is_local_volume(&self) -> bool {
+        let is_plain = |(driver, options): &(String, Labels)| {
+            options.is_empty() && matches!(driver.as_str(), "" | "local")
+        };
+        self.named_volume().is_some_and(|volume| volume.driver.as_ref().is_none_or(is_plain))
+    }
+
     fn invalid_reason(&self) -> Option<String> {
         // A template is expanded on the node.
         let is_relative = |path: &str| !path.starts_with('/') && !path.starts_with("{{");

@@ -5,7 +5,9 @@ use std::net::IpAddr;
 
 use format_version::FormatVersion;
 
-use crate::{GenericResource, Labels, Meta, NodeId, Protocol, Subnet, Timestamp, Version};
+use crate::{
+    GenericResource, Labels, Meta, NodeId, NodeVolume, Protocol, Subnet, Timestamp, Version, VolumeInventory,
+};
 
 /// A host of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,11 +62,14 @@ impl Node {
         })
     }
 
-    /// Returns `true` if the node has reported a volume with this name.
+    /// Returns the volume with this name that the node has reported.
+    pub fn volume(&self, name: &str) -> Option<&NodeVolume> {
+        self.description.as_ref()?.volumes.get(name)
+    }
+
+    /// Returns `true` if the node has reported a volume with this name whose files are on the node.
     pub fn has_volume(&self, name: &str) -> bool {
-        self.description.as_ref().is_some_and(|description| {
-            description.volumes.binary_search_by(|volume| volume.as_str().cmp(name)).is_ok()
-        })
+        self.volume(name).is_some_and(NodeVolume::is_local)
     }
 }
 
@@ -169,8 +174,7 @@ pub struct NodeDescription {
     pub engine: EngineDescription,
     /// The CA that the node trusts, and the issuer of its certificate.
     pub tls_info: TlsInfo,
-    /// The names of local volumes, sorted. Anonymous ones, and those with mount options, are left out.
-    pub volumes: Vec<String>,
+    pub volumes: VolumeInventory,
     /// The published ports on which the node cannot listen, sorted.
     pub port_failures: Vec<PortFailure>,
     /// The subnets of the host's addresses, its gateways and the destinations of its routes, which overlays avoid.

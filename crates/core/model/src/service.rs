@@ -3,7 +3,7 @@
 use crate::{
     ContainerSpec, Endpoint, EndpointSpec, Invalid, Labels, LogDriver, Meta, Placement, PredefinedNetwork,
     Reservations, Resources, RestartPolicy, ServiceId, SpecId, SpecVersion, UpdateConfig, UpdateStatus,
-    Version, check_name, dependency, drain_label, port_label, volume_label,
+    Version, check_name, dependency, drain_label, fencing_label, port_label, volume_label,
 };
 
 /// A service of the cluster.
@@ -72,6 +72,7 @@ impl ServiceSpec {
         self.parse_routes()?;
         drain_label::validate(&self.labels)?;
         volume_label::validate(&self.labels)?;
+        fencing_label::validate(self)?;
         dependency::validate(&self.name, &self.labels)?;
         self.validate_networks()
     }

@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 
 use crate::{
     GenericResource, Meta, NetworkId, NodeId, PublishedPort, ServiceId, SpecId, SpecVersion, StatusText,
-    TaskId, TaskState, Timestamp,
+    TaskId, TaskState, TaskVolume, Timestamp,
 };
 
 /// A replica of a service. It refers to its spec by version instead of containing a copy.
@@ -30,6 +30,8 @@ pub struct Task {
     /// The generic resources assigned from those of the node, item by item if they are named. Written by:
     /// `scheduler`.
     pub generic: Box<[GenericResource]>,
+    /// The bound volumes. Written by: `scheduler`.
+    pub volumes: Box<[TaskVolume]>,
     /// The observed status. Written by: the core up to `Assigned`, then the task's agent through `dispatcher`.
     pub status: TaskStatus,
     /// The time at which the node first reported the task as running, kept after its end. Written by: `dispatcher`.

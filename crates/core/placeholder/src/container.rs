@@ -23,8 +23,13 @@ impl Placeholders {
         self.expand(hostname, &|_, _| None).map_err(Error::of("hostname"))
     }
 
+    /// Returns the source of a mount with its placeholders expanded.
+    pub fn expand_source(&self, mount: &Mount) -> Result<String, Error> {
+        self.expand(&mount.source, &|_, _| None).map_err(Error::of("mount source"))
+    }
+
     fn expand_mount(&self, mount: &mut Mount) -> Result<(), Error> {
-        self.expand_in_place(&mut mount.source, "mount source")?;
+        mount.source = self.expand_source(mount)?;
         self.expand_in_place(&mut mount.target, "mount target")?;
         if let MountKind::Volume(options) = &mut mount.kind {
             self.expand_values(&mut options.labels, "labels of a mount")?;

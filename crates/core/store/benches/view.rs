@@ -50,6 +50,7 @@ fn task(n: u64) -> Task {
         addresses: [TaskAddress { network: NetworkId::from_bits(1), address: [10, 0, 0, 2].into() }].into(),
         generic: Box::default(),
         status: TaskStatus::new(TaskState::Running, Timestamp(1), "started"),
+        volumes: Box::default(),
         running_since: None,
     }
 }

@@ -165,7 +165,8 @@ impl View {
             | Object::Spec(_)
             | Object::Task(_)
             | Object::ManifestReference(_)
-            | Object::Certificate(_) => {
+            | Object::Certificate(_)
+            | Object::VolumeBinding(_) => {
                 return Ok(());
             }
         };
@@ -260,6 +261,9 @@ impl View {
             Object::Certificate(certificate) => {
                 self.certificates.insert(certificate.id, certificate);
             }
+            Object::VolumeBinding(binding) => {
+                self.volume_bindings.insert(binding.id, binding);
+            }
             Object::ManifestReference(reference) => {
                 self.indexes.add_manifest_reference(&reference);
                 self.manifest_references.insert(reference.id, reference);
@@ -297,6 +301,9 @@ impl View {
             }
             Key::Certificate(id) => {
                 self.certificates.remove(&id);
+            }
+            Key::VolumeBinding(id) => {
+                self.volume_bindings.remove(&id);
             }
             Key::ManifestReference(id) => {
                 if let Some(before) = self.manifest_references.remove(&id) {

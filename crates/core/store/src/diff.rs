@@ -43,6 +43,8 @@ pub fn differences(before: &View, after: &View) -> Vec<Difference> {
     collect(before.nodes.differences(&after.nodes), &mut found);
     collect(before.services.differences(&after.services), &mut found);
     collect(before.specs.differences(&after.specs), &mut found);
+    // A plan that is split writes bindings before the tasks that rely on them.
+    collect(before.volume_bindings.differences(&after.volume_bindings), &mut found);
     collect(before.tasks.differences(&after.tasks), &mut found);
     collect(before.networks.differences(&after.networks), &mut found);
     collect(before.secrets.differences(&after.secrets), &mut found);

@@ -26,6 +26,11 @@ impl Draft {
         &self.view
     }
 
+    /// Returns the view without the changes.
+    pub fn base(&self) -> &View {
+        &self.base
+    }
+
     /// Writes an object. Its version is ignored: the plan names the version in the original view.
     pub fn put(&mut self, object: impl Into<Object>) {
         self.view.put(object.into());
@@ -62,14 +67,21 @@ impl Draft {
         let mut changes: Vec<Change> =
             differences(&self.base, &self.view).into_iter().filter_map(change).collect();
         changes.sort_by_key(|change| match change {
-            Change::Delete(Key::Spec(_) | Key::Network(_) | Key::Secret(_) | Key::Cluster(_), _) => 2,
-            Change::Put(_) => 1,
+            Change::Delete(Key::Spec(_) | Key::Network(_) | Key::Secret(_) | Key::Cluster(_), _) => 3,
+            // A node must learn that a task has to stop no later than it learns of its replacement.
+            Change::Put(Object::Task(task))
+                if task.desired_state.is_stop() && task.meta.version != Version(0) =>
+            {
+                1
+            }
+            Change::Put(_) => 2,
             Change::Delete(
                 Key::Task(_)
                 | Key::Service(_)
                 | Key::Node(_)
                 | Key::ManifestReference(_)
-                | Key::Certificate(_),
+                | Key::Certificate(_)
+                | Key::VolumeBinding(_),
                 _,
             ) => 0,
         });

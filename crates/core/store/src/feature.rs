@@ -1,7 +1,7 @@
 //! The features that managers of earlier releases would skip or lose, and the checks that keep them out of the log
 //! until all managers support them.
 
-use model::{FormatVersion, Node, NodeId, Role};
+use model::{FormatVersion, Labels, Node, NodeId, Role, Service, ServiceSpec};
 
 use crate::{Change, Key, Object, View};
 
@@ -14,6 +14,10 @@ pub enum Feature {
     ImageRegistry,
     /// A manager without it assigns no routes to its nodes, and skips the entries with certificates.
     Routes,
+    /// A manager without it skips the entries with bindings, and places tasks beside any volume of the same name.
+    VolumeBindings,
+    /// A manager without it renews no leases, and replaces tasks that may still run.
+    Fencing,
 }
 
 impl Feature {
@@ -22,6 +26,7 @@ impl Feature {
         match self {
             Self::Users | Self::ImageRegistry => FormatVersion::V2,
             Self::Routes => FormatVersion::V3,
+            Self::VolumeBindings | Self::Fencing => FormatVersion::V4,
         }
     }
 
@@ -30,6 +35,8 @@ impl Feature {
             Self::Users => "creating users",
             Self::ImageRegistry => "pushing to the registry of the cluster",
             Self::Routes => "using routes",
+            Self::VolumeBindings => "binding volumes",
+            Self::Fencing => "fencing",
         }
     }
 }
@@ -50,9 +57,17 @@ impl Object {
     /// Returns the newest feature that the object uses.
     pub fn feature(&self) -> Option<Feature> {
         match self {
+            Self::VolumeBinding(_) => Some(Feature::VolumeBindings),
+            Self::Task(task) if !task.volumes.is_empty() => Some(Feature::VolumeBindings),
+            Self::Service(service) if specs(service).any(|spec| is_fenced(&spec.labels)) => {
+                Some(Feature::Fencing)
+            }
+            Self::Spec(spec) if is_fenced(&spec.service_labels) => Some(Feature::Fencing),
             Self::Certificate(_) => Some(Feature::Routes),
             Self::Cluster(cluster) if cluster.acme_account.is_some() => Some(Feature::Routes),
-            Self::Service(service) if has_routes(service) => Some(Feature::Routes),
+            Self::Service(service) if specs(service).any(|spec| spec.endpoint.route_format.is_some()) => {
+                Some(Feature::Routes)
+            }
             Self::Spec(spec) if spec.endpoint.route_format.is_some() => Some(Feature::Routes),
             Self::Cluster(cluster) if !cluster.users.is_empty() => Some(Feature::Users),
             Self::Cluster(_)
@@ -72,10 +87,13 @@ impl Object {
     }
 }
 
-/// Returns `true` if the service has routes, or would have after a rollback.
-fn has_routes(service: &model::Service) -> bool {
-    let previous = service.previous.iter().map(|previous| &previous.0);
-    previous.chain([&service.spec]).any(|spec| spec.endpoint.route_format.is_some())
+/// Returns the spec of a service, and the one that it would have after a rollback.
+fn specs(service: &Service) -> impl Iterator<Item = &ServiceSpec> {
+    service.previous.iter().map(|previous| &previous.0).chain([&service.spec])
+}
+
+fn is_fenced(labels: &Labels) -> bool {
+    model::fencing_timeout(labels).is_some()
 }
 
 impl Change {
@@ -93,6 +111,7 @@ impl Change {
                 | Key::Secret(_) => None,
                 Key::ManifestReference(_) => Some(Feature::ImageRegistry),
                 Key::Certificate(_) => Some(Feature::Routes),
+                Key::VolumeBinding(_) => Some(Feature::VolumeBindings),
             },
         }
     }
@@ -120,18 +139,31 @@ impl View {
     pub fn check_support(&self, change: &Change, proposer: Option<NodeId>) -> Result<(), UpgradeRequired> {
         let Some(feature) = change.feature() else { return Ok(()) };
         let required = feature.format_version();
-        if self.get(change.key()).is_some_and(|current| current.format_version() >= required) {
+        // The planner uses bindings by itself, also while a new manager has not reported its version.
+        let is_in_use = feature == Feature::VolumeBindings && self.format_version >= required;
+        if is_in_use || self.get(change.key()).is_some_and(|current| current.format_version() >= required) {
             return Ok(());
         }
-        // A node that is being promoted will receive the log, and one that is being demoted still does.
-        let is_manager = |node: &Node| node.role == Role::Manager || node.spec.role == Role::Manager;
         let describe_if_older = |node: &Node| match node.format_version() {
             Some(version) if version >= required => None,
             Some(version) => Some(format!("{} (format version {version})", node.name())),
             None => Some(format!("{} (has not reported its version)", node.name())),
         };
-        let others = self.nodes().filter(|node| is_manager(node) && Some(node.id) != proposer);
-        let managers: Vec<String> = others.filter_map(|node| describe_if_older(node)).collect();
+        let others = self.managers().filter(|node| Some(node.id) != proposer);
+        let managers: Vec<String> = others.filter_map(describe_if_older).collect();
         if managers.is_empty() { Ok(()) } else { Err(UpgradeRequired { feature, managers }) }
+    }
+
+    /// Returns `true` if all managers have reported that they support a feature, or the cluster requires it of them.
+    pub fn supports(&self, feature: Feature) -> bool {
+        let required = feature.format_version();
+        self.format_version >= required || self.managers().all(|node| node.format_version() >= Some(required))
+    }
+
+    /// A node that is being promoted will receive the log, and one that is being demoted still does.
+    fn managers(&self) -> impl Iterator<Item = &Node> {
+        self.nodes()
+            .map(|node| &**node)
+            .filter(|node| node.role == Role::Manager || node.spec.role == Role::Manager)
     }
 }

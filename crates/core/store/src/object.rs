@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use model::{
     Certificate, CertificateId, Cluster, ClusterId, ManifestReference, ManifestReferenceId, Meta, Network,
-    NetworkId, Node, NodeId, Secret, SecretId, Service, ServiceId, Spec, SpecId, Task, TaskId,
+    NetworkId, Node, NodeId, Secret, SecretId, Service, ServiceId, Spec, SpecId, Task, TaskId, VolumeBinding,
+    VolumeBindingId,
 };
 
 /// An object of the cluster. All views that contain it share the allocation.
@@ -23,6 +24,7 @@ pub enum Object {
     /// A manifest or tag of the image registry.
     ManifestReference(Arc<ManifestReference>),
     Certificate(Arc<Certificate>),
+    VolumeBinding(Arc<VolumeBinding>),
 }
 
 /// The key of an object.
@@ -40,6 +42,7 @@ pub enum Key {
     /// A manifest or tag of the image registry.
     ManifestReference(ManifestReferenceId),
     Certificate(CertificateId),
+    VolumeBinding(VolumeBindingId),
 }
 
 impl Object {
@@ -55,6 +58,7 @@ impl Object {
             Self::Secret(secret) => Key::Secret(secret.id),
             Self::ManifestReference(reference) => Key::ManifestReference(reference.id),
             Self::Certificate(certificate) => Key::Certificate(certificate.id),
+            Self::VolumeBinding(binding) => Key::VolumeBinding(binding.id),
         }
     }
 
@@ -70,6 +74,7 @@ impl Object {
             Self::Secret(secret) => secret.meta,
             Self::ManifestReference(reference) => reference.meta,
             Self::Certificate(certificate) => certificate.meta,
+            Self::VolumeBinding(binding) => binding.meta,
         }
     }
 
@@ -89,6 +94,7 @@ impl Object {
             Self::Secret(secret) => Arc::make_mut(secret).meta = meta,
             Self::ManifestReference(reference) => Arc::make_mut(reference).meta = meta,
             Self::Certificate(certificate) => Arc::make_mut(certificate).meta = meta,
+            Self::VolumeBinding(binding) => Arc::make_mut(binding).meta = meta,
         }
         self
     }
@@ -107,6 +113,7 @@ impl Key {
             Self::Secret(_) => "secret or config",
             Self::ManifestReference(_) => "manifest reference",
             Self::Certificate(_) => "certificate",
+            Self::VolumeBinding(_) => "volume binding",
         }
     }
 }
@@ -124,6 +131,7 @@ impl fmt::Display for Key {
             Self::Secret(id) => write!(f, "{id}"),
             Self::ManifestReference(id) => write!(f, "{id}"),
             Self::Certificate(id) => write!(f, "{id}"),
+            Self::VolumeBinding(id) => write!(f, "{id}"),
         }
     }
 }
@@ -144,7 +152,7 @@ macro_rules! from {
     )*};
 }
 
-from!(Cluster, Node, Service, Spec, Task, Network, Secret, ManifestReference, Certificate);
+from!(Cluster, Node, Service, Spec, Task, Network, Secret, ManifestReference, Certificate, VolumeBinding);
 
 macro_rules! key_from {
     ($($kind:ident($id:ident)),*) => {$(
@@ -165,5 +173,6 @@ key_from!(
     Network(NetworkId),
     Secret(SecretId),
     ManifestReference(ManifestReferenceId),
-    Certificate(CertificateId)
+    Certificate(CertificateId),
+    VolumeBinding(VolumeBindingId)
 );

@@ -109,6 +109,7 @@ pub(crate) fn task(id: u128, service: u128) -> Task {
         addresses: Box::default(),
         generic: Box::default(),
         status: TaskStatus::new(TaskState::New, Timestamp(0), ""),
+        volumes: Box::default(),
         running_since: None,
     }
 }

@@ -98,8 +98,12 @@ impl Touched {
             Object::Task(task) => add_task(services, task),
             Object::Network(_) => *networks = true,
             // No stage depends on secrets or configs; `dispatcher` sends them to the nodes whose tasks use them.
-            // Images are resolved before a service is created.
-            Object::Secret(_) | Object::ManifestReference(_) | Object::Certificate(_) => {}
+            // Images are resolved before a service is created. Bindings concern pending tasks, which every pass
+            // visits.
+            Object::Secret(_)
+            | Object::ManifestReference(_)
+            | Object::Certificate(_)
+            | Object::VolumeBinding(_) => {}
         }
     }
 
@@ -256,7 +260,7 @@ mod tests {
                         Object::Spec(spec) => touched.has_service(spec.id.service),
                         Object::Task(task) => touched.has_service(task.service),
                         Object::Network(_) => touched.has_networks(),
-                        Object::Secret(_) | Object::ManifestReference(_) | Object::Certificate(_) => true,
+                        Object::Secret(_) | Object::ManifestReference(_) | Object::Certificate(_) | Object::VolumeBinding(_) => true,
                     };
                     prop_assert!(covered);
                 }

@@ -6,7 +6,7 @@ use image_reference::RepositoryName;
 use model::{
     Certificate, CertificateId, Cluster, ClusterId, FormatVersion, ManifestReference, ManifestReferenceId,
     Network, NetworkId, Node, NodeId, Secret, SecretId, SecretKind, Service, ServiceId, Spec, SpecId,
-    SpecVersion, Task, TaskId, Timestamp,
+    SpecVersion, Task, TaskId, Timestamp, VolumeBinding, VolumeBindingId,
 };
 
 use crate::index::Indexes;
@@ -28,6 +28,7 @@ pub struct View {
     pub(crate) secrets: Table<SecretId, Secret>,
     pub(crate) manifest_references: Table<ManifestReferenceId, ManifestReference>,
     pub(crate) certificates: Table<CertificateId, Certificate>,
+    pub(crate) volume_bindings: Table<VolumeBindingId, VolumeBinding>,
     pub(crate) indexes: Indexes,
 }
 
@@ -87,6 +88,16 @@ impl View {
         self.certificates.rows()
     }
 
+    /// Returns the binding of the volume with this name.
+    pub fn volume_binding(&self, name: &str) -> Option<&Arc<VolumeBinding>> {
+        self.volume_bindings.get(&VolumeBindingId::of_name(name))
+    }
+
+    /// Returns all volume bindings, ordered by id.
+    pub fn volume_bindings(&self) -> impl Iterator<Item = &Arc<VolumeBinding>> {
+        self.volume_bindings.rows()
+    }
+
     /// Returns the secret that a route of a service names.
     pub fn route_secret(&self, spec: &model::ServiceSpec, name: &str) -> Option<&Arc<Secret>> {
         spec.secret_names(name).find_map(|name| self.secret_by_name(SecretKind::Secret, &name))
@@ -112,6 +123,9 @@ impl View {
             Key::Secret(id) => self.secrets.get(&id).map(|object| Object::Secret(Arc::clone(object))),
             Key::Certificate(id) => {
                 self.certificates.get(&id).map(|object| Object::Certificate(Arc::clone(object)))
+            }
+            Key::VolumeBinding(id) => {
+                self.volume_bindings.get(&id).map(|object| Object::VolumeBinding(Arc::clone(object)))
             }
             Key::ManifestReference(id) => {
                 self.manifest_references.get(&id).map(|object| Object::ManifestReference(Arc::clone(object)))
@@ -187,6 +201,7 @@ impl View {
             .chain(secrets)
             .chain(references)
             .chain(self.certificates().map(|object| Object::Certificate(Arc::clone(object))))
+            .chain(self.volume_bindings().map(|object| Object::VolumeBinding(Arc::clone(object))))
     }
 
     /// Returns the service with this name, ignoring case.
@@ -286,11 +301,12 @@ impl View {
             secrets,
             manifest_references,
             certificates,
+            volume_bindings,
             indexes: _,
         } = self;
         let tasks_and_specs = services.len() + specs.len() + tasks.len();
         let files = secrets.len() + manifest_references.len() + certificates.len();
-        clusters.len() + nodes.len() + networks.len() + files + tasks_and_specs
+        clusters.len() + nodes.len() + networks.len() + volume_bindings.len() + files + tasks_and_specs
     }
 
     /// Returns the number of nodes.

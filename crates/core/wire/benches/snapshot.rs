@@ -39,6 +39,7 @@ fn task(n: u64) -> Task {
             container: Some(ContainerStatus { pid: 4711, exit_code: 0 }),
             ..TaskStatus::new(TaskState::Running, Timestamp(1), "started")
         },
+        volumes: Box::default(),
         running_since: None,
     }
 }

@@ -19,6 +19,7 @@ mod node;
 mod routes;
 mod service;
 mod task_spec;
+mod volume;
 
 use cluster::{cluster, tls_info};
 pub(crate) use item::item;
@@ -156,10 +157,10 @@ pub(crate) fn task_status() -> impl Strategy<Value = TaskStatus> {
 pub(crate) fn task() -> BoxedStrategy<Task> {
     let address = (network_id(), address()).prop_map(|(network, address)| TaskAddress { network, address });
     let from = (service_id(), spec_version(), any::<u32>());
-    let assigned = (vec(address, 0..3), generic());
+    let assigned = (vec(address, 0..3), generic(), vec(volume::task_volume(), 0..3));
     (task_id(), meta(), from, task_state(), maybe(node_id()), assigned, (task_status(), maybe(time())))
         .prop_map(|(id, meta, from, desired, node, assigned, (status, running_since))| {
-            let ((service, spec_version, slot), (addresses, generic)) = (from, assigned);
+            let ((service, spec_version, slot), (addresses, generic, volumes)) = (from, assigned);
             Task {
                 id,
                 meta,
@@ -170,6 +171,7 @@ pub(crate) fn task() -> BoxedStrategy<Task> {
                 node,
                 addresses: addresses.into(),
                 generic: generic.into(),
+                volumes: volumes.into(),
                 status,
                 running_since,
             }
@@ -266,6 +268,7 @@ pub(crate) fn object() -> impl Strategy<Value = Object> {
         secret().prop_map(Object::from),
         manifest_reference().prop_map(Object::from),
         routes::certificate().prop_map(Object::from),
+        volume::binding().prop_map(Object::from),
     ]
 }
 
@@ -279,6 +282,7 @@ fn key() -> impl Strategy<Value = Key> {
         network_id().prop_map(Key::Network),
         secret_id().prop_map(Key::Secret),
         routes::certificate().prop_map(|certificate| Key::Certificate(certificate.id)),
+        volume::binding().prop_map(|binding| Key::VolumeBinding(binding.id)),
         any::<u128>().prop_map(|bits| Key::ManifestReference(ManifestReferenceId::from_bits(bits))),
     ]
 }

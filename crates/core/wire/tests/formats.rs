@@ -11,7 +11,8 @@ use store::Feature;
 /// The fields, enum values and calls of `proto/`, as `build.rs` lists them.
 const DECLARED: &str = include_str!(concat!(env!("OUT_DIR"), "/declarations.txt"));
 /// The features, by their names in the headings of `proto/formats/`.
-const FEATURES: [Feature; 3] = [Feature::Users, Feature::ImageRegistry, Feature::Routes];
+const FEATURES: [Feature; 5] =
+    [Feature::Users, Feature::ImageRegistry, Feature::Routes, Feature::VolumeBindings, Feature::Fencing];
 
 /// Returns the lines of `proto/formats/`, each with its version and the heading above it.
 fn decisions() -> BTreeMap<String, (FormatVersion, String)> {

@@ -23,7 +23,7 @@ pub struct FakeRuntime {
     host: HostId,
     state: Mutex<State>,
     exited: Notify,
-    volumes: watch::Sender<Vec<String>>,
+    volumes: watch::Sender<model::VolumeInventory>,
 }
 
 #[derive(Default)]
@@ -138,6 +138,13 @@ impl agent::Runtime for FakeRuntime {
         Ok(self.state().containers.iter().map(|(&task, &phase)| TaskContainer { task, phase }).collect())
     }
 
+    async fn volume_users(
+        &self,
+        _assignment: &TaskAssignment,
+    ) -> Result<Vec<agent::VolumeUser>, RuntimeError> {
+        Ok(Vec::new())
+    }
+
     async fn logs(&self, _task: TaskId, _options: LogOptions) -> Result<LogStream, RuntimeError> {
         Ok(Box::pin(tokio_stream::empty()))
     }
@@ -176,7 +183,7 @@ impl agent::Runtime for FakeRuntime {
         *testkit::notation::node(&self.host.to_string()).description.expect("the notation describes nodes")
     }
 
-    fn volumes(&self) -> watch::Receiver<Vec<String>> {
+    fn volumes(&self) -> watch::Receiver<model::VolumeInventory> {
         self.volumes.subscribe()
     }
 }

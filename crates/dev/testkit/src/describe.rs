@@ -58,6 +58,7 @@ impl Names<'_> {
             Object::Network(network) => format!("net {}", network.spec.name),
             Object::Secret(secret) => format!("{} {}", secret.kind, secret.spec.name),
             Object::Certificate(certificate) => format!("certificate {}", certificate.host),
+            Object::VolumeBinding(binding) => format!("volume {}", binding.name),
             Object::ManifestReference(reference) => format!("manifest {}", reference.digest),
         }
     }

@@ -152,7 +152,7 @@ pub fn node(words: &str) -> Node {
         generic: Vec::new(),
         engine: EngineDescription::default(),
         tls_info: TlsInfo::default(),
-        volumes: Vec::new(),
+        volumes: model::VolumeInventory::default(),
         port_failures: Vec::new(),
         host_networks: Vec::new(),
     };
@@ -185,7 +185,7 @@ pub fn node(words: &str) -> Node {
                 let (kind, name) = plugin.split_once(':').expect("plugin=KIND:NAME");
                 description.engine.plugins.push(Plugin { kind: kind.into(), name: name.into() });
             }
-            ("volume", name) => description.volumes.push(name.into()),
+            ("volume", name) => description.volumes.volumes.push(model::NodeVolume::named(name)),
             ("port-in-use", port) => description.port_failures.push(model::PortFailure {
                 port: port.parse().expect(port),
                 protocol: model::Protocol::Tcp,
@@ -440,6 +440,7 @@ fn task(text: &str, service: &Service, id: TaskId) -> Task {
         addresses: Box::default(),
         generic: Box::default(),
         status: TaskStatus::new(state_of(state), time_before_now("1000s"), ""),
+        volumes: Box::default(),
         running_since: None,
     };
     let (mut addresses, mut generic) = (Vec::new(), Vec::new());

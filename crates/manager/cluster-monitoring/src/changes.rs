@@ -39,7 +39,8 @@ pub fn changes(before: &View, after: &View, time: i64) -> WatchEvent {
             | Object::Network(_)
             | Object::Secret(_)
             | Object::ManifestReference(_)
-            | Object::Certificate(_) => {}
+            | Object::Certificate(_)
+            | Object::VolumeBinding(_) => {}
         }
     }
     event
@@ -56,7 +57,8 @@ fn id(object: &Object) -> Option<String> {
         | Object::Network(_)
         | Object::Secret(_)
         | Object::ManifestReference(_)
-        | Object::Certificate(_) => None,
+        | Object::Certificate(_)
+        | Object::VolumeBinding(_) => None,
     }
 }
 

@@ -34,7 +34,8 @@ pub(crate) fn event(difference: &Difference, now: Timestamp) -> Option<json::Eve
         | Object::Spec(_)
         | Object::Cluster(_)
         | Object::ManifestReference(_)
-        | Object::Certificate(_) => return None,
+        | Object::Certificate(_)
+        | Object::VolumeBinding(_) => return None,
     };
     Some(json::Event {
         kind: kind.into(),

@@ -3,7 +3,7 @@
 //! The leader removes such an entry unless something would be lost with it. Nothing is copied to the new node: a node
 //! reports its own hostname, so that anyone with a join token could obtain the labels of another node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -80,9 +80,12 @@ fn losses(view: &View, node: &Node, successor: &Node) -> Vec<String> {
     if is_manager(node) {
         losses.push("a place among the managers".to_owned());
     }
-    // Without the entry, tasks would start with an empty volume.
-    let volumes = node.description.iter().flat_map(|description| &description.volumes);
-    losses.extend(volumes.filter(|name| !successor.has_volume(name)).map(|name| format!("volume {name}")));
+    // A bound copy counts although the successor has one of its name: the planner moves the binding if it is the same.
+    let reported = node.description.iter().flat_map(|description| description.volumes.local());
+    let missing = reported.map(|volume| &volume.name).filter(|name| !successor.has_volume(name));
+    let bound = view.volume_bindings().filter(|binding| binding.copies.contains_key(&node.id));
+    let volumes: BTreeSet<&String> = missing.chain(bound.map(|binding| &binding.name)).collect();
+    losses.extend(volumes.into_iter().map(|name| format!("volume {name}")));
     let id = node.id.to_string();
     for service in view.services() {
         let mut constraints = service.spec.task.placement.iter().flat_map(|placement| &placement.constraints);

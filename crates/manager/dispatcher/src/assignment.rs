@@ -178,7 +178,7 @@ impl ChangedItems {
                 Object::Certificate(certificate) => {
                     keys.insert(ItemKey::Certificate(certificate.id));
                 }
-                Object::Cluster(_) | Object::ManifestReference(_) => {}
+                Object::Cluster(_) | Object::ManifestReference(_) | Object::VolumeBinding(_) => {}
             }
         }
     }
@@ -204,6 +204,7 @@ fn is_equivalent(before: &AssignmentItem, after: &AssignmentItem) -> bool {
                 node,
                 addresses,
                 generic,
+                volumes,
                 status: _,
                 running_since: _,
             } = &**after;
@@ -215,6 +216,7 @@ fn is_equivalent(before: &AssignmentItem, after: &AssignmentItem) -> bool {
                 && before.node == *node
                 && before.addresses == *addresses
                 && before.generic == *generic
+                && before.volumes == *volumes
         }
         (before, after) => before == after,
     }

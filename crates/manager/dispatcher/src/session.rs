@@ -156,7 +156,9 @@ impl Session {
                 let size = wire::size_of(&hello);
                 self.report(parse_hello(self.node, hello)?, size).await
             }
-            pb::agent_message::Kind::Heartbeat(_) | pb::agent_message::Kind::Applied(_) => Ok(()),
+            pb::agent_message::Kind::Heartbeat(_)
+            | pb::agent_message::Kind::Applied(_)
+            | pb::agent_message::Kind::LeaseRequest(_) => Ok(()),
             pb::agent_message::Kind::Statuses(batch) => {
                 let (stored, done) = oneshot::channel();
                 let size = wire::size_of(&batch);

@@ -97,6 +97,7 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
             addresses: Box::default(),
             generic: Box::default(),
             status: TaskStatus::new(TaskState::New, now, "created"),
+            volumes: Box::default(),
             running_since: None,
         };
         self.slots.add(self.draft, task);

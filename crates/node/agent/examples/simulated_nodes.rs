@@ -265,6 +265,13 @@ impl Runtime for SimulatedHost {
         Ok(Vec::new())
     }
 
+    async fn volume_users(
+        &self,
+        _assignment: &TaskAssignment,
+    ) -> Result<Vec<agent::VolumeUser>, RuntimeError> {
+        Ok(Vec::new())
+    }
+
     async fn logs(
         &self,
         _task: TaskId,
@@ -315,14 +322,14 @@ impl Runtime for SimulatedHost {
             generic: Vec::new(),
             engine: EngineDescription { labels, ..EngineDescription::default() },
             tls_info: TlsInfo::default(),
-            volumes: Vec::new(),
+            volumes: model::VolumeInventory::default(),
             port_failures: Vec::new(),
             host_networks: Vec::new(),
         }
     }
 
-    fn volumes(&self) -> watch::Receiver<Vec<String>> {
-        watch::channel(Vec::new()).1
+    fn volumes(&self) -> watch::Receiver<model::VolumeInventory> {
+        watch::Sender::default().subscribe()
     }
 }
 

@@ -324,6 +324,7 @@ impl Agent {
                     self.connections.open(request, manager.bulk_client());
                 }
             }
+            pb::manager_message::Kind::LeaseGrant(_) => {}
             pb::manager_message::Kind::LogsEnd(end) => self.logs.cancel(&end.id),
             pb::manager_message::Kind::Settled(settled) => {
                 self.applied_by_all.send_modify(|revision| *revision = settled.revision.max(*revision));

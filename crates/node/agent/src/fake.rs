@@ -8,12 +8,12 @@ use std::sync::{Mutex, MutexGuard};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::StreamExt;
-use model::{EngineDescription, NodeDescription, Platform, TaskId, TlsInfo};
+use model::{EngineDescription, Mount, NodeDescription, Platform, TaskId, TlsInfo};
 use tokio::sync::watch;
 
 use crate::runtime::{
     Archive, ContainerPhase, Error, Exit, ImportTarget, LogOptions, LogStream, Runtime, StartedContainer,
-    TaskAssignment, TaskContainer, VolumeError, VolumeErrorKind,
+    TaskAssignment, TaskContainer, VolumeError, VolumeErrorKind, VolumeUser,
 };
 use crate::{NetworkChange, NetworkState, backoff};
 
@@ -49,6 +49,7 @@ struct State {
     script: Script,
     containers: BTreeMap<TaskId, ContainerPhase>,
     attached: BTreeSet<TaskId>,
+    mounts: Vec<(TaskId, Mount)>,
     applied: Vec<NetworkState>,
     changed: Vec<NetworkChange>,
     calls: Vec<&'static str>,
@@ -66,6 +67,11 @@ impl FakeRuntime {
         self.state().containers.insert(task, phase);
         self.state().attached.insert(task);
         self.changes.send_replace(());
+    }
+
+    /// Adds a mount to an existing container.
+    pub fn mount(&self, task: TaskId, mount: Mount) {
+        self.state().mounts.push((task, mount));
     }
 
     /// Ends a container if it is running.
@@ -142,6 +148,7 @@ impl Runtime for FakeRuntime {
             state.containers.insert(task, ContainerPhase::Created).is_none(),
             "one container at a time per task"
         );
+        state.mounts.extend(assignment.spec.task.container.mounts.iter().map(|mount| (task, mount.clone())));
         assert!(state.attached.insert(task), "attached once");
         Ok(())
     }
@@ -223,6 +230,23 @@ impl Runtime for FakeRuntime {
         Ok(self.state().containers.iter().map(to_container).collect())
     }
 
+    async fn volume_users(&self, assignment: &TaskAssignment) -> Result<Vec<VolumeUser>, Error> {
+        let state = self.state();
+        let own_mounts = &assignment.spec.task.container.mounts;
+        let is_running =
+            |task: &TaskId| matches!(state.containers.get(task), Some(ContainerPhase::Running(_)));
+        let mounts = state.mounts.iter().filter(|(task, mount)| {
+            is_running(task) && own_mounts.iter().any(|own| own.source == mount.source)
+        });
+        let user = |(task, mount): &(TaskId, Mount)| VolumeUser {
+            task: *task,
+            container: "old".into(),
+            volume: mount.source.clone(),
+            is_writer: !mount.read_only,
+        };
+        Ok(mounts.map(user).collect())
+    }
+
     async fn logs(&self, _task: TaskId, _options: LogOptions) -> Result<LogStream, Error> {
         Err(Error::new("no logs here"))
     }
@@ -298,14 +322,14 @@ impl Runtime for FakeRuntime {
             generic: Vec::new(),
             engine: EngineDescription::default(),
             tls_info: TlsInfo::default(),
-            volumes: Vec::new(),
+            volumes: model::VolumeInventory::default(),
             port_failures: Vec::new(),
             host_networks: Vec::new(),
         }
     }
 
-    fn volumes(&self) -> watch::Receiver<Vec<String>> {
-        watch::channel(Vec::new()).1
+    fn volumes(&self) -> watch::Receiver<model::VolumeInventory> {
+        watch::Sender::default().subscribe()
     }
 }
 

@@ -37,6 +37,6 @@ pub use network_state::{
 };
 pub use runtime::{
     Archive, ContainerPhase, Error as RuntimeError, Exit, ImportTarget, LogLine, LogOptions, LogStream,
-    Runtime, StartedContainer, TaskAssignment, TaskContainer, VolumeError, VolumeErrorKind,
+    Runtime, StartedContainer, TaskAssignment, TaskContainer, VolumeError, VolumeErrorKind, VolumeUser,
 };
 pub use step::{RunnerStep, next_step};

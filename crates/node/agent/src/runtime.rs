@@ -44,6 +44,9 @@ pub trait Runtime: Send + Sync + 'static {
     /// Returns the task containers on this host, including those created before a restart.
     async fn list_containers(&self) -> Result<Vec<TaskContainer>, Error>;
 
+    /// Returns the running containers of tasks that mount one of the named volumes of this task.
+    async fn volume_users(&self, assignment: &TaskAssignment) -> Result<Vec<VolumeUser>, Error>;
+
     /// Returns the log lines of a task's container.
     async fn logs(&self, task: TaskId, options: LogOptions) -> Result<LogStream, Error>;
 
@@ -72,8 +75,8 @@ pub trait Runtime: Send + Sync + 'static {
     /// Returns the description of this host, without its volumes and port failures.
     fn description(&self) -> NodeDescription;
 
-    /// Returns the sorted names of the volumes on which the placement of tasks depends, now and after each change.
-    fn volumes(&self) -> watch::Receiver<Vec<String>>;
+    /// Returns the volumes of this host, now and after each change.
+    fn volumes(&self) -> watch::Receiver<model::VolumeInventory>;
 
     /// Returns the published ports on which this host cannot listen, now and after each change. A runtime that opens
     /// no ports has none.
@@ -130,6 +133,16 @@ pub struct Exit {
 pub struct TaskContainer {
     pub task: TaskId,
     pub phase: ContainerPhase,
+}
+
+/// A running container of a task that mounts a volume.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct VolumeUser {
+    pub task: TaskId,
+    /// The name of the container.
+    pub container: String,
+    pub volume: String,
+    pub is_writer: bool,
 }
 
 /// The lifecycle phase of a container.

@@ -179,7 +179,7 @@ impl SessionLoop {
     fn hello(
         &self,
         identities: &mut watch::Receiver<Arc<NodeIdentity>>,
-        volumes: &mut watch::Receiver<Vec<String>>,
+        volumes: &mut watch::Receiver<model::VolumeInventory>,
         port_failures: &mut watch::Receiver<Vec<PortFailure>>,
     ) -> pb::AgentMessage {
         let identity = identities.borrow_and_update().clone();

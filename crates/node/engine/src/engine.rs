@@ -110,7 +110,7 @@ impl Engine {
     }
 
     /// Returns the names of the volumes whose files are only on this host, as [`Volumes::local_names`].
-    pub fn volume_names(&self) -> watch::Receiver<Vec<String>> {
+    pub fn volume_names(&self) -> watch::Receiver<volume::VolumeInventory> {
         self.volumes().local_names()
     }
 

@@ -30,6 +30,20 @@ pub fn expand(
     Ok((assignment, files))
 }
 
+/// Returns the expanded names of the task's named volumes.
+pub fn volume_names(
+    assignment: &TaskAssignment,
+    node: NodeId,
+    description: &NodeDescription,
+) -> Result<Vec<String>, RuntimeError> {
+    let name = assignment.container_name();
+    let placeholders =
+        Placeholders::new(TaskContext::new(&assignment.task, &name, &assignment.spec, (node, description)));
+    let mounts = assignment.spec.task.container.mounts.iter().filter(|mount| mount.named_volume().is_some());
+    let names: Result<_, _> = mounts.map(|mount| placeholders.expand_source(mount)).collect();
+    names.map_err(|error| RuntimeError::new(error.to_string()))
+}
+
 /// Returns the secrets and configs that the task references. They are part of its assignment.
 fn referenced_secrets(assignment: &TaskAssignment) -> Result<Vec<(&SecretMount, &Secret)>, RuntimeError> {
     let references = assignment.spec.task.container.secrets.iter();

@@ -81,7 +81,7 @@ impl Host {
             },
             // Set by the agent, from the connection to its manager.
             tls_info: TlsInfo::default(),
-            volumes: Vec::new(),
+            volumes: model::VolumeInventory::default(),
             port_failures: Vec::new(),
             host_networks: Vec::new(),
         }

@@ -174,6 +174,19 @@ impl agent::Runtime for Runtime {
         Ok(containers.collect())
     }
 
+    async fn volume_users(
+        &self,
+        assignment: &TaskAssignment,
+    ) -> Result<Vec<agent::VolumeUser>, RuntimeError> {
+        let names = expansion::volume_names(assignment, self.node, &self.host.description())?;
+        let mounts = self.engine.running_task_mounts(&names).into_iter();
+        let users = mounts.filter_map(|engine::TaskMount { labels, container, volume, read_only }| {
+            let task = labels.get(TASK_LABEL)?.parse().ok()?;
+            Some(agent::VolumeUser { task, container, volume, is_writer: !read_only })
+        });
+        Ok(users.collect())
+    }
+
     async fn logs(&self, task: TaskId, options: LogOptions) -> Result<LogStream, RuntimeError> {
         let LogOptions { follow, stdout, stderr, since, until, tail, text } = options;
         let (since, until) = (since.map(clock::system_time), until.map(clock::system_time));
@@ -230,7 +243,7 @@ impl agent::Runtime for Runtime {
         self.host.description_with_networks(&self.engine.network().host_networks())
     }
 
-    fn volumes(&self) -> watch::Receiver<Vec<String>> {
+    fn volumes(&self) -> watch::Receiver<model::VolumeInventory> {
         self.engine.volume_names()
     }
 

@@ -20,5 +20,6 @@ mod volumes;
 
 pub use content::ImportMode;
 pub use error::Error;
+pub use model::VolumeInventory;
 pub use volume::{ANONYMOUS_LABEL, CreateOptions, DRIVER, Unreadable, Volume};
 pub use volumes::Volumes;

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use model::{NodeVolume, VolumeInventory};
 use tokio::sync::watch;
 
 use crate::disk::{Disk, remove_directory};
@@ -24,7 +25,7 @@ pub(crate) struct SharedState {
     pub(crate) disk: Disk,
     volumes: Mutex<BTreeMap<String, VolumeEntry>>,
     /// The names for [`Volumes::local_names`].
-    local_names: watch::Sender<Vec<String>>,
+    local_names: watch::Sender<VolumeInventory>,
 }
 
 /// A volume and its current users.
@@ -83,7 +84,7 @@ impl Volumes {
 
     /// Returns the sorted names of the volumes whose files are only on this host, now and after each change. Anonymous
     /// volumes are left out, and so are further ones after several thousand.
-    pub fn local_names(&self) -> watch::Receiver<Vec<String>> {
+    pub fn local_names(&self) -> watch::Receiver<VolumeInventory> {
         self.shared.local_names.subscribe()
     }
 
@@ -130,8 +131,8 @@ impl Volumes {
         }
         let trash = self.shared.disk.move_to_trash(name)?;
         volumes.remove(name);
-        self.shared.local_names.send_if_modified(|names| {
-            let position = names.binary_search_by(|other| other.as_str().cmp(name));
+        self.shared.local_names.send_if_modified(|VolumeInventory { volumes: names, removed: _ }| {
+            let position = names.binary_search_by(|other| other.name.as_str().cmp(name));
             position.map(|position| names.remove(position)).is_ok()
         });
         drop(volumes);
@@ -203,13 +204,19 @@ impl Volumes {
         if volume.is_anonymous() || !volume.options.is_empty() {
             return;
         }
-        self.shared.local_names.send_if_modified(|names| match names.binary_search(&volume.name) {
-            Err(position) if names.iter().map(String::len).sum::<usize>() < LOCAL_NAMES_BYTES_MAX => {
-                names.insert(position, volume.name.clone());
-                true
-            }
-            _ => false,
-        });
+        self.shared.local_names.send_if_modified(
+            |VolumeInventory { volumes: names, removed: _ }| match names
+                .binary_search_by(|other| other.name.cmp(&volume.name))
+            {
+                Err(position)
+                    if names.iter().map(|other| other.name.len()).sum::<usize>() < LOCAL_NAMES_BYTES_MAX =>
+                {
+                    names.insert(position, NodeVolume::named(&volume.name));
+                    true
+                }
+                _ => false,
+            },
+        );
     }
 
     fn add_user(&self, name: &str, user: &str) -> Result<(Volume, Arc<Mutex<()>>), Error> {

@@ -2,7 +2,7 @@
 
 use model::{
     AttachmentId, CertificateId, ClusterId, ManifestReferenceId, NetworkId, NodeId, SecretId, ServiceId,
-    SpecId, SpecVersion, TaskId,
+    SpecId, SpecVersion, TaskId, VolumeBindingId, VolumeId,
 };
 use store::Key;
 
@@ -36,7 +36,9 @@ id!(
     NodeId,
     SecretId,
     ServiceId,
-    TaskId
+    TaskId,
+    VolumeBindingId,
+    VolumeId
 );
 
 impl From<SpecId> for pb::SpecId {
@@ -67,6 +69,7 @@ impl From<Key> for pb::Key {
             Key::Network(id) => Kind::Network(id.into()),
             Key::Secret(id) => Kind::Payload(id.into()),
             Key::Certificate(id) => Kind::Certificate(id.into()),
+            Key::VolumeBinding(id) => Kind::VolumeBinding(id.into()),
             Key::ManifestReference(id) => Kind::ManifestReference(id.into()),
         };
         Self { kind: Some(kind) }
@@ -88,6 +91,7 @@ impl TryFrom<pb::Key> for Key {
             Kind::Network(id) => Self::Network(id.into()),
             Kind::Payload(id) => Self::Secret(id.into()),
             Kind::Certificate(id) => Self::Certificate(id.into()),
+            Kind::VolumeBinding(id) => Self::VolumeBinding(id.into()),
             Kind::ManifestReference(id) => Self::ManifestReference(id.into()),
         })
     }

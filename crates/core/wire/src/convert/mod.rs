@@ -45,3 +45,4 @@ mod service;
 mod spec;
 mod task;
 mod update;
+mod volume;

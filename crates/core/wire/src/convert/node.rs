@@ -124,7 +124,10 @@ impl From<&NodeDescription> for pb::Description {
             generic: to_messages(generic),
             engine: Some(engine.into()),
             trust: Some(tls_info.into()),
-            volumes: volumes.clone(),
+            // Managers before format version 4 read only the names.
+            volumes: volumes.local().map(|volume| volume.name.clone()).collect(),
+            volume_details: to_messages(&volumes.volumes),
+            removed_volumes: volumes.removed.iter().map(|id| (*id).into()).collect(),
             port_failures: to_messages(port_failures),
             host_networks: to_messages(host_networks),
         }
@@ -146,7 +149,14 @@ impl TryFrom<pb::Description> for NodeDescription {
             volumes,
             port_failures,
             host_networks,
+            volume_details,
+            removed_volumes,
         } = description;
+        let volumes = match volume_details.is_empty() {
+            true => volumes.into_iter().map(model::NodeVolume::named).collect(),
+            false => volume_details.into_iter().map(Into::into).collect(),
+        };
+        let removed = removed_volumes.into_iter().map(Into::into).collect();
         Ok(Self {
             hostname,
             platform: convert_required(platform, "platform")?,
@@ -156,7 +166,7 @@ impl TryFrom<pb::Description> for NodeDescription {
             engine: convert_required(engine, "engine")?,
             // Agents of earlier versions do not report it.
             tls_info: tls_info.map(Into::into).unwrap_or_default(),
-            volumes,
+            volumes: model::VolumeInventory { volumes, removed },
             port_failures: convert_list(port_failures, "port_failures")?,
             host_networks: convert_list(host_networks, "host_networks")?,
         })

@@ -18,6 +18,7 @@ impl From<&Object> for pb::Object {
             Object::Network(network) => Kind::Network(network.as_ref().into()),
             Object::Secret(secret) => Kind::Payload(secret.as_ref().into()),
             Object::Certificate(certificate) => Kind::Certificate(certificate.as_ref().into()),
+            Object::VolumeBinding(binding) => Kind::VolumeBinding(binding.as_ref().into()),
             Object::ManifestReference(reference) => Kind::ManifestReference(reference.as_ref().into()),
         };
         Self { kind: Some(kind) }
@@ -40,6 +41,9 @@ impl TryFrom<pb::Object> for Object {
             Kind::Payload(secret) => convert_message::<_, model::Secret>(secret, "payload")?.into(),
             Kind::Certificate(certificate) => {
                 convert_message::<_, model::Certificate>(certificate, "certificate")?.into()
+            }
+            Kind::VolumeBinding(binding) => {
+                convert_message::<_, model::VolumeBinding>(binding, "volume_binding")?.into()
             }
             Kind::ManifestReference(reference) => {
                 convert_message::<_, model::ManifestReference>(reference, "manifest_reference")?.into()

@@ -19,6 +19,7 @@ impl From<&Task> for pb::Task {
             node,
             addresses,
             generic,
+            volumes,
             status,
             running_since,
         } = task;
@@ -32,6 +33,7 @@ impl From<&Task> for pb::Task {
             node: node.map(Into::into),
             addresses: to_messages(addresses),
             generic: to_messages(generic),
+            volumes: to_messages(volumes),
             status: Some(status.into()),
             running_since: running_since.map(|time| time.0),
         }
@@ -52,6 +54,7 @@ impl TryFrom<pb::Task> for Task {
             node,
             addresses,
             generic,
+            volumes,
             status,
             running_since,
         } = task;
@@ -65,6 +68,7 @@ impl TryFrom<pb::Task> for Task {
             node: convert_optional(node, "node")?,
             addresses: convert_list(addresses, "addresses")?.into(),
             generic: convert_list(generic, "generic")?.into(),
+            volumes: volumes.into_iter().map(Into::into).collect(),
             status: convert_required(status, "status")?,
             running_since: running_since.map(Timestamp),
         })

@@ -43,7 +43,7 @@ fn description() -> BoxedStrategy<NodeDescription> {
         error,
         since,
     });
-    let state = (tls_info(), vec(text(), 0..3), vec(failure, 0..3), vec(subnet(), 0..3));
+    let state = (tls_info(), volume::inventory(), vec(failure, 0..3), vec(subnet(), 0..3));
     (text(), platform(), any::<u64>(), any::<u64>(), generic(), engine, state)
         .prop_map(|(hostname, platform, nano_cpus, memory_bytes, generic, engine, state)| {
             let (tls_info, volumes, port_failures, host_networks) = state;

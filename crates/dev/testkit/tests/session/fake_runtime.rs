@@ -92,6 +92,13 @@ impl Runtime for FakeRuntime {
     }
 
     /// Returns the lines logged so far. With `follow`, the stream then stays open without further lines.
+    async fn volume_users(
+        &self,
+        _assignment: &TaskAssignment,
+    ) -> Result<Vec<agent::VolumeUser>, RuntimeError> {
+        Ok(Vec::new())
+    }
+
     async fn logs(&self, task: TaskId, options: LogOptions) -> Result<LogStream, RuntimeError> {
         if !self.containers().contains_key(&task) {
             return Err(RuntimeError::new("no such container"));
@@ -138,14 +145,14 @@ impl Runtime for FakeRuntime {
             generic: Vec::new(),
             engine: EngineDescription::default(),
             tls_info: TlsInfo::default(),
-            volumes: Vec::new(),
+            volumes: model::VolumeInventory::default(),
             port_failures: Vec::new(),
             host_networks: Vec::new(),
         }
     }
 
-    fn volumes(&self) -> watch::Receiver<Vec<String>> {
-        watch::channel(Vec::new()).1
+    fn volumes(&self) -> watch::Receiver<model::VolumeInventory> {
+        watch::Sender::default().subscribe()
     }
 }
 

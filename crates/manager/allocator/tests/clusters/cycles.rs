@@ -32,6 +32,7 @@ fn new_task(number: u64) -> Task {
         addresses: Box::default(),
         generic: Box::default(),
         status: TaskStatus::new(TaskState::New, NOW, ""),
+        volumes: Box::default(),
         running_since: None,
     }
 }

@@ -529,6 +529,7 @@ fn task_of(random_change: &RandomChange) -> Task {
         addresses: task_networks.map(address).collect(),
         generic: Box::default(),
         status: model::TaskStatus::new(TaskState::ALL[*state], Timestamp(0), ""),
+        volumes: Box::default(),
         running_since: None,
     }
 }

@@ -78,7 +78,7 @@ impl Cluster {
                 generic: Vec::new(),
                 engine: EngineDescription { version: "0.1.0".into(), ..EngineDescription::default() },
                 tls_info: control::tls_info(self.view().cluster().unwrap()),
-                volumes: Vec::new(),
+                volumes: model::VolumeInventory::default(),
                 port_failures: Vec::new(),
                 host_networks: Vec::new(),
             }
@@ -121,6 +121,7 @@ impl Cluster {
                 container: Some(ContainerStatus { pid: 42, exit_code: 0 }),
                 ..TaskStatus::new(state, now(), "started")
             },
+            volumes: Box::default(),
             running_since: None,
         };
         self.put(vec![Change::Put(task.into())]).await;

@@ -1,0 +1,123 @@
+//! Volume bindings: which node's copy of a volume each replica uses.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::{Meta, Node, NodeId, TaskId, VolumeBindingId, VolumeId};
+
+/// The copies of a volume that replicas use. It outlives their tasks and services.
+///
+/// All copies of a name are in one object, so that a placement conflicts with a concurrent move.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct VolumeBinding {
+    /// [`VolumeBindingId::of_name`], so that a name has one binding.
+    pub id: VolumeBindingId,
+    pub meta: Meta,
+    /// The name of the volume, with its placeholders expanded.
+    pub name: String,
+    /// There are several if the replicas of a service have started on several nodes. Written by: `scheduler`, and by
+    /// `control` on the request of a user.
+    pub copies: BTreeMap<NodeId, BoundCopy>,
+    /// The task that was placed last, with which every placement changes the object. Written by: `scheduler`.
+    pub last_task: Option<TaskId>,
+    /// What an unfinished move leaves behind: its new copy until it is committed, and then the original. Written by:
+    /// `control`.
+    pub obsolete: BTreeMap<NodeId, VolumeId>,
+}
+
+impl VolumeBinding {
+    /// Creates a binding without copies.
+    pub fn new(name: &str) -> Self {
+        Self {
+            id: VolumeBindingId::of_name(name),
+            meta: Meta::default(),
+            name: name.to_owned(),
+            copies: BTreeMap::new(),
+            last_task: None,
+            obsolete: BTreeMap::new(),
+        }
+    }
+
+    /// Returns the node whose copy a replica uses.
+    pub fn node_of(&self, service: &str, slot: u32) -> Option<NodeId> {
+        let has_replica =
+            |copy: &BoundCopy| copy.replicas.get(service).is_some_and(|slots| slots.contains(&slot));
+        self.copies.iter().find(|(_, copy)| has_replica(copy)).map(|(node, _)| *node)
+    }
+
+    /// Returns `true` if the copies belong to the replicas of one service, which is why there are several.
+    pub fn is_spread(&self) -> bool {
+        let mut services = BTreeSet::new();
+        self.copies.values().flat_map(|copy| copy.replicas.keys()).any(|service| !services.insert(service))
+    }
+
+    /// Binds the replicas that use the copy of one node to that of another one, or of the same.
+    pub fn rebind(&mut self, from: NodeId, to: NodeId, state: CopyState) {
+        let replicas = self.copies.remove(&from).map(|copy| copy.replicas).unwrap_or_default();
+        let copy = self.copies.entry(to).or_default();
+        copy.state = state;
+        for (service, slots) in replicas {
+            copy.replicas.entry(service).or_default().extend(slots);
+        }
+        self.obsolete.remove(&to);
+    }
+}
+
+impl VolumeBindingId {
+    /// Returns the id of the binding of a volume.
+    pub fn of_name(name: &str) -> Self {
+        Self::from_bits(crate::id::bits_of_name(name))
+    }
+}
+
+/// The copy of a volume on one node.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct BoundCopy {
+    pub state: CopyState,
+    /// The slots that use the copy, by the name of their service. All tasks of a job count as slot 0.
+    pub replicas: BTreeMap<String, BTreeSet<u32>>,
+}
+
+impl BoundCopy {
+    /// Returns `true` if the node had the volume, and now reports none or another one of this name.
+    pub fn is_lost(&self, name: &str, node: &Node) -> bool {
+        let Some(id) = self.state.id() else { return false };
+        node.volume(name).is_none_or(|volume| volume.id.is_some_and(|reported| reported != id))
+    }
+
+    /// Returns the names of the replicas, such as `db.1`.
+    pub fn replica_names(&self) -> impl Iterator<Item = String> {
+        self.replicas.iter().flat_map(|(service, slots)| {
+            slots
+                .iter()
+                .map(move |slot| if *slot == 0 { service.clone() } else { format!("{service}.{slot}") })
+        })
+    }
+}
+
+/// The state of a bound copy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum CopyState {
+    /// The first task creates it.
+    #[default]
+    Pending,
+    /// It exists, with its id once the node has reported that.
+    Created(Option<VolumeId>),
+}
+
+impl CopyState {
+    /// Returns the id of the copy, if it is known.
+    pub fn id(self) -> Option<VolumeId> {
+        match self {
+            Self::Pending => None,
+            Self::Created(id) => id,
+        }
+    }
+}
+
+/// A bound volume of a task.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TaskVolume {
+    pub name: String,
+    /// The copy that the node must have. Without it, the node creates the volume if necessary.
+    pub id: Option<VolumeId>,
+}

@@ -1,0 +1,106 @@
+//! Conversion of volumes and their bindings.
+
+use model::{BoundCopy, CopyState, NodeId, NodeVolume, TaskVolume, VolumeBinding, VolumeContent, VolumeId};
+
+use crate::field::convert_required;
+use crate::{Error, pb};
+
+impl From<&NodeVolume> for pb::NodeVolume {
+    fn from(volume: &NodeVolume) -> Self {
+        let NodeVolume { name, id, content } = volume;
+        let content = match content {
+            VolumeContent::Empty => pb::VolumeContent::Empty,
+            VolumeContent::Files => pb::VolumeContent::Files,
+            VolumeContent::Mounted => pb::VolumeContent::Mounted,
+        };
+        Self { name: name.clone(), id: id.map(Into::into), content: content.into() }
+    }
+}
+
+impl From<pb::NodeVolume> for NodeVolume {
+    fn from(volume: pb::NodeVolume) -> Self {
+        // A kind of content that a later release adds counts as files, which is the safe assumption.
+        let content = match volume.content() {
+            pb::VolumeContent::Empty => VolumeContent::Empty,
+            pb::VolumeContent::Files => VolumeContent::Files,
+            pb::VolumeContent::Mounted => VolumeContent::Mounted,
+        };
+        let pb::NodeVolume { name, id, content: _ } = volume;
+        Self { name, id: id.map(Into::into), content }
+    }
+}
+
+impl From<&TaskVolume> for pb::TaskVolume {
+    fn from(volume: &TaskVolume) -> Self {
+        let TaskVolume { name, id } = volume;
+        Self { name: name.clone(), id: id.map(Into::into) }
+    }
+}
+
+impl From<pb::TaskVolume> for TaskVolume {
+    fn from(volume: pb::TaskVolume) -> Self {
+        let pb::TaskVolume { name, id } = volume;
+        Self { name, id: id.map(Into::into) }
+    }
+}
+
+impl From<&VolumeBinding> for pb::VolumeBinding {
+    fn from(binding: &VolumeBinding) -> Self {
+        let VolumeBinding { id, meta, name, copies, last_task, obsolete } = binding;
+        let obsolete = obsolete
+            .iter()
+            .map(|(node, id)| pb::ObsoleteCopy { node: Some((*node).into()), id: Some((*id).into()) });
+        Self {
+            id: Some((*id).into()),
+            meta: Some(meta.into()),
+            name: name.clone(),
+            copies: copies.iter().map(copy_to_message).collect(),
+            last_task: last_task.map(Into::into),
+            obsolete: obsolete.collect(),
+        }
+    }
+}
+
+impl TryFrom<pb::VolumeBinding> for VolumeBinding {
+    type Error = Error;
+
+    fn try_from(binding: pb::VolumeBinding) -> Result<Self, Error> {
+        let pb::VolumeBinding { id, meta, name, copies, last_task, obsolete } = binding;
+        Ok(Self {
+            id: convert_required(id, "id")?,
+            meta: convert_required(meta, "meta")?,
+            name,
+            copies: copies.into_iter().map(convert_copy).collect::<Result<_, _>>()?,
+            last_task: last_task.map(Into::into),
+            obsolete: obsolete.into_iter().map(convert_obsolete).collect::<Result<_, _>>()?,
+        })
+    }
+}
+
+fn copy_to_message((node, copy): (&NodeId, &BoundCopy)) -> pb::BoundCopy {
+    let BoundCopy { state, replicas } = copy;
+    let replicas = replicas.iter().map(|(service, slots)| pb::BoundReplicas {
+        service: service.clone(),
+        slots: slots.iter().copied().collect(),
+    });
+    pb::BoundCopy {
+        node: Some((*node).into()),
+        is_created: *state != CopyState::Pending,
+        id: state.id().map(Into::into),
+        replicas: replicas.collect(),
+    }
+}
+
+fn convert_copy(copy: pb::BoundCopy) -> Result<(NodeId, BoundCopy), Error> {
+    let pb::BoundCopy { node, is_created, id, replicas } = copy;
+    let state = if is_created { CopyState::Created(id.map(Into::into)) } else { CopyState::Pending };
+    let replicas = replicas
+        .into_iter()
+        .map(|pb::BoundReplicas { service, slots }| (service, slots.into_iter().collect()));
+    Ok((convert_required(node, "copies.node")?, BoundCopy { state, replicas: replicas.collect() }))
+}
+
+fn convert_obsolete(copy: pb::ObsoleteCopy) -> Result<(NodeId, VolumeId), Error> {
+    let pb::ObsoleteCopy { node, id } = copy;
+    Ok((convert_required(node, "obsolete.node")?, convert_required(id, "obsolete.id")?))
+}

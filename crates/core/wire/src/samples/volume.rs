@@ -1,0 +1,47 @@
+//! Random volumes and bindings.
+
+use proptest::collection::btree_set;
+
+use super::*;
+
+fn volume_id() -> impl Strategy<Value = VolumeId> {
+    any::<u128>().prop_map(VolumeId::from_bits)
+}
+
+pub(super) fn inventory() -> BoxedStrategy<VolumeInventory> {
+    let content = select(vec![VolumeContent::Empty, VolumeContent::Files, VolumeContent::Mounted]);
+    let volume = (text(), maybe(volume_id()), content).prop_map(|(name, id, content)| NodeVolume {
+        name,
+        id,
+        content,
+    });
+    (vec(volume, 0..3), vec(volume_id(), 0..3))
+        .prop_map(|(volumes, removed)| VolumeInventory { volumes, removed })
+        .boxed()
+}
+
+pub(super) fn task_volume() -> impl Strategy<Value = TaskVolume> {
+    (text(), maybe(volume_id())).prop_map(|(name, id)| TaskVolume { name, id })
+}
+
+pub(super) fn binding() -> BoxedStrategy<VolumeBinding> {
+    let state = prop_oneof![Just(CopyState::Pending), maybe(volume_id()).prop_map(CopyState::Created)];
+    let replicas = btree_map(text(), btree_set(any::<u32>(), 0..3), 0..3);
+    let copy = (state, replicas).prop_map(|(state, replicas)| BoundCopy { state, replicas });
+    (
+        text(),
+        meta(),
+        btree_map(node_id(), copy, 0..3),
+        maybe(task_id()),
+        btree_map(node_id(), volume_id(), 0..3),
+    )
+        .prop_map(|(name, meta, copies, last_task, obsolete)| VolumeBinding {
+            id: VolumeBindingId::of_name(&name),
+            meta,
+            name,
+            copies,
+            last_task,
+            obsolete,
+        })
+        .boxed()
+}
