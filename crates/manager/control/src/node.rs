@@ -6,7 +6,7 @@ use consensus::Member;
 use model::{Node, NodeId, NodeSpec, NodeState, Role, Version};
 use store::{Change, Key, Object, View};
 
-use crate::{Control, Error, error::ErrorKind, find, manager_version, version_check};
+use crate::{Control, Error, error::ErrorKind, find, manager_version, version_check, volume_release};
 
 impl Control {
     /// Replaces the spec of a node, based on the version that the user has read.
@@ -25,30 +25,27 @@ impl Control {
         updated.await.map(|_| ())
     }
 
-    /// Removes a node. Its tasks become orphaned, and its certificate is revoked on every manager.
-    pub async fn remove_node(&self, name: &str, force: bool) -> Result<(), Error> {
-        let managers: Vec<String> =
-            self.proposer.status().members.iter().map(|member| member.node_id.clone()).collect();
+    /// Removes a node. Its tasks become orphaned, its bound copies are released, and its certificate is revoked on every
+    /// manager. Returns warnings that name the data which is left behind.
+    pub async fn remove_node(&self, name: &str, force: bool) -> Result<Vec<String>, Error> {
+        let members = self.proposer.status().members;
         let now = (self.clock)();
-        self.proposer
-            .update(|view| {
-                let node = find::node(view, name)?;
-                if managers.contains(&node.id.to_string()) {
-                    return Err(Error::new(
-                        ErrorKind::FailedPrecondition,
-                        format!(
-                            "node {} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal",
-                            node.id
-                        ),
-                    ));
-                }
-                if node.status.state == NodeState::Ready && !force {
-                    return Err(not_down(view, node));
-                }
-                Ok(removal(view, node, now))
-            })
-            .await
-            .map(|_| ())
+        let mut warnings = Vec::new();
+        let decide = |view: &View| {
+            let node = find::node(view, name)?;
+            if members.iter().any(|member| member.node_id == node.id.to_string()) {
+                return Err(member_error(view, node));
+            }
+            let volumes = volume_release::describe(view, node);
+            if !force {
+                check_removal(view, node, &volumes)?;
+            }
+            let warn = |volume| format!("data is left behind on node {}: {volume}", node.name());
+            warnings = volumes.iter().map(warn).collect();
+            Ok([removal(view, node, now), volume_release::release(view, node)].concat())
+        };
+        self.proposer.update(decide).await?;
+        Ok(warnings)
     }
 }
 
@@ -66,19 +63,46 @@ fn spec_changes(view: &View, node: &Node, spec: NodeSpec) -> Vec<Change> {
     [Arc::new(next)].into_iter().chain(remaining).map(|node| Change::Put(node.into())).collect()
 }
 
-/// Returns the error for the removal of a node that is ready. The user may have meant another node with its name.
-fn not_down(view: &View, node: &Node) -> Error {
-    let is_namesake =
-        |other: &&Arc<Node>| other.status.state == NodeState::Down && other.name() == node.name();
-    let namesakes: Vec<String> = view.nodes().filter(is_namesake).map(|other| other.id.to_string()).collect();
-    let remedy = match namesakes.is_empty() {
-        true => "stop its daemon first, or remove it with --force".to_owned(),
-        false => format!("remove the nodes of this name that are down by their ids: {}", namesakes.join(" ")),
+/// Returns the error for the removal of a Raft member.
+fn member_error(view: &View, node: &Node) -> Error {
+    let namesakes = namesake_remedy(view, node).map(|remedy| format!("; or {remedy}")).unwrap_or_default();
+    let message = format!(
+        "node {} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before \
+         removal{namesakes}",
+        node.id
+    );
+    Error::new(ErrorKind::FailedPrecondition, message)
+}
+
+/// Refuses the removal of a node that is ready, or that has the data of replicas.
+fn check_removal(view: &View, node: &Node, volumes: &[String]) -> Result<(), Error> {
+    let (name, has_volumes, volumes) = (node.name(), !volumes.is_empty(), volumes.join("; "));
+    let not_down = format!("node {} is not down and can't be removed", node.id);
+    let message = match (node.status.state == NodeState::Ready, namesake_remedy(view, node)) {
+        (true, Some(remedy)) => format!("{not_down}: {remedy}"),
+        (true, None) if has_volumes => format!(
+            "{not_down}, and its removal would leave data behind: {volumes}. Move each volume with `drover volume \
+             move NAME NODE` and stop the daemon first, or remove the node with --force"
+        ),
+        (true, None) => format!("{not_down}: stop its daemon first, or remove it with --force"),
+        (false, _) if has_volumes => format!(
+            "the removal of node {name} would leave data behind: {volumes}. The replicas return with the node. If it \
+             is lost, restore each volume with `drover volume import` and `drover volume bind`, or remove the node \
+             with --force"
+        ),
+        (false, _) => return Ok(()),
     };
-    Error::new(
-        ErrorKind::FailedPrecondition,
-        format!("node {} is not down and can't be removed: {remedy}", node.id),
-    )
+    Err(Error::new(ErrorKind::FailedPrecondition, message))
+}
+
+/// Names the other nodes with the name of this one that are down, which the user may have meant.
+fn namesake_remedy(view: &View, node: &Node) -> Option<String> {
+    let is_namesake = |other: &&Arc<Node>| {
+        other.id != node.id && other.status.state == NodeState::Down && other.name() == node.name()
+    };
+    let ids: Vec<String> = view.nodes().filter(is_namesake).map(|other| other.id.to_string()).collect();
+    (!ids.is_empty())
+        .then(|| format!("remove the nodes of this name that are down by their ids: {}", ids.join(" ")))
 }
 
 /// Returns the changes that remove a node, orphan its tasks and revoke its certificate.

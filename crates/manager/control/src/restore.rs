@@ -21,7 +21,7 @@ pub struct NewManager {
 /// Returns the state of a backup with a new manager. Only nodes and the list of revoked ones change.
 ///
 /// Former managers have logs of their own, so their certificates are revoked. Their entries stay, as workers that are
-/// down: without them, tasks that use their volumes would start elsewhere with empty ones.
+/// down: their removal would release the copies to which replicas are bound.
 pub fn restored_view(mut view: View, manager: NewManager, now: Timestamp) -> Result<View, Conflict> {
     let index = view.index().saturating_add(REVISION_BUMP);
     let NewManager { id, availability, description } = manager;

@@ -74,6 +74,17 @@ fn what_only_the_former_entry_has_is_named() {
     }
 }
 
+#[test]
+fn a_former_entry_with_a_bound_copy_is_kept_although_its_successor_has_a_namesake() {
+    let mut view = view("down volume=data", "volume=data", "");
+    let mut binding = model::VolumeBinding::new("data");
+    binding.copies.entry(id("old")).or_default();
+
+    view.apply_unchecked(&Change::Put(binding.into()));
+
+    assert_eq!(former_nodes(&view)[0].losses, ["volume data"]);
+}
+
 #[tokio::test]
 async fn only_former_entries_with_which_nothing_is_lost_are_removed() {
     static TIME: AtomicI64 = AtomicI64::new(1);

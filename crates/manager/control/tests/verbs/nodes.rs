@@ -82,3 +82,17 @@ async fn a_manager_is_not_removed() {
     assert_eq!(error.kind, ErrorKind::FailedPrecondition);
     assert!(error.message.contains("is a cluster manager"), "{error}");
 }
+
+#[tokio::test]
+async fn the_refusal_for_a_manager_names_its_namesake_that_is_down() {
+    let cluster = Cluster::new().await;
+    let mut manager = (**cluster.view().node(cluster.manager).unwrap()).clone();
+    manager.spec.name = "m1".into();
+    manager.status.state = model::NodeState::Ready;
+    cluster.put(vec![Change::Put(manager.into())]).await;
+    cluster.put_words("node m1 down").await;
+
+    let error = cluster.control.remove_node("m1", false).await.unwrap_err();
+
+    assert!(error.message.ends_with(&format!("down by their ids: {}", id("m1"))), "{error}");
+}

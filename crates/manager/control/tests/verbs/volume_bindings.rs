@@ -1,0 +1,126 @@
+//! `volume bind`, and the removal of nodes with bound copies.
+
+use control::{BindRequest, Error};
+use model::CopyState;
+
+use crate::volume_nodes::{NAME, Nodes, id};
+
+/// Runs `volume bind` with the arguments `NODE [from=NODE] [force]`, and returns its warnings.
+async fn bind(nodes: &Nodes, arguments: &str) -> Result<String, Error> {
+    let words: Vec<&str> = arguments.split(' ').collect();
+    let from = words.iter().find_map(|word| word.strip_prefix("from=")).unwrap_or_default();
+    let force = words.contains(&"force");
+    let request = BindRequest { name: NAME.into(), node: words[0].into(), from: from.into(), force };
+    Ok(nodes.cluster.control.bind_volume(nodes, &request).await?.join("; "))
+}
+
+#[tokio::test]
+async fn leaving_a_bound_copy_needs_force_and_names_the_data() {
+    let nodes =
+        Nodes::new("node a down volume=data | node b volume=data | db volume=data : 1→a running").await;
+    nodes.place(1, "a").await;
+
+    let refused = bind(&nodes, "b").await.unwrap_err();
+    assert_eq!(nodes.describe(), "a=a db.1 | b=b");
+    let warnings = bind(&nodes, "b force").await.unwrap();
+
+    assert!(warnings.starts_with("the data of db.1 in volume data on node a is left behind"), "{warnings}");
+    assert_eq!(refused.message, format!("binding volume data to node b needs --force: {warnings}"));
+    assert_eq!(nodes.describe(), "a=a | b=b db.1");
+    assert_eq!(bind(&nodes, "b").await.unwrap(), "", "a repetition changes nothing");
+}
+
+#[tokio::test]
+async fn a_namesake_of_a_lost_copy_needs_force() {
+    let nodes = Nodes::new("node a volume=data").await;
+    nodes.place(1, "a").await;
+    nodes.replace("a", "restored").await;
+
+    let refused = bind(&nodes, "a").await.unwrap_err();
+    bind(&nodes, "a force").await.unwrap();
+
+    assert!(refused.message.contains("db.1 is left behind: node a no longer has the copy"), "{refused}");
+    assert_eq!(nodes.describe(), "a=restored db.1");
+}
+
+#[tokio::test]
+async fn a_node_without_a_copy_needs_force() {
+    let nodes = Nodes::new("node a volume=data | node b").await;
+
+    let refused = bind(&nodes, "b").await.unwrap_err();
+    bind(&nodes, "b force").await.unwrap();
+
+    assert!(
+        refused.message.contains("an empty one is created; the copy of volume data on node a"),
+        "{refused}"
+    );
+    assert_eq!(nodes.binding().unwrap().copies[&id("b")].state, CopyState::Pending);
+}
+
+#[tokio::test]
+async fn choosing_among_unbound_copies_names_the_others() {
+    let nodes = Nodes::new("node a volume=data | node b volume=data").await;
+
+    let warnings = bind(&nodes, "b").await.unwrap();
+
+    assert_eq!(warnings, "the copy of volume data on node a has files, and is not used");
+    assert!(nodes.binding().unwrap().copies.keys().eq([&id("b")]));
+}
+
+#[tokio::test]
+async fn one_of_several_bound_copies_is_chosen_and_none_is_left_while_in_use() {
+    let cluster = "node a volume=data | node b volume=data | node c volume=data | db x2 : 1→a running";
+    let nodes = Nodes::new(cluster).await;
+    nodes.place(1, "a").await;
+    nodes.place(2, "b").await;
+
+    let ambiguous = bind(&nodes, "c force").await.unwrap_err();
+    let in_use = bind(&nodes, "c from=a force").await.unwrap_err();
+    bind(&nodes, "c from=b force").await.unwrap();
+
+    assert!(ambiguous.message.ends_with("choose one of a (db.1), b (db.2) with --from"), "{ambiguous}");
+    assert!(in_use.message.starts_with("volume data is in use on node a by db.1."), "{in_use}");
+    assert_eq!(nodes.describe(), "a=a db.1 | b=b | c=c db.2");
+}
+
+#[tokio::test]
+async fn the_removal_of_a_node_with_a_bound_copy_needs_force_and_says_what_follows() {
+    for (cluster, consequence) in [
+        ("node a down volume=data", "start on an empty volume"),
+        ("node a volume=data", "start on an empty volume"),
+        ("node a down volume=data | node b volume=data", "start on the copy on node b"),
+        (
+            "node a down volume=data | node b volume=data | node c volume=data",
+            "wait until `drover volume bind data NODE` chooses one of b, c",
+        ),
+    ] {
+        let nodes = Nodes::new(cluster).await;
+        nodes.place(1, "a").await;
+
+        let refused = nodes.cluster.control.remove_node("a", false).await.unwrap_err();
+        let index = nodes.cluster.view().index();
+        let warnings = nodes.cluster.control.remove_node("a", true).await.unwrap();
+
+        let volume = format!("volume data has the data of db.1, which would then {consequence}");
+        assert!(refused.message.contains(&volume) && refused.message.ends_with("--force"), "{refused}");
+        assert_eq!(warnings, [format!("data is left behind on node a: {volume}")]);
+        assert_eq!((nodes.binding(), nodes.cluster.view().index()), (None, index + 1));
+    }
+}
+
+#[tokio::test]
+async fn without_bindings_the_tasks_of_a_node_name_its_volumes() {
+    let cluster = crate::support::Cluster::new().await;
+    cluster
+        .put_words(
+            "node a down volume=data-2 | node b down volume=logs \
+             | db x2 volume=data-{{.Task.Slot}} : 2→a running to-shutdown | agent global volume=logs : 0→b running",
+        )
+        .await;
+
+    let refused = cluster.control.remove_node("a", false).await.unwrap_err();
+    let warnings = cluster.control.remove_node("b", false).await.unwrap();
+
+    assert!(refused.message.contains("volume data-2 has the data of db.2"), "{refused}");
+    assert!(warnings.is_empty());
+}

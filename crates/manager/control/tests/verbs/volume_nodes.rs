@@ -1,0 +1,189 @@
+//! Nodes with volumes in memory, which report them to a manager.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+use control::{CopyRemoval, CopyStatus, Error, ErrorKind, NodeVolumes, Transfer, VolumeContainer};
+use model::{
+    CopyState, FormatVersion, Node, NodeId, NodeVolume, Plugin, TaskVolume, VolumeBinding, VolumeContent,
+    VolumeId,
+};
+use store::{Change, View};
+use testkit::notation::id_bits;
+use tokio::sync::Notify;
+
+use crate::support::Cluster;
+
+/// The name of the only volume.
+pub const NAME: &str = "data";
+
+pub fn id(name: &str) -> NodeId {
+    NodeId::from_bits(id_bits(name))
+}
+
+/// A cluster whose nodes have copies of the volume.
+pub struct Nodes {
+    pub cluster: Cluster,
+    /// The copies, each with its content.
+    copies: Mutex<BTreeMap<NodeId, (CopyStatus, String)>>,
+    /// The names of all calls.
+    pub calls: Mutex<Vec<&'static str>>,
+    /// The number of the call that waits for `resume` after it has taken effect.
+    pub pause_at: Mutex<Option<usize>>,
+    pub paused: Notify,
+    pub resume: Notify,
+}
+
+impl Nodes {
+    /// Creates a cluster from its notation. The content of each copy is the name of its node.
+    pub async fn new(words: &str) -> Self {
+        let cluster = Cluster::new().await;
+        cluster.put_words(words).await;
+        let nodes = Self {
+            cluster,
+            copies: Mutex::default(),
+            calls: Mutex::default(),
+            pause_at: Mutex::default(),
+            paused: Notify::new(),
+            resume: Notify::new(),
+        };
+        for node in nodes.cluster.view().nodes() {
+            if node.has_volume(NAME) {
+                nodes.insert(node.id, VolumeId::from_bits(node.id.bits()), node.name());
+            }
+            nodes.report(node.id).await;
+        }
+        nodes
+    }
+
+    fn insert(&self, node: NodeId, id: VolumeId, content: String) {
+        let status = CopyStatus { id, generation: String::new(), has_mount_options: false };
+        self.copies.lock().unwrap().insert(node, (status, content));
+    }
+
+    /// Replaces the copy of a node with another one.
+    pub async fn replace(&self, node: &str, content: &str) {
+        self.insert(id(node), VolumeId::from_bits(id_bits(content)), content.into());
+        self.report(id(node)).await;
+    }
+
+    pub async fn lose(&self, node: &str) {
+        self.copies.lock().unwrap().remove(&id(node));
+        self.report(id(node)).await;
+    }
+
+    pub fn write(&self, node: &str, content: &str) {
+        let mut copies = self.copies.lock().unwrap();
+        let copy = copies.get_mut(&id(node)).unwrap();
+        (copy.0.generation, copy.1) = (content.into(), content.into());
+    }
+
+    async fn report(&self, id: NodeId) {
+        let copy = self.copy_of(id).map(|(status, _)| status.id);
+        let volume =
+            copy.map(|id| NodeVolume { name: NAME.into(), id: Some(id), content: VolumeContent::Files });
+        self.change_node(id, |node| {
+            let description =
+                node.description.get_or_insert_with(|| testkit::notation::node("m").description.unwrap());
+            description.engine.plugins = vec![Plugin::format(FormatVersion::V4)];
+            description.volumes.volumes = Vec::from_iter(volume.clone());
+        })
+        .await;
+    }
+
+    pub async fn change_node(&self, id: NodeId, change: impl Fn(&mut Node)) {
+        let decide = |view: &View| {
+            let mut node = (**view.node(id).unwrap()).clone();
+            change(&mut node);
+            Ok::<_, Error>(vec![Change::Put(node.into())])
+        };
+        self.cluster.control.proposer().update(decide).await.unwrap();
+    }
+
+    fn copy_of(&self, node: NodeId) -> Option<(CopyStatus, String)> {
+        self.copies.lock().unwrap().get(&node).cloned()
+    }
+
+    pub fn binding(&self) -> Option<VolumeBinding> {
+        self.cluster.view().volume_binding(NAME).map(|binding| (**binding).clone())
+    }
+
+    /// Binds a slot of the service `db` and the tasks of a node to its copy, as the scheduler does.
+    pub async fn place(&self, slot: u32, node: &str) {
+        let volume = self.copy_of(id(node)).map(|(status, _)| status.id);
+        let view = self.cluster.view();
+        let mut binding = self.binding().unwrap_or_else(|| VolumeBinding::new(NAME));
+        binding.last_task = Some(model::TaskId::from_bits(view.index().into()));
+        let copy = binding.copies.entry(id(node)).or_default();
+        copy.state = CopyState::Created(volume);
+        copy.replicas.entry("db".into()).or_default().insert(slot);
+        let volumes = Box::new([TaskVolume { name: NAME.into(), id: volume }]);
+        let tasks = view.tasks_on_node(id(node));
+        let tasks = tasks
+            .map(|task| Change::Put(model::Task { volumes: volumes.clone(), ..(**task).clone() }.into()));
+        self.cluster.put(tasks.chain([Change::Put(binding.into())]).collect()).await;
+    }
+
+    /// Returns the copies as `NODE=CONTENT`, with the replicas that are bound to exactly that copy.
+    pub fn describe(&self) -> String {
+        let (view, binding) = (self.cluster.view(), self.binding());
+        let describe = |(node, (status, content)): (&NodeId, &(CopyStatus, String))| {
+            let bound = binding.iter().filter_map(|binding| binding.copies.get(node));
+            let bound = bound.filter(|copy| copy.state.id() == Some(status.id));
+            let replicas: String =
+                bound.flat_map(|copy| copy.replica_names()).map(|name| " ".to_owned() + &name).collect();
+            format!("{}={content}{replicas}", view.node(*node).map_or("removed".into(), |node| node.name()))
+        };
+        self.copies.lock().unwrap().iter().map(describe).collect::<Vec<_>>().join(" | ")
+    }
+
+    async fn finish<T>(&self, call: &'static str, result: T) -> Result<T, Error> {
+        let number = {
+            let mut calls = self.calls.lock().unwrap();
+            calls.push(call);
+            calls.len() - 1
+        };
+        if *self.pause_at.lock().unwrap() == Some(number) {
+            self.paused.notify_one();
+            self.resume.notified().await;
+        }
+        Ok(result)
+    }
+}
+
+#[async_trait::async_trait]
+impl NodeVolumes for Nodes {
+    async fn status(&self, node: NodeId, _name: &str) -> Result<Option<CopyStatus>, Error> {
+        self.finish("status", self.copy_of(node).map(|(status, _)| status)).await
+    }
+
+    async fn containers(&self, _node: NodeId, _name: &str) -> Result<Vec<VolumeContainer>, Error> {
+        self.finish("containers", Vec::new()).await
+    }
+
+    async fn remove_container(&self, _node: NodeId, id: &str) -> Result<(), Error> {
+        Err(Error::not_found("container", id))
+    }
+
+    async fn copy(&self, name: &str, route: Transfer, id: VolumeId) -> Result<(), Error> {
+        let (_, content) = self.copy_of(route.source).ok_or_else(|| Error::not_found("volume", name))?;
+        self.finish("export", ()).await?;
+        if self.copy_of(route.target).is_some() {
+            return Err(Error::new(ErrorKind::AlreadyExists, "the volume exists"));
+        }
+        self.insert(route.target, id, content);
+        self.report(route.target).await;
+        self.finish("import", ()).await
+    }
+
+    async fn remove(&self, node: NodeId, _name: &str, expected: &CopyStatus) -> Result<CopyRemoval, Error> {
+        self.finish("before remove", ()).await?;
+        match self.copy_of(node).filter(|(status, _)| status.id == expected.id) {
+            Some((status, _)) if status != *expected => return Ok(CopyRemoval::Refused),
+            Some(_) => drop(self.copies.lock().unwrap().remove(&node)),
+            None => {}
+        }
+        self.report(node).await;
+        self.finish("remove", CopyRemoval::Removed).await
+    }
+}
