@@ -39,6 +39,7 @@ fn links_on_the_default_bridge(client: Client<'_>) {
     assert_eq!(hosts, format!("{}\tsql box db", address(client, "db")));
     client.run("stop -t 0 db app").success();
     client.run("start app").fails_with(&["Cannot link to a non running container: /db AS /app/sql"]);
+    client.run("rm --link app").fails_with(&["removing a link is not supported"]);
     client.run("rm db app").success();
 }
 

@@ -169,6 +169,13 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_report_is_repeated_only_after_a_minute() {
+        let ago = |seconds| Instant::now().checked_sub(Duration::from_secs(seconds));
+
+        assert_eq!([None, ago(0), ago(60)].map(is_due), [true, false, true]);
+    }
+
+    #[test]
     fn pauses_double_up_to_a_limit() {
         for (first, retries, random, expected) in
             [(100, 0, 0, 100), (100, 3, 128, 900), (100, u32::MAX, 0, 15_000), (60_000, 2, 0, 60_000)]

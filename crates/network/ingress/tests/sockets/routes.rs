@@ -186,6 +186,34 @@ fn requests_reach_the_service_of_their_host_and_path_in_its_version_of_http() {
 }
 
 #[test]
+fn old_versions_of_tls_and_ciphers_without_aead_are_refused() {
+    let edge = EdgeProxy::start(&[("https://shop.test", "", &[echo_request(false, "web")])]);
+
+    for (offer, expected) in [
+        ("--tls-max 1.2 --ciphers ECDHE-ECDSA-AES128-GCM-SHA256", " 200"),
+        ("--tls-max 1.2 --ciphers ALL:!AESGCM:!CHACHA20:@SECLEVEL=0", "alert"),
+        ("--tlsv1.0 --tls-max 1.1 --ciphers ALL:@SECLEVEL=0", "alert"),
+    ] {
+        edge.expect(&format!("{offer} https://shop.test/"), &[expected]);
+    }
+}
+
+#[test]
+fn forwarding_fields_of_clients_do_not_reach_the_replica() {
+    let edge = EdgeProxy::start(&[("https://shop.test", "", &[echo_request(false, "web")])]);
+    let fields =
+        ["Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Forwarded-Prefix"];
+    let fields = fields.map(|name| format!("-H {name}:forged")).join(" ");
+
+    for protocol in PROTOCOLS {
+        let output =
+            edge.expect(&format!("{protocol} {fields} -H Other:kept https://shop.test/"), &["other: kept"]);
+
+        assert!(!output.contains("forged"), "{output}");
+    }
+}
+
+#[test]
 fn options_apply_in_both_versions_of_http() {
     let (echo, text) =
         ([echo_request(false, "web")], [backend(respond_with(&"compressible ".repeat(100_000)))]);

@@ -190,6 +190,18 @@ async fn links_are_followed_inside_the_layer_alone() {
     assert_eq!(fs::read(root.join("dir/own")).unwrap(), b"5");
 }
 
+#[tokio::test]
+async fn image_with_more_than_127_layers_is_refused() {
+    let store = TestStore::open().await;
+    let layers: Vec<_> =
+        (0..128).map(|number| LayerBuilder::new().file(&format!("f{number}"), b"").tar()).collect();
+
+    let error = store.load(docker_archive(&[(&["deep:1"], &layers)])).await.unwrap_err();
+
+    assert!(error.error_chain().contains("128 layers, more than the 127"), "{}", error.error_chain());
+    assert!(store.images.list().is_empty());
+}
+
 async fn refuse(layer: Vec<u8>, expected: &str) {
     let store = TestStore::open_with(|config| {
         config.limits.layer_bytes_max = 4 << 20;
