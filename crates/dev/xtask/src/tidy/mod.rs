@@ -10,6 +10,7 @@ mod environment;
 mod external_crates;
 mod file_length;
 mod file_names;
+mod guarantees;
 mod layers;
 mod machine_paths;
 mod managers_and_workers;
@@ -66,6 +67,7 @@ const RULES: &[Rule] = &[
     versions::RULE,
     duplicates::RULE,
     unused_dependencies::RULE,
+    guarantees::RULE,
 ];
 
 /// A violation of a rule.
@@ -144,6 +146,7 @@ mod tests {
                 .collect();
         files.push(("crates/core/model/src/lib.rs".into(), "//! Words.\n".into()));
         files.push(("Cargo.lock".into(), String::new()));
+        files.push((guarantees::PAGE.into(), String::new()));
         files.retain(|(known, _)| known != Path::new(path));
         files.push((path.into(), text.replace("MANIFEST ", &manifest("model"))));
         (rule.check)(&Repository::of(files))
@@ -181,6 +184,7 @@ mod tests {
             (versions::RULE, "crates/core/model/Cargo.toml", "MANIFEST a = \"1\"", 4),
             (duplicates::RULE, "Cargo.lock", lock, 0),
             (unused_dependencies::RULE, "crates/core/model/Cargo.toml", "MANIFEST a.workspace = true", 4),
+            (guarantees::RULE, guarantees::PAGE, "# A\n| a | b | `tests/a.rs::removed` |\n", 2),
         ];
 
         for (rule, path, text, line) in cases {
