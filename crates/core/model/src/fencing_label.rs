@@ -2,18 +2,29 @@
 
 use std::time::Duration;
 
-use crate::{Invalid, Labels, ServiceSpec, UpdateOrder, label_duration};
+use crate::{ContainerSpec, Invalid, Labels, ServiceSpec, Spec, UpdateOrder, label_duration};
 
 /// The label with the timeout, such as `30s`.
 pub const FENCING_TIMEOUT_LABEL: &str = "drover.fencing.timeout";
 /// A shorter timeout would stop tasks during the election of a leader.
 const TIMEOUT_MIN: Duration = Duration::from_secs(5);
 const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 3600);
+/// Covers the commit of the order to stop, the kill of the container, and the difference between managers' clocks.
+const MARGIN: Duration = Duration::from_secs(5);
 
 /// Returns the time without a manager after which a node stops the tasks of the service, if it does.
 pub fn fencing_timeout(labels: &Labels) -> Option<Duration> {
     let timeout = label_duration::parse(labels.get(FENCING_TIMEOUT_LABEL)?)?;
     (TIMEOUT_MIN..=TIMEOUT_MAX).contains(&timeout).then_some(timeout)
+}
+
+/// Returns the time from the order to stop a task until it has certainly ended, even if its node never gets that order.
+/// It is `None` for a task without fencing.
+pub fn fencing_delay(spec: &Spec) -> Option<Duration> {
+    let grace = spec.task.container.stop_grace_period.unwrap_or(ContainerSpec::STOP_GRACE_DEFAULT);
+    let stop = fencing_timeout(&spec.service_labels)?.saturating_add(grace);
+    // The clock of the node may be slower by a tenth.
+    Some(stop.saturating_add(stop / 9).saturating_add(MARGIN))
 }
 
 /// Validates the label, and refuses settings that contradict it.

@@ -55,7 +55,7 @@ pub use drain_label::{DRAIN_TIMEOUT_LABEL, drain_timeout};
 pub use endpoint::{
     Endpoint, EndpointMode, EndpointSpec, PortSpec, Protocol, PublishMode, PublishedPort, VirtualIp,
 };
-pub use fencing_label::{FENCING_TIMEOUT_LABEL, fencing_timeout};
+pub use fencing_label::{FENCING_TIMEOUT_LABEL, fencing_delay, fencing_timeout};
 pub use format_version::FormatVersion;
 pub use host_label::{
     DEVICES_LABEL, HostDevice, PRIVILEGED_LABEL, cdi_devices, host_devices, is_cdi_name, is_privileged,

@@ -1,9 +1,9 @@
 //! Services: task template, number of replicas and endpoint.
 
 use crate::{
-    ContainerSpec, Endpoint, EndpointSpec, Invalid, Labels, LogDriver, Meta, Placement, PredefinedNetwork,
-    Reservations, Resources, RestartPolicy, ServiceId, SpecId, SpecVersion, UpdateConfig, UpdateStatus,
-    Version, check_name, dependency, drain_label, fencing_label, port_label, volume_label,
+    ContainerSpec, Endpoint, EndpointSpec, Invalid, Labels, LogDriver, Meta, Mount, Placement,
+    PredefinedNetwork, Reservations, Resources, RestartPolicy, ServiceId, SpecId, SpecVersion, UpdateConfig,
+    UpdateStatus, Version, check_name, dependency, drain_label, fencing_label, port_label, volume_label,
 };
 
 /// A service of the cluster.
@@ -75,6 +75,13 @@ impl ServiceSpec {
         fencing_label::validate(self)?;
         dependency::validate(&self.name, &self.labels)?;
         self.validate_networks()
+    }
+
+    /// Returns `true` if the replicas are bound to the nodes that have their volumes.
+    pub fn binds_volumes(&self) -> bool {
+        self.mode.has_slots()
+            && self.task.container.mounts.iter().any(Mount::is_local_volume)
+            && !volume_label::has_volumes_per_node(&self.labels)
     }
 
     fn validate_networks(&self) -> Result<(), Invalid> {

@@ -69,6 +69,12 @@ impl Task {
         self.status.message = message.into();
     }
 
+    /// Returns `true` if a node has got the task, and has not reported its end.
+    pub fn may_be_running(&self) -> bool {
+        (TaskState::Assigned..=TaskState::Running).contains(&self.status.state)
+            || self.status.state == TaskState::Orphaned && self.node.is_some()
+    }
+
     /// Returns `true` if the task is being stopped before its process exits by itself.
     pub fn is_stopping(&self) -> bool {
         self.desired_state.is_stop() && !self.status.state.is_terminal()

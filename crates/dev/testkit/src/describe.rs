@@ -3,7 +3,7 @@
 use model::{GenericResource, Network, NetworkId, Node, NodeId, Service, ServiceId, Spec, Task, UpdateState};
 use store::{Difference, Object, View, differences};
 
-use crate::notation::{name_from_id_bits, state_name};
+use crate::notation::{name_from_id_bits, state_name, volume};
 
 /// Returns one line for each object that differs.
 ///
@@ -44,6 +44,9 @@ impl Names<'_> {
             Difference::Changed { before: Object::Service(before), after: Object::Service(after) } => {
                 self.changed_service(before, after)
             }
+            Difference::Changed { before: before @ Object::VolumeBinding(_), after } => {
+                Some(self.label(after)).filter(|line| *line != self.label(before))
+            }
             Difference::Changed { before: _, after } => Some(format!("{} changed", self.label(after))),
         }
     }
@@ -58,7 +61,7 @@ impl Names<'_> {
             Object::Network(network) => format!("net {}", network.spec.name),
             Object::Secret(secret) => format!("{} {}", secret.kind, secret.spec.name),
             Object::Certificate(certificate) => format!("certificate {}", certificate.host),
-            Object::VolumeBinding(binding) => format!("volume {}", binding.name),
+            Object::VolumeBinding(binding) => volume::describe(binding),
             Object::ManifestReference(reference) => format!("manifest {}", reference.digest),
         }
     }

@@ -13,12 +13,17 @@
 //! app after=db:service_healthy …     waits until db is healthy
 //! sums job=2/5 … | sweep global-job …   5 completions, at most 2 at a time; once on each node
 //! node a volume=data | db volume=data     a node has a volume, and a service mounts it
+//! node a volume=data:x empty=log mounted=nfs removed=y format=4     volumes with ids, and a removed one
+//! bound data a:x=db.1+db.2 b=db.3         copies with their replicas; one without an id is not created yet
+//! db fencing=30s …
 //! node a port-in-use=8080                 a node cannot listen on a published port
 //! web stack=shop …     belongs to a stack
 //! ```
 //! A task is `SLOT[→NODE] STATE`, followed by optional words: `to-DESIRED` (default: running), `vN` (default: the
 //! service's version), the age of its state such as `3s` (1000s), its own age such as `made=20s` (3600s),
 //! `ip=NETWORK:ADDRESS`, `gpu=card1` for an assigned resource, and `err=words_with_underscores`.
+
+pub(crate) mod volume;
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -73,6 +78,7 @@ impl Parser {
         match first {
             "cluster" => self.cluster(rest),
             "node" => self.insert(node(rest)),
+            "bound" => self.insert(volume::binding(rest)),
             "net" => self.insert(network(rest, false)),
             "ingress" => self.insert(network(&format!("ingress {rest}"), true)),
             "gone" => self.service(rest, ServiceState::Removed),
@@ -185,7 +191,12 @@ pub fn node(words: &str) -> Node {
                 let (kind, name) = plugin.split_once(':').expect("plugin=KIND:NAME");
                 description.engine.plugins.push(Plugin { kind: kind.into(), name: name.into() });
             }
-            ("volume", name) => description.volumes.volumes.push(model::NodeVolume::named(name)),
+            (key @ ("volume" | "empty" | "mounted" | "removed"), value) => {
+                volume::add_to_inventory(&mut description.volumes, key, value);
+            }
+            ("format", version) => {
+                description.engine.plugins.push(Plugin::format(FormatVersion::new(number(version))))
+            }
             ("port-in-use", port) => description.port_failures.push(model::PortFailure {
                 port: port.parse().expect(port),
                 protocol: model::Protocol::Tcp,
@@ -320,6 +331,7 @@ fn apply_service_word(service: &mut Service, word: &str) {
         }
         "stack" => drop(service.spec.labels.insert("com.docker.stack.namespace".into(), value.into())),
         "per-node" => drop(service.spec.labels.insert(VOLUMES_LABEL.into(), key.into())),
+        "fencing" => drop(service.spec.labels.insert(FENCING_TIMEOUT_LABEL.into(), value.into())),
         "dnsrr" => service.spec.endpoint.mode = EndpointMode::Dnsrr,
         "publish" => service.spec.endpoint.ports.push(port(value, PublishMode::Ingress)),
         "host" => service.spec.endpoint.ports.push(port(value, PublishMode::Host)),

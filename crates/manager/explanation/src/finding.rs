@@ -30,13 +30,13 @@ pub struct NodeFinding {
     pub help: String,
 }
 
-/// Returns the nodes that refuse tasks of a spec.
-pub(crate) fn refusals(view: &View, spec: SpecId, now: Timestamp) -> Vec<NodeFinding> {
+/// Returns the nodes that refuse a task of a spec in a slot.
+pub(crate) fn refusals(view: &View, spec: SpecId, slot: u32, now: Timestamp) -> Vec<NodeFinding> {
     let found = |scheduler::NodeRefusal { node, reason, help }| {
         let name = view.node(node).map(|node| node.name()).unwrap_or_default();
         NodeFinding { node, name, reason, help }
     };
-    scheduler::refusals(view, spec, now).into_iter().map(found).collect()
+    scheduler::refusals(view, spec, slot, now).into_iter().map(found).collect()
 }
 
 /// Adds a finding, or merges its tasks into an equal one.

@@ -3,6 +3,7 @@
 //! * [`explain`]: checks the tasks of a service, and asks the planning stages what each of them waits for.
 //! * [`no_eligible_node_warning`]: says why a global service gets no task.
 //! * [`waiting_services`]: returns the dependencies that services wait for before their first start.
+//! * [`duplicate_volumes`]: returns the volumes of services that exist on several nodes by accident.
 //! * [`Finding`]: a reason, with all tasks to which it applies.
 //!
 //! It changes nothing, and uses only the cluster state.
@@ -12,6 +13,7 @@ mod global;
 mod port;
 mod task;
 mod update;
+mod volume;
 mod waiting;
 
 use std::collections::BTreeMap;
@@ -22,6 +24,7 @@ use store::View;
 
 pub use finding::{Finding, NodeFinding};
 pub use global::no_eligible_node_warning;
+pub use volume::{DuplicateVolume, duplicate_volumes};
 pub use waiting::waiting_services;
 
 /// The state of a service, with the reasons for missing tasks.
@@ -56,6 +59,7 @@ pub fn explain(view: &View, service: &Service, now: Timestamp) -> Explanation {
             finding::merge(&mut findings, found);
         }
     }
+    findings.extend(volume::findings(view, service));
     let tasks = || slots.values().flatten();
     let is_done = |task: &&&Arc<Task>| match service.spec.mode {
         Mode::Replicated { .. } | Mode::Global => {

@@ -23,8 +23,9 @@ pub(crate) struct TaskInspector<'a> {
     waiting_reason: Option<String>,
     /// The start times of delayed tasks.
     delayed_starts: BTreeMap<TaskId, Timestamp>,
-    /// A cache of the nodes' reasons by spec, since hundreds of tasks may wait for the same one.
-    refusals: RefCell<BTreeMap<SpecId, Vec<NodeFinding>>>,
+    /// A cache of the nodes' reasons by spec and slot, since hundreds of tasks may wait for the same one. The slot is
+    /// 0 unless volumes depend on it.
+    refusals: RefCell<BTreeMap<(SpecId, u32), Vec<NodeFinding>>>,
 }
 
 impl<'a> TaskInspector<'a> {
@@ -77,6 +78,10 @@ impl<'a> TaskInspector<'a> {
             {
                 (format!("{} is not ready", name()), "check that node's daemon and network".into())
             }
+            // The node says what it waits for.
+            TaskState::Accepted | TaskState::Preparing | TaskState::Ready if !err.is_empty() => {
+                (format!("on {}, it {err}", name()), String::new())
+            }
             TaskState::Assigned | TaskState::Accepted => {
                 (format!("{} has not accepted it yet", name()), String::new())
             }
@@ -115,9 +120,10 @@ impl<'a> TaskInspector<'a> {
 
     fn refusals(&self, task: &Task) -> Vec<NodeFinding> {
         let mut refusals_by_spec = self.refusals.borrow_mut();
+        let slot = if self.service.spec.binds_volumes() { task.slot } else { 0 };
         let refusals = refusals_by_spec
-            .entry(task.spec_id())
-            .or_insert_with(|| finding::refusals(self.view, task.spec_id(), self.now));
+            .entry((task.spec_id(), slot))
+            .or_insert_with(|| finding::refusals(self.view, task.spec_id(), slot, self.now));
         // A task of a global service can only run on its own node.
         refusals.iter().filter(|refusal| task.node.is_none_or(|node| node == refusal.node)).cloned().collect()
     }

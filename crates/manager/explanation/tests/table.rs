@@ -170,3 +170,26 @@ fn a_global_service_is_not_expected_on_nodes_that_it_has_left() {
         &["1 of 1"],
     );
 }
+
+#[test]
+fn copies_that_do_not_exist_by_design_are_reported() {
+    let nodes = "node a volume=data:x | node b empty=data:y";
+    for (rest, expected) in [
+        ("bound data a:x=db.1", Some("a (used by db.1), b (unused, empty)")),
+        ("bound data a:x=db.1 b:y=backup.1", Some("a (used by db.1), b (used by backup.1)")),
+        ("db x0 volume=data", Some("a (unused), b (unused, empty)")),
+        ("bound data a:x=db.1 b:y=db.2", None),
+        ("bound data a:x=db.1 | logs global volume=data", None),
+        ("cache per-node volume=data", None),
+        ("web", None),
+    ] {
+        let view = testkit::notation::parse(&format!("{nodes} | {rest}"));
+
+        let warnings: Vec<String> =
+            explanation::duplicate_volumes(&view).iter().map(|found| found.warning()).collect();
+
+        let copies = warnings.iter().map(|warning| warning.split(". Check").next().unwrap());
+        let expected = expected.map(|copies| format!("WARNING: volume data has separate copies on {copies}"));
+        assert_eq!(copies.collect::<Vec<_>>(), Vec::from_iter(expected), "{rest}");
+    }
+}

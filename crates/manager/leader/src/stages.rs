@@ -13,6 +13,7 @@ pub struct Stage {
 
 /// Each stage sees the plans of the previous ones.
 pub const STAGES: &[Stage] = &[
+    Stage { name: "bindings", plan: scheduler::reconcile_bindings },
     Stage { name: "orchestrator", plan: orchestrator::plan },
     Stage { name: "allocator", plan: allocator::plan },
     Stage { name: "scheduler", plan: scheduler::plan },

@@ -95,7 +95,7 @@ fn plan_service(
         None => remove_tasks(draft, id, scope),
     }
     node_loss::orphan_tasks(draft, id, scope, env.now);
-    reaper::plan(draft, id, scope);
+    reaper::plan(draft, id, scope, env.now);
 }
 
 fn remove_tasks(draft: &mut Draft, id: ServiceId, scope: Scope<'_>) {

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{ClusterSpec, Service, ServiceId, SpecVersion, Task, TaskId, TaskState, UpdateState};
-use store::{Draft, View};
+use model::{ClusterSpec, Service, ServiceId, SpecVersion, Task, TaskId, TaskState, Timestamp, UpdateState};
+use store::{Draft, ServiceExtent, Touched, View};
 
 use crate::scope::Scope;
 use crate::slots::{Slot, Slots};
 
 /// Deletes unneeded tasks of a service in the planned slots, and its unused specs.
-pub(crate) fn plan(draft: &mut Draft, id: ServiceId, scope: Scope<'_>) {
+pub(crate) fn plan(draft: &mut Draft, id: ServiceId, scope: Scope<'_>, now: Timestamp) {
     let view = draft.view();
     let tasks: Vec<&Task> = scope.tasks(view, id).map(|task| &**task).collect();
     let removed =
@@ -19,6 +19,11 @@ pub(crate) fn plan(draft: &mut Draft, id: ServiceId, scope: Scope<'_>) {
     if let Some(service) = view.service(id) {
         deleted.extend(history(view, service, scope, &tasks));
     }
+    let retained = tasks.iter().filter(|task| deleted.contains(&task.id));
+    let retained: Vec<(TaskId, Timestamp)> = retained
+        .filter_map(|task| Some((task.id, retention_end(view, task).filter(|end| *end > now)?)))
+        .collect();
+    deleted.retain(|task| retained.iter().all(|(retained, _)| retained != task));
     let candidates: BTreeSet<SpecVersion> = match scope {
         Scope::All => view.specs_of_service(id).map(|spec| spec.id.version).collect(),
         // Only a deleted task can be the last one of its version.
@@ -27,12 +32,21 @@ pub(crate) fn plan(draft: &mut Draft, id: ServiceId, scope: Scope<'_>) {
         }
     };
     let unused = unused_versions(view, id, candidates, &deleted);
+    for (_, end) in retained {
+        draft.wake_at(end, Touched::for_service(id, ServiceExtent::Whole));
+    }
     for task in deleted {
         draft.delete(task);
     }
     for version in unused {
         draft.delete(model::SpecId { service: id, version });
     }
+}
+
+/// Returns the time until which a task with fencing may run on a node that cannot report it. The scheduler waits for it.
+fn retention_end(view: &View, task: &Task) -> Option<Timestamp> {
+    let spec = view.spec(task.spec_id()).filter(|_| task.may_be_running())?;
+    Some(task.meta.updated_at.plus(model::fencing_delay(spec)?))
 }
 
 /// Returns `true` if the task never ran, has ended, or was on a removed node.

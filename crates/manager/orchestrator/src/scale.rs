@@ -22,7 +22,12 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>, replicas: u64) {
     let desired_count = usize::try_from(replicas).unwrap_or(usize::MAX);
     let mut filled = Vec::new();
     if occupied.len() > desired_count {
-        for victim in slots_to_remove(&service_plan.slots, &occupied, desired_count) {
+        // Data belongs to slot numbers. The lowest ones stay, as they are those of a service that is created again.
+        let victims = match service_plan.service.spec.binds_volumes() {
+            true => occupied[desired_count..].to_vec(),
+            false => slots_to_remove(&service_plan.slots, &occupied, desired_count),
+        };
+        for victim in victims {
             service_plan.remove(SlotKey::Slot(victim));
         }
     } else {

@@ -1254,3 +1254,15 @@ mod eligible_nodes {
         }
     }
 }
+
+#[test]
+fn service_with_volumes_loses_its_highest_slots() {
+    let tasks = "1→a running, 2→a running, 3→b running";
+
+    testkit::check(
+        orchestrator::plan,
+        &format!("node a | node b | db x2 volume=data : {tasks}"),
+        "db.3→b to-remove",
+    );
+    testkit::check(orchestrator::plan, &format!("node a | node b | db x2 : {tasks}"), "db.2→a to-remove");
+}

@@ -1,6 +1,7 @@
 //! Filters, which determine the nodes that can run a task.
 
 mod constraint;
+mod fencing;
 mod host_port;
 mod max_replicas;
 mod platform;
@@ -10,7 +11,7 @@ mod resource;
 mod volume;
 
 use store::View;
-pub(crate) use volume::existing_volumes;
+pub(crate) use volume::blocking_reason;
 
 use crate::candidate::Candidate;
 use crate::request::SchedulingRequest;
@@ -57,6 +58,7 @@ pub(crate) const FILTERS: &[&dyn Filter] = &[
     &ready::Ready,
     &resource::Resource,
     &plugin::Plugin,
+    &fencing::Fencing,
     &constraint::Constraints,
     &platform::Platforms,
     &host_port::HostPorts,

@@ -1,20 +1,22 @@
 //! Groups of tasks with the same service and spec version, which are scheduled together.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use model::{NodeId, Spec, Timestamp};
+use model::{Mount, NodeId, Spec, Task, Timestamp};
 use store::View;
 
 use crate::candidate::Candidate;
-use crate::filter::{FILTERS, Filter, Reason, existing_volumes};
+use crate::filter::{FILTERS, Filter, Reason, blocking_reason};
 use crate::history::ServiceHistory;
 use crate::node_set::NodeSet;
 use crate::refusal::NodeRefusal;
 use crate::request::SchedulingRequest;
 use crate::spread::DecisionTree;
+use crate::volume::{self, Bindings, VolumeRequirement};
 
-/// Tasks with the same service and spec version, which are scheduled together.
+/// Tasks with the same service, spec version and volumes, which are scheduled together.
 pub(crate) struct TaskGroup {
     request: SchedulingRequest,
     filters: Vec<&'static dyn Filter>,
@@ -22,11 +24,20 @@ pub(crate) struct TaskGroup {
 }
 
 impl TaskGroup {
-    pub(crate) fn new(view: &View, spec: &Arc<Spec>, now: Timestamp) -> Self {
-        let request = SchedulingRequest::new(spec, existing_volumes(view, spec));
+    pub(crate) fn new(
+        view: &View,
+        spec: &Arc<Spec>,
+        volumes: Vec<VolumeRequirement>,
+        now: Timestamp,
+    ) -> Self {
+        let request = SchedulingRequest::new(spec, volumes);
         let filters = FILTERS.iter().copied().filter(|filter| filter.is_relevant(&request)).collect();
         let history = Rc::new(ServiceHistory::new(view, spec.id, now));
         Self { request, filters, history }
+    }
+
+    pub(crate) fn volumes(&self) -> &[VolumeRequirement] {
+        &self.request.volumes
     }
 
     /// Returns nodes for as many of the tasks as possible.
@@ -67,7 +78,10 @@ impl TaskGroup {
     }
 
     /// Returns a summary of the reasons why no node accepts another task, the most frequent one first.
-    pub(crate) fn summarize(&self, node_set: &mut NodeSet<'_>) -> String {
+    pub(crate) fn summarize(&self, view: &View, node_set: &mut NodeSet<'_>) -> String {
+        if let Some(reason) = blocking_reason(view, &self.request.volumes) {
+            return format!("no suitable node ({reason})");
+        }
         node_set.begin_group(self.request.service, &self.history);
         node_set.add_all_members();
         let mut refused = vec![0usize; self.filters.len()];
@@ -135,6 +149,22 @@ impl TaskGroup {
             .all(|filter| filter.check(&self.request, candidate))
             .then(|| node_set.assign(index, &self.request))
     }
+}
+
+/// Splits tasks of one spec into those that have the same requirements of volumes.
+pub(crate) fn group_by_volumes<'a>(
+    bindings: &Bindings<'_>,
+    spec: &Spec,
+    tasks: &[&'a Arc<Task>],
+) -> BTreeMap<Vec<VolumeRequirement>, Vec<&'a Arc<Task>>> {
+    if !spec.task.container.mounts.iter().any(Mount::is_local_volume) {
+        return [(Vec::new(), tasks.to_vec())].into();
+    }
+    let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for task in tasks {
+        groups.entry(volume::requirements(bindings, spec, task.slot)).or_default().push(*task);
+    }
+    groups
 }
 
 /// Records whether a candidate has passed the filters of the current group.

@@ -10,10 +10,11 @@ use model::{NodeId, Spec, Task, TaskId, TaskState, Timestamp, UpdateState};
 use store::{TaskKey, View};
 
 use crate::candidate::{Candidate, ResourceUsage};
-use crate::group::TaskGroup;
+use crate::group::{TaskGroup, group_by_volumes};
 use crate::history;
 use crate::node_set::NodeSet;
 use crate::request::ResourceRequest;
+use crate::volume::Bindings;
 
 /// A pending task, and the task of another version that it replaces once it runs.
 type Replacement<'a> = (&'a Arc<Task>, Option<&'a Arc<Task>>);
@@ -27,10 +28,13 @@ pub(crate) fn victims(view: &View, now: Timestamp) -> Vec<TaskKey> {
         let Some(spec) = view.spec(tasks[0].spec_id()).filter(|spec| may_preempt(view, spec)) else {
             continue;
         };
-        let replacements: Vec<Replacement<'_>> =
-            tasks.iter().map(|task| (*task, predecessor(view, task))).collect();
-        if replacements.iter().any(|(_, old)| old.is_some()) {
-            victims.extend(victims_of_group(view, spec, replacements, now));
+        for (volumes, tasks) in group_by_volumes(&Bindings::new(view), spec, tasks) {
+            let replacements: Vec<Replacement<'_>> =
+                tasks.iter().map(|task| (*task, predecessor(view, task))).collect();
+            if replacements.iter().any(|(_, old)| old.is_some()) {
+                let group = TaskGroup::new(view, spec, volumes, now);
+                victims.extend(victims_of_group(view, spec, &group, replacements));
+            }
         }
     }
     victims
@@ -67,10 +71,9 @@ fn predecessor<'a>(view: &'a View, task: &Task) -> Option<&'a Arc<Task>> {
 fn victims_of_group(
     view: &View,
     spec: &Arc<Spec>,
+    group: &TaskGroup,
     mut replacements: Vec<Replacement<'_>>,
-    now: Timestamp,
 ) -> Vec<TaskKey> {
-    let group = TaskGroup::new(view, spec, now);
     let mut simulation =
         PreemptionSimulation { view, spec, preempted: BTreeSet::new(), assigned: BTreeMap::new() };
     // Tasks that are stopping make room anyway. It is for slots without a running task first.
@@ -87,7 +90,7 @@ fn victims_of_group(
     let has_no_room = |at: usize| future_nodes.get(at).is_none_or(Option::is_none);
     let blocked = replacements.iter().enumerate().filter(|(at, _)| has_no_room(*at));
     let old_tasks = blocked.filter_map(|(_, (_, old))| *old);
-    old_tasks.filter(|old| simulation.replace(&group, old)).map(|old| TaskKey::of(old)).collect()
+    old_tasks.filter(|old| simulation.replace(group, old)).map(|old| TaskKey::of(old)).collect()
 }
 
 /// The nodes as they will be once stopping and preempted tasks have ended.

@@ -5,6 +5,7 @@ use store::View;
 
 use crate::group::TaskGroup;
 use crate::node_set::NodeSet;
+use crate::volume::{self, Bindings};
 
 /// The reason why a node refuses further tasks of a service.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,11 +17,12 @@ pub struct NodeRefusal {
     pub help: String,
 }
 
-/// Returns the nodes that refuse tasks of this spec, ordered by id. The reason comes from the first filter that
+/// Returns the nodes that refuse a task of this spec in this slot, ordered by id. The reason comes from the first filter that
 /// refuses a node.
-pub fn refusals(view: &View, spec: SpecId, now: Timestamp) -> Vec<NodeRefusal> {
+pub fn refusals(view: &View, spec: SpecId, slot: u32, now: Timestamp) -> Vec<NodeRefusal> {
     let Some(spec) = view.spec(spec) else { return Vec::new() };
-    let mut refusals = TaskGroup::new(view, spec, now).refusals(view, &mut NodeSet::new(view));
+    let volumes = volume::requirements(&Bindings::new(view), spec, slot);
+    let mut refusals = TaskGroup::new(view, spec, volumes, now).refusals(view, &mut NodeSet::new(view));
     refusals.sort_by_key(|refusal| refusal.node);
     refusals
 }

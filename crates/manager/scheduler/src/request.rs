@@ -2,6 +2,8 @@
 
 use model::{Constraint, MountKind, Operator, Platform, Protocol, Reservations, ServiceId, Spec, TaskSpec};
 
+use crate::volume::VolumeRequirement;
+
 /// The resources that a task uses exclusively on its node.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct ResourceRequest {
@@ -30,27 +32,34 @@ pub(crate) struct SchedulingRequest {
     pub(crate) drivers: Vec<Driver>,
     /// The maximum number of tasks of the service per node; 0 means unlimited.
     pub(crate) max_replicas: u64,
-    /// The volumes that a node must have.
-    pub(crate) volumes: Vec<String>,
+    pub(crate) volumes: Vec<VolumeRequirement>,
+    /// Set if the node must stop the task when it has lost the managers.
+    pub(crate) is_fenced: bool,
     /// The placement preferences, outermost first.
     pub(crate) spread: Vec<String>,
 }
 
 impl SchedulingRequest {
-    /// Returns the requirements in a cluster in which these volumes of the spec exist.
-    pub(crate) fn new(spec: &Spec, volumes: Vec<String>) -> Self {
+    /// Returns the requirements of the spec's tasks that have these volumes.
+    pub(crate) fn new(spec: &Spec, volumes: Vec<VolumeRequirement>) -> Self {
         let placement = spec.task.placement.clone().unwrap_or_default();
         Self {
             service: spec.id.service,
             resources: ResourceRequest::of(spec),
-            constraints: placement.constraints.iter().map(|text| parse_constraint(text)).collect(),
+            constraints: parse_constraints(spec),
             platforms: placement.platforms,
             drivers: drivers(&spec.task),
             max_replicas: placement.max_replicas,
             volumes,
+            is_fenced: model::fencing_timeout(&spec.service_labels).is_some(),
             spread: placement.spread,
         }
     }
+}
+
+pub(crate) fn parse_constraints(spec: &Spec) -> Vec<Constraint> {
+    let texts = spec.task.placement.iter().flat_map(|placement| &placement.constraints);
+    texts.map(|text| parse_constraint(text)).collect()
 }
 
 /// Parses a constraint. `control` refuses constraints that do not parse; such a constraint has no key and matches no

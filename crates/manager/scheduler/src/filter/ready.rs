@@ -1,11 +1,12 @@
 //! The filter for the state and availability of nodes.
 
-use model::{Availability, NodeState};
+use model::{Availability, Node, NodeState};
 use store::View;
 
 use super::{Filter, Reason, count_nodes};
 use crate::candidate::Candidate;
 use crate::request::SchedulingRequest;
+use crate::volume::Location;
 
 /// Refuses nodes that are not ready, paused or drained.
 pub(crate) struct Ready;
@@ -28,7 +29,7 @@ impl Filter for Ready {
         format!("{} not available for new tasks", count_nodes(nodes))
     }
 
-    fn explain(&self, _: &View, _: &SchedulingRequest, node: &Candidate) -> Reason {
+    fn explain(&self, _: &View, request: &SchedulingRequest, node: &Candidate) -> Reason {
         let (status, availability) = (&node.node.status, node.node.spec.availability);
         let activate = format!("drover node update --availability active {}", node.node.name());
         match (status.state, availability) {
@@ -40,12 +41,29 @@ impl Filter for Ready {
                 let message = if status.message.is_empty() { "" } else { &format!(" ({})", status.message) };
                 Reason::new(
                     format!("is {}{message}", status.state.as_str()),
-                    format!(
-                        "check its daemon and its connection to the managers, or remove it: drover node rm {}",
-                        node.node.name()
-                    ),
+                    help_for_absent(request, &node.node),
                 )
             }
         }
+    }
+}
+
+/// Returns the remedy for a node that does not answer. The removal of a node with volumes would give up their data.
+fn help_for_absent(request: &SchedulingRequest, node: &Node) -> String {
+    const CHECK: &str = "check its daemon and its connection to the managers";
+    let is_here =
+        |location: &Location| matches!(location, Location::Copies(nodes) if nodes.contains(&node.id));
+    let own: Vec<&str> = request
+        .volumes
+        .iter()
+        .filter(|volume| is_here(&volume.location))
+        .map(|volume| &*volume.name)
+        .collect();
+    let has_volumes =
+        node.description.as_ref().is_some_and(|description| description.volumes.local().next().is_some());
+    match own.as_slice() {
+        [] if has_volumes => CHECK.to_owned(),
+        [] => format!("{CHECK}, or remove it: drover node rm {}", node.name()),
+        own => format!("it has the data of volume {}, and the task returns with it; {CHECK}", own.join(", ")),
     }
 }

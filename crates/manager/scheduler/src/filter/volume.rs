@@ -1,22 +1,25 @@
 //! The filter for named volumes, whose files are on one node.
 
-use model::{Mode, MountKind, Spec, has_volumes_per_node};
+use std::collections::BTreeSet;
+
+use model::{Node, NodeId, NodeState};
 use store::View;
 
 use super::{Filter, Reason, count_nodes};
 use crate::candidate::Candidate;
 use crate::request::SchedulingRequest;
+use crate::volume::{Location, VolumeRequirement};
 
-/// Refuses nodes without the volumes that other nodes have.
+/// Refuses nodes without the data of the replica.
 pub(crate) struct Volumes;
 
 impl Filter for Volumes {
     fn is_relevant(&self, request: &SchedulingRequest) -> bool {
-        !request.volumes.is_empty()
+        request.volumes.iter().any(|volume| volume.location != Location::New)
     }
 
     fn check(&self, request: &SchedulingRequest, node: &Candidate) -> bool {
-        request.volumes.iter().all(|volume| node.node.has_volume(volume))
+        request.volumes.iter().all(|volume| volume.location.allows(node.id))
     }
 
     fn depends_on_tasks(&self) -> bool {
@@ -28,44 +31,86 @@ impl Filter for Volumes {
     }
 
     fn explain(&self, view: &View, request: &SchedulingRequest, node: &Candidate) -> Reason {
-        let missing: Vec<String> = request
-            .volumes
-            .iter()
-            .filter(|volume| !node.node.has_volume(volume))
-            .map(|volume| {
-                let owners: Vec<String> =
-                    view.nodes().filter(|node| node.has_volume(volume)).map(|node| node.name()).collect();
-                format!("volume {volume}, which is on {}", owners.join(", "))
-            })
-            .collect();
-        Reason::new(
-            format!("lacks {}", missing.join(", and ")),
-            "move it with drover volume move, or start with an empty one: drover service update --label-add \
-             drover.volumes=per-node",
-        )
+        let missing = request.volumes.iter().filter(|volume| !volume.location.allows(node.id));
+        let (reasons, helps): (Vec<String>, Vec<String>) = missing
+            .map(|volume| explain(view, volume, &node.node))
+            .map(|found| (found.reason, found.help))
+            .unzip();
+        Reason::new(reasons.join(", and "), helps.join("; "))
     }
 }
 
-/// Returns the volumes of a spec that exist on a node of the cluster. Others are created where the task runs.
-///
-/// Volumes with options, such as those of a file server, can be mounted on every node. Tasks of global services belong
-/// to their nodes.
-pub(crate) fn existing_volumes(view: &View, spec: &Spec) -> Vec<String> {
-    let is_global = view
-        .service(spec.id.service)
-        .is_some_and(|service| matches!(service.spec.mode, Mode::Global | Mode::GlobalJob));
-    if is_global || has_volumes_per_node(&spec.service_labels) {
-        return Vec::new();
-    }
-    let names = spec.task.container.mounts.iter().filter_map(|mount| match &mount.kind {
-        MountKind::Volume(volume) => {
-            let is_local = volume
-                .driver
-                .as_ref()
-                .is_none_or(|(name, options)| options.is_empty() && matches!(name.as_str(), "" | "local"));
-            (is_local && !mount.source.is_empty()).then_some(&mount.source)
+/// Returns the reason why a task can run on no node until a user decides on its data.
+pub(crate) fn blocking_reason(view: &View, volumes: &[VolumeRequirement]) -> Option<String> {
+    volumes.iter().find_map(|VolumeRequirement { name, location }| match location {
+        Location::Lost(node) => {
+            Some(format!("its copy of volume {name} is gone from {}", names(view, &[*node].into())))
         }
-        MountKind::Bind(_) | MountKind::Tmpfs(_) | MountKind::Image { .. } => None,
-    });
-    names.filter(|name| view.nodes().any(|node| node.has_volume(name))).cloned().collect()
+        Location::Ambiguous(nodes) => {
+            Some(format!("volume {name} has several copies, on {}", names(view, nodes)))
+        }
+        Location::New | Location::Copies(_) | Location::Mounted(_) => None,
+    })
+}
+
+fn explain(view: &View, volume: &VolumeRequirement, node: &Node) -> Reason {
+    let (name, here) = (&volume.name, node.name());
+    let bind = format!("`drover volume bind {name} {here} --force`");
+    let substitute = if node.has_volume(name) { "the other volume of that name" } else { "an empty volume" };
+    match &volume.location {
+        Location::Lost(lost) if *lost == node.id => Reason::new(
+            format!("no longer has the copy of volume {name} that the replica used"),
+            format!(
+                "bring back its disk, or import a backup there; {bind} gives up the lost data, and starts on \
+                 {substitute}"
+            ),
+        ),
+        Location::Lost(lost) => Reason::new(
+            format!("lacks volume {name}, which was on {}", names(view, &[*lost].into())),
+            format!("{bind} gives up that data, and starts here on {substitute}"),
+        ),
+        Location::Ambiguous(nodes) if nodes.contains(&node.id) && node.has_volume(name) => Reason::new(
+            format!("has one of several copies of volume {name}"),
+            format!(
+                "`drover volume bind {name} {here}` chooses it, and leaves the data of the others unused"
+            ),
+        ),
+        Location::Ambiguous(nodes) if nodes.contains(&node.id) => Reason::new(
+            format!(
+                "mounts volume {name} from another file system, while other nodes have local files in it"
+            ),
+            "add a constraint that excludes those nodes, which leaves their files unused",
+        ),
+        Location::Mounted(nodes) => Reason::new(
+            format!("lacks volume {name} with the mount options that it has on {}", names(view, nodes)),
+            "create it there with the same options",
+        ),
+        Location::Ambiguous(nodes) => Reason::new(
+            format!("lacks volume {name}, which is on {}", names(view, nodes)),
+            "choose one of these",
+        ),
+        Location::Copies(nodes) => {
+            let owners = names(view, nodes);
+            let is_ready =
+                |id: &NodeId| view.node(*id).is_some_and(|node| node.status.state == NodeState::Ready);
+            let help = match (nodes.iter().any(is_ready), node.has_volume(name)) {
+                (true, false) => format!("`drover volume move {name} {here}` moves it with its data"),
+                (true, true) => {
+                    format!("{bind} leaves the data on {owners} behind, and starts here on {substitute}")
+                }
+                (false, _) => format!(
+                    "wait for {owners}; if it is lost for good, {bind} gives up its data, and starts here on \
+                     {substitute}"
+                ),
+            };
+            let lacks = if node.has_volume(name) { "has another copy of" } else { "lacks" };
+            Reason::new(format!("{lacks} volume {name}, which is on {owners}"), help)
+        }
+        Location::New => Reason::no_description(),
+    }
+}
+
+fn names(view: &View, nodes: &BTreeSet<NodeId>) -> String {
+    let names: Vec<String> = nodes.iter().filter_map(|id| view.node(*id)).map(|node| node.name()).collect();
+    names.join(", ")
 }

@@ -8,7 +8,7 @@ fn says(cluster: &str, expected: &[&str]) {
     let view = parse(cluster);
     let spec = view.service_by_name("web").expect("the cluster has a web").spec_id();
 
-    let refusals = scheduler::refusals(&view, spec, NOW);
+    let refusals = scheduler::refusals(&view, spec, 1, NOW);
 
     let name = |refusal: &scheduler::NodeRefusal| name_from_id_bits(refusal.node.bits());
     let actual =
@@ -72,13 +72,31 @@ fn whoever_has_the_port_is_named() {
 }
 
 #[test]
-fn node_with_the_volume_is_named() {
+fn advice_for_a_node_with_the_data_that_is_down_says_what_it_gives_up() {
     says(
-        "node a | node b volume=data down | web volume=data",
+        "node a | node b volume=data down | node c volume=data | bound data b=web.1 | web volume=data",
         &[
-            "a lacks volume data, which is on b: move it with drover volume move, or start with an empty one: \
-             drover service update --label-add drover.volumes=per-node",
-            "b is down: check its daemon and its connection to the managers, or remove it: drover node rm b",
+            "a lacks volume data, which is on b: wait for b; if it is lost for good, `drover volume bind data a \
+             --force` gives up its data, and starts here on an empty volume",
+            "b is down: it has the data of volume data, and the task returns with it; check its daemon and its \
+             connection to the managers",
+            "c has another copy of volume data, which is on b: wait for b; if it is lost for good, `drover volume \
+             bind data c --force` gives up its data, and starts here on the other volume of that name",
+        ],
+    );
+    says(
+        "node a volume=other down | web",
+        &["a is down: check its daemon and its connection to the managers"],
+    );
+}
+
+#[test]
+fn volume_of_a_reachable_node_can_be_moved() {
+    says(
+        "node a | node b volume=data drain | web volume=data",
+        &[
+            "a lacks volume data, which is on b: `drover volume move data a` moves it with its data",
+            "b is drained: drover node update --availability active b",
         ],
     );
 }

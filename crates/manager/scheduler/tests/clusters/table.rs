@@ -294,18 +294,6 @@ mod filtering {
     }
 
     #[test]
-    fn tasks_follow_their_volumes() {
-        places("node a | node b volume=data volume=x | db volume=data volume=y : 1 pending", "db.1→b");
-        places("node a | node b | db x2 volume=data : 1 pending, 2 pending", "db.1→a | db.2→b");
-        places("node a | node b volume=data | db global volume=data : 0→a pending", "db.0→a assigned");
-        places(
-            "node a | node b volume=data down | db volume=data : 1 pending",
-            "db.1 (no suitable node (1 node not available for new tasks; missing volume on 1 node))",
-        );
-        places("node a | node b volume=data down | db volume=data per-node : 1 pending", "db.1→a");
-    }
-
-    #[test]
     fn a_host_port_is_taken_once_per_node() {
         places(
             "node a | node b | web x3 host=80:8080 : 1→a running, 2 pending, 3 pending",

@@ -1,0 +1,172 @@
+//! One pass over the pending tasks.
+
+use std::sync::Arc;
+
+use model::{GenericResource, Mount, NodeId, Spec, StatusText, Task, TaskState, TaskVolume, Timestamp};
+use store::{Draft, Feature, TaskKey, Touched, View};
+
+use crate::fencing;
+use crate::group::{TaskGroup, group_by_volumes};
+use crate::named_resources::NamedResources;
+use crate::node_set::NodeSet;
+use crate::volume::{Bindings, Location, Replica, bound_volume_names, is_single_replica};
+
+/// The message of a task to which a node was assigned, as in Swarm.
+const ASSIGNED_MESSAGE: &str = "scheduler assigned task to node";
+/// The message of a task whose preassigned node was confirmed, as in Swarm.
+const CONFIRMED_MESSAGE: &str = "scheduler confirmed task can run on preassigned node";
+
+/// The decision on a pending task.
+enum Decision {
+    /// Runs on the node, with these generic resources and bound volumes.
+    Assign { node: NodeId, generic: Vec<GenericResource>, volumes: Vec<TaskVolume>, message: StatusText },
+    /// Keeps waiting, for this reason.
+    Wait(StatusText),
+}
+
+/// Assigns nodes to pending tasks and binds their volumes, or writes why they wait.
+pub(crate) fn schedule(draft: &mut Draft, now: Timestamp) {
+    let view = draft.view();
+    let pending = view.pending_tasks().filter(|task| task.status.state == TaskState::Pending);
+    let pending: Vec<&Arc<Task>> = pending.collect();
+    let (mut pass, mut wakeups) = (Pass::new(view, now, pending.len()), Vec::new());
+    for tasks in pending.chunk_by(|a, b| a.spec_id() == b.spec_id()) {
+        let Some(spec) = view.spec(tasks[0].spec_id()).filter(|spec| !must_wait(view, spec)) else {
+            continue;
+        };
+        match fencing::predecessor(draft, spec, now) {
+            Some(predecessor) => {
+                pass.wait(tasks, &predecessor.reason.into());
+                wakeups.extend(predecessor.deadline);
+            }
+            None => pass.schedule_spec(spec, tasks),
+        }
+    }
+    pass.explain_unassigned();
+    let (decisions, bindings) = (pass.decisions, pass.bindings.into_changes());
+    bindings.write(draft);
+    wakeups.into_iter().for_each(|time| draft.wake_at(time, Touched::empty()));
+    draft.change_tasks(decisions, |task, decision| match decision {
+        Decision::Assign { node, generic, volumes, message } => {
+            task.node = Some(node);
+            task.generic = generic.into();
+            task.volumes = volumes.into();
+            task.status.state.advance_to(TaskState::Assigned);
+            task.status.at = now;
+            task.status.message = message;
+            task.status.err = StatusText::default();
+        }
+        Decision::Wait(reason) => task.status.err = reason,
+    });
+}
+
+/// Returns `true` if the tasks must not be scheduled yet: their service waits for dependencies, and its reservations
+/// could prevent these from running.
+fn must_wait(view: &View, spec: &Spec) -> bool {
+    spec.task.reservations().is_some()
+        && view.service(spec.id.service).is_some_and(|service| service.is_awaiting_dependencies)
+}
+
+/// The state of a pass, in which each decision sees the previous ones.
+struct Pass<'a> {
+    view: &'a View,
+    now: Timestamp,
+    node_set: NodeSet<'a>,
+    named_resources: NamedResources,
+    bindings: Bindings<'a>,
+    decisions: Vec<(TaskKey, Decision)>,
+    unassigned: Vec<(TaskGroup, Vec<&'a Arc<Task>>)>,
+    assigned_message: StatusText,
+    confirmed_message: StatusText,
+}
+
+impl<'a> Pass<'a> {
+    fn new(view: &'a View, now: Timestamp, task_count: usize) -> Self {
+        Self {
+            view,
+            now,
+            node_set: NodeSet::new(view),
+            named_resources: NamedResources::default(),
+            bindings: Bindings::new(view),
+            decisions: Vec::with_capacity(task_count),
+            unassigned: Vec::new(),
+            assigned_message: ASSIGNED_MESSAGE.into(),
+            confirmed_message: CONFIRMED_MESSAGE.into(),
+        }
+    }
+
+    fn schedule_spec(&mut self, spec: &Arc<Spec>, tasks: &[&'a Arc<Task>]) {
+        let service = self.view.service(spec.id.service);
+        // Tasks that have to share a copy are placed one by one, so that each sees the binding of the first.
+        let shares_copy =
+            service.is_some_and(|service| service.spec.binds_volumes() && is_single_replica(service));
+        for batch in tasks.chunks(if shares_copy { 1 } else { tasks.len() }) {
+            for (volumes, tasks) in group_by_volumes(&self.bindings, spec, batch) {
+                self.schedule_group(TaskGroup::new(self.view, spec, volumes, self.now), spec, &tasks);
+            }
+        }
+    }
+
+    fn schedule_group(&mut self, group: TaskGroup, spec: &Spec, tasks: &[&'a Arc<Task>]) {
+        let (preassigned, tasks): (Vec<_>, Vec<_>) = tasks.iter().partition(|task| task.node.is_some());
+        self.confirm(&group, spec, &preassigned);
+        let nodes = group.assign_nodes(&mut self.node_set, tasks.len());
+        let unassigned = tasks[nodes.len()..].to_vec();
+        let has_volumes = spec.task.container.mounts.iter().any(Mount::is_local_volume);
+        for (task, node) in tasks.into_iter().zip(nodes) {
+            let volumes = if has_volumes { self.bind(&group, spec, task, node) } else { Vec::new() };
+            let generic = self.named_resources.assign(self.view, node, spec);
+            let message = self.assigned_message.clone();
+            self.decisions.push((TaskKey::of(task), Decision::Assign { node, generic, volumes, message }));
+        }
+        if !unassigned.is_empty() {
+            self.unassigned.push((group, unassigned));
+        }
+    }
+
+    /// Checks whether the preassigned nodes of global services accept their tasks.
+    fn confirm(&mut self, group: &TaskGroup, spec: &Spec, tasks: &[&'a Arc<Task>]) {
+        if tasks.is_empty() {
+            return;
+        }
+        let nodes: Vec<NodeId> = tasks.iter().filter_map(|task| task.node).collect();
+        for (task, result) in tasks.iter().zip(group.confirm(&mut self.node_set, &nodes)) {
+            match result {
+                Ok(node) => {
+                    let generic = self.named_resources.assign(self.view, node, spec);
+                    let message = self.confirmed_message.clone();
+                    let decision = Decision::Assign { node, generic, volumes: Vec::new(), message };
+                    self.decisions.push((TaskKey::of(task), decision));
+                }
+                Err(reason) => self.wait(&[task], &reason.into()),
+            }
+        }
+    }
+
+    /// Updates the bindings for the placement of a task, and returns its bound volumes.
+    fn bind(&mut self, group: &TaskGroup, spec: &Spec, task: &Task, node: NodeId) -> Vec<TaskVolume> {
+        let Some(service) = self.view.service(task.service) else { return Vec::new() };
+        let replica = Replica::of(service, task.slot);
+        if model::has_volumes_per_node(&service.spec.labels) {
+            for name in bound_volume_names(spec, task.slot) {
+                self.bindings.unbind_unless_on(&name, replica, node);
+            }
+        }
+        let bound = group.volumes().iter().filter(|volume| !matches!(volume.location, Location::Mounted(_)));
+        let volumes = bound.map(|volume| self.bindings.place(&volume.name, replica, node, task.id)).collect();
+        if self.view.supports(Feature::VolumeBindings) { volumes } else { Vec::new() }
+    }
+
+    /// Writes the reasons last, so that they include the tasks assigned in this pass.
+    fn explain_unassigned(&mut self) {
+        for (group, tasks) in std::mem::take(&mut self.unassigned) {
+            let reason = group.summarize(self.view, &mut self.node_set);
+            self.wait(&tasks, &reason.into());
+        }
+    }
+
+    fn wait(&mut self, tasks: &[&Arc<Task>], reason: &StatusText) {
+        let changed = tasks.iter().filter(|task| task.status.err != *reason);
+        self.decisions.extend(changed.map(|task| (TaskKey::of(task), Decision::Wait(reason.clone()))));
+    }
+}

@@ -1,0 +1,13 @@
+//! The placement of tasks with volumes. A replica is bound to the copy of a volume that it has used first.
+
+mod adoption;
+mod bindings;
+mod location;
+mod names;
+mod reconciliation;
+
+pub(crate) use bindings::Bindings;
+pub(crate) use location::{Location, VolumeRequirement, requirements};
+pub use names::bound_volume_names;
+pub(crate) use names::{Replica, is_single_replica};
+pub use reconciliation::reconcile_bindings;

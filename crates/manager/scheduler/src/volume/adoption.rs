@@ -1,0 +1,72 @@
+//! Binds replicas whose tasks were placed without a binding: by an earlier release, or with a volume per node.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use model::{Role, Service, ServiceId, Task, TaskState};
+use store::{Draft, Touched, View};
+
+use super::{Bindings, Replica, bound_volume_names};
+
+/// Binds each replica without a binding to the copy that its last task has used. No task changes.
+pub(super) fn plan(draft: &mut Draft, touched: &Touched) {
+    let view = draft.view();
+    let mut bindings = Bindings::new(view);
+    for service in affected_services(view, touched).into_iter().filter_map(|id| view.service(id)) {
+        if !service.spec.binds_volumes() {
+            continue;
+        }
+        let tasks: Vec<&Arc<Task>> = match touched.only_slots(service.id) {
+            Some(slots) => slots.keys().flat_map(|slot| view.tasks_of_slot(service.id, *slot)).collect(),
+            None => view.tasks_of_service(service.id).collect(),
+        };
+        for slot in tasks.chunk_by(|a, b| a.slot == b.slot) {
+            last_started(slot.iter().copied()).and_then(|task| adopt(&mut bindings, service, task));
+        }
+    }
+    bindings.into_changes().write(draft);
+}
+
+/// Returns the newest task of a slot that has been started.
+pub(super) fn last_started<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> Option<&'a Arc<Task>> {
+    let was_started = |task: &&Arc<Task>| {
+        task.running_since.is_some()
+            || matches!(task.status.state, TaskState::Starting | TaskState::Running | TaskState::Complete)
+            // A task that failed early may not have been reported as running.
+            || task.status.state == TaskState::Failed && task.status.container.is_some()
+    };
+    tasks
+        .filter(was_started)
+        .max_by_key(|task| (task.meta.created_at, !task.desired_state.is_stop(), task.id))
+}
+
+fn adopt(bindings: &mut Bindings<'_>, service: &Service, task: &Task) -> Option<()> {
+    let view = bindings.view();
+    let (node, replica) = (view.node(task.node?)?, Replica::of(service, task.slot));
+    let names = match &*task.volumes {
+        [] => bound_volume_names(view.spec(task.spec_id())?, task.slot),
+        // Its bindings were released on purpose.
+        _ if task.status.state.is_terminal() => return None,
+        volumes => volumes.iter().map(|volume| volume.name.clone()).collect(),
+    };
+    for name in names.iter().filter(|name| node.has_volume(name)) {
+        if bindings.get(name).is_none_or(|binding| binding.node_of(replica.service, replica.slot).is_none()) {
+            bindings.bind(name, replica, node.id);
+        }
+    }
+    Some(())
+}
+
+fn affected_services(view: &View, touched: &Touched) -> BTreeSet<ServiceId> {
+    let all = || view.services().map(|service| service.id).collect();
+    let Touched::Only { services, nodes, networks: _, cluster: _ } = touched else { return all() };
+    // The last manager that did not support bindings may have been upgraded, demoted or removed.
+    let may_be_manager = |id| view.node(id).is_none_or(|node| node.role == Role::Manager);
+    if nodes.iter().copied().any(may_be_manager)
+        || !nodes.is_empty() && view.volume_bindings().next().is_none()
+    {
+        return all();
+    }
+    let on_nodes = nodes.iter().flat_map(|node| view.tasks_on_node(*node)).map(|task| task.service);
+    services.keys().copied().chain(on_nodes).collect()
+}

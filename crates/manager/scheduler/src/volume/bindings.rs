@@ -1,0 +1,106 @@
+//! The volume bindings during a planning pass.
+
+use std::collections::BTreeMap;
+
+use model::{BoundCopy, CopyState, NodeId, TaskId, TaskVolume, VolumeBinding};
+use store::{Draft, Feature, View};
+
+use super::Replica;
+
+/// The bindings of a view, with the changes of the current pass.
+#[derive(Debug)]
+pub(crate) struct Bindings<'a> {
+    view: &'a View,
+    changed: BTreeMap<String, VolumeBinding>,
+}
+
+/// The bindings that a pass has changed.
+#[derive(Debug)]
+pub(crate) struct BindingChanges(Vec<VolumeBinding>);
+
+impl<'a> Bindings<'a> {
+    pub(crate) fn new(view: &'a View) -> Self {
+        Self { view, changed: BTreeMap::new() }
+    }
+
+    pub(crate) fn view(&self) -> &'a View {
+        self.view
+    }
+
+    /// Returns the binding of a volume if it has a copy.
+    pub(crate) fn get(&self, name: &str) -> Option<&VolumeBinding> {
+        let stored = || self.view.volume_binding(name).map(|binding| &**binding);
+        self.changed.get(name).or_else(stored).filter(|binding| !binding.copies.is_empty())
+    }
+
+    /// Records the placement of a task, and returns the copy that it must find on its node.
+    pub(crate) fn place(
+        &mut self,
+        name: &str,
+        replica: Replica<'_>,
+        node: NodeId,
+        task: TaskId,
+    ) -> TaskVolume {
+        let id = self.bind(name, replica, node).state.id();
+        self.edit(name).last_task = Some(task);
+        TaskVolume { name: name.to_owned(), id }
+    }
+
+    /// Binds a replica to the copy on a node, which need not exist yet.
+    pub(crate) fn bind(&mut self, name: &str, replica: Replica<'_>, node: NodeId) -> &BoundCopy {
+        let reported = self.view.node(node).and_then(|node| node.volume(name));
+        let state = reported.map_or(CopyState::Pending, |volume| CopyState::Created(volume.id));
+        let copies = &mut self.edit(name).copies;
+        let copy = copies.entry(node).or_insert_with(|| BoundCopy { state, replicas: BTreeMap::new() });
+        copy.replicas.entry(replica.service.to_owned()).or_default().insert(replica.slot);
+        copy
+    }
+
+    /// Ends the binding of a replica that runs on another node with a volume of its own. A copy without replicas is
+    /// released.
+    pub(crate) fn unbind_unless_on(&mut self, name: &str, replica: Replica<'_>, node: NodeId) {
+        let bound = self.get(name).and_then(|binding| binding.node_of(replica.service, replica.slot));
+        let Some(bound) = bound.filter(|bound| *bound != node) else { return };
+        let copies = &mut self.edit(name).copies;
+        let replicas = &mut copies.entry(bound).or_default().replicas;
+        replicas.entry(replica.service.to_owned()).or_default().remove(&replica.slot);
+        replicas.retain(|_, slots| !slots.is_empty());
+        if replicas.is_empty() {
+            copies.remove(&bound);
+        }
+    }
+
+    /// Returns the changes; none while a manager could not store them.
+    pub(crate) fn into_changes(self) -> BindingChanges {
+        let is_stored = !self.changed.is_empty() && self.view.supports(Feature::VolumeBindings);
+        let mut changed: Vec<VolumeBinding> = self.changed.into_values().filter(|_| is_stored).collect();
+        // Any replica joins an only copy, so that removed services need not accumulate there.
+        for binding in changed.iter_mut().filter(|binding| binding.copies.len() == 1) {
+            for copy in binding.copies.values_mut() {
+                copy.replicas.retain(|service, _| self.view.service_by_name(service).is_some());
+            }
+        }
+        BindingChanges(changed)
+    }
+
+    fn edit(&mut self, name: &str) -> &mut VolumeBinding {
+        let stored = || self.view.volume_binding(name).map(|binding| (**binding).clone());
+        self.changed
+            .entry(name.to_owned())
+            .or_insert_with(|| stored().unwrap_or_else(|| VolumeBinding::new(name)))
+    }
+}
+
+impl BindingChanges {
+    pub(crate) fn write(self, draft: &mut Draft) {
+        self.0.into_iter().for_each(|binding| write(draft, binding));
+    }
+}
+
+/// Writes a binding, or deletes it if it has no copies.
+pub(super) fn write(draft: &mut Draft, binding: VolumeBinding) {
+    match binding.copies.is_empty() {
+        true => draft.delete(binding.id),
+        false => draft.put(binding),
+    }
+}

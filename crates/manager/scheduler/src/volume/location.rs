@@ -1,0 +1,165 @@
+//! The nodes on which a replica finds the data of a volume.
+
+use std::collections::BTreeSet;
+
+use model::{FormatVersion, Node, NodeId, NodeState, Service, Spec, VolumeBinding, VolumeContent};
+use store::{Feature, View};
+
+use super::{Bindings, Replica, adoption, bound_volume_names, is_single_replica};
+use crate::request::parse_constraints;
+
+/// A volume that restricts the nodes of a task.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct VolumeRequirement {
+    pub(crate) name: String,
+    pub(crate) location: Location,
+}
+
+/// The place of a replica's data.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Location {
+    /// Nowhere yet: the node of the task creates the volume.
+    New,
+    /// The copy on one of these nodes.
+    Copies(BTreeSet<NodeId>),
+    /// Another file system, which these nodes mount under this name. It is not bound.
+    Mounted(BTreeSet<NodeId>),
+    /// The bound copy has vanished from this node.
+    Lost(NodeId),
+    /// One of these nodes, of which a user has to choose.
+    Ambiguous(BTreeSet<NodeId>),
+}
+
+impl Location {
+    /// Returns `true` if the task may run on the node.
+    pub(crate) fn allows(&self, node: NodeId) -> bool {
+        match self {
+            Self::New => true,
+            Self::Copies(nodes) | Self::Mounted(nodes) => nodes.contains(&node),
+            Self::Lost(_) | Self::Ambiguous(_) => false,
+        }
+    }
+}
+
+/// Returns the volumes that determine the node of a slot's next task. The labels of the service count as they are now.
+pub(crate) fn requirements(bindings: &Bindings<'_>, spec: &Spec, slot: u32) -> Vec<VolumeRequirement> {
+    let view = bindings.view();
+    let Some(service) = view.service(spec.id.service).filter(|service| service.spec.binds_volumes()) else {
+        return Vec::new();
+    };
+    let of_next_slot = bound_volume_names(spec, slot.wrapping_add(1));
+    let requirement = |name: String| {
+        let is_sole_user = is_single_replica(service) || !of_next_slot.contains(&name);
+        let query = Query { view, service, spec, slot, name: &name, is_sole_user };
+        let location = match bindings.get(&name).filter(|_| !mutant::is_active("binding-ignored")) {
+            Some(binding) => query.locate_bound(binding),
+            None => query.locate_unbound(),
+        };
+        VolumeRequirement { name, location }
+    };
+    bound_volume_names(spec, slot).into_iter().map(requirement).collect()
+}
+
+/// The search for the data of one replica in one volume.
+struct Query<'a> {
+    view: &'a View,
+    service: &'a Service,
+    spec: &'a Spec,
+    slot: u32,
+    name: &'a str,
+    /// Set unless other replicas of the service have the same name, and may have other copies.
+    is_sole_user: bool,
+}
+
+impl Query<'_> {
+    fn locate_bound(&self, binding: &VolumeBinding) -> Location {
+        let Replica { service, slot } = Replica::of(self.service, self.slot);
+        let of_service = || binding.copies.iter().filter(|(_, copy)| copy.replicas.contains_key(service));
+        let nodes: BTreeSet<NodeId> = match binding.node_of(service, slot).or_else(|| self.unrecorded_node())
+        {
+            Some(own) => [own].into(),
+            None if of_service().next().is_some() => of_service().map(|(node, _)| *node).collect(),
+            None => binding.copies.keys().copied().collect(),
+        };
+        let is_lost = |node: &NodeId| {
+            let copy = binding.copies.get(node).zip(self.view.node(*node));
+            copy.is_some_and(|(copy, node)| copy.is_lost(self.name, node))
+        };
+        let is_spread = binding.is_spread() || !self.is_sole_user;
+        let (lost, present): (BTreeSet<NodeId>, BTreeSet<NodeId>) = nodes.into_iter().partition(is_lost);
+        match lost.first() {
+            // Unless all copies are equivalent, the lost one may have been the right one.
+            Some(node) if present.is_empty() || !is_spread => Location::Lost(*node),
+            Some(_) | None if is_spread => Location::Copies(present),
+            Some(_) | None => self.choose(present),
+        }
+    }
+
+    fn locate_unbound(&self) -> Location {
+        if let Some(node) = self.unrecorded_node() {
+            return Location::Copies([node].into());
+        }
+        let owners: Vec<&Node> =
+            self.view.nodes().map(|node| &**node).filter(|node| node.volume(self.name).is_some()).collect();
+        let has_rejoined = |node: &Node| {
+            node.status.state == NodeState::Down && owners.iter().any(|other| node.has_rejoined_as(other))
+        };
+        let current = || owners.iter().copied().filter(|node| !has_rejoined(node));
+        let local: BTreeSet<NodeId> =
+            current().filter(|node| node.has_volume(self.name)).map(|node| node.id).collect();
+        let mounted: BTreeSet<NodeId> =
+            current().map(|node| node.id).filter(|id| !local.contains(id)).collect();
+        let rivals = self.eligible(&self.with_files(&local));
+        if mounted.is_empty() {
+            if local.is_empty() { Location::New } else { self.choose(local) }
+        } else if rivals.is_empty() {
+            // Earlier releases do not report volumes with mount options.
+            let may_mount =
+                |node: &Node| node.format_version() < Some(FormatVersion::V4) && !local.contains(&node.id);
+            let unknown = self.view.nodes().filter(|node| may_mount(node)).map(|node| node.id);
+            Location::Mounted(mounted.into_iter().chain(unknown).collect())
+        } else if self.eligible(&mounted).is_empty() {
+            self.choose(local)
+        } else {
+            Location::Ambiguous(&mounted | &rivals)
+        }
+    }
+
+    /// Chooses among copies. An empty one is not the data if another one has files.
+    fn choose(&self, nodes: BTreeSet<NodeId>) -> Location {
+        let with_files = self.with_files(&nodes);
+        if with_files.is_empty() {
+            return Location::Copies(nodes);
+        }
+        let eligible = self.eligible(&with_files);
+        // Without bindings, a user could not make the choice.
+        match self.is_sole_user && eligible.len() > 1 && self.view.supports(Feature::VolumeBindings) {
+            true => Location::Ambiguous(eligible),
+            false => Location::Copies(with_files),
+        }
+    }
+
+    /// Returns the node of the slot's last task while managers of an earlier release keep bindings from being stored.
+    fn unrecorded_node(&self) -> Option<NodeId> {
+        let tasks = self.view.tasks_of_slot(self.service.id, self.slot);
+        let node = adoption::last_started(tasks)?.node?;
+        let has_volume = self.view.node(node)?.has_volume(self.name);
+        (has_volume && !self.view.supports(Feature::VolumeBindings)).then_some(node)
+    }
+
+    fn with_files(&self, nodes: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+        self.select(nodes, |node| {
+            node.volume(self.name).is_none_or(|volume| volume.content != VolumeContent::Empty)
+        })
+    }
+
+    /// Returns the nodes that match the constraints, by which users have said where their data is.
+    fn eligible(&self, nodes: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+        let constraints = parse_constraints(self.spec);
+        self.select(nodes, |node| constraints.iter().all(|constraint| constraint.matches(node)))
+    }
+
+    fn select(&self, nodes: &BTreeSet<NodeId>, matches: impl Fn(&Node) -> bool) -> BTreeSet<NodeId> {
+        nodes.iter().copied().filter(|id| self.view.node(*id).is_some_and(|node| matches(node))).collect()
+    }
+}

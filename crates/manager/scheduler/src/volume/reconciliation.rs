@@ -1,0 +1,127 @@
+//! Keeps bindings in step with what nodes report about their volumes.
+
+use std::collections::BTreeMap;
+
+use model::{CopyState, Node, NodeId, NodeState, NodeVolume, Task, TaskState, VolumeBinding};
+use store::{Draft, Env, Touched, View};
+
+use super::{adoption, bindings};
+
+/// Records the copies that nodes have created, releases those that are gone on purpose, and binds the replicas that
+/// have no binding yet. It must run before ended tasks are deleted, which show whether a volume was created.
+pub fn reconcile_bindings(draft: &mut Draft, touched: &Touched, _env: &mut Env<'_>) {
+    let view = draft.view();
+    let mut progress = CreationProgress { view, by_node: BTreeMap::new() };
+    let changed =
+        view.volume_bindings().filter_map(|binding| reconcile(view, binding, touched, &mut progress));
+    for binding in changed.collect::<Vec<_>>() {
+        bindings::write(draft, binding);
+    }
+    adoption::plan(draft, touched);
+}
+
+/// Returns the binding if it changes.
+fn reconcile(
+    view: &View,
+    binding: &VolumeBinding,
+    touched: &Touched,
+    progress: &mut CreationProgress<'_>,
+) -> Option<VolumeBinding> {
+    let mut changed: Option<VolumeBinding> = None;
+    for (&node, copy) in &binding.copies {
+        if copy.state != CopyState::Pending && !touched.has_any_node() {
+            continue;
+        }
+        let next =
+            view.node(node).and_then(|node| next_state(view, node, &binding.name, copy.state, progress));
+        if next != Some((node, copy.state)) {
+            let changed = changed.get_or_insert_with(|| binding.clone());
+            match next {
+                Some((next_node, state)) => changed.rebind(node, next_node, state),
+                None => drop(changed.copies.remove(&node)),
+            }
+        }
+    }
+    changed
+}
+
+/// Returns the node and the state of a copy, or `None` if it is released.
+fn next_state(
+    view: &View,
+    node: &Node,
+    name: &str,
+    state: CopyState,
+    progress: &mut CreationProgress<'_>,
+) -> Option<(NodeId, CopyState)> {
+    if let Some((successor, volume)) = successor(view, node, name, state) {
+        return Some((successor, CopyState::Created(volume.id.or(state.id()))));
+    }
+    let was_removed =
+        |id| node.description.as_ref().is_some_and(|description| description.volumes.removed.contains(&id));
+    let next = match (state, node.volume(name)) {
+        (CopyState::Created(Some(id)), _) if was_removed(id) => return None,
+        (CopyState::Created(Some(_)), _) | (CopyState::Created(None), None) => state,
+        (CopyState::Pending | CopyState::Created(None), Some(volume)) => {
+            volume.is_local().then_some(CopyState::Created(volume.id))?
+        }
+        // Without a task that may create it, there is no data to keep.
+        (CopyState::Pending, None) => progress.state(node.id, name)?,
+    };
+    Some((node.id, next))
+}
+
+/// Returns the node as which the host of a copy has joined again, if it still has this copy.
+fn successor<'a>(
+    view: &'a View,
+    node: &Node,
+    name: &str,
+    state: CopyState,
+) -> Option<(NodeId, &'a NodeVolume)> {
+    if node.status.state != NodeState::Down {
+        return None;
+    }
+    view.nodes().filter(|other| node.has_rejoined_as(other)).find_map(|other| {
+        let volume = other.volume(name).filter(|volume| volume.is_local())?;
+        let is_same = match state.id() {
+            Some(id) => volume.id == Some(id),
+            // Earlier releases report no ids.
+            None => volume.content != model::VolumeContent::Empty,
+        };
+        is_same.then_some((other.id, volume))
+    })
+}
+
+/// What the tasks of nodes show about the creation of their volumes.
+struct CreationProgress<'a> {
+    view: &'a View,
+    by_node: BTreeMap<NodeId, BTreeMap<&'a str, CopyState>>,
+}
+
+impl CreationProgress<'_> {
+    /// Returns the state of a copy that its node has not reported, or `None` if no task has created it or still may.
+    fn state(&mut self, node: NodeId, name: &str) -> Option<CopyState> {
+        let view = self.view;
+        let states = self.by_node.entry(node).or_insert_with(|| {
+            let mut states = BTreeMap::new();
+            for task in view.tasks_on_node(node) {
+                let Some(state) = creation_state(task) else { continue };
+                for volume in &task.volumes {
+                    let known = states.entry(volume.name.as_str()).or_insert(state);
+                    if state != CopyState::Pending {
+                        *known = state;
+                    }
+                }
+            }
+            states
+        });
+        states.get(name).copied()
+    }
+}
+
+fn creation_state(task: &Task) -> Option<CopyState> {
+    // The status of a task may arrive before the report of its volume.
+    if task.status.container.is_some() || task.status.state == TaskState::Orphaned {
+        return Some(CopyState::Created(None));
+    }
+    (!task.status.state.is_terminal()).then_some(CopyState::Pending)
+}

@@ -1,0 +1,247 @@
+//! The placement of tasks with volumes, and their bindings.
+
+use model::{TaskVolume, VolumeId};
+use store::{Draft, Env, Touched};
+use testkit::{TestCluster, check, notation, scenario};
+
+fn plan(draft: &mut Draft, touched: &Touched, env: &mut Env<'_>) {
+    scheduler::reconcile_bindings(draft, touched, env);
+    scheduler::plan(draft, touched, env);
+}
+
+#[track_caller]
+fn plans(cluster: &str, expected: &str) {
+    check(plan, cluster, expected);
+}
+
+const WAITS_FOR_NODE: &str =
+    "(no suitable node (1 node not available for new tasks; missing volume on 1 node))";
+
+#[test]
+fn placement_and_binding_are_one_plan() {
+    plans("node a | db volume=data : 1 pending", "db.1→a | +bound data a=db.1");
+    plans(
+        "node a | node b volume=data:x | db volume=data volume=log : 1 pending",
+        "db.1→b | +bound data b:x=db.1 | +bound log b=db.1",
+    );
+}
+
+#[test]
+fn task_names_the_copy_and_changes_the_binding() {
+    let mut cluster =
+        TestCluster::parse("node a volume=data:x | bound data a:x=db.1 | db volume=data : 1 pending");
+
+    cluster.run_stage(plan);
+
+    let task = cluster.view.tasks().next().unwrap();
+    let id = Some(VolumeId::from_bits(notation::id_bits("x")));
+    assert_eq!(*task.volumes, [TaskVolume { name: "data".into(), id }]);
+    assert_eq!(
+        cluster.view.volume_binding("data").unwrap().last_task,
+        Some(task.id),
+        "a move would conflict"
+    );
+}
+
+#[test]
+fn namesake_never_qualifies() {
+    for namesake in ["empty=data:y", "volume=data:y", "volume=data:x", "mounted=data"] {
+        for absence in ["down", "drain"] {
+            let nodes = format!("node a {namesake} | node b volume=data:x {absence}");
+            plans(
+                &format!("{nodes} | bound data b:x=db.1 | db volume=data : 1 pending"),
+                &format!("db.1 {WAITS_FOR_NODE}"),
+            );
+        }
+    }
+}
+
+#[test]
+fn lost_copy_is_not_created_again() {
+    for node in ["node a", "node a empty=data:y", "node a volume=data:y"] {
+        plans(
+            &format!("{node} | node b | bound data a:x=db.1 | db volume=data : 1 pending"),
+            "db.1 (no suitable node (its copy of volume data is gone from a))",
+        );
+    }
+}
+
+#[test]
+fn binding_outlives_its_service() {
+    let cluster = "node a empty=data:y | node b volume=data:x | bound data b:x=old.1";
+
+    plans(cluster, "");
+    plans(&format!("{cluster} | db volume=data : 1 pending"), "db.1→b | bound data b:x=db.1");
+}
+
+#[test]
+fn single_replicas_and_jobs_that_share_a_volume_run_on_one_node() {
+    plans(
+        "node a | node b | node c | backup volume=data : 1 pending | db volume=data : 2 pending \
+         | sums job=2/2 volume=data : 0 pending, 1 pending",
+        "backup.1→a | db.2→a | sums.0→a | sums.1→a | +bound data a=backup.1+db.2+sums",
+    );
+}
+
+#[test]
+fn each_slot_returns_to_its_expanded_name() {
+    let service = "db x2 volume=data-{{.Task.Slot}} : 1 pending, 2 pending";
+
+    plans(
+        &format!("node a | node b | {service}"),
+        "db.1→a | db.2→b | +bound data-1 a=db.1 | +bound data-2 b=db.2",
+    );
+    plans(
+        &format!(
+            "node a volume=data-2:y drain | node b volume=data-1:x | bound data-1 b:x=db.1 | bound data-2 a:y=db.2 | {service}"
+        ),
+        &format!("db.1→b | db.2 {WAITS_FOR_NODE}"),
+    );
+    plans(
+        "node a | node b volume=db-2:x | bound db-2 b:x= | db volume={{.Service.Name}}-2 : 1 pending",
+        "db.1→b | bound db-2 b:x=db.1",
+    );
+}
+
+#[test]
+fn replicas_with_one_name_spread_once_and_keep_their_copies() {
+    plans(
+        "node a | node b | db x2 volume=data : 1 pending, 2 pending",
+        "db.1→a | db.2→b | +bound data a=db.1 b=db.2",
+    );
+    plans(
+        "node a volume=data:x | node b volume=data:y down | bound data a:x=db.1 b:y=db.2 | db x3 volume=data : 2 pending, 3 pending",
+        &format!("db.2 {WAITS_FOR_NODE} | db.3→a | bound data a:x=db.1+db.3 b:y=db.2"),
+    );
+}
+
+#[test]
+fn unbound_copy_with_files_is_preferred_and_several_need_a_choice() {
+    let service = "db volume=data : 1 pending";
+
+    plans(
+        &format!("node a empty=data:y | node b volume=data:x | {service}"),
+        "db.1→b | +bound data b:x=db.1",
+    );
+    plans(
+        &format!("node a | node b empty=data:x | node c empty=data:y | {service}"),
+        "db.1→b | +bound data b:x=db.1",
+    );
+    plans(
+        &format!("node a volume=data:y | node b volume=data:x down | {service}"),
+        "db.1 (no suitable node (volume data has several copies, on a, b))",
+    );
+    plans(
+        "node a volume=data:y | node b volume=data:x | db volume=data where=node.hostname==b : 1 pending",
+        "db.1→b | +bound data b:x=db.1",
+    );
+}
+
+#[test]
+fn volumes_that_belong_to_a_node_a_task_or_a_file_server_are_not_bound() {
+    plans("node a | node b volume=data | db global volume=data : 0→a pending", "db.0→a assigned");
+    plans(
+        "node a | db volume=d-{{.Node.Hostname}} volume=d-{{.Task.ID}} volume={{.Task.Name}} : 1 pending",
+        "db.1→a",
+    );
+    plans("node a format=4 | node b format=4 mounted=data | db volume=data : 1 pending", "db.1→b");
+}
+
+#[test]
+fn per_node_takes_effect_when_it_is_added_and_removed() {
+    scenario(
+        plan,
+        "node a | node b volume=data:x down | bound data b:x=db.1 | db volume=data : 1 pending",
+        &[
+            ("", &format!("db.1 {WAITS_FOR_NODE}")),
+            ("service db volume=data per-node", "db.1→a | -bound data b:x=db.1"),
+            ("db.1 running, node a volume=data:y", ""),
+            ("service db volume=data", "+bound data a:y=db.1"),
+        ],
+    );
+}
+
+#[test]
+fn per_node_counts_although_the_task_template_lacks_it() {
+    let mut cluster = TestCluster::parse("node a | node b volume=data:x down | db volume=data : 1 pending");
+    cluster.edit(|draft| draft.put(notation::service("db volume=data per-node")));
+
+    assert_eq!(cluster.run_stage(plan), ["db.1→a"]);
+}
+
+#[test]
+fn id_is_learned_and_a_removal_releases_the_copy() {
+    scenario(
+        plan,
+        "node a | db volume=data : 1 pending",
+        &[
+            ("", "db.1→a | +bound data a=db.1"),
+            ("node a volume=data:x, db.1 running", "bound data a:x=db.1"),
+            ("db.1 shutdown, node a", ""),
+            ("node a removed=x empty=data:y", "-bound data a:x=db.1"),
+        ],
+    );
+    plans("node b | bound data a:x=db.1", "-bound data a:x=db.1");
+}
+
+#[test]
+fn copy_that_was_never_created_is_released() {
+    let placed = ("", "db.1→a | +bound data a=db.1");
+    let cluster = "node a | db volume=data : 1 pending";
+
+    scenario(plan, cluster, &[placed, ("node a down", ""), ("db.1 rejected", "-bound data a=db.1")]);
+}
+
+#[test]
+fn copy_of_a_task_that_ended_before_its_volume_was_reported_is_kept() {
+    let mut cluster = TestCluster::parse("node a | db volume=data : 1 pending");
+    cluster.run_stage(plan);
+
+    cluster.change_tasks(
+        |_| true,
+        |task| {
+            task.status.state = model::TaskState::Complete;
+            task.status.container = Some(model::ContainerStatus { pid: 0, exit_code: 0 });
+        },
+    );
+
+    assert_eq!(cluster.run_stage(plan), ["bound data a:?=db.1"]);
+}
+
+#[test]
+fn binding_follows_a_host_that_joined_again_with_the_same_copy() {
+    for (volume, expected) in [("data:x", vec!["bound data b:x=db.1"]), ("data:y", vec![])] {
+        let mut cluster =
+            TestCluster::parse("node a address=10.0.0.1 volume=data:x down | bound data a:x=db.1");
+        let mut successor = notation::node(&format!("b address=10.0.0.1 volume={volume}"));
+        successor.description.as_mut().unwrap().hostname = "a".into();
+        successor.meta = model::Meta::default();
+        cluster.edit(|draft| draft.put(successor));
+
+        assert_eq!(cluster.run_stage(plan), expected);
+    }
+}
+
+#[test]
+fn upgrade_binds_existing_tasks_once_all_managers_support_it() {
+    scenario(
+        plan,
+        "node m manager format=3 drain | node a volume=data | node b volume=data \
+         | backup volume=data : 1→a running | db volume=data : 1→a shutdown to-shutdown made=9000s, 1→b running",
+        &[
+            ("", ""),
+            ("node m manager format=4 drain", "+bound data a:?=backup.1 b:?=db.1"),
+            ("node b volume=data:x", "bound data a:?=backup.1 b:x=db.1"),
+        ],
+    );
+}
+
+#[test]
+fn replica_stays_with_its_node_while_a_manager_lacks_bindings() {
+    plans(
+        "node a manager format=3 volume=data | node b volume=data down \
+         | db volume=data : 1→b running to-shutdown made=9000s, 1 pending",
+        &format!("db.1 {WAITS_FOR_NODE}"),
+    );
+    plans("node a manager format=3 | db volume=data : 1 pending", "db.1→a");
+}
