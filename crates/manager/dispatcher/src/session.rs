@@ -47,6 +47,8 @@ struct SentState {
     tracker: SessionTracker,
     /// The revisions that all nodes have to apply before the node may stop tasks, oldest first.
     awaited_revisions: VecDeque<u64>,
+    /// A request for leases, and the revision that has to be sent before its grant.
+    due_grant: Option<(u64, u64)>,
 }
 
 impl Session {
@@ -57,6 +59,7 @@ impl Session {
         let mut sent_state = self.send_complete(&mut views).await?;
         // Commits are awaited in the background, so that they do not delay the processing of heartbeats.
         let mut pending_commits = JoinSet::new();
+        let mut lease_reads = JoinSet::new();
         let connection_lost = wait_for_isolation(self.proposer.statuses());
         tokio::pin!(connection_lost);
         loop {
@@ -66,6 +69,10 @@ impl Session {
                     Some(pb::AgentMessage { kind: Some(kind) }) => {
                         if let pb::agent_message::Kind::Applied(applied) = &kind {
                             sent_state.tracker.update(|progress| progress.applied(applied.revision));
+                        }
+                        // The agent repeats a request that is dropped.
+                        if let pb::agent_message::Kind::LeaseRequest(request) = &kind && lease_reads.is_empty() {
+                            lease_reads.spawn(read_for_lease(self.proposer.clone(), request.sequence));
                         }
                         tokio::select! {
                             result = self.handle_message(kind, &mut pending_commits) => result?,
@@ -88,6 +95,10 @@ impl Session {
                     sent_state.awaited_revisions.retain(|awaited_revision| *awaited_revision > revision);
                     self.send(pb::manager_message::Kind::Settled(pb::Settled { revision })).await?;
                 }
+                Some(read) = lease_reads.join_next() => {
+                    sent_state.due_grant = read.ok().flatten();
+                    self.send_difference(&mut views, &mut sent_state).await?;
+                }
                 Some(stored) = pending_commits.join_next() => {
                     if let Ok(Some(sequence)) = stored {
                         self.send(pb::manager_message::Kind::Stored(pb::StatusesStored { sequence })).await?;
@@ -105,7 +116,8 @@ impl Session {
         let (tracker, awaited_revisions) = (self.applied_revisions.track(self.node), VecDeque::new());
         // The first welcome message may come from an older view.
         self.update_welcome(&view).await?;
-        let mut sent_state = SentState { view, managers, sequence: 0, tracker, awaited_revisions };
+        let mut sent_state =
+            SentState { view, managers, sequence: 0, tracker, awaited_revisions, due_grant: None };
         self.assign(&mut sent_state, &assignment).await?;
         sent_state.tracker.update(|progress| progress.all_sent(assignment.revision));
         Ok(sent_state)
@@ -131,6 +143,11 @@ impl Session {
         sent_state.tracker.update(|progress| progress.all_sent(view.index()));
         sent_state.view = view;
         sent_state.managers = managers;
+        if let Some((sequence, _)) =
+            sent_state.due_grant.take_if(|(_, index)| *index <= sent_state.view.index())
+        {
+            self.send(pb::manager_message::Kind::LeaseGrant(pb::LeaseGrant { sequence })).await?;
+        }
         Ok(())
     }
 
@@ -217,6 +234,11 @@ pub(crate) fn welcome(node: NodeId, view: &View) -> pb::Welcome {
         role: role.into(),
         trusted_roots_pem: cluster.map(|cluster| cluster.trusted_roots_pem()).unwrap_or_default(),
     }
+}
+
+/// Returns the request with a revision that contains every order to stop from before it; `None` without a quorum.
+async fn read_for_lease(proposer: Proposer, sequence: u64) -> Option<(u64, u64)> {
+    Some((sequence, proposer.read_linearizable().await.ok()?.index()))
 }
 
 /// Waits until all nodes have applied the assignments up to the awaited revision.

@@ -268,7 +268,7 @@ impl Runtime for SimulatedHost {
     async fn volume_users(
         &self,
         _assignment: &TaskAssignment,
-    ) -> Result<Vec<agent::VolumeUser>, RuntimeError> {
+    ) -> std::result::Result<Vec<agent::VolumeUser>, RuntimeError> {
         Ok(Vec::new())
     }
 

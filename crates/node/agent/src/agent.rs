@@ -9,14 +9,15 @@ use std::time::Duration;
 use file_system::{FileSystem, unblock};
 use futures_util::FutureExt;
 use identity::{Role, Tls, Tunnel};
-use model::{NodeId, Task, TaskId, TaskState, Timestamp};
+use model::{NodeId, TaskId, TaskState, Timestamp};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
-use wire::assignment::{Assignment, AssignmentItem, AssignmentItems, ItemKey};
+use wire::assignment::{Assignment, AssignmentItem, ItemKey};
 use wire::pb;
 
 use crate::connections::Connections;
 use crate::journal::{self, AgentState, Journal};
+use crate::lease::Leases;
 use crate::logs::LogStreams;
 use crate::network_reconciler::{self, NetworkSnapshot};
 use crate::network_report::NetworkReports;
@@ -26,6 +27,8 @@ use crate::runner::{self, Runner, StatusReport};
 use crate::runtime::{self, Runtime, TaskAssignment, TaskContainer};
 use crate::session::{SessionEvent, SessionLoop};
 use crate::session_sender::SessionSender;
+use crate::task_assignment::{desired_tasks, task_assignment, update_assignment};
+use crate::volume_gate::VolumeGate;
 use crate::volumes::VolumeTransfers;
 
 /// The minimum interval between writes of the journal. The first change is written immediately, since a restarted
@@ -102,6 +105,8 @@ pub struct Agent {
     /// Tasks that may have a container, since their runner or the removal of an old container has not finished.
     active_tasks: BTreeSet<TaskId>,
     permits: Arc<Semaphore>,
+    volume_gate: VolumeGate,
+    leases: Leases,
     reports: (mpsc::UnboundedSender<StatusReport>, mpsc::UnboundedReceiver<StatusReport>),
     /// The latest assignments that affect networks.
     networks: watch::Sender<NetworkSnapshot>,
@@ -129,7 +134,7 @@ pub struct Agent {
 
 /// Receives the revision and all items of an agent after each assignment.
 #[cfg(feature = "simulation")]
-type AssignmentObserver = Box<dyn FnMut(u64, &AssignmentItems) + Send + Sync>;
+type AssignmentObserver = Box<dyn FnMut(u64, &wire::assignment::AssignmentItems) + Send + Sync>;
 
 /// The end of a runner.
 struct RunnerExit {
@@ -147,6 +152,8 @@ impl Agent {
             containers.into_iter().map(|container| (container.task, container)).collect();
         Ok(Self {
             permits: Arc::new(Semaphore::new(config.concurrency.max(1))),
+            volume_gate: VolumeGate::default(),
+            leases: Leases::open(config.file_system.clone(), &config.dir, config.clock),
             connections: Connections::new(config.api_connections.clone()),
             config,
             runtime,
@@ -240,6 +247,9 @@ impl Agent {
                 Some(report) = self.reports.1.recv() => self.on_report(report),
                 Some(ended) = self.runners.join_next() => self.on_runner_exit(ended),
                 Ok(()) = applied.changed() => {}
+                sequence = self.leases.next_request() => {
+                    self.session.iter().for_each(|manager| manager.request_lease(sequence));
+                }
                 Some(result) = self.writing.join_next() => self.on_journal_write(result),
                 _ = stop.wait_for(|stop| *stop) => break,
             }
@@ -277,6 +287,7 @@ impl Agent {
                 let statuses = self.state.statuses.clone();
                 self.session = Some(SessionSender::new(outbox, *clients, session_guard, statuses));
                 self.sequence = 0;
+                self.leases.renew_now();
             }
             SessionEvent::Closed => self.session = None,
             SessionEvent::Message(kind) => self.on_message(kind),
@@ -324,7 +335,12 @@ impl Agent {
                     self.connections.open(request, manager.bulk_client());
                 }
             }
-            pb::manager_message::Kind::LeaseGrant(_) => {}
+            pb::manager_message::Kind::LeaseGrant(grant) => {
+                // Assignments may have been missed in a session that this agent has given up.
+                if self.session.is_some() {
+                    self.leases.grant(grant.sequence);
+                }
+            }
             pb::manager_message::Kind::LogsEnd(end) => self.logs.cancel(&end.id),
             pb::manager_message::Kind::Settled(settled) => {
                 self.applied_by_all.send_modify(|revision| *revision = settled.revision.max(*revision));
@@ -372,6 +388,8 @@ impl Agent {
         self.assignments.retain(|task, _| state.items.contains_key(&ItemKey::Task(*task)));
         state.statuses.retain(|task, _| state.items.contains_key(&ItemKey::Task(*task)));
         let state = self.state.clone();
+        let desired = desired_tasks(&state.items);
+        self.volume_gate.set_desired(desired.clone());
         for item in state.items.values() {
             // Task keys sort before all others.
             let AssignmentItem::Task(task) = item else { break };
@@ -392,6 +410,7 @@ impl Agent {
                 (None, Some(_) | None) => {}
             }
         }
+        self.leases.retain(&desired);
     }
 
     fn start_runner(&mut self, assignment: TaskAssignment) {
@@ -404,6 +423,7 @@ impl Agent {
         }
         let is_changed =
             recover_status(&mut status, self.existing_containers.remove(&task), (self.config.clock)());
+        let lease = self.leases.add(task, &assignment.spec);
         let (sender, assignments) = watch::channel(assignment);
         let runner = Runner {
             runtime: self.runtime.clone(),
@@ -411,6 +431,8 @@ impl Agent {
             status: status.clone(),
             reports: self.reports.0.clone(),
             permits: self.permits.clone(),
+            volume_gate: self.volume_gate.clone(),
+            lease,
             applied_by_all: self.applied_by_all.subscribe(),
             clock: self.config.clock,
         };
@@ -552,39 +574,6 @@ impl Agent {
             error
         });
     }
-}
-
-/// Sends an assignment to a runner if it differs from the previous one.
-fn update_assignment(sender: &watch::Sender<TaskAssignment>, assignment: TaskAssignment) {
-    sender.send_if_modified(|current| {
-        let has_new_secrets = current.is_missing_secrets() && assignment.revision != 0;
-        let differs = has_new_secrets
-            || *current != TaskAssignment { revision: current.revision, ..assignment.clone() };
-        if differs {
-            *current = assignment;
-        }
-        differs
-    });
-}
-
-/// Returns the assignment of a task, once its spec and networks are known.
-fn task_assignment(task: &Arc<Task>, revision: u64, items: &AssignmentItems) -> Option<TaskAssignment> {
-    let Some(AssignmentItem::Spec(spec)) = items.get(&ItemKey::Spec(task.spec_id())) else { return None };
-    let networks = task
-        .addresses
-        .iter()
-        .map(|address| match items.get(&ItemKey::Network(address.network)) {
-            Some(AssignmentItem::Network(network)) => Some(network.clone()),
-            _ => None,
-        })
-        .collect::<Option<Vec<_>>>()?;
-    let references = spec.task.container.secrets.iter();
-    let secrets = references.filter_map(|reference| match items.get(&ItemKey::Secret(reference.id)) {
-        Some(AssignmentItem::Secret(secret)) => Some(secret.clone()),
-        _ => None,
-    });
-    let secrets = secrets.collect();
-    Some(TaskAssignment { task: task.clone(), spec: spec.clone(), networks, secrets, revision })
 }
 
 #[cfg(test)]

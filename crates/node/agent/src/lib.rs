@@ -15,6 +15,7 @@ mod connections;
 #[cfg(test)]
 mod fake;
 mod journal;
+mod lease;
 mod logs;
 mod network_change;
 mod network_reconciler;
@@ -26,6 +27,8 @@ mod runtime;
 mod session;
 mod session_sender;
 mod step;
+mod task_assignment;
+mod volume_gate;
 mod volumes;
 
 pub use agent::{Agent, Config, Connection, DesiredCertificate, OpenError};

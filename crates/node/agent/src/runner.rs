@@ -3,12 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{ContainerStatus, TaskId, TaskState, TaskStatus, Timestamp};
-use tokio::sync::{Semaphore, mpsc, watch};
+use model::{ContainerSpec, ContainerStatus, TaskId, TaskState, TaskStatus, Timestamp};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 
 use crate::backoff;
+use crate::lease::Lease;
 use crate::runtime::{Error, Exit, Runtime, StartedContainer, TaskAssignment};
 use crate::step::{RunnerStep, next_step};
+use crate::volume_gate::{Admission, VolumeGate};
 
 /// The time that a stopped task waits for the preparation of its container. Creating one is fast; if it takes longer,
 /// an image is being pulled, and the preparation is cancelled.
@@ -18,6 +20,8 @@ const PREPARE_CANCEL_TIMEOUT: Duration =
 /// and is not known to be down yet.
 const ENDPOINT_REMOVAL_TIMEOUT: Duration =
     if cfg!(test) { Duration::from_millis(200) } else { Duration::from_secs(5) };
+/// The interval at which a task that may not start yet checks again.
+const ADMISSION_INTERVAL: Duration = Duration::from_millis(50);
 /// The number of attempts to remove a container, which take about 15 seconds.
 const REMOVE_ATTEMPTS_MAX: u32 = 8;
 /// The maximum length of a reported error, which is stored in the cluster state.
@@ -30,6 +34,16 @@ pub(crate) struct StatusReport {
     pub status: TaskStatus,
 }
 
+/// The steps that a task must be admitted to.
+#[derive(Debug, Clone, Copy)]
+enum GatedStep {
+    Prepare,
+    Start,
+}
+
+/// Held during a [`GatedStep`].
+type Permits = [Option<OwnedSemaphorePermit>; 2];
+
 /// Runs one task until its assignment is withdrawn.
 pub(crate) struct Runner {
     pub runtime: Arc<dyn Runtime>,
@@ -38,6 +52,9 @@ pub(crate) struct Runner {
     pub reports: mpsc::UnboundedSender<StatusReport>,
     /// Limits the number of containers that are created or started concurrently on this node.
     pub permits: Arc<Semaphore>,
+    pub volume_gate: VolumeGate,
+    /// Absent without fencing.
+    pub lease: Option<Lease>,
     /// The log revision that all live nodes have applied.
     pub applied_by_all: watch::Receiver<u64>,
     pub clock: fn() -> Timestamp,
@@ -56,7 +73,11 @@ impl Runner {
                 RunnerStep::WaitForExit => self.wait_for_exit().await,
                 RunnerStep::Stop => self.stop().await,
                 RunnerStep::ReportShutdown => self.report(TaskState::Shutdown, "shutdown", ""),
-                RunnerStep::WaitForStart | RunnerStep::Done => {
+                RunnerStep::WaitForStart => {
+                    let _withdrawn = self.assignments.changed().await;
+                }
+                RunnerStep::Done => {
+                    self.lease = None;
                     let _withdrawn = self.assignments.changed().await;
                 }
             }
@@ -75,9 +96,10 @@ impl Runner {
             return;
         }
         self.report(TaskState::Preparing, "preparing", "");
-        let permit = tokio::select! {
-            permit = self.permits.clone().acquire_owned() => permit,
-            () = wait_for_stop(&mut self.assignments) => return,
+        let permits = match self.wait_for_admission(GatedStep::Prepare).await {
+            Some(Ok(permits)) => permits,
+            Some(Err(error)) => return self.report(TaskState::Rejected, "preparing", &error.message),
+            None => return,
         };
         let runtime = self.runtime.clone();
         let preparation = runtime.prepare(&assignment);
@@ -90,7 +112,7 @@ impl Runner {
                 return;
             }
         };
-        drop(permit);
+        drop(permits);
         match result {
             Ok(()) => {
                 self.status.container = Some(ContainerStatus { pid: 0, exit_code: 0 });
@@ -105,10 +127,17 @@ impl Runner {
 
     async fn start(&mut self) {
         let task = self.assignments.borrow().task.id;
+        // A container that was taken over from a previous daemon runs already.
+        let is_running = self.status.container.is_some_and(|container| container.pid != 0);
+        let admission = match is_running {
+            true => Some(Ok(Permits::default())),
+            false => self.wait_for_admission(GatedStep::Start).await,
+        };
+        let Some(admission) = admission else { return };
         self.report(TaskState::Starting, "starting", "");
-        let started = {
-            let _permit = self.permits.acquire().await;
-            self.runtime.start(task).await
+        let started = match admission {
+            Ok(_permits) => self.runtime.start(task).await,
+            Err(error) => Err(error),
         };
         match started {
             Ok(StartedContainer { pid, ports }) => {
@@ -122,18 +151,55 @@ impl Runner {
         }
     }
 
+    /// Waits until the task may take a step, and reports what it waits for. Returns `None` if it has to stop first.
+    async fn wait_for_admission(&mut self, step: GatedStep) -> Option<Result<Permits, Error>> {
+        let mut assignments = self.assignments.clone();
+        let admitted = async {
+            loop {
+                let permit = self.permits.clone().acquire_owned().await.ok();
+                let reason = match self.admit(step).await? {
+                    Admission::Granted(volume_permit) => return Ok([permit, volume_permit]),
+                    Admission::Blocked(reason) => reason,
+                };
+                drop(permit);
+                if *self.status.err != *reason {
+                    self.report(self.status.state, "waiting", &reason);
+                }
+                tokio::time::sleep(ADMISSION_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = wait_for_stop(&mut assignments) => None,
+            admitted = admitted => Some(admitted),
+        }
+    }
+
+    async fn admit(&self, step: GatedStep) -> Result<Admission, Error> {
+        let assignment = self.assignments.borrow().clone();
+        match step {
+            GatedStep::Prepare => self.volume_gate.admit_preparation(&*self.runtime, &assignment).await,
+            GatedStep::Start => Ok(match self.volume_gate.admit_start(&*self.runtime, &assignment).await? {
+                Admission::Granted(_) if self.lease.as_ref().is_some_and(|lease| !lease.is_valid()) => {
+                    Admission::Blocked("waits until a manager has granted its lease".to_owned())
+                }
+                admission @ (Admission::Granted(_) | Admission::Blocked(_)) => admission,
+            }),
+        }
+    }
+
     /// Waits until a started container is healthy or has to stop.
     async fn wait_until_ready(&mut self, task: TaskId) {
         let runtime = self.runtime.clone();
         let ready = tokio::select! {
             ready = runtime.wait_until_ready(task) => ready,
+            error = wait_for_expiry(self.lease.as_ref()) => Err(error),
             () = wait_for_stop(&mut self.assignments) => return,
         };
         match ready {
             Ok(()) => self.report(TaskState::Running, "started", ""),
             Err(error) => {
-                let assignment = self.assignments.borrow().clone();
-                let _gone_either_way = self.runtime.stop(&assignment).await;
+                let _gone_either_way = self.stop_container().await;
                 self.failed_to_start(&error).await;
             }
         }
@@ -147,18 +213,17 @@ impl Runner {
     async fn wait_for_exit(&mut self) {
         let task = self.assignments.borrow().task.id;
         let runtime = self.runtime.clone();
-        tokio::select! {
-            exit = runtime.wait(task) => {
-                if exit.is_err() {
-                    // The state of the container is unknown, so it is stopped before the task is reported as failed.
-                    let assignment = self.assignments.borrow().clone();
-                    let _gone_either_way = self.runtime.stop(&assignment).await;
-                }
-                self.release().await;
-                self.report_exit(exit);
-            }
-            _changed = self.assignments.changed() => {}
+        let exit = tokio::select! {
+            exit = runtime.wait(task) => exit,
+            error = wait_for_expiry(self.lease.as_ref()) => Err(error),
+            _changed = self.assignments.changed() => return,
+        };
+        if exit.is_err() {
+            // The container may still run, so it is stopped before the task is reported as failed.
+            let _gone_either_way = self.stop_container().await;
         }
+        self.release().await;
+        self.report_exit(exit);
     }
 
     async fn stop(&mut self) {
@@ -168,9 +233,10 @@ impl Runner {
             tokio::select! {
                 () = self.drain(&assignment) => {}
                 _ended = runtime.wait(assignment.task.id) => {}
+                () = Lease::expired(self.lease.as_ref()) => {}
             }
         }
-        let stopped = self.runtime.stop(&assignment).await;
+        let stopped = self.stop_container().await;
         self.release().await;
         match stopped {
             Ok(exit) => {
@@ -182,6 +248,16 @@ impl Runner {
             }
             Err(error) => self.report(TaskState::Failed, "shutdown", &error.message),
         }
+    }
+
+    /// Stops the container. Its grace period begins with the expiry of its lease at the latest.
+    async fn stop_container(&self) -> Result<Exit, Error> {
+        let mut assignment = self.assignments.borrow().clone();
+        if let Some(lease) = &self.lease {
+            let grace = &mut Arc::make_mut(&mut assignment.spec).task.container.stop_grace_period;
+            *grace = Some(grace.unwrap_or(ContainerSpec::STOP_GRACE_DEFAULT).saturating_sub(lease.overdue()));
+        }
+        self.runtime.stop(&assignment).await
     }
 
     /// Drains the container: waits until no node routes traffic to it, and then until it has no open connections or
@@ -250,6 +326,13 @@ pub(crate) async fn remove_container(runtime: &dyn Runtime, task: TaskId) {
         tokio::time::sleep(backoff::delay(attempt, rand::random())).await;
     }
     tracing::error!(%task, "the container of a removed task remains until the daemon is restarted");
+}
+
+/// Waits until the lease of a task has expired, and returns the reason for its failure.
+async fn wait_for_expiry(lease: Option<&Lease>) -> Error {
+    Lease::expired(lease).await;
+    let seconds = lease.map_or(0, |lease| lease.timeout().as_secs());
+    Error::new(format!("fenced: its node had no contact with the managers for {seconds} s"))
 }
 
 /// Waits until the task should stop or its assignment is withdrawn.

@@ -66,6 +66,11 @@ impl SessionSender {
         self.unsent.insert(task, status);
     }
 
+    /// Requests the renewal of leases. If the queue is full, the next request takes its place.
+    pub fn request_lease(&self, sequence: u64) {
+        self.try_send(Kind::LeaseRequest(pb::LeaseRequest { sequence }));
+    }
+
     /// Handles the acknowledgement of a batch, after which the next one can be sent.
     pub fn stored(&mut self, sequence: u64) {
         if self.in_flight == Some(sequence) {

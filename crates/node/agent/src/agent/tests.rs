@@ -7,6 +7,8 @@ use super::*;
 use crate::fake::{self, FakeRuntime};
 use crate::runtime::ContainerPhase;
 
+mod volumes;
+
 const TIMEOUT: Duration = Duration::from_secs(10);
 const NODE: NodeId = NodeId::from_bits(1);
 

@@ -37,6 +37,8 @@ impl Scenario {
             status,
             reports: report_sender,
             permits: Arc::new(Semaphore::new(1)),
+            volume_gate: VolumeGate::default(),
+            lease: None,
             applied_by_all: applied,
             clock: || Timestamp(1),
         };

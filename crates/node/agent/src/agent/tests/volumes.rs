@@ -1,0 +1,120 @@
+//! One writer per volume, and fencing.
+
+use std::sync::atomic::{AtomicI64, Ordering};
+
+use super::*;
+
+/// Returns the assignment of a task of a service in the notation, with this id.
+fn task_of(service: &str, id: u128) -> TaskAssignment {
+    let view = notation::parse(&format!("{service} : 1→a assigned"));
+    let task = model::Task { id: TaskId::from_bits(id), ..(**view.tasks().next().unwrap()).clone() };
+    let spec = view.spec(task.spec_id()).unwrap().clone();
+    TaskAssignment { task: task.into(), spec, ..fake::assignment("1→a assigned") }
+}
+
+fn to_stop(assigned: &TaskAssignment) -> AssignmentItem {
+    AssignmentItem::Task(
+        model::Task { desired_state: TaskState::Shutdown, ..(*assigned.task).clone() }.into(),
+    )
+}
+
+fn err_of(agent: &Agent, assigned: &TaskAssignment) -> String {
+    agent.state.statuses.get(&assigned.task.id).map(|status| status.err.to_string()).unwrap_or_default()
+}
+
+async fn run(agent: &mut Agent, assigned: &TaskAssignment, sequence: u64) {
+    agent.on_assignment(assignment(sequence, items_of(assigned), vec![]));
+    run_until(agent, |agent| state(agent, assigned) == Some(TaskState::Running)).await;
+}
+
+async fn expect_wait(agent: &mut Agent, fake: &FakeRuntime, new: &TaskAssignment) {
+    let reason = "waits until old has stopped, which still uses volume data";
+    run_until(agent, |agent| err_of(agent, new) == reason).await;
+    assert_eq!(fake.phase(new.task.id), Some(ContainerPhase::Created));
+}
+
+#[tokio::test]
+async fn task_waits_for_a_writer_that_has_to_stop_or_whose_task_is_gone() {
+    let (old, new) = (task_of("db volume=data", 1), task_of("other volume=data", 2));
+    for (put, removed) in [(vec![to_stop(&old)], vec![]), (vec![], vec![ItemKey::Task(old.task.id)])] {
+        let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
+        let mut agent = open(&dir, &fake).await;
+        run(&mut agent, &old, 0).await;
+        fake.script(|script| script.stop_hangs = true);
+
+        agent.on_assignment(assignment(1, [put, items_of(&new)].concat(), removed));
+
+        expect_wait(&mut agent, &fake, &new).await;
+        fake.script(|script| script.stop_hangs = false);
+        run_until(&mut agent, |agent| state(agent, &new) == Some(TaskState::Running)).await;
+        assert_eq!(err_of(&agent, &new), "");
+    }
+}
+
+#[tokio::test]
+async fn task_waits_for_a_writer_that_the_restarted_agent_does_not_know() {
+    let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
+    let (unknown, new) = (TaskId::from_bits(1), task_of("db volume=data", 2));
+    fake.put(unknown, ContainerPhase::Running(7));
+    fake.mount(unknown, new.spec.task.container.mounts[0].clone());
+    fake.script(|script| script.remove_hangs = true);
+    let mut agent = open(&dir, &fake).await;
+
+    agent.on_assignment(assignment(0, items_of(&new), vec![]));
+
+    expect_wait(&mut agent, &fake, &new).await;
+    fake.script(|script| script.remove_hangs = false);
+    run_until(&mut agent, |agent| state(agent, &new) == Some(TaskState::Running)).await;
+}
+
+#[tokio::test]
+async fn writer_whose_stop_has_failed_still_counts() {
+    let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
+    let (old, new) = (task_of("db volume=data", 1), task_of("db volume=data", 2));
+    let mut agent = open(&dir, &fake).await;
+    run(&mut agent, &old, 0).await;
+    fake.script(|script| script.stop_fails = Some("no answer".into()));
+    agent.on_assignment(assignment(1, vec![to_stop(&old)], vec![]));
+    run_until(&mut agent, |agent| state(agent, &old) == Some(TaskState::Failed)).await;
+
+    agent.on_assignment(assignment(2, items_of(&new), vec![]));
+
+    expect_wait(&mut agent, &fake, &new).await;
+}
+
+#[tokio::test]
+async fn running_services_share_a_volume_and_stopping_readers_do_not_count() {
+    let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
+    let mut reader = task_of("reader volume=data", 1);
+    Arc::make_mut(&mut reader.spec).task.container.mounts[0].read_only = true;
+    let mut agent = open(&dir, &fake).await;
+    run(&mut agent, &reader, 0).await;
+    run(&mut agent, &task_of("db volume=data", 2), 1).await;
+    fake.script(|script| script.stop_hangs = true);
+    agent.on_assignment(assignment(2, vec![to_stop(&reader)], vec![]));
+
+    run(&mut agent, &task_of("backup volume=data", 3), 3).await;
+
+    assert!(matches!(fake.phase(reader.task.id), Some(ContainerPhase::Running(_))));
+}
+
+#[tokio::test]
+async fn task_with_fencing_runs_only_while_it_has_a_lease() {
+    static NOW: AtomicI64 = AtomicI64::new(0);
+    let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
+    let assigned = task_of("db fencing=1m", 1);
+    let config = Config { clock: || Timestamp(NOW.load(Ordering::Relaxed)), ..config(&dir) };
+    let mut agent = Agent::open(config, fake.clone()).await.unwrap();
+    agent.on_assignment(assignment(0, items_of(&assigned), vec![]));
+    run_until(&mut agent, |agent| err_of(agent, &assigned).contains("granted its lease")).await;
+    assert_eq!(fake.phase(assigned.task.id), Some(ContainerPhase::Created));
+
+    let sequence = agent.leases.next_request().await;
+    agent.leases.grant(sequence);
+
+    run_until(&mut agent, |agent| state(agent, &assigned) == Some(TaskState::Running)).await;
+    NOW.store(Timestamp(0).plus(Duration::from_secs(60)).0, Ordering::Relaxed);
+    run_until(&mut agent, |agent| state(agent, &assigned) == Some(TaskState::Failed)).await;
+    assert_eq!(err_of(&agent, &assigned), "fenced: its node had no contact with the managers for 60 s");
+    assert!(matches!(fake.phase(assigned.task.id), Some(ContainerPhase::Exited(_))));
+}

@@ -1,0 +1,185 @@
+//! Leases of tasks with fencing: a task runs only while managers have lately confirmed that it should.
+//!
+//! A manager grants a request only after it has sent every order to stop that was committed before. A lease is counted
+//! from the time of the request. It therefore expires at most one timeout after such an order, even if that order never
+//! arrives, and the scheduler can rely on that time.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use atomic_file::SyncMode;
+use file_system::{FileSystem, unblock};
+use model::{Spec, TaskId, Timestamp};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+/// The interval of requests, and the longest sleep of a lease: timers stand still while a host is suspended.
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
+/// The number of requests whose grants are awaited. A later grant is worth more anyway.
+const REQUESTS_MAX: usize = 16;
+
+/// The time of a request on both clocks. The monotonic one misses a suspension, and the other one can be set back.
+#[derive(Debug, Clone, Copy)]
+struct RequestTime {
+    monotonic: Instant,
+    wall: Timestamp,
+}
+
+/// The lease of one task.
+#[derive(Debug, Clone)]
+pub(crate) struct Lease {
+    timeout: Duration,
+    /// The last request that was granted while the task should run.
+    granted: watch::Receiver<Option<RequestTime>>,
+    clock: fn() -> Timestamp,
+}
+
+impl Lease {
+    pub fn timeout(&self) -> Duration {
+        self.timeout
+    }
+
+    /// Returns `true` if the task may run.
+    pub fn is_valid(&self) -> bool {
+        self.age() < self.timeout || mutant::is_active("lease-ignored")
+    }
+
+    /// Returns the time since the lease has expired.
+    pub fn overdue(&self) -> Duration {
+        self.age().saturating_sub(self.timeout)
+    }
+
+    /// Waits until a lease has expired, or forever if there is none.
+    pub async fn expired(lease: Option<&Self>) {
+        let Some(lease) = lease.filter(|_| !mutant::is_active("lease-ignored")) else {
+            return std::future::pending().await;
+        };
+        while lease.is_valid() {
+            tokio::time::sleep(lease.timeout.saturating_sub(lease.age()).min(RENEWAL_INTERVAL)).await;
+        }
+    }
+
+    /// A lease that was never granted has just expired.
+    fn age(&self) -> Duration {
+        let granted = *self.granted.borrow();
+        granted.map_or(self.timeout, |time| {
+            time.monotonic.elapsed().max((self.clock)().duration_since(time.wall))
+        })
+    }
+}
+
+/// The leases of a node. They are stored, so that a restart of the daemon neither ends nor extends them.
+pub(crate) struct Leases {
+    file_system: Arc<dyn FileSystem>,
+    path: PathBuf,
+    clock: fn() -> Timestamp,
+    /// The leases that are renewed.
+    tasks: BTreeMap<TaskId, watch::Sender<Option<RequestTime>>>,
+    /// The stored times of tasks without a runner yet.
+    stored: BTreeMap<TaskId, Timestamp>,
+    requests: VecDeque<(u64, RequestTime)>,
+    last_sequence: u64,
+    next_request_at: Instant,
+    writing: JoinSet<()>,
+}
+
+impl Leases {
+    /// Reads the stored leases. Those that cannot be read have expired.
+    pub fn open(file_system: Arc<dyn FileSystem>, dir: &Path, clock: fn() -> Timestamp) -> Self {
+        let path = dir.join("agent.leases");
+        let text = String::from_utf8(file_system.read(&path).unwrap_or_default()).unwrap_or_default();
+        let parse = |line: &str| {
+            let (task, time) = line.split_once(' ')?;
+            Some((task.parse().ok()?, Timestamp(time.parse().ok()?)))
+        };
+        Self {
+            file_system,
+            path,
+            clock,
+            tasks: BTreeMap::new(),
+            stored: text.lines().filter_map(parse).collect(),
+            requests: VecDeque::new(),
+            last_sequence: 0,
+            next_request_at: Instant::now(),
+            writing: JoinSet::new(),
+        }
+    }
+
+    /// Returns the lease of a task, if its service has fencing.
+    pub fn add(&mut self, task: TaskId, spec: &Spec) -> Option<Lease> {
+        let timeout = model::fencing_timeout(&spec.service_labels)?;
+        let now = (self.clock)();
+        let stored = self.stored.remove(&task).filter(|wall| *wall <= now).and_then(|wall| {
+            Some(RequestTime { monotonic: Instant::now().checked_sub(now.duration_since(wall))?, wall })
+        });
+        let (sender, granted) = watch::channel(stored);
+        self.tasks.insert(task, sender);
+        self.renew_now();
+        Some(Lease { timeout, granted, clock: self.clock })
+    }
+
+    /// Ends the renewal of all other leases, which then expire.
+    pub fn retain(&mut self, desired: &BTreeSet<TaskId>) {
+        self.tasks.retain(|task, _| desired.contains(task));
+    }
+
+    /// Makes the next request due at once.
+    pub fn renew_now(&mut self) {
+        self.next_request_at = Instant::now();
+    }
+
+    /// Waits until a request is due, and returns its sequence number. It is cancel-safe.
+    pub async fn next_request(&mut self) -> u64 {
+        self.tasks.retain(|_, sender| !sender.is_closed());
+        if self.tasks.is_empty() {
+            return std::future::pending().await;
+        }
+        tokio::time::sleep_until(self.next_request_at).await;
+        let time = RequestTime { monotonic: Instant::now(), wall: (self.clock)() };
+        self.next_request_at = time.monotonic + RENEWAL_INTERVAL;
+        self.last_sequence += 1;
+        if self.requests.len() == REQUESTS_MAX {
+            self.requests.pop_front();
+        }
+        self.requests.push_back((self.last_sequence, time));
+        self.last_sequence
+    }
+
+    /// Renews the leases of the tasks that should still run.
+    pub fn grant(&mut self, sequence: u64) {
+        let Some(position) = self.requests.iter().position(|(request, _)| *request == sequence) else {
+            return;
+        };
+        let (_, time) = self.requests[position];
+        self.requests.drain(..=position);
+        for sender in self.tasks.values() {
+            sender.send_replace(Some(time));
+        }
+        self.store(time.wall);
+    }
+
+    /// Starts to write the leases, unless a write is still in progress. Older ones only expire earlier.
+    fn store(&mut self, granted_at: Timestamp) {
+        while self.writing.try_join_next().is_some() {}
+        if !self.writing.is_empty() {
+            return;
+        }
+        let text: String = self.tasks.keys().map(|task| format!("{task} {}\n", granted_at.0)).collect();
+        let (file_system, path) = (self.file_system.clone(), self.path.clone());
+        self.writing.spawn(async move {
+            let files = file_system.clone();
+            // No container survives a power loss, so that the file needs no sync.
+            let write =
+                move || atomic_file::replace_in(&*files, &path, text.as_bytes(), 0o666, SyncMode::None);
+            if let Err(error) = unblock(&*file_system, write).await {
+                tracing::debug!(error = %error.source, "could not store the leases of tasks");
+            }
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests;
