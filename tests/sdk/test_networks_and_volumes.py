@@ -64,5 +64,15 @@ class Volumes(TestCase):
         send(manager, "POST", "/drover/volumes/moved/move?from=m1&node=w1")
 
         self.remove_later(worker.volumes.get("moved"))
+        self.assertEqual(send(manager, "POST", "/drover/volumes/moved/bind?node=w1").json(), {"Warnings": []})
         archive = send(manager, "GET", "/drover/volumes/moved/export?node=w1").content
         self.assertEqual(unpack([archive]), {"file": b"content"})
+
+    def test_manager_lists_the_volumes_of_a_worker(self) -> None:
+        self.remove_later(worker.volumes.create("listed"))
+
+        def copies() -> list[tuple[str, str]]:
+            response = send(manager, "GET", "/drover/volumes", params={"filters": '{"name": ["^listed$"]}'})
+            return [(copy["Node"], copy["Status"]) for copy in response.json()["Volumes"]]
+
+        eventually("the worker reports the volume", lambda: copies() == [("w1", "empty")])

@@ -23,9 +23,9 @@ paths:
       operationId: removeNode
       summary: Remove a node
       parameters:
-        - {name: force, in: query, schema: {type: boolean}, description: Also if it is not down.}
+        - {name: force, in: query, schema: {type: boolean}, description: 'Also if it is not down, or replicas are bound to its volumes.'}
       responses:
-        '200': {description: It was removed.}
+        '200': {description: 'It was removed. If data is left behind, the body is an object whose `Warnings` name it.'}
 
   /nodes/{id}/update:
     post:

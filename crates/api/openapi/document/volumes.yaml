@@ -50,6 +50,21 @@ paths:
       responses:
         '204': {description: It was removed.}
 
+  /drover/volumes:
+    get:
+      operationId: listVolumeCopies
+      summary: List the volumes of all nodes, as the managers know them
+      x-drover-extension: true
+      parameters:
+        - name: filters
+          in: query
+          content: {application/json: {schema: {$ref: '#/components/schemas/Filters'}}}
+          description: The only key is `name`.
+      responses:
+        '200':
+          description: The copies, ordered by name and node.
+          content: {application/json: {schema: {$ref: '#/components/schemas/VolumeCopyList'}}}
+
   /drover/volumes/{name}/export:
     get:
       operationId: exportVolume
@@ -60,8 +75,33 @@ paths:
           in: query
           schema: {type: string}
           description: The node that has the volume; by default this one.
+        - name: locate
+          in: query
+          schema: {type: boolean}
+          description: Without `node`, a manager that lacks the volume exports the bound copy, or the only one.
       responses:
-        '200': {description: The files., content: {application/x-tar: {}}}
+        '200':
+          description: The files. The header `Drover-Warning` says if replicas use another copy.
+          content: {application/x-tar: {}}
+
+  /drover/volumes/{name}/state:
+    get:
+      operationId: inspectVolumeState
+      summary: Get the id and the generation of a volume of this node
+      x-drover-extension: true
+      responses:
+        '200': {description: The state., content: {application/json: {schema: {$ref: '#/components/schemas/VolumeState'}}}}
+
+  /drover/volumes/{name}:
+    delete:
+      operationId: removeVolumeCopy
+      summary: Remove an unused volume of this node, if it is a certain copy
+      x-drover-extension: true
+      parameters:
+        - {name: id, in: query, required: true, schema: {type: string}, description: 'The id; with another one, the status is 404.'}
+        - {name: generation, in: query, schema: {type: string}, description: 'The generation; with another one, the status is 409.'}
+      responses:
+        '204': {description: It was removed.}
 
   /drover/volumes/{name}/import:
     post:
@@ -74,9 +114,16 @@ paths:
           schema: {type: string}
           description: The node that has the volume; by default this one.
         - {name: merge, in: query, schema: {type: boolean}, description: Also if the volume is not empty.}
+        - name: labels
+          in: query
+          content: {application/json: {schema: {$ref: '#/components/schemas/StringMap'}}}
+          description: The labels of a new volume. An existing one must have them.
+        - {name: id, in: query, schema: {type: string}, description: 'The id of the volume, which must not exist.'}
       requestBody: {required: true, content: {application/x-tar: {}}}
       responses:
-        '200': {description: The archive was extracted.}
+        '200':
+          description: The archive was extracted. Releases that ignore `labels` and `id` send no body.
+          content: {application/json: {schema: {$ref: '#/components/schemas/VolumeImported'}}}
 
   /drover/volumes/{name}/move:
     post:
@@ -85,12 +132,56 @@ paths:
       x-drover-extension: true
       parameters:
         - {name: node, in: query, required: true, schema: {type: string}, description: The destination.}
-        - {name: from, in: query, schema: {type: string}, description: 'The source, if several nodes have the volume.'}
+        - {name: from, in: query, schema: {type: string}, description: 'The source; by default, the node with the bound copy or the only one.'}
       responses:
         '200': {description: It was moved.}
 
+  /drover/volumes/{name}/bind:
+    post:
+      operationId: bindVolume
+      summary: Choose the node whose copy of a volume replicas use
+      x-drover-extension: true
+      parameters:
+        - {name: node, in: query, required: true, schema: {type: string}, description: The node with the copy.}
+        - {name: from, in: query, schema: {type: string}, description: 'The present node of the replicas, if several copies are bound.'}
+        - {name: force, in: query, schema: {type: boolean}, description: 'Also if data is left behind, or the node has no copy.'}
+      responses:
+        '200':
+          description: The replicas are bound to the copy.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [Warnings]
+                properties:
+                  Warnings: {type: array, items: {type: string}, description: The data that is left behind.}
+
 components:
   schemas:
+    VolumeCopyList:
+      type: object
+      description: The response to listing the volumes of all nodes.
+      required: [Volumes, Warnings]
+      properties:
+        Volumes: {type: array, items: {$ref: '#/components/schemas/VolumeCopy'}}
+        Warnings:
+          type: array
+          items: {type: string}
+          description: A warning for each name with copies that could be mistaken for each other.
+
+    VolumeCopy:
+      type: object
+      description: The volume of a name on one node.
+      required: [Name, ID, Node, NodeID, NodeState, Status, Replicas]
+      properties:
+        Name: {type: string}
+        ID: {type: string, description: Empty if the node has not reported one.}
+        Node: {type: string, description: The name of the node.}
+        NodeID: {type: string}
+        NodeState: {type: string, description: 'The state of the node, such as `ready` or `down`.'}
+        Status: {type: string, enum: [bound, pending, lost, unbound, empty, unfinished move, mount options]}
+        Replicas: {type: array, items: {type: string}, description: 'The replicas that use the copy, such as `db.1`.'}
+
     VolumesPruned:
       type: object
       description: The response to pruning volumes.
@@ -113,6 +204,22 @@ components:
         Scope: {type: string, description: Always `local`.}
         Status: {$ref: '#/components/schemas/StringMap', description: Details reported by the driver.}
         UsageData: {$ref: '#/components/schemas/VolumeUsage', description: 'The usage, only if requested.'}
+
+    VolumeState:
+      type: object
+      description: The identity of a volume on one node, and the version of its content.
+      required: [ID, Generation]
+      properties:
+        ID: {type: string, description: Empty if the node could not store one.}
+        Generation: {type: string, description: Changes whenever a container or an import may have written to the volume.}
+
+    VolumeImported:
+      type: object
+      description: The response to an import.
+      required: [ID, Warnings]
+      properties:
+        ID: {type: string, description: The id of the volume; empty if it is not known.}
+        Warnings: {type: array, items: {type: string}}
 
     VolumeUsage:
       type: object

@@ -12,6 +12,7 @@ pub mod ls;
 pub mod progress;
 pub mod prune;
 pub mod volume;
+pub mod volume_binding;
 
 mod attach;
 mod command;
@@ -32,6 +33,7 @@ mod start;
 mod stats;
 mod top;
 mod update;
+mod volume_list;
 
 pub use command::{Command, TopLevelCommand};
 pub use create::pull;

@@ -3,19 +3,22 @@
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, bail};
-use bytes::Bytes;
 use clap::{Args, Subcommand};
-use client::{Context, Route, for_each_name, inspect, parse_filters, percent_encode_path};
-use container_json::{Volume, VolumeBody, VolumeList, VolumesPruned};
+use client::{Context, Route, for_each_name, parse_filters, percent_encode_path};
+use container_json::{Volume, VolumeBody, VolumeImported, VolumesPruned};
 use flags::text::pairs;
-use format::{Listing, natural, size};
-use serde_json::{Value, json};
+use serde_json::json;
 
+use crate::volume_binding::{self, Bind, Move};
+pub use crate::volume_list::row;
+use crate::volume_list::{self, Inspect, Ls};
 use crate::{export, prune};
 
 /// Commands that manage volumes.
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    /// Choose the node whose copy of a volume replicas use
+    Bind(Bind),
     /// Create a volume
     Create(Create),
     /// Export the content of a volume as a tar archive
@@ -40,12 +43,13 @@ impl Command {
     /// Runs the command.
     pub async fn run(self, context: &mut Context) -> Result<()> {
         match self {
+            Self::Bind(arguments) => volume_binding::bind(context, arguments).await,
             Self::Create(arguments) => create(context, arguments).await,
             Self::Export(arguments) => export_volume(context, arguments).await,
             Self::Import(arguments) => import_volume(context, arguments).await,
-            Self::Inspect(arguments) => inspect_volumes(context, arguments).await,
-            Self::Ls(arguments) => list(context, arguments).await,
-            Self::Move(arguments) => move_volume(context, arguments).await,
+            Self::Inspect(arguments) => volume_list::inspect(context, arguments).await,
+            Self::Ls(arguments) => volume_list::list(context, arguments).await,
+            Self::Move(arguments) => volume_binding::move_volume(context, arguments).await,
             Self::Prune(arguments) => prune_volumes(context, arguments).await,
             Self::Rm(arguments) => remove(context, arguments).await,
         }
@@ -68,31 +72,6 @@ pub struct Create {
     /// Set a driver option
     #[arg(short, long, value_name = "KEY=VALUE")]
     opt: Vec<String>,
-}
-
-/// Arguments of `volume inspect`.
-#[derive(Debug, Args)]
-pub struct Inspect {
-    /// Names of volumes
-    #[arg(value_name = "VOLUME", required = true)]
-    volumes: Vec<String>,
-    /// Format each volume with a Go template, or `json`
-    #[arg(short, long, value_name = "TEMPLATE")]
-    format: Option<String>,
-}
-
-/// Arguments of `volume ls`.
-#[derive(Debug, Args)]
-pub struct Ls {
-    /// Only volumes that match, such as `dangling=true`
-    #[arg(short, long, value_name = "FILTER")]
-    filter: Vec<String>,
-    /// Format each volume with a Go template, `table TEMPLATE` or `json`
-    #[arg(long, value_name = "TEMPLATE")]
-    format: Option<String>,
-    /// Only display names
-    #[arg(short, long)]
-    quiet: bool,
 }
 
 /// Arguments of `volume rm`.
@@ -125,8 +104,8 @@ pub struct Prune {
 pub struct Export {
     /// The volume
     volume: String,
-    /// The node of the volume, by name or id; by default, the node of the daemon. Other nodes are reached through a
-    /// manager
+    /// The node of the volume, by name or id; by default, the node of the daemon, or else that of the bound or only
+    /// copy. Other nodes are reached through a manager
     #[arg(long, value_name = "NODE")]
     node: Option<String>,
     /// Write to a file, instead of standard output
@@ -139,6 +118,9 @@ pub struct Export {
 pub struct Import {
     /// The volume, which is created if it does not exist; one that is not empty requires --merge
     volume: String,
+    /// Set a label of the new volume
+    #[arg(long, value_name = "KEY=VALUE")]
+    label: Vec<String>,
     /// Keep the content of the volume, except files that the archive replaces
     #[arg(long)]
     merge: bool,
@@ -151,18 +133,6 @@ pub struct Import {
     input: Option<PathBuf>,
 }
 
-/// Arguments of `volume move`.
-#[derive(Debug, Args)]
-pub struct Move {
-    /// The volume
-    volume: String,
-    /// The new node of the volume, by name or id
-    node: String,
-    /// The node that has the volume, if there are several
-    #[arg(long, value_name = "NODE")]
-    from: Option<String>,
-}
-
 async fn create(context: &mut Context, arguments: Create) -> Result<()> {
     let body = VolumeBody {
         driver: arguments.driver,
@@ -172,63 +142,6 @@ async fn create(context: &mut Context, arguments: Create) -> Result<()> {
     };
     let volume: Volume = context.engine.post(Route::new("/volumes/create"), &body).await?;
     Ok(context.console.write_line(&volume.name)?)
-}
-
-async fn inspect_volumes(context: &mut Context, arguments: Inspect) -> Result<()> {
-    let mut results: Vec<Result<Bytes>> = Vec::new();
-    for name in &arguments.volumes {
-        let route = Route::new(format!("/volumes/{}", percent_encode_path(name)));
-        results.push(context.engine.get_raw(route).await.map_err(Into::into));
-    }
-    inspect::show(context, results, arguments.format.as_deref())
-}
-
-async fn list(context: &mut Context, arguments: Ls) -> Result<()> {
-    let route = Route::new("/volumes").with_filters(&parse_filters(&arguments.filter)?);
-    let VolumeList { mut volumes, warnings } = context.engine.get(route).await?;
-    warnings.iter().for_each(|warning| context.console.write_error_line(&format!("WARNING: {warning}")));
-    volumes.sort_by(|a, b| natural::compare(&a.name, &b.name));
-    if arguments.quiet && arguments.format.is_none() {
-        let names: String = volumes.iter().map(|volume| format!("{}\n", volume.name)).collect();
-        return Ok(context.console.write(&names)?);
-    }
-    let listing = Listing { columns: COLUMNS, extra: EXTRA, rows: volumes.iter().map(row).collect() };
-    let output = listing.render(arguments.format.as_deref())?;
-    Ok(context.console.write(&output)?)
-}
-
-const COLUMNS: &[(&str, &str)] = &[("Driver", "DRIVER"), ("Name", "VOLUME NAME")];
-const EXTRA: &[(&str, &str)] = &[
-    ("Labels", "LABELS"),
-    ("Label", "LABEL"),
-    ("Links", "LINKS"),
-    ("Mountpoint", "MOUNTPOINT"),
-    ("Scope", "SCOPE"),
-    ("Size", "SIZE"),
-    ("Availability", "AVAILABILITY"),
-    ("Group", "GROUP"),
-    ("Status", "STATUS"),
-];
-
-/// Returns the table row of a volume.
-pub fn row(volume: &Volume) -> Value {
-    let labels: Vec<String> = volume.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
-    let usage = volume.usage_data.as_ref();
-    let format_figure =
-        |figure: Option<i64>, show: fn(i64) -> String| figure.map_or_else(|| "N/A".to_owned(), show);
-    json!({
-        "Availability": "N/A",
-        "Driver": volume.driver,
-        "Group": "N/A",
-        "Labels": labels.join(","),
-        "Label": volume.labels,
-        "Links": format_figure(usage.map(|usage| usage.ref_count), |count| count.to_string()),
-        "Mountpoint": volume.mountpoint,
-        "Name": volume.name,
-        "Scope": volume.scope,
-        "Size": format_figure(usage.map(|usage| usage.size), size::decimal),
-        "Status": "N/A",
-    })
 }
 
 async fn remove(context: &mut Context, arguments: Rm) -> Result<()> {
@@ -264,14 +177,21 @@ async fn prune_volumes(context: &mut Context, arguments: Prune) -> Result<()> {
 async fn export_volume(context: &mut Context, arguments: Export) -> Result<()> {
     export::refuse_terminal(context, arguments.output.is_some())?;
     let route = Route::new(format!("/drover/volumes/{}/export", percent_encode_path(&arguments.volume)));
-    let route = with_node(route, arguments.node.as_deref());
-    let archive = context.engine.get_stream(route).await?;
+    let route = with_node(route, arguments.node.as_deref()).with_flag("locate", arguments.node.is_none());
+    let (headers, archive) = context.engine.download(route).await?;
+    if let Some(warning) = headers.get("Drover-Warning") {
+        context
+            .console
+            .write_error_line(&format!("WARNING: {}", String::from_utf8_lossy(warning.as_bytes())));
+    }
     export::write(context, archive, arguments.output).await
 }
 
 async fn import_volume(context: &mut Context, arguments: Import) -> Result<()> {
     let route = Route::new(format!("/drover/volumes/{}/import", percent_encode_path(&arguments.volume)));
     let route = with_node(route, arguments.node.as_deref()).with_flag("merge", arguments.merge);
+    let labels = pairs(&arguments.label);
+    let route = if labels.is_empty() { route } else { route.with("labels", json!(labels).to_string()) };
     let kind = "application/x-tar";
     let mut response = match &arguments.input {
         Some(path) => {
@@ -288,16 +208,23 @@ async fn import_volume(context: &mut Context, arguments: Import) -> Result<()> {
         }
     };
     // The response ends once the daemon has read the archive.
-    while response.next_chunk().await?.is_some() {}
+    let mut body = Vec::new();
+    while let Some(chunk) = response.next_chunk().await? {
+        body.extend_from_slice(&chunk);
+    }
+    // Releases that ignore labels send no body.
+    let imported: Option<VolumeImported> = serde_json::from_slice(&body).ok();
+    if imported.is_none() && !labels.is_empty() {
+        bail!(
+            "volume {} was imported without its labels, because the daemon is too old for --label: upgrade it, or \
+             remove the volume and run `drover volume create --label` before the import",
+            arguments.volume
+        );
+    }
+    for warning in imported.unwrap_or_default().warnings {
+        context.console.write_error_line(&format!("WARNING: {warning}"));
+    }
     Ok(context.console.write_line(&arguments.volume)?)
-}
-
-async fn move_volume(context: &mut Context, arguments: Move) -> Result<()> {
-    let Move { volume, node, from } = arguments;
-    let route = Route::new(format!("/drover/volumes/{}/move", percent_encode_path(&volume)));
-    let route = with_node(route, Some(&node)).with("from", from.unwrap_or_default());
-    context.engine.post_empty(route).await?;
-    Ok(context.console.write_line(&volume)?)
 }
 
 fn with_node(route: Route, node: Option<&str>) -> Route {

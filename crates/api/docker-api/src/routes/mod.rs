@@ -6,9 +6,11 @@ mod backup;
 mod binary;
 mod build;
 mod cluster_events;
+mod cluster_volumes;
 mod container;
 mod container_list;
 mod container_logs;
+mod drain_forecast;
 mod dry_run;
 mod events;
 mod exec;
@@ -38,7 +40,11 @@ mod unsupported;
 mod usage;
 mod user;
 mod volume;
+mod volume_archive;
+mod volume_binding;
+mod volume_choice;
 mod volume_move;
+mod volume_nodes;
 mod watch;
 mod web_ui;
 
@@ -88,6 +94,9 @@ fn all() -> Routes {
         .merge(archive::routes())
         .merge(exec::routes())
         .merge(volume::routes())
+        .merge(volume_archive::routes())
+        .merge(cluster_volumes::routes())
+        .merge(volume_binding::routes())
         .merge(volume_move::routes())
         .merge(user::routes())
         .merge(metrics::routes())

@@ -72,8 +72,13 @@ async fn update(
 }
 
 async fn remove(State(app): State<App>, Name(id): Name, query: Query) -> RouteResult {
-    app.control()?.remove_node(&id, query.flag("force")).await?;
-    Ok(respond::empty())
+    let warnings = app.control()?.remove_node(&id, query.flag("force")).await?;
+    // Docker's response has no body.
+    Ok(if warnings.is_empty() {
+        respond::empty()
+    } else {
+        respond::ok(&serde_json::json!({"Warnings": warnings}))
+    })
 }
 
 /// Warns of the former entries of hosts that have joined again, and does not count them as nodes. Those of managers

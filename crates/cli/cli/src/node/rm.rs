@@ -10,7 +10,7 @@ pub struct Arguments {
     /// Names or ids of nodes
     #[arg(value_name = "NODE", required = true)]
     nodes: Vec<String>,
-    /// Force the removal of a node that is not down
+    /// Force the removal of a node that is not down, or whose volumes replicas use
     #[arg(short, long)]
     force: bool,
 }
@@ -19,7 +19,8 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     for_each_name(context, &arguments.nodes, async |context, node| {
         let route = Route::new(format!("/nodes/{}", percent_encode_path(node)));
         let route = if arguments.force { route.with("force", "1") } else { route };
-        context.engine.delete(route).await?;
+        let response = context.engine.delete(route).await?;
+        container_cli::volume_binding::print_warnings(context, &response);
         Ok(context.console.write_line(node)?)
     })
     .await

@@ -1,0 +1,60 @@
+//! `volume move` and `volume bind`: the commands that change which copy of a volume replicas use.
+
+use anyhow::Result;
+use clap::Args;
+use client::{Context, Route, percent_encode_path};
+use serde_json::Value;
+
+/// Arguments of `volume move`.
+#[derive(Debug, Args)]
+pub struct Move {
+    /// The volume
+    volume: String,
+    /// The new node of the volume, by name or id
+    node: String,
+    /// The node that has the volume; by default, the one whose copy replicas use, or the only one
+    #[arg(long, value_name = "NODE")]
+    from: Option<String>,
+}
+
+/// Arguments of `volume bind`.
+#[derive(Debug, Args)]
+pub struct Bind {
+    /// The volume
+    volume: String,
+    /// The node whose copy replicas use from now on, by name or id; nothing is copied or removed
+    node: String,
+    /// The node whose copy the replicas use now, if several copies are bound
+    #[arg(long, value_name = "NODE")]
+    from: Option<String>,
+    /// Leave the present data of the replicas behind, or start them on an empty volume
+    #[arg(short, long)]
+    force: bool,
+}
+
+pub(crate) async fn move_volume(context: &mut Context, arguments: Move) -> Result<()> {
+    let Move { volume, node, from } = arguments;
+    context.engine.post_empty(route(&volume, "move", &node, from)).await?;
+    Ok(context.console.write_line(&volume)?)
+}
+
+pub(crate) async fn bind(context: &mut Context, arguments: Bind) -> Result<()> {
+    let Bind { volume, node, from, force } = arguments;
+    let response =
+        context.engine.post_empty(route(&volume, "bind", &node, from).with_flag("force", force)).await?;
+    print_warnings(context, &response);
+    Ok(context.console.write_line(&volume)?)
+}
+
+/// Prints the warnings of a response that may have no body.
+pub fn print_warnings(context: &mut Context, response: &[u8]) {
+    let response: Value = serde_json::from_slice(response).unwrap_or_default();
+    for warning in response["Warnings"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+        context.console.write_error_line(&format!("WARNING: {warning}"));
+    }
+}
+
+fn route(volume: &str, operation: &str, node: &str, from: Option<String>) -> Route {
+    let path = format!("/drover/volumes/{}/{operation}", percent_encode_path(volume));
+    Route::new(path).with("node", node).with("from", from.unwrap_or_default())
+}
