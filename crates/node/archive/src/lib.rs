@@ -20,6 +20,7 @@ mod layer;
 mod pack;
 mod reader;
 mod root;
+mod staging;
 mod stat;
 mod unpack;
 mod walk;

@@ -45,6 +45,7 @@ pub struct TarReader<R, O = NoObserver> {
     pub observer: O,
     content_remaining: u64,
     padding: u64,
+    has_read_end_marker: bool,
 }
 
 #[derive(Default)]
@@ -67,7 +68,7 @@ impl<R: Read> TarReader<R> {
 impl<R: Read, O: Observer> TarReader<R, O> {
     /// Creates a reader that passes all bytes outside of file contents to an observer.
     pub fn with_observer(reader: R, observer: O) -> Self {
-        Self { reader, observer, content_remaining: 0, padding: 0 }
+        Self { reader, observer, content_remaining: 0, padding: 0, has_read_end_marker: false }
     }
 
     /// Returns the next entry, skipping unread content of the current one.
@@ -117,6 +118,11 @@ impl<R: Read, O: Observer> TarReader<R, O> {
         self.skip(limit).map(drop)
     }
 
+    /// Fails if the stream has ended without the end-of-archive marker, which alone shows that no entry is missing.
+    pub(crate) fn require_end_marker(&self) -> io::Result<()> {
+        if self.has_read_end_marker { Ok(()) } else { Err(corrupt("it is cut off before its end marker")) }
+    }
+
     fn skip_content(&mut self) -> io::Result<()> {
         let (remaining, padding) = (self.content_remaining, self.padding);
         (self.content_remaining, self.padding) = (0, 0);
@@ -154,6 +160,7 @@ impl<R: Read, O: Observer> TarReader<R, O> {
             return Err(corrupt("it ends inside a header"));
         }
         if header.as_bytes().iter().all(|byte| *byte == 0) {
+            self.has_read_end_marker = true;
             return Ok(None);
         }
         let bytes = header.as_bytes();

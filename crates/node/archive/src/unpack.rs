@@ -52,13 +52,43 @@ impl Root {
     ///
     /// Symbolic links are resolved inside this root. After an error, files that were already unpacked remain.
     pub fn unpack(&self, path: &Path, input: impl Read, unpacking: UnpackOptions) -> Result<(), Error> {
+        let mut reader = TarReader::new(BufReader::with_capacity(INPUT_BYTES, input));
+        self.extract_entries(path, &mut reader, unpacking)?;
+        reader.finish(TrailingData::PaddingOnly).or_else(|error| match error.kind() {
+            // The archive is complete; only its padding is missing.
+            io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => Ok(()),
+            _ => Err(Error::Read(error)),
+        })
+    }
+
+    /// Like [`Root::unpack`], but fails if the archive lacks its end marker, or the stream fails after it. That is where
+    /// a decompressor verifies its checksum.
+    pub fn unpack_complete(
+        &self,
+        path: &Path,
+        input: impl Read,
+        unpacking: UnpackOptions,
+    ) -> Result<(), Error> {
+        let mut reader = TarReader::new(BufReader::with_capacity(INPUT_BYTES, input));
+        self.extract_entries(path, &mut reader, unpacking)?;
+        reader
+            .require_end_marker()
+            .and_then(|()| reader.finish(TrailingData::PaddingOnly))
+            .map_err(Error::Read)
+    }
+
+    fn extract_entries(
+        &self,
+        path: &Path,
+        reader: &mut TarReader<impl Read>,
+        unpacking: UnpackOptions,
+    ) -> Result<(), Error> {
         let UnpackOptions { owner, replace, top } = unpacking;
         let mut extractor = Extractor::new(self, path, owner, replace)?;
-        let mut reader = TarReader::new(BufReader::with_capacity(INPUT_BYTES, input));
         while let Some(entry) = reader.next().map_err(Error::Read)? {
             let relative_path = sanitize_path(&entry.path)?;
             if !relative_path.as_os_str().is_empty() {
-                extractor.extract(&entry, &relative_path, &mut reader)?;
+                extractor.extract(&entry, &relative_path, reader)?;
             } else if entry.kind != EntryKind::Directory {
                 return Err(Error::invalid_entry(
                     &entry.path,
@@ -68,11 +98,6 @@ impl Root {
                 extractor.set_top_metadata(&entry)?;
             }
         }
-        extractor.finish()?;
-        reader.finish(TrailingData::PaddingOnly).or_else(|error| match error.kind() {
-            // The archive is complete; only its padding is missing.
-            io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => Ok(()),
-            _ => Err(Error::Read(error)),
-        })
+        extractor.finish()
     }
 }

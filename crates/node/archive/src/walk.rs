@@ -27,12 +27,12 @@ pub(crate) struct VisitedFile<'a> {
     pub(crate) stat: &'a FileStat,
     /// Whether this is a mount point whose content is skipped.
     pub(crate) is_mount: bool,
-    parent: &'a OwnedFd,
-    name: &'a OsStr,
+    pub(crate) parent: &'a OwnedFd,
+    pub(crate) name: &'a OsStr,
     /// The path of an earlier hard link to the same file.
     first_path: Option<&'a [u8]>,
     /// The open directory, if it is one.
-    directory: Option<&'a File>,
+    pub(crate) directory: Option<&'a File>,
 }
 
 type Visit<'v> = dyn FnMut(&VisitedFile<'_>) -> Result<(), Error> + 'v;
