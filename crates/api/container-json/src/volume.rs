@@ -64,3 +64,24 @@ pub struct VolumeBody {
     #[serde(skip_serializing_if = "empty")]
     pub name: String,
 }
+
+/// The identity of a volume on one node, and the version of its content.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct VolumeState {
+    /// Empty if the node could not store one.
+    #[serde(rename = "ID")]
+    pub id: String,
+    /// An opaque text that changes whenever a container or an import may have written to the volume.
+    pub generation: String,
+}
+
+/// The response to an import. Releases that ignore the parameters `labels` and `id` send none.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct VolumeImported {
+    /// The id of the volume; empty if it is not known.
+    #[serde(rename = "ID")]
+    pub id: String,
+    pub warnings: Vec<String>,
+}

@@ -109,9 +109,9 @@ impl Engine {
         &self.inner.dependencies.images
     }
 
-    /// Returns the names of the volumes whose files are only on this host, as [`Volumes::local_names`].
-    pub fn volume_names(&self) -> watch::Receiver<volume::VolumeInventory> {
-        self.volumes().local_names()
+    /// Returns the volumes for the cluster, as [`Volumes::inventory`].
+    pub fn volume_inventory(&self) -> watch::Receiver<volume::VolumeInventory> {
+        self.volumes().inventory()
     }
 
     pub(crate) fn volumes(&self) -> &Volumes {

@@ -98,12 +98,22 @@ impl From<container::Error> for Error {
 impl From<volume::Error> for Error {
     fn from(error: volume::Error) -> Error {
         let kind = match &error {
-            volume::Error::NotFound { .. } | volume::Error::UnknownDriver { .. } => ErrorKind::NotFound,
+            volume::Error::NotFound { .. }
+            | volume::Error::OtherCopy { .. }
+            | volume::Error::UnknownDriver { .. } => ErrorKind::NotFound,
             volume::Error::InvalidName { .. } | volume::Error::InvalidOption { .. } => ErrorKind::Invalid,
-            volume::Error::InUse { .. } | volume::Error::NotEmpty { .. } => ErrorKind::Conflict,
+            volume::Error::InUse { .. }
+            | volume::Error::NotEmpty { .. }
+            | volume::Error::Changed { .. }
+            | volume::Error::BoundCopyMissing { .. }
+            | volume::Error::OptionsInUse { .. }
+            | volume::Error::OptionsHideFiles { .. }
+            | volume::Error::Importing { .. }
+            | volume::Error::ImportConflict { .. } => ErrorKind::Conflict,
             volume::Error::File { source, .. } if is_no_space(source) => ErrorKind::NoSpace,
             volume::Error::Mount { .. }
             | volume::Error::Content { .. }
+            | volume::Error::PartialImport { .. }
             | volume::Error::Unreadable { .. }
             | volume::Error::File { .. } => ErrorKind::Internal,
         };

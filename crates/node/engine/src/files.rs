@@ -101,6 +101,12 @@ impl Engine {
         let extract =
             move |root: &std::fs::File| Root::from_directory(root)?.unpack(&target, archive, unpack_options);
         let result = self.containers().with_rootfs(&entry.id, extract).await?;
+        // A stopped container has not acquired its volumes.
+        record
+            .mounts
+            .iter()
+            .filter_map(|mount| mount.volume_name())
+            .for_each(|name| self.volumes().record_write(name));
         result.map_err(|error| match error {
             archive::Error::NotADirectory { .. } => Error::invalid("extraction point is not a directory"),
             error => archive_error(&error, name, path),

@@ -60,6 +60,7 @@ impl Engine {
         if let Err(error) = run_blocking(move || volumes.unmount_unused()).await {
             tracing::warn!(%error, "failed to unmount unused volumes");
         }
+        engine.refresh_volumes_periodically();
         engine.update_all_dns();
         for entry in entries {
             engine.resume(entry).await;
@@ -157,7 +158,21 @@ impl Engine {
     async fn insert_recovered(&self, entry: &Arc<ContainerEntry>, phase: &Phase) {
         let record = entry.record().clone();
         self.insert(entry);
-        if !matches!(phase, Phase::Running(_) | Phase::Paused(_)) {
+        let is_task = record.origin == Origin::Task;
+        if is_task {
+            record
+                .mounts
+                .iter()
+                .filter_map(Mount::volume_name)
+                .for_each(|name| self.volumes().require_report(name));
+        }
+        let has_volumes = match phase {
+            Phase::Running(_) | Phase::Paused(_) => true,
+            // A task has them from its creation.
+            Phase::Created => is_task,
+            Phase::Exited(_) => false,
+        };
+        if !has_volumes {
             return self.release_resources(&record).await;
         }
         let engine = self.clone();

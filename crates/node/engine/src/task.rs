@@ -12,9 +12,10 @@ use container_json::{Config, EndpointSettings, HostConfig, NetworkingConfig};
 use engine_json::Time;
 use image::Image;
 use network::AttachmentStatus;
+use volume::VolumeId;
 
 use crate::create::name_anonymous_volumes;
-use crate::engine::json_time;
+use crate::engine::{json_time, run_blocking};
 use crate::events::Action;
 use crate::lifecycle::{Lifecycle, LifecycleState};
 use crate::record::{Origin, Record, Stage};
@@ -33,6 +34,8 @@ pub struct TaskContainer {
     pub config: Config,
     pub settings: HostSettings,
     pub mounts: Vec<Mount>,
+    /// The ids that volumes must have, by name.
+    pub volume_ids: BTreeMap<String, VolumeId>,
     /// The settings and mounts in the format of the Engine API, for inspect.
     pub host_config: HostConfig,
     /// Files that are never stored on disk, such as secrets.
@@ -60,6 +63,7 @@ impl Engine {
             config,
             settings,
             mounts,
+            volume_ids,
             host_config,
             files,
             attached,
@@ -103,7 +107,10 @@ impl Engine {
             }
             None => NetworkNamespace::Host,
         };
-        match self.create_task_resources(&entry, &settings, image.layers, network_namespace, files).await {
+        match self
+            .create_task_resources(&entry, &settings, image.layers, network_namespace, files, volume_ids)
+            .await
+        {
             Ok(()) => {
                 self.table().insert(entry.clone());
                 self.publish_event(&entry, Action::Create, []);
@@ -126,12 +133,14 @@ impl Engine {
         layers: Vec<PathBuf>,
         network_namespace: NetworkNamespace,
         files: Vec<InMemoryFile>,
+        volume_ids: BTreeMap<String, VolumeId>,
     ) -> Result<(), Error> {
         let record = entry.record().clone();
         if !record.mounts.is_empty() {
             self.write(&Record { stage: Stage::Creating, ..record.clone() })?;
         }
         // Acquired by the container itself from the beginning, because its init process is created now.
+        self.acquire_task_volumes(&record, volume_ids).await?;
         let volume_dirs = self.prepare_mounts(record.mounts.clone(), record.id.clone()).await?;
         let files = files.into_iter().map(|file| {
             let target = mounts::clean_path(&file.target.to_string_lossy()).into();
@@ -179,6 +188,11 @@ impl Engine {
     pub async fn start_task(&self, id: &str) -> Result<Started, Error> {
         let entry = self.entry(id)?;
         let _guard = entry.operation_lock.lock().await;
+        let (engine, record) = (self.clone(), entry.record().clone());
+        if entry.lifecycle().state == LifecycleState::Created && !record.mounts.is_empty() {
+            // Fails if an import has begun since the container was created.
+            run_blocking(move || engine.acquire_volumes(&record)).await?;
+        }
         let started = self.containers().start(id).await;
         // The container's own mounts keep the files in memory. A task that failed to start is not started again.
         self.containers().remove_in_memory_files(id).await;

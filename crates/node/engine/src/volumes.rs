@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
+use std::sync::Arc;
+use std::time::Duration;
 
-use container_json::{Volume as Json, VolumeBody, VolumeUsage, VolumesPruned};
+use container_json::{Volume as Json, VolumeBody, VolumeImported, VolumeState, VolumeUsage, VolumesPruned};
 use engine_json::Filters;
 use tokio::sync::mpsc;
-use volume::{CreateOptions, DRIVER, ImportMode, Unreadable, Volume};
+use volume::{CreateOptions, DRIVER, ImportOptions, Imported, RemovalCondition, Unreadable, Volume};
 
 use crate::decompressor::Decompressor;
 use crate::engine::{json_time, run_blocking};
@@ -16,6 +18,8 @@ use crate::inspect::DiskUsageQuery;
 use crate::{Engine, Error, ErrorKind};
 
 const PRUNE_FILTERS: &[&str] = &["label", "label!", "all"];
+/// The interval at which empty volumes are examined, into which users may copy files by hand.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
 impl Engine {
     /// Returns all volumes, with the number of containers that use each. The status of an unreadable one has the reason.
@@ -77,20 +81,43 @@ impl Engine {
     /// Removes a volume that no container uses. With `force`, a missing volume is not an error.
     pub async fn volume_remove(&self, name: &str, force: bool) -> Result<(), Error> {
         let (engine, name) = (self.clone(), name.to_owned());
-        run_blocking(move || match engine.remove_unused_volume(&name) {
+        run_blocking(move || match engine.remove_unused_volume(&name, None) {
             Err(error) if force && error.kind() == ErrorKind::NotFound => Ok(()),
             removed => removed,
         })
         .await
     }
 
+    /// Returns the id and the generation of a volume.
+    pub async fn volume_state(&self, name: &str) -> Result<VolumeState, Error> {
+        let (volumes, name) = (self.volumes().clone(), name.to_owned());
+        let volume::VolumeState { id, generation } = run_blocking(move || volumes.state(&name)).await?;
+        Ok(VolumeState { id: id.map(|id| id.to_string()).unwrap_or_default(), generation })
+    }
+
+    /// Removes a volume that no container uses, if it meets a condition.
+    pub async fn volume_remove_if(&self, name: &str, condition: RemovalCondition) -> Result<(), Error> {
+        let (engine, name) = (self.clone(), name.to_owned());
+        run_blocking(move || {
+            // Another copy is not found, whether or not containers use it.
+            if engine.volumes().state(&name)?.id != Some(condition.id) {
+                return Err(volume::Error::OtherCopy { name, id: condition.id }.into());
+            }
+            engine.remove_unused_volume(&name, Some(&condition))
+        })
+        .await
+    }
+
     /// Removes a volume and publishes an event, unless a container uses the volume.
-    fn remove_unused_volume(&self, name: &str) -> Result<(), Error> {
+    fn remove_unused_volume(&self, name: &str, condition: Option<&RemovalCondition>) -> Result<(), Error> {
         let users = self.containers_using_volume(name);
         if !users.is_empty() {
             return Err(Error::conflict(format!("remove {name}: volume is in use - [{}]", users.join(", "))));
         }
-        self.volumes().remove(name)?;
+        match condition {
+            Some(condition) => self.volumes().remove_if(name, condition)?,
+            None => self.volumes().remove(name)?,
+        }
         self.events().publish(EventSubject::volume(name, DRIVER), Action::Destroy, []);
         Ok(())
     }
@@ -108,7 +135,7 @@ impl Engine {
             for volume in engine.volumes().list().into_iter().filter(is_selected) {
                 let size = engine.volumes().usage_bytes(&volume.name).unwrap_or_default();
                 // Looks for containers again: measuring takes up to minutes, in which one may have been created.
-                match engine.remove_unused_volume(&volume.name) {
+                match engine.remove_unused_volume(&volume.name, None) {
                     Ok(()) => {
                         pruned.space_reclaimed += size;
                         pruned.volumes_deleted.push(volume.name);
@@ -129,7 +156,7 @@ impl Engine {
     pub async fn volume_export(&self, name: &str) -> Result<ArchiveChunks, Error> {
         let (engine, name) = (self.clone(), name.to_owned());
         let (volumes, requested) = (self.volumes().clone(), name.clone());
-        run_blocking(move || volumes.get(&requested)).await?;
+        run_blocking(move || volumes.check_exportable(&requested)).await?;
         let (sender, receiver) = mpsc::channel(CHUNKS_MAX);
         // Completes with the archive, or when the receiver is dropped.
         tokio::task::spawn_blocking(move || {
@@ -138,6 +165,8 @@ impl Engine {
             let exported = engine.volumes().export(&name, &mut writer).map_err(Error::from);
             let flushed = exported.and_then(|()| writer.flush().map_err(|error| Error::internal(&error)));
             if let Err(error) = flushed {
+                // The error is the last item.
+                drop(writer);
                 // Fails if the receiver was dropped.
                 let _ = error_sender.blocking_send(Err(std::io::Error::other(error)));
             }
@@ -149,11 +178,29 @@ impl Engine {
     pub async fn volume_import(
         &self,
         name: &str,
-        mode: ImportMode,
+        options: ImportOptions,
         archive: impl Read + Send + 'static,
-    ) -> Result<Json, Error> {
-        let (engine, name, archive) = (self.clone(), name.to_owned(), Decompressor::new(archive));
-        run_blocking(move || Ok(to_json(engine.volumes().import(&name, mode, archive)?))).await
+    ) -> Result<VolumeImported, Error> {
+        let (volumes, name, archive) = (self.volumes().clone(), name.to_owned(), Decompressor::new(archive));
+        let Imported { volume, in_place } =
+            run_blocking(move || volumes.import(&name, options, archive)).await?;
+        let warning = in_place.map(|reason| format!("the import was not atomic, because {reason}"));
+        let id = volume.id.map(|id| id.to_string()).unwrap_or_default();
+        Ok(VolumeImported { id, warnings: warning.into_iter().collect() })
+    }
+
+    /// Keeps the inventory up to date with changes of other programs. The background task ends with the engine.
+    pub(crate) fn refresh_volumes_periodically(&self) {
+        let inner = Arc::downgrade(&self.inner);
+        tokio::spawn(async move {
+            loop {
+                tokio::time::sleep(REFRESH_INTERVAL).await;
+                let Some(volumes) = inner.upgrade().map(|inner| inner.dependencies.volumes.clone()) else {
+                    return;
+                };
+                run_blocking(move || volumes.refresh()).await;
+            }
+        });
     }
 
     /// Returns the IDs of the containers that use each volume.

@@ -11,7 +11,7 @@ use container_json::Config;
 use image::Image;
 use model::{
     AppArmor, ContainerSpec, GenericResource, HostDevice, Limits, NodeId, PredefinedNetwork, Privileges,
-    Reservations, TaskSpec, cdi_devices, host_devices, is_privileged,
+    Reservations, TaskSpec, VolumeId, cdi_devices, host_devices, is_privileged,
 };
 
 use crate::TASK_LABEL;
@@ -48,6 +48,7 @@ pub fn build(input: ContainerInput<'_>) -> Result<engine::TaskContainer, contain
         name: assignment.container_name(),
         config: config(assignment, host, node),
         mounts: mounts(assignment)?,
+        volume_ids: volume_ids(assignment),
         host_config: inspect::host_config(assignment, &settings),
         settings,
         addresses: on_bridge.into_iter().chain(overlays).collect(),
@@ -220,6 +221,11 @@ fn resources(requirements: model::Resources) -> Resources {
         pids: unless_zero(pids),
         ..Resources::default()
     }
+}
+
+/// Returns the ids of the copies that a task is bound to, by name.
+pub fn volume_ids(assignment: &TaskAssignment) -> BTreeMap<String, VolumeId> {
+    assignment.task.volumes.iter().filter_map(|volume| Some((volume.name.clone(), volume.id?))).collect()
 }
 
 fn mounts(assignment: &TaskAssignment) -> Result<Vec<Mount>, container_config::Error> {

@@ -66,6 +66,9 @@ impl agent::Runtime for Runtime {
         let id = container_id(assignment.task.id);
         let (assignment, files) = expansion::expand(assignment, self.node, &self.host.description())?;
         let assignment = &assignment;
+        // Checked again when the volumes are acquired; until then, one could still be removed.
+        let bound = self.engine.check_bound_volumes(container_spec::volume_ids(assignment)).await;
+        bound.map_err(|error| runtime_error(&error))?;
         let container = &assignment.spec.task.container;
         let image = self.image(&container.image, assignment.spec.registry_auth.as_ref()).await?;
         self.image_gc.record_service(&assignment.task.service.to_string(), image.id).await;
@@ -146,7 +149,9 @@ impl agent::Runtime for Runtime {
     }
 
     async fn release(&self, task: TaskId) {
-        self.networks.detach(&container_id(task)).await;
+        let id = container_id(task);
+        self.engine.release_task_volumes(&id).await;
+        self.networks.detach(&id).await;
     }
 
     async fn remove(&self, task: TaskId) -> Result<(), RuntimeError> {
@@ -244,7 +249,7 @@ impl agent::Runtime for Runtime {
     }
 
     fn volumes(&self) -> watch::Receiver<model::VolumeInventory> {
-        self.engine.volume_names()
+        self.engine.volume_inventory()
     }
 
     fn port_failures(&self) -> watch::Receiver<Vec<PortFailure>> {

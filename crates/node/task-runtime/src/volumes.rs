@@ -21,7 +21,7 @@ pub async fn import(
         ImportTarget::Empty => volume::ImportMode::EmptyOnly,
         ImportTarget::Any => volume::ImportMode::Merge,
     };
-    let imported = engine.volume_import(name, mode, ArchiveReader::new(archive)).await;
+    let imported = engine.volume_import(name, mode.into(), ArchiveReader::new(archive)).await;
     imported.map(drop).map_err(|error| volume_error(&error))
 }
 

@@ -1,4 +1,4 @@
-//! The on-disk format of volumes: one directory each, with `_data` and `volume.json`.
+//! The on-disk format of volumes: one directory each, with `_data`, `volume.json` and `id`.
 //!
 //! Creation and removal are atomic: a directory is prepared under a temporary name, which no volume can have, and
 //! then renamed; before its removal it is renamed back to a temporary name. Temporary directories that are left after
@@ -7,19 +7,23 @@
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use atomic_file::SyncMode;
+use model::{VolumeContent, VolumeId};
+use nix::fcntl::{AT_FDCWD, RenameFlags, renameat2};
 use serde::{Deserialize, Serialize};
 
-use crate::{Error, Volume, name, options};
+use crate::{Error, Volume, identity, name, options};
 
 const DATA: &str = "_data";
 const METADATA: &str = "volume.json";
 /// A marker file that exists while a new volume is being populated.
 const POPULATING: &str = "filling";
+/// A marker file of the volumes that are reported to the cluster.
+const REPORTED: &str = "reported";
 const DRAFT_PREFIX: &str = ".draft-";
 const TRASH_PREFIX: &str = ".trash-";
 
@@ -32,6 +36,34 @@ struct Metadata {
     options: BTreeMap<String, String>,
 }
 
+/// The properties of a volume that is being created.
+pub(crate) struct NewVolume<'a> {
+    pub name: &'a str,
+    pub id: Option<VolumeId>,
+    pub labels: BTreeMap<String, String>,
+    pub options: BTreeMap<String, String>,
+}
+
+/// A temporary directory, in which a volume or its new content is prepared. What is left of it is removed on drop.
+#[derive(Debug)]
+pub(crate) struct Draft {
+    path: PathBuf,
+}
+
+impl Draft {
+    pub(crate) fn data(&self) -> PathBuf {
+        self.path.join(DATA)
+    }
+}
+
+impl Drop for Draft {
+    fn drop(&mut self) {
+        if let Err(error) = remove_directory(&self.path) {
+            tracing::warn!(%error, "failed to remove a temporary volume directory");
+        }
+    }
+}
+
 /// The directory that contains all volumes.
 #[derive(Debug)]
 pub(crate) struct Disk {
@@ -39,23 +71,28 @@ pub(crate) struct Disk {
 }
 
 impl Disk {
-    /// Opens the directory, creating it if necessary, and removes temporary directories left by a crash.
+    /// Opens the directory, creating it if necessary, and removes the drafts left by a crash.
     pub(crate) fn open(root: &Path) -> Result<Disk, Error> {
         // Not accessible to other users: containers access volumes through their mounts, not through this path.
         DirBuilder::new().recursive(true).mode(0o700).create(root).map_err(Error::file("create", root))?;
         let disk = Disk { root: root.to_owned() };
-        for file_name in disk.file_names()? {
-            if file_name.starts_with(DRAFT_PREFIX) || file_name.starts_with(TRASH_PREFIX) {
-                let path = root.join(&file_name);
-                if let Err(error) = remove_directory(&path) {
-                    tracing::warn!(%error, "failed to remove a temporary volume directory");
-                }
-            }
+        for path in disk.paths_with_prefix(DRAFT_PREFIX)? {
+            drop(Draft { path });
         }
         Ok(disk)
     }
 
-    /// Reads a volume. Returns `None` if it has no directory for its contents.
+    /// Returns the directories of the volumes whose removal was interrupted.
+    pub(crate) fn trash(&self) -> Result<Vec<PathBuf>, Error> {
+        self.paths_with_prefix(TRASH_PREFIX)
+    }
+
+    fn paths_with_prefix(&self, prefix: &str) -> Result<Vec<PathBuf>, Error> {
+        let names = self.file_names()?.into_iter().filter(|name| name.starts_with(prefix));
+        Ok(names.map(|name| self.root.join(name)).collect())
+    }
+
+    /// Reads a volume, without its id. Returns `None` if it has no directory for its contents.
     ///
     /// A directory created by hand is a volume without labels, whose creation time is the directory's modification
     /// time.
@@ -87,28 +124,138 @@ impl Disk {
         Ok(Some(self.volume(name, metadata)))
     }
 
-    /// Creates the directory of a new volume.
-    pub(crate) fn create(
-        &self,
-        name: &str,
-        labels: BTreeMap<String, String>,
-        options: BTreeMap<String, String>,
-    ) -> Result<Volume, Error> {
-        let created_unix_s = unix_seconds(SystemTime::now());
-        let draft = self.root.join(format!("{DRAFT_PREFIX}{}", name::random_name()));
-        let metadata = Metadata { created_unix_s, labels, options };
-        let result = create_directory(&draft, &metadata).and_then(|()| {
-            let dir = self.root.join(name);
-            // A directory without `_data` is not a volume. It is replaced if it is empty.
-            let _ = fs::remove_dir(&dir);
-            fs::rename(&draft, &dir).map_err(Error::file("create", &dir))
-        });
-        if let Err(error) = result {
-            let _ = remove_directory(&draft);
-            return Err(error);
+    /// Returns what the directory of a volume contains, or `None` if it has vanished. Does not access a mounted file
+    /// system, which may block.
+    pub(crate) fn content(&self, name: &str) -> Option<VolumeContent> {
+        let data = self.mount_point(name);
+        if options::is_mounted(&data).unwrap_or(true) {
+            return Some(VolumeContent::Files);
         }
-        self.sync()?;
+        match fs::read_dir(&data).map(|mut entries| entries.next()) {
+            Ok(None) => Some(VolumeContent::Empty),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            Ok(Some(_)) | Err(_) => Some(VolumeContent::Files),
+        }
+    }
+
+    /// Returns the id of a volume with this content, and gives a named volume one if it has none.
+    ///
+    /// If another program has replaced `_data`, an empty one is another copy. One with files was restored, or copied
+    /// with the data root, and keeps the id.
+    pub(crate) fn identify(
+        &self,
+        volume: &Volume,
+        content: VolumeContent,
+    ) -> Result<Option<VolumeId>, Error> {
+        let (dir, stamp) = (self.root.join(&volume.name), stamp(volume));
+        if let Some(stored) = identity::read(&dir)? {
+            if stored.belongs_to(stamp.as_ref()) {
+                return Ok(Some(stored.id));
+            }
+            if content != VolumeContent::Empty {
+                // Otherwise it would lose the id once it is empty. A failure is retried with the next use.
+                let _ = identity::write(&dir, stored.id, stamp);
+                return Ok(Some(stored.id));
+            }
+            identity::remove(&dir)?;
+        }
+        if volume.is_anonymous() {
+            return Ok(None);
+        }
+        self.assign_id(volume).map(Some)
+    }
+
+    pub(crate) fn assign_id(&self, volume: &Volume) -> Result<VolumeId, Error> {
+        let id = identity::random();
+        identity::write(&self.root.join(&volume.name), id, stamp(volume)).map(|()| id)
+    }
+
+    /// Creates a `_data` that has vanished. The volume loses its id first.
+    pub(crate) fn recreate_content(&self, name: &str) -> Result<(), Error> {
+        identity::remove(&self.root.join(name))?;
+        let data = self.mount_point(name);
+        fs::create_dir_all(&data).map_err(Error::file("create", &data))
+    }
+
+    /// Creates a draft with an empty `_data`.
+    pub(crate) fn draft(&self) -> Result<Draft, Error> {
+        let draft = Draft { path: self.root.join(format!("{DRAFT_PREFIX}{}", name::random_name())) };
+        for (path, mode) in [(&draft.path, 0o711), (&draft.data(), 0o755)] {
+            let result =
+                fs::create_dir(path).and_then(|()| fs::set_permissions(path, Permissions::from_mode(mode)));
+            result.map_err(Error::file("create", path))?;
+        }
+        Ok(draft)
+    }
+
+    /// Turns a draft into a new volume.
+    pub(crate) fn create(&self, draft: &Draft, volume: NewVolume<'_>) -> Result<Volume, Error> {
+        let NewVolume { name, id, labels, options } = volume;
+        let metadata = Metadata { created_unix_s: unix_seconds(SystemTime::now()), labels, options };
+        write_metadata(&draft.path.join(METADATA), &metadata)?;
+        id.map_or_else(
+            || sync(&draft.path),
+            |id| identity::write(&draft.path, id, identity::stamp(&draft.data())),
+        )?;
+        let dir = self.root.join(name);
+        // A directory without `_data` is not a volume. It is replaced, unless it has files of somebody else.
+        if fs::symlink_metadata(dir.join(DATA)).is_err() {
+            for file in [identity::FILE, METADATA, POPULATING, REPORTED] {
+                let _ = fs::remove_file(dir.join(file));
+            }
+        }
+        fs::rename(&draft.path, &dir).map_err(Error::file("create", &dir))?;
+        sync(&self.root)?;
         Ok(self.volume(name, metadata))
+    }
+
+    /// Returns `true` if [`Disk::exchange_content`] is possible. It is not for a mount point or a symbolic link, nor on
+    /// every file system.
+    pub(crate) fn can_exchange_content(&self, name: &str, draft: &Draft) -> bool {
+        let (data, probe) = (self.mount_point(name), draft.path.join("probe"));
+        let device = |path: &Path| {
+            fs::symlink_metadata(path).ok().filter(|found| found.is_dir()).map(|found| found.dev())
+        };
+        options::is_mounted(&data).is_ok_and(|is_mounted| !is_mounted)
+            && device(&data) == device(&draft.path)
+            && fs::create_dir(&probe).is_ok()
+            && [(); 2].iter().all(|()| exchange(&probe, &draft.data()).is_ok())
+    }
+
+    /// Atomically exchanges the content of a volume with that of a draft. The volume keeps its id.
+    pub(crate) fn exchange_content(&self, volume: &Volume, draft: &Draft) -> Result<(), Error> {
+        let dir = self.root.join(&volume.name);
+        // After a crash, either directory may be in place.
+        let stamps = [stamp(volume), identity::stamp(&draft.data())].into_iter().flatten();
+        volume.id.map_or(Ok(()), |id| identity::write(&dir, id, stamps))?;
+        exchange(&draft.data(), &volume.mount_point).map_err(Error::file("replace", &volume.mount_point))?;
+        // Resuming an interrupted population would overwrite the new content.
+        let _ = fs::remove_file(dir.join(POPULATING));
+        sync(&dir)
+    }
+
+    /// Stores other mount options for a volume.
+    pub(crate) fn set_options(
+        &self,
+        volume: &Volume,
+        options: BTreeMap<String, String>,
+    ) -> Result<(), Error> {
+        let dir = self.root.join(&volume.name);
+        let metadata =
+            Metadata { created_unix_s: unix_seconds(volume.created), labels: volume.labels.clone(), options };
+        write_metadata(&dir.join(METADATA), &metadata)?;
+        sync(&dir)
+    }
+
+    pub(crate) fn was_reported(&self, name: &str) -> bool {
+        self.root.join(name).join(REPORTED).exists()
+    }
+
+    pub(crate) fn mark_reported(&self, name: &str) -> Result<(), Error> {
+        let dir = self.root.join(name);
+        let path = dir.join(REPORTED);
+        fs::write(&path, "").map_err(Error::file("write", &path))?;
+        sync(&dir)
     }
 
     fn volume(&self, name: &str, metadata: Metadata) -> Volume {
@@ -116,6 +263,7 @@ impl Disk {
         let created = SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(created_unix_s));
         Volume {
             name: name.to_owned(),
+            id: None,
             options,
             labels,
             created: created.unwrap_or(SystemTime::UNIX_EPOCH),
@@ -131,7 +279,7 @@ impl Disk {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             result => result.map_err(Error::file("remove", &dir))?,
         }
-        self.sync()?;
+        sync(&self.root)?;
         Ok(Some(trash))
     }
 
@@ -164,20 +312,24 @@ impl Disk {
         names.sort();
         Ok(names)
     }
-
-    fn sync(&self) -> Result<(), Error> {
-        File::open(&self.root).and_then(|root| root.sync_all()).map_err(Error::file("sync", &self.root))
-    }
 }
 
-fn create_directory(dir: &Path, metadata: &Metadata) -> Result<(), Error> {
-    let data = dir.join(DATA);
-    for (path, mode) in [(dir, 0o711), (&*data, 0o755)] {
-        let result =
-            fs::create_dir(path).and_then(|()| fs::set_permissions(path, Permissions::from_mode(mode)));
-        result.map_err(Error::file("create", path))?;
-    }
-    write_metadata(&dir.join(METADATA), metadata)
+pub(crate) fn sync(dir: &Path) -> Result<(), Error> {
+    File::open(dir).and_then(|dir| dir.sync_all()).map_err(Error::file("sync", dir))
+}
+
+/// Returns the stamp of the directory with the files of a volume. With mount options, the files are elsewhere.
+fn stamp(volume: &Volume) -> Option<String> {
+    volume.options.is_empty().then(|| identity::stamp(&volume.mount_point)).flatten()
+}
+
+fn exchange(one: &Path, other: &Path) -> io::Result<()> {
+    Ok(renameat2(AT_FDCWD, one, AT_FDCWD, other, RenameFlags::RENAME_EXCHANGE)?)
+}
+
+/// Removes the content of a volume in the trash, and keeps its id.
+pub(crate) fn remove_content(trash: &Path) -> Result<(), Error> {
+    remove_directory(&trash.join(DATA))
 }
 
 fn write_metadata(path: &Path, metadata: &Metadata) -> Result<(), Error> {

@@ -3,7 +3,10 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use model::VolumeId;
 use nix::errno::Errno;
+
+use crate::InPlaceReason;
 
 /// An error of a volume operation. Where Docker has the same error, the message is Docker's.
 #[derive(Debug, thiserror::Error)]
@@ -29,6 +32,39 @@ pub enum Error {
          with the same name"
     )]
     NotEmpty { name: String },
+    /// The volume of this name is another copy than the requested one.
+    #[error("get {name}: no such volume with id {id}")]
+    OtherCopy { name: String, id: VolumeId },
+    /// The generation of the volume is not the requested one.
+    #[error("remove {name}: the volume may have been written to since its state was read")]
+    Changed { name: String },
+    /// The copy that a replica is bound to is not on this node.
+    #[error(
+        "the replica's data is missing here, and nothing was started: this node lacks the copy of volume {name} with id \
+         {id}; restore it, or choose another copy with `drover volume bind {name} NODE`"
+    )]
+    BoundCopyMissing { name: String, id: VolumeId },
+    /// A task has other mount options than the volume, which containers use.
+    #[error(
+        "volume {name} has {stored}, and the service asks for {requested}, which cannot be applied while containers \
+         use the volume: stop them (`drover service scale SERVICE=0`), or give the volume another name"
+    )]
+    OptionsInUse { name: String, stored: String, requested: String },
+    /// A task has mount options, and the volume has local files.
+    #[error(
+        "volume {name} has no options, and the service asks for {requested}, which would hide its files on this node: \
+         give the volume another name, or export the files and run `drover volume rm {name}` on this node"
+    )]
+    OptionsHideFiles { name: String, requested: String },
+    /// An import is in progress.
+    #[error("volume {name} is being imported: try again when the import has ended")]
+    Importing { name: String },
+    /// The state of the volume does not allow the import, which has changed nothing.
+    #[error("import {name}: nothing was imported: {reason}")]
+    ImportConflict { name: String, reason: &'static str },
+    /// An import that is not atomic has failed.
+    #[error("import {name}: the files unpacked so far remain, because {reason}")]
+    PartialImport { name: String, reason: InPlaceReason, source: archive::Error },
     /// Mounting the volume's device failed.
     #[error("failed to mount local volume: mount {device}:{}", .path.display())]
     Mount { device: String, path: PathBuf, source: io::Error },

@@ -5,7 +5,10 @@
 //! mounted by the first [`Volumes::acquire`] and unmounted by the last [`Volumes::release`]. Contents are populated,
 //! exported and imported through the crate `archive`.
 //!
-//! Creation and removal are atomic, even if the daemon crashes. All methods block.
+//! A named volume has a random [`VolumeId`], which tells it from other copies of its name. [`Volumes::inventory`]
+//! publishes the volumes for the cluster.
+//!
+//! Creation, import and removal are atomic, even if the daemon crashes. All methods block.
 //!
 //! This crate knows nothing of containers: a user of a volume is any string, and callers must prevent the removal of
 //! volumes that stopped containers still need.
@@ -13,13 +16,18 @@
 mod content;
 mod disk;
 mod error;
+mod identity;
+mod import;
+mod inventory;
 mod name;
 mod options;
+mod tombstones;
+mod usage;
 mod volume;
 mod volumes;
 
-pub use content::ImportMode;
 pub use error::Error;
-pub use model::VolumeInventory;
-pub use volume::{ANONYMOUS_LABEL, CreateOptions, DRIVER, Unreadable, Volume};
+pub use import::{ImportMode, ImportOptions, Imported, InPlaceReason};
+pub use model::{VolumeId, VolumeInventory};
+pub use volume::{ANONYMOUS_LABEL, CreateOptions, DRIVER, RemovalCondition, Unreadable, Volume, VolumeState};
 pub use volumes::Volumes;

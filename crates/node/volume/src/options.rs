@@ -34,6 +34,43 @@ pub(crate) fn check(name: &str, options: &BTreeMap<String, String>) -> Result<()
     Ok(())
 }
 
+/// The options in `o` whose values may appear in messages. Any other may contain a password, even `user`.
+const SHOWN_OPTIONS: &[&str] = &[
+    "addr",
+    "port",
+    "proto",
+    "vers",
+    "nfsvers",
+    "sec",
+    "timeo",
+    "retrans",
+    "rsize",
+    "wsize",
+    "size",
+    "uid",
+    "gid",
+    "mode",
+    "file_mode",
+    "dir_mode",
+];
+
+/// Describes options for a message, without passwords.
+pub(crate) fn describe(options: &BTreeMap<String, String>) -> String {
+    if options.is_empty() {
+        return "no options".to_owned();
+    }
+    let redact = |option: &str| match option.split_once('=') {
+        Some((key, _)) if !SHOWN_OPTIONS.contains(&key) => format!("{key}=***"),
+        Some(_) | None => option.to_owned(),
+    };
+    let describe_one = |(key, value): (&String, &String)| match key.as_str() {
+        // CIFS doubles the commas of a password.
+        "o" => format!("o={}", value.replace(",,", "").split(',').map(redact).collect::<Vec<_>>().join(",")),
+        _ => format!("{key}={value}"),
+    };
+    format!("the options {:?}", options.iter().map(describe_one).collect::<Vec<_>>().join(" "))
+}
+
 /// The arguments of mount(2).
 #[derive(Debug, PartialEq, Eq)]
 struct MountCall {

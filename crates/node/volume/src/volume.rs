@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::SystemTime;
 
+use model::VolumeId;
+
 /// The only volume driver.
 pub const DRIVER: &str = "local";
 /// The label of anonymous volumes.
@@ -13,6 +15,8 @@ pub const ANONYMOUS_LABEL: &str = "com.docker.volume.anonymous";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Volume {
     pub name: String,
+    /// Absent from anonymous volumes, and from those of earlier releases while it cannot be written.
+    pub id: Option<VolumeId>,
     /// The mount options of the driver.
     pub options: BTreeMap<String, String>,
     pub labels: BTreeMap<String, String>,
@@ -27,6 +31,21 @@ impl Volume {
     pub fn is_anonymous(&self) -> bool {
         self.labels.contains_key(ANONYMOUS_LABEL)
     }
+}
+
+/// The identity of a volume, and the version of its content.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct VolumeState {
+    pub id: Option<VolumeId>,
+    /// An opaque text that changes whenever a container or an import may have written to the volume.
+    pub generation: String,
+}
+
+/// The state that a volume must have in order to be removed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RemovalCondition {
+    pub id: VolumeId,
+    pub generation: Option<String>,
 }
 
 /// A volume whose metadata cannot be read. Its files are kept, and it can only be removed.

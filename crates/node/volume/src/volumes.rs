@@ -1,60 +1,101 @@
-//! The volumes of a host and their reference counts.
+//! The volumes of a host: creation, lookup and removal.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use model::{NodeVolume, VolumeInventory};
+use model::{NodeVolume, VolumeContent, VolumeInventory};
 use tokio::sync::watch;
 
-use crate::disk::{Disk, remove_directory};
-use crate::{ANONYMOUS_LABEL, CreateOptions, DRIVER, Error, Unreadable, Volume, name, options};
-
-/// The maximum size of the names that are reported to the cluster, whose managers store them: thousands of volumes.
-const LOCAL_NAMES_BYTES_MAX: usize = 64 << 10;
+use crate::disk::{self, Disk, NewVolume};
+use crate::inventory::{Inventory, Priority};
+use crate::tombstones::Tombstones;
+use crate::usage::Access;
+use crate::{
+    ANONYMOUS_LABEL, CreateOptions, DRIVER, Error, RemovalCondition, Unreadable, Volume, VolumeState,
+    identity, name, options,
+};
 
 /// The volumes of a host. Clones share the same state.
 #[derive(Debug, Clone)]
 pub struct Volumes {
-    pub(crate) shared: Arc<SharedState>,
+    pub(crate) disk: Arc<Disk>,
+    state: Arc<Mutex<State>>,
 }
 
+/// What is known about the volumes, under one lock.
 #[derive(Debug)]
-pub(crate) struct SharedState {
-    pub(crate) disk: Disk,
-    volumes: Mutex<BTreeMap<String, VolumeEntry>>,
-    /// The names for [`Volumes::local_names`].
-    local_names: watch::Sender<VolumeInventory>,
+pub(crate) struct State {
+    pub volumes: BTreeMap<String, VolumeEntry>,
+    pub inventory: Inventory,
+    pub tombstones: Tombstones,
+    disk: Arc<Disk>,
 }
 
 /// A volume and its current users.
 #[derive(Debug)]
-struct VolumeEntry {
-    volume: Volume,
-    users: BTreeSet<String>,
+pub(crate) struct VolumeEntry {
+    pub volume: Volume,
+    pub users: BTreeMap<String, Access>,
+    /// What its directory contained when it was last examined; `None` if the directory has vanished.
+    pub content: Option<VolumeContent>,
+    /// Random, so that no value is repeated after a restart.
+    pub generation: u128,
     /// Held while the volume is mounted, unmounted or populated.
-    mount_lock: Arc<Mutex<()>>,
+    pub mount_lock: Arc<Mutex<()>>,
 }
 
 impl VolumeEntry {
-    fn new(volume: Volume) -> VolumeEntry {
-        VolumeEntry { volume, users: BTreeSet::new(), mount_lock: Arc::default() }
+    pub(crate) fn has_user(&self, access: Access) -> bool {
+        self.users.values().any(|other| *other == access)
+    }
+
+    /// Fails if the files have vanished: an empty archive would be taken for them.
+    pub(crate) fn check_exportable(&self) -> Result<(), Error> {
+        if self.content.is_none() && self.volume.options.is_empty() {
+            return Err(Error::NotFound { name: self.volume.name.clone() });
+        }
+        Ok(())
+    }
+
+    fn state(&self) -> VolumeState {
+        VolumeState { id: self.volume.id, generation: format!("{:032x}", self.generation) }
+    }
+
+    fn report(&self) -> Option<NodeVolume> {
+        let content = match self.content? {
+            _ if !self.volume.options.is_empty() => VolumeContent::Mounted,
+            _ if self.has_user(Access::Container) || self.has_user(Access::Import) => VolumeContent::Files,
+            content => content,
+        };
+        Some(NodeVolume { name: self.volume.name.clone(), id: self.volume.id, content })
     }
 }
 
 impl Volumes {
-    /// Opens the directory of volumes, and removes temporary directories left by a crash.
+    /// Opens the directory of volumes, removes the drafts left by a crash, and completes interrupted removals.
     ///
     /// Mounts outlive the daemon. After a start, acquire the volumes that are in use, then call
     /// [`Volumes::unmount_unused`].
     pub fn open(root: &Path) -> Result<Volumes, Error> {
-        let shared = SharedState {
-            disk: Disk::open(root)?,
-            volumes: Mutex::default(),
-            local_names: watch::Sender::default(),
-        };
-        let volumes = Volumes { shared: Arc::new(shared) };
+        let disk = Arc::new(Disk::open(root)?);
+        let (inventory, tombstones) = (Inventory::default(), Tombstones::read(root));
+        let mut state = State { volumes: BTreeMap::new(), inventory, tombstones, disk: disk.clone() };
+        let trash = disk.trash()?;
+        trash
+            .iter()
+            .filter_map(|dir| identity::read(dir).ok()?)
+            .for_each(|stored| state.tombstones.insert(stored.id));
+        state.inventory.publish_tombstones(state.tombstones.ids());
+        for name in
+            disk.file_names()?.iter().filter(|name| name::check(name).is_ok() && disk.was_reported(name))
+        {
+            state.inventory.admit(name, Priority::Required);
+        }
+        let volumes = Volumes { disk, state: Arc::new(Mutex::new(state)) };
+        for error in trash.iter().filter_map(|dir| volumes.empty_trash(dir).err()) {
+            tracing::warn!(%error, "failed to remove a temporary volume directory");
+        }
         for Unreadable { name, reason, .. } in volumes.unreadable()? {
             tracing::error!(volume = name, "{reason}");
         }
@@ -63,6 +104,119 @@ impl Volumes {
 
     /// Creates a volume, or returns the existing one of this name, whatever its labels and options.
     pub fn create(&self, request: CreateOptions) -> Result<Volume, Error> {
+        self.lock().create(request)
+    }
+
+    /// Returns the named volumes and the ids of the last removed ones, now and after each change. Beyond about two
+    /// thousand volumes, further ones are added only by [`Volumes::require_report`].
+    pub fn inventory(&self) -> watch::Receiver<VolumeInventory> {
+        self.lock().inventory.subscribe()
+    }
+
+    /// Adds a volume that a task uses to the inventory, even if that has no room for others.
+    pub fn require_report(&self, name: &str) {
+        self.lock().report(name, Priority::Required);
+    }
+
+    /// Examines the volumes that other programs may have changed in a way that matters to the cluster: empty ones,
+    /// vanished ones, and those without an id. To be called every few seconds.
+    pub fn refresh(&self) {
+        let is_unsettled = |entry: &&VolumeEntry| {
+            let is_empty = entry.report().map(|report| report.content == VolumeContent::Empty);
+            !entry.volume.is_anonymous() && (is_empty.unwrap_or(true) || entry.volume.id.is_none())
+        };
+        let names: Vec<String> = self
+            .lock()
+            .volumes
+            .values()
+            .filter(is_unsettled)
+            .map(|entry| entry.volume.name.clone())
+            .collect();
+        for name in names {
+            self.lock().examine(&name);
+        }
+    }
+
+    /// Returns all volumes, sorted by name.
+    pub fn list(&self) -> Vec<Volume> {
+        self.lock().volumes.values().map(|entry| entry.volume.clone()).collect()
+    }
+
+    /// Returns the volumes whose metadata cannot be read. Also loads volumes that were repaired or created by hand.
+    pub fn unreadable(&self) -> Result<Vec<Unreadable>, Error> {
+        let mut state = self.lock();
+        let mut unreadable = Vec::new();
+        for name in self.disk.file_names()? {
+            if let Err(error) = state.find(&name) {
+                let (mount_point, reason) = (self.disk.mount_point(&name), error.to_string());
+                unreadable.push(Unreadable { name, mount_point, reason });
+            }
+        }
+        Ok(unreadable)
+    }
+
+    /// Returns a volume, which may also be a directory that was created by hand.
+    pub fn get(&self, name: &str) -> Result<Volume, Error> {
+        Ok(self.lock().get(name)?.volume.clone())
+    }
+
+    /// Returns the id and the generation of a volume. An anonymous one gets its id now, so that it can be moved.
+    pub fn state(&self, name: &str) -> Result<VolumeState, Error> {
+        let mut state = self.lock();
+        let entry = state.find_intact(name)?;
+        let entry = entry.ok_or_else(|| Error::NotFound { name: name.to_owned() })?;
+        if entry.volume.is_anonymous() && entry.volume.id.is_none() {
+            entry.volume.id = self.disk.assign_id(&entry.volume).ok();
+        }
+        Ok(entry.state())
+    }
+
+    /// Removes a volume with its contents, unless it is acquired. Its metadata need not be readable.
+    pub fn remove(&self, name: &str) -> Result<(), Error> {
+        let trash = self.lock().move_to_trash(name)?;
+        trash.map_or(Ok(()), |trash| self.empty_trash(&trash))
+    }
+
+    /// Like [`Volumes::remove`], but only if the volume meets a condition.
+    pub fn remove_if(&self, name: &str, condition: &RemovalCondition) -> Result<(), Error> {
+        let mut state = self.lock();
+        let current = state.find_intact(name)?.map(|entry| entry.state());
+        let Some(current) = current.filter(|current| current.id == Some(condition.id)) else {
+            return Err(Error::OtherCopy { name: name.to_owned(), id: condition.id });
+        };
+        if condition.generation.as_ref().is_some_and(|generation| *generation != current.generation) {
+            return Err(Error::Changed { name: name.to_owned() });
+        }
+        let trash = state.move_to_trash(name)?;
+        drop(state);
+        trash.map_or(Ok(()), |trash| self.empty_trash(&trash))
+    }
+
+    /// Deletes a removed volume. Its id stays in the trash until the tombstone is on disk, for which the deletion of the
+    /// content makes room.
+    fn empty_trash(&self, trash: &Path) -> Result<(), Error> {
+        let removed = disk::remove_content(trash);
+        if trash.join(identity::FILE).exists()
+            && let Err(error) = self.lock().tombstones.write()
+        {
+            tracing::warn!(%error, "failed to record the removal of a volume; the next start does it");
+            return removed;
+        }
+        removed.and_then(|()| disk::remove_directory(trash))
+    }
+
+    /// Returns the directory with a volume's contents.
+    pub fn mount_point(&self, name: &str) -> Result<PathBuf, Error> {
+        Ok(self.get(name)?.mount_point)
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
+        lock(&self.state)
+    }
+}
+
+impl State {
+    pub(crate) fn create(&mut self, request: CreateOptions) -> Result<Volume, Error> {
         let CreateOptions { name, driver, options, mut labels } = request;
         let name = name.filter(|name| !name.is_empty()).unwrap_or_else(|| {
             labels.insert(ANONYMOUS_LABEL.to_owned(), String::new());
@@ -73,174 +227,104 @@ impl Volumes {
         }
         name::check(&name)?;
         options::check(&name, &options)?;
-        let mut volumes = self.lock_volumes();
-        if let Some(existing) = self.find(&mut volumes, &name)? {
-            return Ok(existing);
+        if let Some(existing) = self.find(&name)? {
+            return Ok(existing.volume.clone());
         }
-        let volume = self.shared.disk.create(&name, labels, options)?;
-        self.insert(&mut volumes, &volume);
-        Ok(volume)
-    }
-
-    /// Returns the sorted names of the volumes whose files are only on this host, now and after each change. Anonymous
-    /// volumes are left out, and so are further ones after several thousand.
-    pub fn local_names(&self) -> watch::Receiver<VolumeInventory> {
-        self.shared.local_names.subscribe()
-    }
-
-    /// Returns all volumes, sorted by name.
-    pub fn list(&self) -> Vec<Volume> {
-        self.lock_volumes().values().map(|entry| entry.volume.clone()).collect()
-    }
-
-    /// Returns the volumes whose metadata cannot be read. Also loads volumes that were repaired or created by hand.
-    pub fn unreadable(&self) -> Result<Vec<Unreadable>, Error> {
-        let mut volumes = self.lock_volumes();
-        let mut unreadable = Vec::new();
-        for name in self.shared.disk.file_names()? {
-            if let Err(error) = self.find(&mut volumes, &name) {
-                let (mount_point, reason) = (self.shared.disk.mount_point(&name), error.to_string());
-                unreadable.push(Unreadable { name, mount_point, reason });
-            }
-        }
-        Ok(unreadable)
-    }
-
-    /// Returns a volume, which may also be a directory that was created by hand.
-    pub fn get(&self, name: &str) -> Result<Volume, Error> {
-        let found = self.find(&mut self.lock_volumes(), name)?;
-        found.ok_or_else(|| Error::NotFound { name: name.to_owned() })
-    }
-
-    /// Removes a volume with its contents, unless it is acquired. Its metadata need not be readable.
-    pub fn remove(&self, name: &str) -> Result<(), Error> {
-        let volume = match self.get(name) {
-            Err(Error::Unreadable { .. }) => None,
-            found => Some(found?),
-        };
-        let mut volumes = self.lock_volumes();
-        let users: Vec<_> =
-            volumes.get(name).map(|entry| entry.users.iter().cloned().collect()).unwrap_or_default();
-        if !users.is_empty() {
-            return Err(Error::InUse { name: name.to_owned(), users });
-        }
-        match volume {
-            Some(volume) => options::unmount_volume(&volume.options, &volume.mount_point)?,
-            // An earlier process may have mounted a device, whose files must not be removed.
-            None => options::unmount(&self.shared.disk.mount_point(name))?,
-        }
-        let trash = self.shared.disk.move_to_trash(name)?;
-        volumes.remove(name);
-        self.shared.local_names.send_if_modified(|VolumeInventory { volumes: names, removed: _ }| {
-            let position = names.binary_search_by(|other| other.name.as_str().cmp(name));
-            position.map(|position| names.remove(position)).is_ok()
-        });
-        drop(volumes);
-        trash.map_or(Ok(()), |trash| remove_directory(&trash))
-    }
-
-    /// Returns the directory with a volume's contents.
-    pub fn mount_point(&self, name: &str) -> Result<PathBuf, Error> {
-        Ok(self.get(name)?.mount_point)
-    }
-
-    /// Registers `user` as a user of a volume, mounts the volume if necessary, and returns its directory.
-    ///
-    /// Idempotent: a user who acquires a volume twice releases it once.
-    pub fn acquire(&self, name: &str, user: &str) -> Result<PathBuf, Error> {
-        let (volume, mount_lock) = self.add_user(name, user)?;
-        let _guard = lock(&mount_lock);
-        let path = &volume.mount_point;
-        let mount = || {
-            if options::is_mounted(path)? {
-                return Ok(());
-            }
-            fs::create_dir_all(path).map_err(Error::file("create", path))?;
-            options::mount_volume(&volume.options, path)
-        };
-        match mount() {
-            Ok(()) => Ok(volume.mount_point),
-            Err(error) => {
-                self.remove_user(name, user);
-                Err(error)
-            }
-        }
-    }
-
-    /// Unregisters `user` as a user of a volume, and unmounts the volume after the last one.
-    pub fn release(&self, name: &str, user: &str) -> Result<(), Error> {
-        let Some((volume, mount_lock)) = self.remove_user(name, user) else { return Ok(()) };
-        let _guard = lock(&mount_lock);
-        // Another user may have acquired it in the meantime.
-        if self.lock_volumes().get(name).is_some_and(|entry| entry.users.is_empty()) {
-            options::unmount_volume(&volume.options, &volume.mount_point)?;
-        }
-        Ok(())
-    }
-
-    /// Unmounts all volumes without users. Called once at start, after running containers have acquired theirs.
-    pub fn unmount_unused(&self) -> Result<(), Error> {
-        let volumes = self.lock_volumes();
-        let unused = volumes.values().filter(|entry| entry.users.is_empty());
-        let results =
-            unused.map(|entry| options::unmount_volume(&entry.volume.options, &entry.volume.mount_point));
-        results.fold(Ok(()), Result::and)
+        let id = (!labels.contains_key(ANONYMOUS_LABEL)).then(identity::random);
+        let volume = self.disk.create(&self.disk.draft()?, NewVolume { name: &name, id, labels, options })?;
+        self.insert(volume);
+        Ok(self.get(&name)?.volume.clone())
     }
 
     /// Returns a volume from memory or from disk.
-    fn find(&self, volumes: &mut BTreeMap<String, VolumeEntry>, name: &str) -> Result<Option<Volume>, Error> {
-        if let Some(entry) = volumes.get(name) {
-            return Ok(Some(entry.volume.clone()));
+    pub(crate) fn find(&mut self, name: &str) -> Result<Option<&mut VolumeEntry>, Error> {
+        if !self.volumes.contains_key(name)
+            && let Some(volume) = self.disk.read(name)?
+        {
+            self.insert(volume);
         }
-        let found = self.shared.disk.read(name)?;
-        if let Some(volume) = &found {
-            self.insert(volumes, volume);
-        }
-        Ok(found)
+        Ok(self.volumes.get_mut(name))
     }
 
-    fn insert(&self, volumes: &mut BTreeMap<String, VolumeEntry>, volume: &Volume) {
-        volumes.insert(volume.name.clone(), VolumeEntry::new(volume.clone()));
-        if volume.is_anonymous() || !volume.options.is_empty() {
+    pub(crate) fn get(&mut self, name: &str) -> Result<&mut VolumeEntry, Error> {
+        self.find(name)?.ok_or_else(|| Error::NotFound { name: name.to_owned() })
+    }
+
+    /// Returns a volume as it is on disk now, unless its content has vanished.
+    pub(crate) fn find_intact(&mut self, name: &str) -> Result<Option<&mut VolumeEntry>, Error> {
+        self.examine(name);
+        Ok(self.find(name)?.filter(|entry| entry.content.is_some()))
+    }
+
+    pub(crate) fn insert(&mut self, volume: Volume) {
+        let name = volume.name.clone();
+        let (users, mount_lock) = (BTreeMap::new(), Arc::default());
+        let entry = VolumeEntry { volume, users, content: None, generation: rand::random(), mount_lock };
+        self.volumes.insert(name.clone(), entry);
+        self.examine(&name);
+        self.report(&name, Priority::Ordinary);
+    }
+
+    /// Reads the id and the kind of content of a volume from disk, and publishes them.
+    pub(crate) fn examine(&mut self, name: &str) {
+        let Some(entry) = self.volumes.get_mut(name) else { return };
+        entry.content = self.disk.content(name);
+        let id = entry.content.map_or(Ok(None), |content| self.disk.identify(&entry.volume, content));
+        entry.volume.id = id.unwrap_or_else(|error| {
+            // The volume can be used nevertheless, for example on a full disk.
+            tracing::debug!(volume = name, %error, "a volume has no id");
+            None
+        });
+        self.inventory.publish(name, entry.report());
+    }
+
+    /// Adds a named volume to the inventory if there is room, also for the time after a restart.
+    pub(crate) fn report(&mut self, name: &str, priority: Priority) {
+        let Some(entry) = self.volumes.get(name).filter(|entry| !entry.volume.is_anonymous()) else { return };
+        self.inventory.admit(name, priority);
+        if !self.inventory.is_admitted(name) {
+            if priority == Priority::Required {
+                tracing::warn!(
+                    volume = name,
+                    "this node has too many volumes to report that of a task; remove some"
+                );
+            }
             return;
         }
-        self.shared.local_names.send_if_modified(
-            |VolumeInventory { volumes: names, removed: _ }| match names
-                .binary_search_by(|other| other.name.cmp(&volume.name))
-            {
-                Err(position)
-                    if names.iter().map(|other| other.name.len()).sum::<usize>() < LOCAL_NAMES_BYTES_MAX =>
-                {
-                    names.insert(position, NodeVolume::named(&volume.name));
-                    true
+        if !self.disk.was_reported(name)
+            && let Err(error) = self.disk.mark_reported(name)
+        {
+            tracing::warn!(volume = name, %error, "failed to record that a volume is reported");
+        }
+        self.inventory.publish(name, entry.report());
+    }
+
+    /// Removes an unused volume by renaming its directory, and returns the new path.
+    fn move_to_trash(&mut self, name: &str) -> Result<Option<PathBuf>, Error> {
+        let known_id = match self.get(name) {
+            // An earlier process may have mounted a device, whose files must not be removed.
+            Err(Error::Unreadable { .. }) => options::unmount(&self.disk.mount_point(name)).map(|()| None)?,
+            found => {
+                let VolumeEntry { volume, users, .. } = found?;
+                if !users.is_empty() {
+                    return Err(Error::InUse {
+                        name: name.to_owned(),
+                        users: users.keys().cloned().collect(),
+                    });
                 }
-                _ => false,
-            },
-        );
-    }
-
-    fn add_user(&self, name: &str, user: &str) -> Result<(Volume, Arc<Mutex<()>>), Error> {
-        let mut volumes = self.lock_volumes();
-        self.find(&mut volumes, name)?;
-        let entry = volumes.get_mut(name).ok_or_else(|| Error::NotFound { name: name.to_owned() })?;
-        entry.users.insert(user.to_owned());
-        Ok((entry.volume.clone(), entry.mount_lock.clone()))
-    }
-
-    fn remove_user(&self, name: &str, user: &str) -> Option<(Volume, Arc<Mutex<()>>)> {
-        let mut volumes = self.lock_volumes();
-        let entry = volumes.get_mut(name)?;
-        entry.users.remove(user);
-        Some((entry.volume.clone(), entry.mount_lock.clone()))
-    }
-
-    /// Returns the lock that serializes mounting, unmounting and populating a volume.
-    pub(crate) fn mount_lock(&self, name: &str) -> Arc<Mutex<()>> {
-        self.lock_volumes().get(name).map(|entry| entry.mount_lock.clone()).unwrap_or_default()
-    }
-
-    fn lock_volumes(&self) -> MutexGuard<'_, BTreeMap<String, VolumeEntry>> {
-        lock(&self.shared.volumes)
+                options::unmount_volume(&volume.options, &volume.mount_point)?;
+                volume.id
+            }
+        };
+        let trash = self.disk.move_to_trash(name)?;
+        if let Some(id) =
+            trash.as_ref().and_then(|trash| identity::read(trash).map_or(known_id, |stored| Some(stored?.id)))
+        {
+            self.tombstones.insert(id);
+        }
+        self.volumes.remove(name);
+        self.inventory.remove(name, self.tombstones.ids());
+        Ok(trash)
     }
 }
 

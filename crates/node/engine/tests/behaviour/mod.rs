@@ -82,6 +82,8 @@ pub const TESTS: &[Test] = &[
         "tasks_are_containers_that_their_services_care_for",
         tasks::tasks_are_containers_that_their_services_care_for,
     ),
+    ("task_without_its_bound_copy_creates_nothing", tasks::task_without_its_bound_copy_creates_nothing),
+    ("only_live_tasks_keep_the_options_of_a_volume", tasks::only_live_tasks_keep_the_options_of_a_volume),
     ("tasks_may_share_the_hosts_network", tasks::tasks_may_share_the_hosts_network),
     ("commands_say_what_they_do_and_how_they_ended", exec::commands_say_what_they_do_and_how_they_ended),
     ("commands_are_told_of_as_events", exec::commands_are_told_of_as_events),

@@ -136,10 +136,10 @@ pub fn volumes_travel_as_archives(host: &TestHost) {
         }
         archive
     });
-    let imported = host
-        .block_on(engine.volume_import("to", volume::ImportMode::EmptyOnly, std::io::Cursor::new(archive)))
-        .unwrap();
+    let options = volume::ImportOptions::default();
+    host.block_on(engine.volume_import("to", options, std::io::Cursor::new(archive))).unwrap();
 
+    let imported = host.block_on(engine.volume_inspect("to")).unwrap();
     assert_eq!(fs::read_to_string(format!("{}/file", imported.mountpoint)).unwrap(), "kept\n");
     let list = host.block_on(engine.volumes_list(DiskUsageQuery::Compute)).unwrap();
     let usage: Vec<_> = list.iter().map(|volume| volume.usage_data.clone().unwrap()).collect();

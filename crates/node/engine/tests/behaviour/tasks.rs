@@ -47,6 +47,7 @@ async fn task(host: &TestHost, number: u32, script: &str) -> TaskContainer {
             read_only: false,
             mode: String::new(),
         }],
+        volume_ids: BTreeMap::new(),
         host_config: HostConfig::default(),
         addresses: attached.bridge_address.into_iter().collect(),
         attached: Some(attached),
@@ -105,4 +106,56 @@ pub fn tasks_may_share_the_hosts_network(host: &TestHost) {
     assert_eq!(host.block_on(engine.wait_task(&id)).unwrap().code, 0);
     assert_eq!(host.logs(&id), format!("{host_namespace}\n{hostname}"));
     host.block_on(engine.remove_task(&id)).unwrap();
+}
+
+/// Returns a task in the network of the host.
+async fn task_without_network(host: &TestHost, number: u32, script: &str) -> TaskContainer {
+    let mut task = task(host, number, script).await;
+    host.dependencies().network.detach(&task.id).await.unwrap();
+    (task.attached, task.addresses) = (None, Vec::new());
+    task
+}
+
+pub fn task_without_its_bound_copy_creates_nothing(host: &TestHost) {
+    let engine = host.engine();
+    let mut task = host.block_on(task_without_network(host, 3, "true"));
+    task.volume_ids.insert("shared".to_owned(), volume::VolumeId::from_bits(1));
+
+    let error = host.block_on(engine.create_task(task)).unwrap_err();
+
+    assert!(
+        error.message().starts_with("the replica's data is missing here, and nothing was started"),
+        "{error}"
+    );
+    assert!(host.block_on(engine.volumes_list(DiskUsageQuery::Skip)).unwrap().is_empty());
+    assert!(host.block_on(engine.list(DiskUsageQuery::Skip)).is_empty());
+}
+
+pub fn only_live_tasks_keep_the_options_of_a_volume(host: &TestHost) {
+    let create = |number: u32, size: &str| {
+        let mut task = host.block_on(task_without_network(host, number, "grep /store /proc/mounts"));
+        let MountSource::Volume { create_options, .. } = &mut task.mounts[0].source else { unreachable!() };
+        let options = [("type", "tmpfs"), ("device", "tmpfs"), ("o", size)];
+        create_options.options = options.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        let id = task.id.clone();
+        host.block_on(host.engine().create_task(task)).map(|()| id)
+    };
+    let run = |id: &str| {
+        host.block_on(host.engine().start_task(id)).unwrap();
+        host.block_on(host.engine().wait_task(id)).unwrap();
+        host.logs(id)
+    };
+
+    let never_started = create(4, "size=1m").unwrap();
+    host.restart_daemon();
+    assert_eq!(create(5, "size=2m").unwrap_err().kind(), ErrorKind::Conflict);
+    host.block_on(host.engine().release_task_volumes(&never_started));
+    let updated = create(6, "size=2m").unwrap();
+    assert!(run(&updated).contains("size=2048k"));
+    let rolled_back = create(7, "size=1m").unwrap();
+    assert!(run(&rolled_back).contains("size=1024k"));
+
+    for id in [never_started, updated, rolled_back] {
+        host.block_on(host.engine().remove_task(&id)).unwrap();
+    }
 }

@@ -59,9 +59,9 @@ fn exported_volume_is_imported_elsewhere_as_it_was() {
     volumes.export("mydata", &mut archive).unwrap();
 
     let other_volumes = Volumes::open(&dir.path().join("elsewhere")).unwrap();
-    let imported = other_volumes.import("other", ImportMode::EmptyOnly, &*archive).unwrap();
+    let imported = other_volumes.import("other", ImportMode::EmptyOnly.into(), &*archive).unwrap().volume;
     fs::write(imported.mount_point.join("base/1"), "changed").unwrap();
-    other_volumes.import("other", ImportMode::Merge, &*archive).unwrap();
+    other_volumes.import("other", ImportMode::Merge.into(), &*archive).unwrap();
 
     assert_eq!(fs::read_to_string(imported.mount_point.join("base/1")).unwrap(), "table");
     assert_eq!(fs::metadata(&imported.mount_point).unwrap().uid(), 999);
@@ -89,9 +89,9 @@ fn import_mixes_nothing_unless_told_to() {
         names
     };
 
-    let error = volumes.import("own", ImportMode::EmptyOnly, &*archive).unwrap_err();
+    let error = volumes.import("own", ImportMode::EmptyOnly.into(), &*archive).unwrap_err();
     assert_eq!(file_names(), ["kept"]);
-    volumes.import("own", ImportMode::Merge, &*archive).unwrap();
+    volumes.import("own", ImportMode::Merge.into(), &*archive).unwrap();
 
     assert!(matches!(error, Error::NotEmpty { .. }), "{error}");
     assert_eq!(file_names(), ["kept", "new"]);
@@ -103,8 +103,14 @@ fn import_that_fails_leaves_no_new_volume() {
     volumes.create(CreateOptions::named("old")).unwrap();
     let broken = [7; 1024];
 
-    assert!(matches!(volumes.import("new", ImportMode::EmptyOnly, &broken[..]), Err(Error::Content { .. })));
-    assert!(matches!(volumes.import("old", ImportMode::Merge, &broken[..]), Err(Error::Content { .. })));
+    assert!(matches!(
+        volumes.import("new", ImportMode::EmptyOnly.into(), &broken[..]),
+        Err(Error::Content { .. })
+    ));
+    assert!(matches!(
+        volumes.import("old", ImportMode::Merge.into(), &broken[..]),
+        Err(Error::Content { .. })
+    ));
 
     assert_eq!(volumes.list().len(), 1);
 }

@@ -17,7 +17,7 @@ fn names(volumes: &Volumes) -> String {
 }
 
 fn count_files(root: &Path) -> usize {
-    fs::read_dir(root).unwrap().count()
+    fs::read_dir(root).unwrap().filter(|entry| entry.as_ref().unwrap().file_name() != ".removed").count()
 }
 
 #[test]
@@ -147,27 +147,6 @@ fn threads_that_create_and_remove_at_once_leave_a_whole_volume_or_none() {
     });
 
     assert_eq!((names(&volumes), count_files(dir.path())), (String::new(), 0));
-}
-
-#[test]
-fn names_of_local_volumes_are_published() {
-    let dir = tempfile::tempdir().unwrap();
-    let volumes = Volumes::open(dir.path()).unwrap();
-    let mut published = volumes.local_names();
-    let tmpfs =
-        [("type", "tmpfs"), ("device", "tmpfs")].map(|(key, value)| (key.to_owned(), value.to_owned()));
-    volumes.create(CreateOptions { options: tmpfs.into(), ..CreateOptions::named("memory") }).unwrap();
-    volumes.create(CreateOptions::default()).unwrap();
-    assert!(!published.has_changed().unwrap());
-
-    for name in ["second", "first"] {
-        volumes.create(CreateOptions::named(name)).unwrap();
-    }
-    assert_eq!(*published.borrow_and_update(), ["first", "second"]);
-    volumes.remove("first").unwrap();
-
-    assert_eq!(*published.borrow_and_update(), ["second"]);
-    assert_eq!(*Volumes::open(dir.path()).unwrap().local_names().borrow(), ["second"]);
 }
 
 #[test]

@@ -3,5 +3,10 @@
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
 mod content;
+mod crashes;
+mod identity;
+mod import;
 mod lifecycle;
 mod mounts;
+mod support;
+mod task_options;

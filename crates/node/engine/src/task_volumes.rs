@@ -1,0 +1,79 @@
+//! The volumes of tasks: bound copies, and mount options that follow the service.
+
+use std::collections::BTreeMap;
+
+use container::Phase;
+use container_config::mounts::{Mount, MountSource, VolumeCreateOptions};
+use volume::{CreateOptions, DRIVER, VolumeId};
+
+use crate::engine::run_blocking;
+use crate::events::{Action, EventSubject};
+use crate::record::{Origin, Record};
+use crate::{Engine, Error};
+
+impl Engine {
+    /// Fails unless this host has each of these volumes with its id.
+    pub async fn check_bound_volumes(&self, ids: BTreeMap<String, VolumeId>) -> Result<(), Error> {
+        let volumes = self.volumes().clone();
+        Ok(run_blocking(move || ids.iter().try_for_each(|(name, id)| volumes.check_bound_copy(name, *id)))
+            .await?)
+    }
+
+    /// Releases the volumes of a task that has ended. Without this, one that was never started would keep them until its
+    /// removal.
+    pub async fn release_task_volumes(&self, id: &str) {
+        let phase = self.containers().status(id).map(|status| status.phase);
+        if let (Ok(entry), Ok(Phase::Created | Phase::Exited(_))) = (self.entry(id), phase) {
+            let record = entry.record().clone();
+            self.release_volumes(&record, record.id.clone()).await;
+        }
+    }
+
+    /// Acquires the volumes of a new task. The bound ones come first, so that nothing is created if one is missing.
+    pub(crate) async fn acquire_task_volumes(
+        &self,
+        record: &Record,
+        ids: BTreeMap<String, VolumeId>,
+    ) -> Result<(), Error> {
+        let mut requests: Vec<(String, CreateOptions)> = record.mounts.iter().filter_map(request).collect();
+        if requests.is_empty() {
+            return Ok(());
+        }
+        requests.sort_by_key(|(name, _)| !ids.contains_key(name));
+        let (engine, user) = (self.clone(), record.id.clone());
+        run_blocking(move || {
+            for (name, request) in requests {
+                if !request.options.is_empty() {
+                    engine.release_exited_tasks(&name)?;
+                }
+                let exists = engine.volumes().get(&name).is_ok();
+                engine.volumes().acquire_for_task(request, ids.get(&name).copied(), &user)?;
+                if !exists {
+                    engine.events().publish(EventSubject::volume(&name, DRIVER), Action::Create, []);
+                }
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    /// Releases a volume for the tasks whose exit may not have been handled yet. They are never started again.
+    fn release_exited_tasks(&self, volume: &str) -> Result<(), Error> {
+        for id in self.containers_using_volume(volume) {
+            let is_task = self.entry(&id).is_ok_and(|entry| entry.record().origin == Origin::Task);
+            if is_task
+                && self.containers().status(&id).is_ok_and(|status| matches!(status.phase, Phase::Exited(_)))
+            {
+                self.volumes().release(volume, &id)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the name of a mounted volume, and the options for creating it.
+fn request(mount: &Mount) -> Option<(String, CreateOptions)> {
+    let MountSource::Volume { name, create_options, .. } = &mount.source else { return None };
+    let VolumeCreateOptions { driver, options, labels } = create_options.clone();
+    Some((name.clone(), CreateOptions { name: Some(name.clone()), driver, options, labels }))
+}

@@ -1,0 +1,217 @@
+//! Tests of ids, generations, tombstones and the inventory.
+
+use std::fs;
+use std::time::{Duration, Instant};
+
+use nix::mount::{MsFlags, mount, umount};
+use volume::{CreateOptions, Error, ImportMode, RemovalCondition, VolumeId, Volumes};
+
+use crate::support::{Host, archive, create, files, reported};
+
+fn reported_id(volumes: &Volumes, name: &str) -> Option<VolumeId> {
+    volumes.inventory().borrow().get(name)?.id
+}
+
+#[test]
+fn id_is_kept_over_a_restart_and_is_new_for_a_namesake() {
+    let host = Host::new();
+    let id = create(&host.open(), "data", "").id.unwrap();
+
+    let volumes = host.open();
+    assert_eq!(reported_id(&volumes, "data"), Some(id));
+    volumes.remove("data").unwrap();
+
+    assert_ne!(create(&volumes, "data", "").id.unwrap(), id);
+    assert_eq!(volumes.inventory().borrow().removed, [id]);
+    assert_eq!(host.open().inventory().borrow().removed, [id]);
+}
+
+#[test]
+fn volume_of_an_earlier_release_gets_its_id_once_the_disk_has_room() {
+    let host = Host::new();
+    fs::create_dir_all(host.path("volumes/old/_data")).unwrap();
+    let metadata = r#"{"created_unix_s":1,"labels":{},"options":{}}"#;
+    fs::write(host.path("volumes/old/volume.json"), metadata).unwrap();
+    let filler = host.fill();
+
+    let volumes = host.open();
+    volumes.acquire("old", "a").unwrap();
+    assert_eq!((reported(&volumes).as_str(), reported_id(&volumes, "old")), ("old:Files", None));
+    fs::remove_file(filler).unwrap();
+    volumes.refresh();
+
+    assert_eq!(reported_id(&volumes, "old").unwrap(), host.open().get("old").unwrap().id.unwrap());
+    assert_eq!(fs::read_to_string(host.path("volumes/old/volume.json")).unwrap(), metadata);
+}
+
+#[test]
+fn directory_that_vanished_and_is_created_again_is_another_copy() {
+    let host = Host::new();
+    let volumes = host.open();
+    let [acquired, restarted, by_hand] =
+        ["acquired", "restarted", "by-hand"].map(|name| create(&volumes, name, "a=1"));
+    for volume in [&acquired, &restarted, &by_hand] {
+        fs::remove_dir_all(&volume.mount_point).unwrap();
+    }
+    let created = |path: &str| fs::metadata(host.path(path)).unwrap().created().unwrap();
+    let deadline = Instant::now() + Duration::from_secs(10);
+    fs::create_dir(&by_hand.mount_point).unwrap();
+    // The times of files advance in steps of milliseconds.
+    while created("volumes/by-hand/_data") <= created("volumes/by-hand/id") {
+        assert!(Instant::now() < deadline);
+        fs::remove_dir(&by_hand.mount_point).and_then(|()| fs::create_dir(&by_hand.mount_point)).unwrap();
+    }
+
+    assert!(matches!(volumes.export("acquired", Vec::new()), Err(Error::NotFound { .. })));
+    assert_eq!(reported_id(&volumes, "acquired"), None);
+    volumes.acquire("acquired", "a").unwrap();
+    let volumes = host.open();
+    create(&volumes, "restarted", "");
+
+    for volume in [acquired, restarted, by_hand] {
+        assert_ne!(reported_id(&volumes, &volume.name).unwrap(), volume.id.unwrap(), "{}", volume.name);
+    }
+    assert_eq!(volumes.inventory().borrow().removed, []);
+}
+
+#[test]
+fn restored_files_keep_the_id_and_a_missing_disk_does_not() {
+    let host = Host::new();
+    let volumes = host.open();
+    let [restored, disk] = ["restored", "disk"].map(|name| create(&volumes, name, ""));
+    fs::create_dir(host.path("backup")).unwrap();
+    fs::write(host.path("backup/file"), "").unwrap();
+
+    fs::rename(host.path("backup"), &restored.mount_point).unwrap();
+    mount(Some("tmpfs"), &disk.mount_point, Some("tmpfs"), MsFlags::empty(), None::<&str>).unwrap();
+    volumes.refresh();
+    assert_eq!(reported_id(&volumes, "disk"), disk.id);
+    fs::remove_file(restored.mount_point.join("file")).unwrap();
+    umount(&disk.mount_point).unwrap();
+
+    let volumes = host.open();
+    assert_eq!(reported_id(&volumes, "restored"), restored.id);
+    assert_ne!(reported_id(&volumes, "disk"), disk.id);
+}
+
+#[test]
+fn volume_is_reported_as_empty_only_without_files_and_users() {
+    let host = Host::new();
+    let volumes = host.open();
+    let tmpfs =
+        [("type", "tmpfs"), ("device", "tmpfs")].map(|(key, value)| (key.to_owned(), value.to_owned()));
+    volumes.create(CreateOptions { options: tmpfs.into(), ..CreateOptions::named("memory") }).unwrap();
+    volumes.create(CreateOptions::default()).unwrap();
+    let [_, copied, _] = ["used", "copied", "imported"].map(|name| create(&volumes, name, ""));
+    assert_eq!(reported(&volumes), "copied:Empty imported:Empty memory:Mounted used:Empty");
+
+    volumes.acquire("used", "a").unwrap();
+    volumes.import("imported", ImportMode::EmptyOnly.into(), &*archive("a=1")).unwrap();
+    fs::write(copied.mount_point.join("file"), "").unwrap();
+    volumes.refresh();
+    assert_eq!(reported(&volumes), "copied:Files imported:Files memory:Mounted used:Files");
+    volumes.release("used", "a").unwrap();
+
+    assert_eq!(reported(&volumes), "copied:Files imported:Files memory:Mounted used:Empty");
+    let changes = volumes.inventory();
+    volumes.refresh();
+    volumes.export("used", Vec::new()).unwrap();
+    assert!(!changes.has_changed().unwrap());
+}
+
+#[test]
+fn full_inventory_keeps_its_volumes_and_takes_those_of_tasks() {
+    let host = Host::new();
+    let volumes = host.open();
+    // Later names come first in the order of a start.
+    let name = |number: usize| format!("{:0>255}", 999 - number);
+    (0..420).for_each(|number| drop(create(&volumes, &name(number), "")));
+    assert_eq!(reported_id(&volumes, &name(419)), None);
+
+    volumes.acquire_for_task(CreateOptions::named(&name(419)), None, "task").unwrap();
+    volumes.release(&name(419), "task").unwrap();
+
+    assert!(reported_id(&volumes, &name(0)).is_some() && reported_id(&volumes, &name(419)).is_some());
+    assert_eq!(reported(&host.open()), reported(&volumes));
+    (0..420).for_each(|number| volumes.require_report(&name(number)));
+    assert!(volumes.inventory().borrow().volumes.len() * (2 * 255 + 32) < 220 << 10);
+}
+
+#[test]
+fn removal_on_a_full_disk_leaves_a_tombstone() {
+    let host = Host::new();
+    let volumes = host.open();
+    let id = create(&volumes, "data", "").id.unwrap();
+    let filler = host.fill();
+
+    volumes.remove("data").unwrap();
+
+    assert_eq!(host.open().inventory().borrow().removed, [id]);
+    fs::remove_file(filler).unwrap();
+    assert_eq!(host.open().inventory().borrow().removed, [id]);
+    assert_eq!(host.temporary_directories(), [""; 0]);
+}
+
+#[test]
+fn generation_changes_whenever_something_may_have_written() {
+    let host = Host::new();
+    let volumes = host.open();
+    create(&volumes, "data", "");
+    let mut last = volumes.state("data").unwrap();
+    let mut has_changed =
+        |volumes: &Volumes| std::mem::replace(&mut last, volumes.state("data").unwrap()) != last;
+
+    volumes.export("data", Vec::new()).unwrap();
+    volumes.release("data", "a stopped container").unwrap();
+    assert!(!has_changed(&volumes));
+    volumes.acquire("data", "a").unwrap();
+    assert!(has_changed(&volumes));
+    volumes.release("data", "a").unwrap();
+    assert!(has_changed(&volumes));
+    volumes.import("data", ImportMode::Merge.into(), &*archive("a=1")).unwrap();
+    assert!(has_changed(&volumes));
+    assert!(has_changed(&host.open()));
+}
+
+#[test]
+fn conditional_removal_takes_only_the_unchanged_unused_copy() {
+    let host = Host::new();
+    let volumes = host.open();
+    let id = create(&volumes, "data", "a=1").id.unwrap();
+    let generation = || Some(volumes.state("data").unwrap().generation);
+    let remove = |id, generation| volumes.remove_if("data", &RemovalCondition { id, generation });
+    let earlier = generation();
+
+    assert!(matches!(remove(VolumeId::from_bits(1), None), Err(Error::OtherCopy { .. })));
+    volumes.acquire("data", "a").unwrap();
+    assert!(matches!(remove(id, generation()), Err(Error::InUse { .. })));
+    volumes.release("data", "a").unwrap();
+    assert!(matches!(remove(id, earlier), Err(Error::Changed { .. })));
+    assert_eq!(files(&volumes, "data").unwrap(), "a=1");
+    remove(id, generation()).unwrap();
+
+    assert_eq!(files(&volumes, "data"), None);
+}
+
+#[test]
+fn task_gets_only_the_copy_that_it_is_bound_to() {
+    let host = Host::new();
+    let volumes = host.open();
+    let volume = create(&volumes, "data", "a=1");
+    let acquire = || volumes.acquire_for_task(CreateOptions::named("data"), volume.id, "task");
+    acquire().unwrap();
+    volumes.release("data", "task").unwrap();
+
+    fs::remove_dir_all(&volume.mount_point).unwrap();
+    let vanished = acquire().unwrap_err();
+    assert!(!volume.mount_point.exists());
+    volumes.remove("data").unwrap();
+    let removed = acquire().unwrap_err();
+    assert_eq!(files(&volumes, "data"), None);
+    create(&volumes, "data", "a=1");
+    let namesake = acquire().unwrap_err();
+
+    for error in [vanished, removed, namesake] {
+        assert!(matches!(error, Error::BoundCopyMissing { .. }), "{error}");
+    }
+}
