@@ -90,8 +90,8 @@ impl Runner {
 
     async fn prepare(&mut self) {
         let assignment = self.assignments.borrow().clone();
-        if assignment.is_missing_secrets() {
-            tracing::info!(task = %assignment.task.id, "waiting for a manager to send the secrets and configs of a task");
+        if assignment.needs_manager() {
+            tracing::info!(task = %assignment.task.id, "waiting for a manager to confirm a task with secrets, configs or bound volumes");
             let _withdrawn = self.assignments.changed().await;
             return;
         }

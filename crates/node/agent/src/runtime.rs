@@ -99,10 +99,11 @@ pub struct TaskAssignment {
 }
 
 impl TaskAssignment {
-    /// Returns `true` if secrets or configs are missing until a manager sends them, since the journal does not
-    /// contain them.
-    pub(crate) fn is_missing_secrets(&self) -> bool {
-        self.revision == 0 && self.secrets.len() < self.spec.task.container.secrets.len()
+    /// Returns `true` if the journal is not enough to prepare the task. It has no secrets and configs. And after a
+    /// power loss it may show a task as new that has ended since, and whose bound volumes may have moved.
+    pub(crate) fn needs_manager(&self) -> bool {
+        let is_missing_secrets = self.secrets.len() < self.spec.task.container.secrets.len();
+        self.revision == 0 && (is_missing_secrets || !self.task.volumes.is_empty())
     }
 
     /// Returns the name of the task's container.

@@ -21,8 +21,8 @@ pub(crate) fn desired_tasks(items: &AssignmentItems) -> BTreeSet<TaskId> {
 /// Sends an assignment to a runner if it differs from the previous one.
 pub(crate) fn update_assignment(sender: &watch::Sender<TaskAssignment>, assignment: TaskAssignment) {
     sender.send_if_modified(|current| {
-        let has_new_secrets = current.is_missing_secrets() && assignment.revision != 0;
-        let differs = has_new_secrets
+        let is_confirmed = current.needs_manager() && assignment.revision != 0;
+        let differs = is_confirmed
             || *current != TaskAssignment { revision: current.revision, ..assignment.clone() };
         if differs {
             *current = assignment;

@@ -68,6 +68,24 @@ async fn task_waits_for_a_writer_that_the_restarted_agent_does_not_know() {
 }
 
 #[tokio::test]
+async fn task_with_a_bound_volume_is_not_started_from_the_journal_alone() {
+    let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
+    let mut assigned = task_of("db volume=data", 1);
+    Arc::make_mut(&mut assigned.task).volumes = [model::TaskVolume { name: "data".into(), id: None }].into();
+    let items = items_of(&assigned).into_iter().map(|item| (item.key(), item)).collect();
+    let (journal, _) = Journal::open(file_system::real(), dir.path()).unwrap();
+    journal.write(&Arc::new(AgentState { items, ..AgentState::default() })).unwrap();
+    let mut agent = open(&dir, &fake).await;
+
+    agent.restore();
+
+    run_until(&mut agent, |agent| state(agent, &assigned) >= Some(TaskState::Accepted)).await;
+    tokio::task::yield_now().await;
+    assert!(!fake.calls().contains(&"prepare"), "the task may have ended since the journal was written");
+    run(&mut agent, &assigned, 0).await;
+}
+
+#[tokio::test]
 async fn writer_whose_stop_has_failed_still_counts() {
     let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
     let (old, new) = (task_of("db volume=data", 1), task_of("db volume=data", 2));
