@@ -277,6 +277,7 @@ const TABLE: &[(&str, &[&str])] = &[
             "engine-json",
             "consensus",
             "control",
+            "dispatcher",
             "agent",
             "docker-api",
             "node",
