@@ -29,6 +29,7 @@ mod summary;
 mod top;
 mod update;
 mod volume;
+mod volume_copy;
 mod wait;
 
 pub use change::{ChangeKind, FilesystemChange};
@@ -55,5 +56,6 @@ pub use stats::{
 pub use summary::{Port, Summary, SummaryHostConfig, SummaryNetworks};
 pub use top::Top;
 pub use update::{UpdateBody, UpdateResponse};
-pub use volume::{Volume, VolumeBody, VolumeList, VolumeUsage};
+pub use volume::{Volume, VolumeBody, VolumeImported, VolumeList, VolumeState, VolumeUsage};
+pub use volume_copy::{VolumeCopy, VolumeCopyList};
 pub use wait::{WaitError, WaitResponse};

@@ -434,7 +434,7 @@ async fn volumes_are_made_listed_and_moved() {
             "POST /volumes/prune?filters=%7B%22all%22%3A%7B%22true%22%3Atrue%7D%7D",
             "Deleted Volumes:\nv1\n\nTotal reclaimed space: 99B\n",
         ),
-        ("volume export data", "", "GET /drover/volumes/data/export", "TAR"),
+        ("volume export data", "", "GET /drover/volumes/data/export?locate=1", "TAR"),
         ("volume import data", "TAR", "POST /drover/volumes/data/import", "data\n"),
         ("volume export --node w1 data", "", "GET /drover/volumes/data/export?node=w1", "TAR"),
         (
@@ -540,4 +540,19 @@ async fn cp_fetches_a_file_under_another_name() {
     assert_eq!((outcome.err.as_str(), outcome.code), ("", 0));
     assert_eq!(std::fs::read_to_string(dir.path().join("y")).unwrap(), "hello");
     assert_eq!(outcome.requests[0].0, "GET /containers/web/archive?path=%2Fdir%2Fx");
+}
+
+#[tokio::test]
+async fn import_shows_warnings_and_notices_ignored_labels() {
+    let import = async |response: Value| {
+        let responses = responses([("POST /drover/volumes/data/import", response)]);
+        run_with_input("volume import --label a=b data", responses, "TAR").await
+    };
+
+    let current = import(json!({"ID": "", "Warnings": ["replicas use another copy"]})).await;
+    let older = import(json!("")).await;
+
+    assert_eq!(current.requests[0].0, "POST /drover/volumes/data/import?labels=%7B%22a%22%3A%22b%22%7D");
+    assert_eq!((current.code, current.err.as_str()), (0, "WARNING: replicas use another copy\n"));
+    assert!(older.code == 1 && older.err.contains("imported without its labels"), "{}", older.err);
 }

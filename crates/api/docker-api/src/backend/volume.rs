@@ -1,8 +1,8 @@
 //! Volumes of this host, and archives of volumes on other nodes.
 
 use async_trait::async_trait;
-use container_json::{Volume, VolumeBody, VolumesPruned};
-use engine::{DiskUsageQuery, Error, ImportMode};
+use container_json::{Volume, VolumeBody, VolumeImported, VolumeState, VolumesPruned};
+use engine::{DiskUsageQuery, Error, ImportMode, ImportOptions, RemovalCondition};
 use engine_json::Filters;
 use model::NodeId;
 
@@ -24,6 +24,12 @@ pub trait Volumes: Send + Sync + 'static {
     /// Removes a volume. With `force`, a missing volume is not an error.
     async fn remove_volume(&self, name: &str, force: bool) -> Result<(), Error>;
 
+    /// Returns the id and the generation of a volume.
+    async fn state_of_volume(&self, name: &str) -> Result<VolumeState, Error>;
+
+    /// Removes a volume if it meets a condition.
+    async fn remove_volume_if(&self, name: &str, condition: RemovalCondition) -> Result<(), Error>;
+
     /// Removes volumes that no container uses. Supports the filters `label`, `label!` and `all`.
     async fn prune_volumes(&self, filters: Filters) -> Result<VolumesPruned, Error>;
 
@@ -31,7 +37,12 @@ pub trait Volumes: Send + Sync + 'static {
     async fn export_volume(&self, name: &str) -> Result<ByteStream, Error>;
 
     /// Imports an archive, compressed or not, into a volume, which is created if it does not exist.
-    async fn import_volume(&self, name: &str, mode: ImportMode, archive: ByteStream) -> Result<(), Error>;
+    async fn import_volume(
+        &self,
+        name: &str,
+        options: ImportOptions,
+        archive: ByteStream,
+    ) -> Result<VolumeImported, Error>;
 }
 
 #[async_trait]
@@ -52,6 +63,14 @@ impl Volumes for engine::Engine {
         self.volume_remove(name, force).await
     }
 
+    async fn state_of_volume(&self, name: &str) -> Result<VolumeState, Error> {
+        self.volume_state(name).await
+    }
+
+    async fn remove_volume_if(&self, name: &str, condition: RemovalCondition) -> Result<(), Error> {
+        self.volume_remove_if(name, condition).await
+    }
+
     async fn prune_volumes(&self, filters: Filters) -> Result<VolumesPruned, Error> {
         self.volumes_prune(filters).await
     }
@@ -60,8 +79,13 @@ impl Volumes for engine::Engine {
         Ok(stream::from_chunks(self.volume_export(name).await?))
     }
 
-    async fn import_volume(&self, name: &str, mode: ImportMode, archive: ByteStream) -> Result<(), Error> {
-        self.volume_import(name, mode, stream::into_reader(archive)).await.map(drop)
+    async fn import_volume(
+        &self,
+        name: &str,
+        options: ImportOptions,
+        archive: ByteStream,
+    ) -> Result<VolumeImported, Error> {
+        self.volume_import(name, options, stream::into_reader(archive)).await
     }
 }
 

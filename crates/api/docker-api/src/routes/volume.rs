@@ -1,21 +1,18 @@
-//! Routes for volumes of this host, and for archives of volumes on any node.
+//! Routes for volumes of this host.
 
 use std::collections::BTreeSet;
 
-use axum::body::Body;
 use axum::extract::State;
 use container_json::{VolumeBody, VolumeList};
-use control::find;
-use engine::{DiskUsageQuery, ImportMode};
+use engine::{DiskUsageQuery, RemovalCondition};
 use engine_json::ApiVersion;
 use http::StatusCode;
-use model::UserRole;
+use model::{UserRole, VolumeId};
 
 use super::route_roles::Routes;
-use crate::backend::RemoteVolume;
 use crate::error::ApiError;
 use crate::name_pattern::NamePatterns;
-use crate::request::{App, Json, Name, Query, RouteResult, Version, body_stream};
+use crate::request::{App, Json, Name, Query, RouteResult, Version};
 use crate::respond;
 
 pub(super) fn routes() -> Routes {
@@ -26,8 +23,8 @@ pub(super) fn routes() -> Routes {
         .get(UserRole::View, "/volumes/{name}", inspect)
         .delete(UserRole::Admin, "/volumes/{name}", remove)
         // Extensions to Docker's API.
-        .get(UserRole::Admin, "/drover/volumes/{name}/export", export)
-        .post(UserRole::Admin, "/drover/volumes/{name}/import", import)
+        .get(UserRole::Admin, "/drover/volumes/{name}/state", state)
+        .delete(UserRole::Admin, "/drover/volumes/{name}", remove_copy)
 }
 
 async fn list(State(app): State<App>, query: Query) -> RouteResult {
@@ -74,36 +71,19 @@ async fn prune(State(app): State<App>, query: Query, Version(version): Version) 
     Ok(respond::ok(&app.engine.prune_volumes(filters).await?))
 }
 
-async fn export(State(app): State<App>, Name(name): Name, query: Query) -> RouteResult {
-    let archive = match find_remote_volume(&app, &name, query.text("node")).await? {
-        None => app.engine.export_volume(&name).await?,
-        Some(remote) => app.backend.export_remote_volume(&remote).await?,
-    };
-    Ok(respond::archive("application/x-tar", archive))
+async fn state(State(app): State<App>, Name(name): Name) -> RouteResult {
+    Ok(respond::ok(&app.engine.state_of_volume(&name).await?))
 }
 
-async fn import(State(app): State<App>, Name(name): Name, query: Query, body: Body) -> RouteResult {
-    let remote = find_remote_volume(&app, &name, query.text("node")).await?;
-    let mode = if query.flag("merge") { ImportMode::Merge } else { ImportMode::EmptyOnly };
-    match remote {
-        None => app.engine.import_volume(&name, mode, body_stream(body)).await?,
-        Some(remote) => app.backend.import_remote_volume(&remote, mode, body_stream(body)).await?,
-    }
-    Ok(respond::empty())
+async fn remove_copy(State(app): State<App>, Name(name): Name, query: Query) -> RouteResult {
+    let id = parse_id(&query)?.ok_or_else(|| ApiError::bad_request("the parameter id is required"))?;
+    let generation = query.all("generation").first().cloned();
+    app.engine.remove_volume_if(&name, RemovalCondition { id, generation }).await?;
+    Ok(respond::no_content())
 }
 
-/// Returns the volume if its node is not this host, for which no cluster is needed.
-async fn find_remote_volume(app: &App, name: &str, node: &str) -> Result<Option<RemoteVolume>, ApiError> {
-    let membership = app.backend.membership();
-    let own_node = membership.node;
-    let is_own = node.is_empty()
-        || own_node.is_some_and(|own_node| own_node.to_string() == node)
-        // A worker only knows its own name.
-        || membership.control.is_none() && app.backend.info().await.name == node;
-    if is_own {
-        return Ok(None);
-    }
-    let node_id = find::node(&app.control()?.linearizable_view().await?, node)?.id;
-    let remote = RemoteVolume { name: name.to_owned(), node: node_id, node_name: node.to_owned() };
-    Ok((own_node != Some(node_id)).then_some(remote))
+/// Returns the parameter `id`, if it is given.
+pub(super) fn parse_id(query: &Query) -> Result<Option<VolumeId>, ApiError> {
+    let id = query.all("id").first().map(|id| id.parse::<VolumeId>());
+    id.transpose().map_err(|error| ApiError::bad_request(format!("invalid parameter id: {error}")))
 }

@@ -20,4 +20,5 @@ mod services;
 mod support;
 mod swarm;
 mod tasks;
+mod volume_archives;
 mod volumes;

@@ -1,10 +1,10 @@
 //! Fake volumes.
 
 use async_trait::async_trait;
-use container_json::{Volume, VolumeBody, VolumesPruned};
+use container_json::{Volume, VolumeBody, VolumeImported, VolumeState, VolumesPruned};
 use docker_api::ApiError;
 use docker_api::backend::{ByteStream, RemoteVolume, RemoteVolumes, Volumes};
-use engine::{Error, ImportMode};
+use engine::{Error, ImportMode, ImportOptions, RemovalCondition};
 use engine_json::Filters;
 use futures_util::{StreamExt, stream};
 
@@ -50,6 +50,16 @@ impl Volumes for FakeEngine {
         Ok(())
     }
 
+    async fn state_of_volume(&self, name: &str) -> Result<VolumeState, Error> {
+        self.volume(name).await?;
+        Ok(VolumeState { id: "0".repeat(25), generation: "7".into() })
+    }
+
+    async fn remove_volume_if(&self, name: &str, condition: RemovalCondition) -> Result<(), Error> {
+        self.record(format!("remove volume {name} if {} {:?}", condition.id.bits(), condition.generation));
+        Ok(())
+    }
+
     async fn prune_volumes(&self, filters: Filters) -> Result<VolumesPruned, Error> {
         self.record(format!("prune volumes {}", filters.to_json()));
         Ok(VolumesPruned { volumes_deleted: vec!["old".into()], space_reclaimed: 1_000 })
@@ -60,10 +70,17 @@ impl Volumes for FakeEngine {
         Ok(exported_tree())
     }
 
-    async fn import_volume(&self, name: &str, mode: ImportMode, archive: ByteStream) -> Result<(), Error> {
+    async fn import_volume(
+        &self,
+        name: &str,
+        options: ImportOptions,
+        archive: ByteStream,
+    ) -> Result<VolumeImported, Error> {
         let size = drain(archive).await.map_err(|error| Error::internal(&error))?.len();
-        self.record(format!("import into {name} here {size} onto {mode:?}"));
-        Ok(())
+        let ImportOptions { mode, labels, id } = options;
+        let labels: String = labels.iter().map(|(key, value)| format!(" {key}={value}")).collect();
+        self.record(format!("import into {name} here {size} onto {mode:?}{labels}"));
+        Ok(VolumeImported { id: id.map(|id| id.to_string()).unwrap_or_default(), warnings: Vec::new() })
     }
 }
 

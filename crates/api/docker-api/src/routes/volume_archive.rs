@@ -1,0 +1,157 @@
+//! Routes for the export and import of volumes on any node.
+
+use std::collections::BTreeMap;
+
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::response::Response;
+use container_json::VolumeImported;
+use control::find;
+use engine::{ErrorKind, ImportMode, ImportOptions};
+use http::{HeaderValue, Method};
+use http_body_util::BodyExt;
+use model::{FormatVersion, Node, UserRole};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+
+use super::route_roles::Routes;
+use super::volume::parse_id;
+use super::volume_choice;
+use crate::backend::RemoteVolume;
+use crate::error::{ApiError, Status};
+use crate::request::{App, Name, Query, RouteResult, body_stream};
+use crate::respond;
+
+/// The header of an export with a warning for the user.
+const WARNING_HEADER: &str = "Drover-Warning";
+
+pub(super) fn routes() -> Routes {
+    Routes::default().get(UserRole::Admin, "/drover/volumes/{name}/export", export).post(
+        UserRole::Admin,
+        "/drover/volumes/{name}/import",
+        import,
+    )
+}
+
+async fn export(State(app): State<App>, Name(name): Name, query: Query) -> RouteResult {
+    let (node, may_locate) = (query.text("node"), query.flag("locate"));
+    if let Some(remote) = find_remote_volume(&app, &name, node).await? {
+        return Ok(respond::archive("application/x-tar", app.backend.export_remote_volume(&remote).await?));
+    }
+    let membership = app.backend.membership();
+    // The view of this manager suffices, so that a backup is possible without a quorum.
+    let cluster =
+        membership.control.map(|control| control.view()).zip(membership.node).filter(|_| node.is_empty());
+    let (archive, warning) = match (app.engine.export_volume(&name).await, cluster) {
+        (Ok(archive), cluster) => {
+            (archive, cluster.and_then(|(view, own)| volume_choice::export_warning(&view, &name, own)))
+        }
+        (Err(error), Some((view, own))) if may_locate && error.kind() == ErrorKind::NotFound => {
+            let node = volume_choice::locate(&view, &name, own)?.ok_or(error)?;
+            let remote = RemoteVolume { name, node: node.id, node_name: node.name() };
+            (app.backend.export_remote_volume(&remote).await?, None)
+        }
+        (Err(error), _) => return Err(error.into()),
+    };
+    let mut response = respond::archive("application/x-tar", archive);
+    if let Some(value) = warning.and_then(|warning| HeaderValue::try_from(warning).ok()) {
+        response.headers_mut().insert(WARNING_HEADER, value);
+    }
+    Ok(response)
+}
+
+async fn import(State(app): State<App>, Name(name): Name, query: Query, body: Body) -> RouteResult {
+    let options = parse_import_options(&query)?;
+    let remote = find_remote_volume(&app, &name, query.text("node")).await?;
+    let membership = app.backend.membership();
+    let view = membership.control.map(|control| control.view());
+    let node = remote.as_ref().map(|remote| remote.node).or(membership.node);
+    let node = view.as_ref().zip(node).and_then(|(view, node)| view.node(node));
+    // A copy with a chosen id is that of a move, which binds it.
+    let target = view.as_ref().zip(node).filter(|_| options.id.is_none());
+    let warning = target.and_then(|(view, node)| volume_choice::import_warning(view, &name, node));
+    let mut imported = match remote {
+        None => app.engine.import_volume(&name, options, body_stream(body)).await?,
+        Some(remote) if options == options.mode.into() => {
+            app.backend.import_remote_volume(&remote, options.mode, body_stream(body)).await?;
+            VolumeImported::default()
+        }
+        Some(remote) => {
+            check_node_version(node.map(|node| &**node), &remote)?;
+            let response = forward_import(&app, &remote, &options, body).await?;
+            if !response.status().is_success() {
+                return Ok(response);
+            }
+            read_imported(response).await?
+        }
+    };
+    // A node that is a manager has added the same one.
+    imported.warnings.extend(warning);
+    imported.warnings.dedup();
+    Ok(respond::ok(&imported))
+}
+
+fn parse_import_options(query: &Query) -> Result<ImportOptions, ApiError> {
+    let mode = if query.flag("merge") { ImportMode::Merge } else { ImportMode::EmptyOnly };
+    let labels = match query.text("labels") {
+        "" => BTreeMap::new(),
+        json => serde_json::from_str(json).map_err(|error| {
+            ApiError::bad_request(format!(
+                "invalid parameter labels, which is a JSON object of strings: {error}"
+            ))
+        })?,
+    };
+    Ok(ImportOptions { mode, labels, id: parse_id(query)? })
+}
+
+/// Refuses a node that would ignore labels and an id.
+fn check_node_version(node: Option<&Node>, remote: &RemoteVolume) -> Result<(), ApiError> {
+    if node.and_then(Node::format_version) >= Some(FormatVersion::V4) {
+        return Ok(());
+    }
+    let RemoteVolume { name, node_name, .. } = remote;
+    let message = format!(
+        "import {name}: node {node_name} is too old to import a volume with labels or an id: upgrade it, or run \
+         `drover volume create --label` there first"
+    );
+    Err(ApiError::new(Status::Conflict, message))
+}
+
+/// Sends an import to the Engine API of a node. The volume stream of the agent has no labels and no id.
+async fn forward_import(
+    app: &App,
+    remote: &RemoteVolume,
+    options: &ImportOptions,
+    body: Body,
+) -> RouteResult {
+    let encode = |text: &str| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string();
+    let ImportOptions { mode, labels, id } = options;
+    let (name, labels) = (encode(&remote.name), encode(&serde_json::json!(labels).to_string()));
+    let id = id.map(|id| format!("&id={id}")).unwrap_or_default();
+    let path =
+        format!("/drover/volumes/{name}/import?merge={}&labels={labels}{id}", *mode == ImportMode::Merge);
+    let request = Request::builder().method(Method::POST).uri(path).body(body);
+    let request = request.map_err(|error| ApiError::bad_request(error.to_string()))?;
+    Ok(app.nodes.send(remote.node, request).await?.map(Body::new))
+}
+
+async fn read_imported(response: Response) -> Result<VolumeImported, ApiError> {
+    let invalid = |error: String| ApiError::internal(format!("the response of the node: {error}"));
+    let body = response.into_body().collect().await.map_err(|error| invalid(error.to_string()))?;
+    serde_json::from_slice(&body.to_bytes()).map_err(|error| invalid(error.to_string()))
+}
+
+/// Returns the volume if its node is not this host, for which no cluster is needed.
+async fn find_remote_volume(app: &App, name: &str, node: &str) -> Result<Option<RemoteVolume>, ApiError> {
+    let membership = app.backend.membership();
+    let own_node = membership.node;
+    let is_own = node.is_empty()
+        || own_node.is_some_and(|own_node| own_node.to_string() == node)
+        // A worker only knows its own name.
+        || membership.control.is_none() && app.backend.info().await.name == node;
+    if is_own {
+        return Ok(None);
+    }
+    let node_id = find::node(&app.control()?.linearizable_view().await?, node)?.id;
+    let remote = RemoteVolume { name: name.to_owned(), node: node_id, node_name: node.to_owned() };
+    Ok((own_node != Some(node_id)).then_some(remote))
+}
