@@ -1,4 +1,4 @@
-//! Dry runs of changes to services; an extension to Docker's API.
+//! Dry runs of changes to services and nodes; an extension to Docker's API.
 
 use std::collections::BTreeMap;
 
@@ -16,6 +16,10 @@ pub struct DryRunRequest {
     pub networks: Vec<NetworkCreate>,
     /// Services to create or to update.
     pub services: Vec<ServiceSpec>,
+    /// The new availability of nodes, by their names or ids. The result then also has the services that this affects,
+    /// starting with those that would have no running replica.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub availability: BTreeMap<String, String>,
     /// Names of the services whose result is returned.
     pub names: Vec<String>,
 }
@@ -29,4 +33,7 @@ pub struct DryRunResult {
     pub nodes: BTreeMap<String, u64>,
     /// Number of tasks that would be pending, by the reason.
     pub waiting: BTreeMap<String, u64>,
+    /// The warnings that the change of the service would return, and the replicas that it would lose with a node.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }

@@ -66,8 +66,9 @@ pub use image::{
 };
 pub use meta::{Labels, ObjectVersion};
 pub use model::{
-    AcmeSettings, CLIENT_ADDRESS, Condition, DEPENDS_ON_LABEL, DEVICES_LABEL, HostDevice, PORT_TIMEOUT_NAMES,
-    PRIVILEGED_LABEL, SecretData, SecretKind, TRAEFIK_LABELS_LABEL, dependencies, is_cdi_name, port_label,
+    AcmeSettings, CLIENT_ADDRESS, Condition, DEPENDS_ON_LABEL, DEVICES_LABEL, FENCING_TIMEOUT_LABEL,
+    HostDevice, PORT_TIMEOUT_NAMES, PRIVILEGED_LABEL, SecretData, SecretKind, TRAEFIK_LABELS_LABEL,
+    dependencies, fencing_timeout, is_cdi_name, port_label,
 };
 pub use mount::{BindOptions, ImageOptions, Mount, TmpfsOptions, VolumeOptions};
 pub use network::{
@@ -78,7 +79,7 @@ pub use network_create::{NetworkCreate, NetworkCreated};
 pub use network_use::{NetworkContainer, NetworkPeer, NetworkService, NetworkTask};
 pub use node::{
     EngineDescription, ManagerStatus, Node, NodeDescription, NodeResources, NodeSpec, NodeStatus, Plugin,
-    TlsInfo,
+    TlsInfo, read_availability,
 };
 pub use progress::{Aux, Built, ErrorDetail, Progress, ProgressDetail, Pushed};
 pub use resources::{

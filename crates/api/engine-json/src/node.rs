@@ -237,7 +237,7 @@ impl TryFrom<NodeSpec> for model::NodeSpec {
 }
 
 /// Parses an availability, which must not be empty.
-pub(crate) fn read_availability(text: &str) -> Result<Availability, Invalid> {
+pub fn read_availability(text: &str) -> Result<Availability, Invalid> {
     match text.to_ascii_lowercase().as_str() {
         "active" => Ok(Availability::Active),
         "pause" => Ok(Availability::Pause),
