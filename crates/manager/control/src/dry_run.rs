@@ -1,6 +1,6 @@
 //! Dry runs of operations.
 
-use model::{NetworkId, NetworkSpec, ServiceId, ServiceSpec};
+use model::{Availability, NetworkId, NetworkSpec, Node, NodeId, ServiceId, ServiceSpec};
 use store::{Change, Key, View};
 
 use crate::{Control, Error, find, network};
@@ -42,6 +42,19 @@ impl DryRun {
         let service = find::service(&self.view, name)?;
         let change = Change::Delete(Key::Service(service.id), service.meta.version);
         self.apply([change])
+    }
+
+    /// Changes the availability of a node, and returns its id.
+    pub fn set_availability(&mut self, name: &str, availability: Availability) -> Result<NodeId, Error> {
+        let mut node = Node::clone(find::node(&self.view, name)?);
+        let id = node.id;
+        node.spec.availability = availability;
+        self.apply([Change::Put(node.into())]).map(|()| id)
+    }
+
+    /// Returns the state so far.
+    pub fn view(&self) -> &View {
+        &self.view
     }
 
     /// Returns the resulting state, before any planning.

@@ -10,6 +10,7 @@
 //! * [`find`] resolves ids, names and id prefixes with Docker's rules.
 //! * [`former_nodes`] returns the former entries of hosts that have joined again.
 //! * [`route_statuses`] lists the routes, with their certificates and problems.
+//! * [`volume_copies`] lists the volumes of all nodes, and [`volume_warnings`] says what a spec means for them.
 //! * [`restored_view`] returns the state with which a cluster continues from a backup.
 //! * [`Error`] is an error for the user, with a kind.
 //!
@@ -38,9 +39,14 @@ mod unsupported;
 mod user;
 mod version_check;
 mod volume_binding;
+mod volume_copy;
 mod volume_move;
 mod volume_move_plan;
+mod volume_name;
 mod volume_nodes;
+mod volume_options;
+mod volume_release;
+mod volume_warning;
 
 pub use admission::{Admission, authority_from_view};
 pub use attachment::Attachments;
@@ -57,5 +63,7 @@ pub use route_status::{RouteStatus, certificate_expiries, route_statuses};
 pub use routes::label_format;
 pub use user::NewUserCredentials;
 pub use volume_binding::BindRequest;
+pub use volume_copy::{Replica, VolumeCopy, VolumeCopyStatus, volume_copies};
 pub use volume_move::MoveRequest;
 pub use volume_nodes::{CopyRemoval, CopyStatus, NodeVolumes, Transfer, VolumeContainer};
+pub use volume_warning::volume_warnings;

@@ -10,6 +10,7 @@ use store::{Change, Key, View};
 
 use crate::{
     Control, Error, error::ErrorKind, find, network_references, routes, secret, unsupported, version_check,
+    volume_options,
 };
 
 /// The maximum number of replicas of a service, which is the number of tasks that a whole cluster is designed for.
@@ -54,7 +55,8 @@ impl Control {
             let (mut spec, spec_version) = (**previous).clone();
             let is_possible = network_references::resolve(view, &mut spec)
                 .and_then(|()| secret::check_references(view, &spec))
-                .and_then(|()| self.check_routes(view, &spec, Some(service)));
+                .and_then(|()| self.check_routes(view, &spec, Some(service)))
+                .and_then(|()| volume_options::check(view, &spec, &service.spec));
             is_possible.map_err(|error| {
                 let name = &service.spec.name;
                 Error::new(
@@ -122,6 +124,7 @@ impl Control {
             return Err(Error::new(ErrorKind::Unimplemented, "service mode change is not allowed"));
         }
         self.check_routes(view, &spec, Some(service))?;
+        volume_options::check(view, &spec, &service.spec)?;
         Ok(self.replace_spec(view, service, spec, None))
     }
 
@@ -191,13 +194,15 @@ impl Control {
 
 /// Returns `true` if both specs result in the same tasks. The placement is not compared: tasks on nodes that still
 /// match may stay, and the orchestrator moves the others.
-fn has_same_tasks(a: &ServiceSpec, b: &ServiceSpec) -> bool {
+pub(crate) fn has_same_tasks(a: &ServiceSpec, b: &ServiceSpec) -> bool {
     let without_placement = |spec: &ServiceSpec| TaskSpec { placement: None, ..spec.task.clone() };
     let (one, other) = (&a.endpoint, &b.endpoint);
     // Routes concern tasks only through the ingress network.
     (one.mode, &one.ports, one.needs_ingress_network())
         == (other.mode, &other.ports, other.needs_ingress_network())
         && without_placement(a) == without_placement(b)
+        // Nodes read the timeout from the template of a task.
+        && model::fencing_timeout(&a.labels) == model::fencing_timeout(&b.labels)
 }
 
 fn find_version(view: &View, id: ServiceId, version: Version) -> Result<&Arc<Service>, Error> {

@@ -1,0 +1,110 @@
+//! The names that a mount of a service stands for, which may depend on the slot and the node.
+
+use model::{Mount, Node, NodeVolume, Platform, ServiceId, ServiceSpec, TaskId, VolumeContent};
+use placeholder::{Placeholders, TaskContext};
+use store::View;
+
+/// A slot that no service has. Its digits mark the position of the slot in an expanded name.
+const ANY_SLOT: u32 = u32::MAX;
+/// The maximum number of items that a message lists.
+const ITEMS_NAMED_MAX: usize = 3;
+
+/// A mount of a named volume in a service.
+#[derive(Clone, Copy)]
+pub(crate) struct VolumeName<'a> {
+    view: &'a View,
+    spec: &'a ServiceSpec,
+    pub mount: &'a Mount,
+}
+
+impl<'a> VolumeName<'a> {
+    /// Returns the named volumes of a spec.
+    pub fn all(view: &'a View, spec: &'a ServiceSpec) -> impl Iterator<Item = Self> {
+        let mounts = spec.task.container.mounts.iter().filter(|mount| mount.named_volume().is_some());
+        mounts.map(move |mount| Self { view, spec, mount })
+    }
+
+    /// Returns `true` if the name has no placeholders but those of the service.
+    pub fn is_fixed(self) -> bool {
+        !self.is_per_task() && !self.mount.source.contains(".Task") && !self.mount.source.contains(".Node")
+    }
+
+    /// Returns `true` if each task has a volume of its own.
+    pub fn is_per_task(self) -> bool {
+        self.expand(None, TaskId::from_bits(0)) != self.expand(None, TaskId::from_bits(1))
+    }
+
+    /// Returns `true` if a replica on the node would use the volume with this name.
+    pub fn matches(self, node: &Node, name: &str) -> bool {
+        self.expand(Some(node), TaskId::from_bits(0)).is_some_and(|pattern| has_any_slot(&pattern, name))
+    }
+
+    /// Returns the copies that nodes report with this content.
+    pub fn copies(self, content: VolumeContent) -> Vec<(&'a Node, &'a NodeVolume)> {
+        let mut copies = Vec::new();
+        for node in self.view.nodes() {
+            let volumes = node.description.iter().flat_map(|description| &description.volumes.volumes);
+            let mut volumes = volumes.filter(|volume| volume.content == content).peekable();
+            if volumes.peek().is_some()
+                && let Some(pattern) = self.expand(Some(node), TaskId::from_bits(0))
+            {
+                let found = volumes.filter(|volume| has_any_slot(&pattern, &volume.name));
+                copies.extend(found.map(|volume| (&**node, volume)));
+            }
+        }
+        copies
+    }
+
+    /// Returns `true` if replicas are bound to a volume with the fixed name.
+    pub fn is_bound(self) -> bool {
+        self.expand(None, TaskId::from_bits(0)).is_some_and(|name| self.view.volume_binding(&name).is_some())
+    }
+
+    fn expand(self, node: Option<&Node>, task: TaskId) -> Option<String> {
+        if !self.mount.source.contains("{{") {
+            return Some(self.mount.source.clone());
+        }
+        let description = node.and_then(|node| node.description.as_deref());
+        let no_platform = Platform { architecture: String::new(), os: String::new() };
+        let service = self.view.service_by_name(&self.spec.name);
+        let placeholders = Placeholders::new(TaskContext {
+            service: service.map_or(ServiceId::from_bits(0), |service| service.id),
+            service_name: &self.spec.name,
+            service_labels: &self.spec.labels,
+            task,
+            task_name: &task.to_string(),
+            slot: if self.spec.mode.has_slots() { ANY_SLOT } else { 0 },
+            node: node.map_or(model::NodeId::from_bits(0), |node| node.id),
+            hostname: description.map_or("", |description| &description.hostname),
+            platform: description.map_or(&no_platform, |description| &description.platform),
+        });
+        placeholders.expand_source(self.mount).ok()
+    }
+}
+
+/// Returns `true` if the name is the pattern with some number in the place of [`ANY_SLOT`].
+fn has_any_slot(pattern: &str, name: &str) -> bool {
+    let marker = ANY_SLOT.to_string();
+    let Some((prefix, _)) = pattern.split_once(&marker) else { return pattern == name };
+    let rest = name.strip_prefix(prefix).unwrap_or_default();
+    let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
+    (1..=digits).any(|length| pattern.replace(&marker, &rest[..length]) == name)
+}
+
+/// Returns a list such as `volume data on node w1`, or `None` without copies.
+pub(crate) fn describe_copies(copies: &[(&Node, &NodeVolume)]) -> Option<String> {
+    let describe =
+        |(node, volume): &(&Node, &NodeVolume)| format!("volume {} on node {}", volume.name, node.name());
+    short_list(copies.iter().map(describe).collect())
+}
+
+/// Joins the first items in alphabetical order and counts the others, or returns `None` without items.
+pub(crate) fn short_list(mut items: Vec<String>) -> Option<String> {
+    items.sort();
+    items.dedup();
+    if items.len() > ITEMS_NAMED_MAX {
+        let others = items.split_off(ITEMS_NAMED_MAX).len();
+        items.push(format!("and {others} more"));
+    }
+    (!items.is_empty()).then(|| items.join(", "))
+}

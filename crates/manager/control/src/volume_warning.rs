@@ -1,0 +1,126 @@
+//! Warnings about what a change of a service means for the data in its volumes.
+
+use model::{
+    FailureAction, Mode, ServiceSpec, UpdateOrder, VOLUMES_LABEL, VolumeContent, has_volumes_per_node,
+};
+use store::View;
+
+use crate::service::has_same_tasks;
+use crate::volume_name::{VolumeName, describe_copies, short_list};
+use crate::volume_options::has_options;
+
+/// Returns the warnings for a spec that creates a service, or replaces that of the service with its name. The view is
+/// the state before that change.
+pub fn volume_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
+    let current = view.service_by_name(&spec.name).map(|service| &service.spec);
+    let change = SpecChange { view, spec, current };
+    let mut warnings: Vec<String> =
+        [change.two_writers(), change.separate_copies(), change.abandoned_copies()]
+            .into_iter()
+            .flatten()
+            .collect();
+    warnings.extend(VolumeName::all(view, spec).filter_map(|volume| change.ineffective_options(volume)));
+    warnings.dedup();
+    warnings.into_iter().map(|warning| format!("service {}: {warning}", spec.name)).collect()
+}
+
+struct SpecChange<'a> {
+    view: &'a View,
+    spec: &'a ServiceSpec,
+    current: Option<&'a ServiceSpec>,
+}
+
+impl SpecChange<'_> {
+    /// Warns when `start-first` is set, and with each update that replaces tasks.
+    fn two_writers(&self) -> Option<String> {
+        let is_repeated = |current| has_start_first(current) && has_same_tasks(current, self.spec);
+        if !has_start_first(self.spec) || self.current.is_some_and(is_repeated) {
+            return None;
+        }
+        let volumes = VolumeName::all(self.view, self.spec);
+        let writable = volumes.filter(|volume| !volume.mount.read_only && !volume.is_per_task());
+        let names = short_list(writable.map(|volume| format!("volume {}", volume.mount.source)).collect())?;
+        Some(format!(
+            "with start-first, the old and the new container write to {names} at the same time, which corrupts a \
+             database: use stop-first for updates and rollbacks, or mount it read-only"
+        ))
+    }
+
+    /// Warns about a new volume only: replicas join one that exists.
+    fn separate_copies(&self) -> Option<String> {
+        if !has_bound_replicas(self.spec) || self.view.node_count() < 2 {
+            return None;
+        }
+        let is_repeated = |source: &str| {
+            self.current
+                .is_some_and(|current| has_bound_replicas(current) && has_options(current, source).is_some())
+        };
+        let is_new = |volume: &VolumeName<'_>| {
+            !is_repeated(&volume.mount.source)
+                && !volume.is_bound()
+                && [VolumeContent::Empty, VolumeContent::Files, VolumeContent::Mounted]
+                    .iter()
+                    .all(|content| volume.copies(*content).is_empty())
+        };
+        let volumes = VolumeName::all(self.view, self.spec);
+        let volumes =
+            volumes.filter(|volume| volume.mount.is_local_volume() && volume.is_fixed()).filter(is_new);
+        let names = short_list(volumes.map(|volume| format!("volume {}", volume.mount.source)).collect())?;
+        Some(format!(
+            "each node on which replicas first start gets its own copy of {names}, and each replica stays with its copy"
+        ))
+    }
+
+    fn abandoned_copies(&self) -> Option<String> {
+        let is_per_node = |spec: &ServiceSpec| has_volumes_per_node(&spec.labels);
+        if !is_per_node(self.spec) || self.current.is_some_and(is_per_node) {
+            return None;
+        }
+        let mut copies = Vec::new();
+        for binding in self.view.volume_bindings() {
+            let used = binding.copies.iter().filter(|(_, copy)| copy.replicas.contains_key(&self.spec.name));
+            for node in used.filter_map(|(node, _)| self.view.node(*node)) {
+                if VolumeName::all(self.view, self.spec).any(|volume| volume.matches(node, &binding.name)) {
+                    copies.push(format!("volume {} on node {}", binding.name, node.name()));
+                }
+            }
+        }
+        Some(format!(
+            "with {VOLUMES_LABEL}=per-node, replicas may start on other nodes with empty volumes, and leave behind the \
+             data of {}",
+            short_list(copies)?
+        ))
+    }
+
+    /// Warns about the changes of options that [`crate::volume_options::check`] cannot refuse.
+    fn ineffective_options(&self, volume: VolumeName<'_>) -> Option<String> {
+        let name = &volume.mount.source;
+        match (self.current.and_then(|current| has_options(current, name)), has_options(self.spec, name)?) {
+            (None, false) => Some(format!(
+                "the mount options of {} stay in effect, although the service sets none: for a local volume, use \
+                 another volume name",
+                describe_copies(&volume.copies(VolumeContent::Mounted))?
+            )),
+            (None, true) => Some(format!(
+                "the mount options cannot be applied to {}, which has local files: use another volume name",
+                describe_copies(&volume.copies(VolumeContent::Files))?
+            )),
+            (Some(false), true) => {
+                let update = self.spec.update.as_ref()?;
+                (update.failure_action == FailureAction::Rollback).then(|| {
+                    format!("an automatic rollback does not remove the new mount options of volume {name}")
+                })
+            }
+            (Some(_), _) => None,
+        }
+    }
+}
+
+fn has_start_first(spec: &ServiceSpec) -> bool {
+    [&spec.update, &spec.rollback].into_iter().flatten().any(|config| config.order == UpdateOrder::StartFirst)
+}
+
+/// Returns `true` for a service with several replicas, each of which stays with its volumes.
+fn has_bound_replicas(spec: &ServiceSpec) -> bool {
+    matches!(spec.mode, Mode::Replicated { replicas: 2.. }) && !has_volumes_per_node(&spec.labels)
+}

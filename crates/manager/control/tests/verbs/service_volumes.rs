@@ -1,0 +1,197 @@
+//! What the operations on services refuse and report about volumes.
+
+use control::{Error, ErrorKind, volume_copies, volume_warnings};
+use model::{FENCING_TIMEOUT_LABEL, Labels, MountKind, ServiceSpec, SpecVersion, VolumeId, VolumeOptions};
+use store::{Change, View};
+use testkit::notation;
+
+use crate::support::{Cluster, spec};
+
+/// Returns a spec whose volumes have mount options.
+fn with_device(words: &str, device: &str) -> ServiceSpec {
+    let mut spec = spec(words);
+    let options = [("type", "none"), ("o", "bind"), ("device", device)];
+    let options: Labels = options.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+    for mount in &mut spec.task.container.mounts {
+        let driver = Some(("local".to_owned(), options.clone()));
+        mount.kind = MountKind::Volume(VolumeOptions { driver, ..VolumeOptions::default() });
+    }
+    spec
+}
+
+async fn update(cluster: &Cluster, spec: ServiceSpec) -> Result<(), Error> {
+    let service = cluster.service(&spec.name);
+    cluster.control.update_service(service.id, service.meta.version, spec).await
+}
+
+#[tokio::test]
+async fn another_fencing_timeout_replaces_the_tasks() {
+    let cluster = Cluster::new().await;
+    cluster.control.create_service(spec("db")).await.unwrap();
+
+    for (timeout, version) in [(Some("60s"), 2), (Some("1m"), 2), (Some("30s"), 3), (None, 4)] {
+        let mut next = spec("db");
+        next.labels.extend(timeout.map(|timeout| (FENCING_TIMEOUT_LABEL.to_owned(), timeout.to_owned())));
+        let expected = model::fencing_timeout(&next.labels);
+        update(&cluster, next).await.unwrap();
+
+        let (service, view) = (cluster.service("db"), cluster.view());
+        assert_eq!(service.spec_version, SpecVersion(version), "{timeout:?}");
+        assert_eq!(model::fencing_timeout(&view.spec(service.spec_id()).unwrap().service_labels), expected);
+    }
+}
+
+#[tokio::test]
+async fn mount_options_are_changed_but_not_removed() {
+    let cluster = Cluster::new().await;
+    cluster.control.create_service(with_device("db volume=data", "/old")).await.unwrap();
+
+    update(&cluster, with_device("db volume=data", "/new")).await.unwrap();
+    let error = update(&cluster, spec("db volume=data")).await.unwrap_err();
+    update(&cluster, spec("db volume=other")).await.unwrap();
+
+    assert_eq!(error.kind, ErrorKind::FailedPrecondition);
+    assert_eq!(
+        error.message,
+        "the mount options of volume data cannot be removed, since nodes that have it would keep them: use another \
+         volume name"
+    );
+}
+
+#[tokio::test]
+async fn mount_options_are_not_added_to_a_volume_with_files() {
+    let cluster = Cluster::new().await;
+    cluster.put_words("node a volume=data volume=log-a volume=part-12").await;
+
+    for (name, source, copy) in [
+        ("fixed", "data", "data"),
+        ("slots", "part-{{.Task.Slot}}", "part-12"),
+        ("nodes", "log-{{.Node.Hostname}}", "log-a"),
+    ] {
+        let words = format!("{name} volume={source}");
+        cluster.control.create_service(spec(&words)).await.unwrap();
+
+        let error = update(&cluster, with_device(&words, "/share")).await.unwrap_err();
+
+        let end = format!("would hide the files of volume {copy} on node a: use another volume name");
+        assert!(error.message.ends_with(&end), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_rollback_does_not_remove_mount_options() {
+    let cluster = Cluster::new().await;
+    let id = cluster.control.create_service(spec("db volume=data")).await.unwrap();
+    update(&cluster, with_device("db volume=data", "/share")).await.unwrap();
+
+    let error = cluster.control.rollback_service(id, cluster.service("db").meta.version).await.unwrap_err();
+
+    let start =
+        "service db cannot go back to its previous spec: the mount options of volume data cannot be removed";
+    assert!(error.message.starts_with(start), "{error}");
+}
+
+#[track_caller]
+fn check_warning(view: &View, spec: &ServiceSpec, expected: Option<&str>) {
+    match (volume_warnings(view, spec).as_slice(), expected) {
+        ([], None) => {}
+        ([warning], Some(text)) if warning.contains(text) => {}
+        (warnings, _) => panic!("expected {expected:?}, got {warnings:?} for {spec:?}"),
+    }
+}
+
+#[test]
+fn start_first_with_a_writable_volume_gets_a_warning() {
+    let warning = Some("the old and the new container write to volume data at the same time");
+    let words = "db volume=data order=start-first";
+    let (new, existing) = (notation::parse("node a"), notation::parse(words));
+    let (mut read_only, mut rollback) = (spec(words), spec(words));
+    read_only.task.container.mounts[0].read_only = true;
+    rollback.rollback = rollback.update.take();
+
+    check_warning(&new, &spec(words), warning);
+    check_warning(&new, &rollback, warning);
+    check_warning(&notation::parse("db volume=data"), &spec(words), warning);
+    check_warning(&existing, &spec(&format!("{words} image=other")), warning);
+    check_warning(&existing, &spec(&format!("{words} x0")), None);
+    check_warning(&new, &read_only, None);
+    check_warning(&new, &spec("db volume=data"), None);
+    check_warning(&new, &spec("db volume=data-{{.Task.ID}} order=start-first"), None);
+}
+
+#[test]
+fn replicas_that_get_separate_copies_get_a_warning_once() {
+    let warning = Some("gets its own copy of volume data");
+    for (cluster, words, expected) in [
+        ("node a | node b", "web x2 volume=data", warning),
+        ("node a | node b | web x0 volume=data", "web x2 volume=data", warning),
+        ("node a | node b | web x2 volume=data", "web x3 volume=data", None),
+        ("node a volume=data | node b", "web x2 volume=data", None),
+        ("node a", "web x2 volume=data", None),
+        ("node a | node b", "web x1 volume=data", None),
+        ("node a | node b", "web x2 volume=data per-node", None),
+        ("node a | node b", "web x2 volume=data-{{.Task.Slot}}", None),
+        ("node a | node b", "web global volume=data", None),
+    ] {
+        check_warning(&notation::parse(cluster), &spec(words), expected);
+    }
+}
+
+#[test]
+fn per_node_names_the_data_that_replicas_may_leave_behind() {
+    let words = "db volume=data-{{.Task.Slot}}";
+    let view = |words: &str| {
+        notation::parse(&format!("node a | node b | bound data-1 b:x=db.1 | bound former a:y=db.1 | {words}"))
+    };
+    let per_node = format!("{words} per-node");
+
+    check_warning(&view(words), &spec(&per_node), Some("leave behind the data of volume data-1 on node b"));
+    check_warning(&view(&per_node), &spec(&per_node), None);
+    check_warning(&view(words), &spec(words), None);
+}
+
+#[test]
+fn options_that_would_not_take_effect_get_a_warning() {
+    let view = notation::parse("node a volume=files mounted=share | app volume=new");
+    let automatic = with_device("app volume=new on-failure=rollback", "/new");
+
+    check_warning(&view, &spec("db volume=share"), Some("options of volume share on node a stay in effect"));
+    check_warning(
+        &view,
+        &with_device("db volume=files", "/new"),
+        Some("cannot be applied to volume files on node a"),
+    );
+    check_warning(&view, &automatic, Some("an automatic rollback does not remove"));
+    check_warning(&view, &with_device("db volume=share", "/new"), None);
+}
+
+#[test]
+fn each_copy_is_listed_with_its_status_and_replicas() {
+    let mut view = notation::parse(
+        "node a volume=data:new empty=replaced:other volume=log mounted=share | node b down volume=data:x
+         bound data b:x=db.1 | bound replaced a:y=db.1 | bound new a=db.1
+         log global volume=log : 0→a running | web x2 volume=share : 1→a running, 2→a shutdown",
+    );
+    let mut moved = (**view.volume_binding("data").unwrap()).clone();
+    moved.obsolete.insert(view.node_ids().next().unwrap(), VolumeId::from_bits(notation::id_bits("new")));
+    view.apply_unchecked(&Change::Put(moved.into()));
+
+    let copies = volume_copies(&view);
+
+    let rows = copies.iter().map(|copy| {
+        let replicas: Vec<String> = copy.replicas.iter().map(ToString::to_string).collect();
+        format!("{} {}: {} [{}]", copy.name, copy.node.name(), copy.status.as_str(), replicas.join(" "))
+    });
+    assert_eq!(
+        rows.collect::<Vec<_>>(),
+        [
+            "data a: unfinished move []",
+            "data b: bound [db.1]",
+            "log a: unbound [log]",
+            "new a: pending [db.1]",
+            "replaced a: empty []",
+            "replaced a: lost [db.1]",
+            "share a: mount options [web.1]",
+        ]
+    );
+}
