@@ -101,3 +101,13 @@ class Services(TestCase):
 
         self.assertCountEqual([node["Name"] for node in finding["Nodes"]], ["m1", "w1"])
         self.assertEqual((forecast["Nodes"], list(forecast["Waiting"].values())), ({}, [1]))
+
+    def test_drain_forecast_names_unavailable_services(self) -> None:
+        service = self.create_service("pinned", constraints=["node.hostname==w1"])
+        eventually("the task has a node", lambda: [task for task in service.tasks() if task.get("NodeID")])
+
+        results = send(manager, "POST", "/drover/forecast", json={"Availability": {"w1": "drain"}}).json()
+
+        [[warning]] = [result["Warnings"] for result in results if result["Name"] == "pinned"]
+        self.assertIn("service pinned would have no running replica", warning)
+        self.assertEqual(manager.nodes.get("w1").attrs["Spec"]["Availability"], "active")

@@ -17,7 +17,7 @@ paths:
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/DryRunRequest'}}}}
       responses:
         '200':
-          description: A result per requested service.
+          description: A result per requested service, and per service with tasks on a node of `Availability`.
           content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/DryRunResult'}}}}
 
 components:
@@ -32,6 +32,12 @@ components:
           type: array
           items: {$ref: '#/components/schemas/ServiceSpec'}
           description: Services to create or to update.
+        Availability:
+          type: object
+          additionalProperties: {type: string, enum: [active, pause, drain]}
+          description: >-
+            The new availability of nodes, by their names or ids. The response then starts with the services that have
+            tasks on them: first those that would have no running replica, then those with fewer replicas.
         Names: {type: array, items: {type: string}, description: Names of the services whose result is returned.}
 
     DryRunResult:
@@ -48,6 +54,10 @@ components:
           type: object
           additionalProperties: {type: integer}
           description: Number of tasks that would be pending, by the reason.
+        Warnings:
+          type: array
+          items: {type: string}
+          description: The warnings about the volumes of a changed service, and about replicas that it would lose with a node.
 
     Explanation:
       type: object

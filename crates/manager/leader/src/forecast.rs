@@ -1,9 +1,9 @@
-//! Simulation of a cluster without failures, for `stack plan`.
+//! Simulation of a cluster without failures, for `stack plan` and drains.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{NodeState, Service, Task, TaskState, Timestamp, UpdateConfig};
+use model::{Availability, Node, NodeState, Service, Task, TaskState, Timestamp, UpdateConfig};
 use store::{Change, Env, Touched, View, Wakeups};
 
 use crate::stages;
@@ -41,6 +41,33 @@ pub fn forecast(mut view: View, mut now: Timestamp) -> View {
         touched.merge(wakeups.due(now));
     }
     view
+}
+
+/// Returns the reason why a task of a forecast waits, if its volume is on a node that takes no tasks. The scheduler
+/// only counts the nodes that it has refused.
+pub fn volume_wait_reason(view: &View, task: &Task) -> Option<String> {
+    let is_waiting = task.status.state == TaskState::Pending;
+    let service =
+        &view.service(task.service).filter(|service| is_waiting && service.spec.binds_volumes())?.spec;
+    let slot = if service.mode.is_job() { 0 } else { task.slot };
+    scheduler::bound_volume_names(view.spec(task.spec_id())?, task.slot).iter().find_map(|name| {
+        let binding = view.volume_binding(name)?;
+        let only_copy = || binding.copies.keys().next().copied().filter(|_| binding.copies.len() == 1);
+        let node = view.node(binding.node_of(&service.name, slot).or_else(only_copy)?)?;
+        let is_lost = binding.copies.get(&node.id)?.is_lost(name, node);
+        let state = unavailability(node).filter(|_| !is_lost)?;
+        Some(format!("volume {name} stays on node {}, which is {state}", node.name()))
+    })
+}
+
+fn unavailability(node: &Node) -> Option<&'static str> {
+    match (node.status.state, node.spec.availability) {
+        (NodeState::Down, _) => Some("down"),
+        (NodeState::Unknown | NodeState::Disconnected, _) => Some("not ready"),
+        (NodeState::Ready, Availability::Drain) => Some("drained"),
+        (NodeState::Ready, Availability::Pause) => Some("paused"),
+        (NodeState::Ready, Availability::Active) => None,
+    }
 }
 
 /// Removes delays from updates, since their duration is irrelevant here.
@@ -91,9 +118,9 @@ mod tests {
                 let node =
                     task.node.map_or("nowhere".into(), |node| notation::name_from_id_bits(node.bits()));
                 let (name, state) = (&service.spec.name, task.status.state.as_str());
-                task_states.push(
-                    format!("{name}.{} {state} {node} {}", task.slot, task.status.err).trim_end().to_owned(),
-                );
+                let reason = volume_wait_reason(&view, task).unwrap_or_else(|| task.status.err.to_string());
+                task_states
+                    .push(format!("{name}.{} {state} {node} {reason}", task.slot).trim_end().to_owned());
             }
         }
         task_states.sort();
@@ -119,6 +146,24 @@ mod tests {
             "node a | node b drain | web x3 v2 pause=1000s monitor=1000s : 1→a running v1, 2→a running v1, 3→b running v1",
             &["web.1 running a", "web.2 running a", "web.3 running a"],
         );
+    }
+
+    #[test]
+    fn a_replica_waits_for_the_node_of_its_volume() {
+        check(
+            "node a drain volume=data-1:x | node b volume=data-2:y | bound data-1 a:x=db.1 | bound data-2 b:y=db.2
+             db x2 volume=data-{{.Task.Slot}} : 1→a running, 2→b running",
+            &["db.1 pending nowhere volume data-1 stays on node a, which is drained", "db.2 running b"],
+        );
+        check(
+            "node a down volume=data:x | node b | bound data a:x=removed.1 | db volume=data",
+            &["db.1 pending nowhere volume data stays on node a, which is down"],
+        );
+    }
+
+    #[test]
+    fn services_that_share_a_new_volume_run_on_one_node() {
+        check("node a | node b | app volume=data | db volume=data", &["app.1 running a", "db.1 running a"]);
     }
 
     #[test]

@@ -17,7 +17,7 @@ mod roles;
 mod rotation;
 mod stages;
 
-pub use forecast::forecast;
+pub use forecast::{forecast, volume_wait_reason};
 pub use planner::{PLANNING_DURATION, run};
 pub use roles::reconcile_roles;
 pub use rotation::finish_ca_rotations;

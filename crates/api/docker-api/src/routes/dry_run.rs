@@ -1,12 +1,14 @@
 //! The dry run of changes, which returns where tasks would be scheduled.
 
+use std::collections::BTreeMap;
+
 use axum::extract::State;
 use engine_json as json;
-use model::{Service, TaskState, UserRole};
+use model::{Service, ServiceId, TaskState, UserRole};
 use store::View;
 
 use super::route_roles::Routes;
-use super::{network, service};
+use super::{drain_forecast, network, service};
 use crate::request::{App, Json, RouteResult, Version};
 use crate::respond;
 
@@ -19,7 +21,7 @@ async fn dry_run(
     Version(version): Version,
     Json(request): Json<json::DryRunRequest>,
 ) -> RouteResult {
-    let json::DryRunRequest { removed, networks, services, names } = request;
+    let json::DryRunRequest { removed, networks, services, availability, names } = request;
     let mut trial = app.control()?.dry_run().await?;
     for name in &removed {
         trial.remove_service(name)?;
@@ -27,30 +29,56 @@ async fn dry_run(
     for body in networks {
         trial.create_network(network::spec(body)?)?;
     }
+    let mut warnings = BTreeMap::new();
     for spec in services {
-        trial.put_service(service::check_spec(spec, version)?.try_into()?)?;
+        let spec: model::ServiceSpec = service::check_spec(spec, version)?.try_into()?;
+        if !names.is_empty() {
+            warnings.insert(spec.name.clone(), control::volume_warnings(trial.view(), &spec));
+        }
+        trial.put_service(spec)?;
     }
-    // A request without names only validates, which needs no simulation of the whole cluster.
-    if names.is_empty() {
+    let mut nodes = Vec::new();
+    for (node, availability) in &availability {
+        nodes.push(trial.set_availability(node, json::read_availability(availability)?)?);
+    }
+    let affected = drain_forecast::affected_services(trial.view(), &nodes);
+    // A request without services to return only validates, which needs no simulation of the whole cluster.
+    if names.is_empty() && affected.is_empty() {
         return Ok(respond::ok(&Vec::<json::DryRunResult>::new()));
     }
-    let view = leader::forecast(trial.into_view(), json::Time::now().into());
+    let now = json::Time::now().into();
+    let view = leader::forecast(trial.into_view(), now);
+    let wait_reasons = explanation::waiting_services(&view, now);
+    let mut result = |service: &Service| json::DryRunResult {
+        warnings: warnings.remove(&service.spec.name).unwrap_or_default(),
+        ..dry_run_result(&view, service, &wait_reasons)
+    };
+    let mut results = drain_forecast::results(&view, &affected, &mut result);
     let requested = names.iter().filter_map(|name| view.service_by_name(name));
-    Ok(respond::ok(&requested.map(|service| dry_run_result(&view, service)).collect::<Vec<_>>()))
+    results.extend(
+        requested.filter(|service| !affected.contains_key(&service.id)).map(|service| result(service)),
+    );
+    Ok(respond::ok(&results))
 }
 
 /// Counts the tasks of a service by node, and pending ones by reason.
-fn dry_run_result(view: &View, service: &Service) -> json::DryRunResult {
+pub(super) fn dry_run_result(
+    view: &View,
+    service: &Service,
+    wait_reasons: &BTreeMap<ServiceId, String>,
+) -> json::DryRunResult {
     let mut result = json::DryRunResult { name: service.spec.name.clone(), ..json::DryRunResult::default() };
-    let wait_reason =
-        explanation::waiting_services(view, json::Time::now().into()).remove(&service.id).unwrap_or_default();
+    let wait_reason = wait_reasons.get(&service.id).cloned().unwrap_or_default();
     let tasks = view.tasks_of_service(service.id).filter(|task| !task.desired_state.is_stop());
     for task in tasks.filter(|task| task.spec_version == service.spec_version) {
         let node = task.node.and_then(|node| view.node(node)).map(|node| node.name()).unwrap_or_default();
         let count = match task.status.state {
             TaskState::Running | TaskState::Complete => result.nodes.entry(node),
             state if state.is_terminal() => continue,
-            _ if !task.status.err.is_empty() => result.waiting.entry(task.status.err.to_string()),
+            _ if !task.status.err.is_empty() => {
+                let reason = leader::volume_wait_reason(view, task);
+                result.waiting.entry(reason.unwrap_or_else(|| task.status.err.to_string()))
+            }
             _ if !wait_reason.is_empty() => result.waiting.entry(wait_reason.clone()),
             _ => result.waiting.entry(format!("{node} is not there")),
         };

@@ -123,9 +123,11 @@ async fn create(
     let mut spec: model::ServiceSpec = spec.try_into()?;
     resolve_networks(&app, &mut spec).await?;
     let mode = spec.mode.clone();
+    let mut warnings = control::volume_warnings(&control.view(), &spec);
     let id = control.create_service(spec).await?;
+    warnings.extend(placement_warning(&control, id, &mode).await);
     let created =
-        json::ServiceCreated { id: id.to_string(), warnings: placement_warnings(&control, id, &mode).await };
+        json::ServiceCreated { id: id.to_string(), warnings: (!warnings.is_empty()).then_some(warnings) };
     Ok(respond::json(StatusCode::CREATED, &created))
 }
 
@@ -139,28 +141,38 @@ async fn update(
 ) -> RouteResult {
     let control = app.control()?.with_registry_auth(auth);
     let based_on = query.version("service")?;
-    let (id, mode) = find::service(&control.linearizable_view().await?, &id)
-        .map(|service| (service.id, service.spec.mode.clone()))?;
-    match query.text("rollback") {
+    let view = control.linearizable_view().await?;
+    let service = find::service(&view, &id)?;
+    let id = service.id;
+    let mut warnings = match query.text("rollback") {
         "" => {
             let mut spec: model::ServiceSpec = check_spec(spec, version)?.try_into()?;
             resolve_networks(&app, &mut spec).await?;
+            let warnings = control::volume_warnings(&view, &spec);
             control.update_service(id, based_on, spec).await?;
+            warnings
         }
-        "previous" => control.rollback_service(id, based_on).await?,
+        "previous" => {
+            control.rollback_service(id, based_on).await?;
+            service
+                .previous
+                .iter()
+                .flat_map(|previous| control::volume_warnings(&view, &previous.0))
+                .collect()
+        }
         other => return Err(ApiError::bad_request(format!("unrecognized rollback option {other}"))),
-    }
-    Ok(respond::ok(&json::ServiceUpdated { warnings: placement_warnings(&control, id, &mode).await }))
+    };
+    warnings.extend(placement_warning(&control, id, &service.spec.mode).await);
+    Ok(respond::ok(&json::ServiceUpdated { warnings: (!warnings.is_empty()).then_some(warnings) }))
 }
 
 /// Returns a warning if a global service gets no task, since there is then no task either that could show the reason.
-async fn placement_warnings(control: &Control, id: ServiceId, mode: &Mode) -> Option<Vec<String>> {
+async fn placement_warning(control: &Control, id: ServiceId, mode: &Mode) -> Option<String> {
     if mode.has_slots() {
         return None;
     }
     let view = control.linearizable_view().await.ok()?;
-    let warning = explanation::no_eligible_node_warning(&view, view.service(id)?, json::Time::now().into())?;
-    Some(vec![warning])
+    explanation::no_eligible_node_warning(&view, view.service(id)?, json::Time::now().into())
 }
 
 async fn remove(State(app): State<App>, Name(id): Name) -> RouteResult {

@@ -116,6 +116,7 @@ fn swarm_info(membership: &Membership) -> json::SwarmInfo {
         info.nodes = view.node_count() as u64;
         info.managers = view.nodes().filter(|node| node.role == Role::Manager).count() as u64;
         super::node::report_former_nodes(&mut info, &view);
+        info.warnings.extend(explanation::duplicate_volumes(&view).iter().map(|volume| volume.warning()));
         info.cluster =
             view.cluster().map(|cluster| json::ClusterInfo::new(cluster, super::swarm::tls_info(cluster)));
         if info.managers == 2 {

@@ -1,0 +1,38 @@
+//! The route that lists the volumes of all nodes, from the cluster state.
+
+use axum::extract::State;
+use container_json::{VolumeCopy, VolumeCopyList};
+use model::UserRole;
+
+use super::route_roles::Routes;
+use crate::name_pattern::NamePatterns;
+use crate::request::{App, Query, RouteResult};
+use crate::respond;
+
+pub(super) fn routes() -> Routes {
+    Routes::default().get(UserRole::View, "/drover/volumes", list)
+}
+
+async fn list(State(app): State<App>, query: Query) -> RouteResult {
+    let names = NamePatterns::regexes(&query.filters(&["name"])?, "name")?;
+    let view = app.control()?.linearizable_view().await?;
+    let copies = control::volume_copies(&view).into_iter().filter(|copy| names.is_match(copy.name));
+    let duplicates = explanation::duplicate_volumes(&view).into_iter();
+    let warnings =
+        duplicates.filter(|volume| names.is_match(&volume.name)).map(|volume| volume.warning()).collect();
+    Ok(respond::ok(&VolumeCopyList { volumes: copies.map(copy_json).collect(), warnings }))
+}
+
+fn copy_json(
+    control::VolumeCopy { name, id, node, status, replicas }: control::VolumeCopy<'_>,
+) -> VolumeCopy {
+    VolumeCopy {
+        name: name.to_owned(),
+        id: id.map(|id| id.to_string()).unwrap_or_default(),
+        node: node.name(),
+        node_id: node.id.to_string(),
+        node_state: node.status.state.as_str().to_owned(),
+        status: status.as_str().to_owned(),
+        replicas: replicas.iter().map(ToString::to_string).collect(),
+    }
+}
