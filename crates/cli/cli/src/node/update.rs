@@ -3,7 +3,7 @@
 use anyhow::{Result, bail};
 use clap::Args;
 use client::{Context, Route, percent_encode_path};
-use engine_json::{Node, NodeSpec};
+use engine_json::{DryRunRequest, DryRunResult, Node, NodeSpec};
 use flags::text::pairs;
 
 use super::resolve;
@@ -29,6 +29,8 @@ pub struct Arguments {
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let name = resolve(context, &arguments.node).await?;
+    let is_drain = arguments.availability.as_deref() == Some("drain");
+    let warnings = if is_drain { drain_warnings(context, &name).await } else { Vec::new() };
     change(context, &name, |spec| {
         if let Some(availability) = &arguments.availability {
             spec.availability.clone_from(availability);
@@ -45,7 +47,24 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         Ok(())
     })
     .await?;
+    warnings.iter().for_each(|warning| context.console.write_error_line(&format!("WARNING: {warning}")));
     Ok(context.console.write_line(&arguments.node)?)
+}
+
+/// Returns a warning for each service that would lose replicas. A node is drained also without a forecast, which
+/// dockerd and earlier releases do not have.
+async fn drain_warnings(context: &Context, node: &str) -> Vec<String> {
+    let request = DryRunRequest {
+        availability: [(node.to_owned(), "drain".to_owned())].into(),
+        ..DryRunRequest::default()
+    };
+    let results: Result<Vec<DryRunResult>, _> =
+        context.engine.post(Route::new("/drover/forecast"), &request).await;
+    match results {
+        Ok(results) => results.into_iter().flat_map(|result| result.warnings).collect(),
+        Err(error) if error.is_not_found() => Vec::new(),
+        Err(error) => vec![format!("the effect on services is unknown: {error}")],
+    }
 }
 
 /// Reads a node's spec, changes it and writes it back.
@@ -61,4 +80,45 @@ pub(super) async fn change(
         Route::new(format!("/nodes/{}/update", node.id)).with("version", node.version.index.to_string());
     context.engine.post_raw(route, &spec).await?;
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use crate::fake::{Responses, responses, run};
+
+    const DRAIN: &str = "node update --availability drain w1";
+
+    fn manager() -> Responses {
+        responses([
+            ("GET /nodes/w1", json!({"ID": "n1", "Spec": {"Role": "worker", "Availability": "active"}})),
+            ("POST /nodes/n1/update", json!({})),
+        ])
+    }
+
+    #[tokio::test]
+    async fn a_drain_prints_the_warnings_of_the_forecast() {
+        let mut manager = manager();
+        let forecast = json!([{"Name": "db", "Warnings": ["service db would have no running replica"]}, {"Name": "web"}]);
+        manager.insert("POST /drover/forecast".into(), (200, forecast));
+
+        let outcome = run(DRAIN, manager).await;
+
+        assert_eq!((outcome.code, outcome.out.as_str()), (0, "w1\n"));
+        assert_eq!(outcome.err, "WARNING: service db would have no running replica\n");
+        assert_eq!(outcome.requests[0].1["Availability"], json!({"w1": "drain"}));
+    }
+
+    #[tokio::test]
+    async fn a_node_is_drained_without_a_forecast() {
+        let mut failing = manager();
+        failing.insert("POST /drover/forecast".into(), (500, json!({"message": "busy"})));
+
+        let (absent, failed) = (run(DRAIN, manager()).await, run(DRAIN, failing).await);
+
+        assert_eq!((absent.code, absent.out.as_str(), absent.err.as_str()), (0, "w1\n", ""));
+        assert_eq!((failed.code, failed.out.as_str()), (0, "w1\n"));
+        assert!(failed.err.starts_with("WARNING: the effect on services is unknown"), "{}", failed.err);
+    }
 }

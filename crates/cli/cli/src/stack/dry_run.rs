@@ -1,5 +1,7 @@
 //! The dry run of a deployment, which finds conflicts with the cluster before anything is created.
 
+use std::collections::BTreeMap;
+
 use anyhow::{Result, bail};
 use client::{Context, Error, Route};
 use compose::ObjectKind;
@@ -97,6 +99,7 @@ fn request(plan: &DeploymentPlan) -> DryRunRequest {
         removed: plan.removed.iter().map(|service| service.id.clone()).collect(),
         networks: plan.networks.clone(),
         services: services.collect(),
+        availability: BTreeMap::new(),
         names: Vec::new(),
     }
 }

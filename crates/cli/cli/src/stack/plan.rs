@@ -78,11 +78,14 @@ fn steps(
             step["Fields"] = differences.iter().map(field).collect();
             step["Restarts"] = tasks.iter().filter(is_replaced).map(|task| names.task(task)).collect();
         }
-        if let Some(DryRunResult { name: _, nodes, waiting }) =
+        if let Some(DryRunResult { name: _, nodes, waiting, warnings }) =
             dry_run_results.iter().find(|result| result.name == spec.name)
         {
             step["Nodes"] = json!(nodes);
             step["Waiting"] = json!(waiting);
+            if !warnings.is_empty() {
+                step["Warnings"] = json!(warnings);
+            }
         }
         steps.push(step);
     }
@@ -119,7 +122,7 @@ fn text(steps: &[Value], index: &str) -> String {
     out
 }
 
-/// Describes on which nodes the tasks of a service would run, and why others would stay pending.
+/// Describes on which nodes the tasks of a service would run, why others would stay pending, and its warnings.
 fn scheduling_lines(step: &Value) -> String {
     let counts = |field: &str| -> BTreeMap<String, u64> {
         let counts = step[field].as_object().into_iter().flatten();
@@ -130,6 +133,9 @@ fn scheduling_lines(step: &Value) -> String {
     let mut out = if nodes.is_empty() { String::new() } else { format!("         {}\n", nodes.join(", ")) };
     for (reason, count) in counts("Waiting") {
         out.push_str(&format!("         {count} pending: {reason}\n"));
+    }
+    for warning in step["Warnings"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+        out.push_str(&format!("         warning: {warning}\n"));
     }
     out
 }

@@ -137,6 +137,22 @@ async fn a_plan_says_what_changes_and_writes_nothing() {
 }
 
 #[tokio::test]
+async fn a_plan_shows_warnings_and_the_restarts_for_a_fencing_timeout() {
+    let file = SHOP.replace("image: nginx", "image: nginx, deploy: {labels: {drover.fencing.timeout: 30s}}");
+    let mut fake_responses = deployed().await;
+    fake_responses.extend(client::fake::responses([
+        (DRY_RUN, json!([{"Name": "shop_web", "Warnings": ["careful"]}])),
+        ("GET /tasks", json!([{"ID": "t1", "ServiceID": "s1", "Slot": 1}])),
+        ("GET /services/s1", json!({"ID": "s1", "Spec": {"Name": "shop_web"}})),
+    ]));
+
+    let outcome = run("stack plan --resolve-image never -c FILE shop", &file, fake_responses).await;
+
+    let lines: Vec<&str> = outcome.out.lines().collect();
+    assert_eq!(lines[..2], ["update service shop_web, restarts shop_web.1", "         warning: careful"]);
+}
+
+#[tokio::test]
 async fn services_that_are_gone_from_the_files_go_when_asked() {
     let file = "services: {api: {image: x}}";
 

@@ -133,3 +133,22 @@ fn how_a_port_is_carried_comes_and_goes_with_it() {
     assert_eq!(published_once["EndpointSpec"]["Ports"].as_array().unwrap().len(), 1);
     assert_eq!(published_once["Labels"]["drover.port.80.app_protocol"], "http");
 }
+
+#[test]
+fn the_fencing_timeout_is_a_label() {
+    let label = |spec: Value| spec["Labels"]["drover.fencing.timeout"].clone();
+    let fenced = edited("--fencing-timeout 30s", PLAIN).to_string();
+
+    for (flags, expected) in [
+        ("--force", json!("30s")),
+        ("--fencing-timeout 1.5m", json!("1m30s")),
+        ("--fencing-timeout 5.5s", json!("5500ms")),
+        ("--fencing-timeout 0", Value::Null),
+    ] {
+        assert_eq!(label(edited(flags, &fenced)), expected, "{flags}");
+    }
+    for value in ["4s", "25h", "-30s"] {
+        let error = changed(&format!("--fencing-timeout {value}"), PLAIN).unwrap_err();
+        assert!(error.contains("use 5s to 24h"), "{value}: {error}");
+    }
+}

@@ -10,6 +10,7 @@
 mod capability;
 mod create;
 mod edit;
+mod fencing;
 mod health;
 mod host;
 mod pairs;

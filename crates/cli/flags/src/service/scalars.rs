@@ -8,7 +8,7 @@ use format::{duration, size};
 
 use super::health::HealthFlags;
 use super::rollout::RolloutFlags;
-use super::{host, pairs};
+use super::{fencing, host, pairs};
 
 /// Flags with one value.
 #[derive(Debug, Args)]
@@ -22,6 +22,10 @@ pub struct ScalarFlags {
     /// Overwrite the default ENTRYPOINT of the image
     #[arg(long, value_name = "COMMAND")]
     entrypoint: Option<String>,
+    /// Time without a manager after which a node stops the tasks; their replacements start only then. 5s to 24h, or 0
+    /// for no fencing
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse, allow_hyphen_values = true)]
+    fencing_timeout: Option<i64>,
     /// Container hostname
     #[arg(long, value_name = "NAME")]
     hostname: Option<String>,
@@ -97,6 +101,9 @@ impl ScalarFlags {
         self.mode(spec)?;
         if let Some(mode) = &self.endpoint_mode {
             spec.endpoint_spec.get_or_insert_default().mode.clone_from(mode);
+        }
+        if let Some(timeout) = self.fencing_timeout {
+            fencing::set_timeout(&mut spec.labels, timeout)?;
         }
         let task = &mut spec.task_template;
         let container = task.container_spec.get_or_insert_default();

@@ -1,0 +1,172 @@
+//! `volume ls` and `volume inspect`: the volumes of this node, or the copies on all nodes.
+
+use anyhow::{Result, anyhow};
+use bytes::Bytes;
+use clap::Args;
+use client::{Context, Route, inspect, parse_filters, percent_encode_path};
+use container_json::{Volume, VolumeCopy, VolumeCopyList, VolumeList};
+use engine_json::Filters;
+use format::{Listing, natural, size};
+use serde_json::{Value, json};
+
+/// Arguments of `volume inspect`.
+#[derive(Debug, Args)]
+pub struct Inspect {
+    /// Names of volumes
+    #[arg(value_name = "VOLUME", required = true)]
+    volumes: Vec<String>,
+    /// Format each volume with a Go template, or `json`
+    #[arg(short, long, value_name = "TEMPLATE")]
+    format: Option<String>,
+    /// Show the copies on all nodes of the cluster, with the replicas that use them; on a manager
+    #[arg(long)]
+    all_nodes: bool,
+}
+
+/// Arguments of `volume ls`.
+#[derive(Debug, Args)]
+pub struct Ls {
+    /// Only volumes that match, such as `dangling=true`
+    #[arg(short, long, value_name = "FILTER")]
+    filter: Vec<String>,
+    /// Format each volume with a Go template, `table TEMPLATE` or `json`
+    #[arg(long, value_name = "TEMPLATE")]
+    format: Option<String>,
+    /// Only display names
+    #[arg(short, long)]
+    quiet: bool,
+    /// List the copies on all nodes of the cluster, with the replicas that use them; on a manager. The only filter is
+    /// `name`
+    #[arg(long)]
+    all_nodes: bool,
+}
+
+pub(crate) async fn inspect(context: &mut Context, arguments: Inspect) -> Result<()> {
+    if arguments.all_nodes {
+        return inspect_copies(context, arguments).await;
+    }
+    let mut results: Vec<Result<Bytes>> = Vec::new();
+    for name in &arguments.volumes {
+        let route = Route::new(format!("/volumes/{}", percent_encode_path(name)));
+        results.push(context.engine.get_raw(route).await.map_err(Into::into));
+    }
+    inspect::show(context, results, arguments.format.as_deref())
+}
+
+pub(crate) async fn list(context: &mut Context, arguments: Ls) -> Result<()> {
+    if arguments.all_nodes {
+        return list_copies(context, arguments).await;
+    }
+    let route = Route::new("/volumes").with_filters(&parse_filters(&arguments.filter)?);
+    let VolumeList { mut volumes, warnings } = context.engine.get(route).await?;
+    warnings.iter().for_each(|warning| context.console.write_error_line(&format!("WARNING: {warning}")));
+    volumes.sort_by(|a, b| natural::compare(&a.name, &b.name));
+    if arguments.quiet && arguments.format.is_none() {
+        let names: String = volumes.iter().map(|volume| format!("{}\n", volume.name)).collect();
+        return Ok(context.console.write(&names)?);
+    }
+    let listing = Listing { columns: COLUMNS, extra: EXTRA, rows: volumes.iter().map(row).collect() };
+    let output = listing.render(arguments.format.as_deref())?;
+    Ok(context.console.write(&output)?)
+}
+
+const COLUMNS: &[(&str, &str)] = &[("Driver", "DRIVER"), ("Name", "VOLUME NAME")];
+const EXTRA: &[(&str, &str)] = &[
+    ("Labels", "LABELS"),
+    ("Label", "LABEL"),
+    ("Links", "LINKS"),
+    ("Mountpoint", "MOUNTPOINT"),
+    ("Scope", "SCOPE"),
+    ("Size", "SIZE"),
+    ("Availability", "AVAILABILITY"),
+    ("Group", "GROUP"),
+    ("Status", "STATUS"),
+];
+
+/// Returns the table row of a volume.
+pub fn row(volume: &Volume) -> Value {
+    let labels: Vec<String> = volume.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    let usage = volume.usage_data.as_ref();
+    let format_figure =
+        |figure: Option<i64>, show: fn(i64) -> String| figure.map_or_else(|| "N/A".to_owned(), show);
+    json!({
+        "Availability": "N/A",
+        "Driver": volume.driver,
+        "Group": "N/A",
+        "Labels": labels.join(","),
+        "Label": volume.labels,
+        "Links": format_figure(usage.map(|usage| usage.ref_count), |count| count.to_string()),
+        "Mountpoint": volume.mountpoint,
+        "Name": volume.name,
+        "Scope": volume.scope,
+        "Size": format_figure(usage.map(|usage| usage.size), size::decimal),
+        "Status": "N/A",
+    })
+}
+
+async fn inspect_copies(context: &mut Context, arguments: Inspect) -> Result<()> {
+    let mut filters = Filters::default();
+    arguments.volumes.iter().for_each(|name| filters.add("name", &format!("^{}$", name.replace('.', "[.]"))));
+    let copies = fetch_copies(context, &filters).await?;
+    let mut results: Vec<Result<Bytes>> = Vec::new();
+    for name in &arguments.volumes {
+        let found = results.len();
+        let named = copies.iter().filter(|copy| copy.name == *name);
+        results.extend(named.map(|copy| Ok(serde_json::to_vec(copy)?.into())));
+        if results.len() == found {
+            results.push(Err(anyhow!("no such volume on any node: {name}")));
+        }
+    }
+    inspect::show(context, results, arguments.format.as_deref())
+}
+
+async fn list_copies(context: &mut Context, arguments: Ls) -> Result<()> {
+    let mut copies = fetch_copies(context, &parse_filters(&arguments.filter)?).await?;
+    if arguments.quiet && arguments.format.is_none() {
+        copies.dedup_by(|a, b| a.name == b.name);
+        let names: String = copies.iter().map(|copy| format!("{}\n", copy.name)).collect();
+        return Ok(context.console.write(&names)?);
+    }
+    let rows = copies.into_iter().map(copy_row).collect();
+    let output =
+        Listing { columns: COPY_COLUMNS, extra: COPY_EXTRA, rows }.render(arguments.format.as_deref())?;
+    Ok(context.console.write(&output)?)
+}
+
+/// Returns the copies on all nodes, ordered by name and node, and prints the warnings about them.
+async fn fetch_copies(context: &mut Context, filters: &Filters) -> Result<Vec<VolumeCopy>> {
+    let VolumeCopyList { mut volumes, warnings } =
+        match context.engine.get(Route::new("/drover/volumes").with_filters(filters)).await {
+            Err(error) if error.is_not_found() => {
+                return Err(anyhow!(
+                    "the daemon cannot list the volumes of all nodes: upgrade it, or omit --all-nodes"
+                ));
+            }
+            result => result?,
+        };
+    warnings.iter().for_each(|warning| context.console.write_error_line(warning));
+    volumes
+        .sort_by(|a, b| natural::compare(&a.name, &b.name).then_with(|| natural::compare(&a.node, &b.node)));
+    Ok(volumes)
+}
+
+const COPY_COLUMNS: &[(&str, &str)] = &[
+    ("Name", "VOLUME NAME"),
+    ("Node", "NODE"),
+    ("NodeState", "NODE STATE"),
+    ("Status", "STATUS"),
+    ("Replicas", "REPLICAS"),
+];
+const COPY_EXTRA: &[(&str, &str)] = &[("ID", "ID"), ("NodeID", "NODE ID")];
+
+fn copy_row(VolumeCopy { name, id, node, node_id, node_state, status, replicas }: VolumeCopy) -> Value {
+    json!({
+        "ID": id,
+        "Name": name,
+        "Node": node,
+        "NodeID": node_id,
+        "NodeState": node_state,
+        "Replicas": replicas.join(","),
+        "Status": status,
+    })
+}
