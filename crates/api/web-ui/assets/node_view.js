@@ -4,7 +4,8 @@ import { request } from "./api.js";
 import { ChartsView } from "./charts_view.js";
 import { openChangeDialog } from "./dialog.js";
 import { element } from "./dom.js";
-import { bytes, plural } from "./format.js";
+import { drainEffects } from "./forecast.js";
+import { bytes } from "./format.js";
 import { taskTable } from "./service_view.js";
 
 /**
@@ -53,7 +54,7 @@ export class NodeView {
           role === "admin" &&
             element(
               "button",
-              { onclick: () => void this.setAvailability(isActiveNode ? "drain" : "active", tasks.length) },
+              { onclick: () => void this.setAvailability(isActiveNode ? "drain" : "active") },
               isActiveNode ? "Drain" : "Activate",
             ),
         ),
@@ -65,19 +66,17 @@ export class NodeView {
     ];
   }
 
-  /**
-   * @param {"active" | "drain"} availability
-   * @param {number} tasks
-   */
-  async setAvailability(availability, tasks) {
+  /** @param {"active" | "drain"} availability */
+  async setAvailability(availability) {
     const node = await request("GET", `/nodes/${this.id}`);
     const isDrain = availability === "drain";
     openChangeDialog({
       title: `${isDrain ? "Drain" : "Activate"} ${node.Description.Hostname}`,
       confirm: isDrain ? "Drain" : "Activate",
-      preview: async () => [
-        isDrain ? `${plural(tasks, "task")} would move to other nodes, or wait for one.` : "The node would accept tasks.",
-      ],
+      preview: async () =>
+        isDrain
+          ? drainEffects(await request("POST", "/drover/forecast", { Availability: { [this.id]: availability } }))
+          : ["The node would accept tasks."],
       apply: () =>
         request("POST", `/nodes/${this.id}/update?version=${node.Version.Index}`, {
           ...node.Spec,

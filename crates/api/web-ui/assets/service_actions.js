@@ -4,7 +4,7 @@ import { request } from "./api.js";
 import { openChangeDialog } from "./dialog.js";
 import { diff, lines } from "./diff.js";
 import { element } from "./dom.js";
-import { plural } from "./format.js";
+import { serviceEffects } from "./forecast.js";
 
 /**
  * A service of the Engine API.
@@ -20,11 +20,7 @@ import { plural } from "./format.js";
  */
 export async function forecast(spec) {
   const [result] = await request("POST", "/drover/forecast", { Services: [spec], Names: [spec.Name] });
-  const nodes = Object.entries(result?.Nodes ?? {}).map(([node, count]) => `${plural(Number(count), "task")} on ${node}`);
-  const waiting = Object.entries(result?.Waiting ?? {}).map(
-    ([reason, count]) => `${plural(Number(count), "task")} would wait: ${reason}`,
-  );
-  return nodes.length + waiting.length > 0 ? [...nodes, ...waiting] : ["No task would run."];
+  return serviceEffects(result);
 }
 
 /**

@@ -32,6 +32,7 @@ const FILES: &[(&str, &[u8])] = files![
     "dialog.js",
     "diff.js",
     "dom.js",
+    "forecast.js",
     "format.js",
     "logs_view.js",
     "node_view.js",

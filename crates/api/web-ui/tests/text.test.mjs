@@ -4,6 +4,7 @@ import test from "node:test";
 import { LogParser } from "../assets/api.js";
 import { niceMaximum, quantile } from "../assets/chart.js";
 import { diff, lines, withContext } from "../assets/diff.js";
+import { drainEffects, serviceEffects } from "../assets/forecast.js";
 import { bytes, duration, image, number } from "../assets/format.js";
 import { highlight } from "../assets/logs_view.js";
 import { color, sequence } from "../assets/terminal_view.js";
@@ -79,4 +80,13 @@ test("keys send the sequences of a terminal", () => {
   assert.deepEqual([key("Shift"), key("F5"), key("C", { ctrlKey: true, shiftKey: true })], [undefined, undefined, undefined]);
   assert.equal(sequence({ key: "ArrowUp" }, true), "\x1bOA");
   assert.deepEqual(["1", "#010203", "16", "255", ""].map(color), ["#e06c75", "#010203", "rgb(0, 0, 0)", "rgb(238, 238, 238)", ""]);
+});
+
+test("the effects of a change start with its warnings", () => {
+  const db = { Name: "db", Nodes: {}, Waiting: { "no node": 1 }, Warnings: ["service db would have no running replica"] };
+  const web = { Name: "web", Nodes: { m1: 2, w2: 1 }, Waiting: {} };
+
+  assert.deepEqual(drainEffects([db, web]), ["Warning: service db would have no running replica", "web: 2 tasks on m1, 1 task on w2"]);
+  assert.deepEqual(drainEffects([]), ["No task runs on this node."]);
+  assert.deepEqual(serviceEffects(db), ["Warning: service db would have no running replica", "1 task would wait: no node"]);
 });
