@@ -38,7 +38,7 @@ impl VolumeClient {
         let read = async {
             let body = self.send(node, Method::GET, path, Body::empty()).await?.into_body().collect().await;
             let body = body.map_err(|error| self.error(node, ErrorKind::Unavailable, error))?;
-            serde_json::from_slice(&body.to_bytes())
+            engine_json::decode(&body.to_bytes())
                 .map_err(|error| self.error(node, ErrorKind::Unavailable, error))
         };
         let late = |_elapsed| self.error(node, ErrorKind::Unavailable, "it does not respond");
