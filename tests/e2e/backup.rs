@@ -220,6 +220,9 @@ fn tasks_and_nodes_continue_after_a_restore() {
     eventually(30, "the published port answers", || fetch_from_replicas(lab.address("m2"), 8080, 2));
     db.wait_for_error("missing volume");
     lab.sh("m2", "tar -c -C /etc hostname | drover volume import data").success();
+    lab.drover("m2", "node rm m1").fails_with(&["volume data has the data of db.1", "--force"]);
+    lab.drover("m2", "volume bind data m2").fails_with(&["db.1 in volume data on node m1 is left behind"]);
+    lab.drover("m2", "volume bind data m2 --force").success();
     db.wait_until("it runs on the new host", |tasks| {
         tasks.iter().any(|task| task.is_running() && task.node == "m2")
     });

@@ -1,32 +1,18 @@
-//! Services with volumes: tasks run where their data is, and `volume move` moves it.
+//! Services with volumes: replicas run where their data is, and only commands change that.
 
-use crate::support::{Client, Lab, Service, eventually};
+use std::collections::BTreeMap;
+use std::fs;
 
-#[test]
-fn tasks_follow_their_volume() {
-    let lab = Lab::start("volume-move", 1, 2);
+use crate::support::{BackgroundProcess, Client, Lab, Service, eventually};
+
+/// The flags of a service on a worker with the volume `data`, which stops at once.
+const DATABASE: &str = "--constraint node.role==worker --stop-signal KILL --restart-delay 100ms \
+                        --mount type=volume,source=data,target=/data,volume-label=keep=me busybox sleep 1000";
+
+fn start(name: &str) -> Lab {
+    let lab = Lab::start(name, 1, 2);
     Client { lab: &lab, host: "m1", program: "drover" }.load("busybox");
-    let flags =
-        "--constraint node.role==worker --mount type=volume,source=data,target=/data busybox sleep 1000";
-    let service = Service::create(&lab, "m1", "db", flags);
-    let first = node_of(&service);
-    lab.docker("m1", "exec db.1 sh -c 'echo kept > /data/file'").success();
-
-    lab.drover("m1", &format!("node update --availability drain {first}")).success();
-    service.wait_for_error("missing volume on 1 node");
-    lab.drover("m1", "service why db").prints(&[&format!("lacks volume data, which is on {first}")]);
-    lab.drover("m1", &format!("node update --availability active {first}")).success();
-    assert_eq!(node_of(&service), first);
-
-    let second = if first == "w1" { "w2" } else { "w1" };
-    move_volume(&lab, &service, &first, second);
-    an_imported_volume_counts(&lab, &first);
-    service.remove();
-    for (host, volume) in [(second, "data"), (first.as_str(), "imported")] {
-        let remove = format!("volume rm {volume}");
-        eventually(30, "the containers are gone", || lab.docker(host, &remove).into_result());
-    }
-    lab.wait_until_clean();
+    lab
 }
 
 /// Returns the node of the only task.
@@ -34,30 +20,176 @@ fn node_of(service: &Service<'_>) -> String {
     service.wait_until_running(1).0.first().unwrap().node.clone()
 }
 
+fn other_worker(node: &str) -> &'static str {
+    if node == "w1" { "w2" } else { "w1" }
+}
+
+fn set_availability(lab: &Lab, node: &str, availability: &str) {
+    lab.drover("m1", &format!("node update --availability {availability} {node}")).success();
+}
+
+#[test]
+fn tasks_follow_their_volume() {
+    let lab = start("volume-move");
+    let service = Service::create(&lab, "m1", "db", DATABASE);
+    let backup = Service::create(&lab, "m1", "backup", DATABASE);
+    let first = node_of(&service);
+    lab.docker("m1", "exec db.1 sh -c 'echo kept > /data/file'").success();
+    assert_eq!(node_of(&backup), first, "services that share a volume share a node");
+    backup.remove();
+
+    set_availability(&lab, &first, "drain");
+    service.wait_for_error("missing volume on 1 node");
+    lab.drover("m1", "service why db").prints(&[&format!("lacks volume data, which is on {first}")]);
+    set_availability(&lab, &first, "active");
+    assert_eq!(node_of(&service), first);
+
+    let second = other_worker(&first);
+    move_volume(&lab, &service, &first, second);
+    a_killed_move_is_repeated(&lab, &service, second, &first);
+    an_imported_volume_counts(&lab, second);
+    service.remove();
+    for (host, volume) in [(first.as_str(), "data"), (second, "imported")] {
+        let remove = format!("volume rm {volume}");
+        eventually(30, "the containers are gone", || lab.docker(host, &remove).into_result());
+    }
+    lab.wait_until_clean();
+}
+
 fn move_volume(lab: &Lab, service: &Service<'_>, from: &str, to: &str) {
     let command = format!("volume move data {to}");
-    lab.drover("m1", &command).fails_with(&["volume data is in use on node", "by db.1.", "service scale"]);
-    lab.drover("m1", "service scale db=0").success();
+    lab.drover("m1", &command).fails_with(&["volume data is in use on node", "db.1.", "service scale"]);
+    lab.drover("m1", "service scale --detach db=0").success();
     lab.drover("m1", "volume move nothing w1").fails_with(&["nothing: no such volume"]);
+    lab.docker("m1", "volume create --opt type=tmpfs --opt device=tmpfs mounted").success();
+    lab.drover("m1", "volume move mounted w1 --from m1").fails_with(&["has mount options"]);
+    lab.docker("m1", "volume rm mounted").success();
 
     lab.docker(to, "volume create data").success();
-    lab.drover("m1", &format!("{command} --from {from}")).fails_with(&["already has a volume data"]);
+    lab.drover("m1", &command).fails_with(&["already has a volume data"]);
     lab.docker(to, "volume rm data").success();
-    eventually(10, "the removal is reported", || lab.drover("m1", &command).into_result());
+    lab.drover("m1", &command).prints(&["data"]);
     lab.drover("m1", &command).prints(&["data"]);
 
-    lab.drover("m1", "service scale db=1").success();
+    assert_moved(lab, service, from, to);
+}
+
+fn assert_moved(lab: &Lab, service: &Service<'_>, from: &str, to: &str) {
+    lab.drover("m1", "service scale --detach db=1").success();
+
     assert_eq!(node_of(service), to);
     assert_eq!(lab.docker("m1", "exec db.1 cat /data/file").success(), "kept");
+    assert_eq!(lab.docker(to, "volume ls --quiet --filter label=keep=me").success(), "data");
+    lab.docker(from, "volume inspect data").fails_with(&["no such volume"]);
+}
+
+/// Kills the daemons of the manager and of the target once the copy has begun.
+fn a_killed_move_is_repeated(lab: &Lab, service: &Service<'_>, from: &str, to: &str) {
+    let checksum = "exec db.1 md5sum /data/large";
+    lab.docker("m1", "exec db.1 dd if=/dev/urandom of=/data/large bs=1M count=32").success();
+    let expected = lab.docker("m1", checksum).success();
+    lab.drover("m1", "service scale --detach db=0").success();
+    let entries = || fs::read_dir(lab.host_dir(to).join("data/volumes")).unwrap().count();
+    let entries_before = entries();
+
+    let command = BackgroundProcess::start(lab.command_on("m1", &["drover", "volume", "move", "data", to]));
+    eventually(60, "the copy has begun", || (entries() > entries_before).then_some(()).ok_or(String::new()));
+    lab.run_lab("kill", &["--daemon", "m1", to]).success();
+    command.wait();
+    lab.run_lab("start", &["m1", to]).success();
+    eventually(60, "the move is repeated", || {
+        lab.drover("m1", &format!("volume move data {to}")).into_result()
+    });
+
+    assert_moved(lab, service, from, to);
+    assert_eq!(lab.docker("m1", checksum).success(), expected);
 }
 
 /// The volume is known to the scheduler once the command has ended.
 fn an_imported_volume_counts(lab: &Lab, node: &str) {
     lab.sh("m1", &format!("tar -c -C /etc hostname | drover volume import --node {node} imported")).success();
-    let mount = "--mount type=volume,source=imported,target=/data";
+    let mount = "--stop-signal KILL --mount type=volume,source=imported,target=/data";
     let service = Service::create(lab, "m1", "reader", &format!("{mount} busybox sleep 1000"));
 
     assert_eq!(node_of(&service), node);
 
     service.remove();
+}
+
+#[test]
+fn a_replica_leaves_its_data_only_by_force() {
+    let lab = start("volume-bind");
+    let service = Service::create(&lab, "m1", "db", DATABASE);
+    let first = node_of(&service);
+    let second = other_worker(&first);
+    let read = || lab.docker("m1", "exec db.1 cat /data/file").success();
+    lab.docker("m1", "exec db.1 sh -c 'echo kept > /data/file && sync'").success();
+    lab.docker(second, "run --rm -v data:/data busybox sh -c 'echo namesake > /data/file'").success();
+    let data = "volume data has the data of db.1, which would then start on";
+    lab.docker("m1", &format!("node rm {first}")).fails_with(&["is not down", data]);
+    lab.drover("m1", &format!("volume bind data {second} --force")).fails_with(&["is in use on node"]);
+
+    lab.run_lab("kill", &[&first]).success();
+    service.wait_for_error("missing volume");
+    lab.docker("m1", &format!("node rm {first}")).fails_with(&[data, "return with the node", "--force"]);
+    lab.run_lab("start", &[&first]).success();
+    assert_eq!((node_of(&service), read()), (first.clone(), "kept".to_owned()));
+
+    lab.drover("m1", "service scale db=0").success();
+    let left_behind = format!("the data of db.1 in volume data on node {first} is left behind");
+    lab.drover("m1", &format!("volume bind data {second}")).fails_with(&["needs --force", &left_behind]);
+    let bound = lab.drover("m1", &format!("volume bind data {second} --force"));
+    assert!(bound.is_success() && bound.stderr.contains(&left_behind), "{}", bound.stderr);
+    lab.drover("m1", "service scale --detach db=1").success();
+    assert_eq!((node_of(&service), read()), (second.to_owned(), "namesake".to_owned()));
+
+    let removed = lab.drover("m1", &format!("node rm --force {second}"));
+    let warning = format!("data is left behind on node {second}: {data} the copy on node {first}");
+    assert!(removed.is_success() && removed.stderr.contains(&warning), "{}", removed.stderr);
+    assert_eq!((node_of(&service), read()), (first, "kept".to_owned()));
+}
+
+const STACK: &str = r#"
+services:
+  db:
+    image: busybox
+    command: sleep 1000
+    stop_signal: KILL
+    volumes: ["data:/data"]
+    deploy: {replicas: 3, restart_policy: {delay: 100ms}}
+volumes:
+  data: {name: "data-{{.Task.Slot}}"}
+"#;
+
+#[test]
+fn each_slot_keeps_its_volume_until_volumes_are_per_node() {
+    let lab = start("volume-slots");
+    let file = lab.host_dir("m1").join("stack.yaml");
+    fs::write(&file, STACK).unwrap();
+    let deploy =
+        || lab.drover("m1", &format!("stack deploy --detach -c {} shop", file.display())).into_result();
+    let service = Service::named(&lab, "m1", "shop_db");
+    let nodes = || -> BTreeMap<String, String> {
+        service.wait_until_running(3).0.into_iter().map(|task| (task.name, task.node)).collect()
+    };
+    deploy().unwrap();
+    let before = nodes();
+    let drained = &before["shop_db.1"];
+    lab.docker("m1", "exec shop_db.1 sh -c 'echo kept > /data/file'").success();
+
+    set_availability(&lab, drained, "drain");
+    service.wait_for_error("missing volume");
+    lab.drover("m1", "stack rm shop").success();
+    eventually(30, "the stack is deployed again", deploy);
+    service.wait_for_error("missing volume");
+    set_availability(&lab, drained, "active");
+
+    assert_eq!(nodes(), before);
+    assert_eq!(lab.docker("m1", "exec shop_db.1 cat /data/file").success(), "kept");
+
+    set_availability(&lab, drained, "drain");
+    service.wait_for_error("missing volume");
+    lab.drover("m1", "service update --detach --label-add drover.volumes=per-node shop_db").success();
+
+    assert_ne!(&nodes()["shop_db.1"], drained);
 }

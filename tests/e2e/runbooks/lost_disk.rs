@@ -16,12 +16,24 @@ fn nodes_recover_from_lost_and_damaged_files() {
     let lab = Lab::start("lost-disk", 3, 0);
     let mut page = Runbook::open(&lab, "lost-disk");
     page.set("TOKEN", join_token(&lab, "manager"));
+    let archive = lab.host_dir("m1").join("data.tar").display().to_string();
+    page.set("data.tar", &archive);
+    let flags = "--constraint node.hostname==m3 --mount source=data,target=/data drover/whoami";
+    let db = Service::create(&lab, "m1", "db", flags);
+    db.wait_until_running(1);
+    lab.sh("m1", &format!("tar -cf {archive} -C /etc hostname")).success();
 
-    stop_daemons(&lab, &["m3"]);
+    lab.run_lab("kill", &["m3"]).success();
     fs::remove_dir_all(lab.host_dir("m3").join("data")).unwrap();
     start_daemons(&lab, &["m3"]);
     page.follow("Empty disk");
-    assert_eq!(lab.drover("m3", "node ls -q").success().lines().count(), 3);
+    page.follow("Lost volume");
+    assert_eq!(lab.sh("m3", "drover volume export data | tar -t | grep -c hostname").success(), "1");
+    eventually(30, "the former entry is removed", || {
+        let nodes = lab.drover("m3", "node ls -q").into_result()?;
+        if nodes.lines().count() == 3 { Ok(()) } else { Err(nodes) }
+    });
+    db.remove();
 
     // Restarts of daemons are not to replace tasks.
     lab.drover("m1", "swarm update --dispatcher-heartbeat 1m").success();
