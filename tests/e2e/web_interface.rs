@@ -38,6 +38,7 @@ fn a_cluster_is_operated_from_a_browser() {
     deploy_and_scale(&browser);
     search_the_log(&browser);
     use_the_terminal(&browser);
+    preview_a_drain(&browser);
     lose_a_node(&lab, &browser);
     look_at_the_past(&browser);
     use_a_phone(&browser);
@@ -109,6 +110,17 @@ fn use_the_terminal(browser: &Browser) {
         browser.click("Close");
         browser.click("Service");
     }
+}
+
+fn preview_a_drain(browser: &Browser) {
+    browser.click("Cluster");
+    browser.click("w1");
+    browser.click("Drain");
+    browser.wait_for(".preview", "has the other nodes", |text| {
+        text.contains("web: ") && text.contains(" tasks on w2") && !text.contains("on w1")
+    });
+    browser.save_screenshot("drain");
+    browser.click("Cancel");
 }
 
 fn lose_a_node(lab: &Lab, browser: &Browser) {
