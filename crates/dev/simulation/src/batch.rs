@@ -51,7 +51,8 @@ pub fn run_seeds(seeds: Range<u64>, arguments: ArgumentsOf<'_>) -> Result<()> {
 pub fn run_mutants() -> Result<()> {
     let (mutants, mut survivors) = (mutants::all(), Vec::new());
     for mutant in &mutants {
-        let arguments = ["--mutant", mutant.name, "--model", mutant.model.name()].map(String::from);
+        let (model, workload) = (mutant.model.name(), mutant.workload.name());
+        let arguments = ["--mutant", mutant.name, "--model", model, "--workload", workload].map(String::from);
         let Some(Failure { seed, message }) =
             run(0..MUTANT_SEEDS, &|_| arguments.to_vec(), OnFailure::Stop)?.into_iter().min()
         else {

@@ -11,7 +11,7 @@ use rand::{Rng, SeedableRng};
 use crate::clock::{self, Clock};
 use crate::host::{Crash, Host, HostId};
 use crate::invariants::ManagerChecker;
-use crate::{history, network};
+use crate::{history, network, volume};
 
 const HOST_COUNT: u8 = 5;
 /// The interval at which a condition is checked.
@@ -122,8 +122,11 @@ impl Cluster {
     }
 
     fn step(&mut self, index: usize) {
+        self.hosts[index].step();
+        for id in volume::with(|volumes| std::mem::take(&mut volumes.changed_hosts)) {
+            self.host(id).wake();
+        }
         let host = &mut self.hosts[index];
-        host.step();
         if host.disk.has_crashed() {
             let (id, crash) = (host.id, host.pending_crash);
             let downtime = self.millis(10..2000);
@@ -143,6 +146,9 @@ impl Cluster {
 fn log_state(view: &store::View) {
     for node in view.nodes() {
         tracing::info!(id = %node.id, name = node.name(), ?node.role, ?node.spec, ?node.status, "simulation: node");
+    }
+    for binding in view.volume_bindings() {
+        tracing::info!(binding.name, ?binding.copies, ?binding.obsolete, "simulation: binding");
     }
     for service in view.services() {
         let (name, mode) = (&service.spec.name, &service.spec.mode);

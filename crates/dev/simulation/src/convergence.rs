@@ -7,8 +7,8 @@ use model::{Mode, NodeState, PublishMode, Role, Service, TaskId, TaskState};
 use store::View;
 
 use crate::cluster::Cluster;
-use crate::history;
 use crate::host::Host;
+use crate::{history, volume};
 
 macro_rules! require {
     ($condition:expr, $($message:tt)*) => {
@@ -53,7 +53,8 @@ pub fn check(cluster: &Cluster) -> Result<(), String> {
             task.desired_state
         );
     }
-    view.services().try_for_each(|service| check_service(service, &view))
+    view.services().try_for_each(|service| check_service(service, &view))?;
+    volume::with(|volumes| volumes.check_bindings(&view))
 }
 
 fn check_host(host: &Host, view: &View) -> Result<(), String> {
@@ -101,7 +102,8 @@ fn check_service(service: &Service, view: &View) -> Result<(), String> {
         Mode::Replicated { replicas } if has_port(service, PublishMode::Host) => replicas.min(node_count),
         Mode::Replicated { replicas } => replicas,
         Mode::Global => node_count,
-        Mode::ReplicatedJob { .. } | Mode::GlobalJob => unreachable!("the workload has no jobs"),
+        Mode::ReplicatedJob { total_completions, .. } => return check_job(service, total_completions, view),
+        Mode::GlobalJob => unreachable!("the workload has no global jobs"),
     };
     let running: Vec<_> =
         view.tasks_of_service(service.id).filter(|task| task.status.state == TaskState::Running).collect();
@@ -112,6 +114,15 @@ fn check_service(service: &Service, view: &View) -> Result<(), String> {
         !is_schedulable || running.iter().all(|task| task.spec_version == service.spec_version),
         "{name} has outdated tasks"
     );
+    Ok(())
+}
+
+fn check_job(job: &Service, expected: u64, view: &View) -> Result<(), String> {
+    let current = view.tasks_of_service(job.id).filter(|task| task.spec_version == job.spec_version);
+    let completed = current.filter(|task| task.status.state == TaskState::Complete);
+    let count = completed.map(|task| task.slot).collect::<BTreeSet<_>>().len() as u64;
+    require!(count == expected, "{} has {count} of {expected} completions", job.spec.name);
+    require!(!view.tasks_of_service(job.id).any(|task| task.is_live()), "{} still has a task", job.spec.name);
     Ok(())
 }
 

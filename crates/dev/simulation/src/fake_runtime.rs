@@ -11,31 +11,35 @@ use agent::{
 };
 use bytes::Bytes;
 use identity::{Tls, Tunnel};
-use model::{NodeDescription, NodeId, TaskId};
+use model::{FormatVersion, NodeDescription, NodeId, Plugin, TaskId};
 use node::{BackgroundWork, Disconnect, WorkerHost};
 use rand::Rng;
 use tokio::sync::{Notify, mpsc, watch};
 
 use crate::host::HostId;
-use crate::{history, invariants};
+use crate::{history, invariants, volume};
+
+/// The longest time for which the container of a job runs.
+const JOB_MILLIS_MAX: u64 = 300;
 
 pub struct FakeRuntime {
     host: HostId,
     state: Mutex<State>,
     exited: Notify,
-    volumes: watch::Sender<model::VolumeInventory>,
 }
 
 #[derive(Default)]
 struct State {
     containers: BTreeMap<TaskId, ContainerPhase>,
+    /// The tasks whose containers exit by themselves.
+    jobs: BTreeSet<TaskId>,
     /// The identity with which the latest worker was started.
     tls: Option<Tls>,
 }
 
 impl FakeRuntime {
     pub fn new(host: HostId) -> Self {
-        Self { host, state: Mutex::default(), exited: Notify::new(), volumes: watch::Sender::default() }
+        Self { host, state: Mutex::default(), exited: Notify::new() }
     }
 
     /// Returns the tasks whose containers run.
@@ -54,12 +58,14 @@ impl FakeRuntime {
     pub fn exit(&self, task: TaskId, code: i32) -> Exit {
         let exit = Exit { code, out_of_memory: false };
         self.state().containers.entry(task).and_modify(|phase| *phase = ContainerPhase::Exited(exit));
+        volume::with(|volumes| volumes.exit(self.host, task));
         self.exited.notify_waiters();
         exit
     }
 
     pub fn power_off(&self) {
         self.state().containers.clear();
+        volume::with(|volumes| volumes.host(self.host).power_off());
         self.change_backends(BTreeSet::clear);
     }
 
@@ -72,19 +78,19 @@ impl FakeRuntime {
     }
 }
 
-async fn delay(millis_max: u64) {
+pub async fn delay(millis_max: u64) {
     let millis = rand::rng().random_range(0..=millis_max);
     tokio::time::sleep(Duration::from_millis(millis)).await;
-}
-
-fn no_volumes() -> VolumeError {
-    VolumeError { kind: VolumeErrorKind::NotFound, message: "simulated hosts have no volumes".into() }
 }
 
 #[tonic::async_trait]
 impl agent::Runtime for FakeRuntime {
     async fn prepare(&self, assignment: &TaskAssignment) -> Result<(), RuntimeError> {
         delay(50).await;
+        volume::with(|volumes| volumes.prepare(self.host, assignment))?;
+        if assignment.spec.service_name == volume::workload::JOB {
+            self.state().jobs.insert(assignment.task.id);
+        }
         self.state().containers.entry(assignment.task.id).or_insert(ContainerPhase::Created);
         Ok(())
     }
@@ -92,9 +98,11 @@ impl agent::Runtime for FakeRuntime {
     async fn start(&self, task: TaskId) -> Result<StartedContainer, RuntimeError> {
         delay(10).await;
         match self.state().containers.get_mut(&task) {
-            Some(phase @ (ContainerPhase::Created | ContainerPhase::Running(_))) => {
-                *phase = ContainerPhase::Running(1)
+            Some(phase @ ContainerPhase::Created) => {
+                volume::with(|volumes| volumes.start(self.host, task));
+                *phase = ContainerPhase::Running(1);
             }
+            Some(ContainerPhase::Running(_)) => {}
             Some(ContainerPhase::Exited(_)) | None => {
                 return Err(RuntimeError::new("the container has ended"));
             }
@@ -107,6 +115,12 @@ impl agent::Runtime for FakeRuntime {
     }
 
     async fn wait(&self, task: TaskId) -> Result<Exit, RuntimeError> {
+        if self.state().jobs.contains(&task) {
+            delay(JOB_MILLIS_MAX).await;
+            if self.running_tasks().contains(&task) {
+                self.exit(task, 0);
+            }
+        }
         loop {
             let exited = self.exited.notified();
             match self.state().containers.get(&task) {
@@ -123,7 +137,12 @@ impl agent::Runtime for FakeRuntime {
     }
 
     async fn stop(&self, assignment: &TaskAssignment) -> Result<Exit, RuntimeError> {
-        delay(50).await;
+        // If the daemon ends meanwhile, a slow container keeps running.
+        let grace_period = assignment.spec.task.container.stop_grace_period.unwrap_or_default();
+        let is_slow = !assignment.spec.task.container.mounts.is_empty()
+            && self.running_tasks().contains(&assignment.task.id)
+            && rand::rng().random_ratio(1, 3);
+        delay(if is_slow { grace_period.as_millis() as u64 } else { 50 }).await;
         Ok(self.exit(assignment.task.id, 143))
     }
 
@@ -131,6 +150,7 @@ impl agent::Runtime for FakeRuntime {
 
     async fn remove(&self, task: TaskId) -> Result<(), RuntimeError> {
         self.state().containers.remove(&task);
+        volume::with(|volumes| volumes.host(self.host).unmount(task));
         Ok(())
     }
 
@@ -140,9 +160,9 @@ impl agent::Runtime for FakeRuntime {
 
     async fn volume_users(
         &self,
-        _assignment: &TaskAssignment,
+        assignment: &TaskAssignment,
     ) -> Result<Vec<agent::VolumeUser>, RuntimeError> {
-        Ok(Vec::new())
+        Ok(volume::with(|volumes| volumes.host(self.host).running_users(assignment)))
     }
 
     async fn logs(&self, _task: TaskId, _options: LogOptions) -> Result<LogStream, RuntimeError> {
@@ -150,11 +170,11 @@ impl agent::Runtime for FakeRuntime {
     }
 
     async fn export_volume(&self, _name: &str) -> Result<Archive, VolumeError> {
-        Err(no_volumes())
+        Err(VolumeError { kind: VolumeErrorKind::Failed, message: "simulated users export nothing".into() })
     }
 
-    async fn import_volume(&self, _name: &str, _: ImportTarget, _: Archive) -> Result<(), VolumeError> {
-        Err(no_volumes())
+    async fn import_volume(&self, name: &str, _: ImportTarget, archive: Archive) -> Result<(), VolumeError> {
+        volume::import(self.host, name, archive).await
     }
 
     async fn apply_networks(&self, state: NetworkState) -> Result<(), RuntimeError> {
@@ -180,11 +200,14 @@ impl agent::Runtime for FakeRuntime {
     }
 
     fn description(&self) -> NodeDescription {
-        *testkit::notation::node(&self.host.to_string()).description.expect("the notation describes nodes")
+        let node = testkit::notation::node(&self.host.to_string());
+        let mut description = *node.description.expect("the notation describes nodes");
+        description.engine.plugins = vec![Plugin::format(FormatVersion::CURRENT)];
+        description
     }
 
     fn volumes(&self) -> watch::Receiver<model::VolumeInventory> {
-        self.volumes.subscribe()
+        volume::with(|volumes| volumes.host(self.host).inventory())
     }
 }
 
@@ -224,7 +247,12 @@ impl WorkerHost for FakeHost {
     async fn connect(&self, agent: &mut Agent, tls: &Tls, _data_path: IpAddr) -> BackgroundWork {
         let node = tls.identity().node_id().parse().expect("a certificate names a node");
         let mut checker = invariants::AssignmentChecker::new(node);
-        agent.observe_assignments(Box::new(move |revision, items| checker.check(revision, items)));
+        let host = self.0.host;
+        volume::with(|volumes| volumes.add_node(node, host));
+        agent.observe_assignments(Box::new(move |revision, items| {
+            checker.check(revision, items);
+            volume::with(|volumes| volumes.observe_assignments(host, items));
+        }));
         self.0.state().tls = Some(tls.clone());
         Box::pin(std::future::pending())
     }

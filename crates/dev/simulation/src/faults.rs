@@ -7,13 +7,13 @@ use rand::seq::IndexedRandom;
 
 use crate::cluster::Cluster;
 use crate::host::{Crash, HostId};
-use crate::{clock, network};
+use crate::{clock, network, volume};
 
 /// Longer than certificates are valid.
 const LONG_OUTAGE_MS: i64 = 100 * 24 * 3600 * 1000;
 
 /// More than three heartbeat periods.
-const NODE_DOWN_AFTER: Duration = Duration::from_millis(3500);
+pub const NODE_DOWN_AFTER: Duration = Duration::from_millis(3500);
 
 #[derive(Debug, Clone, Copy)]
 enum Fault {
@@ -102,7 +102,10 @@ pub fn inject_into(cluster: &mut Cluster, id: HostId) {
         Fault::DiskError => cluster.host(id).disk.fail_one_of_next(operations + 1),
         Fault::DiskFull => cluster.host(id).disk_full_until = Some(clock::now() + duration),
         Fault::SlowDisk => cluster.host(id).sync_latency = duration / 40,
-        Fault::ClockStep => cluster.host(id).clock.offset_ms += cluster.rng.random_range(-600_000..600_000),
+        Fault::ClockStep => {
+            cluster.host(id).clock.offset_ms += cluster.rng.random_range(-600_000..600_000);
+            volume::with(|volumes| volumes.has_clock_stepped = true);
+        }
         Fault::ContainerExit => {
             let host = cluster.host(id);
             if let Some(task) = host.runtime.running_tasks().first() {
@@ -128,6 +131,7 @@ pub fn lose_next_response(cluster: &mut Cluster) {
 pub fn pause(cluster: &mut Cluster, id: HostId, duration: Duration) {
     let host = cluster.host(id);
     host.paused_until = host.paused_until.max(clock::now() + duration);
+    volume::with(|volumes| volumes.observe_stall(id, host.paused_until));
 }
 
 /// Ends all faults. Clocks stay as they are.
@@ -142,7 +146,8 @@ pub fn heal(cluster: &mut Cluster) {
     }
 }
 
-fn partition(cluster: &Cluster, is_blocked: impl Fn(HostId, HostId) -> bool) {
+/// Blocks the segments between the pairs of hosts that meet a condition.
+pub fn partition(cluster: &Cluster, is_blocked: impl Fn(HostId, HostId) -> bool) {
     for from in cluster.hosts.iter().map(|host| host.id) {
         for to in cluster.hosts.iter().map(|host| host.id).filter(|to| *to != from && is_blocked(from, *to)) {
             network::with(|network| network.partition(from, to));

@@ -19,11 +19,14 @@ use tokio::runtime::Runtime;
 use crate::clock::{self, Clock};
 use crate::fake_runtime::FakeRuntime;
 use crate::interpose::{self, Wait};
-use crate::network;
+use crate::{network, volume};
 
 const DATA_ROOT: &str = "/data";
 /// The number of times that a daemon may yield while no time passes.
 const YIELDS_MAX: u32 = 100_000;
+
+/// The time for which a disk may block a daemon without an effect on its timeouts.
+const BLOCKING_TIME_MAX: Duration = Duration::from_millis(200);
 
 /// The number of a host, from 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -147,6 +150,9 @@ impl Host {
             host.daemon = Some(daemon);
         });
         self.paused_until = clock::now() + self.sync_latency * (self.disk.sync_count() - syncs) as u32;
+        if self.paused_until > now + BLOCKING_TIME_MAX {
+            volume::with(|volumes| volumes.observe_stall(self.id, self.paused_until));
+        }
         clock::set_now(now);
     }
 
@@ -183,6 +189,7 @@ impl Host {
             }
         });
         self.restart_at = clock::now() + downtime;
+        volume::with(|volumes| volumes.observe_stall(self.id, self.restart_at));
     }
 
     /// Runs a future in the daemon, if that is running.

@@ -10,6 +10,7 @@ use wire::assignment::{AssignmentItem, AssignmentItems, ItemKey};
 
 use crate::history::{self, History};
 use crate::host::Host;
+use crate::volume;
 
 /// The message of the statuses that a node reports for tasks of other nodes.
 pub const FOREIGN_STATUS: &str = "reported by another node";
@@ -79,6 +80,9 @@ fn check_view(history: &mut History, view: View) {
             "a container has joined {}, which is not attachable",
             network.spec.name
         );
+    }
+    if history.views.range(index..).next().is_none() {
+        volume::with(|volumes| volumes.observe_view(&view));
     }
     history.views.insert(index, view);
 }

@@ -4,7 +4,7 @@
 //! (`consensus::simulation`), and `cluster` runs whole nodes as the daemon does, in one thread, on simulated time
 //! ([`clock`], [`interpose`]), a simulated [`network`] and simulated disks. [`scenario`] is the place to start reading.
 //!
-//! It runs no containers, kernel networks or Engine API: those have tests on the real kernel.
+//! It runs no real containers, kernel networks or Engine API: those have tests on the real kernel.
 
 mod batch;
 mod clock;
@@ -21,6 +21,7 @@ mod network;
 mod operator;
 mod probes;
 mod scenario;
+mod volume;
 mod workload;
 
 use std::num::NonZeroU64;
@@ -51,6 +52,9 @@ struct Arguments {
     /// Of several seeds, every Nth runs both models, and the others only `raft`, which is much faster
     #[arg(long, value_name = "N", default_value = "5", conflicts_with = "model")]
     cluster_every: NonZeroU64,
+    /// What users do in the cluster model [default: volumes for every third seed]
+    #[arg(long)]
+    workload: Option<Workload>,
     /// The number of operations and faults in a run of the cluster model
     #[arg(long, default_value_t = 24)]
     operations: u32,
@@ -83,6 +87,28 @@ impl Model {
     }
 }
 
+/// What users do in the cluster model.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Workload {
+    /// Services with networks, published ports and secrets
+    Services,
+    /// Services and jobs with volumes
+    Volumes,
+}
+
+impl Workload {
+    fn of_seed(seed: u64) -> Self {
+        if seed % 3 == 2 { Self::Volumes } else { Self::Services }
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Services => "services",
+            Self::Volumes => "volumes",
+        }
+    }
+}
+
 fn main() -> ExitCode {
     match run(Arguments::parse()) {
         Ok(()) => ExitCode::SUCCESS,
@@ -94,8 +120,18 @@ fn main() -> ExitCode {
 }
 
 fn run(arguments: Arguments) -> Result<()> {
-    let Arguments { seed, seeds, first_seed, model, cluster_every, operations, log, mutant, mutants } =
-        arguments;
+    let Arguments {
+        seed,
+        seeds,
+        first_seed,
+        model,
+        cluster_every,
+        workload,
+        operations,
+        log,
+        mutant,
+        mutants,
+    } = arguments;
     if mutants {
         return batch::run_mutants();
     }
@@ -110,8 +146,14 @@ fn run(arguments: Arguments) -> Result<()> {
         let arguments = |seed| {
             let model = model.or((seed % cluster_every != 0).then_some(Model::Raft));
             let model = model.map(|model| format!("--model={}", model.name()));
+            let workload = workload.map(|workload| format!("--workload={}", workload.name()));
             let mutant = mutant.map(|mutant| format!("--mutant={mutant}"));
-            [format!("--operations={operations}")].into_iter().chain(model).chain(mutant).collect()
+            [format!("--operations={operations}")]
+                .into_iter()
+                .chain(model)
+                .chain(workload)
+                .chain(mutant)
+                .collect()
         };
         return batch::run_seeds(first_seed..first_seed.saturating_add(seeds), &arguments);
     };
@@ -126,7 +168,11 @@ fn run(arguments: Arguments) -> Result<()> {
     }
     if model != Some(Model::Raft) {
         std::panic::set_hook(Box::new(exit_with_violation));
-        println!("cluster: {}", in_new_thread(seed, mutant, move || scenario::run(seed, operations)));
+        let workload = workload.unwrap_or(Workload::of_seed(seed));
+        println!(
+            "cluster: {}",
+            in_new_thread(seed, mutant, move || scenario::run(seed, workload, operations))
+        );
     }
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! The deliberate bugs that the simulation must detect. Each is an `if mutant::is_active(NAME)` in the product.
 
-use crate::Model;
+use crate::{Model, Workload};
 
 /// The mutants of the cluster model, with what each does wrong.
 const CLUSTER: [(&str, &str); 17] = [
@@ -23,16 +23,28 @@ const CLUSTER: [(&str, &str); 17] = [
     ("lost-task-not-stopped", "a task on a lost node stays desired beside its replacement"),
 ];
 
+/// The mutants of the cluster model that need volumes.
+const VOLUMES: [(&str, &str); 6] = [
+    ("binding-ignored", "the scheduler places a replica without regard to its binding"),
+    ("writer-not-awaited", "a task starts while one that is to stop writes to its volume"),
+    ("lease-ignored", "a node keeps a fenced task after its lease has expired"),
+    ("truncated-import-accepted", "an archive that breaks off is imported"),
+    ("move-ignores-placement", "a move is committed although a task has used the original"),
+    ("move-removes-source-first", "a move removes the original before it is committed"),
+];
+
 #[derive(Debug, Clone, Copy)]
 pub struct Mutant {
     pub name: &'static str,
     pub description: &'static str,
     /// The model that runs its code.
     pub model: Model,
+    pub workload: Workload,
 }
 
 pub fn all() -> Vec<Mutant> {
-    let of = |model| move |&(name, description)| Mutant { name, description, model };
-    let storage = consensus::simulation::MUTANTS.iter().map(of(Model::Raft));
-    storage.chain(CLUSTER.iter().map(of(Model::Cluster))).collect()
+    let of = |model, workload| move |&(name, description)| Mutant { name, description, model, workload };
+    let storage = consensus::simulation::MUTANTS.iter().map(of(Model::Raft, Workload::Services));
+    let services = CLUSTER.iter().map(of(Model::Cluster, Workload::Services));
+    storage.chain(services).chain(VOLUMES.iter().map(of(Model::Cluster, Workload::Volumes))).collect()
 }

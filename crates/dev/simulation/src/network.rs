@@ -169,6 +169,11 @@ impl Network {
         self.partitions.insert((from, to));
     }
 
+    /// Returns `true` if segments pass between two hosts in both directions.
+    pub fn are_connected(&self, one: HostId, other: HostId) -> bool {
+        !self.partitions.contains(&(one, other)) && !self.partitions.contains(&(other, one))
+    }
+
     /// Ends all partitions.
     pub fn heal(&mut self) {
         self.partitions.clear();

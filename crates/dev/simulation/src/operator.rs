@@ -10,7 +10,7 @@ use crate::cluster::Cluster;
 use crate::host::{Host, HostId};
 use crate::network::address_of;
 use crate::workload::{log, read};
-use crate::{clock, faults, history, probes};
+use crate::{clock, faults, history, probes, volume};
 
 /// Initializes the cluster. It takes snapshots often, so that a run has many, and followers need them.
 pub fn init(cluster: &mut Cluster, id: HostId) {
@@ -144,6 +144,7 @@ fn remove(cluster: &mut Cluster, id: NodeId) {
         if node.spec.role == Role::Manager {
             return update(control, id, |spec| spec.role = Role::Worker).await;
         }
+        volume::with(|volumes| volumes.observe_forced_removal(id));
         let result = control.remove_node(&id.to_string(), true).await;
         let tls = tls.filter(|_| result.is_ok());
         log(&format!("remove node {id}"), result);
@@ -159,15 +160,18 @@ fn leave_if_removed(cluster: &mut Cluster) {
         view.cluster().is_some_and(|cluster| cluster.removed_nodes.contains_key(&node))
             || view.node(node).is_none() && history::with(|history| history.retired_nodes.contains(&node))
     };
-    for host in cluster.hosts.iter_mut().filter(|host| host.node().is_some_and(is_removed)) {
-        let id = host.id;
-        if history::with(|history| history.busy_hosts.insert(id)) {
-            host.spawn(|member| async move {
-                let result = member.leave(true).await;
-                tracing::info!(?result, "simulation: leave");
-                history::with(|history| history.busy_hosts.remove(&id));
-            });
-        }
+    cluster.hosts.iter_mut().filter(|host| host.node().is_some_and(is_removed)).for_each(leave);
+}
+
+/// Lets a host leave the cluster, unless it is joining or leaving.
+pub fn leave(host: &mut Host) {
+    let id = host.id;
+    if history::with(|history| history.busy_hosts.insert(id)) {
+        host.spawn(|member| async move {
+            let result = member.leave(true).await;
+            tracing::info!(?result, "simulation: leave");
+            history::with(|history| history.busy_hosts.remove(&id));
+        });
     }
 }
 

@@ -8,7 +8,9 @@ use rand::Rng;
 
 use crate::cluster::Cluster;
 use crate::host::HostId;
-use crate::{clock, convergence, faults, history, invariants, network, operator, probes, workload};
+use crate::{
+    Workload, clock, convergence, faults, history, invariants, network, operator, probes, volume, workload,
+};
 
 /// The time in which a cluster must converge after the last fault. The longest backoff of a node is a minute.
 const CONVERGENCE_LIMIT: Duration = Duration::from_secs(120);
@@ -39,18 +41,27 @@ impl fmt::Display for Summary {
 }
 
 /// Runs the scenario of a seed with this number of operations during the faults, and panics at a violation.
-pub fn run(seed: u64, operation_count: u32) -> Summary {
+pub fn run(seed: u64, workload: Workload, operation_count: u32) -> Summary {
     let mut cluster = Cluster::new(seed);
     let latency_max = cluster.millis(1..20);
     network::with(|network| network.latency_max = latency_max);
-    form(&mut cluster);
-    run_without_faults(&mut cluster);
-    run_with_faults(&mut cluster, operation_count);
+    form(&mut cluster, workload);
+    match workload {
+        Workload::Services => {
+            run_without_faults(&mut cluster);
+            run_with_faults(&mut cluster, operation_count, start_service_step);
+        }
+        Workload::Volumes => {
+            volume::workload::create_services(&mut cluster);
+            run_with_faults(&mut cluster, operation_count, start_volume_step);
+        }
+    }
     faults::heal(&mut cluster);
     let healed_at = clock::now();
     converge(&mut cluster);
     let convergence = clock::now() - healed_at;
     match cluster.rng.random_range(0..8) {
+        _ if workload == Workload::Volumes => {}
         0 => check_stall(&mut cluster),
         1 | 2 => {
             probes::start_foreign_reports(&mut cluster);
@@ -68,11 +79,13 @@ pub fn run(seed: u64, operation_count: u32) -> Summary {
 }
 
 /// Forms a cluster of four hosts, with one, two or, mostly, three managers. The fifth host may join later.
-fn form(cluster: &mut Cluster) {
+fn form(cluster: &mut Cluster, workload: Workload) {
     cluster.run_for(Duration::from_millis(1));
     operator::init(cluster, HostId(1));
     cluster.run_until(FAULT_FREE_LIMIT, |cluster| convergence::check(cluster));
-    cluster.on_manager(workload::create_objects);
+    if workload == Workload::Services {
+        cluster.on_manager(workload::create_objects);
+    }
     let manager_count = cluster.rng.random_range(1..=6).min(3);
     for number in 2..=4 {
         operator::join(
@@ -95,21 +108,34 @@ fn run_without_faults(cluster: &mut Cluster) {
     history::with(|history| history.is_fault_free = false);
 }
 
-fn run_with_faults(cluster: &mut Cluster, operation_count: u32) {
+fn run_with_faults(cluster: &mut Cluster, operation_count: u32, start_step: fn(&mut Cluster)) {
     for _ in 0..operation_count {
-        match cluster.rng.random_range(0..20) {
-            0..11 => workload::start_operation(cluster),
-            11 => {
-                workload::start_write(cluster);
-                faults::lose_next_response(cluster);
-            }
-            12..15 => operator::start_operation(cluster),
-            15 => probes::start(cluster),
-            _ => faults::inject(cluster),
-        }
+        start_step(cluster);
         // Short pauses let faults hit operations in progress, long ones let timeouts expire.
         let pause = if cluster.rng.random() { cluster.millis(0..40) } else { cluster.millis(0..600) };
         cluster.run_for(pause);
+    }
+}
+
+fn start_service_step(cluster: &mut Cluster) {
+    match cluster.rng.random_range(0..20) {
+        0..11 => workload::start_operation(cluster),
+        11 => {
+            workload::start_write(cluster);
+            faults::lose_next_response(cluster);
+        }
+        12..15 => operator::start_operation(cluster),
+        15 => probes::start(cluster),
+        _ => faults::inject(cluster),
+    }
+}
+
+fn start_volume_step(cluster: &mut Cluster) {
+    match cluster.rng.random_range(0..20) {
+        0..13 => volume::workload::start_operation(cluster),
+        13..15 => operator::start_operation(cluster),
+        15 => faults::inject(cluster),
+        _ => volume::faults::inject(cluster),
     }
 }
 
@@ -119,6 +145,7 @@ fn converge(cluster: &mut Cluster) {
         if clock::now() >= clean_up_at {
             clean_up_at += Duration::from_secs(1);
             operator::clean_up(cluster);
+            volume::workload::clean_up(cluster);
         }
         convergence::check(cluster)
     });

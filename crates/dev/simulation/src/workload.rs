@@ -115,7 +115,8 @@ fn acknowledge(index: u64) {
     history::with(|history| history.acknowledged_index = history.acknowledged_index.max(index));
 }
 
-fn scale(spec: &mut ServiceSpec, count: u64) {
+/// Sets the number of replicas, unless the service is global or a job.
+pub fn scale(spec: &mut ServiceSpec, count: u64) {
     if let Mode::Replicated { replicas } = &mut spec.mode {
         *replicas = count;
     }

@@ -25,7 +25,7 @@ fn every_mutant_is_detected() {
     let output = simulate(&["--mutants"]);
 
     println!("{output}");
-    assert!(output.matches(" seed ").count() >= 25, "{output}");
+    assert!(output.matches(" seed ").count() >= 31, "{output}");
 }
 
 #[test]

@@ -1,0 +1,153 @@
+//! The volumes of one host, and the containers that mount them. The volumes survive a power loss.
+
+use std::collections::BTreeMap;
+
+use agent::{TaskAssignment, VolumeUser};
+use model::{NodeId, NodeVolume, TaskId, VolumeContent, VolumeId, VolumeInventory};
+use tokio::sync::watch;
+
+use super::workload::SHARED_FILE_SYSTEM;
+
+/// The number of a write, which is unique in a run.
+pub type Write = u32;
+
+#[derive(Debug, Clone)]
+pub struct VolumeCopy {
+    pub id: VolumeId,
+    pub writes: Vec<Write>,
+}
+
+/// A container with a volume. Those of the workload have one each, and write to it.
+#[derive(Debug, Clone)]
+pub struct User {
+    pub container: String,
+    pub service: String,
+    pub slot: u32,
+    pub node: NodeId,
+    pub volume: String,
+    pub is_running: bool,
+}
+
+impl User {
+    pub fn of(assignment: &TaskAssignment) -> Option<Self> {
+        let TaskAssignment { task, spec, .. } = assignment;
+        let mount = spec.task.container.mounts.first()?;
+        Some(Self {
+            container: assignment.container_name(),
+            service: spec.service_name.clone(),
+            slot: task.slot,
+            node: task.node.expect("an assigned task has a node"),
+            volume: mount.source.replace("{{.Task.Slot}}", &task.slot.to_string()),
+            is_running: false,
+        })
+    }
+}
+
+#[derive(Default)]
+pub struct Copies {
+    copies: BTreeMap<String, VolumeCopy>,
+    removed: Vec<VolumeId>,
+    pub(super) users: BTreeMap<TaskId, User>,
+    inventory: watch::Sender<VolumeInventory>,
+}
+
+impl Copies {
+    pub fn inventory(&self) -> watch::Receiver<VolumeInventory> {
+        self.inventory.subscribe()
+    }
+
+    /// Returns the running containers that mount the volume of a task.
+    pub fn running_users(&self, assignment: &TaskAssignment) -> Vec<VolumeUser> {
+        let Some(User { volume, .. }) = User::of(assignment) else { return Vec::new() };
+        let running = self.users_of(&volume).filter(|(_, user)| user.is_running);
+        let to_user = |(task, user): (TaskId, &User)| VolumeUser {
+            task,
+            container: user.container.clone(),
+            volume: volume.clone(),
+            is_writer: true,
+        };
+        running.map(to_user).collect()
+    }
+
+    pub fn unmount(&mut self, task: TaskId) {
+        self.users.remove(&task);
+        self.publish();
+    }
+
+    pub fn power_off(&mut self) {
+        self.users.clear();
+        self.publish();
+    }
+
+    pub(super) fn get(&self, name: &str) -> Option<&VolumeCopy> {
+        self.copies.get(name)
+    }
+
+    pub(super) fn has_write(&self, name: &str, write: Write) -> bool {
+        self.get(name).is_some_and(|copy| copy.writes.contains(&write))
+    }
+
+    /// Returns `true` if the volume has no files and no container that could write some, or does not exist.
+    pub(super) fn is_empty(&self, name: &str) -> bool {
+        self.get(name).is_none_or(|copy| copy.writes.is_empty()) && !self.is_in_use(name)
+    }
+
+    pub(super) fn is_in_use(&self, name: &str) -> bool {
+        self.users_of(name).next().is_some()
+    }
+
+    pub(super) fn users_of(&self, name: &str) -> impl Iterator<Item = (TaskId, &User)> {
+        self.users.iter().filter(move |(_, user)| user.volume == name).map(|(task, user)| (*task, user))
+    }
+
+    pub(super) fn mount(&mut self, task: TaskId, user: User) {
+        self.create(&user.volume);
+        self.users.entry(task).or_insert(user);
+        self.publish();
+    }
+
+    /// Creates an empty volume, unless one of this name exists.
+    pub(super) fn create(&mut self, name: &str) {
+        if self.get(name).is_none() {
+            self.insert(name, VolumeCopy { id: VolumeId::from_bits(rand::random()), writes: Vec::new() });
+        }
+    }
+
+    pub(super) fn insert(&mut self, name: &str, copy: VolumeCopy) {
+        self.copies.insert(name.to_owned(), copy);
+        self.publish();
+    }
+
+    pub(super) fn append(&mut self, name: &str, writes: &[Write]) {
+        self.copies.get_mut(name).expect("a volume in use is not removed").writes.extend(writes);
+        self.publish();
+    }
+
+    /// Removes a volume as a command does, with a tombstone.
+    pub(super) fn remove(&mut self, name: &str) {
+        self.removed.extend(self.get(name).map(|copy| copy.id));
+        self.lose(name);
+    }
+
+    /// Removes a volume as the replacement of its disk does.
+    pub(super) fn lose(&mut self, name: &str) {
+        self.copies.remove(name);
+        self.publish();
+    }
+
+    fn publish(&self) {
+        let describe = |(name, copy): (&String, &VolumeCopy)| {
+            let content = match name.as_str() {
+                SHARED_FILE_SYSTEM => VolumeContent::Mounted,
+                _ if self.is_empty(name) => VolumeContent::Empty,
+                _ => VolumeContent::Files,
+            };
+            NodeVolume { name: name.clone(), id: Some(copy.id), content }
+        };
+        let current = VolumeInventory {
+            volumes: self.copies.iter().map(describe).collect(),
+            removed: self.removed.clone(),
+        };
+        self.inventory.send_if_modified(|known| std::mem::replace(known, current) != *known);
+    }
+}

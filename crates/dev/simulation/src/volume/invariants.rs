@@ -1,0 +1,178 @@
+//! The invariants of volumes. They follow the writes on the hosts, and a violation is a panic.
+
+use std::time::Duration;
+
+use model::{NodeId, TaskId, TaskState};
+use store::View;
+use wire::assignment::{AssignmentItem, AssignmentItems};
+
+use super::Volumes;
+use super::copies::{User, Write};
+use super::workload::{SHARED_FILE_SYSTEM, SPREAD_VOLUME, STOP_GRACE_PERIOD};
+use crate::clock;
+use crate::host::HostId;
+
+/// The time in which a daemon that runs again must have stopped a task whose lease has expired.
+const FENCING_RECOVERY: Duration = STOP_GRACE_PERIOD.saturating_add(Duration::from_secs(1));
+
+/// A sequence of writes, each of which builds on the one before: all those to a volume, or those of one replica if each
+/// may have a copy of its own.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Lineage {
+    volume: String,
+    slot: Option<u32>,
+}
+
+/// The numbers of the assignments that first told an agent to run and to stop a task.
+pub struct Instruction {
+    host: HostId,
+    run: u64,
+    stop: Option<u64>,
+}
+
+impl Volumes {
+    /// Records what the assignments of a host tell it to run. Any other task is to stop, or gone.
+    pub fn observe_assignments(&mut self, host: HostId, items: &AssignmentItems) {
+        self.assignment_count += 1;
+        let number = self.assignment_count;
+        for instruction in self.instructions.values_mut().filter(|instruction| instruction.host == host) {
+            instruction.stop.get_or_insert(number);
+        }
+        for item in items.values() {
+            // Tasks sort first.
+            let AssignmentItem::Task(task) = item else { break };
+            if task.desired_state >= TaskState::Running && !task.desired_state.is_stop() {
+                let run = self.instructions.get(&task.id).map_or(number, |instruction| instruction.run);
+                self.instructions.insert(task.id, Instruction { host, run, stop: None });
+            }
+        }
+    }
+
+    /// Records `node rm --force`, whose outcome may remain unknown.
+    pub fn observe_forced_removal(&mut self, node: NodeId) {
+        self.forced_removals.insert(node);
+    }
+
+    /// Discards the data of the nodes that a forced removal has taken out of the latest view.
+    pub fn observe_view(&mut self, view: &View) {
+        let removed: Vec<_> =
+            self.forced_removals.extract_if(.., |node| view.node(*node).is_none()).collect();
+        for node in removed {
+            if let Some(host) =
+                self.node_hosts.get(&node).copied().filter(|_| self.removed_nodes.insert(node))
+            {
+                // A host that has joined again may have taken over the bindings of its former node.
+                let names = view.volume_bindings().map(|binding| &binding.name);
+                let kept: Vec<_> =
+                    names.filter(|name| self.bound_hosts(view, name).contains(&host)).collect();
+                self.discard(host, |volume| !kept.iter().any(|name| *name == volume));
+            }
+        }
+    }
+
+    /// Records that the daemon of a host does nothing until a time.
+    pub fn observe_stall(&mut self, host: HostId, until: Duration) {
+        let known = self.stalled_until.entry(host).or_default();
+        *known = until.max(*known);
+    }
+
+    /// Forgets the lineages whose latest write is in these volumes of a host, because a command gives them up.
+    pub(super) fn discard(&mut self, host: HostId, is_affected: impl Fn(&str) -> bool) {
+        let copies = self.hosts.entry(host).or_default();
+        self.latest_writes.retain(|Lineage { volume, .. }, write| {
+            !(is_affected(volume) && copies.has_write(volume, *write))
+        });
+    }
+
+    /// Forgets the lineages of a volume whose latest write a fault has destroyed, or has left in an unbound copy.
+    pub(super) fn discard_damaged(&mut self, name: &str, bound_hosts: &[HostId]) {
+        let hosts = &self.hosts;
+        let is_kept = |write| bound_hosts.iter().any(|host| hosts[host].has_write(name, write));
+        self.latest_writes.retain(|lineage, write| lineage.volume != name || is_kept(*write));
+    }
+
+    /// Returns `true` if a replica has data in the volume that no command has discarded.
+    pub(super) fn has_lineage(&self, name: &str) -> bool {
+        self.latest_writes.keys().any(|lineage| lineage.volume == name)
+    }
+
+    /// Returns the lineage that a container continues. A removed node no longer takes part in any.
+    pub(super) fn lineage_of(&self, user: &User) -> Option<Lineage> {
+        let slot = (user.volume == SPREAD_VOLUME).then_some(user.slot);
+        (user.volume != SHARED_FILE_SYSTEM && !self.removed_nodes.contains(&user.node))
+            .then(|| Lineage { volume: user.volume.clone(), slot })
+    }
+
+    pub(super) fn check_start(&self, host: HostId, task: TaskId, user: &User) {
+        let User { container, volume, .. } = user;
+        if let Some(write) = self.lineage_of(user).and_then(|lineage| self.latest_writes.get(&lineage)) {
+            let has_data = self.hosts[&host].has_write(volume, *write);
+            assert!(has_data, "{container} starts on {host} without the latest write to volume {volume}");
+        }
+        // An agent cannot consider an instruction to stop that arrives while it starts a container.
+        let run = self.instructions[&task].run;
+        for (other, writer) in self.hosts[&host].users_of(volume).filter(|(_, user)| user.is_running) {
+            assert!(
+                self.instructions[&other].stop.is_none_or(|stop| stop > run),
+                "{container} starts on {host} while {}, which is to stop, writes to volume {volume}",
+                writer.container
+            );
+        }
+        if volume == SHARED_FILE_SYSTEM && !self.has_clock_stepped {
+            self.check_fencing(host, user);
+        }
+    }
+
+    /// Checks that no host runs the replica, other than one whose daemon could not stop it.
+    fn check_fencing(&self, host: HostId, user: &User) {
+        let has_stalled =
+            |host| self.stalled_until.get(host).is_some_and(|until| clock::now() < *until + FENCING_RECOVERY);
+        for (other_host, copies) in self.hosts.iter().filter(|(host, _)| !has_stalled(host)) {
+            for (_, other) in copies.users_of(&user.volume) {
+                assert!(
+                    !(other.is_running && other.service == user.service && other.slot == user.slot),
+                    "the fenced {} starts on {host} while {} runs on {other_host}",
+                    user.container,
+                    other.container
+                );
+            }
+        }
+    }
+
+    pub(super) fn check_import(&self, host: HostId, name: &str, writes: &[Write]) {
+        assert!(self.archives.contains(writes), "volume {name} appears on {host} with a part of an archive");
+    }
+
+    /// Checks that a move removes the latest write of a lineage only after its replicas are bound to another copy of it.
+    pub(super) fn check_removal(&self, view: &View, host: HostId, name: &str) {
+        if self.damaged.contains(name) {
+            return;
+        }
+        for (_, write) in self.latest_writes.iter().filter(|(lineage, _)| lineage.volume == name) {
+            let has_write = |other: &HostId| self.hosts[other].has_write(name, *write);
+            let is_kept = self.bound_hosts(view, name).iter().any(|other| *other != host && has_write(other));
+            assert!(
+                is_kept || !has_write(&host),
+                "a move removes volume {name} on {host}, and no other bound copy has its latest write"
+            );
+        }
+    }
+
+    /// Checks that the latest write of each lineage is in a bound copy, also of replicas that do not run.
+    pub fn check_bindings(&self, view: &View) -> Result<(), String> {
+        for (Lineage { volume, .. }, write) in &self.latest_writes {
+            if !self.bound_hosts(view, volume).iter().any(|host| self.hosts[host].has_write(volume, *write)) {
+                return Err(format!("no bound copy of volume {volume} has its latest write"));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn bound_hosts(&self, view: &View, name: &str) -> Vec<HostId> {
+        let nodes = view.volume_binding(name).into_iter().flat_map(|binding| binding.copies.keys());
+        nodes
+            .filter(|node| view.node(**node).is_some())
+            .filter_map(|node| self.node_hosts.get(node).copied())
+            .collect()
+    }
+}

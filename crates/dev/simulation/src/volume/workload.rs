@@ -1,0 +1,219 @@
+//! The operations of users on volumes, and on the services and jobs that mount them.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use control::{BindRequest, Control, MoveRequest};
+use dispatcher::ImportTarget;
+use model::{FENCING_TIMEOUT_LABEL, Labels, MountKind, NodeId, ServiceSpec, VolumeOptions};
+use rand::Rng;
+use rand::seq::{IndexedRandom, IteratorRandom};
+use store::View;
+use tokio_stream::StreamExt;
+
+use super::node_calls::NodeCalls;
+use super::with;
+use crate::cluster::Cluster;
+use crate::history;
+use crate::workload::{log, scale, update};
+
+/// The volume with mount options, which the fenced service uses.
+pub const SHARED_FILE_SYSTEM: &str = "nfs";
+/// The volume of which each replica may have its own copy.
+pub const SPREAD_VOLUME: &str = "cache";
+/// The name of the job.
+pub const JOB: &str = "backup";
+pub const FENCING_TIMEOUT: Duration = Duration::from_secs(5);
+pub const STOP_GRACE_PERIOD: Duration = Duration::from_secs(1);
+
+/// The services, in the notation of `testkit`, each with its maximum number of replicas.
+const SERVICES: [(&str, u64); 6] = [
+    ("db x1 volume=data", 1),
+    ("indexer x1 volume=data", 1),
+    ("backup job=1/2 volume=data restart=failure", 0),
+    ("shard x2 volume=data-{{.Task.Slot}}", 3),
+    ("cache x2 volume=cache", 3),
+    ("ledger x1 volume=nfs", 1),
+];
+/// The local volumes, with the replicated services that use them.
+const VOLUMES: [(&str, &[&str]); 5] = [
+    ("data", &["db", "indexer"]),
+    ("data-1", &["shard"]),
+    ("data-2", &["shard"]),
+    ("data-3", &["shard"]),
+    (SPREAD_VOLUME, &["cache"]),
+];
+
+/// Starts to create the database, and about half of the other services.
+pub fn create_services(cluster: &mut Cluster) {
+    for (index, (notation, _)) in SERVICES.into_iter().enumerate() {
+        if index == 0 || cluster.rng.random() {
+            cluster.on_manager(|control| create(control, service_spec(notation)));
+        }
+    }
+}
+
+/// Starts a random operation.
+pub fn start_operation(cluster: &mut Cluster) {
+    let view = history::with(|history| history.latest_view());
+    let (notation, replicas_max) = *SERVICES.choose(&mut cluster.rng).expect("there are services");
+    let weight = |(name, _): &(&str, _)| if view.volume_binding(name).is_some() { 5 } else { 1 };
+    let (volume, users) = *VOLUMES.choose_weighted(&mut cluster.rng, weight).expect("there are volumes");
+    let node = view.node_ids().choose(&mut cluster.rng).expect("a cluster has a node");
+    let (spec, pause) = (service_spec(notation), cluster.millis(0..400));
+    let replicas = cluster.rng.random_range(1..=replicas_max.max(1));
+    match cluster.rng.random_range(0..20) {
+        0..2 => cluster.on_manager(|control| create(control, spec)),
+        2..5 => cluster.on_manager(|control| async move {
+            update(control.clone(), spec.name.clone(), |spec| scale(spec, 0)).await;
+            tokio::time::sleep(pause).await;
+            update(control, spec.name, |spec| scale(spec, replicas)).await;
+        }),
+        5..8 => cluster.on_manager(|control| async move {
+            log(&format!("remove {}", spec.name), control.remove_service(&spec.name).await);
+            tokio::time::sleep(pause).await;
+            create(control, spec).await;
+        }),
+        8 => cluster.on_manager(|control| update(control, spec.name, |spec| spec.task.force_update += 1)),
+        9 => cluster.on_manager(|control| async move {
+            log(&format!("remove {}", spec.name), control.remove_service(&spec.name).await);
+        }),
+        10..12 => create_empty(cluster, volume),
+        12 => remove(cluster, volume),
+        13..15 => start_import(cluster, volume, node),
+        _ => start_move(cluster, &view, (volume, users), node),
+    }
+}
+
+/// Does what an operator does for replicas that wait for a decision: chooses one of several copies that no replica has
+/// data in, and gives up copies that a fault has destroyed.
+pub fn clean_up(cluster: &mut Cluster) {
+    let view = history::with(|history| history.latest_view());
+    for (name, _) in VOLUMES {
+        if let Some((node, force)) = choose_copy(&view, name) {
+            let request =
+                BindRequest { name: name.into(), node: node.to_string(), from: String::new(), force };
+            cluster.on_manager(|control| async move {
+                log(&format!("{request:?}"), control.bind_volume(&NodeCalls, &request).await);
+            });
+        }
+    }
+}
+
+/// Returns the node to which the operator binds a volume, and whether that needs `--force`.
+fn choose_copy(view: &View, name: &str) -> Option<(NodeId, bool)> {
+    let Some(binding) = view.volume_binding(name).filter(|binding| !binding.copies.is_empty()) else {
+        let mut owners = view.nodes().filter(|node| node.has_volume(name));
+        let second = owners.nth(1).filter(|_| !with(|volumes| volumes.has_lineage(name)))?;
+        return Some((second.id, false));
+    };
+    let is_lost =
+        |node: &NodeId| view.node(*node).is_some_and(|node| binding.copies[&node.id].is_lost(name, node));
+    let lost = binding.copies.keys().copied().find(is_lost)?;
+    with(|volumes| {
+        volumes.damaged.contains(name).then(|| {
+            volumes.discard_damaged(name, &volumes.bound_hosts(view, name));
+            (lost, true)
+        })
+    })
+}
+
+async fn create(control: Control, spec: ServiceSpec) {
+    log(&format!("create {}", spec.name), control.create_service(spec).await);
+}
+
+/// Runs `volume create` on a random host.
+fn create_empty(cluster: &mut Cluster, name: &'static str) {
+    let id = cluster.choose(|_| true).expect("there are hosts");
+    cluster.host(id).spawn(|_| async move {
+        tracing::info!(name, "simulation: volume create");
+        with(|volumes| volumes.host(id).create(name));
+    });
+}
+
+/// Runs `volume rm` on a host that has the volume.
+fn remove(cluster: &mut Cluster, name: &'static str) {
+    let Some(id) = cluster.choose(|host| with(|volumes| volumes.host(host.id).get(name).is_some())) else {
+        return;
+    };
+    cluster.host(id).spawn(|_| async move {
+        with(|volumes| {
+            if !volumes.host(id).is_in_use(name) {
+                tracing::info!(name, "simulation: volume rm");
+                volumes.discard(id, |volume| volume == name);
+                volumes.host(id).remove(name);
+            }
+        });
+    });
+}
+
+/// Starts an import through a manager, whose command is often killed before the end of the archive.
+fn start_import(cluster: &mut Cluster, name: &'static str, node: NodeId) {
+    let Some(id) = cluster.choose(|host| host.control().is_some()) else { return };
+    let writes = with(|volumes| {
+        let writes: Vec<_> = (0..4).map(|_| volumes.next_write()).collect();
+        volumes.archives.insert(writes.clone());
+        writes
+    });
+    let (interval, time_limit) = (cluster.millis(1..100), cluster.millis(0..600));
+    cluster.host(id).spawn(|member| async move {
+        let Some(dispatcher) = member.dispatcher() else { return };
+        let archive = tokio_stream::iter(writes).then(|write| async move {
+            tokio::time::sleep(interval).await;
+            Ok(Bytes::copy_from_slice(&write.to_be_bytes()))
+        });
+        let import =
+            dispatcher.import_volume(identity::random_id(), node, name, ImportTarget::Empty, archive);
+        let result = tokio::time::timeout(time_limit, import).await;
+        tracing::info!(name, %node, ?result, "simulation: volume import");
+    });
+}
+
+/// Scales the users of a volume to 0, moves it, and scales them back, often while it is being copied. The command
+/// may be killed at any step, and is repeated once after a failure.
+fn start_move(cluster: &mut Cluster, view: &View, (name, users): (&str, &'static [&str]), node: NodeId) {
+    let bound = view.volume_binding(name).into_iter().flat_map(|binding| binding.copies.keys());
+    let from = bound.choose(&mut cluster.rng).map(ToString::to_string).unwrap_or_default();
+    let request = MoveRequest { name: name.into(), node: node.to_string(), from };
+    let (time_limit, pause) = (cluster.millis(0..2000), cluster.millis(0..800));
+    cluster.on_manager(|control| async move {
+        let scale_users = async |count| {
+            for user in users {
+                update(control.clone(), (*user).into(), |spec| scale(spec, count)).await;
+            }
+        };
+        scale_users(0).await;
+        let moving = async {
+            let first = tokio::time::timeout(time_limit, control.move_volume(&NodeCalls, &request)).await;
+            tracing::info!(?request, result = ?first, "simulation: volume move");
+            if !matches!(first, Ok(Ok(()))) {
+                log("volume move again", control.move_volume(&NodeCalls, &request).await);
+            }
+        };
+        let scaling = async {
+            let has_begun = |view: &View| {
+                view.volume_binding(&request.name).is_some_and(|binding| binding.obsolete.contains_key(&node))
+            };
+            let mut views = control.proposer().views();
+            let _is_late = tokio::time::timeout(STOP_GRACE_PERIOD, views.wait_for(has_begun)).await.is_err();
+            tokio::time::sleep(pause).await;
+            scale_users(if request.name == "data" { 1 } else { 2 }).await;
+        };
+        tokio::join!(moving, scaling);
+    });
+}
+
+fn service_spec(notation: &str) -> ServiceSpec {
+    let is_job = notation.starts_with(JOB);
+    let update = if is_job { "" } else { "on-failure=continue monitor=0s" };
+    let mut spec = testkit::notation::service(&format!("{notation} delay=0s {update}")).spec;
+    let container = &mut spec.task.container;
+    container.stop_grace_period = Some(STOP_GRACE_PERIOD);
+    if container.mounts[0].source == SHARED_FILE_SYSTEM {
+        let options = Labels::from([("type".into(), "nfs".into()), ("device".into(), ":/export".into())]);
+        let driver = Some(("local".into(), options));
+        container.mounts[0].kind = MountKind::Volume(VolumeOptions { driver, ..VolumeOptions::default() });
+        spec.labels.insert(FENCING_TIMEOUT_LABEL.into(), format!("{}s", FENCING_TIMEOUT.as_secs()));
+    }
+    spec
+}
