@@ -46,7 +46,7 @@ mod tests {
 
         cluster.run_stage(run);
 
-        assert_eq!(names, ["orchestrator", "allocator", "scheduler"]);
+        assert_eq!(names, ["bindings", "orchestrator", "allocator", "scheduler"]);
         let tasks: Vec<_> = cluster.view.tasks().collect();
         assert_eq!(tasks.len(), 2);
         for task in tasks {

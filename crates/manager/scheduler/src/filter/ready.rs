@@ -30,40 +30,39 @@ impl Filter for Ready {
     }
 
     fn explain(&self, _: &View, request: &SchedulingRequest, node: &Candidate) -> Reason {
-        let (status, availability) = (&node.node.status, node.node.spec.availability);
-        let activate = format!("drover node update --availability active {}", node.node.name());
-        match (status.state, availability) {
-            (NodeState::Ready, Availability::Drain) => Reason::new("is drained", activate),
-            (NodeState::Ready, Availability::Pause | Availability::Active) => {
-                Reason::new("is paused", activate)
-            }
+        let (node, status) = (&node.node, &node.node.status);
+        let activate = format!("drover node update --availability active {}", node.name());
+        let (state, help) = match (status.state, node.spec.availability) {
+            (NodeState::Ready, Availability::Drain) => ("drained".to_owned(), activate),
+            (NodeState::Ready, Availability::Pause | Availability::Active) => ("paused".to_owned(), activate),
             (NodeState::Down | NodeState::Unknown | NodeState::Disconnected, _) => {
                 let message = if status.message.is_empty() { "" } else { &format!(" ({})", status.message) };
-                Reason::new(
-                    format!("is {}{message}", status.state.as_str()),
-                    help_for_absent(request, &node.node),
-                )
+                (format!("{}{message}", status.state.as_str()), help_for_absent(request, node))
             }
+        };
+        match volumes_on(request, node).as_slice() {
+            [] => Reason::new(format!("is {state}"), help),
+            volumes => Reason::new(
+                format!("is {state}, and has the data of volume {}", volumes.join(", ")),
+                format!("the task returns with this node: {help}"),
+            ),
         }
     }
+}
+
+/// Returns the volumes in which the node has the data of the task.
+fn volumes_on<'a>(request: &'a SchedulingRequest, node: &Node) -> Vec<&'a str> {
+    let is_here =
+        |location: &Location| matches!(location, Location::Copies(nodes) if nodes.contains(&node.id));
+    request.volumes.iter().filter(|volume| is_here(&volume.location)).map(|volume| &*volume.name).collect()
 }
 
 /// Returns the remedy for a node that does not answer. The removal of a node with volumes would give up their data.
 fn help_for_absent(request: &SchedulingRequest, node: &Node) -> String {
     const CHECK: &str = "check its daemon and its connection to the managers";
-    let is_here =
-        |location: &Location| matches!(location, Location::Copies(nodes) if nodes.contains(&node.id));
-    let own: Vec<&str> = request
-        .volumes
-        .iter()
-        .filter(|volume| is_here(&volume.location))
-        .map(|volume| &*volume.name)
-        .collect();
-    let has_volumes =
-        node.description.as_ref().is_some_and(|description| description.volumes.local().next().is_some());
-    match own.as_slice() {
-        [] if has_volumes => CHECK.to_owned(),
-        [] => format!("{CHECK}, or remove it: drover node rm {}", node.name()),
-        own => format!("it has the data of volume {}, and the task returns with it; {CHECK}", own.join(", ")),
+    let reported = node.description.as_ref().and_then(|description| description.volumes.local().next());
+    match reported.is_some() || !volumes_on(request, node).is_empty() {
+        true => CHECK.to_owned(),
+        false => format!("{CHECK}, or remove it: drover node rm {}", node.name()),
     }
 }

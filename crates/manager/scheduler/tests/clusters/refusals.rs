@@ -78,8 +78,8 @@ fn advice_for_a_node_with_the_data_that_is_down_says_what_it_gives_up() {
         &[
             "a lacks volume data, which is on b: wait for b; if it is lost for good, `drover volume bind data a \
              --force` gives up its data, and starts here on an empty volume",
-            "b is down: it has the data of volume data, and the task returns with it; check its daemon and its \
-             connection to the managers",
+            "b is down, and has the data of volume data: the task returns with this node: check its daemon and \
+             its connection to the managers",
             "c has another copy of volume data, which is on b: wait for b; if it is lost for good, `drover volume \
              bind data c --force` gives up its data, and starts here on the other volume of that name",
         ],
@@ -96,7 +96,8 @@ fn volume_of_a_reachable_node_can_be_moved() {
         "node a | node b volume=data drain | web volume=data",
         &[
             "a lacks volume data, which is on b: `drover volume move data a` moves it with its data",
-            "b is drained: drover node update --availability active b",
+            "b is drained, and has the data of volume data: the task returns with this node: drover node update \
+             --availability active b",
         ],
     );
 }
