@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use consensus::Proposer;
 use model::{NodeId, TaskId, TaskStatus};
-use store::View;
+use store::{Feature, View};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tonic::{Status, Streaming};
 use wire::assignment::Assignment;
 use wire::pb;
+use wire::pb::agent_message::Kind as AgentKind;
 
 use crate::applied_revision::{AppliedRevisions, SessionTracker};
 use crate::assignment::{self, AssignmentInput, ManagerAddresses};
@@ -60,6 +61,7 @@ impl Session {
         // Commits are awaited in the background, so that they do not delay the processing of heartbeats.
         let mut pending_commits = JoinSet::new();
         let mut lease_reads = JoinSet::new();
+        let mut last_hello = None;
         let connection_lost = wait_for_isolation(self.proposer.statuses());
         tokio::pin!(connection_lost);
         loop {
@@ -67,13 +69,14 @@ impl Session {
                 reason = &mut connection_lost => return Err(Status::unavailable(reason)),
                 received = incoming.message(), if pending_commits.len() < PENDING_REPORTS_MAX => match received? {
                     Some(pb::AgentMessage { kind: Some(kind) }) => {
-                        if let pb::agent_message::Kind::Applied(applied) = &kind {
+                        if let AgentKind::Applied(applied) = &kind {
                             sent_state.tracker.update(|progress| progress.applied(applied.revision));
                         }
                         // The agent repeats a request that is dropped.
-                        if let pb::agent_message::Kind::LeaseRequest(request) = &kind && lease_reads.is_empty() {
+                        if let AgentKind::LeaseRequest(request) = &kind && lease_reads.is_empty() {
                             lease_reads.spawn(read_for_lease(self.proposer.clone(), request.sequence));
                         }
+                        let kind = repeat_hello(kind, &mut last_hello, &sent_state.view, self.node);
                         tokio::select! {
                             result = self.handle_message(kind, &mut pending_commits) => result?,
                             // Without a leader there may be no room for its report.
@@ -163,20 +166,18 @@ impl Session {
 
     async fn handle_message(
         &self,
-        kind: pb::agent_message::Kind,
+        kind: AgentKind,
         pending_commits: &mut JoinSet<Option<u64>>,
     ) -> Result<(), Status> {
         // Every message counts as a heartbeat.
         self.heartbeats.send(self.node);
         match kind {
-            pb::agent_message::Kind::Hello(hello) => {
+            AgentKind::Hello(hello) => {
                 let size = wire::size_of(&hello);
                 self.report(parse_hello(self.node, hello)?, size).await
             }
-            pb::agent_message::Kind::Heartbeat(_)
-            | pb::agent_message::Kind::Applied(_)
-            | pb::agent_message::Kind::LeaseRequest(_) => Ok(()),
-            pb::agent_message::Kind::Statuses(batch) => {
+            AgentKind::Heartbeat(_) | AgentKind::Applied(_) | AgentKind::LeaseRequest(_) => Ok(()),
+            AgentKind::Statuses(batch) => {
                 let (stored, done) = oneshot::channel();
                 let size = wire::size_of(&batch);
                 let statuses = self.filter_own_tasks(parse_statuses(batch.reports)?);
@@ -233,6 +234,25 @@ pub(crate) fn welcome(node: NodeId, view: &View) -> pb::Welcome {
         heartbeat_period_ms: period.as_millis() as u64,
         role: role.into(),
         trusted_roots_pem: cluster.map(|cluster| cluster.trusted_roots_pem()).unwrap_or_default(),
+    }
+}
+
+/// Replaces a heartbeat by the last hello if the ids of its volumes are not stored. Managers before format version 4 drop
+/// them whenever they write the node, and the agent repeats a description only after a change.
+fn repeat_hello(kind: AgentKind, last_hello: &mut Option<pb::Hello>, view: &View, node: NodeId) -> AgentKind {
+    let are_ids_dropped = || {
+        let description = view.node(node).and_then(|node| node.description.as_ref());
+        description
+            .is_some_and(|description| description.volumes.volumes.iter().all(|volume| volume.id.is_none()))
+            && view.supports(Feature::VolumeBindings)
+    };
+    if let AgentKind::Hello(hello) = &kind {
+        let mut volumes = hello.description.iter().flat_map(|description| &description.volume_details);
+        *last_hello = volumes.any(|volume| volume.id.is_some()).then(|| hello.clone());
+    }
+    match (&kind, last_hello) {
+        (AgentKind::Heartbeat(_), Some(hello)) if are_ids_dropped() => AgentKind::Hello(hello.clone()),
+        _ => kind,
     }
 }
 

@@ -9,6 +9,7 @@ use testkit::notation;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status, Streaming};
+use wire::assignment::{Assignment, AssignmentItem, AssignmentItems, ItemKey};
 use wire::pb;
 use wire::pb::agent_message::Kind as Up;
 use wire::pb::dispatcher_client::DispatcherClient;
@@ -361,4 +362,56 @@ async fn all_nodes_report_the_state_of_their_networks() {
         reports.get(&node_id(name)).and_then(|report| report.as_deref().ok()) == Some(b"all is well")
     };
     assert!(reports.len() == 2 && is_healthy("w1") && is_healthy("w2"), "{reports:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lease_is_granted_only_after_earlier_orders_to_stop() {
+    let cluster = Cluster::bootstrap().await;
+    let (server, tls) = (cluster.serve().await, cluster.add_worker_node("w1").await);
+    let slots: Vec<String> = (1..=20).map(|slot| format!("{slot}→w1 running")).collect();
+    cluster.propose_notation(&format!("web : {}", slots.join(", "))).await;
+    let mut session = RawSession::open(&server, &tls).await.unwrap();
+    let mut items = AssignmentItems::default();
+
+    for (task, sequence) in cluster.tasks().iter().zip(1..) {
+        cluster.set_desired_state(task.id, TaskState::Shutdown).await;
+        session.send(Up::LeaseRequest(pb::LeaseRequest { sequence })).await;
+
+        loop {
+            match session.receive().await.unwrap() {
+                Down::Assignment(assignment) => Assignment::try_from(assignment).unwrap().apply(&mut items),
+                Down::LeaseGrant(grant) => break assert_eq!(grant.sequence, sequence),
+                _ => {}
+            }
+        }
+        let known = items.get(&ItemKey::Task(task.id));
+        assert!(
+            matches!(known, Some(AssignmentItem::Task(task)) if task.desired_state.is_stop()),
+            "{known:?}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn ids_of_volumes_that_an_earlier_manager_has_dropped_are_stored_again() {
+    let cluster = Cluster::bootstrap().await;
+    let (server, tls) = (cluster.serve().await, cluster.add_worker_node("w1").await);
+    cluster.propose_notation("bound other").await;
+    let description = notation::node("w1 volume=data:x").description.unwrap();
+    let session = RawSession::open(&server, &tls).await.unwrap();
+    let has_id = || cluster.node("w1").volume("data").is_some_and(|volume| volume.id.is_some());
+    session
+        .send(Up::Hello(pb::Hello { description: Some((&*description).into()), address: String::new() }))
+        .await;
+    wait_until("the id is stored", has_id).await;
+
+    let dropped = cluster.control.proposer().update(|_| {
+        let node =
+            model::Node { description: notation::node("w1 volume=data").description, ..cluster.node("w1") };
+        Ok::<_, control::Error>(vec![Change::Put(node.into())])
+    });
+    dropped.await.unwrap();
+
+    let heartbeat = || pb::AgentMessage { kind: Some(Up::Heartbeat(pb::Heartbeat {})) };
+    wait_until("the id is stored again", || session.sender.try_send(heartbeat()).is_ok() && has_id()).await;
 }
