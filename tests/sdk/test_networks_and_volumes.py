@@ -3,7 +3,7 @@
 from docker.errors import APIError
 from docker.types import IPAMConfig, IPAMPool
 
-from lab import IMAGE, TestCase, manager, pack, running_tasks, send, unpack, worker
+from lab import IMAGE, TestCase, eventually, manager, pack, running_tasks, send, unpack, worker
 
 
 class Networks(TestCase):
@@ -57,6 +57,17 @@ class Volumes(TestCase):
         anonymous = manager.volumes.create(labels={"unused": ""})
 
         self.assertEqual(manager.volumes.prune({"label": "unused"})["VolumesDeleted"], [anonymous.name])
+
+    def test_imported_copy_is_removed_by_its_state(self) -> None:
+        parameters = {"id": "1" * 25, "labels": '{"tier": "db"}'}
+        send(worker, "POST", "/drover/volumes/copy/import", params=parameters, data=pack({"file": b"content"}))
+        self.assertEqual(worker.volumes.get("copy").attrs["Labels"], {"tier": "db"})
+
+        state = send(worker, "GET", "/drover/volumes/copy/state").json()
+        send(worker, "DELETE", "/drover/volumes/copy", params={"id": state["ID"], "generation": state["Generation"]})
+
+        self.assertEqual(state["ID"], parameters["id"])
+        self.assertEqual(worker.volumes.list(filters={"name": "^copy$"}), [])
 
     def test_imported_files_move_with_their_volume(self) -> None:
         send(manager, "POST", "/drover/volumes/moved/import", data=pack({"file": b"content"}))

@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use nix::mount::{MsFlags, mount, umount};
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use volume::{CreateOptions, Error, ImportMode, RemovalCondition, VolumeId, Volumes};
 
 use crate::support::{Host, archive, create, files, reported};
@@ -37,7 +37,7 @@ fn volume_of_an_earlier_release_gets_its_id_once_the_disk_has_room() {
     let volumes = host.open();
     volumes.acquire("old", "a").unwrap();
     assert_eq!((reported(&volumes).as_str(), reported_id(&volumes, "old")), ("old:Files", None));
-    fs::remove_file(filler).unwrap();
+    fs::write(filler, "").unwrap();
     volumes.refresh();
 
     assert_eq!(reported_id(&volumes, "old").unwrap(), host.open().get("old").unwrap().id.unwrap());
@@ -87,7 +87,7 @@ fn restored_files_keep_the_id_and_a_missing_disk_does_not() {
     volumes.refresh();
     assert_eq!(reported_id(&volumes, "disk"), disk.id);
     fs::remove_file(restored.mount_point.join("file")).unwrap();
-    umount(&disk.mount_point).unwrap();
+    umount2(&disk.mount_point, MntFlags::MNT_DETACH).unwrap();
 
     let volumes = host.open();
     assert_eq!(reported_id(&volumes, "restored"), restored.id);
@@ -147,7 +147,7 @@ fn removal_on_a_full_disk_leaves_a_tombstone() {
     volumes.remove("data").unwrap();
 
     assert_eq!(host.open().inventory().borrow().removed, [id]);
-    fs::remove_file(filler).unwrap();
+    fs::write(filler, "").unwrap();
     assert_eq!(host.open().inventory().borrow().removed, [id]);
     assert_eq!(host.temporary_directories(), [""; 0]);
 }

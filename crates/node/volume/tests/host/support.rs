@@ -25,7 +25,8 @@ impl Host {
         Volumes::open(&self.path("volumes")).unwrap()
     }
 
-    /// Takes all free space with a file, and returns its path.
+    /// Takes all free space with a file, and returns its path. Truncate it: a removed one keeps its space while a
+    /// process that another test is starting has it open.
     pub fn fill(&self) -> PathBuf {
         let path = self.path("filler");
         let error = io::copy(&mut io::repeat(1), &mut fs::File::create(&path).unwrap()).unwrap_err();
