@@ -7,7 +7,7 @@ use crate::support::{Client, Lab, Service, eventually};
 
 /// Like a database, the program takes its time to stop: until the file `release` exists, which it then removes.
 const SLOW_STOP: &str = "'echo start >>/data/log; \
-    trap \"until rm /data/release; do sleep 0.1; done; echo end >>/data/log; exit\" TERM; sleep 999 & wait'";
+    trap \"touch /data/stopping; until rm /data/release; do sleep 0.1; done; echo end >>/data/log; exit\" TERM; sleep 999 & wait'";
 
 #[test]
 fn replacement_waits_for_the_writer_of_its_volume_whatever_replaced_it() {
@@ -49,6 +49,25 @@ fn replacement_waits_for_the_writer_of_its_volume_whatever_replaced_it() {
         expected += "end\nstart\n";
         wait_for_log(&data, &expected);
     }
+    standalone_container_waits_too(&lab, &data);
+}
+
+fn standalone_container_waits_too(lab: &Lab, data: &Path) {
+    lab.docker("w1", "create --name reader -v data:/data:ro busybox tail -n 1 /data/log").success();
+    Service::named(lab, "m1", "db").wait_until_running(1);
+    fs::remove_file(data.join("stopping")).unwrap();
+    lab.docker("m1", "service scale -d db=0").success();
+    eventually(60, "the task is being stopped", || {
+        fs::read(data.join("stopping")).map_err(|error| error.to_string())
+    });
+
+    assert!(!lab.sh("w1", "timeout 2 drover start reader").is_success());
+    fs::write(data.join("release"), "").unwrap();
+
+    eventually(60, "it has run after the task", || {
+        let log = lab.docker("w1", "logs reader").into_result()?;
+        if log == "end" { Ok(()) } else { Err(log) }
+    });
 }
 
 #[test]

@@ -228,6 +228,7 @@ impl Runner {
 
     async fn stop(&mut self) {
         let assignment = self.assignments.borrow().clone();
+        self.runtime.mark_stopping(assignment.task.id);
         if self.status.state == TaskState::Running {
             let runtime = self.runtime.clone();
             tokio::select! {
@@ -253,6 +254,7 @@ impl Runner {
     /// Stops the container. Its grace period begins with the expiry of its lease at the latest.
     async fn stop_container(&self) -> Result<Exit, Error> {
         let mut assignment = self.assignments.borrow().clone();
+        self.runtime.mark_stopping(assignment.task.id);
         if let Some(lease) = &self.lease {
             let grace = &mut Arc::make_mut(&mut assignment.spec).task.container.stop_grace_period;
             *grace = Some(grace.unwrap_or(ContainerSpec::STOP_GRACE_DEFAULT).saturating_sub(lease.overdue()));
@@ -315,6 +317,7 @@ impl Runner {
 
 /// Removes the container of a task. This is retried, since a mount or volume can be busy for a moment.
 pub(crate) async fn remove_container(runtime: &dyn Runtime, task: TaskId) {
+    runtime.mark_stopping(task);
     runtime.release(task).await;
     for attempt in 1..=REMOVE_ATTEMPTS_MAX {
         match runtime.remove(task).await {

@@ -29,6 +29,10 @@ pub trait Runtime: Send + Sync + 'static {
     /// Waits until the container has exited. Returns an error if it becomes unhealthy.
     async fn wait(&self, task: TaskId) -> Result<Exit, Error>;
 
+    /// Records that the container has to stop, so that standalone containers wait for it before they use its volumes. A
+    /// runtime without such containers ignores this.
+    fn mark_stopping(&self, _task: TaskId) {}
+
     /// Waits until the container has no open connections or requests, at most for the drain timeout of its service.
     async fn drain(&self, assignment: &TaskAssignment);
 

@@ -22,8 +22,8 @@ pub(crate) fn desired_tasks(items: &AssignmentItems) -> BTreeSet<TaskId> {
 pub(crate) fn update_assignment(sender: &watch::Sender<TaskAssignment>, assignment: TaskAssignment) {
     sender.send_if_modified(|current| {
         let is_confirmed = current.needs_manager() && assignment.revision != 0;
-        let differs = is_confirmed
-            || *current != TaskAssignment { revision: current.revision, ..assignment.clone() };
+        let differs =
+            is_confirmed || *current != TaskAssignment { revision: current.revision, ..assignment.clone() };
         if differs {
             *current = assignment;
         }

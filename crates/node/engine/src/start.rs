@@ -35,6 +35,8 @@ impl Engine {
     }
 
     pub(crate) async fn start_inner(&self, entry: &Arc<ContainerEntry>) -> Result<(), Error> {
+        // Without the lock, so that the container can be removed meanwhile.
+        self.wait_for_stopping_writers(entry).await;
         let _guard = entry.operation_lock.lock().await;
         let name = entry.name();
         match entry.lifecycle().state {
@@ -75,6 +77,7 @@ impl Engine {
         entry: &Arc<ContainerEntry>,
         backoff: Option<std::time::Duration>,
     ) -> Result<(), Error> {
+        self.wait_for_stopping_writers(entry).await;
         let record = entry.record().clone();
         match self.start_process(&record).await {
             Ok(started) => {

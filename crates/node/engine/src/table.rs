@@ -29,6 +29,8 @@ pub(crate) struct ContainerEntry {
     user_action: Mutex<UserAction>,
     /// Whether `AutoRemove` is suspended, because the container is being restarted by a user.
     pub is_auto_remove_suspended: AtomicBool,
+    /// Whether the container is that of a task which has to stop.
+    pub is_stopping_task: AtomicBool,
     /// Wakes the task that waits for an automatic restart, after a user started, stopped or removed the container.
     pub restart_interrupt: Notify,
     /// The health; written by the task that monitors the container.
@@ -46,6 +48,7 @@ impl ContainerEntry {
             operation_lock: tokio::sync::Mutex::default(),
             user_action: Mutex::default(),
             is_auto_remove_suspended: AtomicBool::new(false),
+            is_stopping_task: AtomicBool::new(false),
             restart_interrupt: Notify::new(),
             health: watch::Sender::new(Health::without_check()),
         }

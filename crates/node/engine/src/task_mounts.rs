@@ -1,11 +1,13 @@
 //! The volumes that running containers of tasks have mounted.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 
 use container::Phase;
 
 use crate::Engine;
 use crate::record::Origin;
+use crate::table::ContainerEntry;
 
 /// A volume in the running container of a task.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,6 +43,39 @@ impl Engine {
             }
         }
         mounts
+    }
+
+    /// Records that the container of a task has to stop. Standalone containers with its volumes then wait for its exit.
+    pub fn mark_task_stopping(&self, id: &str) {
+        if let Ok(entry) = self.entry(id) {
+            entry.is_stopping_task.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Waits for the tasks that have to stop and can write to a volume of a standalone container.
+    pub(crate) async fn wait_for_stopping_writers(&self, container: &ContainerEntry) {
+        let volumes: Vec<String> = container
+            .record()
+            .mounts
+            .iter()
+            .filter_map(|mount| mount.volume_name().map(str::to_owned))
+            .collect();
+        if volumes.is_empty() {
+            return;
+        }
+        let is_writer = |task: &ContainerEntry| {
+            let record = task.record();
+            let writable = record.mounts.iter().filter(|mount| !mount.read_only);
+            writable.filter_map(|mount| mount.volume_name()).any(|name| volumes.iter().any(|own| own == name))
+        };
+        let containers = self.table().all();
+        for task in containers {
+            if task.is_stopping_task.load(Ordering::Relaxed) && is_writer(&task) && self.has_process(&task.id)
+            {
+                // It fails only for a container that was removed.
+                let _ended = self.containers().wait(&task.id).await;
+            }
+        }
     }
 
     fn has_process(&self, id: &str) -> bool {

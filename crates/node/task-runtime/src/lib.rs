@@ -126,6 +126,10 @@ impl agent::Runtime for Runtime {
         }
     }
 
+    fn mark_stopping(&self, task: TaskId) {
+        self.engine.mark_task_stopping(&container_id(task));
+    }
+
     async fn drain(&self, assignment: &TaskAssignment) {
         self.networks
             .wait_until_drained(
