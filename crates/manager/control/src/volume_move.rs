@@ -190,7 +190,16 @@ impl Mover<'_> {
     }
 
     async fn copy(&self, id: VolumeId) -> Result<CopyStatus, Error> {
-        self.nodes.copy(self.name, self.route, id).await?;
+        // The failure of either node ends the transfer, whichever of them reports it.
+        self.nodes.copy(self.name, self.route, id).await.map_err(|cause| {
+            let (source, target) = (self.node_name(self.route.source), self.node_name(self.route.target));
+            let message = format!(
+                "volume {} was not copied from node {source} to node {target}: {cause}; repeat the command once both \
+                 are ready",
+                self.name
+            );
+            Error::new(cause.kind, message)
+        })?;
         let copy = self.nodes.status(self.route.target, self.name).await?;
         copy.filter(|copy| copy.id == id).ok_or_else(|| {
             let (name, target) = (self.name, self.node_name(self.route.target));
