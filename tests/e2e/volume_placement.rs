@@ -122,7 +122,9 @@ fn a_replica_leaves_its_data_only_by_force() {
     let service = Service::create(&lab, "m1", "db", DATABASE);
     let first = node_of(&service);
     let second = other_worker(&first);
-    let read = || lab.docker("m1", "exec db.1 cat /data/file").success();
+    // The first request to a host after its restart may use a connection from before.
+    let read =
+        || eventually(30, "exec succeeds", || lab.docker("m1", "exec db.1 cat /data/file").into_result()).0;
     lab.docker("m1", "exec db.1 sh -c 'echo kept > /data/file && sync'").success();
     lab.docker(second, "run --rm -v data:/data busybox sh -c 'echo namesake > /data/file'").success();
     let data = "volume data has the data of db.1, which would then start on";
