@@ -149,6 +149,12 @@ fn a_replica_leaves_its_data_only_by_force() {
     let warning = format!("data is left behind on node {second}: {data} the copy on node {first}");
     assert!(removed.is_success() && removed.stderr.contains(&warning), "{}", removed.stderr);
     assert_eq!((node_of(&service), read()), (first, "kept".to_owned()));
+
+    lab.drover("m1", "service update --detach --replicas 0 --constraint-rm node.role==worker db").success();
+    eventually(30, "the task has to stop", || lab.drover("m1", "volume bind data m1 --force").into_result());
+    lab.drover("m1", "service scale --detach db=1").success();
+    assert_eq!(node_of(&service), "m1");
+    assert_eq!(lab.docker("m1", "exec db.1 ls /data").success(), "");
 }
 
 const STACK: &str = r#"

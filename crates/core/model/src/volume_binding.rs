@@ -97,10 +97,10 @@ impl BoundCopy {
 /// The state of a bound copy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum CopyState {
-    /// The first task creates it.
+    /// The first task creates it. It is released if that task ends without a container.
     #[default]
     Pending,
-    /// It exists, with its id once the node has reported that.
+    /// It exists, or a user has chosen it. The id follows once the node has reported it.
     Created(Option<VolumeId>),
 }
 

@@ -85,7 +85,8 @@ fn bind(view: &View, request: &BindRequest) -> Result<(Vec<Change>, Vec<String>)
         let (target, warnings) = (target.name(), warnings.join("; "));
         return Err(refusal(format!("binding volume {name} to node {target} needs --force: {warnings}")));
     }
-    let state = volume.map_or(CopyState::Pending, |volume| CopyState::Created(volume.id));
+    // Not pending: the planner releases such a copy while no task is assigned to it.
+    let state = CopyState::Created(volume.and_then(|volume| volume.id));
     binding.rebind(source.unwrap_or(target.id), target.id, state);
     // This cancels moves, whose leftovers may now be the only copies of their data.
     binding.obsolete.clear();

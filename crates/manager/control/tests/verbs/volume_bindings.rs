@@ -54,7 +54,7 @@ async fn a_node_without_a_copy_needs_force() {
         refused.message.contains("an empty one is created; the copy of volume data on node a"),
         "{refused}"
     );
-    assert_eq!(nodes.binding().unwrap().copies[&id("b")].state, CopyState::Pending);
+    assert_eq!(nodes.binding().unwrap().copies[&id("b")].state, CopyState::Created(None));
 }
 
 #[tokio::test]
