@@ -106,6 +106,7 @@ fn opens_with_all_objects(version: u32) -> Lab {
         lab.drover("m1", &format!("exec {container} /busybox cat {files}")).success(),
         "from the image\nfrom the secret\nfrom the config\nfrom the volume"
     );
+    lab.drover("m1", "volume ls --all-nodes").prints(&["files", "bound", "web.1"]);
     assert_eq!(lab.drover("m1", "logs stopped").success(), "from the log");
     assert_eq!(
         lab.drover("m1", "start --attach stopped").success(),
@@ -139,8 +140,14 @@ fn data_of_format_3_opens_with_all_objects() {
         let text = lab.run_program("m1", "curl", request).into_result()?;
         if text.contains("Pebble Intermediate") { Ok(()) } else { Err(text) }
     });
+}
+
+#[test]
+fn data_of_format_4_opens_with_all_objects() {
+    let lab = opens_with_all_objects(4);
+
     // Fails for a new format version, which needs a data root and a test of its own.
-    lab.drover("m1", "node inspect --pretty m1").prints(&["Format:\t\t3\n"]);
+    lab.drover("m1", "node inspect --pretty m1").prints(&["Format:\t\t4\n"]);
 }
 
 #[test]

@@ -72,6 +72,10 @@ if ((version >= 3)); then
     wait_for 'shop.test .* ready' route ls
 fi
 
+if ((version >= 4)); then
+    service --name fenced --replicas 0 --fencing-timeout 30s stored/tiny:1 /busybox true
+fi
+
 # What follows is only in the log, behind the last snapshot.
 drover swarm update --snapshot-interval 10000
 service --name pending --mode global --constraint node.labels.zone==c stored/tiny:1 /busybox true
@@ -88,6 +92,7 @@ urls=(swarm nodes services tasks secrets configs networks/{ingress,overlay-net,b
     containers/{stopped,created}/json containers/stopped/changes images/stored/tiny:1/json)
 ((version < 2)) || urls+=(drover/users)
 ((version < 3)) || urls+=(drover/routes)
+((version < 4)) || urls+=(drover/volumes)
 mkdir -p "$output"
 for url in "${urls[@]}"; do
     echo "\"/v1.47/$url\": $(curl -sSf --unix-socket $host/drover.sock "http://localhost/v1.47/$url")"
