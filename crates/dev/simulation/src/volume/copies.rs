@@ -47,6 +47,8 @@ impl User {
 pub struct Copies {
     copies: BTreeMap<String, VolumeCopy>,
     removed: Vec<VolumeId>,
+    /// The content of the copies that faults have destroyed.
+    lost_writes: Vec<Write>,
     pub(super) users: BTreeMap<TaskId, User>,
     inventory: watch::Sender<VolumeInventory>,
 }
@@ -87,6 +89,11 @@ impl Copies {
         self.get(name).is_some_and(|copy| copy.writes.contains(&write))
     }
 
+    /// Returns `true` if the volume has a write, or had it until a fault.
+    pub(super) fn has_or_lost_write(&self, name: &str, write: Write) -> bool {
+        self.has_write(name, write) || self.lost_writes.contains(&write)
+    }
+
     /// Returns `true` if the volume has no files and no container that could write some, or does not exist.
     pub(super) fn is_empty(&self, name: &str) -> bool {
         self.get(name).is_none_or(|copy| copy.writes.is_empty()) && !self.is_in_use(name)
@@ -125,13 +132,13 @@ impl Copies {
 
     /// Removes a volume as a command does, with a tombstone.
     pub(super) fn remove(&mut self, name: &str) {
-        self.removed.extend(self.get(name).map(|copy| copy.id));
-        self.lose(name);
+        self.removed.extend(self.copies.remove(name).map(|copy| copy.id));
+        self.publish();
     }
 
     /// Removes a volume as the replacement of its disk does.
     pub(super) fn lose(&mut self, name: &str) {
-        self.copies.remove(name);
+        self.lost_writes.extend(self.copies.remove(name).into_iter().flat_map(|copy| copy.writes));
         self.publish();
     }
 

@@ -76,11 +76,11 @@ impl Volumes {
         *known = until.max(*known);
     }
 
-    /// Forgets the lineages whose latest write is in these volumes of a host, because a command gives them up.
+    /// Forgets the lineages whose latest write is or was in these volumes of a host, because a command gives them up.
     pub(super) fn discard(&mut self, host: HostId, is_affected: impl Fn(&str) -> bool) {
         let copies = self.hosts.entry(host).or_default();
         self.latest_writes.retain(|Lineage { volume, .. }, write| {
-            !(is_affected(volume) && copies.has_write(volume, *write))
+            !(is_affected(volume) && copies.has_or_lost_write(volume, *write))
         });
     }
 
