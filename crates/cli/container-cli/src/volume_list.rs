@@ -106,7 +106,7 @@ pub fn row(volume: &Volume) -> Value {
 
 async fn inspect_copies(context: &mut Context, arguments: Inspect) -> Result<()> {
     let mut filters = Filters::default();
-    arguments.volumes.iter().for_each(|name| filters.add("name", &format!("^{}$", name.replace('.', "[.]"))));
+    arguments.volumes.iter().for_each(|name| filters.add("name", format!("^{}$", name.replace('.', "[.]"))));
     let copies = fetch_copies(context, &filters).await?;
     let mut results: Vec<Result<Bytes>> = Vec::new();
     for name in &arguments.volumes {

@@ -423,7 +423,9 @@ impl Agent {
         }
         let is_changed =
             recover_status(&mut status, self.existing_containers.remove(&task), (self.config.clock)());
-        let lease = self.leases.add(task, &assignment.spec);
+        let lease = self.leases.add(&assignment);
+        // The lease waits for the next write, also if the journal has the task already.
+        self.is_dirty |= lease.is_some();
         let (sender, assignments) = watch::channel(assignment);
         let runner = Runner {
             runtime: self.runtime.clone(),
@@ -543,6 +545,9 @@ impl Agent {
 
     /// Handles the end of a write. After a failure, the state is written again, even if it does not change.
     fn on_journal_write(&mut self, result: Result<Option<journal::Error>, tokio::task::JoinError>) {
+        if matches!(result, Ok(None)) {
+            self.leases.confirm_journal_write();
+        }
         let error = result.ok().flatten();
         let has_failed = error.is_some();
         if let Some(error) = error.filter(|_| !self.has_journal_failed) {
@@ -565,6 +570,7 @@ impl Agent {
             return;
         }
         self.is_dirty = false;
+        self.leases.begin_journal_write();
         let (journal, state) = (self.journal.clone(), self.state.clone());
         let file_system = self.config.file_system.clone();
         self.writing.spawn(async move {

@@ -11,10 +11,12 @@ use std::time::Duration;
 
 use atomic_file::SyncMode;
 use file_system::{FileSystem, unblock};
-use model::{Spec, TaskId, Timestamp};
+use model::{TaskId, Timestamp};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
+
+use crate::runtime::TaskAssignment;
 
 /// The interval of requests, and the longest sleep of a lease: timers stand still while a host is suspended.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
@@ -80,6 +82,10 @@ pub(crate) struct Leases {
     tasks: BTreeMap<TaskId, watch::Sender<Option<RequestTime>>>,
     /// The stored times of tasks without a runner yet.
     stored: BTreeMap<TaskId, Timestamp>,
+    /// The tasks that the journal may lack. They get no lease, since a restarted agent would not stop them.
+    unjournaled: BTreeSet<TaskId>,
+    /// Those of them that the current write of the journal has.
+    journaling: BTreeSet<TaskId>,
     requests: VecDeque<(u64, RequestTime)>,
     last_sequence: u64,
     next_request_at: Instant,
@@ -101,6 +107,8 @@ impl Leases {
             clock,
             tasks: BTreeMap::new(),
             stored: text.lines().filter_map(parse).collect(),
+            unjournaled: BTreeSet::new(),
+            journaling: BTreeSet::new(),
             requests: VecDeque::new(),
             last_sequence: 0,
             next_request_at: Instant::now(),
@@ -109,9 +117,12 @@ impl Leases {
     }
 
     /// Returns the lease of a task, if its service has fencing.
-    pub fn add(&mut self, task: TaskId, spec: &Spec) -> Option<Lease> {
-        let timeout = model::fencing_timeout(&spec.service_labels)?;
-        let now = (self.clock)();
+    pub fn add(&mut self, assignment: &TaskAssignment) -> Option<Lease> {
+        let timeout = model::fencing_timeout(&assignment.spec.service_labels)?;
+        let (task, now) = (assignment.task.id, (self.clock)());
+        if assignment.revision != 0 {
+            self.unjournaled.insert(task);
+        }
         let stored = self.stored.remove(&task).filter(|wall| *wall <= now).and_then(|wall| {
             Some(RequestTime { monotonic: Instant::now().checked_sub(now.duration_since(wall))?, wall })
         });
@@ -124,6 +135,19 @@ impl Leases {
     /// Ends the renewal of all other leases, which then expire.
     pub fn retain(&mut self, desired: &BTreeSet<TaskId>) {
         self.tasks.retain(|task, _| desired.contains(task));
+    }
+
+    /// Records that a write of the journal begins, with all tasks so far.
+    pub fn begin_journal_write(&mut self) {
+        self.journaling.clone_from(&self.unjournaled);
+    }
+
+    /// Records that this write has succeeded.
+    pub fn confirm_journal_write(&mut self) {
+        for task in std::mem::take(&mut self.journaling) {
+            self.unjournaled.remove(&task);
+            self.renew_now();
+        }
     }
 
     /// Makes the next request due at once.
@@ -155,10 +179,14 @@ impl Leases {
         };
         let (_, time) = self.requests[position];
         self.requests.drain(..=position);
-        for sender in self.tasks.values() {
+        for (_, sender) in self.renewed() {
             sender.send_replace(Some(time));
         }
         self.store(time.wall);
+    }
+
+    fn renewed(&self) -> impl Iterator<Item = (&TaskId, &watch::Sender<Option<RequestTime>>)> {
+        self.tasks.iter().filter(|(task, _)| !self.unjournaled.contains(task))
     }
 
     /// Starts to write the leases, unless a write is still in progress. Older ones only expire earlier.
@@ -167,7 +195,7 @@ impl Leases {
         if !self.writing.is_empty() {
             return;
         }
-        let text: String = self.tasks.keys().map(|task| format!("{task} {}\n", granted_at.0)).collect();
+        let text: String = self.renewed().map(|(task, _)| format!("{task} {}\n", granted_at.0)).collect();
         let (file_system, path) = (self.file_system.clone(), self.path.clone());
         self.writing.spawn(async move {
             let files = file_system.clone();

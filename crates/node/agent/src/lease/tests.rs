@@ -3,17 +3,18 @@ use std::cell::Cell;
 use super::*;
 use crate::fake;
 
-const TASK: TaskId = TaskId::from_bits(1);
 const TIMEOUT: Duration = Duration::from_secs(3600);
 const MINUTE: Duration = Duration::from_secs(60);
 
 thread_local!(static WALL: Cell<Timestamp> = const { Cell::new(Timestamp(1 << 60)) });
 
 fn open(dir: &tempfile::TempDir) -> (Leases, Lease) {
-    let mut spec = Spec::clone(&fake::assignment("1→a running").spec);
-    spec.service_labels.insert(model::FENCING_TIMEOUT_LABEL.into(), "1h".into());
+    let mut assignment = TaskAssignment { revision: 0, ..fake::assignment("1→a running") };
+    Arc::make_mut(&mut assignment.spec)
+        .service_labels
+        .insert(model::FENCING_TIMEOUT_LABEL.into(), "1h".into());
     let mut leases = Leases::open(file_system::real(), dir.path(), || WALL.get());
-    let lease = leases.add(TASK, &spec).unwrap();
+    let lease = leases.add(&assignment).unwrap();
     (leases, lease)
 }
 

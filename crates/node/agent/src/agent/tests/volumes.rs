@@ -125,8 +125,15 @@ async fn task_with_fencing_runs_only_while_it_has_a_lease() {
     let mut agent = Agent::open(config, fake.clone()).await.unwrap();
     agent.on_assignment(assignment(0, items_of(&assigned), vec![]));
     run_until(&mut agent, |agent| err_of(agent, &assigned).contains("granted its lease")).await;
+    let sequence = agent.leases.next_request().await;
+    agent.leases.grant(sequence);
+    // A restarted agent would not know the task yet.
+    tokio::time::sleep(Duration::from_millis(200)).await;
     assert_eq!(fake.phase(assigned.task.id), Some(ContainerPhase::Created));
 
+    agent.write_journal();
+    let written = agent.writing.join_next().await.unwrap();
+    agent.on_journal_write(written);
     let sequence = agent.leases.next_request().await;
     agent.leases.grant(sequence);
 
