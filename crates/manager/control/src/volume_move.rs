@@ -314,8 +314,8 @@ impl Mover<'_> {
     fn kept_error(&self) -> Error {
         let (source, target) = (self.node_name(self.route.source), self.node_name(self.route.target));
         refusal(format!(
-            "volume {} was moved to node {target}, but a container on node {source} has used the original since: it \
-             was kept, and may have newer files; compare the two copies, and remove one",
+            "volume {} was moved to node {target}, but the original on node {source} was kept: a container has used it \
+             since, or a file system is mounted in it. It may have newer files; compare the two copies, and remove one",
             self.name
         ))
     }

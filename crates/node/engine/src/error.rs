@@ -105,6 +105,7 @@ impl From<volume::Error> for Error {
             volume::Error::InUse { .. }
             | volume::Error::NotEmpty { .. }
             | volume::Error::Changed { .. }
+            | volume::Error::HasMount { .. }
             | volume::Error::BoundCopyMissing { .. }
             | volume::Error::OptionsInUse { .. }
             | volume::Error::OptionsHideFiles { .. }

@@ -16,6 +16,7 @@ use model::{VolumeContent, VolumeId};
 use nix::fcntl::{AT_FDCWD, RenameFlags, renameat2};
 use serde::{Deserialize, Serialize};
 
+use crate::identity::Identity;
 use crate::{Error, Volume, identity, name, options};
 
 const DATA: &str = "_data";
@@ -139,25 +140,22 @@ impl Disk {
     }
 
     /// Returns the id of a volume with this content, and gives a named volume one if it has none.
-    ///
-    /// If another program has replaced `_data`, an empty one is another copy. One with files was restored, or copied
-    /// with the data root, and keeps the id.
     pub(crate) fn identify(
         &self,
         volume: &Volume,
         content: VolumeContent,
     ) -> Result<Option<VolumeId>, Error> {
-        let (dir, stamp) = (self.root.join(&volume.name), stamp(volume));
+        let dir = self.root.join(&volume.name);
         if let Some(stored) = identity::read(&dir)? {
-            if stored.belongs_to(stamp.as_ref()) {
-                return Ok(Some(stored.id));
+            let new = Identity::new(&dir, identity::random(), stamp(volume));
+            let current = stored.clone().reconcile(new, content != VolumeContent::Empty);
+            if current != stored {
+                // With the same id, the write can wait for the next use.
+                current
+                    .write(&dir)
+                    .or_else(|error| if current.id == stored.id { Ok(()) } else { Err(error) })?;
             }
-            if content != VolumeContent::Empty {
-                // Otherwise it would lose the id once it is empty. A failure is retried with the next use.
-                let _ = identity::write(&dir, stored.id, stamp);
-                return Ok(Some(stored.id));
-            }
-            identity::remove(&dir)?;
+            return Ok(Some(current.id));
         }
         if volume.is_anonymous() {
             return Ok(None);
@@ -166,8 +164,8 @@ impl Disk {
     }
 
     pub(crate) fn assign_id(&self, volume: &Volume) -> Result<VolumeId, Error> {
-        let id = identity::random();
-        identity::write(&self.root.join(&volume.name), id, stamp(volume)).map(|()| id)
+        let (dir, id) = (self.root.join(&volume.name), identity::random());
+        Identity::new(&dir, id, stamp(volume)).write(&dir).map(|()| id)
     }
 
     /// Creates a `_data` that has vanished. The volume loses its id first.
@@ -195,7 +193,7 @@ impl Disk {
         write_metadata(&draft.path.join(METADATA), &metadata)?;
         id.map_or_else(
             || sync(&draft.path),
-            |id| identity::write(&draft.path, id, identity::stamp(&draft.data())),
+            |id| Identity::new(&draft.path, id, identity::stamp(&draft.data())).write(&draft.path),
         )?;
         let dir = self.root.join(name);
         // A directory without `_data` is not a volume. It is replaced, unless it has files of somebody else.
@@ -226,8 +224,10 @@ impl Disk {
     pub(crate) fn exchange_content(&self, volume: &Volume, draft: &Draft) -> Result<(), Error> {
         let dir = self.root.join(&volume.name);
         // After a crash, either directory may be in place.
-        let stamps = [stamp(volume), identity::stamp(&draft.data())].into_iter().flatten();
-        volume.id.map_or(Ok(()), |id| identity::write(&dir, id, stamps))?;
+        if let Some(mut stored) = identity::read(&dir)? {
+            stored.data = [stamp(volume), identity::stamp(&draft.data())].into_iter().flatten().collect();
+            stored.write(&dir)?;
+        }
         exchange(&draft.data(), &volume.mount_point).map_err(Error::file("replace", &volume.mount_point))?;
         // Resuming an interrupted population would overwrite the new content.
         let _ = fs::remove_file(dir.join(POPULATING));
@@ -274,6 +274,9 @@ impl Disk {
     /// Atomically renames a volume's directory to a temporary name, and returns that path for removal.
     pub(crate) fn move_to_trash(&self, name: &str) -> Result<Option<PathBuf>, Error> {
         let dir = self.root.join(name);
+        if let Some(path) = find_mount(&dir) {
+            return Err(Error::HasMount { name: name.to_owned(), path });
+        }
         let trash = self.root.join(format!("{TRASH_PREFIX}{}", name::random_name()));
         match fs::rename(&dir, &trash) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -321,6 +324,15 @@ pub(crate) fn sync(dir: &Path) -> Result<(), Error> {
 /// Returns the stamp of the directory with the files of a volume. With mount options, the files are elsewhere.
 fn stamp(volume: &Volume) -> Option<String> {
     volume.options.is_empty().then(|| identity::stamp(&volume.mount_point)).flatten()
+}
+
+/// Returns a mount point in a directory. A removal would delete the files of that other file system.
+fn find_mount(dir: &Path) -> Option<PathBuf> {
+    let (dir, table) = (dir.canonicalize().ok()?, fs::read("/proc/thread-self/mountinfo").ok()?);
+    let unescape = |text: &str| text.replace("\\040", " ").replace("\\011", "\t").replace("\\134", "\\");
+    let table = String::from_utf8_lossy(&table);
+    let mount_points = table.lines().filter_map(|line| line.split(' ').nth(4));
+    mount_points.map(|text| PathBuf::from(unescape(text))).find(|path| path.starts_with(&dir))
 }
 
 fn exchange(one: &Path, other: &Path) -> io::Result<()> {

@@ -38,6 +38,9 @@ pub enum Error {
     /// The generation of the volume is not the requested one.
     #[error("remove {name}: the volume may have been written to since its state was read")]
     Changed { name: String },
+    /// Another file system is mounted in the directory of the volume.
+    #[error("remove {name}: a file system is mounted at {}, whose files would be deleted: unmount it first", .path.display())]
+    HasMount { name: String, path: PathBuf },
     /// The copy that a replica is bound to is not on this node.
     #[error(
         "the replica's data is missing here, and nothing was started: this node lacks the copy of volume {name} with id \

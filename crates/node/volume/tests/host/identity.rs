@@ -1,9 +1,11 @@
 //! Tests of ids, generations, tombstones and the inventory.
 
 use std::fs;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
+use rustix::fs::{XattrFlags, getxattr, setxattr};
 use volume::{CreateOptions, Error, ImportMode, RemovalCondition, VolumeId, Volumes};
 
 use crate::support::{Host, archive, create, files, reported};
@@ -74,24 +76,95 @@ fn directory_that_vanished_and_is_created_again_is_another_copy() {
     assert_eq!(volumes.inventory().borrow().removed, []);
 }
 
+/// The times of files advance in steps of milliseconds. Waits for the next one.
+fn wait_for_next_file_time(host: &Host) {
+    let now = || {
+        let probe = tempfile::NamedTempFile::new_in(host.path("")).unwrap();
+        probe.as_file().metadata().unwrap().created().unwrap()
+    };
+    let (start, deadline) = (now(), Instant::now() + Duration::from_secs(10));
+    while now() <= start {
+        assert!(Instant::now() < deadline);
+    }
+}
+
 #[test]
-fn restored_files_keep_the_id_and_a_missing_disk_does_not() {
+fn other_directory_or_disk_is_another_copy_until_the_original_returns() {
+    let host = Host::new();
+    let volume = create(&host.open(), "data", "a=old");
+    let data = &volume.mount_point;
+    let id_after_restart = || reported_id(&host.open(), "data").unwrap();
+    let mut ids = vec![volume.id.unwrap()];
+    for disk in ["disk", "spare", "other"] {
+        wait_for_next_file_time(&host);
+        fs::create_dir_all(host.path(disk).join("lost+found")).unwrap();
+    }
+
+    for disk in ["disk", "spare", "disk"] {
+        mount(Some(&host.path(disk)), data, None::<&str>, MsFlags::MS_BIND, None::<&str>).unwrap();
+        ids.push(id_after_restart());
+        umount2(data, MntFlags::MNT_DETACH).unwrap();
+    }
+    ids.push(id_after_restart());
+    fs::remove_dir_all(data).and_then(|()| fs::rename(host.path("other"), data)).unwrap();
+    ids.push(id_after_restart());
+
+    let first_seen: Vec<usize> =
+        ids.iter().filter_map(|id| ids.iter().position(|other| other == id)).collect();
+    assert_eq!(first_seen, [0, 1, 2, 1, 0, 5]);
+}
+
+#[test]
+fn volume_that_is_restored_with_the_data_root_keeps_its_id() {
+    let host = Host::new();
+    let volume = create(&host.open(), "data", "a=1");
+    fs::rename(host.path("volumes"), host.path("backup")).unwrap();
+    wait_for_next_file_time(&host);
+
+    let copied = Command::new("cp").arg("-a").args([host.path("backup"), host.path("volumes")]).status();
+
+    assert!(copied.unwrap().success());
+    assert_eq!(reported_id(&host.open(), "data"), volume.id);
+}
+
+#[test]
+fn removal_deletes_no_files_of_a_mounted_file_system() {
     let host = Host::new();
     let volumes = host.open();
-    let [restored, disk] = ["restored", "disk"].map(|name| create(&volumes, name, ""));
-    fs::create_dir(host.path("backup")).unwrap();
-    fs::write(host.path("backup/file"), "").unwrap();
+    let inner = create(&volumes, "data", "").mount_point.join("a b");
+    fs::create_dir(&inner).unwrap();
+    mount(Some("tmpfs"), &inner, Some("tmpfs"), MsFlags::empty(), None::<&str>).unwrap();
+    fs::write(inner.join("file"), "").unwrap();
 
-    fs::rename(host.path("backup"), &restored.mount_point).unwrap();
-    mount(Some("tmpfs"), &disk.mount_point, Some("tmpfs"), MsFlags::empty(), None::<&str>).unwrap();
-    volumes.refresh();
-    assert_eq!(reported_id(&volumes, "disk"), disk.id);
-    fs::remove_file(restored.mount_point.join("file")).unwrap();
-    umount2(&disk.mount_point, MntFlags::MNT_DETACH).unwrap();
+    let refused = volumes.remove("data");
 
+    let is_kept = inner.join("file").exists();
+    umount2(&inner, MntFlags::MNT_DETACH).unwrap();
+    assert!(is_kept && matches!(refused, Err(Error::HasMount { path, .. }) if path.ends_with("a b")));
+    volumes.remove("data").unwrap();
+}
+
+#[test]
+fn copy_has_no_acl_that_the_original_lacks() {
+    let host = Host::new();
     let volumes = host.open();
-    assert_eq!(reported_id(&volumes, "restored"), restored.id);
-    assert_ne!(reported_id(&volumes, "disk"), disk.id);
+    let original = create(&volumes, "original", "secret=1");
+    // Version 2, then tag, permissions and id of the owner, user 1234, the group, the mask and others.
+    let entries =
+        [(1u16, 7u16, u32::MAX), (2, 7, 1234), (4, 0, u32::MAX), (16, 7, u32::MAX), (32, 0, u32::MAX)];
+    let mut acl = 2u32.to_le_bytes().to_vec();
+    for (tag, permissions, id) in entries {
+        acl.extend([&tag.to_le_bytes()[..], &permissions.to_le_bytes(), &id.to_le_bytes()].concat());
+    }
+    setxattr(&original.mount_point, "system.posix_acl_default", &acl, XattrFlags::empty()).unwrap();
+    let mut tar = Vec::new();
+    volumes.export("original", &mut tar).unwrap();
+
+    let copy = volumes.import("copy", ImportMode::EmptyOnly.into(), &tar[..]).unwrap().volume.mount_point;
+
+    let has = |path: &str, name: &str| getxattr(copy.join(path), name, &mut [0u8; 64]).is_ok();
+    assert!(has("", "system.posix_acl_default"));
+    assert!(!has("secret", "system.posix_acl_access"));
 }
 
 #[test]
