@@ -1,5 +1,6 @@
 //! Extraction of entries into a directory of a root, replacing existing files.
 
+use std::cell::Cell;
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -37,6 +38,8 @@ pub(crate) struct Extractor<'r> {
     last_parent: Option<(PathBuf, Rc<OwnedFd>)>,
     /// Modification times of directories, which are set at the end because adding files changes them.
     directory_times: Vec<(PathBuf, (i64, u32))>,
+    /// Set once a directory of the archive passes an ACL on to new files, which must have only their own.
+    has_default_acl: Cell<bool>,
     buffer: Vec<u8>,
 }
 
@@ -59,6 +62,7 @@ impl<'r> Extractor<'r> {
             replace,
             last_parent: None,
             directory_times: Vec::new(),
+            has_default_acl: Cell::new(false),
             buffer: vec![0; COPY_BYTES],
         })
     }
@@ -292,6 +296,10 @@ impl<'r> Extractor<'r> {
     fn set_metadata(&self, entry: &Entry, file: &File, display_path: &Path) -> Result<(), Error> {
         let (uid, gid) = self.target_owner(entry);
         fchown(file, Some(uid), Some(gid)).map_err(Error::from_errno("set the owner of", display_path))?;
+        if self.has_default_acl.get() {
+            xattrs::remove_acls(file).map_err(Error::from_io("remove the inherited ACL of", display_path))?;
+        }
+        self.has_default_acl.update(|has_acl| has_acl || xattrs::has_default_acl(&entry.xattrs));
         let mode = Mode::from_bits_truncate(entry.mode);
         fchmod(file, mode).map_err(Error::from_errno("set the mode of", display_path))?;
         xattrs::write(file, &entry.xattrs).map_err(Error::from_io("set the attributes of", display_path))

@@ -10,6 +10,7 @@ use xattr::FileExt;
 /// Limit for all attributes of a file together. Readers of archives, including [`TarReader`](crate::TarReader), reject
 /// longer extension headers.
 const XATTR_BYTES_MAX: usize = 900 << 10;
+const DEFAULT_ACL: &str = "system.posix_acl_default";
 
 /// Returns `true` if an attribute is kept when a file is copied to another machine.
 ///
@@ -65,6 +66,18 @@ pub(crate) fn write(file: &File, attributes: &[(Vec<u8>, Vec<u8>)]) -> io::Resul
         }
     }
     Ok(())
+}
+
+/// Returns `true` if files that are created in a directory with these attributes inherit an ACL.
+pub(crate) fn has_default_acl(attributes: &[(Vec<u8>, Vec<u8>)]) -> bool {
+    attributes.iter().any(|(name, _)| name == DEFAULT_ACL.as_bytes())
+}
+
+/// Removes the ACLs of a file.
+pub(crate) fn remove_acls(file: &File) -> io::Result<()> {
+    ["system.posix_acl_access", DEFAULT_ACL].into_iter().try_for_each(|name| {
+        file.remove_xattr(name).or_else(|error| if is_unsupported(&error) { Ok(()) } else { Err(error) })
+    })
 }
 
 fn is_unsupported(error: &io::Error) -> bool {
