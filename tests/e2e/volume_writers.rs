@@ -6,8 +6,8 @@ use std::path::Path;
 use crate::support::{Client, Lab, Service, eventually};
 
 /// Like a database, the program takes its time to stop: until the file `release` exists, which it then removes.
-const SLOW_STOP: &str = "'echo start >>/data/log; \
-    trap \"touch /data/stopping; until rm /data/release; do sleep 0.1; done; echo end >>/data/log; exit\" TERM; sleep 999 & wait'";
+const SLOW_STOP: &str = "'trap \"touch /data/stopping; until rm /data/release; do sleep 0.1; done; \
+    echo end >>/data/log; exit\" TERM; echo start >>/data/log; sleep 999 & wait'";
 
 #[test]
 fn replacement_waits_for_the_writer_of_its_volume_whatever_replaced_it() {
@@ -50,6 +50,12 @@ fn replacement_waits_for_the_writer_of_its_volume_whatever_replaced_it() {
         wait_for_log(&data, &expected);
     }
     standalone_container_waits_too(&lab, &data);
+
+    lab.docker("m1", "service scale -d db=1").success();
+    wait_for_log(&data, &(expected + "end\nstart\n"));
+    fs::write(data.join("release"), "").unwrap();
+    lab.drover("w1", "swarm leave").success();
+    assert!(read_log(&data).ends_with("end\n"), "a node that leaves gives it its grace period");
 }
 
 fn standalone_container_waits_too(lab: &Lab, data: &Path) {

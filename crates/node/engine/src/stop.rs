@@ -219,7 +219,7 @@ fn stop_signal(entry: &ContainerEntry) -> Option<Signal> {
     entry.record().config.stop_signal.parse().ok()
 }
 
-fn stop_timeout(timeout: Option<i64>) -> Duration {
+pub(crate) fn stop_timeout(timeout: Option<i64>) -> Duration {
     match timeout {
         None => DEFAULT_STOP_TIMEOUT,
         Some(seconds) => u64::try_from(seconds).map_or(FOREVER, Duration::from_secs),

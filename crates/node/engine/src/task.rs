@@ -214,6 +214,7 @@ impl Engine {
 
     /// Removes the container of a task and its anonymous volumes; succeeds if it does not exist.
     pub async fn remove_task(&self, id: &str) -> Result<(), Error> {
+        self.stop_volume_writer(id).await;
         match self.remove(id, RemoveOptions { force: true, volumes: true, link: false }).await {
             Err(error) if error.kind() == crate::ErrorKind::NotFound => Ok(()),
             removed => removed,

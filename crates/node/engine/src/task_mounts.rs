@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 use container::Phase;
+use container_config::mounts::{Mount, MountSource};
 
 use crate::Engine;
 use crate::record::Origin;
+use crate::stop::stop_timeout;
 use crate::table::ContainerEntry;
 
 /// A volume in the running container of a task.
@@ -75,6 +77,26 @@ impl Engine {
                 // It fails only for a container that was removed.
                 let _ended = self.containers().wait(&task.id).await;
             }
+        }
+    }
+
+    /// Stops the container of a task with its grace period if it writes to a volume of this node, whose data outlives
+    /// it. With mount options, its replacement may already write to the same files, so that it must not linger.
+    pub(crate) async fn stop_volume_writer(&self, id: &str) {
+        let Ok(entry) = self.entry(id) else { return };
+        let is_written = |mount: &Mount| {
+            let MountSource::Volume { is_anonymous, create_options, .. } = &mount.source else {
+                return false;
+            };
+            !mount.read_only && !is_anonymous && create_options.options.is_empty()
+        };
+        let (is_writer, timeout) = {
+            let record = entry.record();
+            (record.mounts.iter().any(is_written), stop_timeout(record.config.stop_timeout))
+        };
+        if is_writer && self.has_process(id) {
+            // The removal that follows kills it in any case.
+            let _stopped = self.containers().stop(id, None, timeout).await;
         }
     }
 
