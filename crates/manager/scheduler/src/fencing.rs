@@ -1,6 +1,6 @@
 //! Fencing: a task is not placed while a previous one of its service may still run.
 
-use model::{Spec, Task, TaskState, Timestamp, fencing_delay, fencing_timeout};
+use model::{ServiceId, Spec, Task, TaskState, Timestamp, fencing_delay, fencing_timeout};
 use store::{Draft, View};
 
 /// A task that has to stop and may still run.
@@ -12,16 +12,20 @@ pub(crate) struct Predecessor {
     pub(crate) deadline: Option<Timestamp>,
 }
 
-/// Returns the task for which new tasks of a service with fencing wait longest. It may be in any slot, and belong to a
-/// removed service of the same name.
+/// Returns the task for which new tasks wait longest, if they or that task have fencing. It may be in any slot, and for
+/// new tasks with fencing also belong to a removed service of the same name.
 pub(crate) fn predecessor(draft: &Draft, spec: &Spec, now: Timestamp) -> Option<Predecessor> {
-    fencing_timeout(&spec.service_labels)?;
     let view = draft.view();
-    let mut services: Vec<_> = view
-        .specs()
-        .filter(|other| other.service_name == spec.service_name)
-        .map(|other| other.id.service)
-        .collect();
+    let has_fencing = |spec: &Spec| fencing_timeout(&spec.service_labels).is_some();
+    let is_fenced = has_fencing(spec);
+    let mut services: Vec<ServiceId> = match is_fenced {
+        true => view
+            .specs()
+            .filter(|other| other.service_name == spec.service_name)
+            .map(|other| other.id.service)
+            .collect(),
+        false => vec![view.specs_of_service(spec.id.service).find(|other| has_fencing(other))?.id.service],
+    };
     services.dedup();
     let tasks = services.into_iter().flat_map(|service| view.tasks_of_service(service));
     let stopping = tasks.filter(|task| task.desired_state.is_stop() && task.may_be_running());
@@ -31,7 +35,7 @@ pub(crate) fn predecessor(draft: &Draft, spec: &Spec, now: Timestamp) -> Option<
         let ordered_at = if is_stored { task.meta.updated_at } else { now };
         match view.spec(task.spec_id()).and_then(|spec| fencing_delay(spec)) {
             Some(delay) => Some((task, Some(ordered_at.plus(delay)))),
-            None => (task.status.state != TaskState::Orphaned).then_some((task, None)),
+            None => (is_fenced && task.status.state != TaskState::Orphaned).then_some((task, None)),
         }
     });
     let (task, deadline) = deadlines

@@ -63,3 +63,10 @@ fn node_of_an_earlier_release_gets_no_task_with_fencing() {
         "db.1 (no suitable node (no support for fencing on 1 node))",
     );
 }
+
+#[test]
+fn task_without_fencing_waits_for_a_predecessor_with_it() {
+    let update = ("node a format=4 number=1 down, service db v2", "db.1→a to-shutdown | +db.1 running v2");
+
+    scenario(plan, CLUSTER, &[update, ("pass 24s", ""), ("pass 1s", "db.1→b")]);
+}
