@@ -14,11 +14,16 @@ use crate::volume_options::has_options;
 pub fn volume_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
     let current = view.service_by_name(&spec.name).map(|service| &service.spec);
     let change = SpecChange { view, spec, current };
-    let mut warnings: Vec<String> =
-        [change.two_writers(), change.separate_copies(), change.abandoned_copies()]
-            .into_iter()
-            .flatten()
-            .collect();
+    let mut warnings: Vec<String> = [
+        change.two_writers(),
+        change.separate_copies(),
+        change.shared_copy(),
+        change.unbound_directories(),
+        change.abandoned_copies(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect();
     warnings.extend(VolumeName::all(view, spec).filter_map(|volume| change.ineffective_options(volume)));
     warnings.dedup();
     warnings.into_iter().map(|warning| format!("service {}: {warning}", spec.name)).collect()
@@ -69,6 +74,48 @@ impl SpecChange<'_> {
         Some(format!(
             "each node on which replicas first start gets its own copy of {names}, and each replica stays with its copy"
         ))
+    }
+
+    /// Warns when a service gets a second replica, which then joins the copy of the first.
+    fn shared_copy(&self) -> Option<String> {
+        if !has_bound_replicas(self.spec) || self.current.is_some_and(has_bound_replicas) {
+            return None;
+        }
+        let is_shared = |volume: &VolumeName<'_>| {
+            volume.mount.is_local_volume()
+                && !volume.mount.read_only
+                && volume.is_fixed()
+                && volume.is_bound()
+        };
+        let volumes = VolumeName::all(self.view, self.spec).filter(is_shared);
+        let names = short_list(volumes.map(|volume| format!("volume {}", volume.mount.source)).collect())?;
+        Some(format!(
+            "further replicas write to the existing copy of {names} at the same time, which corrupts a database: a \
+             name with {{{{.Task.Slot}}}} gives each replica its own volume"
+        ))
+    }
+
+    /// Warns about new volumes that stand for a directory of the host, unless a constraint chooses the host.
+    fn unbound_directories(&self) -> Option<String> {
+        let is_constrained =
+            self.spec.task.placement.as_ref().is_some_and(|placement| !placement.constraints.is_empty());
+        let may_move =
+            self.spec.mode.has_slots() && !has_volumes_per_node(&self.spec.labels) && !is_constrained;
+        let is_directory = |volume: &VolumeName<'_>| {
+            let driver = volume.mount.named_volume().and_then(|options| options.driver.as_ref());
+            let flags = driver.and_then(|(_, options)| options.get("o"));
+            flags.is_some_and(|flags| flags.split(',').any(|flag| matches!(flag, "bind" | "rbind")))
+                && !volume.mount.read_only
+                && self.current.is_none_or(|current| has_options(current, &volume.mount.source) != Some(true))
+        };
+        let volumes = VolumeName::all(self.view, self.spec).filter(is_directory);
+        let names = short_list(volumes.map(|volume| format!("volume {}", volume.mount.source)).collect())?;
+        (may_move && self.view.node_count() > 1).then(|| {
+            format!(
+                "replicas are not bound to {names}, a directory of whichever node runs them: unless all nodes share \
+                 that directory, add a constraint for the node with the data"
+            )
+        })
     }
 
     fn abandoned_copies(&self) -> Option<String> {

@@ -138,6 +138,40 @@ fn replicas_that_get_separate_copies_get_a_warning_once() {
 }
 
 #[test]
+fn second_replica_on_a_bound_copy_gets_a_warning_once() {
+    let view = |replicas| {
+        notation::parse(&format!("node a volume=data:x | bound data a:x=db.1 | db {replicas} volume=data"))
+    };
+    let warning = Some("further replicas write to the existing copy of volume data");
+
+    check_warning(&view("x1"), &spec("db x2 volume=data"), warning);
+    check_warning(&view("x0"), &spec("db x2 volume=data"), warning);
+    check_warning(&view("x2"), &spec("db x3 volume=data"), None);
+    check_warning(&view("x0"), &spec("db x1 volume=data"), None);
+}
+
+#[test]
+fn directory_of_the_host_gets_a_warning_unless_a_constraint_chooses_the_node() {
+    let with_flags = |words: &str, flags: &str| {
+        let mut spec = spec(words);
+        let driver = Some(("local".to_owned(), [("o".to_owned(), flags.to_owned())].into()));
+        spec.task.container.mounts[0].kind =
+            model::MountKind::Volume(model::VolumeOptions { driver, ..Default::default() });
+        spec
+    };
+    let view = notation::parse("node a | node b");
+
+    check_warning(
+        &view,
+        &with_flags("db volume=data", "rw,bind"),
+        Some("replicas are not bound to volume data"),
+    );
+    check_warning(&view, &with_flags("db volume=data where=node.hostname==a", "bind"), None);
+    check_warning(&view, &with_flags("db volume=data", "addr=192.0.2.1"), None);
+    check_warning(&notation::parse("node a"), &with_flags("db volume=data", "bind"), None);
+}
+
+#[test]
 fn per_node_names_the_data_that_replicas_may_leave_behind() {
     let words = "db volume=data-{{.Task.Slot}}";
     let view = |words: &str| {
