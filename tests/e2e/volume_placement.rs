@@ -201,3 +201,35 @@ fn each_slot_keeps_its_volume_until_volumes_are_per_node() {
 
     assert_ne!(&nodes()["shop_db.1"], drained);
 }
+
+#[test]
+fn volume_of_a_service_without_replicas_is_not_pruned() {
+    let lab = start("volume-prune");
+    let service = Service::create(&lab, "m1", "db", DATABASE);
+    let node = node_of(&service);
+    lab.docker("m1", "exec db.1 touch /data/file").success();
+    lab.drover("m1", "service scale db=0").success();
+    let wait_for = |command: &str, expected: &str| {
+        eventually(30, command, || {
+            let output = lab.docker(&node, command).into_result()?;
+            if output == expected { Ok(()) } else { Err(output) }
+        })
+    };
+    wait_for("ps -aq", "");
+
+    lab.docker(&node, "volume prune --all --force").success();
+
+    assert_eq!(lab.docker(&node, "volume ls -q -f dangling=false").success(), "data");
+    assert_eq!(lab.docker(&node, "volume ls -q -f dangling=true").success(), "");
+    service.remove();
+    wait_for("volume ls -q -f dangling=true", "data");
+    let service = Service::create(&lab, "m1", "db", DATABASE);
+    assert_eq!(node_of(&service), node);
+    lab.drover("m1", "service scale db=0").success();
+    wait_for("ps -aq", "");
+    let removed = lab.drover(&node, "volume rm data");
+    assert!(removed.is_success() && removed.stderr.contains("had the data of db"), "{}", removed.stderr);
+    lab.drover("m1", "service scale --detach db=1").success();
+    service.wait_until_running(1);
+    assert_eq!(lab.docker("m1", "exec db.1 ls /data").success(), "");
+}

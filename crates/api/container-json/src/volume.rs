@@ -29,6 +29,11 @@ pub struct Volume {
     pub usage_data: Option<VolumeUsage>,
 }
 
+impl Volume {
+    /// The key of `status` with the existing services that are bound to the volume.
+    pub const SERVICES: &str = "Services";
+}
+
 /// The usage of a volume; -1 means unknown.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]

@@ -202,7 +202,7 @@ components:
         Name: {type: string}
         Options: {type: [object, 'null'], additionalProperties: {type: string}}
         Scope: {type: string, description: Always `local`.}
-        Status: {$ref: '#/components/schemas/StringMap', description: Details reported by the driver.}
+        Status: {$ref: '#/components/schemas/StringMap', description: 'Details, such as the `Services` that are bound to it.'}
         UsageData: {$ref: '#/components/schemas/VolumeUsage', description: 'The usage, only if requested.'}
 
     VolumeState:

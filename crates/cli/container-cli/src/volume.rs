@@ -146,8 +146,15 @@ async fn create(context: &mut Context, arguments: Create) -> Result<()> {
 
 async fn remove(context: &mut Context, arguments: Rm) -> Result<()> {
     for_each_name(context, &arguments.volumes, async |context, name| {
-        let route = Route::new(format!("/volumes/{}", percent_encode_path(name)));
-        context.engine.delete(route.with_flag("force", arguments.force)).await?;
+        let route = || Route::new(format!("/volumes/{}", percent_encode_path(name)));
+        // The removal reports any error.
+        let volume = context.engine.get::<Volume>(route()).await.unwrap_or_default();
+        context.engine.delete(route().with_flag("force", arguments.force)).await?;
+        if let Some(services) = volume.status.get(Volume::SERVICES) {
+            context.console.write_error_line(&format!(
+                "WARNING: volume {name} had the data of {services}, whose replicas will start without it"
+            ));
+        }
         Ok(context.console.write_line(name)?)
     })
     .await

@@ -165,6 +165,8 @@ pub struct AssignedNode {
     pub number: Option<u32>,
     /// `host:port` of the manager, if the node is one.
     pub manager_address: Option<String>,
+    /// Only for the node itself: its volumes that existing services are bound to, with the names of these.
+    pub bound_volumes: model::Labels,
 }
 
 /// A port published on every node.
@@ -396,6 +398,7 @@ mod tests {
                     address: None,
                     number: Some(0),
                     manager_address: None,
+                    bound_volumes: Default::default(),
                 }),
                 AssignmentItem::Port(AssignedPort {
                     published: 8080,

@@ -4,6 +4,7 @@
 //! only if it adds or removes an endpoint.
 
 mod routes;
+mod volumes;
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -160,6 +161,7 @@ impl ChangedItems {
                 }
                 Object::Service(service) => {
                     keys.extend(port_keys(service));
+                    keys.extend(service.spec.binds_volumes().then_some(ItemKey::Node(self.node)));
                     keys.extend(service.spec.endpoint.route_format.map(|_| ItemKey::Routes(service.id)));
                     keys.extend([before, after].into_iter().flat_map(|view| service_keys(view, service)));
                 }
@@ -178,7 +180,10 @@ impl ChangedItems {
                 Object::Certificate(certificate) => {
                     keys.insert(ItemKey::Certificate(certificate.id));
                 }
-                Object::Cluster(_) | Object::ManifestReference(_) | Object::VolumeBinding(_) => {}
+                Object::Cluster(_) | Object::ManifestReference(_) => {}
+                Object::VolumeBinding(binding) => {
+                    keys.extend(binding.copies.contains_key(&self.node).then_some(ItemKey::Node(self.node)));
+                }
             }
         }
     }
@@ -259,7 +264,15 @@ impl<'a> NodeView<'a> {
             ItemKey::Node(id) => view.node(id).map(|node| {
                 let address = node.status.address;
                 let manager_address = self.input.managers.get(&id).cloned();
-                AssignmentItem::Node(AssignedNode { id, address, number: node.number, manager_address })
+                let bound_volumes =
+                    if id == self.node { volumes::bound_on(view, id) } else { Default::default() };
+                AssignmentItem::Node(AssignedNode {
+                    id,
+                    address,
+                    number: node.number,
+                    manager_address,
+                    bound_volumes,
+                })
             }),
             ItemKey::Port(published, protocol) => {
                 self.ports().get(&(published, protocol)).cloned().map(AssignmentItem::Port)

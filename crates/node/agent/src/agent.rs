@@ -273,6 +273,7 @@ impl Agent {
     fn restore(&mut self) {
         self.reconcile();
         self.update_managers();
+        self.update_bound_volumes();
         if !self.state.items.is_empty() {
             self.networks.send_replace(NetworkSnapshot {
                 revision: JOURNAL_REVISION,
@@ -372,6 +373,7 @@ impl Agent {
             self.remove_orphaned_containers();
         }
         if affects_nodes {
+            self.update_bound_volumes();
             self.update_managers();
             self.assigned_managers.send_replace(self.manager_nodes.borrow().values().cloned().collect());
         }
@@ -519,6 +521,12 @@ impl Agent {
             status.at = (self.config.clock)();
             status.err = "the agent panicked while it ran this task: see the daemon's log".into();
             self.on_report(StatusReport { task, status });
+        }
+    }
+
+    fn update_bound_volumes(&self) {
+        if let Some(AssignmentItem::Node(node)) = self.state.items.get(&ItemKey::Node(self.config.node)) {
+            self.runtime.set_bound_volumes(node.bound_volumes.clone());
         }
     }
 

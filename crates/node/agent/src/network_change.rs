@@ -154,7 +154,7 @@ impl NetworkChange {
 
 /// Returns `true` if containers on the node are reachable in the same way as before.
 fn has_same_addresses(old: &AssignedNode, new: &AssignedNode) -> bool {
-    let AssignedNode { id: _, address, number, manager_address: _ } = new;
+    let AssignedNode { id: _, address, number, manager_address: _, bound_volumes: _ } = new;
     old.address == *address && old.number == *number
 }
 
@@ -247,6 +247,7 @@ mod tests {
             address,
             number: Some(id as u32),
             manager_address,
+            bound_volumes: Default::default(),
         })
     }
 

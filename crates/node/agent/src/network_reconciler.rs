@@ -94,7 +94,13 @@ mod tests {
         let network = AssignedNetwork { name: "net".into(), ..AssignedNetwork::new(NET, 5000, subnet) };
         let remote_node = NodeId::from_bits(2);
         let address = Some(Ipv4Addr::new(192, 0, 2, 2).into());
-        let node = AssignedNode { id: remote_node, address, number: Some(2), manager_address: None };
+        let node = AssignedNode {
+            id: remote_node,
+            address,
+            number: Some(2),
+            manager_address: None,
+            bound_volumes: Default::default(),
+        };
         let endpoint = |task: u8| AssignedEndpoint {
             network: NET,
             task: TaskId::from_bits(task.into()),

@@ -355,7 +355,13 @@ mod tests {
 
     fn node(id: NodeId, number: u32) -> AssignmentItem {
         let address = Some(IpAddr::V4(Ipv4Addr::new(192, 0, 2, number as u8)));
-        AssignmentItem::Node(AssignedNode { id, address, number: Some(number), manager_address: None })
+        AssignmentItem::Node(AssignedNode {
+            id,
+            address,
+            number: Some(number),
+            manager_address: None,
+            bound_volumes: Default::default(),
+        })
     }
 
     fn endpoint(network: NetworkId, task: u128, node: NodeId, serving: bool) -> AssignmentItem {

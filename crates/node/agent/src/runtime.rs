@@ -82,6 +82,10 @@ pub trait Runtime: Send + Sync + 'static {
     /// Returns the volumes of this host, now and after each change.
     fn volumes(&self) -> watch::Receiver<model::VolumeInventory>;
 
+    /// Sets the volumes that existing services are bound to, with the names of these. They do not count as unused. A
+    /// runtime that removes no volumes ignores this.
+    fn set_bound_volumes(&self, _volumes: model::Labels) {}
+
     /// Returns the published ports on which this host cannot listen, now and after each change. A runtime that opens
     /// no ports has none.
     fn port_failures(&self) -> watch::Receiver<Vec<PortFailure>> {

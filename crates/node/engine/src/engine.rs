@@ -63,6 +63,8 @@ pub(crate) struct Inner {
     pub execs: ExecRegistry,
     /// Serializes updates of the DNS names of networks.
     pub dns_update_lock: Mutex<()>,
+    /// The volumes that existing services are bound to, with the names of these.
+    pub bound_volumes: watch::Sender<engine_json::Labels>,
     table: Mutex<ContainerTable>,
 }
 
@@ -71,7 +73,8 @@ impl Engine {
     pub(crate) fn new(config: Config, dependencies: Dependencies) -> Engine {
         let (events, execs) = (Events::default(), ExecRegistry::default());
         let (dns_update_lock, table) = (Mutex::default(), Mutex::default());
-        let inner = Inner { config, dependencies, events, execs, dns_update_lock, table };
+        let bound_volumes = watch::Sender::default();
+        let inner = Inner { config, dependencies, events, execs, dns_update_lock, bound_volumes, table };
         Engine { inner: Arc::new(inner) }
     }
 

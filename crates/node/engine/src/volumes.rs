@@ -28,7 +28,12 @@ impl Engine {
         run_blocking(move || {
             let users = engine.volume_users();
             let unreadable = engine.volumes().unreadable()?.into_iter().map(unreadable_to_json);
-            let list = engine.volumes().list().into_iter().map(to_json).chain(unreadable);
+            let list = engine
+                .volumes()
+                .list()
+                .into_iter()
+                .map(|volume| engine.describe_volume(volume))
+                .chain(unreadable);
             let volumes = list.map(|volume| {
                 let ref_count = users.get(&volume.name).map_or(0, BTreeSet::len);
                 let ref_count = i64::try_from(ref_count).unwrap_or(i64::MAX);
@@ -48,13 +53,13 @@ impl Engine {
     }
 
     pub async fn volume_inspect(&self, name: &str) -> Result<Json, Error> {
-        let (volumes, name) = (self.volumes().clone(), name.to_owned());
+        let (engine, volumes, name) = (self.clone(), self.volumes().clone(), name.to_owned());
         run_blocking(move || match volumes.get(&name) {
             Err(error @ volume::Error::Unreadable { .. }) => {
                 let unreadable = volumes.unreadable()?.into_iter().find(|volume| volume.name == name);
                 unreadable.map(unreadable_to_json).ok_or_else(|| error.into())
             }
-            found => Ok(to_json(found?)),
+            found => Ok(engine.describe_volume(found?)),
         })
         .await
     }
@@ -65,7 +70,19 @@ impl Engine {
         let name = Some(name).filter(|name| !name.is_empty());
         let options = CreateOptions { name, driver, options: driver_opts, labels };
         let engine = self.clone();
-        run_blocking(move || Ok(to_json(engine.ensure_volume(options)?))).await
+        run_blocking(move || Ok(engine.describe_volume(engine.ensure_volume(options)?))).await
+    }
+
+    /// Sets the volumes that existing services are bound to, with the names of these. Pruning keeps them, since a service
+    /// without replicas has no container that would.
+    pub fn set_bound_volumes(&self, volumes: engine_json::Labels) {
+        self.inner.bound_volumes.send_replace(volumes);
+    }
+
+    fn describe_volume(&self, volume: Volume) -> Json {
+        let services = self.inner.bound_volumes.borrow().get(&volume.name).cloned();
+        let status = services.map(|services| (Json::SERVICES.to_owned(), services));
+        Json { status: status.into_iter().collect(), ..to_json(volume) }
     }
 
     /// Creates a volume and publishes an event, or returns the existing one of this name.
@@ -130,6 +147,7 @@ impl Engine {
             let is_selected = |volume: &Volume| {
                 matches_prune_filters(&filters, volume.is_anonymous(), &volume.labels)
                     && engine.containers_using_volume(&volume.name).is_empty()
+                    && !engine.inner.bound_volumes.borrow().contains_key(&volume.name)
             };
             let mut pruned = VolumesPruned::default();
             for volume in engine.volumes().list().into_iter().filter(is_selected) {

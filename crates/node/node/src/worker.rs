@@ -109,6 +109,7 @@ async fn remove_tasks(host: &dyn WorkerHost) {
             tracing::warn!(task = %container.task, %error, "a task's container is not removed");
         }
     }
+    runtime.set_bound_volumes(Default::default());
     host.remove_networks().await;
 }
 

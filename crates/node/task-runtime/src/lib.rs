@@ -256,6 +256,10 @@ impl agent::Runtime for Runtime {
         self.engine.volume_inventory()
     }
 
+    fn set_bound_volumes(&self, volumes: model::Labels) {
+        self.engine.set_bound_volumes(volumes);
+    }
+
     fn port_failures(&self) -> watch::Receiver<Vec<PortFailure>> {
         self.networks.port_failures()
     }

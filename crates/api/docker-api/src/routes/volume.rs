@@ -34,7 +34,9 @@ async fn list(State(app): State<App>, query: Query) -> RouteResult {
     let used = if dangling.is_some() { volumes_in_use(&app).await } else { BTreeSet::new() };
     let mut volumes = app.engine.volumes().await?;
     volumes.retain(|volume| {
-        dangling.is_none_or(|expected| expected != used.contains(&volume.name))
+        let is_used =
+            used.contains(&volume.name) || volume.status.contains_key(container_json::Volume::SERVICES);
+        dangling.is_none_or(|expected| expected != is_used)
             && filters.is_exactly("driver", &volume.driver)
             && filters.has_labels("label", &volume.labels)
             && names.is_match(&volume.name)

@@ -274,12 +274,13 @@ impl TryFrom<pb::AssignedEndpoint> for AssignedEndpoint {
 
 impl From<&AssignedNode> for pb::AssignedNode {
     fn from(node: &AssignedNode) -> Self {
-        let AssignedNode { id, address, number, manager_address } = node;
+        let AssignedNode { id, address, number, manager_address, bound_volumes } = node;
         Self {
             id: Some((*id).into()),
             address: address.map(|address| address.to_string()).unwrap_or_default(),
             number: *number,
             manager_address: manager_address.clone(),
+            bound_volumes: bound_volumes.clone(),
         }
     }
 }
@@ -288,7 +289,7 @@ impl TryFrom<pb::AssignedNode> for AssignedNode {
     type Error = Error;
 
     fn try_from(node: pb::AssignedNode) -> Result<Self, Error> {
-        let pb::AssignedNode { id, address, number, manager_address } = node;
+        let pb::AssignedNode { id, address, number, manager_address, bound_volumes } = node;
         let address = match address.as_str() {
             "" => None,
             text => Some(
@@ -296,7 +297,7 @@ impl TryFrom<pb::AssignedNode> for AssignedNode {
                     .map_err(|_| Error::field("address", format!("{text:?} is no address")))?,
             ),
         };
-        Ok(Self { id: convert_required(id, "id")?, address, number, manager_address })
+        Ok(Self { id: convert_required(id, "id")?, address, number, manager_address, bound_volumes })
     }
 }
 

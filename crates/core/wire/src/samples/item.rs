@@ -57,10 +57,15 @@ pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
             ports,
         });
     let node = (node_id(), maybe(any::<u32>().prop_map(|bits| IpAddr::V4(Ipv4Addr::from_bits(bits)))));
-    let node =
-        (node, any::<Option<u32>>(), maybe(text())).prop_map(|((id, address), number, manager_address)| {
-            assignment::AssignedNode { id, address, number, manager_address }
-        });
+    let node = (node, any::<Option<u32>>(), maybe(text()), labels()).prop_map(
+        |((id, address), number, manager_address, bound_volumes)| assignment::AssignedNode {
+            id,
+            address,
+            number,
+            manager_address,
+            bound_volumes,
+        },
+    );
     let protocol = select(vec![Protocol::Tcp, Protocol::Udp, Protocol::Sctp]);
     let forwarding_mode = select(vec![
         ForwardingMode::Bytes,
