@@ -70,6 +70,9 @@ fn bind(view: &View, request: &BindRequest) -> Result<(Vec<Change>, Vec<String>)
             "volume {name} has mount options, so replicas are not bound to a copy of it"
         )));
     }
+    if view.volume_binding(name).is_none() && view.nodes().all(|node| node.volume(name).is_none()) {
+        return Err(Error::new(ErrorKind::NotFound, format!("get {name}: no such volume")));
+    }
     let mut binding =
         view.volume_binding(name).map_or_else(|| VolumeBinding::new(name), |old| (**old).clone());
     let source = find_bound(view, &binding, &request.from, target)?;

@@ -29,6 +29,11 @@ impl<'a> VolumeName<'a> {
         !self.is_per_task() && !self.mount.source.contains(".Task") && !self.mount.source.contains(".Node")
     }
 
+    /// Returns `true` for a local volume whose name depends on neither the task nor the node.
+    pub fn can_be_bound(self) -> bool {
+        self.mount.is_local_volume() && !self.is_per_task() && !self.mount.source.contains(".Node")
+    }
+
     /// Returns `true` if each task has a volume of its own.
     pub fn is_per_task(self) -> bool {
         self.expand(None, TaskId::from_bits(0)) != self.expand(None, TaskId::from_bits(1))

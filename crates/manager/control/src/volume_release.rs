@@ -1,16 +1,16 @@
 //! The volumes that replicas leave behind when their node is removed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use model::{BoundCopy, Node, Task, has_volumes_per_node};
-use placeholder::{Placeholders, TaskContext};
+use model::{BoundCopy, Node, VolumeContent};
 use store::{Change, Key, View};
 
 use crate::volume_binding::{nodes_with_files, replicas};
+use crate::volume_name::VolumeName;
 
 /// Describes each volume whose replicas use the copy of this node, and what they start on without the node.
 pub(crate) fn describe(view: &View, node: &Node) -> Vec<String> {
-    let mut copies = copies_of_tasks(view, node);
+    let mut copies = unbound_copies(view, node);
     let bound = view.volume_bindings().filter_map(|binding| Some((binding, binding.copies.get(&node.id)?)));
     copies.extend(bound.map(|(binding, copy)| (binding.name.clone(), copy.clone())));
     let describe = |(name, copy): (&String, &BoundCopy)| {
@@ -38,36 +38,24 @@ fn fallback(view: &View, name: &str, node: &Node) -> String {
     }
 }
 
-/// Returns the copies that tasks of the node have used without a binding, as they do until all managers are upgraded.
-fn copies_of_tasks(view: &View, node: &Node) -> BTreeMap<String, BoundCopy> {
+/// Returns the copies with files that services would use although they have no binding: they had no task on the node yet,
+/// or not since all managers were upgraded.
+fn unbound_copies(view: &View, node: &Node) -> BTreeMap<String, BoundCopy> {
+    let volumes = node.description.iter().flat_map(|description| &description.volumes.volumes);
+    let unbound = volumes.filter(|volume| {
+        volume.content == VolumeContent::Files && view.volume_binding(&volume.name).is_none()
+    });
+    let names: Vec<&String> = unbound.map(|volume| &volume.name).collect();
     let mut copies = BTreeMap::<String, BoundCopy>::new();
-    for task in view.tasks_on_node(node.id) {
-        let Some(service) = view.service(task.service).map(|service| &service.spec) else { continue };
-        if !service.mode.has_slots() || has_volumes_per_node(&service.labels) {
-            continue;
-        }
-        let slot = if service.mode.is_job() { 0 } else { task.slot };
-        let is_unbound = |name: &String| node.has_volume(name) && view.volume_binding(name).is_none();
-        for name in volume_names(view, node, task).into_iter().filter(is_unbound) {
-            copies.entry(name).or_default().replicas.entry(service.name.clone()).or_default().insert(slot);
+    for service in view.services().map(|service| &service.spec).filter(|spec| spec.binds_volumes()) {
+        for volume in VolumeName::all(view, service).filter(|volume| volume.can_be_bound()) {
+            for name in names.iter().filter(|name| volume.matches(node, name)) {
+                // Slot 0 stands for the whole service.
+                copies.entry((*name).clone()).or_default().replicas.insert(service.name.clone(), [0].into());
+            }
         }
     }
     copies
-}
-
-/// Returns the names of a task's local volumes, except those that only this task or its node would use.
-fn volume_names(view: &View, node: &Node, task: &Task) -> BTreeSet<String> {
-    let Some((spec, description)) = view.spec(task.spec_id()).zip(node.description.as_deref()) else {
-        return BTreeSet::new();
-    };
-    let placeholders = Placeholders::new(TaskContext::new(task, "", spec, (node.id, description)));
-    let is_private = |source: &str| {
-        source.contains("{{")
-            && [".Node", ".Task.ID", ".Task.Name"].iter().any(|field| source.contains(field))
-    };
-    let mounts = spec.task.container.mounts.iter();
-    let mounts = mounts.filter(|mount| mount.is_local_volume() && !is_private(&mount.source));
-    mounts.filter_map(|mount| placeholders.expand_source(mount).ok()).collect()
 }
 
 /// Returns the changes that remove a node from all bindings.

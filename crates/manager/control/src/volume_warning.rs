@@ -1,7 +1,8 @@
 //! Warnings about what a change of a service means for the data in its volumes.
 
 use model::{
-    FailureAction, Mode, ServiceSpec, UpdateOrder, VOLUMES_LABEL, VolumeContent, has_volumes_per_node,
+    FENCING_TIMEOUT_LABEL, FailureAction, Mode, Mount, STACK_LABEL, ServiceSpec, UpdateOrder, VOLUMES_LABEL,
+    VolumeContent, has_volumes_per_node,
 };
 use store::View;
 
@@ -24,7 +25,14 @@ pub fn volume_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
     .into_iter()
     .flatten()
     .collect();
-    warnings.extend(VolumeName::all(view, spec).filter_map(|volume| change.ineffective_options(volume)));
+    for volume in VolumeName::all(view, spec) {
+        warnings.extend(change.ineffective_options(volume));
+        let is_new = current.is_none_or(|current| has_options(current, &volume.mount.source).is_none());
+        if is_new && volume.mount.is_local_volume() {
+            warnings.extend(change.same_program(volume).or_else(|| change.missing_external(volume)));
+        }
+    }
+    warnings.extend(ineffective_labels(spec));
     warnings.dedup();
     warnings.into_iter().map(|warning| format!("service {}: {warning}", spec.name)).collect()
 }
@@ -60,13 +68,7 @@ impl SpecChange<'_> {
             self.current
                 .is_some_and(|current| has_bound_replicas(current) && has_options(current, source).is_some())
         };
-        let is_new = |volume: &VolumeName<'_>| {
-            !is_repeated(&volume.mount.source)
-                && !volume.is_bound()
-                && [VolumeContent::Empty, VolumeContent::Files, VolumeContent::Mounted]
-                    .iter()
-                    .all(|content| volume.copies(*content).is_empty())
-        };
+        let is_new = |volume: &VolumeName<'_>| !is_repeated(&volume.mount.source) && is_new(*volume);
         let volumes = VolumeName::all(self.view, self.spec);
         let volumes =
             volumes.filter(|volume| volume.mount.is_local_volume() && volume.is_fixed()).filter(is_new);
@@ -93,6 +95,39 @@ impl SpecChange<'_> {
             "further replicas write to the existing copy of {names} at the same time, which corrupts a database: a \
              name with {{{{.Task.Slot}}}} gives each replica its own volume"
         ))
+    }
+
+    /// Warns if another service runs the same program on the volume, as after a service of a stack was renamed.
+    fn same_program(&self, volume: VolumeName<'_>) -> Option<String> {
+        let (own, mount) = (&self.spec.task.container, volume.mount);
+        let is_same = |other: &&ServiceSpec| {
+            let container = &other.task.container;
+            let mut mounts = container.mounts.iter().filter(|other| !other.read_only);
+            other.name != self.spec.name
+                && other.mode != Mode::Replicated { replicas: 0 }
+                && !other.mode.is_job()
+                && repository(&container.image) == repository(&own.image)
+                && (&container.command, &container.args) == (&own.command, &own.args)
+                && mounts.any(|other| (&other.source, &other.target) == (&mount.source, &mount.target))
+        };
+        let may_collide = self.spec.binds_volumes() && !mount.read_only && !mount.source.contains(".Service");
+        let others =
+            self.view.services().map(|service| &service.spec).filter(|_| may_collide).filter(is_same);
+        Some(format!(
+            "the same program writes to volume {} in service {}, which corrupts a database: remove that service \
+             first if this one replaces it",
+            mount.source,
+            short_list(others.map(|other| other.name.clone()).collect())?
+        ))
+    }
+
+    /// Warns about an external volume of a stack that no node has. Other volumes of a stack have its label.
+    fn missing_external(&self, volume: VolumeName<'_>) -> Option<String> {
+        let is_external = self.spec.labels.contains_key(STACK_LABEL)
+            && !volume.mount.named_volume()?.labels.contains_key(STACK_LABEL);
+        (is_external && volume.is_fixed() && is_new(volume)).then(|| {
+            format!("no node has the external volume {}, so an empty one is created", volume.mount.source)
+        })
     }
 
     /// Warns about new volumes that stand for a directory of the host, unless a constraint chooses the host.
@@ -161,6 +196,36 @@ impl SpecChange<'_> {
             (Some(_), _) => None,
         }
     }
+}
+
+/// Returns `true` if no node has the volume, and no replica is bound to it.
+fn is_new(volume: VolumeName<'_>) -> bool {
+    let contents = [VolumeContent::Empty, VolumeContent::Files, VolumeContent::Mounted];
+    !volume.is_bound() && contents.iter().all(|content| volume.copies(*content).is_empty())
+}
+
+/// Returns the name of an image without its tag and digest.
+fn repository(image: &str) -> &str {
+    let name = image.split_once('@').map_or(image, |(name, _)| name);
+    name.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).map_or(name, |(repository, _)| repository)
+}
+
+/// Warns about labels for volumes and fencing that are misspelled, or not among the labels of the service.
+fn ineffective_labels(spec: &ServiceSpec) -> impl Iterator<Item = String> {
+    let meant = |key: &str| {
+        let known = [("drover.fenc", FENCING_TIMEOUT_LABEL), ("drover.volume", VOLUMES_LABEL)];
+        known.into_iter().find(|(prefix, _)| key.starts_with(prefix)).map(|(_, label)| label)
+    };
+    let container = &spec.task.container;
+    let of_volumes =
+        container.mounts.iter().filter_map(Mount::named_volume).flat_map(|volume| volume.labels.keys());
+    let misspelled = spec.labels.keys().filter(move |key| meant(key) != Some(key));
+    misspelled.chain(container.labels.keys()).chain(of_volumes).filter_map(move |key| {
+        let label = meant(key).filter(|label| !spec.labels.contains_key(*label))?;
+        Some(format!(
+            "the label {key} has no effect there: set {label} on the service, in a compose file under deploy.labels"
+        ))
+    })
 }
 
 fn has_start_first(spec: &ServiceSpec) -> bool {

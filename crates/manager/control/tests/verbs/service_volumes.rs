@@ -172,6 +172,39 @@ fn directory_of_the_host_gets_a_warning_unless_a_constraint_chooses_the_node() {
 }
 
 #[test]
+fn renamed_service_gets_a_warning_while_the_former_one_runs() {
+    let warning = Some("the same program writes to volume data in service db");
+    for (cluster, expected) in [
+        ("db volume=data image=postgres:15", warning),
+        ("db x0 volume=data image=postgres:15", None),
+        ("db volume=data image=backup", None),
+        ("db volume=other image=postgres:15", None),
+    ] {
+        check_warning(&notation::parse(cluster), &spec("pg volume=data image=postgres:16"), expected);
+    }
+}
+
+#[test]
+fn missing_external_volume_gets_a_warning() {
+    let external = spec("db volume=data stack=shop");
+
+    check_warning(&notation::parse("node a"), &external, Some("no node has the external volume data"));
+    check_warning(&notation::parse("node a empty=data"), &external, None);
+}
+
+#[test]
+fn misplaced_and_misspelled_labels_get_a_warning() {
+    let view = notation::parse("node a");
+    let (mut misplaced, mut misspelled) = (spec("db"), spec("db"));
+    misplaced.task.container.labels.insert("drover.fencing.timeout".into(), "30s".into());
+    misspelled.labels.insert("drover.fencing-timeout".into(), "30s".into());
+
+    check_warning(&view, &misplaced, Some("set drover.fencing.timeout on the service"));
+    check_warning(&view, &misspelled, Some("the label drover.fencing-timeout has no effect"));
+    check_warning(&view, &spec("db fencing=30s per-node"), None);
+}
+
+#[test]
 fn per_node_names_the_data_that_replicas_may_leave_behind() {
     let words = "db volume=data-{{.Task.Slot}}";
     let view = |words: &str| {

@@ -109,18 +109,29 @@ async fn the_removal_of_a_node_with_a_bound_copy_needs_force_and_says_what_follo
 }
 
 #[tokio::test]
-async fn without_bindings_the_tasks_of_a_node_name_its_volumes() {
+async fn unbound_copies_that_services_would_use_need_force_too() {
     let cluster = crate::support::Cluster::new().await;
     cluster
         .put_words(
-            "node a down volume=data-2 | node b down volume=logs \
-             | db x2 volume=data-{{.Task.Slot}} : 2→a running to-shutdown | agent global volume=logs : 0→b running",
+            "node a down volume=data-2 volume=idle volume=other | node b down volume=logs \
+             | db x1 volume=data-{{.Task.Slot}} | idle x0 volume=idle | agent global volume=logs : 0→b running",
         )
         .await;
 
     let refused = cluster.control.remove_node("a", false).await.unwrap_err();
     let warnings = cluster.control.remove_node("b", false).await.unwrap();
 
-    assert!(refused.message.contains("volume data-2 has the data of db.2"), "{refused}");
+    for text in ["volume data-2 has the data of db,", "volume idle has the data of idle,"] {
+        assert!(refused.message.contains(text) && !refused.message.contains("other"), "{refused}");
+    }
     assert!(warnings.is_empty());
+}
+
+#[tokio::test]
+async fn a_name_that_no_node_has_is_not_bound() {
+    let nodes = Nodes::new("node a format=4").await;
+
+    let refused = bind(&nodes, "a force").await.unwrap_err();
+
+    assert_eq!((refused.message.as_str(), nodes.binding().is_none()), ("get data: no such volume", true));
 }
