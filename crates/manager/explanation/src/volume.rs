@@ -28,8 +28,8 @@ impl DuplicateVolume {
     fn help(&self) -> String {
         let name = &self.name;
         format!(
-            "Check which one has the right data. `drover volume bind {name} NODE` makes replicas use that one and \
-             leaves the others behind; `drover volume rm {name}` on a node deletes its copy with the data"
+            "`drover volume rm {name}` on a node deletes its copy; `drover volume bind {name} NODE` chooses one, and \
+             leaves the data of the others unused"
         )
     }
 }

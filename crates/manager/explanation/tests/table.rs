@@ -188,7 +188,7 @@ fn copies_that_do_not_exist_by_design_are_reported() {
         let warnings: Vec<String> =
             explanation::duplicate_volumes(&view).iter().map(|found| found.warning()).collect();
 
-        let copies = warnings.iter().map(|warning| warning.split(". Check").next().unwrap());
+        let copies = warnings.iter().map(|warning| warning.split(". `").next().unwrap());
         let expected = expected.map(|copies| format!("WARNING: volume data has separate copies on {copies}"));
         assert_eq!(copies.collect::<Vec<_>>(), Vec::from_iter(expected), "{rest}");
     }

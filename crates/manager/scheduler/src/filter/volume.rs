@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use model::{Node, NodeId, NodeState};
+use model::{Node, NodeId, NodeState, VolumeContent};
 use store::View;
 
 use super::{Filter, Reason, count_nodes};
@@ -56,18 +56,20 @@ pub(crate) fn blocking_reason(view: &View, volumes: &[VolumeRequirement]) -> Opt
 fn explain(view: &View, volume: &VolumeRequirement, node: &Node) -> Reason {
     let (name, here) = (&volume.name, node.name());
     let bind = format!("`drover volume bind {name} {here} --force`");
-    let substitute = if node.has_volume(name) { "the other volume of that name" } else { "an empty volume" };
+    let substitute = substitute(view, name, node);
     match &volume.location {
         Location::Lost(lost) if *lost == node.id => Reason::new(
             format!("no longer has the copy of volume {name} that the replica used"),
             format!(
-                "bring back its disk, or import a backup there; {bind} gives up the lost data, and starts on \
-                 {substitute}"
+                "bring back its directory or disk and restart its daemon, or import a backup there; {bind} gives up \
+                 the former copy, and starts on {substitute}"
             ),
         ),
         Location::Lost(lost) => Reason::new(
             format!("lacks volume {name}, which was on {}", names(view, &[*lost].into())),
-            format!("{bind} gives up that data, and starts here on {substitute}"),
+            format!(
+                "import a backup here if you have one; {bind} gives up that data, and starts here on {substitute}"
+            ),
         ),
         Location::Ambiguous(nodes) if nodes.contains(&node.id) && node.has_volume(name) => Reason::new(
             format!("has one of several copies of volume {name}"),
@@ -110,7 +112,23 @@ fn explain(view: &View, volume: &VolumeRequirement, node: &Node) -> Reason {
     }
 }
 
+/// Describes what a replica finds on a node to which it is bound by force.
+fn substitute(view: &View, name: &str, node: &Node) -> String {
+    let copy = view.volume_binding(name).and_then(|binding| binding.copies.get(&node.id));
+    let user = copy.filter(|copy| !copy.is_lost(name, node)).and_then(|copy| copy.replica_names().next());
+    match (user, node.volume(name).map(|volume| volume.content)) {
+        (Some(user), _) => format!("the copy of {user}, as a second writer"),
+        (None, Some(VolumeContent::Files | VolumeContent::Mounted)) => "the files that it has now".to_owned(),
+        (None, Some(VolumeContent::Empty) | None) => "an empty volume".to_owned(),
+    }
+}
+
 fn names(view: &View, nodes: &BTreeSet<NodeId>) -> String {
-    let names: Vec<String> = nodes.iter().filter_map(|id| view.node(*id)).map(|node| node.name()).collect();
+    let name = |node: &Node| {
+        let has_rejoined =
+            node.status.state == NodeState::Down && view.nodes().any(|other| node.has_rejoined_as(other));
+        if has_rejoined { format!("the former node {}", node.name()) } else { node.name() }
+    };
+    let names: Vec<String> = nodes.iter().filter_map(|id| view.node(*id)).map(|node| name(node)).collect();
     names.join(", ")
 }

@@ -81,7 +81,7 @@ fn advice_for_a_node_with_the_data_that_is_down_says_what_it_gives_up() {
             "b is down, and has the data of volume data: the task returns with this node: check its daemon and \
              its connection to the managers",
             "c has another copy of volume data, which is on b: wait for b; if it is lost for good, `drover volume \
-             bind data c --force` gives up its data, and starts here on the other volume of that name",
+             bind data c --force` gives up its data, and starts here on the files that it has now",
         ],
     );
     says(
