@@ -93,5 +93,5 @@ pub use task_state::TaskState;
 pub use update::{FailureAction, UpdateConfig, UpdateOrder, UpdateState, UpdateStatus};
 pub use user::{User, UserRole};
 pub use volume::{NodeVolume, VolumeContent, VolumeInventory};
-pub use volume_binding::{BoundCopy, CopyState, TaskVolume, VolumeBinding};
+pub use volume_binding::{BoundCopy, CopyState, Replicas, TaskVolume, VolumeBinding};
 pub use volume_label::{VOLUMES_LABEL, has_volumes_per_node};

@@ -4,6 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{Meta, Node, NodeId, TaskId, VolumeBindingId, VolumeId};
 
+/// Slots by the name of their service. All tasks of a job count as slot 0.
+pub type Replicas = BTreeMap<String, BTreeSet<u32>>;
+
 /// The copies of a volume that replicas use. It outlives their tasks and services.
 ///
 /// All copies of a name are in one object, so that a placement conflicts with a concurrent move.
@@ -22,6 +25,9 @@ pub struct VolumeBinding {
     /// What an unfinished move leaves behind: its new copy until it is committed, and then the original. Written by:
     /// `control`.
     pub obsolete: BTreeMap<NodeId, VolumeId>,
+    /// The replicas whose own copies were released, by service. They get new ones instead of sharing those of other
+    /// replicas. Written as `copies`.
+    pub displaced: Replicas,
 }
 
 impl VolumeBinding {
@@ -34,6 +40,7 @@ impl VolumeBinding {
             copies: BTreeMap::new(),
             last_task: None,
             obsolete: BTreeMap::new(),
+            displaced: Replicas::new(),
         }
     }
 
@@ -48,6 +55,17 @@ impl VolumeBinding {
     pub fn is_spread(&self) -> bool {
         let mut services = BTreeSet::new();
         self.copies.values().flat_map(|copy| copy.replicas.keys()).any(|service| !services.insert(service))
+    }
+
+    /// Gives up the copy of a node. Returns `false` if none is bound there.
+    pub fn release(&mut self, node: NodeId) -> bool {
+        let Some(released) = self.copies.remove(&node) else { return false };
+        for (service, slots) in released.replicas {
+            if slots.len() == 1 && self.copies.values().any(|copy| copy.replicas.contains_key(&service)) {
+                self.displaced.entry(service).or_default().extend(slots);
+            }
+        }
+        true
     }
 
     /// Binds the replicas that use the copy of one node to that of another one, or of the same.
@@ -73,8 +91,8 @@ impl VolumeBindingId {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct BoundCopy {
     pub state: CopyState,
-    /// The slots that use the copy, by the name of their service. All tasks of a job count as slot 0.
-    pub replicas: BTreeMap<String, BTreeSet<u32>>,
+    /// The replicas that use the copy.
+    pub replicas: Replicas,
 }
 
 impl BoundCopy {

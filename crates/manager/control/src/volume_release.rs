@@ -21,9 +21,14 @@ pub(crate) fn describe(view: &View, node: &Node) -> Vec<String> {
 
 /// Describes what replicas do that have lost their binding.
 fn fallback(view: &View, name: &str, node: &Node) -> String {
-    let binding = view.volume_binding(name);
-    if binding.is_some_and(|binding| binding.copies.keys().any(|other| *other != node.id)) {
-        return "would then start on the copy of another replica, or on an empty volume".to_owned();
+    if let Some(binding) = view.volume_binding(name) {
+        let mut remaining = (**binding).clone();
+        remaining.release(node.id);
+        if remaining.displaced != binding.displaced {
+            return "would then start without it, on a node that has no other replica's copy".to_owned();
+        } else if !remaining.copies.is_empty() {
+            return "would then start without it, and may share the copy of another replica".to_owned();
+        }
     }
     let others = nodes_with_files(view, name).filter(|other| other.id != node.id);
     match others.map(|other| other.name()).collect::<Vec<_>>().as_slice() {
@@ -67,7 +72,7 @@ pub(crate) fn release(view: &View, node: &Node) -> Vec<Change> {
         .map(|binding| {
             let mut binding = (**binding).clone();
             binding.obsolete.remove(&node.id);
-            if binding.copies.remove(&node.id).is_some() {
+            if binding.release(node.id) {
                 // What a move has left on other nodes may now be the only copy of the data.
                 binding.obsolete.clear();
             }

@@ -80,7 +80,9 @@ impl SpecChange<'_> {
 
     /// Warns when a service gets a second replica, which then joins the copy of the first.
     fn shared_copy(&self) -> Option<String> {
-        if !has_bound_replicas(self.spec) || self.current.is_some_and(has_bound_replicas) {
+        let is_one_per_node =
+            self.spec.task.placement.as_ref().is_some_and(|placement| placement.max_replicas == 1);
+        if !has_bound_replicas(self.spec) || self.current.is_some_and(has_bound_replicas) || is_one_per_node {
             return None;
         }
         let is_shared = |volume: &VolumeName<'_>| {

@@ -96,8 +96,12 @@ fn duplicate(view: &View, name: &str, owners: &[&Node]) -> Option<DuplicateVolum
     let nodes: Vec<&Node> =
         owners.iter().copied().filter(|node| is_bound(node) || !is_per_node && !has_rejoined(node)).collect();
     let is_by_design = is_spread && (binding.is_none() || nodes.iter().all(|node| is_bound(node)));
-    let copies =
-        || nodes.iter().map(|node| format!("{} ({})", node.name(), usage(name, binding, node))).collect();
+    let copies = || {
+        nodes
+            .iter()
+            .map(|node| format!("{} ({})", view.describe_node(node), usage(name, binding, node)))
+            .collect()
+    };
     (nodes.len() > 1 && !is_by_design).then(|| DuplicateVolume { name: name.to_owned(), copies: copies() })
 }
 

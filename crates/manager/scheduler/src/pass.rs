@@ -97,10 +97,12 @@ impl<'a> Pass<'a> {
 
     fn schedule_spec(&mut self, spec: &Arc<Spec>, tasks: &[&'a Arc<Task>]) {
         let service = self.view.service(spec.id.service);
-        // Tasks that have to share a copy are placed one by one, so that each sees the binding of the first.
-        let shares_copy =
-            service.is_some_and(|service| service.spec.binds_volumes() && is_single_replica(service));
-        for batch in tasks.chunks(if shares_copy { 1 } else { tasks.len() }) {
+        // Tasks are placed one by one if they have to share the copy of the first, or must not take the place of another.
+        let has_limit = spec.task.placement.as_ref().is_some_and(|placement| placement.max_replicas > 1)
+            && bound_volume_names(spec, tasks[0].slot).iter().any(|name| self.bindings.get(name).is_some());
+        let is_sequential = service
+            .is_some_and(|service| service.spec.binds_volumes() && (is_single_replica(service) || has_limit));
+        for batch in tasks.chunks(if is_sequential { 1 } else { tasks.len() }) {
             for (volumes, tasks) in group_by_volumes(&self.bindings, spec, batch) {
                 self.schedule_group(TaskGroup::new(self.view, spec, volumes, self.now), spec, &tasks);
             }

@@ -1,6 +1,8 @@
 //! Conversion of volumes and their bindings.
 
-use model::{BoundCopy, CopyState, NodeId, NodeVolume, TaskVolume, VolumeBinding, VolumeContent, VolumeId};
+use model::{
+    BoundCopy, CopyState, NodeId, NodeVolume, Replicas, TaskVolume, VolumeBinding, VolumeContent, VolumeId,
+};
 
 use crate::field::convert_required;
 use crate::{Error, pb};
@@ -46,7 +48,7 @@ impl From<pb::TaskVolume> for TaskVolume {
 
 impl From<&VolumeBinding> for pb::VolumeBinding {
     fn from(binding: &VolumeBinding) -> Self {
-        let VolumeBinding { id, meta, name, copies, last_task, obsolete } = binding;
+        let VolumeBinding { id, meta, name, copies, last_task, obsolete, displaced } = binding;
         let obsolete = obsolete
             .iter()
             .map(|(node, id)| pb::ObsoleteCopy { node: Some((*node).into()), id: Some((*id).into()) });
@@ -57,6 +59,7 @@ impl From<&VolumeBinding> for pb::VolumeBinding {
             copies: copies.iter().map(copy_to_message).collect(),
             last_task: last_task.map(Into::into),
             obsolete: obsolete.collect(),
+            displaced: replicas_to_messages(displaced),
         }
     }
 }
@@ -65,7 +68,7 @@ impl TryFrom<pb::VolumeBinding> for VolumeBinding {
     type Error = Error;
 
     fn try_from(binding: pb::VolumeBinding) -> Result<Self, Error> {
-        let pb::VolumeBinding { id, meta, name, copies, last_task, obsolete } = binding;
+        let pb::VolumeBinding { id, meta, name, copies, last_task, obsolete, displaced } = binding;
         Ok(Self {
             id: convert_required(id, "id")?,
             meta: convert_required(meta, "meta")?,
@@ -73,34 +76,40 @@ impl TryFrom<pb::VolumeBinding> for VolumeBinding {
             copies: copies.into_iter().map(convert_copy).collect::<Result<_, _>>()?,
             last_task: last_task.map(Into::into),
             obsolete: obsolete.into_iter().map(convert_obsolete).collect::<Result<_, _>>()?,
+            displaced: convert_replicas(displaced),
         })
     }
 }
 
 fn copy_to_message((node, copy): (&NodeId, &BoundCopy)) -> pb::BoundCopy {
     let BoundCopy { state, replicas } = copy;
-    let replicas = replicas.iter().map(|(service, slots)| pb::BoundReplicas {
-        service: service.clone(),
-        slots: slots.iter().copied().collect(),
-    });
     pb::BoundCopy {
         node: Some((*node).into()),
         is_created: *state != CopyState::Pending,
         id: state.id().map(Into::into),
-        replicas: replicas.collect(),
+        replicas: replicas_to_messages(replicas),
     }
 }
 
 fn convert_copy(copy: pb::BoundCopy) -> Result<(NodeId, BoundCopy), Error> {
     let pb::BoundCopy { node, is_created, id, replicas } = copy;
     let state = if is_created { CopyState::Created(id.map(Into::into)) } else { CopyState::Pending };
-    let replicas = replicas
-        .into_iter()
-        .map(|pb::BoundReplicas { service, slots }| (service, slots.into_iter().collect()));
-    Ok((convert_required(node, "copies.node")?, BoundCopy { state, replicas: replicas.collect() }))
+    Ok((convert_required(node, "copies.node")?, BoundCopy { state, replicas: convert_replicas(replicas) }))
 }
 
 fn convert_obsolete(copy: pb::ObsoleteCopy) -> Result<(NodeId, VolumeId), Error> {
     let pb::ObsoleteCopy { node, id } = copy;
     Ok((convert_required(node, "obsolete.node")?, convert_required(id, "obsolete.id")?))
+}
+
+fn replicas_to_messages(replicas: &Replicas) -> Vec<pb::BoundReplicas> {
+    let slots = replicas.iter().map(|(service, slots)| (service.clone(), slots.iter().copied().collect()));
+    slots.map(|(service, slots)| pb::BoundReplicas { service, slots }).collect()
+}
+
+fn convert_replicas(messages: Vec<pb::BoundReplicas>) -> Replicas {
+    messages
+        .into_iter()
+        .map(|pb::BoundReplicas { service, slots }| (service, slots.into_iter().collect()))
+        .collect()
 }

@@ -26,22 +26,18 @@ pub(super) fn task_volume() -> impl Strategy<Value = TaskVolume> {
 
 pub(super) fn binding() -> BoxedStrategy<VolumeBinding> {
     let state = prop_oneof![Just(CopyState::Pending), maybe(volume_id()).prop_map(CopyState::Created)];
-    let replicas = btree_map(text(), btree_set(any::<u32>(), 0..3), 0..3);
-    let copy = (state, replicas).prop_map(|(state, replicas)| BoundCopy { state, replicas });
-    (
-        text(),
-        meta(),
-        btree_map(node_id(), copy, 0..3),
-        maybe(task_id()),
-        btree_map(node_id(), volume_id(), 0..3),
-    )
-        .prop_map(|(name, meta, copies, last_task, obsolete)| VolumeBinding {
+    let replicas = || btree_map(text(), btree_set(any::<u32>(), 0..3), 0..3);
+    let copy = (state, replicas()).prop_map(|(state, replicas)| BoundCopy { state, replicas });
+    let (copies, obsolete) = (btree_map(node_id(), copy, 0..3), btree_map(node_id(), volume_id(), 0..3));
+    (text(), meta(), copies, maybe(task_id()), obsolete, replicas())
+        .prop_map(|(name, meta, copies, last_task, obsolete, displaced)| VolumeBinding {
             id: VolumeBindingId::of_name(&name),
             meta,
             name,
             copies,
             last_task,
             obsolete,
+            displaced,
         })
         .boxed()
 }

@@ -49,13 +49,14 @@ pub(crate) fn blocking_reason(view: &View, volumes: &[VolumeRequirement]) -> Opt
         Location::Ambiguous(nodes) => {
             Some(format!("volume {name} has several copies, on {}", names(view, nodes)))
         }
-        Location::New | Location::Copies(_) | Location::Mounted(_) => None,
+        Location::New | Location::Apart(_) | Location::Copies(_) | Location::Mounted(_) => None,
     })
 }
 
 fn explain(view: &View, volume: &VolumeRequirement, node: &Node) -> Reason {
     let (name, here) = (&volume.name, node.name());
-    let bind = format!("`drover volume bind {name} {here} --force`");
+    let from = source_flag(view, volume);
+    let bind = format!("`drover volume bind {name} {here}{from} --force`");
     let substitute = substitute(view, name, node);
     match &volume.location {
         Location::Lost(lost) if *lost == node.id => Reason::new(
@@ -96,7 +97,7 @@ fn explain(view: &View, volume: &VolumeRequirement, node: &Node) -> Reason {
             let is_ready =
                 |id: &NodeId| view.node(*id).is_some_and(|node| node.status.state == NodeState::Ready);
             let help = match (nodes.iter().any(is_ready), node.has_volume(name)) {
-                (true, false) => format!("`drover volume move {name} {here}` moves it with its data"),
+                (true, false) => format!("`drover volume move {name} {here}{from}` moves it with its data"),
                 (true, true) => {
                     format!("{bind} leaves the data on {owners} behind, and starts here on {substitute}")
                 }
@@ -108,8 +109,24 @@ fn explain(view: &View, volume: &VolumeRequirement, node: &Node) -> Reason {
             let lacks = if node.has_volume(name) { "has another copy of" } else { "lacks" };
             Reason::new(format!("{lacks} volume {name}, which is on {owners}"), help)
         }
+        Location::Apart(_) => Reason::new(
+            format!("has the copy of volume {name} of another replica"),
+            "add a node, on which this replica starts with a new copy",
+        ),
         Location::New => Reason::no_description(),
     }
+}
+
+/// Returns the flag that commands need to choose the copy of the replica among several bound ones.
+fn source_flag(view: &View, volume: &VolumeRequirement) -> String {
+    let own = match &volume.location {
+        Location::Lost(node) => Some(*node),
+        Location::Copies(nodes) => nodes.first().copied().filter(|_| nodes.len() == 1),
+        Location::New | Location::Apart(_) | Location::Mounted(_) | Location::Ambiguous(_) => None,
+    };
+    let has_several = view.volume_binding(&volume.name).is_some_and(|binding| binding.copies.len() > 1);
+    let own = own.filter(|_| has_several).and_then(|node| view.node(node));
+    own.map(|node| format!(" --from {}", node.name())).unwrap_or_default()
 }
 
 /// Describes what a replica finds on a node to which it is bound by force.
@@ -124,11 +141,7 @@ fn substitute(view: &View, name: &str, node: &Node) -> String {
 }
 
 fn names(view: &View, nodes: &BTreeSet<NodeId>) -> String {
-    let name = |node: &Node| {
-        let has_rejoined =
-            node.status.state == NodeState::Down && view.nodes().any(|other| node.has_rejoined_as(other));
-        if has_rejoined { format!("the former node {}", node.name()) } else { node.name() }
-    };
-    let names: Vec<String> = nodes.iter().filter_map(|id| view.node(*id)).map(|node| name(node)).collect();
+    let names: Vec<String> =
+        nodes.iter().filter_map(|id| view.node(*id)).map(|node| view.describe_node(node)).collect();
     names.join(", ")
 }

@@ -50,7 +50,7 @@ fn adopt(bindings: &mut Bindings<'_>, service: &Service, task: &Task) -> Option<
         volumes => volumes.iter().map(|volume| volume.name.clone()).collect(),
     };
     for name in names.iter().filter(|name| node.has_volume(name)) {
-        if bindings.get(name).is_none_or(|binding| binding.node_of(replica.service, replica.slot).is_none()) {
+        if bindings.get(name).is_none_or(|binding| binding.node_of(replica.name(), replica.slot).is_none()) {
             bindings.bind(name, replica, node.id);
         }
     }

@@ -50,20 +50,28 @@ impl<'a> Bindings<'a> {
     pub(crate) fn bind(&mut self, name: &str, replica: Replica<'_>, node: NodeId) -> &BoundCopy {
         let reported = self.view.node(node).and_then(|node| node.volume(name));
         let state = reported.map_or(CopyState::Pending, |volume| CopyState::Created(volume.id));
-        let copies = &mut self.edit(name).copies;
+        let (view, service) = (self.view, replica.name());
+        let VolumeBinding { copies, displaced, .. } = self.edit(name);
+        if displaced.get_mut(service).is_some_and(|slots| slots.remove(&replica.slot) && slots.is_empty()) {
+            displaced.remove(service);
+        }
         let copy = copies.entry(node).or_insert_with(|| BoundCopy { state, replicas: BTreeMap::new() });
-        copy.replicas.entry(replica.service.to_owned()).or_default().insert(replica.slot);
+        // The replica takes over from slots that were scaled down.
+        if replica.active_slots(view, copy).next().is_none() {
+            copy.replicas.remove(service);
+        }
+        copy.replicas.entry(service.to_owned()).or_default().insert(replica.slot);
         copy
     }
 
     /// Ends the binding of a replica that runs on another node with a volume of its own. A copy without replicas is
     /// released.
     pub(crate) fn unbind_unless_on(&mut self, name: &str, replica: Replica<'_>, node: NodeId) {
-        let bound = self.get(name).and_then(|binding| binding.node_of(replica.service, replica.slot));
+        let bound = self.get(name).and_then(|binding| binding.node_of(replica.name(), replica.slot));
         let Some(bound) = bound.filter(|bound| *bound != node) else { return };
         let copies = &mut self.edit(name).copies;
         let replicas = &mut copies.entry(bound).or_default().replicas;
-        replicas.entry(replica.service.to_owned()).or_default().remove(&replica.slot);
+        replicas.entry(replica.name().to_owned()).or_default().remove(&replica.slot);
         replicas.retain(|_, slots| !slots.is_empty());
         if replicas.is_empty() {
             copies.remove(&bound);
@@ -76,8 +84,10 @@ impl<'a> Bindings<'a> {
         let mut changed: Vec<VolumeBinding> = self.changed.into_values().filter(|_| is_stored).collect();
         // Any replica joins an only copy, so that removed services need not accumulate there.
         for binding in changed.iter_mut().filter(|binding| binding.copies.len() == 1) {
-            for copy in binding.copies.values_mut() {
-                copy.replicas.retain(|service, _| self.view.service_by_name(service).is_some());
+            for replicas in
+                binding.copies.values_mut().map(|copy| &mut copy.replicas).chain([&mut binding.displaced])
+            {
+                replicas.retain(|service, _| self.view.service_by_name(service).is_some());
             }
         }
         BindingChanges(changed)

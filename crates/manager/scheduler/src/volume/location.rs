@@ -22,6 +22,8 @@ pub(crate) enum Location {
     New,
     /// The copy on one of these nodes.
     Copies(BTreeSet<NodeId>),
+    /// Any node but these, whose copies are for other replicas. The replica has no data yet.
+    Apart(BTreeSet<NodeId>),
     /// Another file system, which these nodes mount under this name. It is not bound.
     Mounted(BTreeSet<NodeId>),
     /// The bound copy has vanished from this node.
@@ -35,6 +37,7 @@ impl Location {
     pub(crate) fn allows(&self, node: NodeId) -> bool {
         match self {
             Self::New => true,
+            Self::Apart(taken) => !taken.contains(&node),
             Self::Copies(nodes) | Self::Mounted(nodes) => nodes.contains(&node),
             Self::Lost(_) | Self::Ambiguous(_) => false,
         }
@@ -73,17 +76,16 @@ struct Query<'a> {
 
 impl Query<'_> {
     fn locate_bound(&self, binding: &VolumeBinding) -> Location {
-        let Replica { service, slot } = Replica::of(self.service, self.slot);
+        let replica = Replica::of(self.service, self.slot);
+        let (service, slot) = (replica.name(), replica.slot);
         let of_service = || binding.copies.iter().filter(|(_, copy)| copy.replicas.contains_key(service));
+        let is_lost = |node: &NodeId| self.is_lost(binding, *node);
         let nodes: BTreeSet<NodeId> = match binding.node_of(service, slot).or_else(|| self.unrecorded_node())
         {
             Some(own) => [own].into(),
-            None if of_service().next().is_some() => of_service().map(|(node, _)| *node).collect(),
-            None => binding.copies.keys().copied().collect(),
-        };
-        let is_lost = |node: &NodeId| {
-            let copy = binding.copies.get(node).zip(self.view.node(*node));
-            copy.is_some_and(|(copy, node)| copy.is_lost(self.name, node))
+            None if of_service().next().is_none() => binding.copies.keys().copied().collect(),
+            None if self.is_sole_user => of_service().map(|(node, _)| *node).collect(),
+            None => return self.locate_beside_siblings(binding, replica),
         };
         let is_spread = binding.is_spread() || !self.is_sole_user;
         let (lost, present): (BTreeSet<NodeId>, BTreeSet<NodeId>) = nodes.into_iter().partition(is_lost);
@@ -93,6 +95,44 @@ impl Query<'_> {
             Some(_) | None if is_spread => Location::Copies(present),
             Some(_) | None => self.choose(present),
         }
+    }
+
+    /// Returns the nodes for a replica without a copy, whose service has copies for other replicas.
+    fn locate_beside_siblings(&self, binding: &VolumeBinding, replica: Replica<'_>) -> Location {
+        let (view, service) = (self.view, replica.name());
+        let bound = || binding.copies.keys().copied();
+        if binding.displaced.get(service).is_some_and(|slots| slots.contains(&replica.slot)) {
+            return Location::Apart(bound().collect());
+        }
+        let of_service = || binding.copies.iter().filter(|(_, copy)| copy.replicas.contains_key(service));
+        let with_fewer_than = |count: usize| -> BTreeSet<NodeId> {
+            let copies =
+                of_service().filter(|(_, copy)| replica.active_slots(view, copy).nth(count - 1).is_none());
+            copies.map(|(node, _)| *node).filter(|node| !self.is_lost(binding, *node)).collect()
+        };
+        let vacant = with_fewer_than(1);
+        if !vacant.is_empty() {
+            return Location::Copies(vacant);
+        }
+        // A bound replica keeps its place under the limit while it restarts.
+        let limit = self.spec.task.placement.as_ref().map_or(0, |placement| placement.max_replicas);
+        let with_room = match usize::try_from(limit) {
+            Ok(limit @ 1..) => with_fewer_than(limit),
+            Ok(0) | Err(_) => {
+                of_service().map(|(node, _)| *node).filter(|node| !self.is_lost(binding, *node)).collect()
+            }
+        };
+        let (first, second) = (of_service().next(), of_service().nth(1));
+        match first.map(|(node, _)| *node).filter(|_| second.is_none() && limit != 1) {
+            Some(only) if self.is_lost(binding, only) => Location::Lost(only),
+            Some(_) if !with_room.is_empty() => Location::Copies(with_room),
+            Some(_) | None => Location::Apart(bound().filter(|node| !with_room.contains(node)).collect()),
+        }
+    }
+
+    fn is_lost(&self, binding: &VolumeBinding, node: NodeId) -> bool {
+        let copy = binding.copies.get(&node).zip(self.view.node(node));
+        copy.is_some_and(|(copy, node)| copy.is_lost(self.name, node))
     }
 
     fn locate_unbound(&self) -> Location {

@@ -1,19 +1,33 @@
 //! The volumes of a replica that are bound, by their expanded names.
 
-use model::{Mode, Mount, NodeId, Platform, Service, Spec, TaskId};
+use model::{BoundCopy, Mode, Mount, NodeId, Platform, Service, Spec, TaskId, TaskState};
 use placeholder::{Placeholders, TaskContext};
+use store::View;
 
 /// The identity of a replica in bindings. It is the same after the service was removed and created again.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Replica<'a> {
-    pub(crate) service: &'a str,
+    pub(crate) service: &'a Service,
     pub(crate) slot: u32,
 }
 
 impl<'a> Replica<'a> {
     /// The tasks of a job are one replica: their slots are not stable, and there may be a million of them.
     pub(crate) fn of(service: &'a Service, slot: u32) -> Self {
-        Self { service: &service.spec.name, slot: if service.spec.mode.is_job() { 0 } else { slot } }
+        Self { service, slot: if service.spec.mode.is_job() { 0 } else { slot } }
+    }
+
+    /// Returns the name of the service.
+    pub(crate) fn name(self) -> &'a str {
+        &self.service.spec.name
+    }
+
+    /// Returns the slots of the service that are bound to a copy and have not been scaled down.
+    pub(crate) fn active_slots(self, view: &'a View, copy: &'a BoundCopy) -> impl Iterator<Item = u32> {
+        let slots = copy.replicas.get(self.name()).into_iter().flatten().copied();
+        slots.filter(move |slot| {
+            view.tasks_of_slot(self.service.id, *slot).any(|task| task.desired_state < TaskState::Remove)
+        })
     }
 }
 

@@ -38,7 +38,7 @@ fn reconcile(
             let changed = changed.get_or_insert_with(|| binding.clone());
             match next {
                 Some((next_node, state)) => changed.rebind(node, next_node, state),
-                None => drop(changed.copies.remove(&node)),
+                None => _ = changed.release(node),
             }
         }
     }

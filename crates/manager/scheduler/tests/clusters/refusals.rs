@@ -91,6 +91,16 @@ fn advice_for_a_node_with_the_data_that_is_down_says_what_it_gives_up() {
 }
 
 #[test]
+fn advice_names_the_source_among_several_bound_copies() {
+    let view =
+        testkit::notation::parse("node a | node b drain | bound data b=web.1 c=web.2 | web volume=data");
+
+    let refusals = scheduler::refusals(&view, view.specs().next().unwrap().id, 1, testkit::notation::NOW);
+
+    assert_eq!(refusals[0].help, "`drover volume move data a --from b` moves it with its data");
+}
+
+#[test]
 fn volume_of_a_reachable_node_can_be_moved() {
     says(
         "node a | node b volume=data drain | web volume=data",

@@ -110,8 +110,58 @@ fn replicas_with_one_name_spread_once_and_keep_their_copies() {
         "db.1→a | db.2→b | +bound data a=db.1 b=db.2",
     );
     plans(
-        "node a volume=data:x | node b volume=data:y down | bound data a:x=db.1 b:y=db.2 | db x3 volume=data : 2 pending, 3 pending",
+        "node a volume=data:x | node b volume=data:y down | bound data a:x=db.1 b:y=db.2 | db x3 volume=data : 1→a running, 2 pending, 3 pending",
         &format!("db.2 {WAITS_FOR_NODE} | db.3→a | bound data a:x=db.1+db.3 b:y=db.2"),
+    );
+}
+
+#[test]
+fn new_replica_gets_a_copy_like_its_siblings() {
+    let nodes = "node a volume=data:x | node b volume=data:y | node c";
+
+    plans(
+        &format!(
+            "{nodes} | bound data a:x=db.1 b:y=db.2 | db x3 volume=data : 1→a running, 2→b running, 3 pending"
+        ),
+        "db.3→c | bound data a:x=db.1 b:y=db.2 c=db.3",
+    );
+    plans(
+        &format!("{nodes} | bound data a:x=db.1 | db x2 volume=data : 1→a running, 2 pending"),
+        "db.2→a | bound data a:x=db.1+db.2",
+    );
+    plans(
+        "node a volume=data:x | node c | bound data a:x=db.1 | db x2 max=1 volume=data : 1→a running, 2 pending",
+        "db.2→c | bound data a:x=db.1 c=db.2",
+    );
+}
+
+#[test]
+fn new_replica_takes_over_the_copy_of_a_slot_that_was_scaled_down() {
+    plans(
+        "node a volume=data:x | node b volume=data:y | node c | bound data a:x=db.2 b:y=db.5 \
+         | db x2 volume=data : 1 pending, 2→a running",
+        "db.1→b | bound data a:x=db.2 b:y=db.1",
+    );
+}
+
+#[test]
+fn new_replica_does_not_take_the_place_of_one_that_restarts() {
+    plans(
+        "node a volume=data:x | node b volume=data:y | bound data a:x=db.1 b:y=db.2 \
+         | db x3 max=1 volume=data : 1 new, 2→b running, 3 pending",
+        "db.3 (no suitable node (max replicas per node limit exceed; missing volume on 1 node))",
+    );
+}
+
+#[test]
+fn replica_whose_own_copy_was_released_never_shares_that_of_a_sibling() {
+    scenario(
+        plan,
+        "node a volume=data:x | bound data a:x=db.1 b:y=db.2 | db x2 volume=data : 1→a running, 2 pending",
+        &[
+            ("", "bound data a:x=db.1 | db.2 (no suitable node (missing volume on 1 node))"),
+            ("node c", "db.2→c | bound data a:x=db.1 c=db.2"),
+        ],
     );
 }
 
