@@ -64,10 +64,10 @@ impl Lease {
         }
     }
 
-    /// A lease that was never granted has just expired.
+    /// A lease of which no grant is known may have expired at any time.
     fn age(&self) -> Duration {
         let granted = *self.granted.borrow();
-        granted.map_or(self.timeout, |time| {
+        granted.map_or(Duration::MAX, |time| {
             time.monotonic.elapsed().max((self.clock)().duration_since(time.wall))
         })
     }
@@ -78,8 +78,10 @@ pub(crate) struct Leases {
     file_system: Arc<dyn FileSystem>,
     path: PathBuf,
     clock: fn() -> Timestamp,
-    /// The leases that are renewed.
+    /// The leases of the tasks that have not ended.
     tasks: BTreeMap<TaskId, watch::Sender<Option<RequestTime>>>,
+    /// Those of them that should not stop, and are therefore renewed.
+    desired: BTreeSet<TaskId>,
     /// The stored times of tasks without a runner yet.
     stored: BTreeMap<TaskId, Timestamp>,
     /// The tasks that the journal may lack. They get no lease, since a restarted agent would not stop them.
@@ -106,6 +108,7 @@ impl Leases {
             path,
             clock,
             tasks: BTreeMap::new(),
+            desired: BTreeSet::new(),
             stored: text.lines().filter_map(parse).collect(),
             unjournaled: BTreeSet::new(),
             journaling: BTreeSet::new(),
@@ -128,13 +131,14 @@ impl Leases {
         });
         let (sender, granted) = watch::channel(stored);
         self.tasks.insert(task, sender);
+        self.desired.insert(task);
         self.renew_now();
         Some(Lease { timeout, granted, clock: self.clock })
     }
 
     /// Ends the renewal of all other leases, which then expire.
     pub fn retain(&mut self, desired: &BTreeSet<TaskId>) {
-        self.tasks.retain(|task, _| desired.contains(task));
+        self.desired.retain(|task| desired.contains(task));
     }
 
     /// Records that a write of the journal begins, with all tasks so far.
@@ -158,7 +162,8 @@ impl Leases {
     /// Waits until a request is due, and returns its sequence number. It is cancel-safe.
     pub async fn next_request(&mut self) -> u64 {
         self.tasks.retain(|_, sender| !sender.is_closed());
-        if self.tasks.is_empty() {
+        self.desired.retain(|task| self.tasks.contains_key(task));
+        if self.desired.is_empty() {
             return std::future::pending().await;
         }
         tokio::time::sleep_until(self.next_request_at).await;
@@ -179,23 +184,20 @@ impl Leases {
         };
         let (_, time) = self.requests[position];
         self.requests.drain(..=position);
-        for (_, sender) in self.renewed() {
+        for sender in self.desired.difference(&self.unjournaled).filter_map(|task| self.tasks.get(task)) {
             sender.send_replace(Some(time));
         }
-        self.store(time.wall);
-    }
-
-    fn renewed(&self) -> impl Iterator<Item = (&TaskId, &watch::Sender<Option<RequestTime>>)> {
-        self.tasks.iter().filter(|(task, _)| !self.unjournaled.contains(task))
+        self.store();
     }
 
     /// Starts to write the leases, unless a write is still in progress. Older ones only expire earlier.
-    fn store(&mut self, granted_at: Timestamp) {
+    fn store(&mut self) {
         while self.writing.try_join_next().is_some() {}
         if !self.writing.is_empty() {
             return;
         }
-        let text: String = self.renewed().map(|(task, _)| format!("{task} {}\n", granted_at.0)).collect();
+        let granted = self.tasks.iter().filter_map(|(task, sender)| Some((task, (*sender.borrow())?.wall)));
+        let text: String = granted.map(|(task, time)| format!("{task} {}\n", time.0)).collect();
         let (file_system, path) = (self.file_system.clone(), self.path.clone());
         self.writing.spawn(async move {
             let files = file_system.clone();

@@ -8,13 +8,18 @@ const MINUTE: Duration = Duration::from_secs(60);
 
 thread_local!(static WALL: Cell<Timestamp> = const { Cell::new(Timestamp(1 << 60)) });
 
-fn open(dir: &tempfile::TempDir) -> (Leases, Lease) {
+/// Returns a task with fencing, as the journal has it.
+fn assignment() -> TaskAssignment {
     let mut assignment = TaskAssignment { revision: 0, ..fake::assignment("1→a running") };
     Arc::make_mut(&mut assignment.spec)
         .service_labels
         .insert(model::FENCING_TIMEOUT_LABEL.into(), "1h".into());
+    assignment
+}
+
+fn open(dir: &tempfile::TempDir) -> (Leases, Lease) {
     let mut leases = Leases::open(file_system::real(), dir.path(), || WALL.get());
-    let lease = leases.add(&assignment).unwrap();
+    let lease = leases.add(&assignment()).unwrap();
     (leases, lease)
 }
 
@@ -95,4 +100,21 @@ async fn clock_that_is_set_back_does_not_extend_a_lease() {
 
     let expired = tokio::time::timeout(MINUTE, Lease::expired(Some(&lease))).await;
     assert!(expired.is_ok());
+}
+
+#[tokio::test]
+async fn restart_does_not_give_a_stopping_task_its_grace_period_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut leases, stopping) = open(&dir);
+    assert!(stopping.overdue() > TIMEOUT, "without a stored grant, it is killed at once");
+    renew(&mut leases).await;
+    let mut other = assignment();
+    Arc::make_mut(&mut other.task).id = TaskId::from_bits(2);
+    let _running = leases.add(&other);
+    leases.retain(&[other.task.id].into());
+    advance(TIMEOUT + MINUTE);
+
+    renew(&mut leases).await;
+
+    assert!((MINUTE..MINUTE * 2).contains(&open(&dir).1.overdue()));
 }
