@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::{Node, NodeId, NodeState, TaskState, Timestamp};
+use model::{Node, NodeId, NodeState, Role, TaskState, Timestamp};
 use store::{Change, Object, View};
 
 /// The number of missed heartbeats after which a node is down.
 const MISSED_HEARTBEATS_MAX: u32 = 3;
-/// The same after a change of leader, since agents may have to connect to another manager first.
-const MISSED_HEARTBEATS_MAX_NEW_LEADER: u32 = 6;
+/// The same after a change of leader or the failure of a manager, since agents may have to connect to another one first.
+const MISSED_HEARTBEATS_MAX_FAILOVER: u32 = 6;
 /// The shortest period by which missed heartbeats are counted. Managers forward heartbeats every 300 ms, so that all nodes
 /// would be down with a much shorter one.
 const PERIOD_MIN: Duration = Duration::from_secs(1);
@@ -43,8 +43,17 @@ impl Liveness {
     pub fn changes(&mut self, view: &View, now: Timestamp) -> Vec<Change> {
         let period = view.cluster().map_or(Duration::from_secs(1), |cluster| cluster.spec.heartbeat_period);
         let period = self.effective_period(period.max(PERIOD_MIN), now);
-        let changed_nodes =
-            view.nodes().filter_map(|node| self.update_state(node, period, now)).map(Object::from);
+        let failed_managers: Vec<NodeId> = view
+            .nodes()
+            .filter(|node| self.is_failing_manager(node, period, now))
+            .map(|node| node.id)
+            .collect();
+        let changed_nodes = view.nodes().filter_map(|node| {
+            let is_failover = !self.last_heartbeats.contains_key(&node.id)
+                || failed_managers.iter().any(|id| *id != node.id);
+            let missed_max = if is_failover { MISSED_HEARTBEATS_MAX_FAILOVER } else { MISSED_HEARTBEATS_MAX };
+            self.update_state(node, period, missed_max, now).map(Object::from)
+        });
         let lost_nodes = view.nodes().filter(|node| is_lost(node, now));
         changed_nodes
             .chain(lost_nodes.flat_map(|node| orphans(view, node.id, now)))
@@ -63,21 +72,33 @@ impl Liveness {
         self.previous_period.map_or(period, |(previous, _)| previous.max(period))
     }
 
-    fn update_state(&self, node: &Node, period: Duration, now: Timestamp) -> Option<Node> {
+    /// Returns `true` for a manager that has just become silent, and with it the nodes that have their sessions there.
+    fn is_failing_manager(&self, node: &Node, period: Duration, now: Timestamp) -> bool {
+        let recently = period * 3 / 2..period * (MISSED_HEARTBEATS_MAX_FAILOVER + 2);
+        node.role == Role::Manager
+            && self
+                .last_heartbeats
+                .get(&node.id)
+                .is_some_and(|last| recently.contains(&now.duration_since(*last)))
+    }
+
+    fn update_state(&self, node: &Node, period: Duration, missed_max: u32, now: Timestamp) -> Option<Node> {
         let last_heartbeat = self.last_heartbeats.get(&node.id);
-        let limit = period
-            * if last_heartbeat.is_some() { MISSED_HEARTBEATS_MAX } else { MISSED_HEARTBEATS_MAX_NEW_LEADER };
         let silence = now.duration_since(last_heartbeat.copied().unwrap_or(self.leader_since));
         let (state, message) = match node.status.state {
             NodeState::Down | NodeState::Unknown | NodeState::Disconnected
-                if last_heartbeat.is_some() && silence <= limit =>
+                if last_heartbeat.is_some() && silence <= period * MISSED_HEARTBEATS_MAX =>
             {
                 (NodeState::Ready, String::new())
             }
-            NodeState::Ready | NodeState::Unknown | NodeState::Disconnected if silence > limit => (
-                NodeState::Down,
-                format!("heartbeat failure: nothing heard for {:.1} s", silence.as_secs_f64()),
-            ),
+            NodeState::Ready | NodeState::Unknown | NodeState::Disconnected
+                if silence > period * missed_max =>
+            {
+                (
+                    NodeState::Down,
+                    format!("heartbeat failure: nothing heard for {:.1} s", silence.as_secs_f64()),
+                )
+            }
             NodeState::Ready | NodeState::Unknown | NodeState::Disconnected | NodeState::Down => return None,
         };
         let mut node = node.clone();
@@ -106,7 +127,7 @@ fn orphans(view: &View, node: NodeId, now: Timestamp) -> impl Iterator<Item = Ob
 #[cfg(test)]
 mod tests {
     use super::*;
-    use model::{Availability, Meta, NodeSpec, NodeStatus, Role, Version};
+    use model::{Availability, Meta, NodeSpec, NodeStatus, Version};
 
     const SECOND: i64 = 1_000_000_000;
 
@@ -132,6 +153,16 @@ mod tests {
         let mut view = View::default();
         view.apply(1, Timestamp(0), [Change::Put(node.into())]).unwrap();
         view
+    }
+
+    #[test]
+    fn nodes_get_the_time_to_leave_a_manager_that_has_failed() {
+        let view = testkit::notation::parse("node m manager | node w");
+        let mut liveness = Liveness::new(Timestamp(0));
+        view.node_ids().for_each(|node| liveness.record_heartbeat(node, Timestamp(10 * SECOND)));
+        let mut down_at = |now| liveness.changes(&view, Timestamp(now * SECOND)).len();
+
+        assert_eq!([13, 14, 16, 17].map(&mut down_at), [0, 1, 1, 2]);
     }
 
     /// Each case: state in the view, seconds of the last heartbeat (leader since 0), now, expected state.
