@@ -223,13 +223,12 @@ fn volume_of_a_service_without_replicas_is_not_pruned() {
     assert_eq!(lab.docker(&node, "volume ls -q -f dangling=true").success(), "");
     service.remove();
     wait_for("volume ls -q -f dangling=true", "data");
-    let service = Service::create(&lab, "m1", "db", DATABASE);
-    assert_eq!(node_of(&service), node);
-    lab.drover("m1", "service scale db=0").success();
-    wait_for("ps -aq", "");
+    // This one has never had a task.
+    let service = Service::create(&lab, "m1", "pg", &format!("--replicas 0 {DATABASE}"));
+    wait_for("volume ls -q -f dangling=true", "");
     let removed = lab.drover(&node, "volume rm data");
-    assert!(removed.is_success() && removed.stderr.contains("had the data of db"), "{}", removed.stderr);
-    lab.drover("m1", "service scale --detach db=1").success();
+    assert!(removed.is_success() && removed.stderr.contains("had the data of pg"), "{}", removed.stderr);
+    lab.drover("m1", "service scale --detach pg=1").success();
     service.wait_until_running(1);
-    assert_eq!(lab.docker("m1", "exec db.1 ls /data").success(), "");
+    assert_eq!(lab.docker("m1", "exec pg.1 ls /data").success(), "");
 }

@@ -182,7 +182,12 @@ impl ChangedItems {
                 }
                 Object::Cluster(_) | Object::ManifestReference(_) => {}
                 Object::VolumeBinding(binding) => {
-                    keys.extend(binding.copies.contains_key(&self.node).then_some(ItemKey::Node(self.node)));
+                    keys.extend(
+                        after
+                            .node(self.node)
+                            .is_some_and(|node| node.has_volume(&binding.name))
+                            .then_some(ItemKey::Node(self.node)),
+                    );
                 }
             }
         }
@@ -265,7 +270,7 @@ impl<'a> NodeView<'a> {
                 let address = node.status.address;
                 let manager_address = self.input.managers.get(&id).cloned();
                 let bound_volumes =
-                    if id == self.node { volumes::bound_on(view, id) } else { Default::default() };
+                    if id == self.node { volumes::bound_on(view, node) } else { Default::default() };
                 AssignmentItem::Node(AssignedNode {
                     id,
                     address,
