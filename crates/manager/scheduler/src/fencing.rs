@@ -1,5 +1,7 @@
 //! Fencing: a task is not placed while a previous one of its service may still run.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use model::{ServiceId, Spec, Task, TaskState, Timestamp, fencing_delay, fencing_timeout};
 use store::{Draft, View};
 
@@ -12,21 +14,35 @@ pub(crate) struct Predecessor {
     pub(crate) deadline: Option<Timestamp>,
 }
 
-/// Returns the task for which new tasks wait longest, if they or that task have fencing. It may be in any slot, and for
-/// new tasks with fencing also belong to a removed service of the same name.
-pub(crate) fn predecessor(draft: &Draft, spec: &Spec, now: Timestamp) -> Option<Predecessor> {
+/// The services that have a task template with fencing, by their names. Removed ones are included.
+pub(crate) type FencedServices<'a> = BTreeMap<&'a str, BTreeSet<ServiceId>>;
+
+pub(crate) fn fenced_services(view: &View) -> FencedServices<'_> {
+    let mut services = FencedServices::new();
+    for spec in view.specs().filter(|spec| fencing_timeout(&spec.service_labels).is_some()) {
+        services.entry(&spec.service_name).or_default().insert(spec.id.service);
+    }
+    services
+}
+
+/// Returns the task for which new tasks wait longest, if they or that task have fencing. It may be in any slot, and belong
+/// to a removed service of the same name.
+pub(crate) fn predecessor(
+    draft: &Draft,
+    fenced: &FencedServices<'_>,
+    spec: &Spec,
+    now: Timestamp,
+) -> Option<Predecessor> {
     let view = draft.view();
-    let has_fencing = |spec: &Spec| fencing_timeout(&spec.service_labels).is_some();
-    let is_fenced = has_fencing(spec);
-    let mut services: Vec<ServiceId> = match is_fenced {
-        true => view
-            .specs()
-            .filter(|other| other.service_name == spec.service_name)
-            .map(|other| other.id.service)
-            .collect(),
-        false => vec![view.specs_of_service(spec.id.service).find(|other| has_fencing(other))?.id.service],
-    };
-    services.dedup();
+    let mut services = fenced.get(spec.service_name.as_str())?.clone();
+    let is_fenced = fencing_timeout(&spec.service_labels).is_some();
+    if is_fenced {
+        services.extend(
+            view.specs()
+                .filter(|other| other.service_name == spec.service_name)
+                .map(|other| other.id.service),
+        );
+    }
     let tasks = services.into_iter().flat_map(|service| view.tasks_of_service(service));
     let stopping = tasks.filter(|task| task.desired_state.is_stop() && task.may_be_running());
     let deadlines = stopping.filter_map(|task| {

@@ -30,11 +30,17 @@ pub(crate) fn schedule(draft: &mut Draft, now: Timestamp) {
     let pending = view.pending_tasks().filter(|task| task.status.state == TaskState::Pending);
     let pending: Vec<&Arc<Task>> = pending.collect();
     let (mut pass, mut wakeups) = (Pass::new(view, now, pending.len()), Vec::new());
+    let mut fenced = None;
     for tasks in pending.chunk_by(|a, b| a.spec_id() == b.spec_id()) {
         let Some(spec) = view.spec(tasks[0].spec_id()).filter(|spec| !must_wait(view, spec)) else {
             continue;
         };
-        match fencing::predecessor(draft, spec, now) {
+        match fencing::predecessor(
+            draft,
+            fenced.get_or_insert_with(|| fencing::fenced_services(view)),
+            spec,
+            now,
+        ) {
             Some(predecessor) => {
                 pass.wait(tasks, &predecessor.reason.into());
                 wakeups.extend(predecessor.deadline);

@@ -39,20 +39,25 @@ fn removal_of_the_node_or_the_service_does_not_shorten_the_wait() {
 
 #[test]
 fn task_of_a_removed_service_with_the_same_name_counts() {
-    let mut cluster = testkit::TestCluster::parse(CLUSTER);
-    let former = testkit::notation::service("db fencing=8s");
-    let again =
-        model::Service { id: model::ServiceId::from_bits(7), meta: model::Meta::default(), ..former.clone() };
-    cluster.edit(|draft| {
-        draft.delete(former.id);
-        draft.put(testkit::notation::spec_at(&again, again.spec_version));
-        draft.put(again);
-    });
+    for words in ["db fencing=8s", "db"] {
+        let mut cluster = testkit::TestCluster::parse(CLUSTER);
+        let former = testkit::notation::service(words);
+        let again = model::Service {
+            id: model::ServiceId::from_bits(7),
+            meta: model::Meta::default(),
+            ..former.clone()
+        };
+        cluster.edit(|draft| {
+            draft.delete(former.id);
+            draft.put(testkit::notation::spec_at(&again, again.spec_version));
+            draft.put(again);
+        });
 
-    cluster.run_stage(plan);
+        cluster.run_stage(plan);
 
-    let task = cluster.view.tasks_of_service(model::ServiceId::from_bits(7)).next().unwrap();
-    assert_eq!((task.node, format!("({})", task.status.err)), (None, WAITS.to_owned()));
+        let task = cluster.view.tasks_of_service(model::ServiceId::from_bits(7)).next().unwrap();
+        assert_eq!((task.node, format!("({})", task.status.err)), (None, WAITS.to_owned()));
+    }
 }
 
 #[test]
