@@ -63,12 +63,13 @@ async fn import(State(app): State<App>, Name(name): Name, query: Query, body: Bo
     let options = parse_import_options(&query)?;
     let remote = find_remote_volume(&app, &name, query.text("node")).await?;
     let membership = app.backend.membership();
-    let view = membership.control.map(|control| control.view());
-    let node = remote.as_ref().map(|remote| remote.node).or(membership.node);
-    let node = view.as_ref().zip(node).and_then(|(view, node)| view.node(node));
+    let node_id = remote.as_ref().map(|remote| remote.node).or(membership.node);
+    let current_node = || {
+        let view = membership.control.as_ref()?.view();
+        Some((view.node(node_id?)?.clone(), view))
+    };
     // A copy with a chosen id is that of a move, which binds it.
-    let target = view.as_ref().zip(node).filter(|_| options.id.is_none());
-    let warning = target.and_then(|(view, node)| volume_choice::import_warning(view, &name, node));
+    let is_move = options.id.is_some();
     let mut imported = match remote {
         None => app.engine.import_volume(&name, options, body_stream(body)).await?,
         Some(remote) if options == options.mode.into() => {
@@ -76,7 +77,7 @@ async fn import(State(app): State<App>, Name(name): Name, query: Query, body: Bo
             VolumeImported::default()
         }
         Some(remote) => {
-            check_node_version(node.map(|node| &**node), &remote)?;
+            check_node_version(current_node().map(|(node, _)| node).as_deref(), &remote)?;
             let response = forward_import(&app, &remote, &options, body).await?;
             if !response.status().is_success() {
                 return Ok(response);
@@ -84,7 +85,9 @@ async fn import(State(app): State<App>, Name(name): Name, query: Query, body: Bo
             read_imported(response).await?
         }
     };
-    // A node that is a manager has added the same one.
+    // A replica may have been bound during the import. A node that is a manager has added the same warning.
+    let target = current_node().filter(|_| !is_move);
+    let warning = target.and_then(|(node, view)| volume_choice::import_warning(&view, &name, &node));
     imported.warnings.extend(warning);
     imported.warnings.dedup();
     Ok(respond::ok(&imported))

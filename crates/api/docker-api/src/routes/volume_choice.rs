@@ -40,7 +40,10 @@ pub(super) fn export_warning(view: &View, name: &str, own: NodeId) -> Option<Str
 pub(super) fn import_warning(view: &View, name: &str, node: &Node) -> Option<String> {
     let consequence = match bound_elsewhere(view, name, node)? {
         nodes if nodes.is_empty() => format!("replicas keep waiting for the lost copy of volume {name}"),
-        nodes => format!("replicas keep using the copy of volume {name} on {}", names(nodes)),
+        nodes => {
+            let nodes: Vec<String> = nodes.into_iter().map(|node| view.describe_node(node)).collect();
+            format!("replicas keep using the copy of volume {name} on {}", nodes.join(", "))
+        }
     };
     Some(format!("{consequence}; `drover volume bind {name} {}` changes that", node.name()))
 }
