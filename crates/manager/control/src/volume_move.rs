@@ -84,11 +84,19 @@ impl Mover<'_> {
             if !users.active.is_empty() || is_late {
                 users.check(&view, name, source)?;
             }
+            let mut is_removing = false;
             for container in &users.ended {
-                self.nodes.remove_container(source, container).await?;
+                match self.nodes.remove_container(source, container).await {
+                    // The node may be removing it itself.
+                    Err(error) if error.kind == ErrorKind::FailedPrecondition && !is_late => {
+                        is_removing = true
+                    }
+                    removed => removed?,
+                }
             }
             // The end of the last user may have changed the generation.
-            let is_unused = users.stopping.is_empty() && self.source_status().await? == status;
+            let is_unused =
+                users.stopping.is_empty() && !is_removing && self.source_status().await? == status;
             if is_unused || is_late {
                 return Ok(status);
             }
