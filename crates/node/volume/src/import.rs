@@ -109,11 +109,6 @@ impl Volumes {
             let reason = "a container or another command has created the volume meanwhile; remove it, and import again";
             return Err(conflict(name, reason));
         }
-        // Otherwise a later loss of this copy would be taken for its removal.
-        if id.is_some_and(|id| state.tombstones.remove(id)) {
-            state.inventory.publish_tombstones(state.tombstones.ids());
-            state.tombstones.write()?;
-        }
         let volume =
             NewVolume { name, id: id.or_else(|| Some(identity::random())), labels, options: BTreeMap::new() };
         state.insert(self.disk.create(&draft, volume)?);

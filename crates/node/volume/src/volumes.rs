@@ -275,7 +275,13 @@ impl State {
             tracing::debug!(volume = name, %error, "a volume has no id");
             None
         });
-        self.inventory.publish(name, entry.report());
+        let (id, report) = (entry.volume.id, entry.report());
+        // It was restored. A later loss must not be taken for that removal; if the write fails, the next start repeats it.
+        if id.is_some_and(|id| self.tombstones.remove(id)) {
+            self.inventory.publish_tombstones(self.tombstones.ids());
+            let _repeated = self.tombstones.write();
+        }
+        self.inventory.publish(name, report);
     }
 
     /// Adds a named volume to the inventory if there is room, also for the time after a restart.
@@ -319,6 +325,8 @@ impl State {
         let trash = self.disk.move_to_trash(name)?;
         if let Some(id) =
             trash.as_ref().and_then(|trash| identity::read(trash).map_or(known_id, |stored| Some(stored?.id)))
+            // A directory that was copied by hand has the id of its original.
+            && !self.volumes.iter().any(|(other, entry)| other != name && entry.volume.id == Some(id))
         {
             self.tombstones.insert(id);
         }

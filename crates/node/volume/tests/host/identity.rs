@@ -128,6 +128,30 @@ fn volume_that_is_restored_with_the_data_root_keeps_its_id() {
 }
 
 #[test]
+fn id_of_an_existing_volume_has_no_tombstone() {
+    let host = Host::new();
+    let volumes = host.open();
+    let id = create(&volumes, "data", "a=1").id;
+    let copy = |from: &str, to: &str| {
+        wait_for_next_file_time(&host);
+        assert!(
+            Command::new("cp").arg("-a").args([host.path(from), host.path(to)]).status().unwrap().success()
+        );
+    };
+    copy("volumes/data", "volumes/twin");
+    copy("volumes/data", "backup");
+
+    volumes.remove("twin").unwrap();
+    assert_eq!(volumes.inventory().borrow().removed, []);
+    volumes.remove("data").unwrap();
+    copy("backup", "volumes/data");
+
+    assert_eq!(volumes.get("data").unwrap().id, id);
+    assert_eq!(volumes.inventory().borrow().removed, []);
+    assert_eq!(host.open().inventory().borrow().removed, []);
+}
+
+#[test]
 fn removal_deletes_no_files_of_a_mounted_file_system() {
     let host = Host::new();
     let volumes = host.open();
