@@ -1,6 +1,7 @@
 //! Fencing: a task is not placed while a previous one of its service may still run.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use model::{ServiceId, Spec, Task, TaskState, Timestamp, fencing_delay, fencing_timeout};
 use store::{Draft, View};
@@ -8,6 +9,8 @@ use store::{Draft, View};
 /// A task that has to stop and may still run.
 #[derive(Debug)]
 pub(crate) struct Predecessor {
+    /// The slot that waits for it; absent if its slot is gone, so that any other one may replace it.
+    slot: Option<u32>,
     /// The reason why other tasks wait.
     pub(crate) reason: String,
     /// The time by which its lease has expired and it has ended; absent if it has no lease.
@@ -25,16 +28,21 @@ pub(crate) fn fenced_services(view: &View) -> FencedServices<'_> {
     services
 }
 
-/// Returns the task for which new tasks wait longest, if they or that task have fencing. It may be in any slot, and belong
-/// to a removed service of the same name.
-pub(crate) fn predecessor(
+/// Returns the predecessor for which a slot waits longest.
+pub(crate) fn last_of_slot(predecessors: &[Predecessor], slot: u32) -> Option<&Predecessor> {
+    let of_slot = predecessors.iter().filter(|predecessor| predecessor.slot.is_none_or(|own| own == slot));
+    of_slot.max_by_key(|predecessor| (predecessor.deadline.is_none(), predecessor.deadline))
+}
+
+/// Returns the tasks for which new ones wait, if either has fencing. They may belong to a removed service of the same name.
+pub(crate) fn predecessors(
     draft: &Draft,
     fenced: &FencedServices<'_>,
     spec: &Spec,
     now: Timestamp,
-) -> Option<Predecessor> {
+) -> Vec<Predecessor> {
     let view = draft.view();
-    let mut services = fenced.get(spec.service_name.as_str())?.clone();
+    let Some(mut services) = fenced.get(spec.service_name.as_str()).cloned() else { return Vec::new() };
     let is_fenced = fencing_timeout(&spec.service_labels).is_some();
     if is_fenced {
         services.extend(
@@ -54,10 +62,15 @@ pub(crate) fn predecessor(
             None => (is_fenced && task.status.state != TaskState::Orphaned).then_some((task, None)),
         }
     });
-    let (task, deadline) = deadlines
+    let predecessor = |(task, deadline): (&Arc<Task>, _)| Predecessor {
+        slot: (task.desired_state < TaskState::Remove).then_some(task.slot),
+        reason: reason(view, spec, task),
+        deadline,
+    };
+    deadlines
         .filter(|(_, deadline)| deadline.is_none_or(|deadline| deadline > now))
-        .max_by_key(|(_, deadline)| (deadline.is_none(), *deadline))?;
-    Some(Predecessor { reason: reason(view, spec, task), deadline })
+        .map(predecessor)
+        .collect()
 }
 
 fn reason(view: &View, spec: &Spec, task: &Task) -> String {

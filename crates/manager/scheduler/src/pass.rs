@@ -35,17 +35,20 @@ pub(crate) fn schedule(draft: &mut Draft, now: Timestamp) {
         let Some(spec) = view.spec(tasks[0].spec_id()).filter(|spec| !must_wait(view, spec)) else {
             continue;
         };
-        match fencing::predecessor(
-            draft,
-            fenced.get_or_insert_with(|| fencing::fenced_services(view)),
-            spec,
-            now,
-        ) {
-            Some(predecessor) => {
-                pass.wait(tasks, &predecessor.reason.into());
-                wakeups.extend(predecessor.deadline);
+        let fenced = fenced.get_or_insert_with(|| fencing::fenced_services(view));
+        let predecessors = fencing::predecessors(draft, fenced, spec, now);
+        let mut free = Vec::with_capacity(tasks.len());
+        for task in tasks {
+            match fencing::last_of_slot(&predecessors, task.slot) {
+                Some(predecessor) => {
+                    pass.wait(&[task], &predecessor.reason.as_str().into());
+                    wakeups.extend(predecessor.deadline);
+                }
+                None => free.push(*task),
             }
-            None => pass.schedule_spec(spec, tasks),
+        }
+        if !free.is_empty() {
+            pass.schedule_spec(spec, &free);
         }
     }
     pass.explain_unassigned();

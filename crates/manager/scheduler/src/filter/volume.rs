@@ -72,6 +72,15 @@ fn explain(view: &View, volume: &VolumeRequirement, node: &Node) -> Reason {
                 "import a backup here if you have one; {bind} gives up that data, and starts here on {substitute}"
             ),
         ),
+        // `volume bind` would also take the other copies from the replicas that are bound to them.
+        Location::Ambiguous(nodes) if nodes.contains(&node.id) && view.volume_binding(name).is_some() => {
+            Reason::new(
+                format!("has one of several bound copies of volume {name}"),
+                format!(
+                    "`--constraint-add node.hostname=={here}` chooses it, and leaves the data of the others unused"
+                ),
+            )
+        }
         Location::Ambiguous(nodes) if nodes.contains(&node.id) && node.has_volume(name) => Reason::new(
             format!("has one of several copies of volume {name}"),
             format!(

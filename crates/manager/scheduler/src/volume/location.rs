@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use model::{FormatVersion, Node, NodeId, NodeState, Service, Spec, VolumeBinding, VolumeContent};
+use model::{BoundCopy, FormatVersion, Node, NodeId, NodeState, Service, Spec, VolumeBinding, VolumeContent};
 use store::{Feature, View};
 
 use super::{Bindings, Replica, adoption, bound_volume_names, is_single_replica};
@@ -80,14 +80,19 @@ impl Query<'_> {
         let (service, slot) = (replica.name(), replica.slot);
         let of_service = || binding.copies.iter().filter(|(_, copy)| copy.replicas.contains_key(service));
         let is_lost = |node: &NodeId| self.is_lost(binding, *node);
-        let nodes: BTreeSet<NodeId> = match binding.node_of(service, slot).or_else(|| self.unrecorded_node())
-        {
+        let is_displaced = binding.displaced.get(service).is_some_and(|slots| slots.contains(&slot));
+        let own = binding.node_of(service, slot).or_else(|| self.unrecorded_node());
+        let own = own.or_else(|| self.inherited_node(binding).filter(|_| !is_displaced));
+        let nodes: BTreeSet<NodeId> = match own {
             Some(own) => [own].into(),
-            None if of_service().next().is_none() => binding.copies.keys().copied().collect(),
+            None if is_displaced => return Location::Apart(binding.copies.keys().copied().collect()),
+            None if of_service().next().is_none() => self.copies_to_join(binding),
             None if self.is_sole_user => of_service().map(|(node, _)| *node).collect(),
             None => return self.locate_beside_siblings(binding, replica),
         };
-        let is_spread = binding.is_spread() || !self.is_sole_user;
+        // Any copy of a service with several running replicas will do. Without them, the copies are separate data.
+        let is_in_use = |node: &NodeId| binding.copies.get(node).is_some_and(|copy| self.is_in_use(copy));
+        let is_spread = !self.is_sole_user || binding.is_spread() && nodes.iter().all(is_in_use);
         let (lost, present): (BTreeSet<NodeId>, BTreeSet<NodeId>) = nodes.into_iter().partition(is_lost);
         match lost.first() {
             // Unless all copies are equivalent, the lost one may have been the right one.
@@ -101,9 +106,6 @@ impl Query<'_> {
     fn locate_beside_siblings(&self, binding: &VolumeBinding, replica: Replica<'_>) -> Location {
         let (view, service) = (self.view, replica.name());
         let bound = || binding.copies.keys().copied();
-        if binding.displaced.get(service).is_some_and(|slots| slots.contains(&replica.slot)) {
-            return Location::Apart(bound().collect());
-        }
         let of_service = || binding.copies.iter().filter(|(_, copy)| copy.replicas.contains_key(service));
         let with_fewer_than = |count: usize| -> BTreeSet<NodeId> {
             let copies =
@@ -128,6 +130,28 @@ impl Query<'_> {
             Some(_) if !with_room.is_empty() => Location::Copies(with_room),
             Some(_) | None => Location::Apart(bound().filter(|node| !with_room.contains(node)).collect()),
         }
+    }
+
+    /// Returns the copies for a service that is new to a volume. Those of former replicas are stale beside one in use.
+    fn copies_to_join(&self, binding: &VolumeBinding) -> BTreeSet<NodeId> {
+        let has_users = binding.copies.values().any(|copy| self.is_in_use(copy));
+        let copies = binding.copies.iter().filter(|(_, copy)| !has_users || self.is_in_use(copy));
+        copies.map(|(node, _)| *node).collect()
+    }
+
+    fn is_in_use(&self, copy: &BoundCopy) -> bool {
+        let mut services = copy.replicas.keys().filter_map(|name| self.view.service_by_name(name));
+        services.any(|service| Replica::of(service, 0).active_slots(self.view, copy).next().is_some())
+    }
+
+    /// Returns the node on which this slot had its copy in a removed service, as before a service was renamed.
+    fn inherited_node(&self, binding: &VolumeBinding) -> Option<NodeId> {
+        let had_slot = |(service, slots): (&String, &BTreeSet<u32>)| {
+            slots.contains(&self.slot) && self.view.service_by_name(service).is_none()
+        };
+        let mut copies = binding.copies.iter().filter(|(_, copy)| copy.replicas.iter().any(had_slot));
+        let (node, _) = copies.next().filter(|_| !self.is_sole_user)?;
+        copies.next().is_none().then_some(*node)
     }
 
     fn is_lost(&self, binding: &VolumeBinding, node: NodeId) -> bool {

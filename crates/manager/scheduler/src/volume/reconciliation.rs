@@ -59,7 +59,12 @@ fn next_state(
     let was_removed =
         |id| node.description.as_ref().is_some_and(|description| description.volumes.removed.contains(&id));
     let next = match (state, node.volume(name)) {
-        (CopyState::Created(Some(id)), _) if was_removed(id) => return None,
+        // A volume that was restored with its id is there, whatever was removed before.
+        (CopyState::Created(Some(id)), volume)
+            if was_removed(id) && volume.is_none_or(|volume| volume.id != Some(id)) =>
+        {
+            return None;
+        }
         (CopyState::Created(Some(_)), _) | (CopyState::Created(None), None) => state,
         (CopyState::Pending | CopyState::Created(None), Some(volume)) => {
             volume.is_local().then_some(CopyState::Created(volume.id))?

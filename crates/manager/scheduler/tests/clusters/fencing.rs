@@ -75,3 +75,16 @@ fn task_without_fencing_waits_for_a_predecessor_with_it() {
 
     scenario(plan, CLUSTER, &[update, ("pass 24s", ""), ("pass 1s", "db.1→b")]);
 }
+
+#[test]
+fn other_slots_wait_only_for_a_task_whose_slot_is_gone() {
+    for (desired, expected) in [("shutdown", "db.2→b".to_owned()), ("remove", format!("db.2 {WAITS}"))] {
+        let tasks = format!("1→a running to-{desired}, 2 pending");
+        let mut cluster = testkit::TestCluster::parse(&format!(
+            "node a down | node b format=4 | db x2 fencing=8s : {tasks}"
+        ));
+        cluster.change_tasks(|task| task.slot == 1, |task| task.status.message = "written now".into());
+
+        assert_eq!(cluster.run_stage(scheduler::plan), [expected]);
+    }
+}

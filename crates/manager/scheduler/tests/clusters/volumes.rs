@@ -166,6 +166,48 @@ fn replica_whose_own_copy_was_released_never_shares_that_of_a_sibling() {
 }
 
 #[test]
+fn only_replica_does_not_take_the_copy_of_a_slot_that_was_scaled_down() {
+    plans(
+        "node b volume=data:y | node c | bound data a:x=db.1 b:y=db.2 | db volume=data : 1 pending",
+        "db.1→c | bound data b:y=db.2 c=db.1",
+    );
+}
+
+#[test]
+fn copies_of_a_removed_service_are_separate_data() {
+    let cluster = "node a volume=data:x down | node b volume=data:y | bound data a:x=old.1 b:y=old.2";
+
+    plans(
+        &format!("{cluster} | new volume=data : 1 pending"),
+        "new.1 (no suitable node (volume data has several copies, on a, b))",
+    );
+    plans(
+        &format!("{cluster} | new x2 volume=data : 1 pending, 2 pending"),
+        &format!("new.1 {WAITS_FOR_NODE} | new.2→b | bound data a:x=old.1 b:y=new.2+old.2"),
+    );
+    plans(
+        &format!(
+            "{cluster} | old x2 volume=data : 1→a running, 2→b running | helper volume=data : 1 pending"
+        ),
+        "helper.1→b | bound data a:x=old.1 b:y=helper.1+old.2",
+    );
+}
+
+#[test]
+fn new_service_joins_the_copy_in_use_and_not_one_of_a_former_slot() {
+    plans(
+        "node a volume=data:x | node b volume=data:y | bound data a:x=db.1 b:y=db.2 | db volume=data : 1→a running \
+         | backup volume=data : 1 pending",
+        "backup.1→a | bound data a:x=backup.1+db.1 b:y=db.2",
+    );
+}
+
+#[test]
+fn copy_that_was_restored_with_its_id_stays_bound() {
+    plans("node a volume=data:x removed=x | bound data a:x=db.1", "");
+}
+
+#[test]
 fn unbound_copy_with_files_is_preferred_and_several_need_a_choice() {
     let service = "db volume=data : 1 pending";
 
