@@ -1,6 +1,8 @@
 //! The names that a mount of a service stands for, which may depend on the slot and the node.
 
-use model::{Mount, Node, NodeVolume, Platform, ServiceId, ServiceSpec, TaskId, VolumeContent};
+use model::{
+    Mount, Node, NodeVolume, Platform, ServiceId, ServiceSpec, TaskId, VolumeBinding, VolumeContent,
+};
 use placeholder::{Placeholders, TaskContext};
 use store::View;
 
@@ -60,9 +62,9 @@ impl<'a> VolumeName<'a> {
         copies
     }
 
-    /// Returns `true` if replicas are bound to a volume with the fixed name.
-    pub fn is_bound(self) -> bool {
-        self.expand(None, TaskId::from_bits(0)).is_some_and(|name| self.view.volume_binding(&name).is_some())
+    /// Returns the binding of the volume with the fixed name.
+    pub fn binding(self) -> Option<&'a VolumeBinding> {
+        self.view.volume_binding(&self.expand(None, TaskId::from_bits(0))?).map(|binding| &**binding)
     }
 
     fn expand(self, node: Option<&Node>, task: TaskId) -> Option<String> {

@@ -1,8 +1,8 @@
 //! Warnings about what a change of a service means for the data in its volumes.
 
 use model::{
-    FENCING_TIMEOUT_LABEL, FailureAction, Mode, Mount, STACK_LABEL, ServiceSpec, UpdateOrder, VOLUMES_LABEL,
-    VolumeContent, has_volumes_per_node,
+    Availability, Constraint, FENCING_TIMEOUT_LABEL, FailureAction, Mode, Mount, Node, NodeState,
+    STACK_LABEL, ServiceSpec, UpdateOrder, VOLUMES_LABEL, VolumeContent, has_volumes_per_node,
 };
 use store::View;
 
@@ -21,6 +21,7 @@ pub fn volume_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
         change.shared_copy(),
         change.unbound_directories(),
         change.abandoned_copies(),
+        change.unreachable_copies(),
     ]
     .into_iter()
     .flatten()
@@ -68,7 +69,9 @@ impl SpecChange<'_> {
             self.current
                 .is_some_and(|current| has_bound_replicas(current) && has_options(current, source).is_some())
         };
-        let is_new = |volume: &VolumeName<'_>| !is_repeated(&volume.mount.source) && is_new(*volume);
+        let is_new = |volume: &VolumeName<'_>| {
+            !is_repeated(&volume.mount.source) && is_new(*volume) && !self.is_added_by_update(*volume)
+        };
         let volumes = VolumeName::all(self.view, self.spec);
         let volumes =
             volumes.filter(|volume| volume.mount.is_local_volume() && volume.is_fixed()).filter(is_new);
@@ -78,25 +81,77 @@ impl SpecChange<'_> {
         ))
     }
 
-    /// Warns when a service gets a second replica, which then joins the copy of the first.
+    /// Warns when further replicas, or replicas with a further volume, will write to one copy.
     fn shared_copy(&self) -> Option<String> {
+        let replicas = replica_count(self.spec);
         let is_one_per_node =
             self.spec.task.placement.as_ref().is_some_and(|placement| placement.max_replicas == 1);
-        if !has_bound_replicas(self.spec) || self.current.is_some_and(has_bound_replicas) || is_one_per_node {
+        if !has_bound_replicas(self.spec) || is_one_per_node {
             return None;
         }
+        let lacks_nodes =
+            || replicas > self.view.nodes().filter(|node| is_eligible(self.spec, node)).count() as u64;
         let is_shared = |volume: &VolumeName<'_>| {
-            volume.mount.is_local_volume()
-                && !volume.mount.read_only
-                && volume.is_fixed()
-                && volume.is_bound()
+            let has_grown = self.current.is_none_or(|current| replica_count(current) < replicas);
+            match volume.binding() {
+                Some(binding) => {
+                    let has_new_slot = (1..=replicas as u32)
+                        .rev()
+                        .any(|slot| binding.node_of(&self.spec.name, slot).is_none());
+                    (has_grown || self.is_added_by_update(*volume))
+                        && has_new_slot
+                        && (binding.copies.len() == 1 || lacks_nodes())
+                }
+                None => {
+                    self.is_added_by_update(*volume)
+                        || has_grown && self.view.node_count() > 1 && lacks_nodes()
+                }
+            }
         };
-        let volumes = VolumeName::all(self.view, self.spec).filter(is_shared);
-        let names = short_list(volumes.map(|volume| format!("volume {}", volume.mount.source)).collect())?;
+        let volumes = VolumeName::all(self.view, self.spec);
+        let writable = volumes
+            .filter(|volume| volume.mount.is_local_volume() && !volume.mount.read_only && volume.is_fixed());
+        let names = short_list(
+            writable.filter(is_shared).map(|volume| format!("volume {}", volume.mount.source)).collect(),
+        )?;
         Some(format!(
-            "further replicas write to the existing copy of {names} at the same time, which corrupts a database: a \
-             name with {{{{.Task.Slot}}}} gives each replica its own volume"
+            "several replicas will write to one copy of {names}, which corrupts a database: for a new volume each, \
+             use --replicas-max-per-node 1, or a name with {{{{.Task.Slot}}}}"
         ))
+    }
+
+    /// Returns `true` if running replicas get the volume. They are replaced one by one, and join the copy of the first.
+    fn is_added_by_update(&self, volume: VolumeName<'_>) -> bool {
+        self.current.is_some_and(|current| {
+            replica_count(current) > 0 && has_options(current, &volume.mount.source).is_none()
+        })
+    }
+
+    /// Warns about bound copies that an update exchanges for other volumes, or whose nodes it excludes.
+    fn unreachable_copies(&self) -> Option<String> {
+        let current = self.current.filter(|current| current.binds_volumes() && self.spec.binds_volumes())?;
+        let mut problems = Vec::new();
+        for binding in self.view.volume_bindings() {
+            let own = binding.copies.iter().filter(|(_, copy)| copy.replicas.contains_key(&current.name));
+            for node in own.filter_map(|(node, _)| self.view.node(*node)) {
+                let find = |spec| {
+                    VolumeName::all(self.view, spec).find(|volume| volume.matches(node, &binding.name))
+                };
+                let (Some(before), name, node_name) = (find(current), &binding.name, node.name()) else {
+                    continue;
+                };
+                let mut mounts = self.spec.task.container.mounts.iter();
+                if find(self.spec).is_none() && mounts.any(|mount| mount.target == before.mount.target) {
+                    problems.push(format!("the data of volume {name} on node {node_name} is left behind"));
+                } else if matches_constraints(current, node) && !matches_constraints(self.spec, node) {
+                    problems.push(format!(
+                        "volume {name} stays on node {node_name}, which the constraints exclude, so that its replicas \
+                         wait for `drover volume move`"
+                    ));
+                }
+            }
+        }
+        short_list(problems)
     }
 
     /// Warns if another service runs the same program on the volume, as after a service of a stack was renamed.
@@ -128,7 +183,10 @@ impl SpecChange<'_> {
         let is_external = self.spec.labels.contains_key(STACK_LABEL)
             && !volume.mount.named_volume()?.labels.contains_key(STACK_LABEL);
         (is_external && volume.is_fixed() && is_new(volume)).then(|| {
-            format!("no node has the external volume {}, so an empty one is created", volume.mount.source)
+            format!(
+                "no node has volume {}, which is external to the stack, so an empty one is created",
+                volume.mount.source
+            )
         })
     }
 
@@ -203,7 +261,7 @@ impl SpecChange<'_> {
 /// Returns `true` if no node has the volume, and no replica is bound to it.
 fn is_new(volume: VolumeName<'_>) -> bool {
     let contents = [VolumeContent::Empty, VolumeContent::Files, VolumeContent::Mounted];
-    !volume.is_bound() && contents.iter().all(|content| volume.copies(*content).is_empty())
+    volume.binding().is_none() && contents.iter().all(|content| volume.copies(*content).is_empty())
 }
 
 /// Returns the name of an image without its tag and digest.
@@ -237,4 +295,19 @@ fn has_start_first(spec: &ServiceSpec) -> bool {
 /// Returns `true` for a service with several replicas, each of which stays with its volumes.
 fn has_bound_replicas(spec: &ServiceSpec) -> bool {
     matches!(spec.mode, Mode::Replicated { replicas: 2.. }) && !has_volumes_per_node(&spec.labels)
+}
+
+fn replica_count(spec: &ServiceSpec) -> u64 {
+    if let Mode::Replicated { replicas } = spec.mode { replicas } else { 0 }
+}
+
+fn is_eligible(spec: &ServiceSpec, node: &Node) -> bool {
+    node.status.state == NodeState::Ready
+        && node.spec.availability == Availability::Active
+        && matches_constraints(spec, node)
+}
+
+fn matches_constraints(spec: &ServiceSpec, node: &Node) -> bool {
+    let mut texts = spec.task.placement.iter().flat_map(|placement| &placement.constraints);
+    texts.all(|text| text.parse::<Constraint>().is_ok_and(|constraint| constraint.matches(node)))
 }

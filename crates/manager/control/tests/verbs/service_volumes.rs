@@ -125,7 +125,7 @@ fn replicas_that_get_separate_copies_get_a_warning_once() {
     for (cluster, words, expected) in [
         ("node a | node b", "web x2 volume=data", warning),
         ("node a | node b | web x0 volume=data", "web x2 volume=data", warning),
-        ("node a | node b | web x2 volume=data", "web x3 volume=data", None),
+        ("node a | node b | node c | web x2 volume=data", "web x3 volume=data", None),
         ("node a volume=data | node b", "web x2 volume=data", None),
         ("node a", "web x2 volume=data", None),
         ("node a | node b", "web x1 volume=data", None),
@@ -138,16 +138,36 @@ fn replicas_that_get_separate_copies_get_a_warning_once() {
 }
 
 #[test]
-fn second_replica_on_a_bound_copy_gets_a_warning_once() {
-    let view = |replicas| {
-        notation::parse(&format!("node a volume=data:x | bound data a:x=db.1 | db {replicas} volume=data"))
-    };
-    let warning = Some("further replicas write to the existing copy of volume data");
+fn replicas_that_will_share_a_copy_get_a_warning() {
+    let warning = Some("several replicas will write to one copy of volume data");
+    let (one, two) = ("bound data a:x=db.1", "bound data a:x=db.1 b:y=db.2");
+    for (cluster, words, expected) in [
+        (format!("{one} | db x1 volume=data"), "db x2 volume=data", warning),
+        (format!("{one} | db x1 volume=data max=1"), "db x2 volume=data max=1", None),
+        (format!("{one} | db x2 volume=data"), "db x2 volume=data image=other", None),
+        (format!("{one} | db x0 volume=data"), "db x1 volume=data", None),
+        (format!("{two} | db x1 volume=data"), "db x2 volume=data", None),
+        (format!("{two} | db x2 volume=data"), "db x3 volume=data", None),
+        (format!("{two} | db x2 volume=data"), "db x4 volume=data", warning),
+        ("db x3".to_owned(), "db x3 volume=data", warning),
+    ] {
+        check_warning(
+            &notation::parse(&format!("node a | node b | node c | {cluster}")),
+            &spec(words),
+            expected,
+        );
+    }
+}
 
-    check_warning(&view("x1"), &spec("db x2 volume=data"), warning);
-    check_warning(&view("x0"), &spec("db x2 volume=data"), warning);
-    check_warning(&view("x2"), &spec("db x3 volume=data"), None);
-    check_warning(&view("x0"), &spec("db x1 volume=data"), None);
+#[test]
+fn update_that_separates_a_replica_from_its_data_gets_a_warning() {
+    let view = notation::parse("node a volume=data:x | node b | bound data a:x=db.1 | db volume=data");
+    let mut renamed = spec("db volume=data");
+    renamed.task.container.mounts[0].source = "data-{{.Task.Slot}}".into();
+
+    check_warning(&view, &renamed, Some("the data of volume data on node a is left behind"));
+    check_warning(&view, &spec("db volume=data where=node.hostname==b"), Some("volume data stays on node a"));
+    check_warning(&view, &spec("db volume=data where=node.hostname==a"), None);
 }
 
 #[test]
@@ -188,7 +208,7 @@ fn renamed_service_gets_a_warning_while_the_former_one_runs() {
 fn missing_external_volume_gets_a_warning() {
     let external = spec("db volume=data stack=shop");
 
-    check_warning(&notation::parse("node a"), &external, Some("no node has the external volume data"));
+    check_warning(&notation::parse("node a"), &external, Some("no node has volume data, which is external"));
     check_warning(&notation::parse("node a empty=data"), &external, None);
 }
 
