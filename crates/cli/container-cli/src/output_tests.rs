@@ -447,7 +447,7 @@ async fn volumes_are_made_listed_and_moved() {
         let outcome = run_with_input(line, fake_responses(), input).await;
 
         assert_eq!(
-            (outcome.requests[0].0.as_str(), outcome.out.as_str()),
+            (outcome.requests.last().unwrap().0.as_str(), outcome.out.as_str()),
             (request, out),
             "{line}: {}",
             outcome.err
