@@ -1,7 +1,7 @@
 //! A task does not start beside its predecessor: on the node of a volume, and with fencing on any node.
 
-use std::fs;
 use std::path::Path;
+use std::{fs, thread};
 
 use crate::support::{Client, Lab, Service, eventually};
 
@@ -53,9 +53,26 @@ fn replacement_waits_for_the_writer_of_its_volume_whatever_replaced_it() {
 
     lab.docker("m1", "service scale -d db=1").success();
     wait_for_log(&data, &(expected + "end\nstart\n"));
-    fs::write(data.join("release"), "").unwrap();
-    lab.drover("w1", "swarm leave").success();
-    assert!(read_log(&data).ends_with("end\n"), "a node that leaves gives it its grace period");
+    node_that_leaves_stops_its_tasks_together(&lab, &data);
+}
+
+/// Only the writer gets its grace period, and no other task has to wait for that.
+fn node_that_leaves_stops_its_tasks_together(lab: &Lab, data: &Path) {
+    let others = "--replicas 4 --constraint node.role==worker busybox sleep 999";
+    Service::create(lab, "m1", "others", others).wait_until_running(4);
+
+    thread::scope(|scope| {
+        let leaving = scope.spawn(|| lab.drover("w1", "swarm leave").success());
+        eventually(60, "only the writer runs", || {
+            let names = lab.docker("w1", "ps --format {{.Names}}").into_result()?;
+            if names.lines().count() == 1 && names.starts_with("db.1.") { Ok(()) } else { Err(names) }
+        });
+        assert!(!lab.sh("w1", "timeout 1 drover start reader").is_success());
+        fs::write(data.join("release"), "").unwrap();
+        leaving.join().unwrap();
+    });
+
+    assert!(read_log(data).ends_with("end\n"));
 }
 
 fn standalone_container_waits_too(lab: &Lab, data: &Path) {

@@ -103,12 +103,20 @@ impl Worker {
 /// Removes the containers of all tasks, and the networks of the cluster.
 async fn remove_tasks(host: &dyn WorkerHost) {
     let runtime = host.runtime();
-    for container in runtime.list_containers().await.unwrap_or_default() {
-        runtime.release(container.task).await;
-        if let Err(error) = runtime.remove(container.task).await {
-            tracing::warn!(task = %container.task, %error, "a task's container is not removed");
-        }
+    let containers = runtime.list_containers().await.unwrap_or_default();
+    containers.iter().for_each(|container| runtime.mark_stopping(container.task));
+    // All at once: no agent enforces leases any more, so that none must wait for the grace period of another.
+    let mut removals = tokio::task::JoinSet::new();
+    for task in containers.into_iter().map(|container| container.task) {
+        let runtime = runtime.clone();
+        removals.spawn(async move {
+            runtime.release(task).await;
+            if let Err(error) = runtime.remove(task).await {
+                tracing::warn!(%task, %error, "a task's container is not removed");
+            }
+        });
     }
+    while removals.join_next().await.is_some() {}
     runtime.set_bound_volumes(Default::default());
     host.remove_networks().await;
 }
