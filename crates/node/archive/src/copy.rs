@@ -64,8 +64,8 @@ impl Root {
                 // Its first name was left out, so that there is nothing to link to.
                 let opened = self.open_file(&source.join(path))?;
                 entry = Entry::from_stat(EntryKind::File, entry.path, visited.stat);
-                entry.xattrs =
-                    xattrs::read(&opened).map_err(Error::from_io("read the attributes of", path))?;
+                entry.xattrs = xattrs::read(&opened, self.overlay)
+                    .map_err(Error::from_io("read the attributes of", path))?;
                 file = Some(opened);
             }
             if entry.kind != EntryKind::Symlink {

@@ -302,7 +302,8 @@ impl<'r> Extractor<'r> {
         self.has_default_acl.update(|has_acl| has_acl || xattrs::has_default_acl(&entry.xattrs));
         let mode = Mode::from_bits_truncate(entry.mode);
         fchmod(file, mode).map_err(Error::from_errno("set the mode of", display_path))?;
-        xattrs::write(file, &entry.xattrs).map_err(Error::from_io("set the attributes of", display_path))
+        xattrs::write(file, &entry.xattrs, self.root.overlay)
+            .map_err(Error::from_io("set the attributes of", display_path))
     }
 
     fn target_owner(&self, entry: &Entry) -> (Uid, Gid) {

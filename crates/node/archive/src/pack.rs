@@ -7,6 +7,7 @@ use crate::entry::{Entry, EntryKind};
 use crate::stat::base_name;
 use crate::walk::{VisitedFile, walk};
 use crate::writer::{ContentError, TarWriter};
+use crate::xattrs::OverlayAttributes;
 use crate::{Error, Root};
 
 /// Options of [`Root::pack`].
@@ -53,7 +54,7 @@ impl Root {
         };
         let mut writer = TarWriter::new(out);
         walk(&location, path, mounts == MountPolicy::Cross, &mut |visited| {
-            pack_one(&mut writer, visited, prefix)
+            pack_one(&mut writer, visited, prefix, self.overlay)
         })?;
         writer.finish().map_err(Error::Write)
     }
@@ -63,11 +64,12 @@ fn pack_one<W: Write>(
     writer: &mut TarWriter<W>,
     visited: &VisitedFile<'_>,
     prefix: Option<&[u8]>,
+    overlay: OverlayAttributes,
 ) -> Result<(), Error> {
     if prefix.is_none() && visited.path.is_empty() {
         return Ok(());
     }
-    let Some((mut entry, file)) = visited.read_entry()? else { return Ok(()) };
+    let Some((mut entry, file)) = visited.read_entry_with(overlay)? else { return Ok(()) };
     prefix_paths(&mut entry, prefix);
     writer.write_header(&entry).map_err(Error::Write)?;
     match file {

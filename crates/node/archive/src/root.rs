@@ -12,6 +12,7 @@ use nix::fcntl::{AtFlags, OFlag, OpenHow, ResolveFlag, open, openat};
 use nix::sys::stat::{FileStat, Mode, fstatat};
 
 use crate::Error;
+use crate::xattrs::OverlayAttributes;
 
 /// Limit for symbolic links in a path, as in the kernel.
 pub(crate) const SYMLINKS_MAX: usize = 40;
@@ -20,6 +21,7 @@ pub(crate) const SYMLINKS_MAX: usize = 40;
 #[derive(Debug)]
 pub struct Root {
     directory: OwnedFd,
+    pub(crate) overlay: OverlayAttributes,
 }
 
 /// A name in an open directory, as the `*at` system calls take it.
@@ -34,19 +36,27 @@ impl Root {
     pub fn open(path: &Path) -> Result<Root, Error> {
         let flags = OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC;
         let directory = open(path, flags, Mode::empty()).map_err(Error::from_errno("open", path))?;
-        Ok(Root { directory })
+        Ok(Root { directory, overlay: OverlayAttributes::Drop })
+    }
+
+    /// Like [`Root::open`], but packing and unpacking keep the attributes of overlayfs. Never use it for a layer.
+    pub fn open_volume(path: &Path) -> Result<Root, Error> {
+        Ok(Root { overlay: OverlayAttributes::Keep, ..Root::open(path)? })
     }
 
     /// Uses an open directory as a root.
     pub fn from_directory(directory: &File) -> Result<Root, Error> {
         let flags = OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC;
         let opened = openat(directory, ".", flags, Mode::empty());
-        Ok(Root { directory: opened.map_err(Error::from_errno("open", Path::new("/")))? })
+        Ok(Root {
+            directory: opened.map_err(Error::from_errno("open", Path::new("/")))?,
+            overlay: OverlayAttributes::Drop,
+        })
     }
 
     /// Opens a subdirectory as a root of its own.
     pub fn open_subdirectory(&self, path: &Path) -> Result<Root, Error> {
-        Ok(Root { directory: self.open_directory(path)? })
+        Ok(Root { directory: self.open_directory(path)?, overlay: self.overlay })
     }
 
     /// Reads a text file, and fails if it is longer than `bytes_max`. Does not follow symbolic links.

@@ -39,7 +39,7 @@ impl Root {
                 return linkat(visited.parent, visited.name, &*parent, visited.name, AtFlags::empty())
                     .map_err(to_error);
             }
-            match visited.read_entry()? {
+            match visited.read_entry_with(self.overlay)? {
                 None => Ok(()),
                 Some((entry, _)) if visited.path.is_empty() => extractor.set_top_metadata(&entry),
                 Some((entry, _)) => extractor.extract(&entry, path, &mut io::empty()),

@@ -15,6 +15,7 @@ use nix::sys::time::TimeSpec;
 
 use crate::entry::{Entry, EntryKind, file_type, is_directory, is_same_file};
 use crate::root::DirectoryEntry;
+use crate::xattrs::OverlayAttributes;
 use crate::{Error, xattrs};
 
 /// Limit for nested directories. The walk holds one descriptor per level.
@@ -150,13 +151,24 @@ impl VisitedFile<'_> {
     /// Fails if another file has taken the place of the one that was listed. That one is not read, and opening it does
     /// not block.
     pub(crate) fn read_entry(&self) -> Result<Option<(Entry, Option<File>)>, Error> {
-        match self.read_existing_entry() {
+        self.read_entry_with(OverlayAttributes::Drop)
+    }
+
+    /// Like [`VisitedFile::read_entry`], with a choice for the attributes of overlayfs.
+    pub(crate) fn read_entry_with(
+        &self,
+        overlay: OverlayAttributes,
+    ) -> Result<Option<(Entry, Option<File>)>, Error> {
+        match self.read_existing_entry(overlay) {
             Err(Error::NotFound { .. }) if !self.path.is_empty() => Ok(None),
             result => result,
         }
     }
 
-    fn read_existing_entry(&self) -> Result<Option<(Entry, Option<File>)>, Error> {
+    fn read_existing_entry(
+        &self,
+        overlay: OverlayAttributes,
+    ) -> Result<Option<(Entry, Option<File>)>, Error> {
         let Some(kind) = EntryKind::from_stat(self.stat) else { return Ok(None) };
         let mut entry = Entry::from_stat(kind, self.path.to_vec(), self.stat);
         if self.is_mount {
@@ -179,12 +191,13 @@ impl VisitedFile<'_> {
                 // The size may have changed since the file was listed.
                 let stat = fstat(&file).map_err(Error::from_errno("look at", path))?;
                 entry = Entry::from_stat(kind, self.path.to_vec(), &stat);
-                entry.xattrs = xattrs::read(&file).map_err(Error::from_io("read the attributes of", path))?;
+                entry.xattrs =
+                    xattrs::read(&file, overlay).map_err(Error::from_io("read the attributes of", path))?;
                 return Ok(Some((entry, Some(file))));
             }
             EntryKind::Directory => {
                 if let Some(directory) = self.directory {
-                    let read = xattrs::read(directory);
+                    let read = xattrs::read(directory, overlay);
                     entry.xattrs = read.map_err(Error::from_io("read the attributes of", path))?;
                 }
             }

@@ -12,15 +12,26 @@ use xattr::FileExt;
 const XATTR_BYTES_MAX: usize = 900 << 10;
 const DEFAULT_ACL: &str = "system.posix_acl_default";
 
+/// The treatment of the attributes of overlayfs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OverlayAttributes {
+    Drop,
+    /// For a tree that never becomes a layer of this host, but may hold those of a program in a container.
+    Keep,
+}
+
 /// Returns `true` if an attribute is kept when a file is copied to another machine.
 ///
 /// Labels of security modules are only valid on this machine. The `overlay` attributes are instructions to overlayfs: a
 /// redirect from a foreign archive could show one file under another's name.
-fn is_portable(name: &[u8]) -> bool {
+fn is_portable(name: &[u8], overlay: OverlayAttributes) -> bool {
     let is_overlay = name.starts_with(b"trusted.overlay.") || name.starts_with(b"user.overlay.");
     let is_label = name.starts_with(b"security.") && name != b"security.capability";
     // In a PAX record the first `=` ends the name.
-    !is_overlay && !is_label && !name.is_empty() && !name.contains(&b'=')
+    (!is_overlay || overlay == OverlayAttributes::Keep)
+        && !is_label
+        && !name.is_empty()
+        && !name.contains(&b'=')
 }
 
 /// Returns `true` if a directory of an overlayfs layer hides the same directory of lower layers.
@@ -28,13 +39,13 @@ pub(crate) fn is_opaque(directory: &File) -> bool {
     directory.get_xattr("trusted.overlay.opaque").is_ok_and(|value| value.as_deref() == Some(b"y"))
 }
 
-pub(crate) fn read(file: &File) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
+pub(crate) fn read(file: &File, overlay: OverlayAttributes) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
     let names = match file.list_xattr() {
         Ok(names) => names,
         Err(error) if is_unsupported(&error) => return Ok(Vec::new()),
         Err(error) => return Err(error),
     };
-    let mut names: Vec<_> = names.filter(|name| is_portable(name.as_bytes())).collect();
+    let mut names: Vec<_> = names.filter(|name| is_portable(name.as_bytes(), overlay)).collect();
     names.sort();
     let (mut attributes, mut bytes) = (Vec::new(), 0);
     for name in names {
@@ -56,8 +67,12 @@ pub(crate) fn read(file: &File) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
 }
 
 /// Sets a file's extended attributes. Those that the file system does not support are skipped.
-pub(crate) fn write(file: &File, attributes: &[(Vec<u8>, Vec<u8>)]) -> io::Result<()> {
-    for (name, value) in attributes.iter().filter(|(name, _)| is_portable(name)) {
+pub(crate) fn write(
+    file: &File,
+    attributes: &[(Vec<u8>, Vec<u8>)],
+    overlay: OverlayAttributes,
+) -> io::Result<()> {
+    for (name, value) in attributes.iter().filter(|(name, _)| is_portable(name, overlay)) {
         match file.set_xattr(OsStr::from_bytes(name), value) {
             Err(error) if is_unsupported(&error) => {
                 tracing::debug!(name = %String::from_utf8_lossy(name), %error, "skipping unsupported attribute");
@@ -105,7 +120,7 @@ mod tests {
             ("", false),
         ];
         for (name, expected) in cases {
-            assert_eq!(is_portable(name.as_bytes()), expected, "{name}");
+            assert_eq!(is_portable(name.as_bytes(), OverlayAttributes::Drop), expected, "{name}");
         }
     }
 }

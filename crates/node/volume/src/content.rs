@@ -54,7 +54,7 @@ impl Volumes {
         let user = name::random_name();
         let path = self.add_user(self.lock(), name, &user, Access::Export)?;
         let options = PackOptions { top: TopEntry::Dot, mounts: MountPolicy::Cross };
-        let packed = Root::open(&path).and_then(|root| root.pack(Path::new("/"), options, writer));
+        let packed = Root::open_volume(&path).and_then(|root| root.pack(Path::new("/"), options, writer));
         let released = self.release(name, &user);
         packed.map_err(Error::content("export", name)).and(released)
     }

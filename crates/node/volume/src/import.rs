@@ -101,7 +101,7 @@ impl Volumes {
     fn import_new(&self, name: &str, options: ImportOptions, input: impl Read) -> Result<Volume, Error> {
         let ImportOptions { mode: _, labels, id } = options;
         let draft = self.disk.draft()?;
-        Root::open(&draft.data())
+        Root::open_volume(&draft.data())
             .and_then(|root| stage(&root, input))
             .map_err(Error::content("import", name))?;
         let mut state = self.lock();
@@ -127,14 +127,14 @@ impl Volumes {
         input: impl Read,
     ) -> Result<Option<InPlaceReason>, Error> {
         let to_error = Error::content("import", name);
-        let root = Root::open(path).map_err(&to_error)?;
+        let root = Root::open_volume(path).map_err(&to_error)?;
         if mode == ImportMode::EmptyOnly && !root.is_empty(Path::new("")).map_err(&to_error)? {
             return Err(Error::NotEmpty { name: name.to_owned() });
         }
         if in_place.is_none()
             && let Some((draft, structure)) = self.draft_with_content(name, &root)?
         {
-            Root::open(&draft.data()).and_then(|root| stage(&root, input)).map_err(&to_error)?;
+            Root::open_volume(&draft.data()).and_then(|root| stage(&root, input)).map_err(&to_error)?;
             if root.structure_hash().map_err(to_error)? != structure {
                 return Err(conflict(name, "another program has changed the volume meanwhile; import again"));
             }
@@ -156,7 +156,7 @@ impl Volumes {
             return Ok(None);
         }
         let structure = root.structure_hash().map_err(&to_error)?;
-        match Root::open(&draft.data()).and_then(|target| root.link_into(&target)) {
+        match Root::open_volume(&draft.data()).and_then(|target| root.link_into(&target)) {
             Ok(()) => Ok(Some((draft, structure))),
             Err(archive::Error::File { source, .. }) if is_unlinkable(&source) => Ok(None),
             Err(error) => Err(to_error(error)),

@@ -169,6 +169,22 @@ fn removal_deletes_no_files_of_a_mounted_file_system() {
 }
 
 #[test]
+fn copy_keeps_the_attributes_of_overlayfs() {
+    let host = Host::new();
+    let volumes = host.open();
+    let layer = create(&volumes, "original", "").mount_point.join("layer");
+    fs::create_dir(&layer).unwrap();
+    setxattr(&layer, "user.overlay.opaque", b"y", XattrFlags::empty()).unwrap();
+    let mut tar = Vec::new();
+    volumes.export("original", &mut tar).unwrap();
+
+    let copy = volumes.import("copy", ImportMode::EmptyOnly.into(), &tar[..]).unwrap().volume.mount_point;
+    volumes.import("copy", ImportMode::Merge.into(), &archive("a=1")[..]).unwrap();
+
+    assert_eq!(getxattr(copy.join("layer"), "user.overlay.opaque", &mut [0u8; 8]), Ok(1));
+}
+
+#[test]
 fn copy_has_no_acl_that_the_original_lacks() {
     let host = Host::new();
     let volumes = host.open();
