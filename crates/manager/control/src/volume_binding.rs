@@ -182,8 +182,14 @@ fn other_copies(view: &View, binding: &VolumeBinding, target: &Node) -> Vec<Stri
 
 /// Returns the nodes whose copy of a volume is not empty.
 pub(crate) fn nodes_with_files<'a>(view: &'a View, name: &'a str) -> impl Iterator<Item = &'a Arc<Node>> {
-    view.nodes()
-        .filter(move |node| node.volume(name).is_some_and(|volume| volume.content == VolumeContent::Files))
+    let owners = move || view.nodes().filter(move |node| node.volume(name).is_some());
+    // As for the scheduler, the former entry of a host does not count beside its successor.
+    let has_rejoined = move |node: &Node| {
+        node.status.state == NodeState::Down && owners().any(|other| node.has_rejoined_as(other))
+    };
+    owners().filter(move |node| {
+        node.volume(name).is_some_and(|volume| volume.content == VolumeContent::Files) && !has_rejoined(node)
+    })
 }
 
 /// Returns the node that `--from` names. Of several with that name, it is the one with a bound copy.
