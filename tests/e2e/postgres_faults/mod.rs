@@ -64,9 +64,9 @@ impl Observations {
 }
 
 /// Ends the threads of the test when it is dropped, also by a panic.
-struct EndGuard<'a>(&'a Observations);
+struct StopGuard<'a>(&'a Observations);
 
-impl Drop for EndGuard<'_> {
+impl Drop for StopGuard<'_> {
     fn drop(&mut self) {
         self.0.has_ended.store(true, Ordering::Relaxed);
     }
@@ -80,7 +80,7 @@ fn postgres_keeps_every_acknowledged_row() {
     let observations = &Observations::default();
 
     let fault_count = thread::scope(|threads| {
-        let _end = EndGuard(observations);
+        let _end = StopGuard(observations);
         threads.spawn(|| instances::watch(lab, observations));
         for (number, host) in (0..).zip(lab.hosts()) {
             threads.spawn(move || writer::insert_rows(lab.address(host), number, observations));

@@ -33,20 +33,20 @@ impl Control {
         let name = request.name.as_str();
         let target = find::node(&view, &request.node)?.id;
         let source = plan::find_source(&view, name, &request.from, target)?;
-        let mover = Mover { control: self, nodes, name, route: Transfer { source, target } };
-        if source == target { mover.remove_leftovers(&view).await } else { mover.run(&view).await }
+        let operation = MoveOperation { control: self, nodes, name, route: Transfer { source, target } };
+        if source == target { operation.remove_leftovers(&view).await } else { operation.run(&view).await }
     }
 }
 
 /// The steps of a move.
-struct Mover<'a> {
+struct MoveOperation<'a> {
     control: &'a Control,
     nodes: &'a dyn NodeVolumes,
     name: &'a str,
     route: Transfer,
 }
 
-impl Mover<'_> {
+impl MoveOperation<'_> {
     async fn run(&self, view: &View) -> Result<(), Error> {
         let Self { name, route, .. } = *self;
         plan::check_versions(view, name, route)?;

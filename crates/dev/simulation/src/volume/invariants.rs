@@ -18,7 +18,7 @@ const FENCING_RECOVERY: Duration = STOP_GRACE_PERIOD.saturating_add(Duration::fr
 /// A sequence of writes, each of which builds on the one before: all those to a volume, or those of one replica if each
 /// may have a copy of its own.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Lineage {
+pub struct WriteHistory {
     volume: String,
     slot: Option<u32>,
 }
@@ -76,36 +76,36 @@ impl Volumes {
         *known = until.max(*known);
     }
 
-    /// Forgets the lineages whose latest write is or was in these volumes of a host, because a command gives them up.
+    /// Forgets the write histories whose latest write is or was in these volumes of a host, because a command gives them up.
     pub(super) fn discard(&mut self, host: HostId, is_affected: impl Fn(&str) -> bool) {
         let copies = self.hosts.entry(host).or_default();
-        self.latest_writes.retain(|Lineage { volume, .. }, write| {
+        self.latest_writes.retain(|WriteHistory { volume, .. }, write| {
             !(is_affected(volume) && copies.has_or_lost_write(volume, *write))
         });
     }
 
-    /// Forgets the lineages of a volume whose latest write a fault has destroyed, or has left in an unbound copy.
+    /// Forgets the write histories of a volume whose latest write a fault has destroyed, or has left in an unbound copy.
     pub(super) fn discard_damaged(&mut self, name: &str, bound_hosts: &[HostId]) {
         let hosts = &self.hosts;
         let is_kept = |write| bound_hosts.iter().any(|host| hosts[host].has_write(name, write));
-        self.latest_writes.retain(|lineage, write| lineage.volume != name || is_kept(*write));
+        self.latest_writes.retain(|history, write| history.volume != name || is_kept(*write));
     }
 
     /// Returns `true` if a replica has data in the volume that no command has discarded.
-    pub(super) fn has_lineage(&self, name: &str) -> bool {
-        self.latest_writes.keys().any(|lineage| lineage.volume == name)
+    pub(super) fn has_history(&self, name: &str) -> bool {
+        self.latest_writes.keys().any(|history| history.volume == name)
     }
 
-    /// Returns the lineage that a container continues. A removed node no longer takes part in any.
-    pub(super) fn lineage_of(&self, user: &User) -> Option<Lineage> {
+    /// Returns the history that a container continues. A removed node no longer takes part in any.
+    pub(super) fn history_of(&self, user: &User) -> Option<WriteHistory> {
         let slot = (user.volume == SPREAD_VOLUME).then_some(user.slot);
         (user.volume != SHARED_FILE_SYSTEM && !self.removed_nodes.contains(&user.node))
-            .then(|| Lineage { volume: user.volume.clone(), slot })
+            .then(|| WriteHistory { volume: user.volume.clone(), slot })
     }
 
     pub(super) fn check_start(&self, host: HostId, task: TaskId, user: &User) {
         let User { container, volume, .. } = user;
-        if let Some(write) = self.lineage_of(user).and_then(|lineage| self.latest_writes.get(&lineage)) {
+        if let Some(write) = self.history_of(user).and_then(|history| self.latest_writes.get(&history)) {
             let has_data = self.hosts[&host].has_write(volume, *write);
             assert!(has_data, "{container} starts on {host} without the latest write to volume {volume}");
         }
@@ -143,12 +143,12 @@ impl Volumes {
         assert!(self.archives.contains(writes), "volume {name} appears on {host} with a part of an archive");
     }
 
-    /// Checks that a move removes the latest write of a lineage only after its replicas are bound to another copy of it.
+    /// Checks that a move removes the latest write of a history only after its replicas are bound to another copy of it.
     pub(super) fn check_removal(&self, view: &View, host: HostId, name: &str) {
         if self.damaged.contains(name) {
             return;
         }
-        for (_, write) in self.latest_writes.iter().filter(|(lineage, _)| lineage.volume == name) {
+        for (_, write) in self.latest_writes.iter().filter(|(history, _)| history.volume == name) {
             let has_write = |other: &HostId| self.hosts[other].has_write(name, *write);
             let is_kept = self.bound_hosts(view, name).iter().any(|other| *other != host && has_write(other));
             assert!(
@@ -158,9 +158,9 @@ impl Volumes {
         }
     }
 
-    /// Checks that the latest write of each lineage is in a bound copy, also of replicas that do not run.
+    /// Checks that the latest write of each history is in a bound copy, also of replicas that do not run.
     pub fn check_bindings(&self, view: &View) -> Result<(), String> {
-        for (Lineage { volume, .. }, write) in &self.latest_writes {
+        for (WriteHistory { volume, .. }, write) in &self.latest_writes {
             if !self.bound_hosts(view, volume).iter().any(|host| self.hosts[host].has_write(volume, *write)) {
                 return Err(format!("no bound copy of volume {volume} has its latest write"));
             }

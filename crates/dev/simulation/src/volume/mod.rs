@@ -18,7 +18,7 @@ use tokio_stream::StreamExt;
 
 use crate::host::HostId;
 use copies::{Copies, User, Write};
-use invariants::{Instruction, Lineage};
+use invariants::{Instruction, WriteHistory};
 
 thread_local! {
     static VOLUMES: RefCell<Volumes> = RefCell::default();
@@ -35,8 +35,8 @@ pub struct Volumes {
     hosts: BTreeMap<HostId, Copies>,
     node_hosts: BTreeMap<NodeId, HostId>,
     write_count: Write,
-    /// The latest write of each lineage, unless a command has discarded it.
-    latest_writes: BTreeMap<Lineage, Write>,
+    /// The latest write of each history, unless a command has discarded it.
+    latest_writes: BTreeMap<WriteHistory, Write>,
     /// The content of the archives that users have begun to import.
     archives: BTreeSet<Vec<Write>>,
     /// The volumes of which a fault has destroyed a copy.
@@ -99,9 +99,9 @@ impl Volumes {
     fn write(&mut self, host: HostId, task: TaskId, user: &User) {
         let write = self.next_write();
         self.host(host).append(&user.volume, &[write]);
-        if let Some(lineage) = self.lineage_of(user) {
-            tracing::debug!(%task, ?lineage, write, "simulation: write");
-            self.latest_writes.insert(lineage, write);
+        if let Some(history) = self.history_of(user) {
+            tracing::debug!(%task, ?history, write, "simulation: write");
+            self.latest_writes.insert(history, write);
         }
     }
 

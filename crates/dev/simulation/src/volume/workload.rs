@@ -104,7 +104,7 @@ pub fn clean_up(cluster: &mut Cluster) {
 fn choose_copy(view: &View, name: &str) -> Option<(NodeId, bool)> {
     let Some(binding) = view.volume_binding(name).filter(|binding| !binding.copies.is_empty()) else {
         let mut owners = view.nodes().filter(|node| node.has_volume(name));
-        let second = owners.nth(1).filter(|_| !with(|volumes| volumes.has_lineage(name)))?;
+        let second = owners.nth(1).filter(|_| !with(|volumes| volumes.has_history(name)))?;
         return Some((second.id, false));
     };
     let is_lost =
