@@ -68,8 +68,8 @@ impl MoveOperation<'_> {
         }
     }
 
-    /// Waits for tasks that are being stopped, and removes their containers. Returns the status of the source from a time
-    /// after which nothing had it in use.
+    /// Waits for tasks that are being stopped, and removes their containers. Returns the status of the source from a
+    /// time after which nothing had it in use.
     async fn wait_until_unused(&self) -> Result<CopyStatus, Error> {
         let Self { name, route: Transfer { source, .. }, .. } = *self;
         let start = Instant::now();

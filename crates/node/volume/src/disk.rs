@@ -25,7 +25,7 @@ const METADATA: &str = "volume.json";
 const POPULATING: &str = "filling";
 /// A marker file of the volumes that are reported to the cluster.
 const REPORTED: &str = "reported";
-const DRAFT_PREFIX: &str = ".draft-";
+const STAGING_PREFIX: &str = ".draft-";
 const TRASH_PREFIX: &str = ".trash-";
 
 /// The metadata of a volume, stored as `volume.json`.
@@ -47,17 +47,17 @@ pub(crate) struct NewVolume<'a> {
 
 /// A temporary directory, in which a volume or its new content is prepared. What is left of it is removed on drop.
 #[derive(Debug)]
-pub(crate) struct Draft {
+pub(crate) struct StagingDir {
     path: PathBuf,
 }
 
-impl Draft {
+impl StagingDir {
     pub(crate) fn data(&self) -> PathBuf {
         self.path.join(DATA)
     }
 }
 
-impl Drop for Draft {
+impl Drop for StagingDir {
     fn drop(&mut self) {
         if let Err(error) = remove_directory(&self.path) {
             tracing::warn!(%error, "failed to remove a temporary volume directory");
@@ -72,13 +72,13 @@ pub(crate) struct Disk {
 }
 
 impl Disk {
-    /// Opens the directory, creating it if necessary, and removes the drafts left by a crash.
+    /// Opens the directory, creating it if necessary, and removes the staging directories left by a crash.
     pub(crate) fn open(root: &Path) -> Result<Disk, Error> {
         // Not accessible to other users: containers access volumes through their mounts, not through this path.
         DirBuilder::new().recursive(true).mode(0o700).create(root).map_err(Error::file("create", root))?;
         let disk = Disk { root: root.to_owned() };
-        for path in disk.paths_with_prefix(DRAFT_PREFIX)? {
-            drop(Draft { path });
+        for path in disk.paths_with_prefix(STAGING_PREFIX)? {
+            drop(StagingDir { path });
         }
         Ok(disk)
     }
@@ -175,25 +175,25 @@ impl Disk {
         fs::create_dir_all(&data).map_err(Error::file("create", &data))
     }
 
-    /// Creates a draft with an empty `_data`.
-    pub(crate) fn draft(&self) -> Result<Draft, Error> {
-        let draft = Draft { path: self.root.join(format!("{DRAFT_PREFIX}{}", name::random_name())) };
-        for (path, mode) in [(&draft.path, 0o711), (&draft.data(), 0o755)] {
+    /// Creates a staging directory with an empty `_data`.
+    pub(crate) fn staging_dir(&self) -> Result<StagingDir, Error> {
+        let staging = StagingDir { path: self.root.join(format!("{STAGING_PREFIX}{}", name::random_name())) };
+        for (path, mode) in [(&staging.path, 0o711), (&staging.data(), 0o755)] {
             let result =
                 fs::create_dir(path).and_then(|()| fs::set_permissions(path, Permissions::from_mode(mode)));
             result.map_err(Error::file("create", path))?;
         }
-        Ok(draft)
+        Ok(staging)
     }
 
-    /// Turns a draft into a new volume.
-    pub(crate) fn create(&self, draft: &Draft, volume: NewVolume<'_>) -> Result<Volume, Error> {
+    /// Turns a staging directory into a new volume.
+    pub(crate) fn create(&self, staging: &StagingDir, volume: NewVolume<'_>) -> Result<Volume, Error> {
         let NewVolume { name, id, labels, options } = volume;
         let metadata = Metadata { created_unix_s: unix_seconds(SystemTime::now()), labels, options };
-        write_metadata(&draft.path.join(METADATA), &metadata)?;
+        write_metadata(&staging.path.join(METADATA), &metadata)?;
         id.map_or_else(
-            || sync(&draft.path),
-            |id| Identity::new(&draft.path, id, identity::stamp(&draft.data())).write(&draft.path),
+            || sync(&staging.path),
+            |id| Identity::new(&staging.path, id, identity::stamp(&staging.data())).write(&staging.path),
         )?;
         let dir = self.root.join(name);
         // A directory without `_data` is not a volume. It is replaced, unless it has files of somebody else.
@@ -202,33 +202,34 @@ impl Disk {
                 let _ = fs::remove_file(dir.join(file));
             }
         }
-        fs::rename(&draft.path, &dir).map_err(Error::file("create", &dir))?;
+        fs::rename(&staging.path, &dir).map_err(Error::file("create", &dir))?;
         sync(&self.root)?;
         Ok(self.volume(name, metadata))
     }
 
     /// Returns `true` if [`Disk::exchange_content`] is possible. It is not for a mount point or a symbolic link, nor on
     /// every file system.
-    pub(crate) fn can_exchange_content(&self, name: &str, draft: &Draft) -> bool {
-        let (data, probe) = (self.mount_point(name), draft.path.join("probe"));
+    pub(crate) fn can_exchange_content(&self, name: &str, staging: &StagingDir) -> bool {
+        let (data, probe) = (self.mount_point(name), staging.path.join("probe"));
         let device = |path: &Path| {
             fs::symlink_metadata(path).ok().filter(|found| found.is_dir()).map(|found| found.dev())
         };
         options::is_mounted(&data).is_ok_and(|is_mounted| !is_mounted)
-            && device(&data) == device(&draft.path)
+            && device(&data) == device(&staging.path)
             && fs::create_dir(&probe).is_ok()
-            && [(); 2].iter().all(|()| exchange(&probe, &draft.data()).is_ok())
+            && [(); 2].iter().all(|()| exchange(&probe, &staging.data()).is_ok())
     }
 
-    /// Atomically exchanges the content of a volume with that of a draft. The volume keeps its id.
-    pub(crate) fn exchange_content(&self, volume: &Volume, draft: &Draft) -> Result<(), Error> {
+    /// Atomically exchanges the content of a volume with that of a staging directory. The volume keeps its id.
+    pub(crate) fn exchange_content(&self, volume: &Volume, staging: &StagingDir) -> Result<(), Error> {
         let dir = self.root.join(&volume.name);
         // After a crash, either directory may be in place.
         if let Some(mut stored) = identity::read(&dir)? {
-            stored.data = [stamp(volume), identity::stamp(&draft.data())].into_iter().flatten().collect();
+            stored.data = [stamp(volume), identity::stamp(&staging.data())].into_iter().flatten().collect();
             stored.write(&dir)?;
         }
-        exchange(&draft.data(), &volume.mount_point).map_err(Error::file("replace", &volume.mount_point))?;
+        exchange(&staging.data(), &volume.mount_point)
+            .map_err(Error::file("replace", &volume.mount_point))?;
         // Resuming an interrupted population would overwrite the new content.
         let _ = fs::remove_file(dir.join(POPULATING));
         sync(&dir)

@@ -1,7 +1,8 @@
 //! Import of tar archives into volumes.
 //!
-//! An archive is unpacked into a draft and synced. One rename then turns the draft into a new volume, or exchanges it
-//! with the content of an existing one. Where that is impossible, the archive is unpacked in place.
+//! An archive is unpacked into a staging directory and synced. One rename then turns the staging directory into a new
+//! volume, or exchanges it with the content of an existing one. Where that is impossible, the archive is unpacked in
+//! place.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,7 +12,7 @@ use std::path::Path;
 use archive::{Owner, Replace, Root, TopMetadata, UnpackOptions};
 use model::VolumeId;
 
-use crate::disk::{Draft, NewVolume};
+use crate::disk::{NewVolume, StagingDir};
 use crate::inventory::Priority;
 use crate::usage::Access;
 use crate::volumes::VolumeEntry;
@@ -100,8 +101,8 @@ impl Volumes {
 
     fn import_new(&self, name: &str, options: ImportOptions, input: impl Read) -> Result<Volume, Error> {
         let ImportOptions { mode: _, labels, id } = options;
-        let draft = self.disk.draft()?;
-        Root::open_volume(&draft.data())
+        let staging = self.disk.staging_dir()?;
+        Root::open_volume(&staging.data())
             .and_then(|root| stage(&root, input))
             .map_err(Error::content("import", name))?;
         let mut state = self.lock();
@@ -111,7 +112,7 @@ impl Volumes {
         }
         let volume =
             NewVolume { name, id: id.or_else(|| Some(identity::random())), labels, options: BTreeMap::new() };
-        state.insert(self.disk.create(&draft, volume)?);
+        state.insert(self.disk.create(&staging, volume)?);
         if id.is_some() {
             state.report(name, Priority::Required);
         }
@@ -132,14 +133,14 @@ impl Volumes {
             return Err(Error::NotEmpty { name: name.to_owned() });
         }
         if in_place.is_none()
-            && let Some((draft, structure)) = self.draft_with_content(name, &root)?
+            && let Some((staging, structure)) = self.staging_dir_with_content(name, &root)?
         {
-            Root::open_volume(&draft.data()).and_then(|root| stage(&root, input)).map_err(&to_error)?;
+            Root::open_volume(&staging.data()).and_then(|root| stage(&root, input)).map_err(&to_error)?;
             if root.structure_hash().map_err(to_error)? != structure {
                 return Err(conflict(name, "another program has changed the volume meanwhile; import again"));
             }
             let mut state = self.lock();
-            return self.disk.exchange_content(&state.get(name)?.volume, &draft).map(|()| None);
+            return self.disk.exchange_content(&state.get(name)?.volume, &staging).map(|()| None);
         }
         let reason = in_place.unwrap_or(InPlaceReason::FileSystem);
         let unpacked = unpack(&root, input);
@@ -147,17 +148,17 @@ impl Volumes {
         Ok(Some(reason))
     }
 
-    /// Returns a draft with links to the files of a volume, and the hash of their structure. `None` if the draft could
-    /// not replace them.
-    fn draft_with_content(&self, name: &str, root: &Root) -> Result<Option<(Draft, u64)>, Error> {
+    /// Returns a staging directory with links to the files of a volume, and the hash of their structure. `None` if the
+    /// staging directory could not replace them.
+    fn staging_dir_with_content(&self, name: &str, root: &Root) -> Result<Option<(StagingDir, u64)>, Error> {
         let to_error = Error::content("import", name);
-        let draft = self.disk.draft()?;
-        if !self.disk.can_exchange_content(name, &draft) {
+        let staging = self.disk.staging_dir()?;
+        if !self.disk.can_exchange_content(name, &staging) {
             return Ok(None);
         }
         let structure = root.structure_hash().map_err(&to_error)?;
-        match Root::open_volume(&draft.data()).and_then(|target| root.link_into(&target)) {
-            Ok(()) => Ok(Some((draft, structure))),
+        match Root::open_volume(&staging.data()).and_then(|target| root.link_into(&target)) {
+            Ok(()) => Ok(Some((staging, structure))),
             Err(archive::Error::File { source, .. }) if is_unlinkable(&source) => Ok(None),
             Err(error) => Err(to_error(error)),
         }

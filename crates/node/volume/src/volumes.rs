@@ -73,7 +73,8 @@ impl VolumeEntry {
 }
 
 impl Volumes {
-    /// Opens the directory of volumes, removes the drafts left by a crash, and completes interrupted removals.
+    /// Opens the directory of volumes, removes the staging directories left by a crash, and completes interrupted
+    /// removals.
     ///
     /// Mounts outlive the daemon. After a start, acquire the volumes that are in use, then call
     /// [`Volumes::unmount_unused`].
@@ -192,8 +193,8 @@ impl Volumes {
         trash.map_or(Ok(()), |trash| self.empty_trash(&trash))
     }
 
-    /// Deletes a removed volume. Its id stays in the trash until the tombstone is on disk, for which the deletion of the
-    /// content makes room.
+    /// Deletes a removed volume. Its id stays in the trash until the tombstone is on disk, for which the deletion of
+    /// the content makes room.
     fn empty_trash(&self, trash: &Path) -> Result<(), Error> {
         let removed = disk::remove_content(trash);
         if trash.join(identity::FILE).exists()
@@ -231,7 +232,8 @@ impl State {
             return Ok(existing.volume.clone());
         }
         let id = (!labels.contains_key(ANONYMOUS_LABEL)).then(identity::random);
-        let volume = self.disk.create(&self.disk.draft()?, NewVolume { name: &name, id, labels, options })?;
+        let volume =
+            self.disk.create(&self.disk.staging_dir()?, NewVolume { name: &name, id, labels, options })?;
         self.insert(volume);
         Ok(self.get(&name)?.volume.clone())
     }

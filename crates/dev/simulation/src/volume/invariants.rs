@@ -76,7 +76,8 @@ impl Volumes {
         *known = until.max(*known);
     }
 
-    /// Forgets the write histories whose latest write is or was in these volumes of a host, because a command gives them up.
+    /// Forgets the write histories whose latest write is or was in these volumes of a host, because a command gives
+    /// them up.
     pub(super) fn discard(&mut self, host: HostId, is_affected: impl Fn(&str) -> bool) {
         let copies = self.hosts.entry(host).or_default();
         self.latest_writes.retain(|WriteHistory { volume, .. }, write| {
@@ -84,7 +85,8 @@ impl Volumes {
         });
     }
 
-    /// Forgets the write histories of a volume whose latest write a fault has destroyed, or has left in an unbound copy.
+    /// Forgets the write histories of a volume whose latest write a fault has destroyed, or has left in an unbound
+    /// copy.
     pub(super) fn discard_damaged(&mut self, name: &str, bound_hosts: &[HostId]) {
         let hosts = &self.hosts;
         let is_kept = |write| bound_hosts.iter().any(|host| hosts[host].has_write(name, write));
@@ -143,7 +145,8 @@ impl Volumes {
         assert!(self.archives.contains(writes), "volume {name} appears on {host} with a part of an archive");
     }
 
-    /// Checks that a move removes the latest write of a history only after its replicas are bound to another copy of it.
+    /// Checks that a move removes the latest write of a history only after its replicas are bound to another copy of
+    /// it.
     pub(super) fn check_removal(&self, view: &View, host: HostId, name: &str) {
         if self.damaged.contains(name) {
             return;
