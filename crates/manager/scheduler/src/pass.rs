@@ -31,10 +31,7 @@ pub(crate) fn schedule(draft: &mut Draft, now: Timestamp) {
     let pending: Vec<&Arc<Task>> = pending.collect();
     let (mut pass, mut wakeups) = (Pass::new(view, now, pending.len()), Vec::new());
     let mut fenced = None;
-    for tasks in pending.chunk_by(|a, b| a.spec_id() == b.spec_id()) {
-        let Some(spec) = view.spec(tasks[0].spec_id()).filter(|spec| !must_wait(view, spec)) else {
-            continue;
-        };
+    for (spec, tasks) in group_by_spec(view, &pending) {
         let fenced = fenced.get_or_insert_with(|| fencing::fenced_services(view));
         let predecessors = fencing::predecessors(draft, fenced, spec, now);
         let mut free = Vec::with_capacity(tasks.len());
@@ -67,6 +64,19 @@ pub(crate) fn schedule(draft: &mut Draft, now: Timestamp) {
         }
         Decision::Wait(reason) => task.status.err = reason,
     });
+}
+
+/// Returns the tasks to schedule by their specs, oldest first. The first user of a volume chooses its node, and that
+/// must not depend on how many new services one pass sees.
+fn group_by_spec<'v, 't>(
+    view: &'v View,
+    tasks: &'t [&'v Arc<Task>],
+) -> Vec<(&'v Arc<Spec>, &'t [&'v Arc<Task>])> {
+    let chunks = tasks.chunk_by(|a, b| a.spec_id() == b.spec_id());
+    let groups = chunks.filter_map(|tasks| Some((view.spec(tasks[0].spec_id())?, tasks)));
+    let mut groups: Vec<_> = groups.filter(|(spec, _)| !must_wait(view, spec)).collect();
+    groups.sort_by_key(|(spec, _)| spec.meta.version);
+    groups
 }
 
 /// Returns `true` if the tasks must not be scheduled yet: their service waits for dependencies, and its reservations
