@@ -1,6 +1,6 @@
 //! Services with volumes: replicas run where their data is, and only commands change that.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
 use crate::support::{BackgroundProcess, Client, Lab, Service, eventually};
@@ -231,4 +231,29 @@ fn volume_of_a_service_without_replicas_is_not_pruned() {
     lab.drover("m1", "service scale --detach pg=1").success();
     service.wait_until_running(1);
     assert_eq!(lab.docker("m1", "exec pg.1 ls /data").success(), "");
+}
+
+#[test]
+fn a_backup_service_and_its_databases_get_one_node() {
+    let lab = start("volume-backup");
+    let service = |name: &str, volumes: &str| {
+        format!(
+            "  {name}: {{image: busybox, command: sleep 1000, stop_signal: KILL, volumes: [{volumes}]}}\n"
+        )
+    };
+    let services = [("a", "a:/a"), ("b", "b:/b"), ("c", "c:/c"), ("z", "a:/a:ro, b:/b:ro, c:/c:ro")];
+    let services: String = services.iter().map(|(name, volumes)| service(name, volumes)).collect();
+    let path = lab.host_dir("m1").join("compose.yaml");
+    fs::write(&path, format!("services:\n{services}volumes: {{a: , b: , c: }}\n")).unwrap();
+    let options = format!("--resolve-image never --compose-file {} shop", path.display());
+
+    let forecast = lab.drover("m1", &format!("stack plan --json {options}")).success();
+    lab.drover("m1", &format!("stack deploy --detach=false {options}")).success();
+
+    let nodes = lab.drover("m1", "stack ps --format {{.Node}} shop").success();
+    assert_eq!(nodes.lines().collect::<BTreeSet<_>>().len(), 1, "{nodes}");
+    let forecast: serde_json::Value = serde_json::from_str(&forecast).unwrap();
+    let services = forecast["Steps"].as_array().unwrap().iter().filter(|step| step["Kind"] == "service");
+    let forecast_nodes: BTreeSet<String> = services.map(|step| step["Nodes"].to_string()).collect();
+    assert_eq!(forecast_nodes.len(), 1, "{forecast}");
 }

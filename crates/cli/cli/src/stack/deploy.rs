@@ -67,9 +67,11 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         relabel(&context.engine, *kind, secret).await?;
     }
     let stack = &arguments.options.stack;
-    let (first, last): (Vec<_>, Vec<_>) =
-        plan.services.iter().partition(|change| change.transferred_ports.is_empty());
-    let mut changed = write_services(context, &first, &ids, arguments.with_registry_auth).await?;
+    let (mut changed, mut last) = (Vec::new(), Vec::new());
+    for mut batch in plan.write_batches() {
+        last.extend(batch.extract_if(.., |change| !change.transferred_ports.is_empty()));
+        changed.extend(write_services(context, &batch, &ids, arguments.with_registry_auth).await?);
+    }
     if !last.is_empty() {
         port_transfer::wait(context, stack, &last).await?;
         changed.extend(write_services(context, &last, &ids, arguments.with_registry_auth).await?);

@@ -12,6 +12,7 @@ mod prune;
 mod ps;
 mod rm;
 mod services;
+mod shared_volumes;
 mod state;
 mod versions;
 mod wait;

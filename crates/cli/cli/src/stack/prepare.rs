@@ -16,7 +16,7 @@ use super::files::ComposeFileOptions;
 use super::prune::{self, Orphan};
 use super::state::StackState;
 use super::versions::SecretVersions;
-use super::{dry_run, port_transfer};
+use super::{dry_run, port_transfer, shared_volumes};
 use crate::service::image::{PinnedImage, image_of, query_registry};
 
 /// Flags that `stack deploy` and `stack plan` share.
@@ -77,6 +77,19 @@ pub(super) struct Difference {
     pub field: String,
     pub from: Value,
     pub to: Value,
+}
+
+impl DeploymentPlan {
+    /// Returns the services in batches, which are written one after the other.
+    pub(super) fn write_batches(&self) -> Vec<Vec<&ServiceChange>> {
+        let specs: Vec<&ServiceSpec> = self.services.iter().map(|change| &change.spec).collect();
+        let mut others: Vec<Option<&ServiceChange>> = self.services.iter().map(Some).collect();
+        let ordered = shared_volumes::write_order(&specs).into_iter();
+        let mut batches: Vec<Vec<_>> =
+            ordered.map(|index| others[index].take().into_iter().collect()).collect();
+        batches.push(others.into_iter().flatten().collect());
+        batches
+    }
 }
 
 impl DeployOptions {

@@ -1,0 +1,78 @@
+//! The order in which services that share volumes are written. The first one to be placed chooses the node of its
+//! volumes, so that two databases which are placed before their backup service would end up on different nodes.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use engine_json::ServiceSpec;
+
+/// Returns the indexes of the services that share a volume with another one, in the order in which to write them.
+///
+/// Those with more constraints come first, since they have fewer nodes to choose from. Among equals, each service
+/// follows one with which it shares a volume, if there is any.
+pub(super) fn write_order(specs: &[&ServiceSpec]) -> Vec<usize> {
+    let volumes: Vec<BTreeSet<&str>> = specs.iter().map(|spec| volume_names(spec)).collect();
+    let mut users: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+    for (index, names) in volumes.iter().enumerate() {
+        names.iter().for_each(|name| users.entry(name).or_default().push(index));
+    }
+    users.retain(|_, indexes| indexes.len() > 1);
+    let priority = |index: usize, is_connected: bool| {
+        let constraints =
+            specs[index].task_template.placement.as_ref().map(|placement| &placement.constraints);
+        (Reverse(constraints.map_or(0, Vec::len)), Reverse(is_connected), index)
+    };
+    let mut queue: BTreeSet<_> = users.values().flatten().map(|index| priority(*index, false)).collect();
+    let mut order = Vec::new();
+    while let Some((_, _, next)) = queue.pop_first() {
+        order.push(next);
+        for other in volumes[next].iter().filter_map(|name| users.remove(name)).flatten() {
+            if queue.remove(&priority(other, false)) {
+                queue.insert(priority(other, true));
+            }
+        }
+    }
+    order
+}
+
+fn volume_names(spec: &ServiceSpec) -> BTreeSet<&str> {
+    let mounts = spec.task_template.container_spec.iter().flat_map(|container| &container.mounts);
+    let named = mounts.filter(|mount| mount.kind == "volume" && !mount.source.is_empty());
+    named.map(|mount| mount.source.as_str()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// Returns the write order of services, each given by its volumes and its number of constraints.
+    fn order(services: &[(&[&str], usize)]) -> Vec<usize> {
+        let spec = |(volumes, constraints): &(&[&str], usize)| {
+            let mounts: Vec<_> =
+                volumes.iter().map(|name| json!({"Type": "volume", "Source": name})).collect();
+            let placement = json!({"Constraints": vec!["node.role==worker"; *constraints]});
+            let task = json!({"ContainerSpec": {"Mounts": mounts}, "Placement": placement});
+            serde_json::from_value(json!({"TaskTemplate": task})).unwrap()
+        };
+        let specs: Vec<ServiceSpec> = services.iter().map(spec).collect();
+        write_order(&specs.iter().collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn each_service_follows_one_with_a_common_volume() {
+        assert_eq!(order(&[(&["a"], 0), (&["b"], 0), (&["a", "b"], 0)]), [0, 2, 1]);
+        assert_eq!(order(&[(&["a", "b"], 0), (&["c", "d"], 0), (&["d"], 0), (&["b", "c"], 0)]), [0, 3, 1, 2]);
+    }
+
+    #[test]
+    fn constrained_services_choose_the_node() {
+        assert_eq!(order(&[(&["a", "b"], 0), (&["a"], 0), (&["b"], 1)]), [2, 0, 1]);
+    }
+
+    #[test]
+    fn services_with_their_own_or_anonymous_volumes_are_left_out() {
+        assert_eq!(order(&[(&["a", ""], 1), (&["b", ""], 0), (&[], 0), (&["b"], 0)]), [1, 3]);
+    }
+}
