@@ -36,12 +36,12 @@ pub(crate) struct StatusReport {
 
 /// The steps that a task must be admitted to.
 #[derive(Debug, Clone, Copy)]
-enum GatedStep {
+enum AdmissionStep {
     Prepare,
     Start,
 }
 
-/// Held during a [`GatedStep`].
+/// Held during an [`AdmissionStep`].
 type Permits = [Option<OwnedSemaphorePermit>; 2];
 
 /// Runs one task until its assignment is withdrawn.
@@ -96,7 +96,7 @@ impl Runner {
             return;
         }
         self.report(TaskState::Preparing, "preparing", "");
-        let permits = match self.wait_for_admission(GatedStep::Prepare).await {
+        let permits = match self.wait_for_admission(AdmissionStep::Prepare).await {
             Some(Ok(permits)) => permits,
             Some(Err(error)) => return self.report(TaskState::Rejected, "preparing", &error.message),
             None => return,
@@ -131,7 +131,7 @@ impl Runner {
         let is_running = self.status.container.is_some_and(|container| container.pid != 0);
         let admission = match is_running {
             true => Some(Ok(Permits::default())),
-            false => self.wait_for_admission(GatedStep::Start).await,
+            false => self.wait_for_admission(AdmissionStep::Start).await,
         };
         let Some(admission) = admission else { return };
         self.report(TaskState::Starting, "starting", "");
@@ -152,7 +152,7 @@ impl Runner {
     }
 
     /// Waits until the task may take a step, and reports what it waits for. Returns `None` if it has to stop first.
-    async fn wait_for_admission(&mut self, step: GatedStep) -> Option<Result<Permits, Error>> {
+    async fn wait_for_admission(&mut self, step: AdmissionStep) -> Option<Result<Permits, Error>> {
         let mut assignments = self.assignments.clone();
         let admitted = async {
             loop {
@@ -175,16 +175,18 @@ impl Runner {
         }
     }
 
-    async fn admit(&self, step: GatedStep) -> Result<Admission, Error> {
+    async fn admit(&self, step: AdmissionStep) -> Result<Admission, Error> {
         let assignment = self.assignments.borrow().clone();
         match step {
-            GatedStep::Prepare => self.volume_gate.admit_preparation(&*self.runtime, &assignment).await,
-            GatedStep::Start => Ok(match self.volume_gate.admit_start(&*self.runtime, &assignment).await? {
-                Admission::Granted(_) if self.lease.as_ref().is_some_and(|lease| !lease.is_valid()) => {
-                    Admission::Blocked("waits until a manager has granted its lease".to_owned())
-                }
-                admission @ (Admission::Granted(_) | Admission::Blocked(_)) => admission,
-            }),
+            AdmissionStep::Prepare => self.volume_gate.admit_preparation(&*self.runtime, &assignment).await,
+            AdmissionStep::Start => {
+                Ok(match self.volume_gate.admit_start(&*self.runtime, &assignment).await? {
+                    Admission::Granted(_) if self.lease.as_ref().is_some_and(|lease| !lease.is_valid()) => {
+                        Admission::Blocked("waits until a manager has granted its lease".to_owned())
+                    }
+                    admission @ (Admission::Granted(_) | Admission::Blocked(_)) => admission,
+                })
+            }
         }
     }
 
