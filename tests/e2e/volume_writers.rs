@@ -56,9 +56,12 @@ fn replacement_waits_for_the_writer_of_its_volume_whatever_replaced_it() {
     node_that_leaves_stops_its_tasks_together(&lab, &data);
 }
 
-/// Only the writer gets its grace period, and no other task has to wait for that.
+/// Only the writer of a local volume gets its grace period, and no other task has to wait for that. The others write to
+/// a volume with mount options, which their replacements may use already.
 fn node_that_leaves_stops_its_tasks_together(lab: &Lab, data: &Path) {
-    let others = "--replicas 4 --constraint node.role==worker busybox sleep 999";
+    lab.docker("w1", "volume create --opt type=tmpfs --opt device=tmpfs share").success();
+    let others = "--replicas 4 --constraint node.role==worker --stop-grace-period 1h \
+                  --mount type=volume,source=share,target=/data busybox sleep 999";
     Service::create(lab, "m1", "others", others).wait_until_running(4);
 
     thread::scope(|scope| {

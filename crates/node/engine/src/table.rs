@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Instant;
 
 use container_config::health::Health;
 use container_config::names;
@@ -31,6 +32,8 @@ pub(crate) struct ContainerEntry {
     pub is_auto_remove_suspended: AtomicBool,
     /// Whether the container is that of a task which has to stop.
     pub is_stopping_task: AtomicBool,
+    /// The end of the grace period of a task that has got its stop signal.
+    pub stop_deadline: OnceLock<Instant>,
     /// Wakes the task that waits for an automatic restart, after a user started, stopped or removed the container.
     pub restart_interrupt: Notify,
     /// The health; written by the task that monitors the container.
@@ -49,6 +52,7 @@ impl ContainerEntry {
             user_action: Mutex::default(),
             is_auto_remove_suspended: AtomicBool::new(false),
             is_stopping_task: AtomicBool::new(false),
+            stop_deadline: OnceLock::new(),
             restart_interrupt: Notify::new(),
             health: watch::Sender::new(Health::without_check()),
         }

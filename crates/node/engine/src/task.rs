@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use container::{Exit, InMemoryFile, Started};
 use container_config::mounts::{self, Mount, MountSource};
@@ -210,6 +211,16 @@ impl Engine {
     /// Waits until the container of a task exits.
     pub async fn wait_task(&self, id: &str) -> Result<Exit, Error> {
         Ok(self.containers().wait(id).await?)
+    }
+
+    /// Stops the container of a task. A further stop does not extend the grace period, on whose end fencing relies.
+    pub async fn stop_task(&self, id: &str, mut grace: Duration) -> Result<Exit, Error> {
+        let now = Instant::now();
+        if let (Ok(entry), Some(deadline)) = (self.entry(id), now.checked_add(grace)) {
+            grace = grace.min(entry.stop_deadline.get_or_init(|| deadline).saturating_duration_since(now));
+        }
+        // The stop signal is part of the container's configuration.
+        Ok(self.containers().stop(id, None, grace).await?)
     }
 
     /// Removes the container of a task and its anonymous volumes; succeeds if it does not exist.

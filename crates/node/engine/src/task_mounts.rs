@@ -85,18 +85,15 @@ impl Engine {
     pub(crate) async fn stop_volume_writer(&self, id: &str) {
         let Ok(entry) = self.entry(id) else { return };
         let is_written = |mount: &Mount| {
-            let MountSource::Volume { is_anonymous, create_options, .. } = &mount.source else {
-                return false;
-            };
-            !mount.read_only && !is_anonymous && create_options.options.is_empty()
+            let MountSource::Volume { name, is_anonymous, .. } = &mount.source else { return false };
+            !mount.read_only
+                && !is_anonymous
+                && self.volumes().get(name).is_ok_and(|volume| volume.options.is_empty())
         };
-        let (is_writer, timeout) = {
-            let record = entry.record();
-            (record.mounts.iter().any(is_written), stop_timeout(record.config.stop_timeout))
-        };
-        if is_writer && self.has_process(id) {
+        let record = entry.record().clone();
+        if self.has_process(id) && record.mounts.iter().any(is_written) {
             // The removal that follows kills it in any case.
-            let _stopped = self.containers().stop(id, None, timeout).await;
+            let _stopped = self.stop_task(id, stop_timeout(record.config.stop_timeout)).await;
         }
     }
 

@@ -141,14 +141,12 @@ impl agent::Runtime for Runtime {
 
     async fn stop(&self, assignment: &TaskAssignment) -> Result<Exit, RuntimeError> {
         let id = container_id(assignment.task.id);
-        let containers = self.engine.containers();
-        if containers.status(&id).is_err() {
+        if self.engine.containers().status(&id).is_err() {
             return Ok(Exit { code: 0, out_of_memory: false });
         }
         let spec = &assignment.spec.task.container;
         let grace = spec.stop_grace_period.unwrap_or(model::ContainerSpec::STOP_GRACE_DEFAULT);
-        // The stop signal is part of the container's configuration.
-        let exit = containers.stop(&id, None, grace).await.map_err(|error| runtime_error(&error))?;
+        let exit = self.engine.stop_task(&id, grace).await.map_err(|error| runtime_error(&error))?;
         Ok(Exit { code: exit.code, out_of_memory: exit.oom_killed })
     }
 

@@ -1,6 +1,7 @@
 //! Tests of task containers.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use container::InMemoryFile;
 use container_config::mounts::{Mount, MountSource, VolumeCreateOptions};
@@ -158,4 +159,23 @@ pub fn only_live_tasks_keep_the_options_of_a_volume(host: &TestHost) {
     for id in [never_started, updated, rolled_back] {
         host.block_on(host.engine().remove_task(&id)).unwrap();
     }
+}
+
+pub fn the_removal_of_a_stopping_task_does_not_extend_its_grace_period(host: &TestHost) {
+    let engine = host.engine();
+
+    host.block_on(async {
+        let mut task = task_without_network(host, 8, "exec sleep 999").await;
+        task.config.stop_timeout = Some(3600);
+        let id = task.id.clone();
+        engine.create_task(task).await.unwrap();
+        engine.start_task(&id).await.unwrap();
+        // The stop is abandoned, as when the node leaves its cluster.
+        let stop = engine.stop_task(&id, Duration::from_secs(2));
+        assert!(tokio::time::timeout(Duration::ZERO, stop).await.is_err());
+
+        let removal = tokio::time::timeout(Duration::from_secs(60), engine.remove_task(&id)).await;
+
+        removal.expect("the container is killed at the first deadline").unwrap();
+    });
 }
