@@ -84,10 +84,8 @@ impl<'a> Bindings<'a> {
         let mut changed: Vec<VolumeBinding> = self.changed.into_values().filter(|_| is_stored).collect();
         // Any replica joins an only copy, so that removed services need not accumulate there.
         for binding in changed.iter_mut().filter(|binding| binding.copies.len() == 1) {
-            for replicas in
-                binding.copies.values_mut().map(|copy| &mut copy.replicas).chain([&mut binding.displaced])
-            {
-                replicas.retain(|service, _| self.view.service_by_name(service).is_some());
+            for copy in binding.copies.values_mut() {
+                copy.replicas.retain(|service, _| self.view.service_by_name(service).is_some());
             }
         }
         BindingChanges(changed)

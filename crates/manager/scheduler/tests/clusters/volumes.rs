@@ -166,6 +166,18 @@ fn replica_whose_own_copy_was_released_never_shares_that_of_a_sibling() {
 }
 
 #[test]
+fn replica_stays_apart_although_another_service_ran_while_its_own_was_removed() {
+    let cluster = "node a volume=data:x | bound data a:x=db.1 b:y=db.2 | backup volume=data : 1 pending";
+    let mut cluster = testkit::TestCluster::parse(cluster);
+
+    cluster.run_stage(plan);
+
+    let binding = cluster.view.volume_binding("data").unwrap();
+    assert!(binding.node_of("backup", 1).is_some());
+    assert_eq!(binding.displaced, [("db".to_owned(), [2].into())].into());
+}
+
+#[test]
 fn only_replica_does_not_take_the_copy_of_a_slot_that_was_scaled_down() {
     plans(
         "node b volume=data:y | node c | bound data a:x=db.1 b:y=db.2 | db volume=data : 1 pending",
