@@ -10,7 +10,7 @@ use model::{
 };
 use store::{Change, Key, View};
 
-use crate::volume_binding::{find_owner, node_name, refusal, task_name, tasks_using};
+use crate::volume_binding::{find_owner, node_name, refusal, replicas, task_name, tasks_using};
 use crate::{Error, ErrorKind, Transfer, VolumeContainer};
 
 /// The time for which stopping tasks are waited for, in addition to their drain timeouts and grace periods.
@@ -74,6 +74,17 @@ pub(crate) fn check_versions(view: &View, name: &str, route: Transfer) -> Result
     }
     let change = Change::Put(VolumeBinding::new(name).into());
     view.check_support(&change, None).map_err(|error| refusal(format!("move volume {name}: {error}")))
+}
+
+/// Refuses a target whose copy has the data of other replicas.
+pub(crate) fn check_target(view: &View, name: &str, target: NodeId) -> Result<(), Error> {
+    let Some(copy) = view.volume_binding(name).and_then(|binding| binding.copies.get(&target)) else {
+        return Ok(());
+    };
+    let (target, replicas) = (node_name(view, target), replicas(copy));
+    Err(refusal(format!(
+        "other replicas are bound to a copy of volume {name} on node {target} ({replicas}): choose another node"
+    )))
 }
 
 /// What uses a copy.
@@ -158,12 +169,7 @@ impl Attempt<'_> {
             return Err(lost_error(view, name, source));
         }
         copy.state = CopyState::Created(Some(original));
-        if binding.copies.contains_key(&target) {
-            let target = node_name(view, target);
-            return Err(refusal(format!(
-                "other replicas are bound to a copy of volume {name} on node {target}: choose another node"
-            )));
-        }
+        check_target(view, name, target)?;
         let new_id = binding.obsolete.get(&target).map_or_else(random_id, |earlier| next_id(*earlier));
         binding.obsolete.insert(target, new_id);
         let record = Record { new_id, last_task: binding.last_task };

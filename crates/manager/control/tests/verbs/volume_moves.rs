@@ -181,6 +181,17 @@ async fn the_source_is_the_bound_copy_and_otherwise_has_to_be_chosen() {
 }
 
 #[tokio::test]
+async fn the_bound_copy_of_another_replica_is_not_to_be_removed() {
+    let nodes = Nodes::new("node a volume=data | node b volume=data").await;
+    nodes.place(1, "a").await;
+    nodes.place(2, "b").await;
+
+    let refused = move_from(&nodes, "a", "b").await.unwrap_err();
+
+    assert!(refused.message.ends_with("on node b (db.2): choose another node"), "{refused}");
+}
+
+#[tokio::test]
 async fn a_node_or_manager_of_the_previous_release_is_named() {
     for is_manager in [false, true] {
         let nodes = Nodes::new("node a volume=data | node b").await;
