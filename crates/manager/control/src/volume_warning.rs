@@ -95,9 +95,11 @@ impl SpecChange<'_> {
             let has_grown = self.current.is_none_or(|current| replica_count(current) < replicas);
             match volume.binding() {
                 Some(binding) => {
-                    let has_new_slot = (1..=replicas as u32)
-                        .rev()
-                        .any(|slot| binding.node_of(&self.spec.name, slot).is_none());
+                    let displaced = binding.displaced.get(&self.spec.name);
+                    let has_new_slot = (1..=replicas as u32).rev().any(|slot| {
+                        binding.node_of(&self.spec.name, slot).is_none()
+                            && displaced.is_none_or(|slots| !slots.contains(&slot))
+                    });
                     (has_grown || self.is_added_by_update(*volume))
                         && has_new_slot
                         && (binding.copies.len() == 1 || lacks_nodes())
@@ -127,9 +129,10 @@ impl SpecChange<'_> {
         })
     }
 
-    /// Warns about bound copies that an update exchanges for other volumes, or whose nodes it excludes.
+    /// Warns about bound copies that an update unmounts or mounts elsewhere, or whose nodes it excludes.
     fn unreachable_copies(&self) -> Option<String> {
-        let current = self.current.filter(|current| current.binds_volumes() && self.spec.binds_volumes())?;
+        let current =
+            self.current.filter(|it| it.binds_volumes() && !has_volumes_per_node(&self.spec.labels))?;
         let mut problems = Vec::new();
         for binding in self.view.volume_bindings() {
             let own = binding.copies.iter().filter(|(_, copy)| copy.replicas.contains_key(&current.name));
@@ -140,9 +143,13 @@ impl SpecChange<'_> {
                 let (Some(before), name, node_name) = (find(current), &binding.name, node.name()) else {
                     continue;
                 };
-                let mut mounts = self.spec.task.container.mounts.iter();
-                if find(self.spec).is_none() && mounts.any(|mount| mount.target == before.mount.target) {
+                let target = &before.mount.target;
+                let is_at_target =
+                    |volume: VolumeName<'_>| volume.mount.target == *target && volume.matches(node, name);
+                if find(self.spec).is_none() {
                     problems.push(format!("the data of volume {name} on node {node_name} is left behind"));
+                } else if !VolumeName::all(self.view, self.spec).any(is_at_target) {
+                    problems.push(format!("the data of volume {name} is no longer at {target}"));
                 } else if matches_constraints(current, node) && !matches_constraints(self.spec, node) {
                     problems.push(format!(
                         "volume {name} stays on node {node_name}, which the constraints exclude, so that its replicas \
