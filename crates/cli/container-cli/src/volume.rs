@@ -152,7 +152,8 @@ async fn remove(context: &mut Context, arguments: Rm) -> Result<()> {
         context.engine.delete(route().with_flag("force", arguments.force)).await?;
         if let Some(services) = volume.status.get(Volume::SERVICES) {
             context.console.write_error_line(&format!(
-                "WARNING: volume {name} had the data of {services}, whose replicas will start without it"
+                "WARNING: volume {name} had the data of {services}, whose replicas will start on an empty \
+                 volume, or on the copy of another node if `drover volume ls --all-nodes` lists one"
             ));
         }
         Ok(context.console.write_line(name)?)

@@ -4,6 +4,7 @@
 //! * [`Placeholders`]: expands placeholders in the host name, environment variables and mounts of a container, and in
 //!   secrets and configs.
 //! * [`check_service`]: validates the placeholders of a service.
+//! * [`VolumePattern`]: the volumes that a mount stands for in all slots.
 //!
 //! It is pure, so that managers can validate the placeholders that nodes will expand. Names and functions are
 //! Swarm's.
@@ -11,6 +12,7 @@
 mod container;
 mod secret;
 mod service;
+mod volume_pattern;
 
 use std::fmt::Display;
 
@@ -18,6 +20,7 @@ use model::{Labels, NodeDescription, NodeId, Platform, ServiceId, Spec, Task, Ta
 use serde_json::{Value, json};
 
 pub use service::check_service;
+pub use volume_pattern::VolumePattern;
 
 /// The properties to which placeholders refer.
 #[derive(Debug, Clone, Copy)]

@@ -6,6 +6,8 @@ use model::{Node, NodeVolume, VolumeBinding, VolumeContent, VolumeId};
 use placeholder::{Placeholders, TaskContext};
 use store::View;
 
+use crate::volume_binding::task_name;
+
 /// The volume of a name on one node.
 #[derive(Debug, Clone)]
 pub struct VolumeCopy<'a> {
@@ -85,10 +87,7 @@ fn reported_copies<'a>(view: &'a View, node: &'a Node) -> Vec<VolumeCopy<'a>> {
         let is_job = view.service(task.service).is_some_and(|service| service.spec.mode.is_job());
         let replica = Replica { service: &spec.service_name, slot: if is_job { 0 } else { task.slot } };
         for mount in spec.task.container.mounts.iter().filter(|mount| mount.named_volume().is_some()) {
-            let task_name = match task.slot {
-                0 => format!("{}.{}.{}", spec.service_name, node.id, task.id),
-                slot => format!("{}.{slot}.{}", spec.service_name, task.id),
-            };
+            let task_name = task_name(view, task);
             let context = TaskContext::new(task, &task_name, spec, (node.id, description));
             if let Ok(name) = Placeholders::new(context).expand_source(mount) {
                 users.entry(name).or_default().insert(replica);

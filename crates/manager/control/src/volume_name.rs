@@ -1,13 +1,9 @@
 //! The names that a mount of a service stands for, which may depend on the slot and the node.
 
-use model::{
-    Mount, Node, NodeVolume, Platform, ServiceId, ServiceSpec, TaskId, VolumeBinding, VolumeContent,
-};
-use placeholder::{Placeholders, TaskContext};
+use model::{Mount, Node, NodeVolume, ServiceId, ServiceSpec, TaskId, VolumeBinding, VolumeContent};
+use placeholder::VolumePattern;
 use store::View;
 
-/// A slot that no service has. Its digits mark the position of the slot in an expanded name.
-const ANY_SLOT: u32 = u32::MAX;
 /// The maximum number of items that a message lists.
 const ITEMS_NAMED_MAX: usize = 3;
 
@@ -43,7 +39,7 @@ impl<'a> VolumeName<'a> {
 
     /// Returns `true` if a replica on the node would use the volume with this name.
     pub fn matches(self, node: &Node, name: &str) -> bool {
-        self.expand(Some(node), TaskId::from_bits(0)).is_some_and(|pattern| has_any_slot(&pattern, name))
+        self.expand(Some(node), TaskId::from_bits(0)).is_some_and(|pattern| pattern.matches(name))
     }
 
     /// Returns the copies that nodes report with this content.
@@ -55,7 +51,7 @@ impl<'a> VolumeName<'a> {
             if volumes.peek().is_some()
                 && let Some(pattern) = self.expand(Some(node), TaskId::from_bits(0))
             {
-                let found = volumes.filter(|volume| has_any_slot(&pattern, &volume.name));
+                let found = volumes.filter(|volume| pattern.matches(&volume.name));
                 copies.extend(found.map(|volume| (&**node, volume)));
             }
         }
@@ -64,38 +60,16 @@ impl<'a> VolumeName<'a> {
 
     /// Returns the binding of the volume with the fixed name.
     pub fn binding(self) -> Option<&'a VolumeBinding> {
-        self.view.volume_binding(&self.expand(None, TaskId::from_bits(0))?).map(|binding| &**binding)
+        self.view
+            .volume_binding(self.expand(None, TaskId::from_bits(0))?.as_name()?)
+            .map(|binding| &**binding)
     }
 
-    fn expand(self, node: Option<&Node>, task: TaskId) -> Option<String> {
-        if !self.mount.source.contains("{{") {
-            return Some(self.mount.source.clone());
-        }
-        let description = node.and_then(|node| node.description.as_deref());
-        let no_platform = Platform { architecture: String::new(), os: String::new() };
+    fn expand(self, node: Option<&Node>, task: TaskId) -> Option<VolumePattern> {
         let service = self.view.service_by_name(&self.spec.name);
-        let placeholders = Placeholders::new(TaskContext {
-            service: service.map_or(ServiceId::from_bits(0), |service| service.id),
-            service_name: &self.spec.name,
-            service_labels: &self.spec.labels,
-            task,
-            task_name: &task.to_string(),
-            slot: if self.spec.mode.has_slots() { ANY_SLOT } else { 0 },
-            node: node.map_or(model::NodeId::from_bits(0), |node| node.id),
-            hostname: description.map_or("", |description| &description.hostname),
-            platform: description.map_or(&no_platform, |description| &description.platform),
-        });
-        placeholders.expand_source(self.mount).ok()
+        let service = service.map_or(ServiceId::from_bits(0), |service| service.id);
+        VolumePattern::new(service, self.spec, self.mount, node, task)
     }
-}
-
-/// Returns `true` if the name is the pattern with some number in the place of [`ANY_SLOT`].
-fn has_any_slot(pattern: &str, name: &str) -> bool {
-    let marker = ANY_SLOT.to_string();
-    let Some((prefix, _)) = pattern.split_once(&marker) else { return pattern == name };
-    let rest = name.strip_prefix(prefix).unwrap_or_default();
-    let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
-    (1..=digits).any(|length| pattern.replace(&marker, &rest[..length]) == name)
 }
 
 /// Returns a list such as `volume data on node w1`, or `None` without copies.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{BoundCopy, Node, VolumeContent};
+use model::{BoundCopy, Node, NodeVolume, VolumeContent};
 use store::{Change, Key, View};
 
 use crate::volume_binding::{nodes_with_files, replicas};
@@ -14,7 +14,14 @@ pub(crate) fn describe(view: &View, node: &Node) -> Vec<String> {
     let bound = view.volume_bindings().filter_map(|binding| Some((binding, binding.copies.get(&node.id)?)));
     copies.extend(bound.map(|(binding, copy)| (binding.name.clone(), copy.clone())));
     let describe = |(name, copy): (&String, &BoundCopy)| {
-        format!("volume {name} has the data of {}, which {}", replicas(copy), fallback(view, name, node))
+        let (replicas, fallback) = (replicas(copy), fallback(view, name, node));
+        match node.volume(name).is_some_and(|volume| !volume.is_local()) {
+            true => format!(
+                "volume {name} mounts the data of {replicas}, which {fallback}, unless you first create it on another \
+                 node with the same options"
+            ),
+            false => format!("volume {name} has the data of {replicas}, which {fallback}"),
+        }
     };
     copies.iter().map(describe).collect()
 }
@@ -44,12 +51,19 @@ fn fallback(view: &View, name: &str, node: &Node) -> String {
 }
 
 /// Returns the copies with files that services would use although they have no binding: they had no task on the node yet,
-/// or not since all managers were upgraded.
+/// or not since all managers were upgraded. The last node with the mount options of a volume counts too.
 fn unbound_copies(view: &View, node: &Node) -> BTreeMap<String, BoundCopy> {
     let volumes = node.description.iter().flat_map(|description| &description.volumes.volumes);
-    let unbound = volumes.filter(|volume| {
-        volume.content == VolumeContent::Files && view.volume_binding(&volume.name).is_none()
-    });
+    let is_mounted_elsewhere = |name: &str| {
+        let others = view.nodes().filter(|other| other.id != node.id);
+        others.filter_map(|other| other.volume(name)).any(|volume| !volume.is_local())
+    };
+    let has_data = |volume: &&NodeVolume| match volume.content {
+        VolumeContent::Files => true,
+        VolumeContent::Mounted => !is_mounted_elsewhere(&volume.name),
+        VolumeContent::Empty => false,
+    };
+    let unbound = volumes.filter(|volume| view.volume_binding(&volume.name).is_none()).filter(has_data);
     let names: Vec<&String> = unbound.map(|volume| &volume.name).collect();
     let mut copies = BTreeMap::<String, BoundCopy>::new();
     for service in view.services().map(|service| &service.spec).filter(|spec| spec.binds_volumes()) {

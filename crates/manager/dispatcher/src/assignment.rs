@@ -185,7 +185,7 @@ impl ChangedItems {
                     keys.extend(
                         after
                             .node(self.node)
-                            .is_some_and(|node| node.has_volume(&binding.name))
+                            .is_some_and(|node| node.volume(&binding.name).is_some())
                             .then_some(ItemKey::Node(self.node)),
                     );
                 }

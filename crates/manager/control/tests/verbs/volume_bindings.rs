@@ -128,6 +128,19 @@ async fn unbound_copies_that_services_would_use_need_force_too() {
 }
 
 #[tokio::test]
+async fn the_last_node_with_the_mount_options_of_a_volume_needs_force() {
+    let cluster = crate::support::Cluster::new().await;
+    cluster.put_words("node a down mounted=share | node b down mounted=share | db x1 volume=share").await;
+
+    let warnings = cluster.control.remove_node("a", false).await.unwrap();
+    let refused = cluster.control.remove_node("b", false).await.unwrap_err();
+
+    assert!(warnings.is_empty());
+    let text = "volume share mounts the data of db, which would then start on an empty volume";
+    assert!(refused.message.contains(text), "{refused}");
+}
+
+#[tokio::test]
 async fn a_name_that_no_node_has_is_not_bound() {
     let nodes = Nodes::new("node a format=4").await;
 

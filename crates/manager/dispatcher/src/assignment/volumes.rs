@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Labels, Node};
+use model::{Labels, Node, TaskId};
+use placeholder::VolumePattern;
 use store::View;
 
 /// Returns the volumes of a node that existing services use or would use, with the names of these.
 pub(super) fn bound_on(view: &View, node: &Node) -> Labels {
-    let volumes = node.description.iter().flat_map(|description| description.volumes.local());
+    let volumes = node.description.iter().flat_map(|description| &description.volumes.volumes);
     let mut users: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for volume in volumes {
         let replicas = match view.volume_binding(&volume.name).map(|binding| binding.copies.get(&node.id)) {
@@ -19,20 +20,43 @@ pub(super) fn bound_on(view: &View, node: &Node) -> Labels {
             |name: &&str| view.service_by_name(name).is_some_and(|service| service.spec.binds_volumes());
         users.insert(&volume.name, replicas.map(String::as_str).filter(exists).collect());
     }
-    // A service is among the replicas of a binding only after its first task.
+    // A service is among the replicas of a binding only after its first task, and never for a volume that was created
+    // with mount options. Without that volume, its tasks would create a local one.
     let has_volumes = !users.is_empty();
-    for spec in view
-        .services()
-        .take_while(|_| has_volumes)
-        .map(|service| &service.spec)
-        .filter(|spec| spec.binds_volumes())
+    for service in view.services().take_while(|_| has_volumes).filter(|service| service.spec.binds_volumes())
     {
-        for mount in spec.task.container.mounts.iter().filter(|mount| mount.is_local_volume()) {
-            if let Some(services) = users.get_mut(mount.source.as_str()) {
+        let spec = &service.spec;
+        let mounts = spec.task.container.mounts.iter().filter(|mount| mount.is_local_volume());
+        let pattern = |mount| VolumePattern::new(service.id, spec, mount, Some(node), TaskId::from_bits(0));
+        for pattern in mounts.filter_map(pattern) {
+            let matching: Vec<&mut BTreeSet<&str>> = match pattern.as_name() {
+                Some(name) => users.get_mut(name).into_iter().collect(),
+                None => {
+                    users.iter_mut().filter(|(name, _)| pattern.matches(name)).map(|(_, it)| it).collect()
+                }
+            };
+            for services in matching {
                 services.insert(&spec.name);
             }
         }
     }
     let used = users.into_iter().filter(|(_, services)| !services.is_empty());
     used.map(|(volume, services)| (volume.to_owned(), Vec::from_iter(services).join(", "))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn volumes_of_services_without_replicas_are_kept_also_with_mount_options() {
+        let view = testkit::notation::parse(
+            "node a mounted=share mounted=part-2 volume=logs-1 mounted=other volume=old
+             db x0 volume=share | parts x0 volume=part-{{.Task.Slot}} | logs x0 volume=logs-{{.Task.Slot}}",
+        );
+
+        let kept = bound_on(&view, view.nodes().next().unwrap());
+
+        assert_eq!(Vec::from_iter(kept.keys()), ["logs-1", "part-2", "share"]);
+    }
 }

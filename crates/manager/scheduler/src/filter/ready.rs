@@ -60,7 +60,7 @@ fn volumes_on<'a>(request: &'a SchedulingRequest, node: &Node) -> Vec<&'a str> {
 /// Returns the remedy for a node that does not answer. The removal of a node with volumes would give up their data.
 fn help_for_absent(request: &SchedulingRequest, node: &Node) -> String {
     const CHECK: &str = "check its daemon and its connection to the managers";
-    let reported = node.description.as_ref().and_then(|description| description.volumes.local().next());
+    let reported = node.description.as_ref().and_then(|description| description.volumes.volumes.first());
     match reported.is_some() || !volumes_on(request, node).is_empty() {
         true => CHECK.to_owned(),
         false => format!("{CHECK}, or remove it: drover node rm {}", node.name()),

@@ -84,10 +84,9 @@ fn advice_for_a_node_with_the_data_that_is_down_says_what_it_gives_up() {
              bind data c --force` gives up its data, and starts here on the files that it has now",
         ],
     );
-    says(
-        "node a volume=other down | web",
-        &["a is down: check its daemon and its connection to the managers"],
-    );
+    for cluster in ["node a volume=other down | web", "node a format=4 mounted=data down | web volume=data"] {
+        says(cluster, &["a is down: check its daemon and its connection to the managers"]);
+    }
 }
 
 #[test]
