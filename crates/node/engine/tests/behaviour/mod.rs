@@ -85,6 +85,10 @@ pub const TESTS: &[Test] = &[
     ("task_without_its_bound_copy_creates_nothing", tasks::task_without_its_bound_copy_creates_nothing),
     ("only_live_tasks_keep_the_options_of_a_volume", tasks::only_live_tasks_keep_the_options_of_a_volume),
     ("tasks_may_share_the_hosts_network", tasks::tasks_may_share_the_hosts_network),
+    (
+        "the_removal_of_a_stopping_task_does_not_extend_its_grace_period",
+        tasks::the_removal_of_a_stopping_task_does_not_extend_its_grace_period,
+    ),
     ("commands_say_what_they_do_and_how_they_ended", exec::commands_say_what_they_do_and_how_they_ended),
     ("commands_are_told_of_as_events", exec::commands_are_told_of_as_events),
     ("commands_that_cannot_be_executed_say_so", exec::commands_that_cannot_be_executed_say_so),
