@@ -107,6 +107,10 @@ fn explain(view: &View, volume: &VolumeRequirement, node: &Node) -> Reason {
                 |id: &NodeId| view.node(*id).is_some_and(|node| node.status.state == NodeState::Ready);
             let help = match (nodes.iter().any(is_ready), node.has_volume(name)) {
                 (true, false) => format!("`drover volume move {name} {here}{from}` moves it with its data"),
+                (true, true) if is_empty_and_unbound(view, name, node) => format!(
+                    "`drover volume rm {name}` on {here} removes its empty copy; `drover volume move {name} \
+                     {here}{from}` then moves the volume with its data"
+                ),
                 (true, true) => {
                     format!("{bind} leaves the data on {owners} behind, and starts here on {substitute}")
                 }
@@ -124,6 +128,11 @@ fn explain(view: &View, volume: &VolumeRequirement, node: &Node) -> Reason {
         ),
         Location::New => Reason::no_description(),
     }
+}
+
+fn is_empty_and_unbound(view: &View, name: &str, node: &Node) -> bool {
+    node.volume(name).is_some_and(|volume| volume.content == VolumeContent::Empty)
+        && view.volume_binding(name).is_none_or(|binding| !binding.copies.contains_key(&node.id))
 }
 
 /// Returns the flag that commands need to choose the copy of the replica among several bound ones.

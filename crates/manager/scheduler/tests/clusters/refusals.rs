@@ -90,6 +90,16 @@ fn advice_for_a_node_with_the_data_that_is_down_says_what_it_gives_up() {
 }
 
 #[test]
+fn advice_for_a_node_with_an_empty_copy_keeps_the_data() {
+    let view =
+        testkit::notation::parse("node a empty=data | node b drain | bound data b=web.1 | web volume=data");
+
+    let refusals = scheduler::refusals(&view, view.specs().next().unwrap().id, 1, testkit::notation::NOW);
+
+    assert!(refusals[0].help.ends_with("`drover volume move data a` then moves the volume with its data"));
+}
+
+#[test]
 fn advice_names_the_source_among_several_bound_copies() {
     let view =
         testkit::notation::parse("node a | node b drain | bound data b=web.1 c=web.2 | web volume=data");
