@@ -56,7 +56,7 @@ impl Control {
             let is_possible = network_references::resolve(view, &mut spec)
                 .and_then(|()| secret::check_references(view, &spec))
                 .and_then(|()| self.check_routes(view, &spec, Some(service)))
-                .and_then(|()| volume_options::check(view, &spec, &service.spec));
+                .and_then(|()| volume_options::check(view, &spec, Some(&service.spec)));
             is_possible.map_err(|error| {
                 let name = &service.spec.name;
                 Error::new(
@@ -92,6 +92,7 @@ impl Control {
             return Err(name_conflict(&existing.spec.name));
         }
         self.check_routes(view, &spec, None)?;
+        volume_options::check(view, &spec, None)?;
         let version = SpecVersion(1);
         let service = Service {
             id,
@@ -124,7 +125,7 @@ impl Control {
             return Err(Error::new(ErrorKind::Unimplemented, "service mode change is not allowed"));
         }
         self.check_routes(view, &spec, Some(service))?;
-        volume_options::check(view, &spec, &service.spec)?;
+        volume_options::check(view, &spec, Some(&service.spec))?;
         Ok(self.replace_spec(view, service, spec, None))
     }
 

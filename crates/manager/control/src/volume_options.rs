@@ -9,17 +9,27 @@ use store::View;
 use crate::volume_name::{VolumeName, describe_copies};
 use crate::{Error, ErrorKind};
 
-/// Refuses a spec that removes all options of a volume, or adds options to one that has files.
-pub(crate) fn check(view: &View, spec: &ServiceSpec, current: &ServiceSpec) -> Result<(), Error> {
+/// Refuses a spec that removes all options of a volume, or adds options to one that has files or is bound.
+pub(crate) fn check(view: &View, spec: &ServiceSpec, current: Option<&ServiceSpec>) -> Result<(), Error> {
     for volume in VolumeName::all(view, spec) {
         let name = &volume.mount.source;
-        let problem = match (has_options(current, name), has_options(spec, name)) {
+        let problem = match (current.and_then(|current| has_options(current, name)), has_options(spec, name)) {
             (Some(true), Some(false)) => Some(format!(
                 "the mount options of volume {name} cannot be removed, since nodes that have it would keep them"
             )),
             (Some(false), Some(true)) => describe_copies(&volume.copies(VolumeContent::Files)).map(|copies| {
                 format!("mount options cannot be added to volume {name}, since they would hide the files of {copies}")
             }),
+            // The binding outlives its service. On other nodes, the replicas would start without that data.
+            (None, Some(true)) => {
+                let mut copies = volume.copies(VolumeContent::Files);
+                copies.retain(|(node, copy)| {
+                    view.volume_binding(&copy.name).is_some_and(|binding| binding.copies.contains_key(&node.id))
+                });
+                describe_copies(&copies).map(|copies| {
+                    format!("volume {name} cannot have mount options, since replicas have their data in {copies}")
+                })
+            }
             _ => None,
         };
         if let Some(problem) = problem {

@@ -42,6 +42,17 @@ async fn another_fencing_timeout_replaces_the_tasks() {
 }
 
 #[tokio::test]
+async fn a_service_does_not_return_with_mount_options_for_its_bound_volume() {
+    let cluster = Cluster::new().await;
+    cluster.put_words("node a volume=data:x volume=old | bound data a:x=db.1").await;
+
+    let refused = cluster.control.create_service(with_device("db volume=data", "/share")).await.unwrap_err();
+
+    assert!(refused.message.contains("have their data in volume data on node a"), "{refused}");
+    cluster.control.create_service(with_device("db volume=old", "/share")).await.unwrap();
+}
+
+#[tokio::test]
 async fn mount_options_are_changed_but_not_removed() {
     let cluster = Cluster::new().await;
     cluster.control.create_service(with_device("db volume=data", "/old")).await.unwrap();
