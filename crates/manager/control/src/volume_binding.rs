@@ -9,6 +9,7 @@ use model::{
 };
 use store::{Change, View};
 
+use crate::volume_name::VolumeName;
 use crate::{Control, Error, ErrorKind, NodeVolumes, find};
 
 /// The time for which a command waits until a node has reported a change of its volumes.
@@ -65,7 +66,9 @@ fn bind(view: &View, request: &BindRequest) -> Result<(Vec<Change>, Vec<String>)
     let name = request.name.as_str();
     let target = find::node(view, &request.node)?;
     let volume = target.volume(name);
-    if volume.is_some_and(|volume| !volume.is_local()) {
+    let has_options = |node: &Node| node.volume(name).is_some_and(|volume| !volume.is_local());
+    let is_new = volume.is_none() && view.volume_binding(name).is_none();
+    if has_options(target) || is_new && view.nodes().any(|node| has_options(node)) {
         return Err(refusal(format!(
             "volume {name} has mount options, so replicas are not bound to a copy of it"
         )));
@@ -159,6 +162,13 @@ fn losses(view: &View, binding: &VolumeBinding, source: Option<NodeId>, target: 
             replicas(copy)
         ));
     }
+    let shared = binding.copies.get(&target.id).filter(|copy| left.is_some() && !copy.replicas.is_empty());
+    losses.extend(shared.map(|copy| {
+        format!(
+            "the replicas become further writers of the copy of {}, which corrupts a database",
+            replicas(copy)
+        )
+    }));
     match volume.map(|volume| volume.content) {
         None => losses.push(format!("node {target_name} has no volume {name}, so an empty one is created")),
         Some(_) if losses.is_empty() => {}
@@ -207,8 +217,18 @@ pub(crate) fn tasks_using<'a>(
     name: &'a str,
     node: NodeId,
 ) -> impl Iterator<Item = &'a Arc<Task>> {
+    // A task that started before it was bound does not list the volume.
+    let was_adopted = move |task: &Task| {
+        let (binding, service, node) =
+            (view.volume_binding(name)?, view.service(task.service)?, view.node(node)?);
+        let slot = if service.spec.mode.is_job() { 0 } else { task.slot };
+        let is_bound = binding.node_of(&service.spec.name, slot) == Some(node.id);
+        Some(is_bound && VolumeName::all(view, &service.spec).any(|volume| volume.matches(node, name)))
+    };
     let tasks = view.tasks_on_node(node).filter(|task| !task.status.state.is_terminal());
-    tasks.filter(move |task| task.volumes.iter().any(|volume| volume.name == name))
+    tasks.filter(move |task| {
+        task.volumes.iter().any(|volume| volume.name == name) || was_adopted(task) == Some(true)
+    })
 }
 
 /// Returns the replicas of a copy, for a message.

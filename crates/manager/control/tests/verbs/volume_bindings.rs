@@ -141,6 +141,39 @@ async fn the_last_node_with_the_mount_options_of_a_volume_needs_force() {
 }
 
 #[tokio::test]
+async fn a_volume_with_mount_options_is_not_replaced_by_an_empty_one() {
+    let nodes = Nodes::new("node a format=4").await;
+    nodes.cluster.put_words("node b format=4 mounted=data").await;
+
+    let refused = bind(&nodes, "a force").await.unwrap_err();
+
+    assert!(refused.message.contains("has mount options"), "{refused}");
+}
+
+#[tokio::test]
+async fn a_task_that_started_before_its_binding_is_a_user_too() {
+    let nodes = Nodes::new("node b volume=data").await;
+    let cluster = "node a volume=data:x | bound data a:x=db.1 | db volume=data : 1→a running";
+    nodes.cluster.put_words(cluster).await;
+
+    let refused = bind(&nodes, "b force").await.unwrap_err();
+
+    assert!(refused.message.starts_with("volume data is in use on node a by db.1."), "{refused}");
+}
+
+#[tokio::test]
+async fn binding_to_the_copy_of_another_replica_names_it() {
+    let nodes = Nodes::new("node a volume=data | node b volume=data").await;
+    nodes.place(1, "a").await;
+    nodes.place(2, "b").await;
+    let request = BindRequest { name: "data".into(), node: "b".into(), from: "a".into(), force: false };
+
+    let refused = nodes.cluster.control.bind_volume(&nodes, &request).await.unwrap_err();
+
+    assert!(refused.message.contains("further writers of the copy of db.2"), "{refused}");
+}
+
+#[tokio::test]
 async fn a_name_that_no_node_has_is_not_bound() {
     let nodes = Nodes::new("node a format=4").await;
 
