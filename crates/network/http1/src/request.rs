@@ -185,6 +185,10 @@ impl<'t> RequestTarget<'t> {
         if method == "CONNECT" {
             return Err(RequestError::NotImplemented("CONNECT is not supported"));
         }
+        // Some backends cut a fragment off, and others take it for a part of the path.
+        if target.contains('#') {
+            return Err(RequestError::Malformed("fragment in the request target"));
+        }
         if target.starts_with('/') || (target == "*" && method == "OPTIONS") {
             return Ok(RequestTarget { host: None, slash: "", path: target });
         }
@@ -212,10 +216,22 @@ impl<'t> RequestTarget<'t> {
     }
 }
 
-/// Returns `true` if a host consists of characters that are valid in names, addresses and ports, so that all parsers
-/// agree on its end.
+/// Returns `true` for a name or an address in brackets with an optional port (RFC 3986 §3.2), so that all parsers agree
+/// on its end.
 pub fn is_valid_host(host: &[u8]) -> bool {
-    host.iter().all(|byte| byte.is_ascii_alphanumeric() || b"-._~%!$&'()*+;=:[]".contains(byte))
+    let is_name_byte = |byte: &u8| byte.is_ascii_alphanumeric() || b"-._~%!$&'()*+;=".contains(byte);
+    let after_name = match host.strip_prefix(b"[") {
+        Some(rest) => {
+            let length = rest.iter().take_while(|byte| is_name_byte(byte) || **byte == b':').count();
+            rest[length..].strip_prefix(b"]")
+        }
+        None => Some(&host[host.iter().take_while(|byte| is_name_byte(byte)).count()..]),
+    };
+    match after_name {
+        Some([]) => true,
+        Some([b':', port @ ..]) => port.iter().all(u8::is_ascii_digit),
+        Some(_) | None => false,
+    }
 }
 
 /// Returns `true` unless the protocols include HTTP/2: a backend that accepted it would receive requests past all
@@ -500,6 +516,19 @@ mod tests {
             ],
             400,
         );
+    }
+
+    #[test]
+    fn fragments_and_ports_that_are_no_numbers_are_refused() {
+        for target in ["/admin#", "/a?b#c", "http://h#/a", "http://h:x/"] {
+            check_refused(&[&format!("GET {target} HTTP/1.1\r\nHost: h")], 400);
+        }
+        for host in ["h:x", "h:+80", "h:80:80", "h:80.", "::1", "[::1", "[::1]x", "h[::1]", "h]"] {
+            check_refused(&[&format!("GET / HTTP/1.1\r\nHost: {host}")], 400);
+        }
+        for host in ["", "h", "h.:", "h:80", "192.0.2.1:8080", "[::1]", "[fe80::1%25a]:80"] {
+            assert!(is_valid_host(host.as_bytes()), "{host}");
+        }
     }
 
     #[test]
