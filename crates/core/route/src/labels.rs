@@ -124,7 +124,16 @@ impl Options {
         let port = self.port.or(default_port).unwrap_or(scheme.default_target_port());
         let certificate_secrets =
             if scheme == Scheme::Https { self.certificate_secrets.clone() } else { Vec::new() };
-        Ok(Route { scheme, host, path, port, weight: self.weight, certificate_secrets, policy })
+        Ok(Route {
+            scheme,
+            host,
+            path,
+            port,
+            weight: self.weight,
+            certificate_secrets,
+            policy,
+            priority: None,
+        })
     }
 }
 

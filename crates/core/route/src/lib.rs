@@ -2,7 +2,7 @@
 //! as labels of the service, so that any client can set them.
 //!
 //! * [`LabelFormat::detect`] tells whether labels have routes, and [`LabelFormat::parse`] returns them as [`Route`]s.
-//! * [`Route::conflict_with`] compares the routes of two services.
+//! * [`Route::conflict_with`] and [`Route::may_precede`] compare the routes of two services.
 //!
 //! It does no I/O, and matches no requests: that is done by the crate `router`.
 
@@ -18,12 +18,15 @@ mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use traefik::Mode;
+
 pub use htpasswd::{HashScheme, User};
 pub use labels::{
     NAMED_ROUTE_PREFIX, ROUTE_LABEL, certificate_secret_names, rename_certificate_secrets, split_urls,
 };
 pub use policy::{Policy, RateLimit, Redirect};
 pub use route::{Conflict, Host, PathKind, PathMatch, Route, Scheme};
+pub use traefik::{has_traefik_enable, has_traefik_middlewares, has_traefik_routes, strict_traefik_routes};
 
 /// The port of `http` routes, of redirects to HTTPS, and of the HTTP-01 challenge.
 pub const HTTP_PORT: u16 = 80;
@@ -31,6 +34,8 @@ pub const HTTP_PORT: u16 = 80;
 pub const HTTPS_PORT: u16 = 443;
 /// The limit of routes of one service.
 const ROUTES_MAX: usize = 1000;
+/// The limit of the memory for the routes of one service. Each has its own copy of the options.
+const ROUTES_BYTES_MAX: usize = 16 << 20;
 
 type Labels = BTreeMap<String, String>;
 
@@ -53,24 +58,28 @@ impl Error {
 pub enum LabelFormat {
     /// `drover.route` and `drover.routes.NAME`.
     Drover,
-    /// `traefik.http.…`.
+    /// `traefik.http.…` in a cluster that is not strict: the routes have Drover's order, and routers without entry points
+    /// have no TLS.
     Traefik,
+    /// `traefik.http.…` with Traefik's order, and HTTPS for routers without entry points.
+    StrictTraefik,
 }
 
 impl LabelFormat {
-    /// Returns the format of the routes in these labels, if there are any. Drover's own labels come first.
+    /// Returns the format of the routes in these labels, if there are any. Drover's own labels come first. Whether
+    /// those of Traefik count, and are strict, depends on the cluster.
     pub fn detect(labels: &Labels) -> Option<Self> {
         if labels.keys().any(|label| Self::Drover.includes(label)) {
             return Some(Self::Drover);
         }
-        traefik::is_enabled(labels).then_some(Self::Traefik)
+        has_traefik_routes(labels).then_some(Self::Traefik)
     }
 
     /// Returns `true` if a label belongs to this format.
     pub fn includes(self, label: &str) -> bool {
         match self {
             Self::Drover => labels::split_label(label).is_some(),
-            Self::Traefik => traefik::strip_prefix(label).is_some(),
+            Self::Traefik | Self::StrictTraefik => traefik::strip_prefix(label).is_some(),
         }
     }
 
@@ -80,7 +89,8 @@ impl LabelFormat {
         let mut routes = Routes::default();
         match self {
             Self::Drover => labels::parse(labels, default_port, &mut routes)?,
-            Self::Traefik => traefik::parse(labels, default_port, &mut routes)?,
+            Self::Traefik => traefik::parse(labels, Mode::Lenient, default_port, &mut routes)?,
+            Self::StrictTraefik => traefik::parse(labels, Mode::Strict, default_port, &mut routes)?,
         }
         Ok(routes.list)
     }
@@ -91,12 +101,21 @@ impl LabelFormat {
 struct Routes {
     list: Vec<Route>,
     urls: BTreeSet<(Scheme, Host, PathMatch)>,
+    size_bytes: usize,
 }
 
 impl Routes {
     fn add(&mut self, label: &str, route: Route) -> Result<(), Error> {
         if self.list.len() == ROUTES_MAX {
             return Err(Error::new(label, format!("a service can have {ROUTES_MAX} routes")));
+        }
+        self.size_bytes += route.path.path.len() + route.policy.size_bytes();
+        if self.size_bytes > ROUTES_BYTES_MAX {
+            let mebibytes = ROUTES_BYTES_MAX >> 20;
+            let reason = format!(
+                "the options of all routes of a service can have {mebibytes} MiB: use fewer URLs, users or prefixes"
+            );
+            return Err(Error::new(label, reason));
         }
         if !self.urls.insert((route.scheme, route.host.clone(), route.path.clone())) {
             return Err(Error::new(label, format!("the service has the route {route} twice")));

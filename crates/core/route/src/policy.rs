@@ -27,6 +27,15 @@ pub struct Policy {
     pub hsts_seconds: Option<u64>,
 }
 
+impl Policy {
+    /// Returns the memory that its lists take.
+    pub(crate) fn size_bytes(&self) -> usize {
+        let users = self.users.iter().map(|user| size_of::<User>() + user.name.len() + user.hash.len());
+        let prefixes = self.strip_prefixes.iter().map(|prefix| size_of::<String>() + prefix.len());
+        users.chain(prefixes).sum()
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Redirect {
     /// To the same URL with HTTPS.

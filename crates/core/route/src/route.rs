@@ -19,6 +19,10 @@ pub struct Route {
     /// The names of the secrets with the certificate chain and its key; empty for a certificate from ACME.
     pub certificate_secrets: Vec<String>,
     pub policy: Policy,
+    /// The priority of Traefik's router, if the route is in Traefik's order: where the most specific route of a request has
+    /// one, the matching route with the highest wins.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub priority: Option<i64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -72,6 +76,30 @@ impl Route {
         }
         let is_weighted = self.weight.is_some() && other.weight.is_some();
         (self.path.overlaps(&other.path) && !is_weighted).then_some(Conflict::SameUrl)
+    }
+
+    /// Returns `true` if this route can take a request that the other one would get without it.
+    pub fn may_precede(&self, other: &Self) -> bool {
+        if !self.host.overlaps(&other.host) {
+            return false;
+        }
+        let shares_requests = match (self.scheme, other.scheme) {
+            (Scheme::Http, Scheme::Tls) | (Scheme::Tls, Scheme::Http) => false,
+            // Connections are passed through before a path is known.
+            (Scheme::Tls, Scheme::Https | Scheme::Tls) | (Scheme::Https, Scheme::Tls) => true,
+            // An HTTPS route also redirects the requests without TLS.
+            (Scheme::Http | Scheme::Https, Scheme::Http | Scheme::Https) => self.path.intersects(&other.path),
+        };
+        let specificity = |route: &Self| {
+            let has_path = self.scheme != Scheme::Tls && other.scheme != Scheme::Tls;
+            let path = has_path.then_some((route.path.path.len(), route.path.kind == PathKind::Exact));
+            (!route.host.is_wildcard(), route.host.as_str() != Host::ANY, path)
+        };
+        let is_first = match (self.priority, other.priority) {
+            (Some(own), Some(others)) => own >= others,
+            (None, _) | (_, None) => specificity(self) >= specificity(other),
+        };
+        shares_requests && is_first
     }
 
     /// Returns `true` if the certificate of the route has to be ordered.
@@ -158,13 +186,27 @@ impl PathMatch {
 
     /// Returns `true` if a path without percent-encoding matches.
     pub fn matches(&self, path: &[u8]) -> bool {
-        let Some(rest) = path.strip_prefix(self.path.as_bytes()) else { return false };
+        // Servlet containers take `/admin;a=b` for `/admin`.
+        let is_parameter = |rest: &[u8]| self.kind == PathKind::Segments && rest.starts_with(b";");
+        path.strip_prefix(self.path.as_bytes()).is_some_and(|rest| self.allows(rest) || is_parameter(rest))
+    }
+
+    /// Returns `true` if a path matches in which this one is followed by `rest`.
+    pub fn allows(&self, rest: &[u8]) -> bool {
         match self.kind {
             PathKind::Exact => rest.is_empty(),
-            // Servlet containers take `/admin;a=b` for `/admin`.
-            PathKind::Segments => self.path.is_empty() || matches!(rest.first(), None | Some(b'/' | b';')),
+            PathKind::Segments => self.path.is_empty() || matches!(rest.first(), None | Some(b'/')),
             PathKind::Prefix => true,
         }
+    }
+
+    /// Returns `true` if a path matches both, in upper or lower case.
+    fn intersects(&self, other: &Self) -> bool {
+        let includes = |outer: &Self, inner: &Self| {
+            let outer = Self { path: outer.path.to_ascii_lowercase(), kind: outer.kind };
+            outer.matches(inner.path.to_ascii_lowercase().as_bytes())
+        };
+        includes(self, other) || includes(other, self)
     }
 
     /// Returns `true` if both are meant for the same requests.

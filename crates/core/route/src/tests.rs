@@ -143,12 +143,103 @@ fn other_labels_of_traefik_are_refused_by_name() {
     }
 }
 
+fn parse_strictly(text: &str) -> Result<Vec<Route>, Error> {
+    LabelFormat::StrictTraefik.parse(&labels("traefik.", &text.replace("r.", "http.routers.")), None)
+}
+
+#[test]
+fn strict_router_without_entry_points_has_https() {
+    let auth = format!("http.middlewares.m.basicauth.users=ann:{APR1}");
+    let pair = "r.a.rule=Host(`a`) | r.b.rule=Host(`a`) | r.b.tls=true";
+
+    for (text, expected) in [
+        ("r.a.rule=Host(`a`)".to_owned(), Ok("https://a 80")),
+        ("r.a.rule=Host(`a`) | r.a.entrypoints=web".to_owned(), Ok("http://a 80")),
+        (pair.to_owned(), Ok("https://a 80")),
+        (format!("{pair} | r.a.middlewares=m | r.b.middlewares=m | {auth}"), Ok("https://a 80")),
+        (format!("{pair} | r.a.middlewares=m | {auth}"), Err("the service has the route https://a twice")),
+    ] {
+        let found = parse_strictly(&text).map(|routes| describe(&routes)).map_err(|error| error.reason);
+
+        assert_eq!(found.as_deref().map_err(String::as_str), expected, "{text}");
+    }
+}
+
+#[test]
+fn strict_labels_have_the_priorities_and_booleans_of_traefik() {
+    for (label, expected) in [
+        ("enable=1", Some(9)),
+        ("enable=T", Some(9)),
+        ("enable=yes", None),
+        ("r.a.priority=0", Some(9)),
+        ("r.a.priority=-3", Some(-3)),
+        ("r.a.priority=010", None),
+        ("r.a.priority=high", None),
+    ] {
+        let routes = parse_strictly(&format!("r.a.rule=Host(`a`) | {label}"));
+
+        assert_eq!(routes.ok().and_then(|routes| routes[0].priority), expected, "{label}");
+    }
+}
+
+#[test]
+fn lenient_labels_mean_what_they_do_in_format_version_3() {
+    let text = "http.routers.a.rule=Host(`a`) | enable=yes";
+
+    let (routes, strict) =
+        (parse("traefik.", text).unwrap(), strict_traefik_routes(&labels("traefik.", text)));
+
+    assert_eq!((routes[0].scheme, routes[0].priority), (Scheme::Http, None));
+    assert_eq!((strict[0].scheme, strict[0].priority), (Scheme::Https, Some(9)));
+    assert!(parse("traefik.", "enable=1").unwrap_err().reason.contains("--traefik-strict"));
+}
+
+#[test]
+fn route_precedes_by_specificity_or_by_priority() {
+    let route = |text: &str| match text.contains('`') {
+        true => parse_strictly(&format!("r.a.rule={text}")).unwrap().remove(0),
+        false => parse(ROUTE_LABEL, &format!("={text}")).unwrap().remove(0),
+    };
+
+    for (one, other, expected) in [
+        ("a/b", "a", (true, false)),
+        ("a", "*/b", (true, false)),
+        ("a", "b", (false, false)),
+        ("a/b", "a/c", (false, false)),
+        ("tls://a", "http://a", (false, false)),
+        ("PathPrefix(`/b`)", "Host(`a`)", (true, false)),
+        ("PathPrefix(`/b`) | r.a.priority=1", "Host(`a`)", (false, true)),
+        ("PathPrefix(`/b`) | r.a.priority=999", "a", (false, true)),
+    ] {
+        let (first, second) = (route(one), route(other));
+
+        assert_eq!((first.may_precede(&second), second.may_precede(&first)), expected, "{one} {other}");
+    }
+}
+
+#[test]
+fn options_and_rules_that_multiply_are_refused() {
+    let hosts: Vec<String> = (0..600).map(|number| format!("h{number}")).collect();
+    let (urls, rule) = (hosts.join(","), format!("Host(`{}`)", hosts.join("`,`")));
+    let users = format!("={urls} | .basic_auth={}:{APR1}", "a".repeat(100_000));
+
+    let errors = [
+        parse(ROUTE_LABEL, &users),
+        parse("traefik.http.routers.", &format!("a.rule={rule} | b.rule={rule} | c.unknown=1")),
+    ];
+
+    let [options, rules] = errors.map(|result| result.unwrap_err().reason);
+    assert!(options.contains("16 MiB") && rules.contains("1000 routes"), "{options} {rules}");
+}
+
 #[test]
 fn own_labels_come_first_and_traefik_can_be_disabled() {
     for (text, expected) in [
         ("drover.route=a | traefik.enable=true", Some(LabelFormat::Drover)),
         ("traefik.enable=true", Some(LabelFormat::Traefik)),
         ("traefik.enable=false | traefik.port=80", None),
+        ("traefik.enable=0", None),
+        ("traefik.enable=true | Traefik.Enable=F", None),
         ("drover.router=a", None),
     ] {
         assert_eq!(LabelFormat::detect(&labels("", text)), expected, "{text}");

@@ -21,6 +21,24 @@ pub(crate) fn boolean(text: &str) -> Result<bool, String> {
     }
 }
 
+/// Parses a boolean as Go's `strconv.ParseBool` does.
+pub(crate) fn go_boolean(text: &str) -> Result<bool, String> {
+    match text {
+        "1" | "t" | "T" | "true" | "True" | "TRUE" => Ok(true),
+        "0" | "f" | "F" | "false" | "False" | "FALSE" => Ok(false),
+        _ => Err(expected(text, "true or false")),
+    }
+}
+
+/// Parses the priority of a router. Go takes a number with a leading zero for octal.
+pub(crate) fn priority(text: &str) -> Result<i64, String> {
+    let is_octal = matches!(text.trim_start_matches(['+', '-']).as_bytes(), [b'0', _, ..]);
+    text.parse()
+        .ok()
+        .filter(|_| !is_octal)
+        .ok_or_else(|| expected(text, "a whole number without leading zeros"))
+}
+
 pub(crate) fn port(text: &str) -> Result<u16, String> {
     text.parse().ok().filter(|port| *port != 0).ok_or_else(|| expected(text, "a port from 1 to 65535"))
 }

@@ -6,13 +6,21 @@ mod rule;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    Error, Host, Labels, PathKind, PathMatch, Policy, Redirect, Route, Routes, Scheme, htpasswd, shorten,
-    url, values,
+    Error, Host, Labels, PathKind, PathMatch, Policy, ROUTES_MAX, Redirect, Route, Routes, Scheme, htpasswd,
+    shorten, url, values,
 };
 use rule::Matcher;
 
 const PREFIX: &str = "traefik.";
 const UNSUPPORTED: &str = "Drover does not support this label of Traefik";
+const IF_LENIENT: &str = "until `drover swarm update --traefik-strict`";
+
+/// The way in which the labels are read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Mode {
+    Lenient,
+    Strict,
+}
 
 /// The objects that the labels of one service define, by their names in lower case.
 #[derive(Default)]
@@ -20,11 +28,17 @@ struct Definitions {
     routers: BTreeMap<String, Router>,
     services: BTreeMap<String, Service>,
     middlewares: BTreeMap<String, Policy>,
+    /// The alternatives of all rules.
+    matcher_count: usize,
 }
 
 #[derive(Default)]
 struct Router {
     matchers: Vec<Matcher>,
+    /// The length of the rule, which is its default priority.
+    rule_bytes: usize,
+    /// 0 for the default.
+    priority: i64,
     /// The schemes of its entry points.
     schemes: BTreeSet<Scheme>,
     has_tls: bool,
@@ -44,60 +58,164 @@ pub(crate) fn strip_prefix(label: &str) -> Option<&str> {
     prefix.eq_ignore_ascii_case(PREFIX).then_some(rest)
 }
 
-/// Returns `true` if there are labels of Traefik, and `traefik.enable` is not `false`.
-pub(crate) fn is_enabled(labels: &Labels) -> bool {
-    let own = || labels.iter().filter_map(|(label, value)| Some((strip_prefix(label)?, value.trim())));
-    let is_disabled = |(key, value): (&str, &str)| {
-        key.eq_ignore_ascii_case("enable") && values::boolean(value) == Ok(false)
-    };
-    own().next().is_some() && !own().any(is_disabled)
+/// Returns the values of `traefik.enable`, whose name may be in any case.
+fn enable_values(labels: &Labels) -> impl Iterator<Item = &str> {
+    let is_enable = |label: &str| strip_prefix(label).is_some_and(|key| key.eq_ignore_ascii_case("enable"));
+    labels.iter().filter(move |(label, _)| is_enable(label)).map(|(_, value)| value.trim())
 }
 
-pub(crate) fn parse(labels: &Labels, default_port: Option<u16>, routes: &mut Routes) -> Result<(), Error> {
-    let mut definitions = Definitions::default();
-    for (label, value) in labels {
-        let Some(key) = strip_prefix(label) else { continue };
-        definitions
-            .set(&key.to_ascii_lowercase(), value.trim())
-            .map_err(|reason| Error::new(label, reason))?;
+/// Returns `true` if there are labels of Traefik, and `traefik.enable` is not `false`.
+pub fn has_traefik_routes(labels: &Labels) -> bool {
+    let is_false = |value: &str| values::go_boolean(value).or_else(|_| values::boolean(value)) == Ok(false);
+    labels.keys().any(|label| strip_prefix(label).is_some()) && !enable_values(labels).any(is_false)
+}
+
+/// Returns `true` if there is the label `traefik.enable`.
+pub fn has_traefik_enable(labels: &Labels) -> bool {
+    enable_values(labels).next().is_some()
+}
+
+/// Returns `true` if a router of Traefik has middlewares, which may restrict access.
+pub fn has_traefik_middlewares(labels: &Labels) -> bool {
+    let mut options = labels.keys().filter_map(|label| strip_prefix(label)?.rsplit('.').next());
+    options.any(|option| option.eq_ignore_ascii_case("middlewares"))
+}
+
+/// Returns for each route of [`LabelFormat::Traefik`](crate::LabelFormat::Traefik), in the same order, what it is in a
+/// strict cluster. Invalid labels have none.
+pub fn strict_traefik_routes(labels: &Labels) -> Vec<Route> {
+    let mut routes = Routes::default();
+    let Ok(definitions) = Definitions::of(labels, Mode::Lenient) else { return Vec::new() };
+    let mut strict = Vec::new();
+    for (name, router) in &definitions.routers {
+        let added = definitions.routes(name, router, Mode::Lenient, None).and_then(|mut lenient| {
+            lenient.try_for_each(|route| {
+                let scheme = if router.has_default_scheme() { Scheme::Https } else { route.scheme };
+                strict.push(Route { scheme, priority: Some(router.priority()), ..route.clone() });
+                routes.add(name, route)
+            })
+        });
+        if added.is_err() {
+            return Vec::new();
+        }
     }
+    strict
+}
+
+pub(crate) fn parse(
+    labels: &Labels,
+    mode: Mode,
+    default_port: Option<u16>,
+    routes: &mut Routes,
+) -> Result<(), Error> {
+    let definitions = Definitions::of(labels, mode)?;
     if definitions.routers.is_empty() {
         let reason = "it is missing, and Drover has no default rule: add it, or traefik.enable=false";
         return Err(Error::new("traefik.http.routers.NAME.rule", reason));
     }
-    for (name, router) in &definitions.routers {
-        let label = |option: &str| format!("traefik.http.routers.{name}.{option}");
-        if router.matchers.is_empty() {
-            return Err(Error::new(&label("rule"), "it is missing"));
+    let is_implied = |router: &Router| mode == Mode::Strict && router.has_default_scheme();
+    let (implied, stated): (Vec<_>, Vec<_>) =
+        definitions.routers.iter().partition(|(_, router)| is_implied(router));
+    for (name, router) in stated {
+        let label = router_label(name, "rule");
+        definitions
+            .routes(name, router, mode, default_port)?
+            .try_for_each(|route| routes.add(&label, route))?;
+    }
+    let stated_count = routes.list.len();
+    for (name, router) in implied {
+        for route in definitions.routes(name, router, mode, default_port)? {
+            // A common pair: one router with `tls`, and one with the same rule for the requests without TLS.
+            if !routes.list[..stated_count].iter().any(|stated| replaces(stated, &route)) {
+                routes.add(&router_label(name, "rule"), route)?;
+            }
         }
-        let service =
-            definitions.service_of(router).map_err(|reason| Error::new(&label("service"), reason))?;
-        let mut policy =
-            definitions.policy_of(router).map_err(|reason| Error::new(&label("middlewares"), reason))?;
-        policy.sticky_cookie = service.and_then(|service| service.sticky_cookie.clone());
-        let port = service.and_then(|service| service.port).or(default_port);
-        router.routes(port, &policy).try_for_each(|route| routes.add(&label("rule"), route))?;
     }
     Ok(())
 }
 
+/// Returns `true` if a route has the URL of an `implied` one, and its passwords and priority if it has passwords.
+fn replaces(stated: &Route, implied: &Route) -> bool {
+    let is_as_protected = || {
+        implied.policy.users.is_empty()
+            || stated.policy.users == implied.policy.users && stated.priority >= implied.priority
+    };
+    (stated.scheme, &stated.host, &stated.path) == (implied.scheme, &implied.host, &implied.path)
+        && is_as_protected()
+}
+
+fn router_label(name: &str, option: &str) -> String {
+    format!("traefik.http.routers.{name}.{option}")
+}
+
+impl Mode {
+    /// Nodes of format version 3 read the labels of a cluster that is not strict, and must accept them too.
+    fn boolean(self, text: &str) -> Result<bool, String> {
+        match (self, values::go_boolean(text)) {
+            (Self::Strict, parsed) => parsed,
+            (Self::Lenient, Ok(_)) => {
+                values::boolean(text).map_err(|_| format!("use true or false {IF_LENIENT}"))
+            }
+            (Self::Lenient, Err(_)) => values::boolean(text),
+        }
+    }
+}
+
 impl Definitions {
-    fn set(&mut self, key: &str, value: &str) -> Result<(), String> {
+    fn of(labels: &Labels, mode: Mode) -> Result<Self, Error> {
+        let mut definitions = Self::default();
+        for (label, value) in labels {
+            let Some(key) = strip_prefix(label) else { continue };
+            definitions
+                .set(&key.to_ascii_lowercase(), value, mode)
+                .map_err(|reason| Error::new(label, reason))?;
+        }
+        Ok(definitions)
+    }
+
+    fn set(&mut self, key: &str, text: &str, mode: Mode) -> Result<(), String> {
+        let value = text.trim();
         match key.splitn(4, '.').collect::<Vec<_>>()[..] {
-            ["enable"] => values::boolean(value).map(drop),
+            ["enable"] => mode.boolean(value).map(drop),
             // These tell Traefik how to reach tasks, which the proxy does over the ingress network.
             ["docker" | "swarm", "network" | "lbswarm"] => Ok(()),
+            ["http", "routers", name, "rule"] => {
+                let router = self.routers.entry(name.into()).or_default();
+                (router.matchers, router.rule_bytes) = (rule::parse(value)?, text.len());
+                self.matcher_count += router.matchers.len();
+                match self.matcher_count {
+                    0..=ROUTES_MAX => Ok(()),
+                    _ => Err(format!("a service can have {ROUTES_MAX} routes")),
+                }
+            }
             ["http", "routers", name, option] => {
-                self.routers.entry(name.into()).or_default().set(option, value)
+                self.routers.entry(name.into()).or_default().set(option, value, mode)
             }
             ["http", "services", name, option] => {
                 self.services.entry(name.into()).or_default().set(option, value)
             }
             ["http", "middlewares", name, option] => {
-                set_middleware(self.middlewares.entry(name.into()).or_default(), option, value)
+                set_middleware(self.middlewares.entry(name.into()).or_default(), option, value, mode)
             }
             _ => Err(UNSUPPORTED.to_owned()),
         }
+    }
+
+    fn routes<'r>(
+        &self,
+        name: &str,
+        router: &'r Router,
+        mode: Mode,
+        default_port: Option<u16>,
+    ) -> Result<impl Iterator<Item = Route> + use<'r>, Error> {
+        let error = |option: &str, reason: String| Error::new(&router_label(name, option), reason);
+        if router.matchers.is_empty() {
+            return Err(error("rule", "it is missing".to_owned()));
+        }
+        let service = self.service_of(router).map_err(|reason| error("service", reason))?;
+        let mut policy = self.policy_of(router).map_err(|reason| error("middlewares", reason))?;
+        policy.sticky_cookie = service.and_then(|service| service.sticky_cookie.clone());
+        Ok(router.routes(mode, service.and_then(|service| service.port).or(default_port), policy))
     }
 
     fn service_of(&self, router: &Router) -> Result<Option<&Service>, String> {
@@ -129,9 +247,10 @@ impl Definitions {
 }
 
 impl Router {
-    fn set(&mut self, option: &str, value: &str) -> Result<(), String> {
+    fn set(&mut self, option: &str, value: &str, mode: Mode) -> Result<(), String> {
         match option {
-            "rule" => self.matchers = rule::parse(value)?,
+            "priority" if mode == Mode::Lenient => return Err(format!("{UNSUPPORTED} {IF_LENIENT}")),
+            "priority" => self.priority = values::priority(value)?,
             "entrypoints" => self.schemes = values::list(value).map(entry_point).collect::<Result<_, _>>()?,
             "tls" => self.has_tls |= value.is_empty() || values::boolean(value)?,
             // The cluster has one resolver.
@@ -143,23 +262,37 @@ impl Router {
         Ok(())
     }
 
-    fn routes(&self, port: Option<u16>, policy: &Policy) -> impl Iterator<Item = Route> {
-        let schemes = match (self.has_tls, self.schemes.is_empty()) {
-            (true, _) => [Scheme::Https].into(),
-            (false, true) => [Scheme::Http].into(),
-            (false, false) => self.schemes.clone(),
+    /// Returns `true` if the scheme depends on the entry points in Traefik's static configuration.
+    fn has_default_scheme(&self) -> bool {
+        !self.has_tls && self.schemes.is_empty()
+    }
+
+    fn priority(&self) -> i64 {
+        match self.priority {
+            0 => i64::try_from(self.rule_bytes).unwrap_or(i64::MAX),
+            priority => priority,
+        }
+    }
+
+    fn routes(&self, mode: Mode, port: Option<u16>, policy: Policy) -> impl Iterator<Item = Route> {
+        let schemes = match (self.has_tls, self.schemes.is_empty(), mode) {
+            (true, _, _) | (false, true, Mode::Strict) => [Scheme::Https].into(),
+            (false, true, Mode::Lenient) => [Scheme::Http].into(),
+            (false, false, _) => self.schemes.clone(),
         };
-        schemes.into_iter().flat_map(move |scheme| {
-            let redirect = policy.redirect.clone().filter(|_| scheme == Scheme::Http);
-            self.matchers.iter().map(move |Matcher { host, path }| Route {
-                scheme,
-                host: host.clone().unwrap_or_else(|| Host(Host::ANY.to_owned())),
-                path: path.clone().unwrap_or(PathMatch::ALL),
-                port: port.unwrap_or(scheme.default_target_port()),
-                weight: None,
-                certificate_secrets: Vec::new(),
-                policy: Policy { redirect: redirect.clone(), ..policy.clone() },
-            })
+        let urls = schemes.into_iter().flat_map(|scheme| self.matchers.iter().map(move |it| (scheme, it)));
+        urls.map(move |(scheme, Matcher { host, path })| Route {
+            scheme,
+            host: host.clone().unwrap_or_else(|| Host(Host::ANY.to_owned())),
+            path: path.clone().unwrap_or(PathMatch::ALL),
+            port: port.unwrap_or(scheme.default_target_port()),
+            weight: None,
+            certificate_secrets: Vec::new(),
+            policy: Policy {
+                redirect: policy.redirect.clone().filter(|_| scheme == Scheme::Http),
+                ..policy.clone()
+            },
+            priority: (mode == Mode::Strict).then(|| self.priority()),
         })
     }
 }
@@ -179,13 +312,13 @@ impl Service {
     }
 }
 
-fn set_middleware(policy: &mut Policy, option: &str, value: &str) -> Result<(), String> {
+fn set_middleware(policy: &mut Policy, option: &str, value: &str, mode: Mode) -> Result<(), String> {
     match (option, value) {
         ("redirectscheme.scheme", "https") | ("redirectscheme.port", "443") => {
             policy.redirect.get_or_insert(Redirect::Https { is_permanent: false });
         }
         ("redirectscheme.permanent", _) => {
-            policy.redirect = Some(Redirect::Https { is_permanent: values::boolean(value)? });
+            policy.redirect = Some(Redirect::Https { is_permanent: mode.boolean(value)? });
         }
         ("basicauth.users", _) => policy.users = htpasswd::parse(value)?,
         ("stripprefix.prefixes", _) => {
