@@ -5,7 +5,7 @@ use std::sync::Arc;
 use route::{Route, Scheme};
 
 use crate::compression::{self, Gzip};
-use crate::{Fields, Request, Target, path};
+use crate::{Fields, Request, Target};
 
 /// A request that is forwarded.
 pub struct AdmittedRequest<U> {
@@ -38,10 +38,7 @@ impl<U> AdmittedRequest<U> {
 
     /// Returns the prefix to remove from a request, and its target without that.
     pub fn strip_prefix(&self, target: &[u8]) -> Option<(&str, Vec<u8>)> {
-        let mut prefixes = self.route().policy.strip_prefixes.iter();
-        prefixes.find_map(|prefix| {
-            Some((prefix.as_str(), path::with_leading_slash(path::strip_prefix(target, prefix)?)))
-        })
+        self.target.strip_prefix(target)
     }
 
     /// Changes the fields of a task's final response. Returns the encoder if its body has to be compressed.

@@ -7,15 +7,19 @@ use std::borrow::Cow;
 
 use percent_encoding::percent_decode;
 
-/// Returns the path of a target without percent-encoding and repeated slashes; `None` if it has `.` or `..` segments.
-/// Clients resolve those themselves, and backends differ in how they do.
+/// Returns the path of a target, as it was sent.
+pub(crate) fn without_query(target: &[u8]) -> &[u8] {
+    target.split(|byte| *byte == b'?').next().unwrap_or_default()
+}
+
+/// Returns the path of a target without percent-encoding and repeated slashes; `None` if it has `.` or `..` segments or
+/// NUL. Clients resolve such segments themselves, and backends differ in how they do.
 pub(crate) fn normalize(target: &[u8]) -> Option<Cow<'_, [u8]>> {
-    let path = target.split(|byte| *byte == b'?').next().unwrap_or_default();
-    let mut path = Cow::from(percent_decode(path));
+    let mut path = Cow::from(percent_decode(without_query(target)));
     // Windows takes `\` for `/`, and servlet containers `..;a` for `..`.
     let is_dots =
         |segment: &[u8]| matches!(segment, [b'.'] | [b'.', b'.'] | [b'.', b';', ..] | [b'.', b'.', b';', ..]);
-    if path.split(|byte| matches!(byte, b'/' | b'\\')).any(is_dots) {
+    if path.contains(&0) || path.split(|byte| matches!(byte, b'/' | b'\\')).any(is_dots) {
         return None;
     }
     if path.windows(2).any(|pair| pair == b"//") {
@@ -64,6 +68,7 @@ mod tests {
             ("/a/..;x/b", None),
             ("/a\\..\\b", None),
             ("/./a", None),
+            ("/a%00", None),
         ] {
             assert_eq!(normalize(target.as_bytes()).as_deref(), expected.map(str::as_bytes), "{target}");
         }

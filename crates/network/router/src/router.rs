@@ -1,30 +1,41 @@
 //! The table of routes.
 
-use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use route::{Host, PathKind, PathMatch, Route, Scheme};
 
-use crate::{Fields, Reply, Request, Target, path};
+use crate::readings::readings;
+use crate::{Fields, Reply, Request, Target, host, path};
+
+const INVALID_PATH: &str = "the path has . or .. segments, or NUL\n";
+const AMBIGUOUS_PATH: &str = "a backend may take this path for that of a route with other restrictions\n";
 
 /// The routes of all services. `U` is the upstream of a route: the replicas of its service.
 pub struct Router<U> {
     /// By the pattern of the host; the most specific path is first.
     hosts: HashMap<Box<[u8]>, Vec<Targets<U>>>,
+    /// A pattern is `*.NAME`. Looking for one costs an allocation.
+    has_wildcards: bool,
 }
 
 /// The services that share a URL.
 pub struct Targets<U> {
     scheme: Scheme,
     path: PathMatch,
+    /// The place in Traefik's order, if the route has one. Of equal priorities, passwords come first.
+    rank: Option<(i64, Reverse<Scheme>, bool)>,
+    is_restricted: bool,
     targets: Vec<Arc<Target<U>>>,
 }
 
+/// The routes of a host, of its wildcard, and of all hosts.
+struct Candidates<'r, U>([&'r [Targets<U>]; 3]);
+
 impl<U> Default for Router<U> {
     fn default() -> Router<U> {
-        Router { hosts: HashMap::new() }
+        Router { hosts: HashMap::new(), has_wildcards: false }
     }
 }
 
@@ -45,11 +56,9 @@ impl<U> Router<U> {
         }
         let mut router = Router::default();
         for ((host, scheme, path), targets) in groups {
-            router.hosts.entry(host.as_str().as_bytes().into()).or_default().push(Targets {
-                scheme,
-                path,
-                targets,
-            });
+            router.has_wildcards |= host.as_str().starts_with("*.");
+            let group = Targets::new(scheme, path, targets);
+            router.hosts.entry(host.as_str().as_bytes().into()).or_default().push(group);
         }
         for groups in router.hosts.values_mut() {
             groups.sort_by_key(|group| {
@@ -61,16 +70,21 @@ impl<U> Router<U> {
 
     /// Returns the targets of a request, or the reply if it has none.
     pub fn select<F: Fields>(&self, request: &Request<'_, F>) -> Result<&Targets<U>, Reply> {
-        let path = path::normalize(request.target)
-            .ok_or_else(|| Reply::new(400, "the path has . or .. segments\n"))?;
-        // A request without TLS also looks among the routes with it: one of them may be more specific.
-        let is_eligible = |group: &Targets<U>| match request.scheme {
-            Scheme::Http => group.scheme != Scheme::Tls,
-            Scheme::Https | Scheme::Tls => group.scheme != Scheme::Http,
-        };
-        let found = self.find(request.host(), |group| is_eligible(group) && group.path.matches(&path));
+        // In HTTP/2, the target may be any text, which a backend of HTTP/1 could take for a URL with another host.
+        if !request.target.starts_with(b"/") && request.target != b"*" {
+            return Err(Reply::new(400, "the path does not begin with /\n"));
+        }
+        if !host::is_plain(request.host()) {
+            return Err(Reply::new(400, "the host is neither a name nor an address\n"));
+        }
+        let path = path::normalize(request.target).ok_or_else(|| Reply::new(400, INVALID_PATH))?;
+        let candidates = self.candidates(request.host());
+        let found = candidates.find(request.scheme, |group| group.path.matches(&path));
         match found.ok_or_else(|| Reply::new(404, "no service has a route for this host and path\n"))? {
-            group if group.scheme == request.scheme => Ok(group),
+            group if group.scheme == request.scheme => match candidates.check(group, request.target) {
+                Ok(()) => Ok(group),
+                Err(text) => Err(Reply::new(400, text)),
+            },
             group if group.scheme == Scheme::Https => Err(Reply::redirect(308, https_url(request))),
             // Browsers reuse a connection for all hosts of its certificate, and open another one after this status.
             _ => Err(Reply::new(421, "this host needs a connection of its own\n")),
@@ -79,23 +93,91 @@ impl<U> Router<U> {
 
     /// Returns the targets to which the TLS connections of a host are passed through.
     pub fn select_passthrough(&self, server_name: &str) -> Option<&Targets<U>> {
-        let found = self.find(server_name.as_bytes(), |group| group.scheme != Scheme::Http);
+        let found = self.candidates(server_name.as_bytes()).eligible(Scheme::Tls).next();
         found.filter(|group| group.scheme == Scheme::Tls)
     }
 
-    /// Looks among the routes of the host, of its wildcard, and of all hosts.
-    fn find(&self, host: &[u8], is_match: impl Fn(&Targets<U>) -> bool) -> Option<&Targets<U>> {
-        let mut host = Cow::from(host.strip_suffix(b".").unwrap_or(host));
-        if host.iter().any(u8::is_ascii_uppercase) {
-            host.to_mut().make_ascii_lowercase();
+    fn candidates(&self, host: &[u8]) -> Candidates<'_, U> {
+        let host = host::normalize(host);
+        let of = |pattern: &[u8]| self.hosts.get(pattern).map(Vec::as_slice).unwrap_or_default();
+        let parent = host.iter().position(|byte| *byte == b'.').filter(|_| self.has_wildcards);
+        let of_wildcard = parent.map(|dot| of(&[b"*", &host[dot..]].concat())).unwrap_or_default();
+        Candidates([of(&host), of_wildcard, of(Host::ANY.as_bytes())])
+    }
+}
+
+impl<'r, U> Candidates<'r, U> {
+    /// Returns the routes that concern a scheme, the most specific first. A request without TLS also looks among the
+    /// routes with it, to which it is redirected.
+    fn eligible(&self, scheme: Scheme) -> impl Iterator<Item = &'r Targets<U>> + use<'r, U> {
+        let excluded = if scheme == Scheme::Http { Scheme::Tls } else { Scheme::Http };
+        self.0.into_iter().flatten().filter(move |group| group.scheme != excluded)
+    }
+
+    /// Returns the most specific route that matches. If that is in Traefik's order, so is the choice.
+    fn find(&self, scheme: Scheme, is_match: impl Fn(&Targets<U>) -> bool) -> Option<&'r Targets<U>> {
+        let mut matching = self.eligible(scheme).filter(|group| is_match(group));
+        let first = matching.next()?;
+        if first.rank.is_none() {
+            return Some(first);
         }
-        let find = |pattern: &[u8]| self.hosts.get(pattern)?.iter().find(|group| is_match(group));
-        let wildcard = || Some([b"*", &host[host.iter().position(|byte| *byte == b'.')?..]].concat());
-        find(&host).or_else(|| find(&wildcard()?)).or_else(|| find(Host::ANY.as_bytes()))
+        Some(matching.fold(first, |best, group| if group.rank > best.rank { group } else { best }))
+    }
+
+    /// Refuses a target that a backend may read as one of another route, whose restrictions the `chosen` one lacks.
+    fn check(&self, chosen: &Targets<U>, target: &[u8]) -> Result<(), &'static str> {
+        for (prefix, stripped) in chosen.iter().filter_map(|it| it.strip_prefix(target)) {
+            // Without the prefix `/a`, `/a..` is `/..`, and `/ab` is the same as `/a/b`.
+            path::normalize(&stripped).ok_or(INVALID_PATH)?;
+            self.check_readings(chosen, &[prefix.trim_end_matches('/').as_bytes(), &stripped].concat())?;
+        }
+        self.check_readings(chosen, target)
+    }
+
+    fn check_readings(&self, chosen: &Targets<U>, target: &[u8]) -> Result<(), &'static str> {
+        let may_restrict = |group: &Targets<U>| {
+            !std::ptr::eq(group, chosen) && (group.is_restricted || group.scheme != chosen.scheme)
+        };
+        if !self.eligible(chosen.scheme).any(may_restrict) {
+            return Ok(());
+        }
+        for path in readings(path::without_query(target)).ok_or(AMBIGUOUS_PATH)? {
+            let exact = self.find(chosen.scheme, |group| group.matches_by(&path, <[u8]>::eq));
+            // Routes that differ only in case show that their backends tell them apart.
+            let in_any_case = self.find(chosen.scheme, |group| {
+                group.matches_by(&path, <[u8]>::eq_ignore_ascii_case) && !group.differs_in_case_from(chosen)
+            });
+            let mut others = [exact, in_any_case].into_iter().flatten().filter(|group| may_restrict(group));
+            if others.any(|other| chosen.admits_more_than(other)) {
+                return Err(AMBIGUOUS_PATH);
+            }
+        }
+        Ok(())
     }
 }
 
 impl<U> Targets<U> {
+    fn new(scheme: Scheme, path: PathMatch, targets: Vec<Arc<Target<U>>>) -> Targets<U> {
+        let rank = |route: &Route| Some((route.priority?, Reverse(scheme), !route.policy.users.is_empty()));
+        let rank = targets.iter().filter_map(|target| rank(&target.route)).max();
+        let is_restricted = targets.iter().any(|target| target.is_restricted());
+        Targets { scheme, path, rank, is_restricted, targets }
+    }
+
+    fn matches_by(&self, path: &[u8], is_equal: impl Fn(&[u8], &[u8]) -> bool) -> bool {
+        let own = self.path.path.as_bytes();
+        path.split_at_checked(own.len())
+            .is_some_and(|(start, rest)| is_equal(start, own) && self.path.allows(rest))
+    }
+
+    fn differs_in_case_from(&self, other: &Self) -> bool {
+        self.path.path != other.path.path && self.path.path.eq_ignore_ascii_case(&other.path.path)
+    }
+
+    fn admits_more_than(&self, other: &Self) -> bool {
+        self.iter().any(|own| other.iter().any(|others| own.admits_more_than(others)))
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = &Arc<Target<U>>> {
         self.targets.iter()
     }
@@ -133,6 +215,8 @@ pub(crate) mod tests {
     use route::LabelFormat;
 
     use super::*;
+
+    const USER: &str = "ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=";
 
     /// Returns the routes of labels that are written as `URL… OPTION=VALUE…`.
     pub(crate) fn routes(text: &str) -> Vec<Route> {
@@ -188,6 +272,143 @@ pub(crate) mod tests {
             };
 
             assert_eq!(found, expected, "{url}");
+        }
+    }
+
+    /// Returns the upstream of a request, or the status of the reply.
+    fn outcome(router: &Router<&'static str>, url: &str) -> String {
+        match router.select(&request(url, &HeaderMap::new())) {
+            Ok(targets) => targets.choose(|_| true).upstream.to_string(),
+            Err(reply) => reply.status.to_string(),
+        }
+    }
+
+    /// Returns the route of a strict router of Traefik, whose options follow its rule as ` | OPTION=VALUE`.
+    fn traefik_routes(text: &str) -> Vec<Route> {
+        let text = format!("rule={text}");
+        let options = text.split(" | ").map(|option| option.split_once('=').unwrap());
+        let options = options.map(|(option, value)| (format!("routers.r.{option}"), value));
+        let middlewares = [("auth.basicauth.users", USER), ("strip.stripprefix.prefixes", "/app")];
+        let labels =
+            options.chain(middlewares.map(|(option, value)| (format!("middlewares.{option}"), value)));
+        let labels = labels.map(|(label, value)| (format!("traefik.http.{label}"), value.to_owned()));
+        LabelFormat::StrictTraefik.parse(&labels.collect(), None).unwrap()
+    }
+
+    fn any_routes(text: &str) -> Vec<Route> {
+        if text.contains('`') { traefik_routes(text) } else { routes(&text.replace("USER", USER)) }
+    }
+
+    /// Returns a router whose upstreams are named.
+    fn named_router(services: &[(&'static str, &str)]) -> Router<&'static str> {
+        let of = |(name, text): &(&'static str, &str)| {
+            let upstream = Arc::new(*name);
+            any_routes(text).into_iter().map(move |route| (route, upstream.clone()))
+        };
+        Router::default().with_routes(services.iter().flat_map(of))
+    }
+
+    #[test]
+    fn path_that_may_be_read_as_that_of_a_restricted_route_gets_400() {
+        let router = named_router(&[
+            ("open", "a,a/Docs,b/public,b/größe,c,http://d,e"),
+            ("secret", "a/admin,a/docs,a/x/y,b basic_auth=USER"),
+            ("other", "c/api,d/tls"),
+            ("limited", "e/login rate_limit=1/s"),
+            ("limited", "e/upload body_limit=1k"),
+            ("stripped", "Host(`f`) && PathPrefix(`/app`) | middlewares=strip"),
+            ("secret", "Host(`f`) && PathPrefix(`/app/admin`) | middlewares=auth,strip"),
+        ]);
+
+        for (urls, expected) in [
+            (r"a/ADMIN a/\admin a/;x/admin a/admin\x a/%5Cadmin a/%3B/Admin a/%2561dmin a/x;%2Fz/y", "400"),
+            ("b/public;x b//public b/%70ublic b/public%2Fx e/LOGIN e/Upload http://d/TLS", "400"),
+            ("f/appadmin f/app.. f/app./admin f/app;x/admin", "400"),
+            (r"a/admin a//%61dmin a/admin;x a/admin/X\y a/docs b/PUBLIC", "secret"),
+            (r"a/Other a/b;c//%2F\admin a/Docs a/admins b/public/X;y//%2F b/gr%C3%B6%C3%9Fe c/API", "open"),
+            ("c//%61pi", "other"),
+            ("f/app f/app/x f/apple", "stripped"),
+        ] {
+            for url in urls.split(' ') {
+                let url = if url.starts_with("http:") { url.to_owned() } else { format!("https://{url}") };
+
+                assert_eq!(outcome(&router, &url), expected, "{url}");
+            }
+        }
+    }
+
+    #[test]
+    fn host_or_target_that_backends_read_differently_gets_400() {
+        let router = named_router(&[("any", "http://*")]);
+        let fields = HeaderMap::new();
+        let absolute = Request { target: b"http://a/", ..request("http://b/", &fields) };
+
+        for host in ["a.b..", ".a", "a..b", ".", "%61", "a;b", "a:x", "*", "*.a", "[a]", "[::1%25a]"] {
+            assert_eq!(outcome(&router, &format!("http://{host}/")), "400", "{host}");
+        }
+        for host in ["", "a_b.c-d.:", "192.0.2.1:80", "[::1]"] {
+            assert_eq!(outcome(&router, &format!("http://{host}/")), "any", "{host}");
+        }
+        assert_eq!(router.select(&absolute).err().map(|reply| reply.status), Some(400));
+    }
+
+    #[test]
+    fn routers_of_traefik_are_in_its_order() {
+        let router = named_router(&[
+            ("site", "Host(`a`)"),
+            ("metrics", "PathPrefix(`/metrics`) | middlewares=auth"),
+            ("hosts", "Host(`b`) || Host(`long.b`) || Host(`longer.b`) | middlewares=auth"),
+            ("api", "Host(`b`) && PathPrefix(`/api`)"),
+            ("raised", "Host(`b`) && Path(`/health`) | priority=100"),
+            ("lowered", "Host(`a`) && PathPrefix(`/low`) | priority=-1"),
+            ("plain", "Host(`c`) | entrypoints=web"),
+            ("tie", "Host(`d`) | priority=22"),
+            ("own", "e"),
+        ]);
+
+        for (url, expected) in [
+            ("https://a/", "site"),
+            ("http://a/", "308"),
+            ("https://a/metrics", "metrics"),
+            ("https://a/low", "site"),
+            ("https://b/api", "hosts"),
+            ("https://b/health", "raised"),
+            ("http://c/", "plain"),
+            ("http://c/metrics", "308"),
+            ("https://d/metrics", "metrics"),
+            ("https://e/metrics", "own"),
+        ] {
+            assert_eq!(outcome(&router, url), expected, "{url}");
+        }
+    }
+
+    #[test]
+    fn route_that_takes_a_request_of_another_is_known_to_precede_it() {
+        let own =
+            ["http://a.b", "http://*.b/x", "http://*", "a.b", "a.b/x", "a.b/x/y", "*/x", "c.b", "tls://a.b"];
+        let traefik = [
+            "Host(`a.b`) | priority=5",
+            "Host(`a.b`) && Path(`/x`) | entrypoints=web",
+            "PathPrefix(`/x`) | middlewares=auth",
+            "PathPrefix(`/X`) | middlewares=auth | priority=99",
+            "PathPrefix(`/`) | priority=1",
+        ];
+        let paths = ["/", "/x", "/xy", "/x/y"];
+        let origins = ["http://a.b", "https://a.b", "http://c.b", "https://c.b", "http://d", "https://d"];
+        let urls: Vec<String> =
+            origins.iter().flat_map(|it| paths.map(|path| format!("{it}{path}"))).collect();
+
+        for (old, new) in
+            own.iter().chain(&traefik).flat_map(|old| own.iter().chain(&traefik).map(move |new| (old, new)))
+        {
+            let (before, after) =
+                (named_router(&[("old", old)]), named_router(&[("old", old), ("new", new)]));
+            let is_taken = |url: &&String| outcome(&before, url) == "old" && outcome(&after, url) != "old";
+
+            let taken = urls.iter().find(is_taken);
+
+            let may_precede = any_routes(new)[0].may_precede(&any_routes(old)[0]);
+            assert!(taken.is_none() || may_precede, "{new} takes {taken:?} from {old}");
         }
     }
 

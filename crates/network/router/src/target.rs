@@ -34,6 +34,35 @@ impl<U> Target<U> {
         })
     }
 
+    /// Returns `true` if the route refuses some requests.
+    pub(crate) fn is_restricted(&self) -> bool {
+        let policy = &self.route.policy;
+        !policy.users.is_empty()
+            || policy.rate_limit.is_some()
+            || policy.body_limit_bytes.is_some()
+            || matches!(policy.redirect, Some(Redirect::Https { .. }))
+    }
+
+    /// Returns `true` if this route forwards requests that the other one refuses.
+    pub(crate) fn admits_more_than(&self, other: &Self) -> bool {
+        let (own, others) = (&self.route.policy, &other.route.policy);
+        let body_limit = |limit: Option<u64>| limit.unwrap_or(u64::MAX);
+        own.redirect.is_none()
+            && (self.route.scheme != other.route.scheme
+                || matches!(others.redirect, Some(Redirect::Https { .. }))
+                || !others.users.is_empty() && own.users != others.users
+                || others.rate_limit.is_some() && own.rate_limit != others.rate_limit
+                || body_limit(own.body_limit_bytes) > body_limit(others.body_limit_bytes))
+    }
+
+    /// Returns the prefix to remove from a request, and its target without that.
+    pub(crate) fn strip_prefix(&self, target: &[u8]) -> Option<(&str, Vec<u8>)> {
+        let mut prefixes = self.route.policy.strip_prefixes.iter();
+        prefixes.find_map(|prefix| {
+            Some((prefix.as_str(), path::with_leading_slash(path::strip_prefix(target, prefix)?)))
+        })
+    }
+
     /// Applies the policy to a request. The rate limit comes first, since it also protects the passwords.
     pub async fn admit<F: Fields>(
         self: &Arc<Self>,

@@ -11,5 +11,6 @@ mod limit;
 mod nginx;
 mod proxy;
 mod routes;
+mod spellings;
 mod support;
 mod timeouts;

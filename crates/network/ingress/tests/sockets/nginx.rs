@@ -11,15 +11,15 @@ use crate::support::{self, DEADLINE, connect, publish, start, table};
 use ingress::{AppProtocol, ProxyVersion};
 
 /// An nginx process, killed when dropped.
-struct Nginx {
+pub struct Nginx {
     child: Child,
     dir: PathBuf,
-    address: SocketAddr,
+    pub address: SocketAddr,
 }
 
 impl Nginx {
     /// Starts nginx with one server.
-    fn start(name: &str, listen: &str, server: &str) -> Nginx {
+    pub fn start(name: &str, listen: &str, server: &str) -> Nginx {
         let dir = std::env::temp_dir().join(format!("ingress-{name}-{}", std::process::id()));
         std::fs::create_dir_all(&dir).unwrap();
         let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();

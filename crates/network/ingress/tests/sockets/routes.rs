@@ -19,9 +19,9 @@ const HOST: &str = "shop.test";
 const PROTOCOLS: [&str; 2] = ["--http1.1", "--http2"];
 
 /// A proxy with both ports of routes.
-struct EdgeProxy {
+pub struct EdgeProxy {
     ingress: Ingress,
-    http: u16,
+    pub http: u16,
     https: u16,
     /// The certificate of [`HOST`], and its key.
     pem: (String, String),
@@ -37,7 +37,7 @@ fn generate() -> (String, String) {
 }
 
 impl EdgeProxy {
-    fn start(services: &[Service<'_>]) -> EdgeProxy {
+    pub fn start(services: &[Service<'_>]) -> EdgeProxy {
         let mut edge = EdgeProxy {
             ingress: start(),
             http: 0,
