@@ -1,7 +1,8 @@
 //! The text formats in which commands write output and read input, exactly as the docker CLI does.
 //!
 //! * [`Listing`]: rows as a table, as JSON, or with a Go template; [`object`] formats a single object.
-//! * [`expand`]: expands the placeholders in a text, with custom values and functions.
+//! * [`expand`]: expands the placeholders in a text, with custom values and functions, within a [`Budget`].
+//! * [`escape`]: control characters in a visible form.
 //! * [`duration`], [`size`] and [`json`]: the formats of single values.
 //! * [`natural`]: the natural sort order of names.
 //!
@@ -9,6 +10,7 @@
 //! nor on the daemon.
 
 pub mod duration;
+pub mod escape;
 pub mod json;
 pub mod natural;
 pub mod size;
@@ -20,5 +22,5 @@ mod truncate;
 
 pub use listing::{Listing, object};
 pub use table::align_columns;
-pub use template::{Error, Functions, expand};
+pub use template::{Budget, Error, Functions, expand};
 pub use truncate::{capitalized, ellipsize, short_id, truncate};

@@ -20,12 +20,12 @@ impl Placeholders {
 
     /// Returns the host name of a container with its placeholders expanded.
     pub fn expand_hostname(&self, hostname: &str) -> Result<String, Error> {
-        self.expand(hostname, &|_, _| None).map_err(Error::of("hostname"))
+        self.expand_name(hostname, "hostname")
     }
 
     /// Returns the source of a mount with its placeholders expanded.
     pub fn expand_source(&self, mount: &Mount) -> Result<String, Error> {
-        self.expand(&mount.source, &|_, _| None).map_err(Error::of("mount source"))
+        self.expand_name(&mount.source, "mount source")
     }
 
     fn expand_mount(&self, mount: &mut Mount) -> Result<(), Error> {
@@ -45,7 +45,7 @@ impl Placeholders {
     }
 
     fn expand_in_place(&self, text: &mut String, field: &str) -> Result<(), Error> {
-        *text = self.expand(text, &|_, _| None).map_err(Error::of(field))?;
+        *text = self.expand(text, &|_, _| None, &self.task_budget).map_err(Error::of(field))?;
         Ok(())
     }
 }

@@ -7,6 +7,9 @@ use serde_json::Value;
 
 use crate::{Error, Placeholders};
 
+/// The maximum size of all secrets and configs of a task, before their expansion.
+const FILES_BYTES_MAX: usize = 128 << 20;
+
 /// The error message if the original one could quote a secret.
 const REDACTED_ERROR: &str = "a placeholder is wrong; which one is not told, as that could quote a secret: try a config of the same \
                       form without anything secret in it";
@@ -24,32 +27,49 @@ impl Placeholders {
         all: &MountedSecrets<'_>,
     ) -> Result<Vec<u8>, Error> {
         let content = &secret.spec.data.0;
+        let what = format!("{} {}", secret.kind, secret.spec.name);
+        // One secret can be mounted at thousands of targets, and each is a copy in the memory of the daemon.
+        let total_bytes = self.file_bytes.get().saturating_add(content.len());
+        self.file_bytes.set(total_bytes);
+        if total_bytes > FILES_BYTES_MAX {
+            let limit_mib = FILES_BYTES_MAX >> 20;
+            let why = format!("the secrets and configs of the task exceed {limit_mib} MiB; use a volume");
+            return Err(Error { what, why });
+        }
         if !secret.spec.is_template {
             return Ok(content.clone());
         }
-        let what = format!("{} {}", secret.kind, secret.spec.name);
         let Ok(text) = std::str::from_utf8(content) else {
             return Err(Error { what, why: "a template must be text in UTF-8".into() });
         };
+        let budget = &self.task_budget;
         let (holds_secrets, missing) = (Cell::new(secret.kind == SecretKind::Secret), RefCell::new(None));
+        // A search costs a byte for each candidate.
+        let find_variable =
+            |name: &str| budget.deduct_bytes(container.env.len()).map(|()| env_var(container, name).into());
         let find_value = |kind: SecretKind, target: &str| {
+            budget.deduct_bytes(all.len())?;
             let found = secret_text(kind, target, all);
             holds_secrets.set(holds_secrets.get() || kind == SecretKind::Secret);
-            found.inspect_err(|error| *missing.borrow_mut() = Some(error.clone()))
+            found
+                .inspect_err(|error| *missing.borrow_mut() = Some(error.clone()))
+                .map_err(format::Error::Invalid)
         };
-        let functions = |name: &str, arguments: &[Value]| {
+        let functions = |name: &str, arguments: &[&Value]| {
             let [Value::String(target)] = arguments else { return None };
             match name {
-                "env" => Some(Ok(env_var(container, target).into())),
+                "env" => Some(find_variable(target)),
                 "secret" => Some(find_value(SecretKind::Secret, target)),
                 "config" => Some(find_value(SecretKind::Config, target)),
                 _ => None,
             }
         };
-        self.expand(text, &functions).map(String::into_bytes).map_err(|error| {
+        self.expand(text, &functions, budget).map(String::into_bytes).map_err(|error| {
             let why = match missing.take() {
                 Some(why) => why,
-                None if holds_secrets.get() => REDACTED_ERROR.to_owned(),
+                None if holds_secrets.get() && matches!(error, format::Error::Invalid(_)) => {
+                    REDACTED_ERROR.to_owned()
+                }
                 None => error.to_string(),
             };
             Error { what, why }
@@ -59,9 +79,13 @@ impl Placeholders {
 
 /// Returns the value of an environment variable of the container, or an empty text if it is not set.
 fn env_var<'a>(container: &'a ContainerSpec, name: &str) -> &'a str {
-    let mut variables = container.env.iter().filter_map(|variable| variable.split_once('='));
     // The last one of several variables with the same name applies.
-    variables.rfind(|(variable_name, _)| *variable_name == name).map_or("", |(_, value)| value)
+    container
+        .env
+        .iter()
+        .rev()
+        .find_map(|variable| variable.strip_prefix(name)?.strip_prefix('='))
+        .unwrap_or("")
 }
 
 /// Returns the text of a secret or config, whose own placeholders are not expanded.

@@ -151,3 +151,107 @@ fn contents_may_name_variables_secrets_and_configs() {
     let quoting = placeholders(3).expand_secret(&password, &container, &all).unwrap_err().to_string();
     assert!(quoting.contains("a placeholder is wrong") && !quoting.contains("hunter2"), "{quoting}");
 }
+
+/// Returns a template that doubles a text a number of times, and prints nothing.
+fn doubling(times: usize) -> String {
+    "{{$a := `x`}}".to_owned() + &"{{$a = print $a $a}}".repeat(times)
+}
+
+fn volume(source: &str) -> Mount {
+    let kind = MountKind::Volume(VolumeOptions::default());
+    Mount {
+        kind,
+        source: source.into(),
+        target: "/data".into(),
+        read_only: false,
+        consistency: String::new(),
+    }
+}
+
+#[test]
+fn all_fields_of_a_spec_share_a_budget() {
+    let with_env = |template: &str, count| ContainerSpec {
+        env: vec![format!("A={template}"); count],
+        ..ContainerSpec::default()
+    };
+    let error = |spec| placeholders(1).expand_container(&spec).unwrap_err().to_string();
+    let joined = format!("{{{{join (printf `%65535s` ``) {}}}}}", "`` ".repeat(100_000));
+
+    assert!(placeholders(1).expand_container(&with_env(&doubling(20), 1)).is_ok());
+    for spec in [with_env(&doubling(20), 100), with_env(&doubling(60), 1), with_env(&joined, 1)] {
+        assert!(error(spec).starts_with("expanding env failed: templates process more than 16MiB"));
+    }
+}
+
+#[test]
+fn names_that_managers_expand_have_a_small_budget() {
+    let with_mounts = |source: &str, count| ContainerSpec {
+        mounts: vec![volume(source); count],
+        ..ContainerSpec::default()
+    };
+    let usual = "{{.Service.Name}}-{{.Task.Slot}}";
+    let loops = "{{range $}}".repeat(50) + &"{{end}}".repeat(50);
+
+    assert!(placeholders(1).expand_container(&with_mounts(usual, 400)).is_ok());
+    for (text, count, expected_error) in [
+        (usual, 500, "more than 5000 steps"),
+        (&loops, 1, "more than 5000 steps"),
+        (&doubling(20), 1, "more than 256KiB"),
+        ("{{printf `%5000s` ``}}", 1, "it has 5000 bytes, and may have 4096"),
+    ] {
+        let error = placeholders(1).expand_container(&with_mounts(text, count)).unwrap_err().to_string();
+
+        assert!(error.contains(expected_error), "{error}");
+        assert_eq!(placeholders(1).expand_hostname(text).is_err(), count == 1);
+    }
+}
+
+#[test]
+fn patterns_of_a_stored_service_share_a_budget() {
+    let mut mounts = vec![volume(&(doubling(12) + "data")); 1000];
+    mounts.push(volume("plain"));
+    let task = model::TaskSpec {
+        container: ContainerSpec::default(),
+        resources: None,
+        restart: None,
+        placement: None,
+        networks: Vec::new(),
+        log_driver: None,
+        force_update: 0,
+    };
+    let spec = model::ServiceSpec {
+        name: "web".into(),
+        labels: Labels::new(),
+        mode: model::Mode::Global,
+        task,
+        update: None,
+        rollback: None,
+        endpoint: model::EndpointSpec::default(),
+    };
+
+    let patterns = VolumePattern::all(ServiceId::from_bits(1), &spec, &mounts, None, TaskId::from_bits(2));
+
+    let names: Vec<_> = patterns.iter().filter_map(VolumePattern::as_name).collect();
+    assert!(names.len() < 10 && names.starts_with(&["data"]) && names.ends_with(&["plain"]), "{names:?}");
+}
+
+#[test]
+fn all_secrets_and_configs_of_a_task_share_a_budget() {
+    let large = "x".repeat(1_000_000);
+    let (reference, included) = secret(SecretKind::Config, "large", large.as_bytes(), false);
+    let all = [(&reference, &included)];
+    for (text, is_template, expected_count, expected_error) in [
+        (doubling(60), true, 0, "more than 16MiB"),
+        ("{{config `large.txt`}}".into(), true, 8, "more than 16MiB"),
+        (large.clone(), false, 134, "exceed 128 MiB"),
+    ] {
+        let (placeholders, (_, file)) =
+            (placeholders(1), secret(SecretKind::Secret, "a", text.as_bytes(), is_template));
+        let expand = || placeholders.expand_secret(&file, &ContainerSpec::default(), &all);
+
+        let (count, error) = (0..200).find_map(|count| Some((count, expand().err()?.to_string()))).unwrap();
+
+        assert_eq!(count, expected_count);
+        assert!(error.contains(expected_error), "{error}");
+    }
+}

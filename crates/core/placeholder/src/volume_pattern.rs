@@ -1,5 +1,7 @@
 //! The names that a mount stands for in all slots of a service.
 
+use std::cell::LazyCell;
+
 use model::{Mount, Node, NodeId, Platform, ServiceId, ServiceSpec, TaskId};
 
 use crate::{Placeholders, TaskContext};
@@ -20,28 +22,47 @@ impl VolumePattern {
         node: Option<&Node>,
         task: TaskId,
     ) -> Option<Self> {
-        if !mount.source.contains("{{") {
-            return Some(Self(mount.source.clone()));
-        }
+        Self::all(service, spec, [mount], node, task).pop()
+    }
+
+    /// Returns the patterns of the mounts that can be expanded. They share the budget of one task.
+    pub fn all<'m>(
+        service: ServiceId,
+        spec: &ServiceSpec,
+        mounts: impl IntoIterator<Item = &'m Mount>,
+        node: Option<&Node>,
+        task: TaskId,
+    ) -> Vec<Self> {
         let description = node.and_then(|node| node.description.as_deref());
         let no_platform = Platform { architecture: String::new(), os: String::new() };
-        let placeholders = Placeholders::new(TaskContext {
-            service,
-            service_name: &spec.name,
-            service_labels: &spec.labels,
-            task,
-            task_name: &task.to_string(),
-            slot: if spec.mode.has_slots() { ANY_SLOT } else { 0 },
-            node: node.map_or(NodeId::from_bits(0), |node| node.id),
-            hostname: description.map_or("", |description| &description.hostname),
-            platform: description.map_or(&no_platform, |description| &description.platform),
+        let placeholders = LazyCell::new(|| {
+            Placeholders::new(TaskContext {
+                service,
+                service_name: &spec.name,
+                service_labels: &spec.labels,
+                task,
+                task_name: &task.to_string(),
+                slot: if spec.mode.has_slots() { ANY_SLOT } else { 0 },
+                node: node.map_or(NodeId::from_bits(0), |node| node.id),
+                hostname: description.map_or("", |description| &description.hostname),
+                platform: description.map_or(&no_platform, |description| &description.platform),
+            })
         });
-        placeholders.expand_source(mount).ok().map(Self)
+        let source = |mount: &Mount| match mount.source.contains("{{") {
+            true => placeholders.expand_source(mount).ok(),
+            false => Some(mount.source.clone()),
+        };
+        mounts.into_iter().filter_map(source).map(Self).collect()
     }
 
     /// Returns the name, unless it depends on the slot.
     pub fn as_name(&self) -> Option<&str> {
         (!self.0.contains(&ANY_SLOT.to_string())).then_some(&self.0)
+    }
+
+    /// Returns the part of the name that is the same in all slots.
+    pub fn prefix(&self) -> &str {
+        self.0.split_once(&ANY_SLOT.to_string()).map_or(&self.0, |(prefix, _)| prefix)
     }
 
     /// Returns `true` if some slot has a volume with this name.

@@ -7,6 +7,12 @@ use serde_json::json;
 
 use crate::InvalidOption;
 
+/// The budget of the template of a tag.
+const TEMPLATE_BYTES_MAX: usize = 1 << 20;
+const TEMPLATE_STEPS_MAX: usize = 10_000;
+/// The maximum length of a tag, which each message repeats.
+const TAG_BYTES_MAX: usize = 4096;
+
 /// What messages say about their container.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Source {
@@ -52,10 +58,14 @@ impl Source {
             "ContainerCreated": self.created, "ContainerLabels": labels, "ContainerEnv": env,
             "Hostname": self.hostname, "DaemonName": "docker", "ExtraAttributes": attributes,
         });
-        let tag = format::expand(&template, &fields, &|_, _| None);
+        let budget = format::Budget::new(TEMPLATE_BYTES_MAX, TEMPLATE_STEPS_MAX);
+        let tag = format::expand(&template, &fields, &|_, _| None, &budget);
         let tag = tag.map_err(|error| InvalidOption(format!("invalid value for 'tag': {error}")))?;
         // What `index` prints for a missing label.
-        Ok(tag.replace("<no value>", ""))
+        let mut tag = tag.replace("<no value>", "");
+        // The tag of a daemon, such as `{{.Command}}`, must not keep a container from starting.
+        tag.truncate(tag.floor_char_boundary(TAG_BYTES_MAX));
+        Ok(tag)
     }
 
     pub(crate) fn short_id(&self) -> &str {
@@ -101,5 +111,16 @@ pub(crate) mod tests {
             assert_eq!(source().expand_tag(template, &labels, &[]).as_deref(), Ok(expected));
         }
         assert!(source().expand_tag("{{.Nmae}}", &labels, &[]).unwrap_err().0.contains("Nmae"));
+    }
+
+    #[test]
+    fn tags_have_a_budget_and_a_maximum_length() {
+        let expand = |template: &str| source().expand_tag(template, &BTreeMap::new(), &[]);
+        let doubling = "{{$a := `x`}}".to_owned() + &"{{$a = print $a $a}}".repeat(60);
+        let loops = "{{range $}}".repeat(20) + &"{{end}}".repeat(20);
+
+        assert!(expand(&doubling).unwrap_err().0.contains("more than 1MiB"));
+        assert!(expand(&loops).unwrap_err().0.contains("more than 10000 steps"));
+        assert_eq!(expand(&"€".repeat(2000)).unwrap(), "€".repeat(TAG_BYTES_MAX / 3));
     }
 }

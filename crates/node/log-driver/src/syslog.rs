@@ -68,6 +68,8 @@ impl Syslog {
         pid: u32,
     ) -> Vec<u8> {
         let (Source { hostname, tag, .. }, text) = (source, &message.text);
+        // A line feed ends a message.
+        let tag = format::escape::field(tag);
         let priority = self.facility * 8 + message.severity();
         let time = self.format.time(local_time(message.at.into(), zone));
         let line = match self.format {
@@ -138,6 +140,21 @@ mod tests {
     use crate::driver::tests::parse;
     use crate::message::tests::message;
     use crate::source::tests::source;
+
+    #[test]
+    fn a_line_feed_in_the_tag_starts_no_message() {
+        let source = Source { tag: "a\n<0>b".into(), ..source() };
+        for options in ["syslog-facility=", "syslog-format=rfc3164", "syslog-format=rfc5424"] {
+            let Protocol::Syslog(syslog) = parse(&format!("syslog {options}")).unwrap().protocol else {
+                panic!()
+            };
+
+            let encoded = syslog.encode(&message("hi"), &source, &tz::TimeZone::utc(), 9);
+
+            let encoded = String::from_utf8(encoded).unwrap();
+            assert!(encoded.lines().count() == 1 && encoded.contains(" a\\n<0>b"), "{encoded}");
+        }
+    }
 
     #[test]
     fn messages_have_the_format_of_the_options() {

@@ -4,28 +4,28 @@ use std::cmp::Ordering;
 
 use serde_json::Value;
 
-use super::Error;
+use super::{Budget, Error};
 use crate::json;
 
 /// Limit of the spaces that `pad` adds, and of the width and the precision in `printf`, which the standard library
 /// restricts to 16 bits.
 const PADDING_MAX: usize = u16::MAX as usize;
 
-/// Calls a function by name.
-pub(super) fn call(name: &str, mut arguments: Vec<Value>) -> Result<Value, Error> {
+/// Calls a function by name. Those that can multiply their arguments deduct the size before they allocate it.
+pub(super) fn call(name: &str, arguments: &[&Value], budget: &Budget) -> Result<Value, Error> {
     let wrong = || Error::new(format!("wrong number or kind of arguments for {name}"));
-    match (name, arguments.as_mut_slice()) {
+    match (name, arguments) {
         ("json", [value]) => Ok(json::compact(value).into()),
         ("upper", [value]) => Ok(go_string(value).to_uppercase().into()),
         ("lower", [value]) => Ok(go_string(value).to_lowercase().into()),
         ("title", [value]) => Ok(title(&go_string(value)).into()),
         ("join", [Value::Array(items), separator]) => {
-            Ok(items.iter().map(go_string).collect::<Vec<_>>().join(&go_string(separator)).into())
+            let separator = go_string(separator);
+            budget.deduct_bytes(items.len().saturating_mul(separator.len()))?;
+            Ok(items.iter().map(go_string).collect::<Vec<_>>().join(&separator).into())
         }
         ("join", [Value::Null, _]) => Ok("".into()),
-        ("split", [text, separator]) => {
-            Ok(go_string(text).split(&go_string(separator)).map(Value::from).collect::<Vec<_>>().into())
-        }
+        ("split", [text, separator]) => split(&go_string(text), &go_string(separator), budget),
         ("truncate", [text, length]) => {
             let length = length.as_u64().and_then(|length| usize::try_from(length).ok()).ok_or_else(wrong)?;
             Ok(go_string(text).chars().take(length).collect::<String>().into())
@@ -40,19 +40,25 @@ pub(super) fn call(name: &str, mut arguments: Vec<Value>) -> Result<Value, Error
                 text => format!("{before}{text}{after}").into(),
             })
         }
-        ("println", values) => Ok((values.iter().map(go_string).collect::<Vec<_>>().join(" ") + "\n").into()),
+        ("println", values) => {
+            Ok((values.iter().copied().map(go_string).collect::<Vec<_>>().join(" ") + "\n").into())
+        }
         ("print", values) => Ok(print(values).into()),
-        ("printf", [Value::String(format), values @ ..]) => Ok(printf(format, values).into()),
+        ("printf", [Value::String(format), values @ ..]) => printf(format, values, budget).map(Value::from),
         ("len", [value]) => length(value).map(Value::from),
-        ("index", [value, keys @ ..]) => keys.iter().try_fold(value.clone(), index),
+        ("index", [value, keys @ ..]) => keys.iter().copied().try_fold(*value, index).cloned(),
         ("slice", [value, bounds @ ..]) if bounds.len() <= 2 => slice(value, bounds).ok_or_else(wrong),
         ("not", [value]) => Ok((!is_true(value)).into()),
-        ("and", [first, rest @ ..]) => {
-            Ok(rest.iter().fold(&*first, |result, next| if is_true(result) { next } else { result }).clone())
-        }
-        ("or", [first, rest @ ..]) => {
-            Ok(rest.iter().fold(&*first, |result, next| if is_true(result) { result } else { next }).clone())
-        }
+        ("and", [first, rest @ ..]) => Ok(rest
+            .iter()
+            .copied()
+            .fold(*first, |result, next| if is_true(result) { next } else { result })
+            .clone()),
+        ("or", [first, rest @ ..]) => Ok(rest
+            .iter()
+            .copied()
+            .fold(*first, |result, next| if is_true(result) { result } else { next })
+            .clone()),
         ("eq", [value, others @ ..]) if !others.is_empty() => {
             Ok(others.iter().any(|other| order(value, other) == Some(Ordering::Equal)).into())
         }
@@ -91,7 +97,7 @@ pub(super) fn is_true(value: &Value) -> bool {
 }
 
 /// Formats a value as Go prints it.
-pub(super) fn go_string(value: &Value) -> String {
+pub(crate) fn go_string(value: &Value) -> String {
     match value {
         Value::Null => "<no value>".into(),
         Value::Bool(value) => value.to_string(),
@@ -106,6 +112,11 @@ pub(super) fn go_string(value: &Value) -> String {
     }
 }
 
+fn split(text: &str, separator: &str, budget: &Budget) -> Result<Value, Error> {
+    let part = |part: &str| budget.deduct_bytes(size_of::<Value>()).map(|()| Value::from(part));
+    text.split(separator).map(part).collect::<Result<_, _>>().map(Value::Array)
+}
+
 fn title(text: &str) -> String {
     let mut start = true;
     text.chars()
@@ -117,7 +128,7 @@ fn title(text: &str) -> String {
         .collect()
 }
 
-fn print(values: &[Value]) -> String {
+fn print(values: &[&Value]) -> String {
     let mut out = String::new();
     for (at, value) in values.iter().enumerate() {
         if at > 0 && !value.is_string() && !values[at - 1].is_string() {
@@ -138,19 +149,19 @@ fn length(value: &Value) -> Result<usize, Error> {
     }
 }
 
-fn index(value: Value, key: &Value) -> Result<Value, Error> {
+fn index<'v>(value: &'v Value, key: &Value) -> Result<&'v Value, Error> {
     match (value, key) {
-        (Value::Object(map), Value::String(key)) => Ok(map.get(key).cloned().unwrap_or(Value::Null)),
+        (Value::Object(map), Value::String(key)) => Ok(map.get(key).unwrap_or(&Value::Null)),
         (Value::Array(items), Value::Number(at)) => {
-            let item = at.as_u64().and_then(|at| items.get(usize::try_from(at).ok()?)).cloned();
+            let item = at.as_u64().and_then(|at| items.get(usize::try_from(at).ok()?));
             item.ok_or_else(|| Error::new(format!("index out of range: {at}")))
         }
-        (Value::Null, _) => Ok(Value::Null),
-        (value, key) => Err(Error::new(format!("can't index {} with {}", go_string(&value), go_string(key)))),
+        (Value::Null, _) => Ok(value),
+        (value, key) => Err(Error::new(format!("can't index {} with {}", go_string(value), go_string(key)))),
     }
 }
 
-fn slice(value: &Value, bounds: &[Value]) -> Option<Value> {
+fn slice(value: &Value, bounds: &[&Value]) -> Option<Value> {
     let bound = |at: usize, default: usize| match bounds.get(at) {
         Some(value) => value.as_u64().and_then(|value| usize::try_from(value).ok()),
         None => Some(default),
@@ -174,7 +185,7 @@ fn order(a: &Value, b: &Value) -> Option<Ordering> {
 }
 
 /// Formats values like Go's `Sprintf`, with the verbs that apply to JSON.
-fn printf(format: &str, values: &[Value]) -> String {
+fn printf(format: &str, values: &[&Value], budget: &Budget) -> Result<String, Error> {
     let mut out = String::new();
     let mut values = values.iter();
     let mut rest = format;
@@ -192,10 +203,11 @@ fn printf(format: &str, values: &[Value]) -> String {
                 None => format!("%!{verb}(MISSING)"),
             },
         };
+        budget.deduct_bytes(text.len())?;
         out.push_str(&text);
     }
     out.push_str(rest);
-    out
+    Ok(out)
 }
 
 fn format_verb(verb: char, flags: &str, value: &Value) -> String {

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::Error;
+use super::{Budget, Error};
 
 /// A token of a template.
 #[derive(Debug, Clone, PartialEq)]
@@ -41,11 +41,12 @@ pub(super) enum ActionToken {
 }
 
 /// Splits a template into tokens.
-pub(super) fn lex(text: &str) -> Result<Vec<Token>, Error> {
+pub(super) fn lex(text: &str, budget: &Budget) -> Result<Vec<Token>, Error> {
     let mut tokens = Vec::new();
     let mut rest = text;
     let mut trim_next = false;
     while let Some(start) = rest.find("{{") {
+        budget.deduct_step()?;
         let (before, action) = (&rest[..start], &rest[start + 2..]);
         let trims_before = action.starts_with("- ") || action.starts_with("-\n");
         push_text(&mut tokens, before, trim_next, trims_before);
@@ -55,7 +56,7 @@ pub(super) fn lex(text: &str) -> Result<Vec<Token>, Error> {
         trim_next = content.ends_with(" -") || content.ends_with("\n-");
         let content = if trim_next { &content[..content.len() - 1] } else { content };
         if !content.trim().starts_with("/*") {
-            tokens.push(Token::Action(words(content)?));
+            tokens.push(Token::Action(words(content, budget)?));
         }
         rest = &action[end + 2..];
     }
@@ -96,7 +97,7 @@ fn find_end(action: &str) -> Result<usize, Error> {
     Err(Error::new(if quote.is_some() { "unterminated quoted string" } else { "unclosed action" }))
 }
 
-fn words(action: &str) -> Result<Vec<ActionToken>, Error> {
+fn words(action: &str, budget: &Budget) -> Result<Vec<ActionToken>, Error> {
     let mut words = Vec::new();
     let mut rest = action;
     let mut attached = false;
@@ -138,6 +139,7 @@ fn words(action: &str) -> Result<Vec<ActionToken>, Error> {
             }
             other => return Err(Error::new(format!("unexpected {other:?} in action"))),
         };
+        budget.deduct_step()?;
         words.push(word);
         rest = &rest[length..];
         attached = true;

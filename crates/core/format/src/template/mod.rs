@@ -6,12 +6,20 @@
 //!
 //! No library is used, because `gtmpl` iterates over maps in random order and mishandles the `else` of `range`.
 
+mod budget;
 mod evaluate;
 mod function;
 mod lexer;
 mod parser;
 
 use serde_json::Value;
+
+pub use budget::Budget;
+pub(crate) use budget::size_bytes;
+pub(crate) use function::go_string;
+
+/// The maximum length of the reason of an error, which may quote a value.
+const REASON_CHARACTERS_MAX: usize = 300;
 
 /// A parsed template.
 #[derive(Debug, Clone, PartialEq)]
@@ -31,37 +39,53 @@ pub(crate) enum MissingField {
 
 /// An error in parsing or evaluating a template.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("template parsing error: {0}")]
-pub struct Error(String);
+pub enum Error {
+    /// A mistake in the template.
+    #[error("template parsing error: {0}")]
+    Invalid(String),
+    /// The limit of bytes of the [`Budget`] is exceeded.
+    #[error("templates process more than {}; use shorter values or fewer loops", crate::size::binary(*.0 as i64))]
+    TooManyBytes(usize),
+    /// The limit of steps of the [`Budget`] is exceeded.
+    #[error("templates take more than {0} steps; use fewer actions or loops")]
+    TooManySteps(usize),
+}
 
 impl Error {
-    fn new(reason: impl Into<String>) -> Self {
-        Self(reason.into())
+    fn new(reason: impl AsRef<str>) -> Self {
+        Self::Invalid(crate::ellipsize(reason.as_ref(), REASON_CHARACTERS_MAX))
     }
 }
 
-/// Custom functions; `None` stands for an unknown name.
-pub type Functions<'a> = &'a dyn Fn(&str, &[Value]) -> Option<Result<Value, String>>;
+/// Custom functions; `None` stands for an unknown name. Arguments and results are deducted from the budget; a function
+/// whose result can be many times larger than its arguments deducts that size before it allocates it.
+pub type Functions<'a> = &'a dyn Fn(&str, &[&Value]) -> Option<Result<Value, Error>>;
 
 /// Expands the placeholders in a text. A field that does not exist is an error.
-pub fn expand(text: &str, value: &Value, functions: Functions<'_>) -> Result<String, Error> {
-    Template::parse(text, MissingField::Error)?.render_with(value, functions)
+pub fn expand(text: &str, value: &Value, functions: Functions<'_>, budget: &Budget) -> Result<String, Error> {
+    Template::parse(text, MissingField::Error, budget)?.render_with(value, functions, budget)
 }
 
 impl Template {
     /// Parses a template.
-    pub(crate) fn parse(text: &str, missing: MissingField) -> Result<Self, Error> {
-        Ok(Self { nodes: parser::parse(lexer::lex(text)?)?, missing })
+    pub(crate) fn parse(text: &str, missing: MissingField, budget: &Budget) -> Result<Self, Error> {
+        budget.deduct_bytes(text.len())?;
+        Ok(Self { nodes: parser::parse(lexer::lex(text, budget)?)?, missing })
     }
 
     /// Evaluates the template for a value.
-    pub(crate) fn render(&self, value: &Value) -> Result<String, Error> {
-        self.render_with(value, &|_, _| None)
+    pub(crate) fn render(&self, value: &Value, budget: &Budget) -> Result<String, Error> {
+        self.render_with(value, &|_, _| None, budget)
     }
 
     /// Evaluates the template for a value, with custom functions.
-    pub(crate) fn render_with(&self, value: &Value, functions: Functions<'_>) -> Result<String, Error> {
-        evaluate::render(&self.nodes, value, self.missing, functions)
+    pub(crate) fn render_with(
+        &self,
+        value: &Value,
+        functions: Functions<'_>,
+        budget: &Budget,
+    ) -> Result<String, Error> {
+        evaluate::render(&self.nodes, value, self.missing, functions, budget)
     }
 }
 
@@ -112,7 +136,7 @@ mod tests {
             "Map": {"b": "2", "a": "1", "x.y": "dotted"}, "Deep": {"List": [{"V": 1}, {"V": 2}]}, "Null": null,
             "Text": "a<b>", "Error": ""
         });
-        Template::parse(text, MissingField::Empty)?.render(&value)
+        crate::object(&value, text)
     }
 
     #[test]
@@ -154,6 +178,7 @@ mod tests {
             ),
             ("{{`raw \\n`}}{{\"\\t\"}}{{'a'}}", "raw \\n\t97"),
             ("{{slice .Name 1}} {{slice .List 0 1}}", "eb [a]"),
+            ("{{if .Yes}}{{$ = .Map}}{{end}}{{$.a}} {{(index .Deep \"List\" 1).V}}", "1 2"),
         ] {
             assert_eq!(render(text).as_deref(), Ok(expected), "{text}");
         }
@@ -204,7 +229,7 @@ mod tests {
 
             assert!(error.contains(expected_error), "{text}: {error}");
         }
-        let strict = Template::parse("{{.Nope}}", MissingField::Error).unwrap();
-        assert!(strict.render(&json!({})).unwrap_err().to_string().contains("can't evaluate field Nope"));
+        let strict = expand("{{.Nope}}", &json!({}), &|_, _| None, &Budget::new(1000, 1000));
+        assert!(strict.unwrap_err().to_string().contains("can't evaluate field Nope"));
     }
 }
