@@ -1,5 +1,7 @@
 //! Errors of parsing and expansion.
 
+use crate::budget::Resource;
+
 /// An error in a Dockerfile, with the line of its instruction.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("dockerfile parse error on line {line}: {kind}")]
@@ -58,6 +60,8 @@ pub enum ErrorKind {
     InvalidPort(String),
     #[error("failed to process {word:?}: {reason}")]
     Expansion { word: String, reason: String },
+    #[error("a build may have {} {}", .0.limit(), .0.description())]
+    Limit(Resource),
 }
 
 fn suggestion(nearest: Option<&str>) -> String {

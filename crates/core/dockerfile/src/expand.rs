@@ -5,6 +5,7 @@
 use std::iter::Peekable;
 use std::str::Chars;
 
+use crate::budget::Resource;
 use crate::error::ErrorKind;
 use crate::instruction::{Arg, Copy, HereDocument, Instruction, InstructionKind, Run, RunMount, Source};
 use crate::pattern::{self, Wildcard};
@@ -12,54 +13,35 @@ use crate::scope::Scope;
 
 /// The nesting of `${name:-${other}}` is limited, because expansion is recursive.
 const DEPTH_MAX: usize = 32;
+/// The maximum length of a word in an error.
+const SHOWN_CHARACTERS_MAX: usize = 200;
 
 const SPECIAL_PARAMETERS: [char; 7] = ['@', '*', '#', '?', '-', '$', '!'];
 
 impl Instruction {
     /// Returns the instruction with the variables of its arguments replaced. Commands stay, because a shell expands them.
     pub fn expand(&self, scope: &Scope, escape: char) -> Result<Self, ErrorKind> {
-        let text = |word: &str| expand(word, scope, escape);
+        scope.budget.deduct(Resource::Instructions, 1)?;
+        let text = |word: &str| expand(word, scope, Variables::Current, escape);
         let texts = |words: &[String]| words.iter().map(|word| text(word)).collect::<Result<Vec<_>, _>>();
         let optional = |word: &Option<String>| word.as_deref().map(text).transpose();
         let pairs = |pairs: &[(String, String)]| {
             pairs.iter().map(|(name, value)| Ok((text(name)?, text(value)?))).collect::<Result<Vec<_>, _>>()
         };
-        let copy = |copy: &Copy| {
-            let source = |source: &Source| match source {
-                Source::Path(path) => text(path).map(Source::Path),
-                Source::HereDocument(document) => {
-                    expand_document(document, scope, escape).map(Source::HereDocument)
-                }
-            };
-            Ok::<_, ErrorKind>(Copy {
-                sources: copy.sources.iter().map(source).collect::<Result<_, _>>()?,
-                destination: text(&copy.destination)?,
-                from: optional(&copy.from)?,
-                chown: optional(&copy.chown)?,
-                chmod: optional(&copy.chmod)?,
-                parents: copy.parents,
-                exclude: texts(&copy.exclude)?,
-                checksum: optional(&copy.checksum)?,
-                unpack: copy.unpack,
-            })
-        };
         let kind = match &self.kind {
-            InstructionKind::Add(arguments) => InstructionKind::Add(copy(arguments)?),
-            InstructionKind::Copy(arguments) => InstructionKind::Copy(copy(arguments)?),
+            InstructionKind::Add(arguments) => InstructionKind::Add(expand_copy(arguments, scope, escape)?),
+            InstructionKind::Copy(arguments) => InstructionKind::Copy(expand_copy(arguments, scope, escape)?),
             InstructionKind::Arg(args) => {
                 let arg = |arg: &Arg| {
+                    scope.budget.deduct(Resource::Arguments, 1)?;
+                    scope.deduct_inherited(&arg.name)?;
                     Ok::<_, ErrorKind>(Arg { name: arg.name.clone(), default: optional(&arg.default)? })
                 };
                 InstructionKind::Arg(args.iter().map(arg).collect::<Result<_, _>>()?)
             }
             InstructionKind::Env(values) => InstructionKind::Env(pairs(values)?),
             InstructionKind::Label(values) => InstructionKind::Label(pairs(values)?),
-            InstructionKind::Expose(ports) => {
-                // A variable may contain several ports.
-                let ports = texts(ports)?;
-                let ports = ports.iter().flat_map(|port| port.split_whitespace());
-                InstructionKind::Expose(ports.map(container_port).collect())
-            }
+            InstructionKind::Expose(ports) => InstructionKind::Expose(exposed_ports(&texts(ports)?, scope)?),
             InstructionKind::Run(run) => InstructionKind::Run(expand_mounts(run, scope, escape)?),
             InstructionKind::StopSignal(signal) => InstructionKind::StopSignal(text(signal)?),
             InstructionKind::User(user) => InstructionKind::User(text(user)?),
@@ -78,9 +60,44 @@ impl Instruction {
     }
 }
 
-/// Returns the port without an address and a port of the host, which images cannot publish.
-fn container_port(text: &str) -> String {
-    text.rsplit(':').next().unwrap_or(text).to_owned()
+fn expand_copy(copy: &Copy, scope: &Scope, escape: char) -> Result<Copy, ErrorKind> {
+    let text = |word: &str| expand(word, scope, Variables::Current, escape);
+    let optional = |word: &Option<String>| word.as_deref().map(text).transpose();
+    let source = |source: &Source| match source {
+        Source::Path(path) => text(path).map(Source::Path),
+        Source::HereDocument(document) => expand_document(document, scope, escape).map(Source::HereDocument),
+    };
+    let exclude: Vec<String> = copy.exclude.iter().map(|pattern| text(pattern)).collect::<Result<_, _>>()?;
+    scope.budget.deduct(Resource::ExcludeBytes, exclude.iter().map(String::len).sum())?;
+    Ok(Copy {
+        sources: copy.sources.iter().map(source).collect::<Result<_, _>>()?,
+        destination: text(&copy.destination)?,
+        from: optional(&copy.from)?,
+        chown: optional(&copy.chown)?,
+        chmod: optional(&copy.chmod)?,
+        parents: copy.parents,
+        exclude,
+        checksum: optional(&copy.checksum)?,
+        unpack: copy.unpack,
+    })
+}
+
+/// Returns the ports and ranges in expanded words, without addresses and ports of the host, which images cannot publish.
+fn exposed_ports(words: &[String], scope: &Scope) -> Result<Vec<String>, ErrorKind> {
+    let container_port = |text: &str| {
+        let port = text.rsplit(':').next().unwrap_or(text);
+        scope.budget.deduct(Resource::Arguments, 1)?;
+        scope.budget.deduct(Resource::Ports, range_length(port).unwrap_or(1))?;
+        Ok(port.to_owned())
+    };
+    // A variable may contain several ports.
+    words.iter().flat_map(|word| word.split_whitespace()).map(container_port).collect()
+}
+
+/// Returns the number of ports in `FIRST-LAST[/PROTOCOL]`.
+fn range_length(text: &str) -> Option<usize> {
+    let (first, last) = text.split('/').next()?.split_once('-')?;
+    Some((first.parse::<u16>().ok()?..=last.parse().ok()?).len())
 }
 
 /// Returns the absolute path of a volume. The working directory does not matter.
@@ -94,7 +111,9 @@ fn volume_path(text: &str) -> Result<String, ErrorKind> {
 
 /// Expands the options of mounts. The shell expands the command.
 fn expand_mounts(run: &Run, scope: &Scope, escape: char) -> Result<Run, ErrorKind> {
-    let option = |(name, value): (&String, &String)| Ok((name.clone(), expand(value, scope, escape)?));
+    let option = |(name, value): (&String, &String)| {
+        Ok((name.clone(), expand(value, scope, Variables::Current, escape)?))
+    };
     let mount = |mount: &RunMount| {
         Ok::<_, ErrorKind>(RunMount { options: mount.options.iter().map(option).collect::<Result<_, _>>()? })
     };
@@ -105,19 +124,32 @@ fn expand_document(document: &HereDocument, scope: &Scope, escape: char) -> Resu
     if !document.expands {
         return Ok(document.clone());
     }
-    let mut expander = Expander { letters: document.content.chars().peekable(), scope, escape, depth: 0 };
+    let mut expander = Expander::new(&document.content, scope, Variables::Current, escape);
     let content = expander.run(Context::Document).map_err(|reason| failed(&document.name, reason))?;
     Ok(HereDocument { content, ..document.clone() })
 }
 
 /// Expands variables and removes quotes and escapes.
-pub(crate) fn expand(word: &str, scope: &Scope, escape: char) -> Result<String, ErrorKind> {
-    let mut expander = Expander { letters: word.chars().peekable(), scope, escape, depth: 0 };
-    expander.run(Context::Word).map_err(|reason| failed(word, reason))
+pub(crate) fn expand(
+    word: &str,
+    scope: &Scope,
+    variables: Variables,
+    escape: char,
+) -> Result<String, ErrorKind> {
+    scope.budget.deduct(Resource::Arguments, 1)?;
+    Expander::new(word, scope, variables, escape).run(Context::Word).map_err(|reason| failed(word, reason))
 }
 
 fn failed(word: &str, reason: String) -> ErrorKind {
-    ErrorKind::Expansion { word: word.to_owned(), reason }
+    ErrorKind::Expansion { word: format::ellipsize(word, SHOWN_CHARACTERS_MAX), reason }
+}
+
+/// The variables of a scope that a word can use.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Variables {
+    Current,
+    /// The arguments before the first stage.
+    Global,
 }
 
 /// The text that is expanded, which decides about the meaning of quotes and its end.
@@ -137,11 +169,20 @@ enum Context {
 struct Expander<'a> {
     letters: Peekable<Chars<'a>>,
     scope: &'a Scope,
+    variables: Variables,
     escape: char,
     depth: usize,
 }
 
-impl Expander<'_> {
+impl<'a> Expander<'a> {
+    fn new(text: &'a str, scope: &'a Scope, variables: Variables, escape: char) -> Self {
+        Self { letters: text.chars().peekable(), scope, variables, escape, depth: 0 }
+    }
+
+    fn deduct(&self, resource: Resource, amount: usize) -> Result<(), String> {
+        self.scope.budget.deduct(resource, amount).map_err(|error| error.to_string())
+    }
+
     /// Expands the text up to the end of its context.
     fn run(&mut self, context: Context) -> Result<String, String> {
         let mut result = String::new();
@@ -211,7 +252,7 @@ impl Expander<'_> {
         }
         let name = self.name();
         // A dollar sign without a name is text.
-        Ok(if name.is_empty() { "$".to_owned() } else { self.value(&name).unwrap_or_default() })
+        Ok(if name.is_empty() { "$".to_owned() } else { self.value(&name)?.unwrap_or_default() })
     }
 
     /// Reads the name of a variable, or a special parameter of the shell such as `$1` or `$$`. These have no value.
@@ -227,8 +268,30 @@ impl Expander<'_> {
         std::iter::from_fn(|| self.letters.next_if(is_part)).collect()
     }
 
-    fn value(&self, name: &str) -> Option<String> {
-        self.scope.get(name).map(str::to_owned)
+    fn value(&self, name: &str) -> Result<Option<String>, String> {
+        let value = match self.variables {
+            Variables::Current => self.scope.get(name),
+            Variables::Global => self.scope.get_global(name),
+        };
+        self.deduct(Resource::VariableBytes, value.map_or(0, str::len))?;
+        Ok(value.map(str::to_owned))
+    }
+
+    /// Deducts the cost of translating a pattern, and of comparing it with a value.
+    fn deduct_pattern(&self, pattern: &str, value: &str) -> Result<(), String> {
+        self.deduct(Resource::PatternSteps, (pattern.len() + 1).saturating_mul(pattern.len() + value.len()))
+    }
+
+    /// Replaces the first match of a pattern, or all of them.
+    fn replace(&self, value: &str, argument: &str, is_global: bool) -> Result<String, String> {
+        let (pattern, replacement) = split_unescaped(argument);
+        self.deduct_pattern(pattern, value)?;
+        let Some(regex) = pattern::compile(&pattern::to_regex(pattern, Wildcard::Text, false)) else {
+            return Ok(value.to_owned());
+        };
+        let count = if is_global { regex.find_iter(value).count() } else { 1 };
+        self.deduct(Resource::VariableBytes, count.saturating_mul(replacement.len()))?;
+        Ok(regex.replacen(value, usize::from(!is_global), regex_lite::NoExpand(&replacement)).into_owned())
     }
 
     /// Expands `${name}`, optionally with an operator and a word, after the opening brace.
@@ -241,7 +304,7 @@ impl Expander<'_> {
         if self.depth > DEPTH_MAX {
             return Err(format!("variables are nested deeper than {DEPTH_MAX}"));
         }
-        let value = self.value(&name);
+        let value = self.value(&name)?;
         let operator = self.letters.next().ok_or("syntax error: missing '}'")?;
         let result = match operator {
             '}' => value.unwrap_or_default(),
@@ -253,13 +316,14 @@ impl Expander<'_> {
             '#' | '%' => {
                 let is_longest = self.letters.next_if_eq(&operator).is_some();
                 let pattern = self.run(Context::Pattern)?;
-                strip(&value.unwrap_or_default(), &pattern, operator, is_longest)
+                let value = value.unwrap_or_default();
+                self.deduct_pattern(&pattern, &value)?;
+                strip(&value, &pattern, operator, is_longest)
             }
             '/' => {
                 let is_global = self.letters.next_if_eq(&'/').is_some();
                 let argument = self.run(Context::Pattern)?;
-                let (pattern, replacement) = split_unescaped(&argument);
-                replace(&value.unwrap_or_default(), pattern, &replacement, is_global)
+                self.replace(&value.unwrap_or_default(), &argument, is_global)?
             }
             other => return Err(format!("unsupported modifier ({other}) in substitution")),
         };
@@ -312,12 +376,4 @@ fn strip(value: &str, pattern: &str, side: char, is_longest: bool) -> String {
     let rest =
         pattern::compile(&regex).and_then(|regex| regex.captures(value)?.get(1).map(|rest| rest.as_str()));
     rest.unwrap_or(value).to_owned()
-}
-
-/// Replaces the first match of a pattern, or all of them.
-fn replace(value: &str, pattern: &str, replacement: &str, is_global: bool) -> String {
-    let Some(regex) = pattern::compile(&pattern::to_regex(pattern, Wildcard::Text, false)) else {
-        return value.to_owned();
-    };
-    regex.replacen(value, usize::from(!is_global), regex_lite::NoExpand(replacement)).into_owned()
 }

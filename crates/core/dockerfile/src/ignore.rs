@@ -1,5 +1,7 @@
 //! `.dockerignore` files.
 
+use std::collections::BTreeSet;
+
 use regex_lite::Regex;
 
 use crate::pattern::{self, Wildcard};
@@ -21,8 +23,23 @@ struct Pattern {
 impl IgnorePatterns {
     /// Parses a `.dockerignore` file: a pattern per line, with comments and empty lines.
     pub fn parse(text: &str) -> Self {
-        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-        Self::new(text.lines().filter(|line| !line.starts_with('#')))
+        Self::new(pattern_lines(text))
+    }
+
+    /// Returns those of a few paths that a `.dockerignore` file ignores. Only one compiled pattern is in memory at a
+    /// time: all of them can be a thousand times as large as the file.
+    pub fn select_ignored<'p>(text: &str, paths: &[&'p str]) -> Vec<&'p str> {
+        let mut ignored = BTreeSet::new();
+        for pattern in pattern_lines(text).filter_map(parse_pattern) {
+            for path in paths.iter().filter(|path| pattern.regex.is_match(path)) {
+                if pattern.is_exception {
+                    ignored.remove(path);
+                } else {
+                    ignored.insert(*path);
+                }
+            }
+        }
+        ignored.into_iter().collect()
     }
 
     pub fn new<'a>(patterns: impl IntoIterator<Item = &'a str>) -> Self {
@@ -42,8 +59,12 @@ impl IgnorePatterns {
     }
 }
 
+fn pattern_lines(text: &str) -> impl Iterator<Item = &str> {
+    text.strip_prefix('\u{feff}').unwrap_or(text).lines().filter(|line| !line.starts_with('#'))
+}
+
 fn parse_pattern(line: &str) -> Option<Pattern> {
-    let line = line.trim();
+    let line = Some(line.trim()).filter(|line| line.len() <= pattern::PATH_BYTES_MAX)?;
     let (is_exception, text) = match line.strip_prefix('!') {
         Some(text) => (true, text.trim()),
         None => (false, line),
@@ -82,6 +103,8 @@ mod tests {
     fn check(file: &str, ignored: &[&str], included: &[&str]) {
         let patterns = IgnorePatterns::parse(file);
 
+        let selected = IgnorePatterns::select_ignored(file, &[ignored, included].concat());
+        assert_eq!(BTreeSet::from_iter(&selected), BTreeSet::from_iter(ignored), "{file:?}");
         for path in ignored {
             assert!(patterns.is_ignored(path), "{path} with {file:?}");
         }
@@ -104,6 +127,7 @@ mod tests {
         check("\u{feff}a", &["a"], &[]);
         check("a+b\n[]x]", &["a+b", "]"], &["aab"]);
         check("line*", &["line\nbreak"], &[]);
+        check(&"*".repeat(pattern::PATH_BYTES_MAX + 1), &[], &["a"]);
     }
 
     #[test]

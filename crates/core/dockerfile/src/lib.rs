@@ -3,13 +3,14 @@
 //!
 //! [`Dockerfile::parse`] returns the stages with their instructions. Variables are not expanded yet, because their values
 //! depend on instructions before: [`Scope`] collects them, and [`Instruction::expand`] replaces them. [`IgnorePatterns`]
-//! selects the files of a build context.
+//! selects the files of a build context. A scope has a limit for each [`Resource`].
 //!
 //! No library is used for the syntax: those that exist drop the text that clients show and `ONBUILD` stores, and the
 //! names of here-documents.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod budget;
 mod error;
 mod expand;
 mod flags;
@@ -21,6 +22,7 @@ mod pattern;
 mod scope;
 mod words;
 
+pub use budget::Resource;
 pub use error::{Error, ErrorKind};
 pub use ignore::IgnorePatterns;
 pub use instruction::{

@@ -1,5 +1,6 @@
 //! Parsing of instructions and stages.
 
+use crate::budget::{INSTRUCTIONS_MAX, Resource};
 use crate::error::{Error, ErrorKind, nearest};
 use crate::flags::{Flags, invalid};
 use crate::instruction::{
@@ -58,6 +59,9 @@ pub struct Stage {
 impl Dockerfile {
     pub fn parse(text: &str) -> Result<Self, Error> {
         let (lines, escape) = lines::split(text)?;
+        if let Some(line) = lines.get(INSTRUCTIONS_MAX) {
+            return Err(Error { line: line.number, kind: ErrorKind::Limit(Resource::Instructions) });
+        }
         let mut args = Vec::new();
         let mut stages: Vec<Stage> = Vec::new();
         for line in lines {

@@ -2,6 +2,9 @@
 
 use regex_lite::Regex;
 
+/// The maximum length of a pattern for paths, which is that of a path. Longer ones match nothing.
+pub(crate) const PATH_BYTES_MAX: usize = 4096;
+
 /// What `*` and `?` match.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Wildcard {
@@ -42,8 +45,9 @@ pub fn has_wildcard(text: &str) -> bool {
 
 /// Compares a complete name with a pattern.
 pub fn matches_name(pattern: &str, name: &str) -> bool {
-    compile(&format!("^{}$", to_regex(pattern, Wildcard::Name, false)))
-        .is_some_and(|regex| regex.is_match(name))
+    pattern.len() <= PATH_BYTES_MAX
+        && compile(&format!("^{}$", to_regex(pattern, Wildcard::Name, false)))
+            .is_some_and(|regex| regex.is_match(name))
 }
 
 /// Compiles an expression built from [`to_regex`]. Returns `None` for a class such as `[z-a]`, which matches nothing.

@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::budget::{Budget, Resource};
 use crate::error::ErrorKind;
-use crate::expand;
+use crate::expand::{self, Variables};
 use crate::instruction::Arg;
 
 /// Arguments that need no `ARG`. They are passed to `RUN`, but do not affect the cache or the history.
@@ -20,8 +21,8 @@ const PREDEFINED: [&str; 10] = [
     "all_proxy",
 ];
 
-/// The build arguments and environment variables at one point of a Dockerfile.
-#[derive(Debug, Clone, Default)]
+/// The build arguments and environment variables at one point of a Dockerfile, and the budget of its build.
+#[derive(Debug, Default)]
 pub struct Scope {
     /// The arguments of the request (`--build-arg`).
     build_args: BTreeMap<String, String>,
@@ -35,6 +36,7 @@ pub struct Scope {
     args: BTreeMap<String, String>,
     env: BTreeMap<String, String>,
     is_in_stage: bool,
+    pub(crate) budget: Budget,
 }
 
 impl Scope {
@@ -83,17 +85,26 @@ impl Scope {
 
     /// Returns the value of a variable. `ENV` takes precedence over `ARG`.
     pub fn get(&self, name: &str) -> Option<&str> {
-        let value = if self.is_in_stage {
-            self.env.get(name).or_else(|| self.args.get(name))
-        } else {
-            self.global_args.get(name).or_else(|| self.platform_args.get(name))
-        };
-        value.map(String::as_str)
+        if !self.is_in_stage {
+            return self.get_global(name);
+        }
+        self.env.get(name).or_else(|| self.args.get(name)).map(String::as_str)
+    }
+
+    /// Returns the value of an argument before the first stage.
+    pub(crate) fn get_global(&self, name: &str) -> Option<&str> {
+        self.global_args.get(name).or_else(|| self.platform_args.get(name)).map(String::as_str)
+    }
+
+    /// Deducts the value that an `ARG` takes from the request or from before the first stage.
+    pub(crate) fn deduct_inherited(&self, name: &str) -> Result<(), ErrorKind> {
+        let value = self.build_args.get(name).map(String::as_str).or_else(|| self.get_global(name));
+        self.budget.deduct(Resource::VariableBytes, value.map_or(0, str::len))
     }
 
     /// Expands the base image or platform of a `FROM`, which knows only the arguments before the first stage.
     pub fn expand_global(&self, word: &str, escape: char) -> Result<String, ErrorKind> {
-        expand::expand(word, &Self { is_in_stage: false, ..self.clone() }, escape)
+        expand::expand(word, self, Variables::Global, escape)
     }
 
     /// Returns the arguments that `RUN` gets as environment variables and that affect the cache.

@@ -268,6 +268,54 @@ fn arguments_are_visible_where_they_are_declared() {
     assert_eq!(scope.get("GIVEN"), Some("1"), "a stage has the arguments of the one that it is based on");
 }
 
+/// Expands all instructions, with the effect of `ENV` and `ARG` on later ones.
+fn expand_all(text: &str) -> Result<(), String> {
+    let file = Dockerfile::parse(text).map_err(|error| error.to_string())?;
+    let mut scope = Scope::new([("GIVEN".to_owned(), "x".repeat(100_000))].into(), BTreeMap::new());
+    scope.enter_stage(&[]);
+    for instruction in file.stages.iter().flat_map(|stage| &stage.instructions) {
+        match instruction.expand(&scope, file.escape).map_err(|error| error.to_string())?.kind {
+            InstructionKind::Env(pairs) => pairs.iter().for_each(|(name, value)| scope.set_env(name, value)),
+            InstructionKind::Arg(args) => args.iter().for_each(|arg| scope.declare(arg)),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn all_instructions_of_a_build_share_a_budget() {
+    let long = format!("ENV A={}\n", "x".repeat(10_000));
+    let usual = "ENV P=/opt/bin:$P V=${P%%:*}\nCOPY --exclude=*.o a b\nEXPOSE 8000-8100\n";
+
+    assert_eq!(expand_all(&format!("FROM a\n{}", usual.repeat(300))), Ok(()));
+    for (instructions, expected) in [
+        ("ENV A=x\n".to_owned() + &"ENV A=$A$A$A$A\n".repeat(30), "8388608 bytes of variables"),
+        (long.clone() + &"LABEL a=$A\n".repeat(1000), "bytes of variables"),
+        (long.clone() + "COPY <<E /a\n" + &"$A".repeat(1000) + "\nE", "bytes of variables"),
+        (long.clone() + "ENV B=${A//x/$A}", "bytes of variables"),
+        ("ARG GIVEN\n".repeat(100), "bytes of variables"),
+        (long.clone() + "ENV B=${A#$A}", "50000000 steps for patterns"),
+        (long + &"COPY --exclude=$A a b\n".repeat(30), "262144 bytes of --exclude"),
+        ("EXPOSE 1-65535/udp\n".repeat(4), "200000 exposed ports"),
+        (format!("VOLUME {}", "a ".repeat(50_001)), "50000 arguments"),
+        ("USER a\n".repeat(10_000), "line 10001: a build may have 10000 instructions"),
+    ] {
+        let error = expand_all(&format!("FROM a\n{instructions}")).unwrap_err();
+
+        assert!(error.contains(expected), "{expected}: {error}");
+    }
+}
+
+#[test]
+fn triggers_count_as_instructions() {
+    let (trigger, scope) = (parse_trigger("CMD a").unwrap(), Scope::default());
+
+    let executed = (0..20_000).take_while(|_| trigger.expand(&scope, '\\').is_ok()).count();
+
+    assert_eq!(executed, 10_000);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 500, ..ProptestConfig::default() })]
 

@@ -1,6 +1,6 @@
 //! Execution of a Dockerfile, stage by stage.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -19,6 +19,7 @@ use crate::container::{self, OpenRootfs, StepContainers};
 use crate::context::{BuildContext, Origin};
 use crate::copy::{CopyKind, CopyStep};
 use crate::download::download_sources;
+use crate::limits::{Stages, encode_config};
 use crate::mount::StepMount;
 use crate::request::{BuildRequest, Output};
 use crate::run::{RunStep, send};
@@ -113,7 +114,7 @@ impl Builder {
             context: Arc::new(context),
             file: &file,
             output,
-            stages: BTreeMap::new(),
+            stages: Stages::default(),
             imported: HashMap::new(),
             steps: steps + file.args.len(),
             step: 0,
@@ -124,7 +125,7 @@ impl Builder {
         }
         for index in needed {
             let state = build.stage(index, &mut scope).await?;
-            build.stages.insert(index, state);
+            build.stages.insert(index, state)?;
         }
         build.finish(target, &scope).await
     }
@@ -138,8 +139,7 @@ struct Build<'a> {
     context: Arc<BuildContext>,
     file: &'a Dockerfile,
     output: &'a mpsc::Sender<Output>,
-    /// The finished stages.
-    stages: BTreeMap<usize, StageState>,
+    stages: Stages,
     /// The steps of the images given by `--cache-from`. Other builds do not use them, as they need not trust these
     /// images.
     imported: HashMap<Digest, CachedStep>,
@@ -176,7 +176,7 @@ impl Build<'_> {
 
     /// Prints the ID that the image would have after a step.
     async fn print_id(&self, state: &StageState) -> Result<(), Error> {
-        let id = Digest::of(&state.content().encode());
+        let id = Digest::of(&encode_config(state)?);
         self.print(format!(" ---> {}\n", id.short())).await
     }
 
@@ -222,7 +222,9 @@ impl Build<'_> {
         for text in std::mem::take(&mut state.config.config.on_build) {
             let trigger = dockerfile::parse_trigger(&text).map_err(|error| failed(error.to_string()))?;
             for source in plan::sources(file, &trigger, index) {
-                self.build_missing(source, scope).await?;
+                if !self.stages.states.contains_key(&source) {
+                    self.build_missing(source, scope).await?;
+                }
             }
             triggers.push(Instruction { line: stage.line, ..trigger });
         }
@@ -233,6 +235,7 @@ impl Build<'_> {
         }
         for trigger in triggers {
             self.execute(index, &trigger, &mut state, scope).await?;
+            encode_config(&state)?;
         }
         for instruction in &stage.instructions {
             self.announce(&instruction.text).await?;
@@ -250,13 +253,15 @@ impl Build<'_> {
         scope: &'a mut Scope,
     ) -> Pin<Box<dyn Future<Output = Result<(), Error>> + Send + 'a>> {
         Box::pin(async move {
+            self.stages.begin_wait()?;
             for index in plan::needed(self.file, target, scope) {
-                if !self.stages.contains_key(&index) {
+                if !self.stages.states.contains_key(&index) {
                     self.steps += self.file.stages[index].instructions.len() + 1;
                     let state = self.stage(index, scope).await?;
-                    self.stages.insert(index, state);
+                    self.stages.insert(index, state)?;
                 }
             }
+            self.stages.end_wait();
             Ok(())
         })
     }
@@ -280,7 +285,7 @@ impl Build<'_> {
             return Err(instruction_error(&stage.text, stage.line, reason));
         }
         if let Some(state) =
-            plan::find_stage(self.file, &name, index).and_then(|index| self.stages.get(&index))
+            plan::find_stage(self.file, &name, index).and_then(|index| self.stages.states.get(&index))
         {
             return Ok(state.derive());
         }
@@ -431,7 +436,8 @@ impl Build<'_> {
 
     /// Returns the stage or image that `--from` names.
     async fn source_state(&self, stage: usize, name: &str) -> Result<StageState, Error> {
-        let earlier = plan::find_stage(self.file, name, stage).and_then(|index| self.stages.get(&index));
+        let earlier =
+            plan::find_stage(self.file, name, stage).and_then(|index| self.stages.states.get(&index));
         match earlier {
             Some(state) => Ok(state.clone()),
             None => self.image_state(name, self.request.platform.as_ref()).await,
@@ -528,7 +534,7 @@ impl Build<'_> {
 
     /// Adds the image of the target stage to the store.
     async fn finish(&mut self, target: usize, scope: &Scope) -> Result<Image, Error> {
-        let mut state = self.stages.remove(&target).ok_or(Error::Canceled)?;
+        let mut state = self.stages.states.remove(&target).ok_or(Error::Canceled)?;
         state.config.config.labels.extend(self.request.labels.clone());
         let unused = scope.unused_build_args();
         if !unused.is_empty() {

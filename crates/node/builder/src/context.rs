@@ -100,8 +100,8 @@ impl BuildContext {
         let own_patterns = format!("{name}{IGNORE_FILE}");
         let patterns =
             read_file(&self.root, &own_patterns).or_else(|_missing| read_file(&self.root, IGNORE_FILE));
-        let ignored = IgnorePatterns::parse(&patterns.unwrap_or_default());
-        for path in [&*name, &own_patterns, IGNORE_FILE].into_iter().filter(|path| ignored.is_ignored(path)) {
+        let paths = [&*name, &own_patterns, IGNORE_FILE];
+        for path in IgnorePatterns::select_ignored(&patterns.unwrap_or_default(), &paths) {
             self.remove_file(Path::new(path)).map_err(Error::Context)?;
         }
         Ok(text)

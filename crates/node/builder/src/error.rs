@@ -26,6 +26,12 @@ pub enum Error {
     /// An instruction could not be executed.
     #[error("{instruction} (line {line}): {reason}")]
     Instruction { instruction: String, line: usize, reason: String },
+    #[error("the configuration and history of the image exceed {mebibytes} MiB; keep long texts in files")]
+    ConfigTooLarge { mebibytes: usize },
+    #[error("the configurations of all stages exceed {mebibytes} MiB; use fewer stages or shorter values")]
+    StagesTooLarge { mebibytes: usize },
+    #[error("more than {0} stages wait for each other through ONBUILD; use COPY --from without ONBUILD")]
+    NestedTriggers(usize),
     #[error(transparent)]
     Engine(#[from] engine::Error),
     #[error(transparent)]

@@ -19,6 +19,7 @@ mod context;
 mod copy;
 mod download;
 mod error;
+mod limits;
 mod mount;
 mod owner;
 mod plan;

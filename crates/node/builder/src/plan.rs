@@ -29,11 +29,10 @@ pub(crate) fn find_stage(file: &Dockerfile, name: &str, before: usize) -> Option
 /// before the first stage.
 pub(crate) fn needed(file: &Dockerfile, target: usize, scope: &Scope) -> BTreeSet<usize> {
     let mut needed = BTreeSet::new();
-    let mut pending = vec![target];
-    while let Some(index) = pending.pop() {
-        if !needed.insert(index) {
-            continue;
-        }
+    // A stage uses only earlier ones, so that each is visited once.
+    let mut pending = BTreeSet::from([target]);
+    while let Some(index) = pending.pop_last() {
+        needed.insert(index);
         let stage = &file.stages[index];
         // An error is reported when the stage is built.
         let base = scope.expand_global(&stage.base, file.escape).unwrap_or_default();
