@@ -79,6 +79,7 @@ impl<R: Read, O: Observer> TarReader<R, O> {
     pub fn next(&mut self) -> io::Result<Option<Entry>> {
         let mut extensions = Extensions::default();
         let mut is_extended = false;
+        let mut extension_bytes = 0_u64;
         loop {
             self.skip_content()?;
             let Some(header) = self.read_header()? else {
@@ -89,6 +90,12 @@ impl<R: Read, O: Observer> TarReader<R, O> {
                 };
             };
             let size = parse_number(&header.as_old().size, header.entry_size(), "size")?;
+            if matches!(header.entry_type().as_byte(), b'x' | b'L' | b'K') {
+                extension_bytes = extension_bytes.saturating_add(size);
+                if is_extended && extension_bytes > EXTENSION_BYTES_MAX {
+                    return Err(corrupt("the extension headers of an entry are longer than 1 MiB"));
+                }
+            }
             match header.entry_type().as_byte() {
                 // Global PAX headers hold comments, or defaults that no current writer uses.
                 b'g' => {
@@ -423,6 +430,18 @@ mod tests {
         let error = entries_of(header.as_bytes()).unwrap_err();
 
         assert!(error.to_string().contains("longer than 1 MiB"), "{error}");
+    }
+
+    #[test]
+    fn all_extension_headers_of_an_entry_share_a_limit() {
+        let record = format!("524288 SCHILY.xattr.a={}\n", "x".repeat((512 << 10) - 23));
+        let extension = [header(b'x', record.len() as u64), record.into_bytes()].concat();
+        let entry = |count| [extension.repeat(count), header(b'0', 0)].concat();
+
+        let error = entries_of(&entry(3)).unwrap_err();
+
+        assert!(error.to_string().contains("of an entry are longer than 1 MiB"), "{error}");
+        assert_eq!(entries_of(&entry(2).repeat(2)).unwrap().len(), 2);
     }
 
     #[test]
