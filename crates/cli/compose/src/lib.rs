@@ -15,6 +15,7 @@ mod extends;
 mod load;
 mod merge;
 mod normalize;
+mod port_ranges;
 mod project;
 mod schema;
 mod short_syntax;

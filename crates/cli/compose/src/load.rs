@@ -5,6 +5,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use flags::PortBudget;
+
 use crate::base_directory::{BaseDirectory, normalize_path};
 use crate::budget::{Budget, FILE_BYTES_MAX};
 use crate::env_file::{self, Assignments, Format};
@@ -13,6 +15,7 @@ use crate::interpolation::Interpolation;
 use crate::location::{Diagnostics, Location, Problem, Problems};
 use crate::merge::merge;
 use crate::normalize::normalize;
+use crate::port_ranges;
 use crate::project::Project;
 use crate::schema::{FILE, ValueSyntax};
 use crate::yaml::{self, Node, Value};
@@ -71,6 +74,7 @@ pub fn load(request: &LoadRequest, host: &dyn HostEnvironment) -> Result<Project
         root,
         home,
         budget: Budget::default(),
+        ports: PortBudget::default(),
         diagnostics: Diagnostics::default(),
         bases: Bases::default(),
     };
@@ -82,6 +86,8 @@ pub fn load(request: &LoadRequest, host: &dyn HostEnvironment) -> Result<Project
             scope.env.insert(PROJECT_NAME.to_owned(), name);
         }
         let node = loader.project(&request.files, &scope, &mut Vec::new())?;
+        // `extends` has copied ranges that are not expanded yet.
+        port_ranges::deduct(&node, &mut PortBudget::default())?;
         Ok((node, scope))
     });
     let loaded = loader.diagnostics.record_error(result);
@@ -126,6 +132,8 @@ pub(crate) struct Loader<'a> {
     root: PathBuf,
     home: Option<String>,
     pub budget: Budget,
+    /// The ports of all files that have been read.
+    ports: PortBudget,
     pub diagnostics: Diagnostics,
     pub bases: Bases,
 }
@@ -185,6 +193,7 @@ impl Loader<'_> {
                 let variables = Interpolation::new(&lookup, &self.budget);
                 interpolate(&mut node, ValueSyntax::Mapping(&FILE), &variables, &mut self.diagnostics);
             }
+            port_ranges::deduct(&node, &mut self.ports)?;
             let node = normalize(node, ValueSyntax::Mapping(&FILE), &base_dir, &mut self.diagnostics);
             merged = Some(match merged {
                 Some(base) => merge(base, node, ValueSyntax::Mapping(&FILE)),

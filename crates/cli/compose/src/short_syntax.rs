@@ -77,15 +77,7 @@ pub(crate) fn ports(text: &str, at: &Location, _: &mut Diagnostics) -> LongSynta
             "invalid port {text:?}: {reason}; write [PUBLISHED:]TARGET[/PROTOCOL], such as \"8080:80\""
         ))
     };
-    let (ports, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
-    let (rest, target) = ports.rsplit_once(':').map_or((None, ports), |(rest, target)| (Some(rest), target));
-    let (address, published) = match rest {
-        None => (None, None),
-        Some(rest) => match rest.rsplit_once(':') {
-            None => (None, Some(rest)),
-            Some((address, published)) => (Some(address), Some(published)),
-        },
-    };
+    let PortParts { address, published, target, protocol } = split_port(text);
     let targets = range(target).ok_or_else(|| refuse("the target port is not valid"))?;
     let published = match published.filter(|text| !is_any_port(text)) {
         None => None,
@@ -107,6 +99,27 @@ pub(crate) fn ports(text: &str, at: &Location, _: &mut Diagnostics) -> LongSynta
         fields
     };
     Ok(ports.into_iter().map(entry).collect())
+}
+
+/// The parts of a port in short syntax.
+pub(crate) struct PortParts<'t> {
+    pub address: Option<&'t str>,
+    pub published: Option<&'t str>,
+    pub target: &'t str,
+    pub protocol: &'t str,
+}
+
+pub(crate) fn split_port(text: &str) -> PortParts<'_> {
+    let (ports, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
+    let (rest, target) = ports.rsplit_once(':').map_or((None, ports), |(rest, target)| (Some(rest), target));
+    let (address, published) = match rest {
+        None => (None, None),
+        Some(rest) => match rest.rsplit_once(':') {
+            None => (None, Some(rest)),
+            Some((address, published)) => (Some(address), Some(published)),
+        },
+    };
+    PortParts { address, published, target, protocol }
 }
 
 /// Returns `true` if a published port leaves the choice to the cluster.

@@ -484,6 +484,18 @@ fn only_networks_with_services_are_made() {
 }
 
 #[test]
+fn includes_are_limited_in_depth() {
+    let file = |at: usize| (format!("{at}.yaml"), format!("include: [{}.yaml]", at + 1));
+    let included: Vec<(String, String)> = (0..20).map(file).collect();
+    let mut files = vec![("compose.yaml", "include: [0.yaml]")];
+    files.extend(included.iter().map(|(name, text)| (name.as_str(), text.as_str())));
+
+    let error = project(&files).unwrap_err().to_string();
+
+    assert!(error.contains("nested more than 16 levels deep"), "{error}");
+}
+
+#[test]
 fn bombs_are_refused() {
     let wide: String = (0..20_000).map(|at| format!("  s{at}: {{extends: big}}\n")).collect();
     let extended = format!("services:\n  big: {{image: x, labels: {{a: {}}}}}\n{wide}", "x".repeat(100_000));

@@ -5,7 +5,7 @@
 //! * [`mount::parse`] parses `--mount`, [`ulimit`] resource limits, [`text`] short values, and [`shell_words::split`]
 //!   commands.
 //! * [`env_file`] reads files of environment variables and of labels; [`encoding`] decodes text files.
-//! * [`InvalidFlag`] is the error for an invalid value.
+//! * [`InvalidFlag`] is the error for an invalid value; [`PortBudget`] limits ranges of ports.
 //!
 //! It defines no commands, never connects to a daemon, and reads no environment variables by itself.
 
@@ -16,10 +16,12 @@ pub mod encoding;
 pub mod env_file;
 mod invalid;
 pub mod mount;
+mod port_budget;
 pub mod service;
 pub mod shell_words;
 pub mod text;
 mod ulimit;
 
 pub use invalid::{InvalidFlag, Result, refuse};
+pub use port_budget::PortBudget;
 pub use ulimit::ulimit;

@@ -8,6 +8,7 @@ use model::{Invalid, LabelFormat};
 
 use crate::budget::Budget;
 use crate::location::{Location, Problem};
+use crate::port_ranges;
 use crate::stack::{FileReference, SecretContent, Service};
 use crate::yaml::{Entry, Node, Value};
 
@@ -74,7 +75,8 @@ impl Validator {
     ) -> Result<(), Problem> {
         let Err(error) = validate(&definition.node)? else { return Ok(()) };
         let has_error = |node: &Node| {
-            self.budget.deduct(node.memory_size(), &node.at)?;
+            let port_bytes = port_ranges::count_of_service(node) * size_of::<engine_json::PortConfig>();
+            self.budget.deduct(node.memory_size() + port_bytes, &node.at)?;
             Ok(validate(node).is_ok_and(|verdict| verdict.as_ref() == Err(&error)))
         };
         let cause = locate(definition.node.clone(), &has_error).ok().flatten();

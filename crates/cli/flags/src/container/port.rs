@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
 use crate::text::split_commas;
-use crate::{InvalidFlag, Result, refuse};
+use crate::{InvalidFlag, PortBudget, Result, refuse};
 use container_json::PortBinding;
 use engine_json::EmptyObject;
 
@@ -16,6 +16,7 @@ pub(crate) struct Ports {
     pub exposed: BTreeMap<String, EmptyObject>,
     /// Bindings on the host, by exposed port.
     pub bindings: BTreeMap<String, Vec<PortBinding>>,
+    budget: PortBudget,
 }
 
 impl Ports {
@@ -48,6 +49,7 @@ impl Ports {
                 "invalid ranges specified for container and host Ports: {container_port} and {host}"
             ));
         }
+        self.budget.deduct(targets.len(), text.len())?;
         for (at, target) in targets.enumerate() {
             let host_port = match &hosts {
                 None => String::new(),
@@ -76,6 +78,7 @@ impl Ports {
                 "invalid range format for --expose: {text}, error: strconv.ParseUint: parsing {ports:?}: invalid syntax"
             ))
         })?;
+        self.budget.deduct(ports.len(), text.len())?;
         for port in ports {
             self.exposed.insert(format!("{port}/{}", protocol.to_ascii_lowercase()), EmptyObject {});
         }
@@ -121,4 +124,19 @@ fn range(text: &str) -> Option<RangeInclusive<u16>> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     let (first, last) = (first.parse().ok()?, last.parse().ok()?);
     (first <= last).then_some(first..=last)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn published_and_exposed_ranges_share_a_budget() {
+        let mut ports = Ports::default();
+
+        ports.publish("1-40000:1-40000").unwrap();
+
+        assert!(ports.expose("1-65535/udp").unwrap_err().to_string().contains("more than 100000 ports"));
+        assert!(Ports::default().expose(&format!("1-65535/{}", "x".repeat(100_000))).is_err());
+    }
 }

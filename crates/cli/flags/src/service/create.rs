@@ -11,7 +11,7 @@ use engine_json::{
 };
 use image_reference::familiar;
 
-use super::port::Ports;
+use super::port::{self, Ports};
 use super::scalars::ScalarFlags;
 use super::{capability, host, pairs, secret};
 
@@ -109,6 +109,7 @@ impl CreateFlags {
         let Some((image, words)) = self.command.split_first() else {
             return refuse("an image must be given");
         };
+        port::check_total(&self.publish)?;
         let mut spec = ServiceSpec {
             name: self.name.clone(),
             labels: self.labels(),
@@ -132,7 +133,7 @@ impl CreateFlags {
             },
             endpoint_spec: Some(EndpointSpec {
                 mode: "vip".into(),
-                ports: self.publish.iter().flat_map(|ports| ports.configs.clone()).collect(),
+                ports: self.publish.iter().flat_map(Ports::configs).collect(),
             }),
             ..ServiceSpec::default()
         };
@@ -146,8 +147,7 @@ impl CreateFlags {
 
     fn labels(&self) -> Labels {
         let label_flags = self.label.iter().map(|text| pair(text));
-        let mut labels =
-            label_flags.chain(self.publish.iter().flat_map(|ports| ports.labels.clone())).collect();
+        let mut labels = label_flags.chain(self.publish.iter().flat_map(Ports::labels)).collect();
         super::routes::add(&mut labels, &self.route);
         labels
     }

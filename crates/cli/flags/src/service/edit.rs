@@ -167,6 +167,8 @@ impl ListFlags {
     }
 
     fn check(&self, spec: &ServiceSpec) -> Result<()> {
+        port::check_total(&self.publish_add)?;
+        port::check_total(&self.publish_rm)?;
         for (at, mount) in self.mount_add.iter().enumerate() {
             if self.mount_add[..at].iter().any(|other| other.target == mount.target) {
                 return refuse(format!("duplicate mount target: {}", mount.target));
@@ -245,38 +247,45 @@ impl ListFlags {
     /// times, so that they are removed with its last published port.
     fn port_labels(&self, spec: &mut ServiceSpec) {
         let ports = spec.endpoint_spec.iter().flat_map(|endpoint| &endpoint.ports);
+        let is_removed = self.removed_ports();
         let retained_targets: BTreeSet<u32> =
-            ports.filter(|port| !self.removes(port)).map(|port| port.target_port).collect();
-        for removed in self.publish_rm.iter().flat_map(|ports| &ports.configs) {
+            ports.filter(|port| !is_removed(port)).map(|port| port.target_port).collect();
+        for removed in self.publish_rm.iter().flat_map(Ports::configs) {
             if !retained_targets.contains(&removed.target_port) {
                 for name in port::label_names(removed.target_port) {
                     spec.labels.remove(&name);
                 }
             }
         }
-        spec.labels.extend(self.publish_add.iter().flat_map(|ports| ports.labels.clone()));
+        spec.labels.extend(self.publish_add.iter().flat_map(Ports::labels));
     }
 
-    /// Returns `true` if `--publish-rm` names a port.
-    fn removes(&self, port: &PortConfig) -> bool {
-        self.publish_rm.iter().flat_map(|ports| &ports.configs).any(|removed| {
-            removed.target_port == port.target_port
-                && removed.protocol == port.protocol
-                && (removed.published_port == 0 || removed.published_port == port.published_port)
-        })
+    /// Returns a function that tells whether `--publish-rm` names a port.
+    fn removed_ports(&self) -> impl Fn(&PortConfig) -> bool {
+        let ports = self.publish_rm.iter().flat_map(Ports::configs);
+        let removed: BTreeSet<_> =
+            ports.map(|port| (port.target_port, port.protocol, port.published_port)).collect();
+        move |port| {
+            let has = |published| removed.contains(&(port.target_port, port.protocol.clone(), published));
+            has(0) || has(port.published_port)
+        }
     }
 
     fn ports(&self, ports: &mut Vec<PortConfig>) {
         if self.publish_add.is_empty() && self.publish_rm.is_empty() {
             return;
         }
-        ports.retain(|port| !self.removes(port));
-        for port in self.publish_add.iter().flat_map(|ports| &ports.configs) {
-            if !ports.contains(port) {
-                ports.push(port.clone());
-            }
-        }
-        ports.sort_by_key(|port| {
+        let is_removed = self.removed_ports();
+        ports.retain(|port| !is_removed(port));
+        let key = |port: &PortConfig| {
+            let PortConfig { name, protocol, target_port, published_port, publish_mode } = port.clone();
+            (target_port, published_port, protocol, publish_mode, name)
+        };
+        let mut present: BTreeSet<_> = ports.iter().map(key).collect();
+        ports.extend(
+            self.publish_add.iter().flat_map(Ports::configs).filter(|port| present.insert(key(port))),
+        );
+        ports.sort_by_cached_key(|port| {
             format!("{}:{}/{}/{}", port.published_port, port.target_port, port.protocol, port.publish_mode)
         });
     }

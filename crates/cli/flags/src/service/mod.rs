@@ -22,5 +22,5 @@ mod secret;
 mod update;
 
 pub use create::CreateFlags;
-pub use port::expand_port_ranges;
+pub use port::{count_ports, expand_port_ranges};
 pub use update::UpdateFlags;

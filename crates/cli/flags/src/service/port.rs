@@ -1,10 +1,11 @@
 //! Published ports, in short and long syntax.
 
+use std::collections::BTreeMap;
 use std::num::IntErrorKind;
 use std::ops::RangeInclusive;
 
 use crate::text::split_commas;
-use crate::{InvalidFlag, Result, refuse};
+use crate::{InvalidFlag, PortBudget, Result, refuse};
 use engine_json::{CLIENT_ADDRESS, PORT_TIMEOUT_NAMES, PortConfig};
 
 /// The proxy options of a port with their values. Each is also the name of the label that stores it.
@@ -14,23 +15,52 @@ const PROXY_OPTIONS: [(&str, &[&str]); 3] = [
     (CLIENT_ADDRESS, &["preserve", "hide"]),
 ];
 
-/// The ports of one flag, which may be a range.
+/// The ports of one flag, which may be a range. It is expanded only when it is used, after [`check_total`].
 #[derive(Debug, Clone)]
 pub(crate) struct Ports {
-    pub configs: Vec<PortConfig>,
-    /// The service labels with the proxy options of the ports.
-    pub labels: Vec<(String, String)>,
+    /// The fields that all ports share.
+    config: PortConfig,
+    targets: RangeInclusive<u32>,
+    published: Option<RangeInclusive<u32>>,
+    /// The proxy options by their names.
+    options: BTreeMap<String, String>,
+    flag_bytes: usize,
 }
 
 impl Ports {
     /// Parses one `--publish`: `[PUBLISHED:]TARGET[/PROTOCOL]`, or
     /// `published=,target=,protocol=,mode=,name=,app_protocol=,proxy_protocol=` and timeouts. Both accept ranges.
     pub(crate) fn parse(text: &str) -> Result<Self> {
-        if text.contains('=') {
-            return parse_long(text);
-        }
-        Ok(Self { configs: parse_short(text)?, labels: Vec::new() })
+        if text.contains('=') { parse_long(text) } else { parse_short(text) }
     }
+
+    /// Returns the single ports.
+    pub(crate) fn configs(&self) -> Vec<PortConfig> {
+        expand_port_ranges(&self.config, self.targets.clone(), self.published.clone())
+            .expect("the lengths of the ranges have been checked")
+    }
+
+    /// Returns the service labels with the proxy options of the ports.
+    pub(crate) fn labels(&self) -> impl Iterator<Item = (String, String)> {
+        let of_target =
+            |target| self.options.iter().map(move |(name, value)| (label(target, name), value.clone()));
+        self.targets.clone().flat_map(of_target)
+    }
+}
+
+/// Refuses flags that expand to too many ports.
+pub(crate) fn check_total(flags: &[Ports]) -> Result<()> {
+    let mut budget = PortBudget::default();
+    flags.iter().try_for_each(|ports| {
+        budget.deduct(count_ports(&ports.targets, ports.published.as_ref()).unwrap_or(0), ports.flag_bytes)
+    })
+}
+
+/// Returns the number of ports that [`expand_port_ranges`] returns, or `None` if the ranges do not fit together.
+pub fn count_ports(targets: &RangeInclusive<u32>, published: Option<&RangeInclusive<u32>>) -> Option<usize> {
+    let target_count = targets.clone().count();
+    let count = published.map_or(target_count, |published| published.clone().count());
+    (target_count == 1 || target_count == count).then_some(count)
 }
 
 /// Returns the names of the labels that may hold proxy options of a target port.
@@ -47,7 +77,7 @@ fn parse_long(text: &str) -> Result<Ports> {
     let mut config =
         PortConfig { protocol: "tcp".into(), publish_mode: "ingress".into(), ..PortConfig::default() };
     let (mut targets, mut published) = (0..=0, None);
-    let mut traffic_labels = Vec::new();
+    let mut options = BTreeMap::new();
     for field in split_commas(text)? {
         let Some((key, value)) = field.split_once('=') else {
             return refuse(format!("invalid field: {field}"));
@@ -65,7 +95,7 @@ fn parse_long(text: &str) -> Result<Ports> {
             "name" => config.name = value.to_owned(),
             // The manager validates the value.
             key if PORT_TIMEOUT_NAMES.contains(&key) => {
-                traffic_labels.push((key.to_owned(), value.to_owned()))
+                options.insert(key.to_owned(), value.to_owned());
             }
             key => {
                 let Some((name, words)) = PROXY_OPTIONS.iter().find(|(name, _)| *name == key) else {
@@ -75,26 +105,23 @@ fn parse_long(text: &str) -> Result<Ports> {
                     let words = words.join("' or '");
                     return refuse(format!("invalid {name} value ({value}): must be either '{words}'"));
                 }
-                traffic_labels.push((key.to_owned(), value.to_owned()));
+                options.insert(key.to_owned(), value.to_owned());
             }
         }
     }
     if targets == (0..=0) {
         return refuse("missing mandatory field 'target'");
     }
-    let labels_of =
-        |target| traffic_labels.iter().map(move |(name, value)| (label(target, name), value.clone()));
-    let labels = targets.clone().flat_map(labels_of).collect();
-    let Some(configs) = expand_port_ranges(&config, targets, published.filter(|ports| *ports != (0..=0)))
-    else {
+    let published = published.filter(|ports| *ports != (0..=0));
+    if count_ports(&targets, published.as_ref()).is_none() {
         return refuse(
             "the ranges of 'published' and 'target' must have the same length, unless 'target' is one port",
         );
-    };
-    Ok(Ports { configs, labels })
+    }
+    Ok(Ports { config, targets, published, options, flag_bytes: text.len() })
 }
 
-fn parse_short(text: &str) -> Result<Vec<PortConfig>> {
+fn parse_short(text: &str) -> Result<Ports> {
     let (ports, protocol_name) = text.split_once('/').unwrap_or((text, "tcp"));
     let protocol = protocol(protocol_name)?;
     let (published, target) = match ports.split(':').collect::<Vec<_>>().as_slice() {
@@ -112,9 +139,10 @@ fn parse_short(text: &str) -> Result<Vec<PortConfig>> {
         .map(|text| range(text).ok_or_else(|| InvalidFlag::new(format!("invalid hostPort: {text}"))))
         .transpose()?;
     let config = PortConfig { protocol, publish_mode: "ingress".into(), ..PortConfig::default() };
-    expand_port_ranges(&config, targets, published).ok_or_else(|| {
-        InvalidFlag::new(format!("invalid ranges specified for container and host Ports: {ports}"))
-    })
+    if count_ports(&targets, published.as_ref()).is_none() {
+        return refuse(format!("invalid ranges specified for container and host Ports: {ports}"));
+    }
+    Ok(Ports { config, targets, published, options: BTreeMap::new(), flag_bytes: text.len() })
 }
 
 /// Returns a copy of `config` for each port of the ranges: pairwise, or several published ports for one target.
@@ -126,9 +154,7 @@ pub fn expand_port_ranges(
 ) -> Option<Vec<PortConfig>> {
     let port = |(target_port, published_port)| PortConfig { target_port, published_port, ..config.clone() };
     let Some(published) = published else { return Some(targets.map(|target| port((target, 0))).collect()) };
-    let target_count = targets.clone().count();
-    let is_valid = target_count == 1 || target_count == published.clone().count();
-    is_valid.then(|| targets.cycle().zip(published).map(port).collect())
+    count_ports(&targets, Some(&published)).map(|_| targets.cycle().zip(published).map(port).collect())
 }
 
 fn protocol(text: &str) -> Result<String> {
@@ -174,11 +200,11 @@ mod tests {
 
     fn describe_ports(text: &str) -> Result<String, String> {
         let ports = Ports::parse(text).map_err(|error| error.to_string())?;
-        let labels = ports.labels.iter().map(|(key, value)| format!("{key}={value}"));
+        let labels = ports.labels().map(|(key, value)| format!("{key}={value}"));
         let show = |port: &PortConfig| {
             format!("{}:{}/{}/{}", port.published_port, port.target_port, port.protocol, port.publish_mode)
         };
-        Ok(ports.configs.iter().map(show).chain(labels).collect::<Vec<_>>().join(" "))
+        Ok(ports.configs().iter().map(show).chain(labels).collect::<Vec<_>>().join(" "))
     }
 
     #[test]
@@ -215,7 +241,16 @@ mod tests {
         ] {
             assert_eq!(describe_ports(text).as_deref(), Ok(expected), "{text}");
         }
-        assert_eq!(Ports::parse("name=http,target=80").unwrap().configs[0].name, "http");
+        assert_eq!(Ports::parse("name=http,target=80").unwrap().configs()[0].name, "http");
+    }
+
+    #[test]
+    fn all_ranges_of_a_command_share_a_budget() {
+        let check = |text: &str, count| check_total(&vec![Ports::parse(text).unwrap(); count]);
+
+        assert_eq!(check("1-65535:1-65535", 1), Ok(()));
+        assert!(check("1-65535:80", 2).unwrap_err().to_string().contains("more than 100000 ports"));
+        assert!(check(&format!("target=1-65535,name={}", "x".repeat(100_000)), 1).is_err());
     }
 
     #[test]
