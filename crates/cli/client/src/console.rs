@@ -1,9 +1,13 @@
 //! The input and output of a command, and its clock.
+//!
+//! Text may contain names and errors that other users have written, so that its control characters are escaped, unless
+//! a program reads it from standard output. Bytes, such as logs and archives, are written as they are.
 
 use std::io::{self, IsTerminal as _, Write};
 
 use bytes::Bytes;
 use engine_json::Time;
+use format::escape;
 use tokio::io::AsyncRead;
 use tokio::sync::mpsc;
 use tokio_util::io::StreamReader;
@@ -134,12 +138,21 @@ impl Console {
         matches!(self.input, InputSource::Stdin) && io::stderr().is_terminal()
     }
 
-    /// Writes text to standard output.
+    /// Writes text to standard output. A text that starts with a cursor movement redraws a display, and is kept.
     pub fn write(&mut self, text: &str) -> io::Result<()> {
+        if text.starts_with(['\x1b', '\r']) {
+            return self.write_bytes(text.as_bytes());
+        }
+        self.write_text(text)
+    }
+
+    /// Writes text to standard output. On a terminal, control characters are escaped.
+    fn write_text(&mut self, text: &str) -> io::Result<()> {
+        let text = if self.is_terminal { escape::lines(text) } else { text.into() };
         self.write_bytes(text.as_bytes())
     }
 
-    /// Writes bytes to standard output.
+    /// Writes bytes to standard output, unchanged.
     pub fn write_bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.out.write_all(bytes)?;
         self.out.flush()
@@ -147,15 +160,16 @@ impl Console {
 
     /// Writes a line to standard output.
     pub fn write_line(&mut self, text: &str) -> io::Result<()> {
-        self.write(&format!("{text}\n"))
+        self.write_text(&format!("{text}\n"))
     }
 
-    /// Writes a line to standard error. A failure is ignored, since it cannot be reported.
+    /// Writes a line to standard error, with control characters escaped. A failure is ignored, since it cannot be
+    /// reported.
     pub fn write_error_line(&mut self, text: &str) {
-        self.write_error_bytes(format!("{text}\n").as_bytes());
+        self.write_error_bytes(format!("{}\n", escape::lines(text)).as_bytes());
     }
 
-    /// Writes bytes to standard error.
+    /// Writes bytes to standard error, unchanged.
     pub fn write_error_bytes(&mut self, bytes: &[u8]) {
         let _ = self.err.write_all(bytes).and_then(|()| self.err.flush());
     }
@@ -169,6 +183,26 @@ impl Console {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn text_for_people_has_no_control_characters() {
+        let (raw, escaped) = ("a\x1b]0;b\x07\r\t", "a\\u001b]0;b\\u0007\\r\t");
+        for (is_terminal, expected) in [(true, escaped), (false, raw)] {
+            let ((out, out_writer), (err, err_writer)) = (io::pipe().unwrap(), io::pipe().unwrap());
+            let streams = Console::with_streams(Box::new(out_writer), Box::new(err_writer), "");
+            let mut console = Console { is_terminal, ..streams };
+
+            console.write(raw).unwrap();
+            console.write_line(raw).unwrap();
+            console.write_bytes(raw.as_bytes()).unwrap();
+            console.write_error_line(raw);
+            console.write_error_bytes(raw.as_bytes());
+            drop(console);
+
+            assert_eq!(io::read_to_string(out).unwrap(), format!("{expected}{expected}\n{raw}"));
+            assert_eq!(io::read_to_string(err).unwrap(), format!("{escaped}\n{raw}"));
+        }
+    }
 
     #[tokio::test]
     async fn each_prompt_reads_a_line_of_its_own() {
