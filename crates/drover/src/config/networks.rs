@@ -41,6 +41,9 @@ pub struct NetworkArgs {
     /// Forward packets between all links of this host, even if IP forwarding was disabled before
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     ip_forward_no_drop: Option<bool>,
+    /// Also accept VXLAN packets from this address or subnet, such as a NAT gateway between nodes
+    #[arg(long, value_name = "ADDRESS[/PREFIX]")]
+    data_path_source: Vec<String>,
 }
 
 /// Settings for the networks of this host.
@@ -92,6 +95,8 @@ impl NetworkConfig {
             ip_forward_no_drop: file
                 .value("ip-forward-no-drop", args.ip_forward_no_drop)?
                 .unwrap_or_default(),
+            data_path_sources: file
+                .parse_list("data-path-sources", args.data_path_source, |text| parse_source(&text))?,
         };
         if settings.fixed_cidr_v6.is_some() && !settings.ipv6 {
             file.warn("fixed-cidr-v6", "without effect unless \"ipv6\" is true");
@@ -152,6 +157,13 @@ fn parse_net(text: &str, example: &str) -> anyhow::Result<Ipv4Net> {
         "{net} is for loopback, multicast or reserved: use a private range, such as {example}"
     );
     Ok(net)
+}
+
+/// Parses a subnet, or a single address.
+fn parse_source(text: &str) -> anyhow::Result<Ipv4Net> {
+    let single = || Ipv4Net::new(text.parse().ok()?, 32);
+    let net = text.parse().ok().or_else(single);
+    net.with_context(|| format!("{text:?} is no IPv4 address or subnet, such as 192.0.2.1 or 192.0.2.0/24"))
 }
 
 /// Parses the address of the default bridge. A subnet stands for its first address.
@@ -230,6 +242,15 @@ mod tests {
     }
 
     #[test]
+    fn data_path_sources_are_addresses_or_subnets() {
+        let sources = |flags, json| read(flags, json).unwrap().0.data_path_sources;
+        let expected: [Ipv4Net; 2] = ["192.0.2.1/32", "10.0.0.0/8"].map(|net| net.parse().unwrap());
+
+        assert_eq!(sources("", r#"{"data-path-sources": ["192.0.2.1", "10.0.0.0/8"]}"#), expected);
+        assert_eq!(sources("--data-path-source 192.0.2.1 --data-path-source 10.0.0.0/8", "{}"), expected);
+    }
+
+    #[test]
     fn empty_values_set_nothing() {
         let json = r#"{"bip": "", "mtu": 0, "ip": "", "fixed-cidr-v6": ""}"#;
 
@@ -260,6 +281,7 @@ mod tests {
             ("bip", r#""255.255.255.255/32""#, "must be from 8 to 30"),
             ("bip", r#""127.0.0.1/16""#, "use a private range"),
             ("fixed-cidr-v6", r#""10.0.0.0/8""#, "such as fd00:1::/64"),
+            ("data-path-sources", r#"["gateway"]"#, "such as 192.0.2.1 or 192.0.2.0/24"),
             ("mtu", "20", "must be from 68 to 65535"),
             ("ip", r#""::1""#, "such as 127.0.0.1"),
             ("default-address-pools", r#"["10.0.0.0/8"]"#, r#"a pool such as {"base""#),

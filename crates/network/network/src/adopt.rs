@@ -55,6 +55,7 @@ impl Host {
             firewall: Firewall::new(open(Protocol::Netfilter)?),
             logged_legacy_drops: Mutex::default(),
             service_ports: Mutex::default(),
+            data_path: Mutex::default(),
             flows: open(Protocol::Netfilter)?,
             bridges,
             bridge_mtu: mtu,
@@ -74,6 +75,7 @@ impl Host {
                 containers: BTreeMap::new(),
             }),
         };
+        host.adopt_data_path()?;
         host.adopt(rules)?;
         host.refresh_host_networks()?;
         host.open_firewall();
@@ -165,6 +167,7 @@ impl HostPaths {
             overlays: subdir("overlays"),
             records: subdir("attached"),
             locals: subdir("local"),
+            data_path: subdir("data-path"),
             forwarding_was_off: subdir("no-router"),
             ipv6_forwarding_was_off: subdir("no-ipv6-router"),
         };

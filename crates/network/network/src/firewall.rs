@@ -142,11 +142,13 @@ impl Host {
     }
 
     fn bridge_names(&self) -> BridgeNames {
+        BridgeNames { all: self.container_bridges(), ipv6: self.locals.ipv6_bridges() }
+    }
+
+    /// Returns the names of the host's own bridges, and of those of local networks.
+    pub(crate) fn container_bridges(&self) -> Vec<String> {
         let own = Bridge::ALL.map(|bridge| bridge.name().to_owned());
-        BridgeNames {
-            all: own.into_iter().chain(self.locals.bridges()).collect(),
-            ipv6: self.locals.ipv6_bridges(),
-        }
+        own.into_iter().chain(self.locals.bridges()).collect()
     }
 }
 

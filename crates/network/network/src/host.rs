@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use netlink::{Batch, Socket, link};
-use packet_filter::{Endpoint, Firewall, PublishedPort, Table, TransparentProxyTable};
+use packet_filter::{DataPath, Endpoint, Firewall, PublishedPort, Table, TransparentProxyTable};
 
 use crate::bridge::{self, PerBridge};
 use crate::container::{self, NamespaceBuilder};
@@ -41,6 +41,8 @@ pub(crate) struct Host {
     pub(crate) logged_legacy_drops: Mutex<Vec<Difference>>,
     /// The ports on which services are published.
     pub(crate) service_ports: Mutex<BTreeSet<(Protocol, u16)>>,
+    /// The filter of the data path port; `None` until the host has had an overlay.
+    pub(crate) data_path: Mutex<Option<DataPath>>,
     /// The socket for conntrack requests.
     pub(crate) flows: Socket,
     /// The interface indices of the bridges.
@@ -69,6 +71,8 @@ pub(crate) struct HostPaths {
     pub(crate) overlays: PathBuf,
     pub(crate) records: PathBuf,
     pub(crate) locals: PathBuf,
+    /// The record of the filter of the data path port.
+    pub(crate) data_path: PathBuf,
     /// A file that exists if forwarding was off before the first container was attached.
     pub(crate) forwarding_was_off: PathBuf,
     /// A file that exists if IPv6 forwarding was off before the first network needed it.
@@ -412,6 +416,9 @@ impl Host {
         drop(applying);
         let mut result = self.remove_unused_overlays();
         let _applying = self.lock_overlays();
+        if let Some(underlay) = underlay {
+            self.accept_nodes_of(desired, underlay.address)?;
+        }
         for (overlay, underlay) in desired.iter().zip(underlay.iter().cycle()) {
             let applied = self
                 .overlay(&overlay.network_id)
@@ -424,6 +431,7 @@ impl Host {
     pub(crate) fn apply_deltas(&self, deltas: &[EndpointDelta]) -> Result<(), Error> {
         let underlay = self.state().underlay.ok_or(Error::NotConnected)?;
         let _applying = self.lock_overlays();
+        self.accept_added_nodes(deltas)?;
         for delta in deltas {
             let unknown = || Error::UnknownOverlay { network: delta.network_id.clone() };
             let overlay = self.find_overlay(&delta.network_id).ok_or_else(unknown)?;
@@ -456,7 +464,8 @@ impl Host {
             let ids: Vec<_> = ids.into_iter().map(|(id, _)| id.clone()).collect();
             ids.iter().filter_map(|id| state.overlays.remove(id)).collect()
         };
-        left_over.iter().map(|overlay| overlay.remove()).fold(Ok(()), Result::and)
+        let removed = left_over.iter().map(|overlay| overlay.remove()).fold(Ok(()), Result::and);
+        removed.and(self.close_data_path_outside_cluster())
     }
 
     pub(crate) fn lock_overlays(&self) -> MutexGuard<'_, ()> {
@@ -486,9 +495,8 @@ impl Host {
         };
         let detached = ids.iter().map(|id| self.detach(id)).fold(Ok(()), Result::and);
         self.state().overlays.values().for_each(|overlay| overlay.set_desired(false));
-        let removed = self.remove_unused_overlays();
         self.state().underlay = None;
-        detached.and(removed)
+        detached.and(self.remove_unused_overlays())
     }
 
     pub(crate) fn destroy(&self) -> Result<(), Error> {
@@ -497,6 +505,7 @@ impl Host {
         let mut result = ids.iter().map(|id| self.detach(id)).fold(Ok(()), Result::and);
         self.state().overlays.values().for_each(|overlay| overlay.set_desired(false));
         result = result.and(self.remove_unused_overlays());
+        result = result.and(self.remove_data_path());
         result = result.and(self.table.remove().map_err(Error::from));
         result = result.and(self.transparent_proxy.remove().map_err(Error::from));
         let links = Bridge::ALL.map(|bridge| bridge.name().to_owned());

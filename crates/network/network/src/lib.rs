@@ -18,6 +18,7 @@ mod bridge;
 mod bridge_address;
 mod container;
 mod container_filter;
+mod data_path;
 mod diff;
 mod difference;
 mod error;

@@ -25,6 +25,8 @@ pub struct Settings {
     pub host_ip: Ipv4Addr,
     /// `true` if the host routes between its other links too, even if forwarding was off before.
     pub ip_forward_no_drop: bool,
+    /// The source addresses from which VXLAN packets are accepted beside those of nodes.
+    pub data_path_sources: Vec<Ipv4Net>,
 }
 
 impl Settings {
@@ -46,6 +48,7 @@ impl Default for Settings {
             icc: true,
             host_ip: Ipv4Addr::UNSPECIFIED,
             ip_forward_no_drop: false,
+            data_path_sources: Vec::new(),
         }
     }
 }

@@ -4,6 +4,8 @@ use std::net::Ipv4Addr;
 
 use netlink::nft::{ElementData, ElementFormatter};
 
+use crate::data_path;
+
 /// The formatter for the elements of all tables.
 pub(crate) const ELEMENT_FORMATTER: ElementFormatter = ElementFormatter { element, data };
 
@@ -26,6 +28,7 @@ fn element(map: &str, key: &[u8]) -> Option<String> {
         "backends" => address(0)
             .zip(slot(4))
             .map(|(address, slot)| format!("backend {} of {address}", u64::from(slot) + 1)),
+        data_path::NODES => data_path::format_node(key),
         _ => None,
     }
 }

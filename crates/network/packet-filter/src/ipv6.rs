@@ -1,5 +1,5 @@
 //! The host's nftables table `drover_ipv6`: the rules and published ports of bridges with IPv6. It exists only on hosts
-//! that use IPv6 for containers.
+//! that use IPv6 for containers, or as the underlay.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv6Addr, SocketAddrV6};
@@ -13,7 +13,7 @@ use netlink::nft::{
 use netlink::{Difference, Error, Ipv6Net, Socket};
 
 use crate::table::{FORWARD, IS_DNAT, POSTROUTING, PREROUTING, PUBLISHED, RTN_LOCAL, TABLES};
-use crate::{ForwardPolicy, LocalBridge, Protocol, host_bridges, local};
+use crate::{DataPath, ForwardPolicy, LocalBridge, Protocol, data_path, host_bridges, local};
 
 const TABLE: &str = TABLES[2];
 const REGISTER: Register = Register::FIRST;
@@ -58,8 +58,9 @@ pub struct Ipv6Table {
 
 #[derive(Debug, Default)]
 struct TableState {
-    /// `None` while the table is not needed.
+    /// `None` while no container needs the table.
     rules: Option<Ipv6Rules>,
+    data_path: Option<DataPath>,
     verified: VerifiedGeneration,
 }
 
@@ -69,39 +70,57 @@ impl Ipv6Table {
         Ipv6Table { socket, state: Mutex::default() }
     }
 
-    /// Replaces the table atomically unless it has these rules, or removes it for `None`. Returns the published ports
-    /// whose target has changed.
+    /// Replaces the table atomically unless it has these rules, or removes them for `None`. Returns the published
+    /// ports whose target has changed.
     pub fn update(&self, rules: Option<Ipv6Rules>) -> Result<Vec<Ipv6Port>, Error> {
         let mut state = self.lock_state();
         if state.rules == rules {
             return Ok(Vec::new());
         }
-        self.commit(rules.as_ref())?;
-        let previous = std::mem::replace(&mut *state, TableState { rules, verified: None });
+        self.commit(rules.as_ref(), state.data_path.as_ref())?;
+        let previous = std::mem::replace(&mut state.rules, rules);
         let none = BTreeMap::new();
         let [before, after] =
-            [&previous, &*state].map(|state| state.rules.as_ref().map_or(&none, |rules| &rules.ports));
+            [&previous, &state.rules].map(|rules| rules.as_ref().map_or(&none, |rules| &rules.ports));
         let ports = before.keys().chain(after.keys());
         Ok(ports.filter(|port| before.get(port) != after.get(port)).copied().collect())
+    }
+
+    /// Sets or removes the filter of an IPv6 data path, atomically.
+    pub fn set_data_path(&self, data_path: Option<DataPath>) -> Result<(), Error> {
+        let mut state = self.lock_state();
+        if state.data_path != data_path {
+            self.commit(state.rules.as_ref(), data_path.as_ref())?;
+            state.data_path = data_path;
+        }
+        Ok(())
+    }
+
+    /// Records the filter of an earlier process, and leaves its table alone until the other rules are known too.
+    pub fn adopt_data_path(&self, data_path: DataPath) {
+        self.lock_state().data_path = Some(data_path);
     }
 
     /// Creates the table again with its desired contents, or removes one that is not needed. Returns its ports.
     pub fn recreate(&self) -> Result<Vec<Ipv6Port>, Error> {
         let state = self.lock_state();
-        self.commit(state.rules.as_ref())?;
+        self.commit(state.rules.as_ref(), state.data_path.as_ref())?;
         Ok(state.rules.iter().flat_map(|rules| rules.ports.keys().copied()).collect())
     }
 
     /// Returns the differences between the table and its desired contents.
     pub fn diff(&self) -> Result<Vec<Difference>, Error> {
         let mut state = self.lock_state();
-        let TableState { rules: Some(rules), verified } = &mut *state else { return Ok(Vec::new()) };
+        let TableState { rules, data_path, verified } = &mut *state;
+        if rules.is_none() && data_path.is_none() {
+            return Ok(Vec::new());
+        }
         let formatter = ElementFormatter { element: format_key, data: format_endpoint };
-        nft::diff(&self.socket, || build_table(Some(rules)), formatter, verified)
+        nft::diff(&self.socket, || build_table(rules.as_ref(), data_path.as_ref()), formatter, verified)
     }
 
-    fn commit(&self, rules: Option<&Ipv6Rules>) -> Result<(), Error> {
-        build_table(rules).commit(&self.socket, "set up the nftables table for IPv6")
+    fn commit(&self, rules: Option<&Ipv6Rules>, data_path: Option<&DataPath>) -> Result<(), Error> {
+        build_table(rules, data_path).commit(&self.socket, "set up the nftables table for IPv6")
     }
 
     fn lock_state(&self) -> MutexGuard<'_, TableState> {
@@ -111,11 +130,15 @@ impl Ipv6Table {
 }
 
 /// Returns the transaction that replaces or removes the table.
-fn build_table(rules: Option<&Ipv6Rules>) -> Transaction {
+fn build_table(rules: Option<&Ipv6Rules>, data_path: Option<&DataPath>) -> Transaction {
     let mut transaction = Transaction::with_family(Family::Ipv6, TABLE);
     // Removing a missing table fails, and adding an existing one does not.
     transaction.add_table();
     transaction.remove_table();
+    if let Some(data_path) = data_path {
+        transaction.add_table();
+        data_path::add(&mut transaction, data_path);
+    }
     let Some(Ipv6Rules { bridges, ports, forward_policy }) = rules else { return transaction };
     transaction.add_table();
     add_published(&mut transaction, ports);
@@ -201,7 +224,10 @@ fn endpoint_value(to: &SocketAddrV6) -> Vec<u8> {
     [&to.ip().octets()[..], &to.port().to_be_bytes(), &[0, 0]].concat()
 }
 
-fn format_key(_map: &str, key: &[u8]) -> Option<String> {
+fn format_key(map: &str, key: &[u8]) -> Option<String> {
+    if map == data_path::NODES {
+        return data_path::format_node(key);
+    }
     let [protocol, _, _, _, high, low, _, _] = *key.last_chunk()?;
     let (port, protocol) = (u16::from_be_bytes([high, low]), Protocol::from_number(protocol)?.name());
     Some(format!("the published IPv6 port {port}/{protocol}"))

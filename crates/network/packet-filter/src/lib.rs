@@ -1,5 +1,6 @@
 //! nftables rules for containers: published ports (destination NAT), masquerading, isolation of networks,
-//! load balancing of virtual IPs, and redirection of DNS queries. Also transparent proxying of a loopback port.
+//! load balancing of virtual IPs, and redirection of DNS queries. Also transparent proxying of a loopback port, and
+//! the filter of the VXLAN port ([`DataPath`]).
 //!
 //! A host has one [`Table`] for its own bridges, one for those of networks that users created, an
 //! [`Ipv6Table`], a [`TransparentProxyTable`], and its own [`Firewall`], in which container traffic is accepted.
@@ -14,6 +15,7 @@
 pub mod balance;
 mod bridge;
 mod bridge_rules;
+mod data_path;
 pub mod dns_redirect;
 mod element_format;
 mod firewall;
@@ -29,6 +31,7 @@ mod transparent_proxy;
 mod virtual_ip;
 
 pub use bridge::Bridge;
+pub use data_path::DataPath;
 pub use firewall::{BridgeNames, Firewall};
 pub use host_bridges::{FORWARDING_KINDS, HostRules};
 pub use input::InputPort;

@@ -12,7 +12,7 @@ use netlink::nft::{
 use netlink::{Difference, Error, Socket};
 
 use crate::element_format::{ELEMENT_FORMATTER, address_at};
-use crate::{HostRules, LocalBridge, Protocol, host_bridges, local};
+use crate::{DataPath, HostRules, LocalBridge, Protocol, data_path, host_bridges, local};
 
 /// The tables for the host's own bridges and for those of users' networks, and the one for IPv6.
 pub(crate) const TABLES: [&str; 3] = ["drover", "drover_local", "drover_ipv6"];
@@ -91,6 +91,7 @@ pub enum ForwardPolicy {
 struct TableState {
     rules: TableRules,
     ports: BTreeMap<PublishedPort, Endpoint>,
+    data_path: Option<DataPath>,
     /// `false` before the table is created and after it is removed.
     is_enabled: bool,
     verified: VerifiedGeneration,
@@ -99,16 +100,27 @@ struct TableState {
 impl Table {
     /// Creates a handle; the socket must be in the host's namespace. [`Table::replace`] creates the table.
     pub fn new(socket: Socket, rules: TableRules) -> Table {
-        let state = TableState { rules, ports: BTreeMap::new(), is_enabled: false, verified: None };
+        let state =
+            TableState { rules, ports: BTreeMap::new(), data_path: None, is_enabled: false, verified: None };
         Table { socket, state: Mutex::new(state) }
     }
 
     /// Creates the table, replacing an existing one atomically.
     pub fn replace(&self, rules: TableRules, ports: &[(PublishedPort, Endpoint)]) -> Result<(), Error> {
         let mut state = self.lock_state();
-        *state =
-            TableState { rules, ports: ports.iter().copied().collect(), is_enabled: true, verified: None };
+        let (ports, data_path) = (ports.iter().copied().collect(), state.data_path.take());
+        *state = TableState { rules, ports, data_path, is_enabled: true, verified: None };
         self.commit_table(&state)
+    }
+
+    /// Sets or removes the filter of an IPv4 data path, atomically. A table that is not created yet will have it.
+    pub fn set_data_path(&self, data_path: Option<DataPath>) -> Result<(), Error> {
+        let mut state = self.lock_state();
+        let previous = std::mem::replace(&mut state.data_path, data_path);
+        if !state.is_enabled || state.data_path == previous {
+            return Ok(());
+        }
+        self.commit_table(&state).inspect_err(|_| state.data_path = previous)
     }
 
     /// Creates the table again with its desired contents.
@@ -254,6 +266,9 @@ fn build_table(state: &TableState) -> Transaction {
     match &state.rules {
         TableRules::Host(rules) => host_bridges::add(&mut transaction, rules),
         TableRules::Local(bridges) => local::add(&mut transaction, bridges),
+    }
+    if let Some(data_path) = &state.data_path {
+        data_path::add(&mut transaction, data_path);
     }
     let ports: Vec<_> = state.ports.iter().map(|(port, to)| (*port, *to)).collect();
     put_elements(&mut transaction, &ports);

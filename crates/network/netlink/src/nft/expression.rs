@@ -51,6 +51,7 @@ pub enum Field {
     Destination,
     Ipv6Source,
     Ipv6Destination,
+    SourcePort,
     DestinationPort,
     InputName,
     OutputName,
@@ -148,6 +149,7 @@ impl Expression<'_> {
                 | Field::Destination
                 | Field::Ipv6Source
                 | Field::Ipv6Destination
+                | Field::SourcePort
                 | Field::DestinationPort
                 | Field::SourceMacSuffix(_) => "payload",
                 Field::DestinationKind => "fib",
@@ -303,6 +305,7 @@ fn load(data: &mut AttributeWriter<'_>, field: Field, to: Register) {
         Field::Destination => payload(data, to, NETWORK_HEADER, 16, 4),
         Field::Ipv6Source => payload(data, to, NETWORK_HEADER, 8, 16),
         Field::Ipv6Destination => payload(data, to, NETWORK_HEADER, 24, 16),
+        Field::SourcePort => payload(data, to, TRANSPORT_HEADER, 0, 2),
         Field::DestinationPort => payload(data, to, TRANSPORT_HEADER, 2, 2),
         Field::DestinationKind => {
             const NFT_FIB_RESULT_ADDRTYPE: u32 = 3;

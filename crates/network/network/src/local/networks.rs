@@ -264,7 +264,9 @@ impl Host {
             state.user_networks().filter_map(LocalNetwork::local_bridge).collect();
         let ports: Vec<_> = state.containers.values().flat_map(LocalContainer::redirects).collect();
         self.locals.table.replace(TableRules::Local(bridges), &ports)?;
-        self.apply_ipv6_rules(&state)
+        let ipv6 = self.apply_ipv6_rules(&state);
+        drop(state);
+        ipv6.and(self.filter_container_bridges())
     }
 
     /// Takes over the attachments of a container from an earlier process.

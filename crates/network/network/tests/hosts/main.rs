@@ -5,6 +5,7 @@
 mod balance;
 mod churn;
 mod container;
+mod data_path;
 mod firewall;
 mod in_flight;
 mod ipv6;
