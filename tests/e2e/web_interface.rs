@@ -1,6 +1,8 @@
 //! The web interface in Chromium: deploy, scale, a failed node, logs, a terminal, and the past.
 
 use std::fs::File;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
 use std::path::Path;
 
 use serde_json::json;
@@ -42,6 +44,7 @@ fn a_cluster_is_operated_from_a_browser() {
     lose_a_node(&lab, &browser);
     look_at_the_past(&browser);
     use_a_phone(&browser);
+    reload_and_visit_another_port(&browser, &link);
     look_without_permission_to_change(&lab, &browser, dir.path());
 }
 
@@ -161,6 +164,36 @@ fn use_a_phone(browser: &Browser) {
     browser.resize(1280, 800);
 }
 
+fn reload_and_visit_another_port(browser: &Browser, link: &str) {
+    browser.click("Services");
+    let page = browser.run("return location.href", &[]);
+    browser.open("about:blank");
+    browser.open(page.as_str().unwrap());
+    browser.wait_for_text("logger");
+    let other = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}/", other.local_addr().unwrap());
+    let (sender, requests) = std::sync::mpsc::channel();
+    std::thread::spawn(move || {
+        // Browsers also open connections that they do not use.
+        for mut client in other.incoming().flatten() {
+            let sender = sender.clone();
+            std::thread::spawn(move || {
+                let lines = BufReader::new(&client).lines().map_while(Result::ok);
+                let _ended = sender.send(lines.take_while(|line| !line.is_empty()).collect::<String>());
+                let _closed =
+                    client.write_all(b"HTTP/1.0 200 OK\r\nContent-Type: text/plain\r\n\r\nanother server");
+            });
+        }
+    });
+
+    browser.run("location.href = arguments[0]", &[url.into()]);
+
+    browser.wait_for_text("another server");
+    let (received, secret) = (requests.try_iter().collect::<String>(), link.split('/').nth(3).unwrap());
+    assert!(received.contains("GET / ") && !received.contains(secret), "{received}");
+    assert!(!received.to_lowercase().contains("cookie"), "{received}");
+}
+
 fn look_without_permission_to_change(lab: &Lab, browser: &Browser, dir: &Path) {
     let socket = lab.host_dir("m1").join("drover-read.sock");
     let (_ui, link) = forward(lab, &socket, &dir.join("read-only"));
@@ -186,18 +219,17 @@ fn the_interface_survives_the_loss_of_a_manager() {
         output.display()
     );
     let _ui = BackgroundProcess::start(lab.command_on("w1", &["sh", "-c", &script]));
-    let jar = dir.path().join("cookies").display().to_string();
     let link = eventually(20, "there is a link", || {
         let text = std::fs::read_to_string(&output).unwrap_or_default();
         text.lines().next().map(str::to_owned).ok_or_else(|| "none".to_owned())
     });
-    let get = |url: &str| lab.sh("w1", &format!("curl -sS -m 10 -f -L -c {jar} -b {jar} '{url}'"));
+    let get = |url: &str| lab.sh("w1", &format!("curl -sS -m 10 -f '{url}'"));
     get(&link.0).prints(&["<title>Drover</title>"]);
 
     lab.run_lab("kill", &["m2"]).success();
 
     eventually(60, "another manager answers", || {
-        let nodes = get("http://127.0.0.1:4000/nodes").into_result()?;
+        let nodes = get(&link.0.replace("/ui/", "/nodes")).into_result()?;
         if nodes.contains("\"down\"") { Ok(()) } else { Err(nodes) }
     });
     lab.sh("w1", "curl -sS -f http://127.0.0.1:4000/nodes").fails_with(&["403"]);

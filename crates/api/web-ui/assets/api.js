@@ -1,6 +1,15 @@
 // Requests to the Engine API of the server that this page comes from.
 
 /**
+ * Returns the URL of a path of the API. It is relative to the interface, since `drover ui` puts its secret before both.
+ *
+ * @param {string} path
+ */
+export function apiUrl(path) {
+  return new URL(`..${path}`, import.meta.url);
+}
+
+/**
  * Sends a request, and returns the response as JSON. An error has the message of the server.
  *
  * @param {string} method
@@ -24,7 +33,7 @@ export async function request(method, path, body, signal) {
 async function send(method, path, body, signal) {
   const headers = body === undefined ? undefined : { "Content-Type": "application/json" };
   const content = body === undefined ? undefined : JSON.stringify(body);
-  const response = await fetch(path, { method, headers, body: content, signal });
+  const response = await fetch(apiUrl(path), { method, headers, body: content, signal });
   if (response.ok) return response;
   const text = await response.text();
   let message = text;

@@ -1,5 +1,6 @@
 // A shell in a container. The server emulates the terminal, and this page displays its screen.
 
+import { apiUrl } from "./api.js";
 import { openDialog } from "./dialog.js";
 import { element, render } from "./dom.js";
 
@@ -42,8 +43,7 @@ const CURSOR_KEYS = /** @type {Record<string, string>} */ ({
  * @param {string} name
  */
 export function openTerminal(task, name) {
-  const scheme = location.protocol === "https:" ? "wss" : "ws";
-  const socket = new WebSocket(`${scheme}://${location.host}/containers/${task}/terminal`);
+  const socket = new WebSocket(apiUrl(`/containers/${task}/terminal`).href.replace(/^http/, "ws"));
   const send = (/** @type {unknown} */ message) => {
     if (socket.readyState === WebSocket.OPEN) socket.send(JSON.stringify(message));
   };

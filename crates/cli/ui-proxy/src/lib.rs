@@ -2,8 +2,9 @@
 //!
 //! [`UiProxy`] forwards requests over the client's own connection to the daemon: a Unix socket, TLS or SSH. Other users of
 //! this computer and pages of other sites could connect too, so that each request needs a secret (`session`), which
-//! the browser gets from the link. If the daemon cannot be reached, another manager answers (`upstream`).
+//! is part of the link's path. If the daemon cannot be reached, another manager answers (`upstream`).
 
+mod earlier_scripts;
 mod session;
 mod upstream;
 
@@ -22,6 +23,7 @@ use hyper_util::rt::TokioIo;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
+use earlier_scripts::Replacement;
 use session::{Admission, Session};
 use upstream::Upstream;
 
@@ -78,20 +80,21 @@ impl UiProxy {
     }
 }
 
-async fn handle(request: Request<Incoming>, session: &Session, upstream: &Upstream) -> Response<ProxyBody> {
+async fn handle(
+    mut request: Request<Incoming>,
+    session: &Session,
+    upstream: &Upstream,
+) -> Response<ProxyBody> {
     match session.admit(request.uri(), request.headers()) {
-        Admission::Allowed => {}
-        Admission::Redirect { cookie } => {
-            let mut response = text(StatusCode::SEE_OTHER, String::new());
-            response.headers_mut().insert(header::LOCATION, HeaderValue::from_static(PATH));
-            response.headers_mut().insert(header::SET_COOKIE, cookie);
-            return response;
-        }
+        Admission::Allowed(target) => *request.uri_mut() = target,
         Admission::Refused(reason) => return text(StatusCode::FORBIDDEN, format!("{reason}\n")),
     }
-    forward(request, upstream).await.unwrap_or_else(|error| {
+    let mut response = forward(request, upstream).await.unwrap_or_else(|error| {
         text(StatusCode::BAD_GATEWAY, format!("the daemon cannot be reached: {error}\n"))
-    })
+    });
+    // The address of a page contains the secret.
+    response.headers_mut().insert(header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
+    response
 }
 
 /// Forwards a request, and connects both sides if they agree on another protocol, such as WebSocket.
@@ -100,6 +103,7 @@ async fn forward(
     upstream: &Upstream,
 ) -> Result<Response<ProxyBody>, upstream::Error> {
     let browser = request.extensions_mut().remove::<OnUpgrade>();
+    let replacement = Replacement::find(request.uri().path());
     let mut response = upstream.send(request).await?;
     if response.status() == StatusCode::SWITCHING_PROTOCOLS
         && let Some(browser) = browser
@@ -114,6 +118,14 @@ async fn forward(
         });
         let (parts, _no_body) = response.into_parts();
         return Ok(Response::from_parts(parts, Either::Right(Full::default())));
+    }
+    if let Some(replacement) = replacement.filter(|_| response.status() == StatusCode::OK) {
+        let (mut parts, script) = response.into_parts();
+        parts.headers.remove(header::CONTENT_LENGTH);
+        return Ok(Response::from_parts(
+            parts,
+            Either::Right(replacement.apply(&read(script).await?).into()),
+        ));
     }
     Ok(response.map(Either::Left))
 }

@@ -1,8 +1,10 @@
 //! The secret that a browser needs, and the names by which it may reach the proxy.
+//!
+//! The secret is the first segment of every path. A cookie would go to all ports of this computer (RFC 6265, 8.5).
 
 use std::net::SocketAddr;
 
-use http::{HeaderMap, HeaderValue, Uri, header};
+use http::{HeaderMap, Uri, header};
 use rand::Rng;
 use rand::distr::Alphanumeric;
 
@@ -19,11 +21,8 @@ pub(crate) struct Session {
 /// The decision on a request.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Admission {
-    Allowed,
-    /// The request has the link's secret, which becomes a cookie.
-    Redirect {
-        cookie: HeaderValue,
-    },
+    /// The request goes to this path and query of the daemon.
+    Allowed(Uri),
     Refused(&'static str),
 }
 
@@ -34,7 +33,7 @@ impl Session {
     }
 
     pub fn link(&self, path: &str) -> String {
-        format!("http://{}{path}?token={}", self.address, self.token)
+        format!("http://{}/{}{path}", self.address, self.token)
     }
 
     pub fn admit(&self, uri: &Uri, headers: &HeaderMap) -> Admission {
@@ -43,36 +42,29 @@ impl Session {
         if self.address.ip().is_loopback() && !self.is_own_name(header(header::HOST)) {
             return Admission::Refused("this name does not stand for the interface of Drover");
         }
-        // Pages on other ports of this computer get the cookie too, and may open a WebSocket.
+        // The daemon refuses other requests of such pages, but trusts a WebSocket on its Unix socket.
         let origin = header(header::ORIGIN);
         let is_own_origin =
             origin.split_once("://").is_some_and(|(_, origin)| origin == header(header::HOST));
         if headers.contains_key(header::UPGRADE) && !origin.is_empty() && !is_own_origin {
             return Admission::Refused("pages of other sites have no access");
         }
-        let (name, token) = (self.cookie_name(), self.token.as_str());
-        let has_token = |text: &str, name: &str, separator: char| {
-            let values = text.split(separator).filter_map(|pair| pair.trim().split_once('='));
-            values.into_iter().any(|(key, value)| key == name && value == token)
-        };
-        if has_token(header(header::COOKIE), &name, ';') {
-            return Admission::Allowed;
-        }
-        if has_token(uri.query().unwrap_or_default(), "token", '&') {
-            let cookie = format!("{name}={token}; Path=/; HttpOnly; SameSite=Strict");
-            let cookie = HeaderValue::try_from(cookie).expect("a token has letters and digits");
-            return Admission::Redirect { cookie };
-        }
-        Admission::Refused("open the link that `drover ui` has printed")
+        self.strip_token(uri)
+            .map_or(Admission::Refused("open the link that `drover ui` has printed"), Admission::Allowed)
+    }
+
+    /// Returns the path and query after the secret; `None` if the path does not begin with it.
+    fn strip_token(&self, uri: &Uri) -> Option<Uri> {
+        let (token, rest) =
+            uri.path_and_query()?.as_str().strip_prefix('/')?.split_at_checked(TOKEN_LENGTH)?;
+        // All bytes are compared, so that the time does not tell how many are right.
+        let difference =
+            token.bytes().zip(self.token.bytes()).fold(0, |all, (one, other)| all | (one ^ other));
+        (difference == 0 && rest.starts_with('/')).then(|| rest.parse().ok())?
     }
 
     fn is_own_name(&self, host: &str) -> bool {
         host == self.address.to_string() || host == format!("localhost:{}", self.address.port())
-    }
-
-    /// Returns the name of the cookie. Browsers share cookies between the ports of a host.
-    fn cookie_name(&self) -> String {
-        format!("drover-ui-{}", self.address.port())
     }
 }
 
@@ -80,51 +72,39 @@ impl Session {
 mod tests {
     use super::*;
 
-    fn admit(session: &Session, path: &str, host: &str, cookie: &str) -> Admission {
-        let mut headers = HeaderMap::new();
-        headers.insert(header::HOST, host.parse().unwrap());
-        headers.insert(header::COOKIE, cookie.parse().unwrap());
-        session.admit(&path.parse().unwrap(), &headers)
+    fn admit(session: &Session, path: &str, headers: &[(header::HeaderName, &str)]) -> Admission {
+        let headers = headers.iter().map(|(name, value)| (name.clone(), value.parse().unwrap())).collect();
+        session.admit(&path.replace("SECRET", &session.token).parse().unwrap(), &headers)
     }
 
     #[test]
     fn requests_need_the_secret_and_the_right_name() {
         let session = Session::new(([127, 0, 0, 1], 4000).into());
-        let link: Uri = session.link("/ui/").parse().unwrap();
-        let path = link.path_and_query().unwrap().as_str();
+        let cookie = format!("drover-ui-4000={}", session.token);
+        let admit = |path, host| admit(&session, path, &[(header::HOST, host), (header::COOKIE, &cookie)]);
+        let almost = format!("/{}-/ui/", &session.token[..TOKEN_LENGTH - 1]);
 
-        let Admission::Redirect { cookie } = admit(&session, path, "127.0.0.1:4000", "") else {
-            panic!("the link is accepted");
-        };
-
-        let cookie = cookie.to_str().unwrap().split(';').next().unwrap();
-        let cookies = format!("a=b; {cookie}");
         for host in ["127.0.0.1:4000", "localhost:4000"] {
-            assert_eq!(admit(&session, "/services", host, &cookies), Admission::Allowed);
+            assert_eq!(
+                admit("/SECRET/services?a=b", host),
+                Admission::Allowed(Uri::from_static("/services?a=b"))
+            );
         }
-        for (path, host, cookies) in [
-            ("/ui/", "127.0.0.1:4000", ""),
-            ("/ui/?token=", "127.0.0.1:4000", "drover-ui-4000="),
-            ("/ui/", "evil.example:4000", cookies.as_str()),
-            (path, "evil.example:4000", ""),
-        ] {
-            assert!(matches!(admit(&session, path, host, cookies), Admission::Refused(_)), "{path} {host}");
+        for path in
+            ["/", "/ui/", "/ui/?token=SECRET", "//ui/", "/SECRET", "/SECRETx/ui/", "/ui/SECRET/", &almost]
+        {
+            assert!(matches!(admit(path, "127.0.0.1:4000"), Admission::Refused(_)), "{path}");
         }
+        assert!(matches!(admit("/SECRET/ui/", "evil.example:4000"), Admission::Refused(_)));
     }
 
     #[test]
     fn websockets_of_other_pages_are_refused() {
         let session = Session::new(([127, 0, 0, 1], 4000).into());
         let is_allowed = |origin: &str| {
-            let cookie = format!("{}={}", session.cookie_name(), session.token);
-            let headers = [
-                (header::HOST, "127.0.0.1:4000"),
-                (header::COOKIE, &cookie),
-                (header::UPGRADE, "websocket"),
-                (header::ORIGIN, origin),
-            ];
-            let headers = headers.into_iter().map(|(name, value)| (name, value.parse().unwrap())).collect();
-            session.admit(&Uri::from_static("/containers/web/attach/ws"), &headers) == Admission::Allowed
+            let headers =
+                [(header::HOST, "127.0.0.1:4000"), (header::UPGRADE, "websocket"), (header::ORIGIN, origin)];
+            matches!(admit(&session, "/SECRET/containers/web/attach/ws", &headers), Admission::Allowed(_))
         };
 
         assert!(is_allowed("http://127.0.0.1:4000"));

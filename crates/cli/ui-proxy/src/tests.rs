@@ -5,10 +5,9 @@ use tokio::net::TcpStream;
 use super::*;
 
 /// Sends a request, and returns the response as text.
-async fn send(address: SocketAddr, path: &str, cookie: &str) -> String {
+async fn send(address: SocketAddr, path: &str) -> String {
     let mut stream = TcpStream::connect(address).await.unwrap();
-    let request =
-        format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nCookie: {cookie}\r\nConnection: close\r\n\r\n");
+    let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await.unwrap();
     let mut response = String::new();
     stream.read_to_string(&mut response).await.unwrap();
@@ -16,23 +15,29 @@ async fn send(address: SocketAddr, path: &str, cookie: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_browser_with_the_link_reaches_the_daemon() {
+async fn a_browser_with_the_link_reaches_the_daemon_and_stores_no_secret() {
     let dir = tempfile::tempdir().unwrap();
-    let responses = client::fake::responses([("GET /services", json!(["web"])), ("GET /info", json!({}))]);
+    let responses = client::fake::responses([
+        ("GET /services", json!(["web"])),
+        ("GET /info", json!({})),
+        ("GET /ui/api.js", json!("await fetch(path, { method })")),
+    ]);
     let output = client::fake::run(dir.path(), responses, "", async |context| {
         let proxy = UiProxy::bind(([127, 0, 0, 1], 0).into(), context.engine.host().clone()).await?;
         let (address, link) = (proxy.listener.local_addr()?, proxy.link());
         let serving = tokio::spawn(proxy.serve());
 
-        let refused = send(address, "/v1.50/services", "").await;
-        let admitted = send(address, link.split_once(&address.to_string()).unwrap().1, "").await;
-        let cookie = admitted.lines().find_map(|line| line.strip_prefix("set-cookie: ")).unwrap();
-        let services = send(address, "/v1.50/services", cookie.split(';').next().unwrap()).await;
+        let secret = link.strip_prefix(&format!("http://{address}")).unwrap().strip_suffix(PATH).unwrap();
+        let services = send(address, &format!("{secret}/v1.50/services")).await;
+        let refused = send(address, "/v1.50/services").await;
+        let earlier_script = send(address, &format!("{secret}/v1.50/ui/api.js")).await;
 
         serving.abort();
         assert!(refused.starts_with("HTTP/1.1 403"), "{refused}");
-        assert!(admitted.starts_with("HTTP/1.1 303"), "{admitted}");
         assert!(services.starts_with("HTTP/1.1 200") && services.ends_with("[\"web\"]"), "{services}");
+        assert!(!services.contains(secret) && !services.contains("set-cookie"), "{services}");
+        assert!(services.contains("referrer-policy: no-referrer"), "{services}");
+        assert!(earlier_script.contains("await fetch(`..${path}`, { method })"), "{earlier_script}");
         Ok(())
     })
     .await;
