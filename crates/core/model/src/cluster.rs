@@ -41,6 +41,26 @@ pub struct Cluster {
     pub users: BTreeMap<String, User>,
     /// Written by: `acme`.
     pub acme_account: Option<crate::AcmeAccount>,
+    /// The lock of the upgrade that is in progress. Written by: `control`.
+    pub upgrade_lock: Option<UpgradeLock>,
+}
+
+/// The lock that keeps upgrades from running at the same time. Managers of earlier releases drop it, and its holder then
+/// takes it again.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UpgradeLock {
+    pub holder: UpgradeHolder,
+    /// The time from which another upgrade can take the lock, unless it is renewed.
+    pub expires_at: Timestamp,
+}
+
+/// The holder of an [`UpgradeLock`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum UpgradeHolder {
+    /// A client, by the id that it has chosen.
+    Client(String),
+    /// The installation of a binary on one node, for a client that takes no lock.
+    Installation { node: NodeId, digest: String },
 }
 
 /// The settings of a cluster.
@@ -254,6 +274,7 @@ mod tests {
             last_vni: None,
             removed_nodes: BTreeMap::new(),
             acme_account: None,
+            upgrade_lock: None,
             users: BTreeMap::new(),
         }
     }

@@ -10,7 +10,9 @@ mod address_pool;
 mod attachment;
 mod certificate;
 mod cluster;
+mod confidential_label;
 mod container;
+mod daemon_ports;
 mod dependency;
 mod drain_label;
 mod endpoint;
@@ -48,8 +50,12 @@ mod volume_label;
 pub use address_pool::check_pools;
 pub use attachment::Attachment;
 pub use certificate::{AcmeAccount, Certificate, IssuedCertificate, OrderFailure};
-pub use cluster::{Cluster, ClusterSpec, JoinTokens, RaftSpec, RootCa, RootRotation, UnlockKey};
+pub use cluster::{
+    Cluster, ClusterSpec, JoinTokens, RaftSpec, RootCa, RootRotation, UnlockKey, UpgradeHolder, UpgradeLock,
+};
+pub use confidential_label::is_confidential_label;
 pub use container::{AppArmor, ContainerSpec, Dns, Healthcheck, LogDriver, Privileges, Seccomp, Ulimit};
+pub use daemon_ports::DaemonPorts;
 pub use dependency::{Condition, DEPENDS_ON_LABEL, Dependency, dependencies};
 pub use drain_label::{DRAIN_TIMEOUT_LABEL, drain_timeout};
 pub use endpoint::{
@@ -83,7 +89,10 @@ pub use resources::{GenericResource, Limits, Reservations, ReservedResources, Re
 pub use restart::{RestartCondition, RestartPolicy};
 pub use route::LabelFormat;
 pub use route_labels::{RouteLabels, STACK_LABEL};
-pub use routing_settings::{AcmeSettings, ChallengeType, TRAEFIK_LABELS_LABEL, accepts_traefik_labels};
+pub use routing_settings::{
+    AcmeSettings, ChallengeType, TRAEFIK_LABELS_LABEL, TRAEFIK_STRICT_LABEL, accepts_traefik_labels,
+    is_traefik_strict,
+};
 pub use secret::{Secret, SecretData, SecretKind, SecretMount, SecretSpec};
 pub use service::{Mode, NetworkAttachment, Service, ServiceSpec, TaskSpec, is_host_name};
 pub use spec::{RegistryAuth, Spec, SpecId, SpecVersion};

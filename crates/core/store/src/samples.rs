@@ -28,6 +28,7 @@ pub(crate) fn cluster(id: u128) -> Cluster {
         last_vni: None,
         removed_nodes: Default::default(),
         acme_account: None,
+        upgrade_lock: None,
         users: Default::default(),
     }
 }

@@ -142,6 +142,7 @@ fn default_cluster() -> Cluster {
         last_vni: None,
         removed_nodes: Default::default(),
         acme_account: None,
+        upgrade_lock: None,
         users: Default::default(),
     }
 }

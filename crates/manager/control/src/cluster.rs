@@ -6,7 +6,7 @@ use model::{
 };
 use store::{Change, Object};
 
-use crate::{Control, Error, ca_rotation, error::ErrorKind};
+use crate::{Control, Error, ca_rotation, error::ErrorKind, traefik};
 
 /// The initial state of a cluster.
 #[derive(Debug, Clone)]
@@ -38,7 +38,7 @@ pub struct InitialCluster {
 pub fn initial_changes(initial: InitialCluster) -> Vec<Change> {
     let InitialCluster {
         id,
-        spec,
+        mut spec,
         root_ca,
         join_tokens,
         unlock_key,
@@ -50,6 +50,7 @@ pub fn initial_changes(initial: InitialCluster) -> Vec<Change> {
         description,
         ingress,
     } = initial;
+    traefik::default_to_strict(&mut spec.labels);
     let meta = Meta::default();
     let cluster = Cluster {
         id,
@@ -66,6 +67,7 @@ pub fn initial_changes(initial: InitialCluster) -> Vec<Change> {
         last_vni: None,
         removed_nodes: Default::default(),
         acme_account: None,
+        upgrade_lock: None,
         users: Default::default(),
     };
     let ingress = Network {
@@ -140,6 +142,7 @@ impl Control {
             next.root_rotation = Some(ca_rotation::start_rotation(cluster, rotate.root_ca)?);
         }
         next.spec = spec;
+        traefik::update_settings(&view, &cluster.spec.labels, &mut next.spec.labels)?;
         if let Some(token) = rotate.worker {
             next.join_tokens.worker = token;
         }

@@ -1,6 +1,8 @@
 //! Conversion of the cluster object.
 
-use model::{Cluster, ClusterSpec, NodeId, RootRotation, Timestamp, UnlockKey, User};
+use model::{
+    Cluster, ClusterSpec, NodeId, RootRotation, Timestamp, UnlockKey, UpgradeHolder, UpgradeLock, User,
+};
 
 use crate::field::{
     convert_enum, convert_list, convert_number, convert_optional, convert_required, required, to_messages,
@@ -26,6 +28,7 @@ impl From<&Cluster> for pb::Cluster {
             removed_nodes,
             users,
             acme_account,
+            upgrade_lock,
         } = cluster;
         Self {
             id: Some((*id).into()),
@@ -43,6 +46,7 @@ impl From<&Cluster> for pb::Cluster {
             removed_nodes: removed_nodes.iter().map(pb::RemovedNode::from).collect(),
             users: users.iter().map(pb::User::from).collect(),
             acme_account: to_optional_message(acme_account),
+            upgrade_lock: to_optional_message(upgrade_lock),
         }
     }
 }
@@ -67,6 +71,7 @@ impl TryFrom<pb::Cluster> for Cluster {
             removed_nodes,
             users,
             acme_account,
+            upgrade_lock,
         } = cluster;
         Ok(Self {
             id: convert_required(id, "id")?,
@@ -84,7 +89,30 @@ impl TryFrom<pb::Cluster> for Cluster {
             removed_nodes: removed_nodes.into_iter().map(removed_node).collect::<Result<_, _>>()?,
             users: users.into_iter().map(user).collect::<Result<_, _>>()?,
             acme_account: acme_account.map(Into::into),
+            upgrade_lock: upgrade_lock.map(Into::into),
         })
+    }
+}
+
+impl From<&UpgradeLock> for pb::UpgradeLock {
+    fn from(lock: &UpgradeLock) -> Self {
+        let UpgradeLock { holder, expires_at } = lock;
+        let (holder, node) = match holder {
+            UpgradeHolder::Client(id) => (id.clone(), None),
+            UpgradeHolder::Installation { node, digest } => (digest.clone(), Some((*node).into())),
+        };
+        Self { holder, node, expires_at: expires_at.0 }
+    }
+}
+
+impl From<pb::UpgradeLock> for UpgradeLock {
+    fn from(lock: pb::UpgradeLock) -> Self {
+        let pb::UpgradeLock { holder, node, expires_at } = lock;
+        let holder = match node {
+            Some(node) => UpgradeHolder::Installation { node: node.into(), digest: holder },
+            None => UpgradeHolder::Client(holder),
+        };
+        Self { holder, expires_at: Timestamp(expires_at) }
     }
 }
 

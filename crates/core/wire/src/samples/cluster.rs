@@ -15,8 +15,9 @@ pub(super) fn cluster() -> BoxedStrategy<Cluster> {
         removed_nodes,
         btree_map(text(), user(), 0..3),
         maybe(routes::account()),
+        maybe(upgrade_lock()),
     )
-        .prop_map(|(id, meta, spec, secrets, pools, removed_nodes, users, acme_account)| {
+        .prop_map(|(id, meta, spec, secrets, pools, removed_nodes, users, acme_account, upgrade_lock)| {
             let (certificate_pem, key_pem, worker, manager, unlock_key, root_rotation) = secrets;
             let (address_pools, subnet_prefix, data_path_port, last_subnet, last_vni) = pools;
             Cluster {
@@ -35,9 +36,20 @@ pub(super) fn cluster() -> BoxedStrategy<Cluster> {
                 removed_nodes,
                 users,
                 acme_account,
+                upgrade_lock,
             }
         })
         .boxed()
+}
+
+fn upgrade_lock() -> impl Strategy<Value = model::UpgradeLock> {
+    (maybe(node_id()), text(), time()).prop_map(|(node, text, expires_at)| {
+        let holder = match node {
+            Some(node) => model::UpgradeHolder::Installation { node, digest: text },
+            None => model::UpgradeHolder::Client(text),
+        };
+        model::UpgradeLock { holder, expires_at }
+    })
 }
 
 fn user() -> impl Strategy<Value = User> {
