@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::NodeId;
 use raft::eraftpb::{ConfChange, ConfChangeType, ConfState};
 
 use crate::codec::{Reader, Writer};
@@ -34,6 +35,16 @@ impl Member {
     pub fn is_voter(&self) -> bool {
         self.role == MemberRole::Voter
     }
+}
+
+/// Returns the Raft id of a node: the lower half of its node id, plus the number of its demotions.
+pub fn raft_id(node: NodeId, demotions: u32) -> u64 {
+    (node.bits() as u64).wrapping_add(demotions.into()).max(1)
+}
+
+/// Returns `true` if a node has this Raft id after some number of demotions.
+pub(crate) fn is_raft_id_of(node: NodeId, raft_id: u64) -> bool {
+    u32::try_from(raft_id.wrapping_sub(node.bits() as u64)).is_ok()
 }
 
 /// The node and the address of a member.

@@ -10,6 +10,7 @@ use wire::pb::raft_server::{self, RaftServer};
 
 use crate::command::{Command, Origin};
 use crate::error::{MemberError, ProposeError};
+use crate::former_member::{has_rejoined, was_removed};
 use crate::handle::{LocalChangeError, Raft};
 use crate::join::check_reachable;
 use crate::member::Peer;
@@ -61,6 +62,17 @@ impl<V: Clone + Send + Sync + 'static> Service<V> {
             return Err(Status::permission_denied(reason));
         }
         Ok(message)
+    }
+
+    /// Rejects a sender that is no member, and whose node was removed from the group, unless it has joined again.
+    async fn check_former_member(&self, raft_id: u64, node_id: &str) -> Result<(), Status> {
+        let is_former = !self.is_member(raft_id) && was_removed(&self.0.status().borrow(), node_id);
+        if is_former && !has_rejoined(&self.0, node_id, raft_id).await {
+            return Err(Status::permission_denied(format!(
+                "node {node_id} was demoted, and no member confirms that it is manager {raft_id:x}"
+            )));
+        }
+        Ok(())
     }
 
     /// Returns the answer to a member that was removed. What this group holds of its log decides whether it accepts that.
@@ -120,8 +132,13 @@ impl<V: Clone + Send + Sync + 'static> raft_server::Raft for Service<V> {
             }
             Err(refused) => return Err(refused),
         };
+        let mut checked_sender = None;
         while let Some(pb::RaftMessage { data, disk_full }) = stream.message().await? {
             let message = self.parse(&data, &node_id)?;
+            // If this sender is removed later, `parse` rejects it.
+            if checked_sender.replace(message.from) != Some(message.from) {
+                self.check_former_member(message.from, &node_id).await?;
+            }
             if message.msg_type == MessageType::MsgSnapshot {
                 return Err(Status::invalid_argument("a snapshot must be sent with the install call"));
             }
@@ -154,6 +171,7 @@ impl<V: Clone + Send + Sync + 'static> raft_server::Raft for Service<V> {
             return Err(Status::invalid_argument("a snapshot must start with its message"));
         };
         let mut message = self.parse(&head, &node_id)?;
+        self.check_former_member(message.from, &node_id).await?;
         if message.msg_type != MessageType::MsgSnapshot {
             return Err(Status::invalid_argument("the message is not a snapshot message"));
         }
@@ -243,6 +261,14 @@ impl<V: Clone + Send + Sync + 'static> raft_server::Raft for Service<V> {
         let done = self.0.remove_member_as_leader(raft_id).await;
         self.answer(done)
     }
+
+    async fn list_members(
+        &self,
+        request: Request<pb::ListMembersRequest>,
+    ) -> Result<Response<pb::MembershipResponse>, Status> {
+        identity::require_manager(&request)?;
+        self.answer(Ok(()))
+    }
 }
 
 impl<V: Clone + Send + Sync + 'static> Service<V> {
@@ -275,7 +301,7 @@ impl<V: Clone + Send + Sync + 'static> Service<V> {
 ///
 /// Only then are messages of unknown members rejected. A demoted node, whose certificate still states the manager role,
 /// could otherwise depose the leader. A manager without a leader may lack the entry that added the present one, and must
-/// accept its messages to catch up.
+/// accept its messages to catch up, except those of [former members](crate::former_member).
 fn hears_from_leader(status: &crate::Status) -> bool {
     status.leader.as_ref().is_some_and(|leader| leader.is_reachable)
 }

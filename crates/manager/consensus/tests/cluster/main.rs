@@ -4,6 +4,7 @@
 
 mod crash;
 mod formats;
+mod former_members;
 mod full;
 mod group;
 mod joining;

@@ -114,7 +114,15 @@ impl Hosts {
     }
 
     pub async fn start(&mut self, raft_id: u64, start: Start) -> Result<Manager, StartError> {
-        let node_id = format!("node-{raft_id}");
+        self.start_as(format!("node-{raft_id}"), raft_id, start).await
+    }
+
+    pub async fn start_as(
+        &mut self,
+        node_id: String,
+        raft_id: u64,
+        start: Start,
+    ) -> Result<Manager, StartError> {
         let listen_address = self.addresses.get(&raft_id).map_or("127.0.0.1:0", |address| address.as_str());
         let listener = TcpListener::bind(listen_address).await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
