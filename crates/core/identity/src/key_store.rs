@@ -1,8 +1,8 @@
 //! Secrets on a node's disk: in plaintext, or encrypted until the cluster's unlock key is entered (autolock).
 //!
-//! This is envelope encryption: files are encrypted with a data key of the node, and only that key with the
-//! unlock key. Changing the unlock key therefore replaces one small file, and after a crash at any time each
-//! file is either in plaintext or can be decrypted.
+//! This is envelope encryption: files are encrypted with a key of the node, and only that key with the unlock key. Each
+//! unlock key gets a new node key, which a former unlock key and a former copy of the directory do not reveal. Until all
+//! files use it, the former node keys are stored with it: after a crash at any time, each file can be read.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -13,19 +13,19 @@ use file_system::{FileSystem, ignore_not_found};
 
 use crate::unlock_key::UnlockKey;
 
-/// The file with the node's data key, encrypted with the unlock key.
+/// The file with the node keys, one per line, encrypted with the unlock key.
 const ENCRYPTED_KEY_FILE: &str = "locked.key";
 /// The prefix of encrypted files.
 const ENCRYPTED_PREFIX: &[u8] = b"drover sealed 1\n";
 
-/// The store of a node's secrets on disk. Clones share the unlocked data key.
+/// The store of a node's secrets on disk. Clones share the unlocked node keys.
 #[derive(Debug, Clone)]
 pub struct KeyStore {
     file_system: Arc<dyn FileSystem>,
     dir: PathBuf,
-    /// The node's data key, if files are encrypted and the store is unlocked. The lock is held while files
-    /// are written.
-    data_key: Arc<Mutex<Option<UnlockKey>>>,
+    /// The node keys, if files are encrypted and the store is unlocked. Files are written with the first one, while the
+    /// lock is held.
+    node_keys: Arc<Mutex<Vec<UnlockKey>>>,
 }
 
 impl Default for KeyStore {
@@ -37,7 +37,7 @@ impl Default for KeyStore {
 impl KeyStore {
     /// Creates a store for a directory of a file system.
     pub fn new(file_system: Arc<dyn FileSystem>, dir: &Path) -> Self {
-        Self { file_system, dir: dir.to_owned(), data_key: Arc::default() }
+        Self { file_system, dir: dir.to_owned(), node_keys: Arc::default() }
     }
 
     /// Creates a store for a directory of this host.
@@ -56,86 +56,94 @@ impl KeyStore {
     }
 
     /// Returns `true` if encrypted files can only be read after unlocking.
-    pub fn is_locked(&self) -> bool {
-        self.data_key().is_none() && self.file_system.exists(&self.encrypted_key_path()).unwrap_or(false)
+    pub fn is_locked(&self) -> io::Result<bool> {
+        Ok(self.node_keys().is_empty() && self.file_system.exists(&self.encrypted_key_path())?)
     }
 
-    /// Returns `true` if a file is encrypted.
-    pub fn is_encrypted(&self, path: &Path) -> bool {
-        self.file_system.read(path).is_ok_and(|bytes| bytes.starts_with(ENCRYPTED_PREFIX))
+    /// Returns `true` if a file exists and is encrypted.
+    pub fn is_encrypted(&self, path: &Path) -> io::Result<bool> {
+        match self.file_system.read(path) {
+            Ok(bytes) => Ok(bytes.starts_with(ENCRYPTED_PREFIX)),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
+            Err(error) => Err(error),
+        }
     }
 
     /// Unlocks the store. Returns `false` if the unlock key is wrong.
     pub fn unlock(&self, unlock_key: &UnlockKey) -> io::Result<bool> {
         let encrypted = self.file_system.read(&self.encrypted_key_path())?;
-        let data_key =
-            unlock_key.decrypt(&encrypted).and_then(|text| String::from_utf8(text).ok()?.parse().ok());
-        let is_correct = data_key.is_some();
-        if is_correct {
-            *self.data_key() = data_key;
-        }
-        Ok(is_correct)
+        let parse = |text| String::from_utf8(text).ok()?.lines().map(|line| line.parse().ok()).collect();
+        let Some(keys) = unlock_key.decrypt(&encrypted).and_then(parse) else { return Ok(false) };
+        *self.node_keys() = keys;
+        Ok(true)
     }
 
-    /// Drops the data key after the node's directory was removed.
+    /// Drops the node keys after the node's directory was removed.
     pub fn clear(&self) {
-        *self.data_key() = None;
+        self.node_keys().clear();
     }
 
     /// Reads a file, decrypting it if necessary.
     pub fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        self.read_with(self.data_key().as_ref(), path)
+        self.read_with(&self.node_keys(), path)
     }
 
     /// Writes a file atomically, with access for its owner only.
     pub fn write(&self, path: &Path, plaintext: &[u8]) -> io::Result<()> {
-        self.write_with(self.data_key().as_ref(), path, plaintext)
+        self.write_with(self.node_keys().first(), path, plaintext)
     }
 
-    /// Encrypts files, so that the unlock key is required after a restart, or decrypts them permanently if
-    /// there is none. Missing files are ignored.
+    /// Encrypts files with a new node key, so that the unlock key is required after a restart, or decrypts them
+    /// permanently if there is none. Missing files are ignored; encrypted files that are not named become unreadable.
     pub fn set_unlock_key(&self, files: &[PathBuf], unlock_key: Option<&UnlockKey>) -> io::Result<()> {
-        let mut key = self.data_key();
-        let old_key = key.clone();
-        if let Some(unlock_key) = unlock_key {
-            let data_key = old_key.clone().unwrap_or_else(UnlockKey::generate);
-            self.write_with(
-                None,
-                &self.encrypted_key_path(),
-                &unlock_key.encrypt(data_key.to_string().as_bytes()),
-            )?;
-            *key = Some(data_key);
-        }
-        if unlock_key.is_none() && mutant::is_active("lock-removed-before-decryption") {
-            ignore_not_found(self.file_system.remove_file(&self.encrypted_key_path()))?;
-        }
-        let new_key = unlock_key.and(key.as_ref());
-        for file in files {
-            if self.file_system.exists(file)? {
-                self.write_with(new_key, file, &self.read_with(old_key.as_ref(), file)?)?;
+        let mut keys = self.node_keys();
+        let Some(unlock_key) = unlock_key else {
+            if mutant::is_active("lock-removed-before-decryption") {
+                ignore_not_found(self.file_system.remove_file(&self.encrypted_key_path()))?;
             }
-        }
-        if unlock_key.is_none() {
-            *key = None;
-            ignore_not_found(self.file_system.remove_file(&self.encrypted_key_path()))?;
+            self.rewrite(files, &keys, None)?;
+            keys.clear();
+            return ignore_not_found(self.file_system.remove_file(&self.encrypted_key_path()));
+        };
+        let with_new_key = [&[UnlockKey::generate()], keys.as_slice()].concat();
+        self.save_node_keys(&with_new_key, unlock_key)?;
+        *keys = with_new_key;
+        self.rewrite(files, &keys, keys.first())?;
+        if keys.len() > 1 {
+            self.save_node_keys(&keys[..1], unlock_key)?;
+            keys.truncate(1);
         }
         Ok(())
     }
 
-    /// Returns the path of the file with the encrypted data key.
+    /// Returns the path of the file with the encrypted node keys.
     pub fn encrypted_key_path(&self) -> PathBuf {
         self.dir.join(ENCRYPTED_KEY_FILE)
     }
 
-    fn data_key(&self) -> MutexGuard<'_, Option<UnlockKey>> {
-        // Each change is a single assignment, so the value is consistent after a panic.
-        self.data_key.lock().unwrap_or_else(PoisonError::into_inner)
+    fn node_keys(&self) -> MutexGuard<'_, Vec<UnlockKey>> {
+        // Each change is a single call, so the value is consistent after a panic.
+        self.node_keys.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn read_with(&self, key: Option<&UnlockKey>, path: &Path) -> io::Result<Vec<u8>> {
+    fn save_node_keys(&self, keys: &[UnlockKey], unlock_key: &UnlockKey) -> io::Result<()> {
+        let lines: Vec<String> = keys.iter().map(UnlockKey::to_string).collect();
+        self.write_with(None, &self.encrypted_key_path(), &unlock_key.encrypt(lines.join("\n").as_bytes()))
+    }
+
+    fn rewrite(&self, files: &[PathBuf], keys: &[UnlockKey], new_key: Option<&UnlockKey>) -> io::Result<()> {
+        for file in files {
+            if self.file_system.exists(file)? {
+                self.write_with(new_key, file, &self.read_with(keys, file)?)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn read_with(&self, keys: &[UnlockKey], path: &Path) -> io::Result<Vec<u8>> {
         let bytes = self.file_system.read(path)?;
         let Some(encrypted) = bytes.strip_prefix(ENCRYPTED_PREFIX) else { return Ok(bytes) };
-        let plaintext = key.and_then(|key| key.decrypt(encrypted));
+        let plaintext = keys.iter().find_map(|key| key.decrypt(encrypted));
         plaintext
             .ok_or_else(|| io::Error::new(ErrorKind::PermissionDenied, "it is encrypted with another key"))
     }
@@ -170,29 +178,57 @@ mod tests {
         let key_store = KeyStore::at(dir.path());
         key_store.write(&files[0], b"secret").unwrap();
         key_store.write(&files[1], b"secret").unwrap();
-        assert!(!key_store.is_locked() && holds(&files[0], b"secret"));
+        assert!(!key_store.is_locked().unwrap() && holds(&files[0], b"secret"));
 
         key_store.set_unlock_key(&files, Some(&first)).unwrap();
         key_store.set_unlock_key(&files, Some(&second)).unwrap();
         key_store.write(&files[1], b"renewed").unwrap();
 
         assert!(!holds(&files[0], b"secret") && !holds(&files[1], b"renewed") && !files[2].exists());
-        assert!(!key_store.is_locked(), "who locked it can go on");
+        assert!(!key_store.is_locked().unwrap(), "who locked it can go on");
         let restarted = KeyStore::at(dir.path());
-        assert!(restarted.is_locked());
+        assert!(restarted.is_locked().unwrap());
         assert_eq!(restarted.read(&files[0]).unwrap_err().kind(), ErrorKind::PermissionDenied);
         assert!(!restarted.unlock(&first).unwrap(), "the former key is of no use");
-        assert!(restarted.unlock(&second).unwrap() && !restarted.is_locked());
+        assert!(restarted.unlock(&second).unwrap() && !restarted.is_locked().unwrap());
         assert_eq!(restarted.read(&files[0]).unwrap(), b"secret");
         assert_eq!(restarted.read(&files[1]).unwrap(), b"renewed");
 
         restarted.set_unlock_key(&files, None).unwrap();
 
         assert!(holds(&files[0], b"secret") && holds(&files[1], b"renewed"));
-        assert!(!KeyStore::at(dir.path()).is_locked());
+        assert!(!KeyStore::at(dir.path()).is_locked().unwrap());
     }
 
-    /// The crash happens between writing the encrypted data key and the files, or between two files.
+    #[test]
+    fn a_former_copy_and_its_unlock_key_do_not_decrypt_later_files() {
+        let (dir, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let files = [dir.path().join("a.key")];
+        let (key_store, copied) = (KeyStore::at(dir.path()), KeyStore::at(copy.path()));
+        let first = UnlockKey::generate();
+        key_store.write(&files[0], b"secret").unwrap();
+        key_store.set_unlock_key(&files, Some(&first)).unwrap();
+        std::fs::copy(key_store.encrypted_key_path(), copied.encrypted_key_path()).unwrap();
+        assert!(copied.unlock(&first).unwrap() && copied.read(&files[0]).is_ok());
+
+        key_store.set_unlock_key(&files, Some(&UnlockKey::generate())).unwrap();
+
+        assert_eq!(copied.read(&files[0]).unwrap_err().kind(), ErrorKind::PermissionDenied);
+        assert_eq!(key_store.node_keys().len(), 1, "earlier releases read a single key");
+    }
+
+    #[test]
+    fn an_unreadable_file_is_an_error_and_no_answer() {
+        let dir = tempfile::tempdir().unwrap();
+        let key_store = KeyStore::at(dir.path());
+        let path = key_store.encrypted_key_path();
+
+        std::os::unix::fs::symlink(&path, &path).unwrap();
+
+        assert!(key_store.is_locked().is_err() && key_store.is_encrypted(&path).is_err());
+    }
+
+    /// The crash happens between writing the encrypted node key and the files, or between two files.
     #[test]
     fn a_crash_in_the_middle_loses_nothing() {
         let dir = tempfile::tempdir().unwrap();

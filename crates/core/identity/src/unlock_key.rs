@@ -25,6 +25,12 @@ impl UnlockKey {
         Self(rand::random())
     }
 
+    /// Returns a digest that identifies the key without revealing it.
+    pub fn digest(&self) -> Vec<u8> {
+        let input = [b"drover unlock key".as_slice(), &self.0].concat();
+        ring::digest::digest(&ring::digest::SHA256, &input).as_ref().to_vec()
+    }
+
     /// Encrypts data with AES-256-GCM.
     pub(crate) fn encrypt(&self, plaintext: &[u8]) -> Vec<u8> {
         let nonce: [u8; NONCE_LEN] = rand::random();

@@ -27,6 +27,7 @@ pub(crate) enum Command {
     SnapshotSent { raft_id: u64, is_delivered: bool },
     SnapshotWritten(SnapshotMeta),
     SnapshotFailed,
+    ReplaceDataKey { reply: oneshot::Sender<Result<(), crate::DiskError>> },
     Stop,
 }
 

@@ -100,3 +100,12 @@ pub enum StartError {
     #[error("start the consensus thread")]
     Thread(#[source] std::io::Error),
 }
+
+/// An error returned when the data key is replaced. The replacement can be repeated.
+#[derive(Debug, thiserror::Error)]
+pub enum DataKeyError {
+    #[error(transparent)]
+    Disk(#[from] crate::DiskError),
+    #[error("this manager has stopped: {reason}")]
+    Stopped { reason: String },
+}

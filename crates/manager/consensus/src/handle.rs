@@ -14,7 +14,7 @@ use wire::pb::raft_client::RaftClient;
 
 use crate::command::{ChangeRefused, Command, Origin};
 use crate::config::{Config, Start};
-use crate::error::{MemberError, ProposeError, ReadError, StartError};
+use crate::error::{DataKeyError, MemberError, ProposeError, ReadError, StartError};
 use crate::log::Position;
 use crate::member::{Member, Peer};
 use crate::replica::{Applied, Refusal, Replica};
@@ -227,6 +227,14 @@ impl<V: Clone + Send + Sync + 'static> Raft<V> {
             Ok(_) => Ok(()),
             Err(_) => Err(MemberError::Unknown),
         }
+    }
+
+    /// Encrypts the log and the snapshots of this manager with a new data key. Meanwhile it handles no messages.
+    pub async fn replace_data_key(&self) -> Result<(), DataKeyError> {
+        let (reply, answer) = oneshot::channel();
+        // If the thread has stopped, the reply is dropped.
+        let _stopped = self.inner.commands.send(Command::ReplaceDataKey { reply }).await;
+        Ok(answer.await.map_err(|_| DataKeyError::Stopped { reason: self.stop_reason() })??)
     }
 
     /// Stops consensus, after transferring leadership if necessary. Returns once the directory is unlocked.

@@ -209,7 +209,7 @@ impl<S: StateMachine> Runner<S> {
             if let Command::Stop = command {
                 return Ok(ControlFlow::Break(()));
             }
-            self.handle_command(command);
+            self.handle_command(command)?;
         }
         if self.shared.stopping.load(Ordering::Relaxed) {
             return Ok(ControlFlow::Break(()));
@@ -238,7 +238,7 @@ impl<S: StateMachine> Runner<S> {
         self.waiting.retain(|_, waiting| !waiting.is_abandoned());
     }
 
-    fn handle_command(&mut self, command: Command) {
+    fn handle_command(&mut self, command: Command) -> Result<(), Error> {
         self.last_token += 1;
         let token = self.last_token;
         match command {
@@ -276,8 +276,17 @@ impl<S: StateMachine> Runner<S> {
             Command::Refused { by, fork_point } => {
                 self.is_removed |= self.replica.record_refusal(by, fork_point)
             }
+            Command::ReplaceDataKey { reply } => {
+                let added = self.store.add_new_key();
+                if added.is_ok() {
+                    let mut disk = RetryingDisk { store: &mut self.store, shared: &self.shared };
+                    disk.retry_while_full(Store::use_new_key)?;
+                }
+                answer(reply, added.and_then(|()| self.store.remove_former_key()));
+            }
             Command::Stop => {}
         }
+        Ok(())
     }
 
     fn propose(&mut self, token: Token, entry: Vec<u8>, origin: Origin) -> Result<(), ProposeError> {

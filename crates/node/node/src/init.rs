@@ -117,7 +117,7 @@ impl Member {
 
     /// Returns the identity and the record of the manager to recover. Nothing is changed before both are loaded.
     fn load_recovery_state(&self, request: &InitRequest) -> Result<(NodeIdentity, NodeRecord), ApiError> {
-        if self.state_dir.is_locked() {
+        if self.state_dir.is_locked().map_err(|error| ApiError::internal(format!("{error:#}")))? {
             let message = "Swarm is encrypted and needs to be unlocked before a new cluster can be made of it. Please use \"docker swarm unlock\" to unlock it.";
             return Err(ApiError::new(Status::Unavailable, message));
         }

@@ -189,9 +189,13 @@ impl Member {
 
     /// Starts the node from its state directory, and sets the status.
     async fn restore(&self, active: &mut Option<ActiveNode>) {
-        if self.state_dir.is_locked() {
-            tracing::warn!("this manager is locked: use `drover swarm unlock` to start it");
-            return self.set_status(MemberStatus::stopped(LocalState::Locked, ""));
+        match self.state_dir.is_locked() {
+            Ok(false) => {}
+            Ok(true) => {
+                tracing::warn!("this manager is locked: use `drover swarm unlock` to start it");
+                return self.set_status(MemberStatus::stopped(LocalState::Locked, ""));
+            }
+            Err(error) => return self.set_error(&error),
         }
         match self.load_and_start().await {
             Ok(Some(started)) => self.activate(active, started),

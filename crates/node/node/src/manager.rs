@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tonic::service::Routes;
 
-use super::autolock;
+use super::autolock::{self, LogState};
 use super::state_dir::{NodeRecord, StateDir};
 
 /// Timeout for a manager to find its own node in the log after a start.
@@ -55,9 +55,9 @@ pub struct ManagerOptions<'a> {
     pub start: Start,
 }
 
-/// Returns the Raft id of a node: the lower half of its node id, plus the number of its demotions.
+/// Returns the present Raft id of a node.
 pub fn raft_id(node: NodeId, record: &NodeRecord) -> u64 {
-    (node.bits() as u64).wrapping_add(record.stepped_down.into()).max(1)
+    consensus::raft_id(node, record.stepped_down)
 }
 
 impl Manager {
@@ -71,6 +71,8 @@ impl Manager {
             address: options.record.addresses.advertise.to_string(),
             ..consensus::Config::default()
         };
+        let has_joined = consensus::has_joined(options.state_dir.file_system(), &config.dir)?;
+        let log_state = if has_joined { LogState::Existing } else { LogState::New };
         let entry_bytes_max = config.entry_bytes_max;
         let state = ClusterState::default();
         let log_clock = state.clock();
@@ -100,6 +102,7 @@ impl Manager {
             proposer.clone(),
             options.state_dir.clone(),
             options.record.clone(),
+            log_state,
         ));
         loops.spawn(update_managers(proposer.clone(), managers_in));
         loops.spawn(serve(options.listener, options.tls, routes.routes(), stopped));

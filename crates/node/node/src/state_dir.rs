@@ -99,16 +99,28 @@ impl StateDir {
         self.0.set_unlock_key(&self.secrets(record), unlock_key)
     }
 
-    fn secrets(&self, record: &NodeRecord) -> [PathBuf; 2] {
-        [self.path().join(NodeIdentity::FILE), self.log_dir(record).join(consensus::KEY_FILE)]
+    fn secrets(&self, record: &NodeRecord) -> Vec<PathBuf> {
+        let data_keys = consensus::KEY_FILES.map(|name| self.log_dir(record).join(name));
+        std::iter::once(self.path().join(NodeIdentity::FILE)).chain(data_keys).collect()
     }
 
     /// Returns `true` if the manager's secrets can only be read with the unlock key.
-    pub fn is_locked(&self) -> bool {
-        let is_encrypted =
-            |record: &NodeRecord| self.secrets(record).iter().any(|file| self.0.is_encrypted(file));
+    pub fn is_locked(&self) -> anyhow::Result<bool> {
+        if !self
+            .0
+            .is_locked()
+            .with_context(|| format!("inspect {}", self.0.encrypted_key_path().display()))?
+        {
+            return Ok(false);
+        }
         // A crash while the secrets were decrypted may have left the file that says so.
-        self.0.is_locked() && !matches!(self.read(), Ok(Stored::Complete(record)) if !is_encrypted(&record))
+        let Ok(Stored::Complete(record)) = self.read() else { return Ok(true) };
+        for file in self.secrets(&record) {
+            if self.0.is_encrypted(&file).with_context(|| format!("read {}", file.display()))? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Returns the directory of the log while the node is a manager.
@@ -390,7 +402,7 @@ mod tests {
         }
         state_dir.encrypt_secrets(&record, Some(&UnlockKey::generate())).unwrap();
         let encrypted_key = std::fs::read(state_dir.key_store().encrypted_key_path()).unwrap();
-        let is_locked_after_restart = || StateDir(KeyStore::at(state_dir.path())).is_locked();
+        let is_locked_after_restart = || StateDir(KeyStore::at(state_dir.path())).is_locked().unwrap();
         assert!(is_locked_after_restart());
 
         state_dir.encrypt_secrets(&record, None).unwrap();

@@ -379,3 +379,65 @@ async fn the_log_of_a_former_cluster_is_kept_although_it_cannot_be_archived() {
     second.state_dir.remove_former_logs(&record).unwrap();
     assert!(consensus::has_joined(&file_system::real(), &log.0).unwrap());
 }
+
+async fn set_unlock_key(manager: &Manager, key: &identity::UnlockKey) {
+    let changed = manager.handle.control.proposer().update(|view| {
+        let mut cluster = (**view.cluster().unwrap()).clone();
+        (cluster.spec.autolock, cluster.unlock_key) = (true, model::UnlockKey(key.to_string()));
+        Ok::<_, consensus::UpdateError>(vec![store::Change::Put(cluster.into())])
+    });
+    changed.await.unwrap();
+}
+
+/// Waits until a manager has replaced its data key for an unlock key, and returns the new one.
+async fn data_key_for(node: &TestNode, key: &identity::UnlockKey) -> Vec<u8> {
+    let (dir, started_at) = (node.state_dir.log_dir(&node.record), Instant::now());
+    while std::fs::read(dir.join("unlock-key.sha256")).ok() != Some(key.digest()) {
+        assert!(started_at.elapsed() < TIMEOUT, "the data key is not replaced");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    data_key(node)
+}
+
+fn data_key(node: &TestNode) -> Vec<u8> {
+    node.state_dir.key_store().read(&node.state_dir.log_dir(&node.record).join("data.key")).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_unlock_key_gets_a_new_data_key_also_on_a_manager_that_was_down() {
+    let (first_node, first) = create_cluster().await;
+    let mut others = Vec::new();
+    for count in [2, 3] {
+        let (node, identity) =
+            (first_node.joining_node(), request_certificate(&first, &first_node.record).await);
+        let (id, tls) = (identity.node_id().parse().unwrap(), Tls::new(identity));
+        let manager = node.manager(id, &tls, Start::Join { via: node.record.managers.clone() }).await;
+        wait_for_group(&manager, count, count).await;
+        others.push((node, id, tls, manager));
+    }
+    let (node, id, tls, manager) = others.pop().unwrap();
+    let mut data_keys = vec![data_key(&first_node), data_key(&node)];
+    manager.stop().await;
+
+    for key in [identity::UnlockKey::generate(), identity::UnlockKey::generate()] {
+        set_unlock_key(&first, &key).await;
+        data_keys.push(data_key_for(&first_node, &key).await);
+        let manager = node.manager(id, &tls, Start::Resume).await;
+        data_keys.push(data_key_for(&node, &key).await);
+        manager.stop().await;
+    }
+
+    assert_eq!(data_keys.iter().collect::<std::collections::BTreeSet<_>>().len(), 6);
+
+    // Without a quorum, it stays at a view from before the last rotation.
+    first.stop().await;
+    others.pop().unwrap().3.stop().await;
+    let locked_key = || std::fs::read(node.state_dir.key_store().encrypted_key_path()).unwrap();
+    let before = locked_key();
+    let manager = node.manager(id, &tls, Start::Resume).await;
+    let mut statuses = manager.handle.raft().status();
+    let campaigns = statuses.wait_for(|status| status.role == consensus::Role::Candidate);
+    drop(tokio::time::timeout(TIMEOUT, campaigns).await.unwrap().unwrap());
+    assert_eq!(locked_key(), before, "former views change no key");
+    manager.stop().await;
+}

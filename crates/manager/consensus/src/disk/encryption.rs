@@ -1,6 +1,8 @@
 //! Encryption at rest with AES-256-GCM: one data key per directory, one key per file derived with HKDF, one
 //! random nonce per frame.
 
+use std::path::Path;
+
 use identity::KeyStore;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::hkdf::{HKDF_SHA256, Prk};
@@ -16,11 +18,27 @@ pub(crate) const OVERHEAD_BYTES: usize = NONCE_LEN + 16;
 
 const KEY_BYTES: usize = 32;
 /// The file with the data key in a manager's directory.
-pub const KEY_FILE: &str = "data.key";
+const KEY_FILE: &str = "data.key";
+/// The file with the key that replaces it, until no file uses the former one.
+const NEXT_KEY_FILE: &str = "data-next.key";
+/// The files of a manager's directory that are read and written through its key store.
+pub const KEY_FILES: [&str; 2] = [KEY_FILE, NEXT_KEY_FILE];
 
 /// The data key of a directory.
 #[derive(Clone)]
-pub(crate) struct DataKey(Prk);
+pub(crate) struct DataKey {
+    /// The key of new files.
+    current: [u8; KEY_BYTES],
+    /// The key that is being replaced, which files may still use.
+    former: Option<[u8; KEY_BYTES]>,
+}
+
+/// Which data key a file uses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum KeyAge {
+    Current,
+    Former,
+}
 
 impl DataKey {
     /// Reads the data key of a directory, or generates it if the directory is empty.
@@ -31,29 +49,83 @@ impl DataKey {
                 let what = "is gone, and what it encrypted cannot be read without it: put it back".into();
                 return Err(Error::Unsuitable { path, what });
             }
-            let mut bytes = [0; KEY_BYTES];
-            fill(&mut bytes);
-            key_store.write(&path, &bytes).map_err(Error::io("write", &path))?;
+            generate_key(key_store, &path)?;
         }
-        let mode = dir.file_system.metadata(&path).map_err(Error::io("inspect", &path))?.mode;
-        if mode & 0o077 != 0 {
-            let what =
-                "is readable by others: chmod 600 it, and consider what it protected as compromised".into();
-            return Err(Error::Unsuitable { path, what });
+        let key = read_key(dir, key_store, &path)?;
+        let next_path = dir.path.join(NEXT_KEY_FILE);
+        if !dir.exists(&next_path)? {
+            return Ok(Self { current: key, former: None });
         }
-        let bytes = key_store.read(&path).map_err(Error::io("read", &path))?;
-        if bytes.len() != KEY_BYTES {
-            return Err(Error::damaged(&path, format!("{} bytes, not {KEY_BYTES}", bytes.len())));
-        }
-        Ok(Self(Prk::new_less_safe(HKDF_SHA256, &bytes)))
+        Ok(Self { current: read_key(dir, key_store, &next_path)?, former: Some(key) })
     }
 
-    /// Derives the key of the file with this salt in its header.
-    pub fn for_file(&self, salt: &[u8; SALT_BYTES]) -> FileKey {
-        let purpose = [b"drover log".as_slice(), salt];
-        let okm = self.0.expand(&purpose, &AES_256_GCM).expect("the output is one key long");
-        FileKey(LessSafeKey::new(UnboundKey::from(okm)))
+    /// Returns `true` if files may use a former key.
+    pub fn has_former(&self) -> bool {
+        self.former.is_some()
     }
+
+    /// Stores a new key, and keeps the present one for reading. There must be no former key.
+    pub fn add_next(&mut self, dir: &Directory, key_store: &KeyStore) -> Result<(), Error> {
+        let next = generate_key(key_store, &dir.path.join(NEXT_KEY_FILE))?;
+        *self = Self { current: next, former: Some(self.current) };
+        Ok(())
+    }
+
+    /// Removes the former key, which no file may use any more.
+    pub fn remove_former(&mut self, dir: &Directory, key_store: &KeyStore) -> Result<(), Error> {
+        // An earlier attempt may have renamed a file without making that durable.
+        dir.sync()?;
+        // Unlike a rename, this can be repeated after an error with an unknown outcome.
+        let path = dir.path.join(KEY_FILE);
+        key_store.write(&path, &self.current).map_err(Error::io("write", &path))?;
+        dir.remove(&dir.path.join(NEXT_KEY_FILE))?;
+        dir.sync()?;
+        self.former = None;
+        Ok(())
+    }
+
+    /// Derives the key of a new file with this salt in its header.
+    pub fn for_file(&self, salt: &[u8; SALT_BYTES]) -> FileKey {
+        derive(&self.current, salt)
+    }
+
+    /// Derives the key of an existing file: the one that `decrypts` accepts, or else that of a new file.
+    pub fn for_existing_file(
+        &self,
+        salt: &[u8; SALT_BYTES],
+        decrypts: impl Fn(&FileKey) -> bool,
+    ) -> (FileKey, KeyAge) {
+        let former = self.former.filter(|former| *former != self.current).map(|former| derive(&former, salt));
+        match former.filter(decrypts) {
+            Some(key) => (key, KeyAge::Former),
+            None => (self.for_file(salt), KeyAge::Current),
+        }
+    }
+}
+
+fn generate_key(key_store: &KeyStore, path: &Path) -> Result<[u8; KEY_BYTES], Error> {
+    let mut bytes = [0; KEY_BYTES];
+    fill(&mut bytes);
+    key_store.write(path, &bytes).map_err(Error::io("write", path))?;
+    Ok(bytes)
+}
+
+fn read_key(dir: &Directory, key_store: &KeyStore, path: &Path) -> Result<[u8; KEY_BYTES], Error> {
+    let mode = dir.file_system.metadata(path).map_err(Error::io("inspect", path))?.mode;
+    if mode & 0o077 != 0 {
+        let what =
+            "is readable by others: chmod 600 it, and consider what it protected as compromised".into();
+        return Err(Error::Unsuitable { path: path.to_owned(), what });
+    }
+    let bytes = key_store.read(path).map_err(Error::io("read", path))?;
+    let length = bytes.len();
+    bytes.try_into().map_err(|_| Error::damaged(path, format!("{length} bytes, not {KEY_BYTES}")))
+}
+
+fn derive(data_key: &[u8; KEY_BYTES], salt: &[u8; SALT_BYTES]) -> FileKey {
+    let (key, purpose) = (Prk::new_less_safe(HKDF_SHA256, data_key), [b"drover log".as_slice(), salt]);
+    let okm = key.expand(&purpose, &AES_256_GCM).expect("the output is one key long");
+    FileKey(LessSafeKey::new(UnboundKey::from(okm)))
 }
 
 /// Fills a buffer with random bytes from the operating system.

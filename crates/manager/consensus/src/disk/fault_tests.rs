@@ -8,8 +8,10 @@ use file_system::{Failure, Operation, SimulatedFileSystem, Trigger, Unsynced};
 use identity::{KeyStore, NodeIdentity, RootCa, SigningRequest, Subject, Tls, VALIDITY_DEFAULT};
 use raft::eraftpb::{Entry, HardState};
 
+use crate::disk::encryption::DataKey;
+use crate::disk::file::Directory;
 use crate::disk::store::{Opened, Store};
-use crate::disk::{Disk, Error};
+use crate::disk::{Disk, Error, numbered_files, segment, snapshot_file, wal};
 use crate::log::{Log, Position};
 use crate::member::{Membership, Peer};
 use crate::snapshot::SnapshotMeta;
@@ -104,6 +106,14 @@ impl Writer<'_> {
         });
     }
 
+    /// Replaces the data key, and continues after the errors after which a manager does.
+    fn replace_key(&mut self) {
+        if self.store().add_new_key().is_ok() {
+            self.retry(|store, next| store.use_new_key().map(|()| next - 1));
+            let _continues = self.store().remove_former_key();
+        }
+    }
+
     fn run(&mut self) {
         while self.acknowledged < ENTRIES {
             self.append();
@@ -112,6 +122,9 @@ impl Writer<'_> {
                 && self.store().snapshot_store().write_snapshot(&meta(last), b"state").is_ok()
             {
                 self.store().compact(last - 3, last, 0);
+            }
+            if last == 10 || last == 25 {
+                self.replace_key();
             }
             if last == 13 {
                 self.retry(|store, index| {
@@ -158,6 +171,76 @@ fn append(store: &mut Store, index: u64) -> Result<(), Error> {
         &hard(index - 1),
         &[Entry { index, term: 1, data: content(index).into(), ..Entry::default() }],
     )
+}
+
+/// Returns a store with a snapshot and several segments.
+fn with_entries(disk: &SimulatedFileSystem) -> Store {
+    let mut store = open(disk).unwrap().store;
+    (2..=12).try_for_each(|index| append(&mut store, index)).unwrap();
+    store.snapshot_store().write_snapshot(&meta(4), b"state").unwrap();
+    store
+}
+
+fn replace_key(store: &mut Store) -> Result<(), Error> {
+    store.add_new_key()?;
+    store.use_new_key()?;
+    store.remove_former_key()
+}
+
+/// Returns the number of segments and snapshots that a data key decrypts, and that of all.
+fn count_decrypted(disk: &SimulatedFileSystem, key: &DataKey) -> (usize, usize) {
+    let dir = Directory::new(&disk.handle(), Path::new(DIR));
+    let mut results = Vec::new();
+    for (_, path) in numbered_files::numbered(&dir, wal::PREFIX).unwrap() {
+        results.push(segment::read(&dir.read(&path).unwrap(), key).is_ok());
+    }
+    for (_, path) in snapshot_file::list(&dir).unwrap() {
+        results.push(snapshot_file::read(&dir, &path, key).is_ok());
+    }
+    (results.iter().filter(|is_decrypted| **is_decrypted).count(), results.len())
+}
+
+fn stored_key(disk: &SimulatedFileSystem) -> DataKey {
+    DataKey::open(&Directory::new(&disk.handle(), Path::new(DIR)), &key_store(disk), true).unwrap()
+}
+
+#[test]
+fn former_data_key_decrypts_no_file_after_its_replacement() {
+    let disk = created(0);
+    let mut store = with_entries(&disk);
+    let (former, snapshots) = (stored_key(&disk), store.snapshot_store());
+    assert_eq!(count_decrypted(&disk, &former), (6, 6));
+
+    replace_key(&mut store).unwrap();
+    append(&mut store, 13).unwrap();
+    snapshots.write_snapshot(&meta(13), b"later").unwrap();
+
+    assert_eq!(count_decrypted(&disk, &former), (0, 8));
+    assert_eq!(count_decrypted(&disk, &stored_key(&disk)), (8, 8));
+    assert!(!stored_key(&disk).has_former(), "earlier releases read a single key");
+}
+
+#[test]
+fn power_loss_at_any_step_of_a_key_replacement_leaves_one_key_for_all_files() {
+    for step in 0.. {
+        let disk = created(step as u64);
+        let mut store = with_entries(&disk);
+
+        disk.crash_after(step);
+        let is_complete = replace_key(&mut store).is_ok();
+        drop(store);
+        disk.cancel_faults();
+        disk.power_loss();
+
+        let Opened { log, state, store: _ } = open(&disk).unwrap_or_else(|error| panic!("{step}: {error}"));
+        assert_eq!((log.last().index, state.unwrap()), (12, b"state".to_vec()), "{step}");
+        let key = stored_key(&disk);
+        let (decrypted, all) = count_decrypted(&disk, &key);
+        assert!(!key.has_former() && decrypted == all, "{step}");
+        if is_complete {
+            return assert!(step > 40, "{step} steps");
+        }
+    }
 }
 
 #[test]

@@ -6,6 +6,7 @@ mod error;
 #[cfg(test)]
 mod fault_tests;
 pub(crate) mod file;
+mod key_replacement;
 pub(crate) mod numbered_files;
 pub(crate) mod repair;
 pub(crate) mod segment;

@@ -4,7 +4,7 @@
 //! whole sectors missing. Any other frame that cannot be decrypted is damaged.
 
 use super::Error;
-use super::encryption::{DataKey, FileKey, OVERHEAD_BYTES, SALT_BYTES, fill};
+use super::encryption::{DataKey, FileKey, KeyAge, OVERHEAD_BYTES, SALT_BYTES, fill};
 use super::file::File;
 
 const MAGIC: &[u8; 8] = b"DRVRLOG1";
@@ -82,6 +82,21 @@ impl Segment {
     }
 }
 
+/// Returns a finished segment with these frames.
+pub(crate) fn encode(frames: &[(u64, Vec<u8>)], data_key: &DataKey) -> Vec<u8> {
+    let mut salt = [0; SALT_BYTES];
+    fill(&mut salt);
+    let key = data_key.for_file(&salt);
+    let mut bytes = [MAGIC.as_slice(), &salt].concat();
+    for (sequence, plain) in frames {
+        // The frames were read from a segment, so that their lengths fit.
+        bytes.extend_from_slice(&((plain.len() + OVERHEAD_BYTES) as u32).to_le_bytes());
+        bytes.extend_from_slice(&sequence.to_le_bytes());
+        key.seal(*sequence, plain, &mut bytes);
+    }
+    bytes
+}
+
 /// The content of a segment.
 pub(crate) struct Content {
     /// The sequence numbers and plaintexts of the frames.
@@ -89,6 +104,7 @@ pub(crate) struct Content {
     /// The offset after the last intact frame.
     pub end: usize,
     pub tail: Tail,
+    pub key_age: KeyAge,
 }
 
 /// The bytes after the last intact frame.
@@ -109,7 +125,7 @@ pub(crate) fn read(bytes: &[u8], data_key: &DataKey) -> Result<Content, String> 
         .strip_prefix(MAGIC.as_slice())
         .and_then(|rest| rest.first_chunk::<SALT_BYTES>())
         .ok_or("the header is not that of a log")?;
-    let key = data_key.for_file(salt);
+    let (key, key_age) = data_key.for_existing_file(salt, |key| frame(&bytes[HEADER_BYTES..], key).is_some());
     let mut frames = Vec::new();
     let mut at = HEADER_BYTES;
     while let Some((sequence, plain, length)) = frame(&bytes[at..], &key) {
@@ -120,7 +136,7 @@ pub(crate) fn read(bytes: &[u8], data_key: &DataKey) -> Result<Content, String> 
         at += length;
     }
     let last = frames.last().map(|(sequence, _)| *sequence).ok_or("the first frame cannot be decrypted")?;
-    Ok(Content { tail: tail(bytes, at, last, &key), frames, end: at })
+    Ok(Content { tail: tail(bytes, at, last, &key), frames, end: at, key_age })
 }
 
 fn tail(bytes: &[u8], at: usize, last: u64, key: &FileKey) -> Tail {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::Error;
-use super::encryption::{DataKey, OVERHEAD_BYTES, SALT_BYTES, fill};
+use super::encryption::{DataKey, FileKey, KeyAge, OVERHEAD_BYTES, SALT_BYTES, fill};
 use super::file::{Directory, File};
 use super::numbered_files;
 use crate::codec::{Reader, Writer};
@@ -65,18 +65,33 @@ fn write_file(
 
 /// Reads the metadata and the state of a snapshot.
 pub(crate) fn read(dir: &Directory, path: &Path, key: &DataKey) -> Result<(SnapshotMeta, Vec<u8>), Error> {
-    let bytes = dir.read(path)?;
+    decrypt(&dir.read(path)?, path, key).map(|(meta, state, _)| (meta, state))
+}
+
+/// Writes a snapshot again if it uses the former data key.
+pub(super) fn reencrypt(dir: &Directory, path: &Path, key: &DataKey) -> Result<(), Error> {
+    let decrypted = decrypt(&dir.read(path)?, path, key)?;
+    match decrypted {
+        (meta, state, KeyAge::Former) => write(dir, key, &meta, &state),
+        (_, _, KeyAge::Current) => Ok(()),
+    }
+}
+
+/// Decrypts the chunk at the start of `rest`, and advances to the next one.
+fn next_chunk(rest: &mut &[u8], key: &FileKey, sequence: u64) -> Option<Vec<u8>> {
+    let (length, remaining) = rest.split_first_chunk::<4>()?;
+    let (ciphertext, remaining) = remaining.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+    *rest = remaining;
+    key.open(sequence, ciphertext)
+}
+
+fn decrypt(bytes: &[u8], path: &Path, key: &DataKey) -> Result<(SnapshotMeta, Vec<u8>, KeyAge), Error> {
     let damaged = |what: &str| Error::damaged(path, what);
     let mut rest = bytes.strip_prefix(MAGIC.as_slice()).ok_or_else(|| damaged("not a snapshot"))?;
     let mut salt = [0; SALT_BYTES];
     rest.read_exact(&mut salt).map_err(|_| damaged("it ends in its header"))?;
-    let key = key.for_file(&salt);
-    let mut chunk = |sequence: u64| {
-        let (length, remaining) = rest.split_first_chunk::<4>()?;
-        let (ciphertext, remaining) = remaining.split_at_checked(u32::from_le_bytes(*length) as usize)?;
-        rest = remaining;
-        key.open(sequence, ciphertext)
-    };
+    let (key, key_age) = key.for_existing_file(&salt, |key| next_chunk(&mut &*rest, key, 0).is_some());
+    let mut chunk = |sequence: u64| next_chunk(&mut rest, &key, sequence);
     let head = chunk(0).ok_or_else(|| damaged("its metadata cannot be decrypted"))?;
     let mut head = Reader(&head);
     let length = head.number().ok_or_else(|| damaged("its description is malformed"))? as usize;
@@ -91,7 +106,7 @@ pub(crate) fn read(dir: &Directory, path: &Path, key: &DataKey) -> Result<(Snaps
     if state.len() != length {
         return Err(damaged("its length does not match its metadata"));
     }
-    Ok((meta, state))
+    Ok((meta, state, key_age))
 }
 
 /// Returns the snapshots of a directory, oldest first.

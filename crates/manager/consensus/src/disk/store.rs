@@ -2,6 +2,7 @@
 
 use std::io::ErrorKind;
 use std::path::Path;
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use file_system::{File, OpenMode};
 use identity::KeyStore;
@@ -19,8 +20,9 @@ const LOCK_FILE: &str = "lock";
 
 /// The locked directory of a running manager.
 pub(crate) struct Store {
-    snapshots: SnapshotStore,
-    wal: Wal,
+    pub(super) snapshots: SnapshotStore,
+    pub(super) wal: Wal,
+    pub(super) key_store: KeyStore,
     _lock: DirectoryLock,
 }
 
@@ -28,7 +30,8 @@ pub(crate) struct Store {
 #[derive(Clone)]
 pub(crate) struct SnapshotStore {
     pub dir: Directory,
-    pub key: DataKey,
+    /// Locked while a snapshot is read or written, so that none is left with a key that was replaced.
+    key: Arc<RwLock<DataKey>>,
 }
 
 /// The content of an opened directory.
@@ -89,10 +92,13 @@ impl Store {
             None => None,
         };
         let (wal, log, hard) = Wal::open(dir, raft_id, &key, segment_bytes)?;
-        let snapshots = SnapshotStore { dir: dir.clone(), key };
-        let mut store = Self { snapshots, wal, _lock: lock };
+        let snapshots = SnapshotStore { dir: dir.clone(), key: Arc::new(RwLock::new(key)) };
+        let mut store = Self { snapshots, wal, key_store: key_store.clone(), _lock: lock };
         let (meta, state) = snapshot.unzip();
         let log = store.reconcile(log, hard, meta)?;
+        if let Err(error) = store.remove_former_key() {
+            tracing::warn!(%error, "the interrupted replacement of the data key could not be completed");
+        }
         Ok(Opened { store, log, state })
     }
 
@@ -118,13 +124,22 @@ impl Store {
 }
 
 impl SnapshotStore {
+    pub(super) fn key(&self) -> RwLockReadGuard<'_, DataKey> {
+        // Each change is a single assignment, so the value is consistent after a panic.
+        self.key.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn key_mut(&self) -> RwLockWriteGuard<'_, DataKey> {
+        self.key.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub fn write_snapshot(&self, meta: &SnapshotMeta, state: &[u8]) -> Result<(), Error> {
-        snapshot_file::write(&self.dir, &self.key, meta, state)
+        snapshot_file::write(&self.dir, &self.key(), meta, state)
     }
 
     pub fn newest_snapshot(&self) -> Result<Option<(SnapshotMeta, Vec<u8>)>, Error> {
         match snapshot_file::list(&self.dir)?.pop() {
-            Some((_, path)) => snapshot_file::read(&self.dir, &path, &self.key).map(Some),
+            Some((_, path)) => snapshot_file::read(&self.dir, &path, &self.key()).map(Some),
             None => Ok(None),
         }
     }

@@ -171,6 +171,17 @@ impl Wal {
         Ok(())
     }
 
+    /// Continues in a new segment with another data key.
+    pub fn change_key(&mut self, key: &DataKey) -> Result<(), Error> {
+        self.key = key.clone();
+        self.roll(false, self.last)
+    }
+
+    /// Returns the segments that are no longer written.
+    pub fn finished_segments(&self) -> impl Iterator<Item = &Path> {
+        self.finished.iter().map(|file| file.path.as_path())
+    }
+
     /// Returns `true` if the next segment is preallocated, so that the log can grow.
     pub fn has_room(&mut self) -> bool {
         self.spare.has_space()

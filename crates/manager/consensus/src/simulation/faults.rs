@@ -180,7 +180,7 @@ impl Group {
 
     /// Sets, rotates or removes the unlock key a few times, perhaps with a fault in between.
     fn change_unlock_key(&mut self, id: u64) -> CheckResult {
-        let count = self.random.random_range(0..45);
+        let count = self.random.random_range(0..150);
         if self.faults.has(Fault::CrashInOperation) && self.chance(60) {
             self.host(id).disk.crash_after(count);
         } else if self.faults.has(Fault::IoError) && self.chance(60) {

@@ -9,7 +9,7 @@ use raft::eraftpb::{Entry, HardState, Message};
 use super::history::{History, Writes};
 use super::invariants::{AcknowledgedState, CheckResult};
 use crate::config::{Config, Start};
-use crate::disk::encryption::KEY_FILE;
+use crate::disk::encryption::KEY_FILES;
 use crate::disk::store::Store;
 use crate::disk::{Disk, Error};
 use crate::error::StartError;
@@ -157,7 +157,7 @@ impl Host {
     fn unlock(&self) -> std::io::Result<KeyStore> {
         let key_store = self.new_key_store();
         for key in self.unlock_keys.iter().rev() {
-            if key_store.is_locked() {
+            if key_store.is_locked()? {
                 key_store.unlock(key)?;
             }
         }
@@ -165,14 +165,20 @@ impl Host {
         if is_intact { Ok(key_store) } else { Err(std::io::ErrorKind::InvalidData.into()) }
     }
 
-    /// Turns autolock on or off, or rotates its key.
+    /// Turns autolock on or off, or rotates its key. Each unlock key gets a new data key.
     pub fn set_unlock_key(&mut self, key: Option<UnlockKey>) -> Result<(), Failure> {
-        let Some(process) = &self.process else { return Ok(()) };
-        let files = [IDENTITY_FILE.into(), self.config.dir.join(KEY_FILE)];
+        let Some(process) = &mut self.process else { return Ok(()) };
+        let mut files = vec![IDENTITY_FILE.into()];
+        files.extend(KEY_FILES.map(|name| self.config.dir.join(name)));
         self.unlock_keys.extend(key.clone());
         let changed = process.key_store.set_unlock_key(&files, key.as_ref());
         changed.map_err(|error| Failure::Disk(format!("change the unlock key: {error}")))?;
         self.unlock_keys = key.into_iter().collect();
+        // A manager continues after the errors of the first and the last step.
+        if !self.unlock_keys.is_empty() && process.store.add_new_key().is_ok() {
+            process.store.use_new_key().map_err(ReplicaError::from)?;
+            let _continues = process.store.remove_former_key();
+        }
         Ok(())
     }
 

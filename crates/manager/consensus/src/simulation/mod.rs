@@ -27,6 +27,7 @@ pub const MUTANTS: &[(&str, &str)] = &[
     ("snapshot-renamed-before-sync", "a snapshot gets its name before it is synced"),
     ("io-error-ignored", "an I/O error of the log is taken for success"),
     ("constant-nonce", "all frames are encrypted with the same nonce"),
+    ("snapshot-keeps-former-key", "the former data key is removed although a snapshot uses it"),
     (
         "lock-removed-before-decryption",
         "the key store removes its encrypted key before it has decrypted the files",
