@@ -79,9 +79,14 @@ fn a_manager_that_nobody_reaches_is_refused(lab: &Lab, manager: Ipv4Addr) {
     lab.drover("m2", "swarm leave --force").success();
     let join = |flags: String| lab.drover("m2", &format!("swarm join --token {token} {flags} {manager}"));
 
+    let nodes = lab.drover("m1", "node ls -q").success();
+
     join(format!("--advertise-addr {unassigned}")).fails_with(&["is not an address of this host"]);
     join(format!("--advertise-addr {unassigned} --data-path-addr {own}"))
         .fails_with(&["the leader cannot connect to"]);
+    let remaining = lab.drover("m1", "node ls -q").success();
+    assert!(remaining.lines().all(|id| nodes.contains(id)), "the refused node is listed: {remaining}");
+    assert_eq!(lab.drover("m1", "info --format '{{.Swarm.Managers}}'").success(), "1");
     lab.drover("m1", "config create after-it /etc/hostname").success();
 
     join("--availability active".to_owned()).success();

@@ -8,7 +8,7 @@ use wire::pb;
 
 use crate::base36;
 use crate::node::{self, NodeIdentity, SigningRequest};
-use crate::peer::require_certificate;
+use crate::peer::{require_certificate, require_node};
 use crate::role::Role;
 use crate::root::{self, RootCa, Subject};
 use crate::token::JoinToken;
@@ -84,6 +84,9 @@ pub trait CaSource: Send + Sync + 'static {
     /// Adds a node to the cluster before it receives its certificate.
     async fn admit(&self, node: NewNode) -> Result<(), Status>;
 
+    /// Removes a node whose join has failed.
+    async fn cancel_join(&self, node_id: &str) -> Result<(), Status>;
+
     /// Returns the addresses of all managers, as `host:port`.
     fn managers(&self) -> Vec<String>;
 
@@ -150,6 +153,14 @@ impl<S: CaSource> pb::ca_server::Ca for CaServer<S> {
         let role = self.source.role(&node_id).await?;
         let authority = self.source.authority().await?;
         Ok(Response::new(sign(&authority, &csr_pem, &node_id, role)?))
+    }
+
+    async fn cancel_join(
+        &self,
+        request: Request<pb::CancelJoinRequest>,
+    ) -> Result<Response<pb::CancelJoinResponse>, Status> {
+        self.source.cancel_join(&require_node(&request)?.node_id).await?;
+        Ok(Response::new(pb::CancelJoinResponse {}))
     }
 }
 

@@ -9,6 +9,7 @@ use wire::pb::ca_client::CaClient;
 
 use crate::channel::connect_with;
 use crate::node::{self, NodeIdentity, SigningRequest};
+use crate::peer::NODE_REMOVED_DETAILS;
 use crate::root::{self, RootCa};
 use crate::tls::joining_node_config;
 use crate::token::JoinToken;
@@ -92,6 +93,19 @@ pub async fn join(remote: &str, token: &JoinToken, availability: &str) -> Result
     let identity = NodeIdentity::from_pem(&issued.certificate_pem, &key_pem, &issued.root_pem)
         .map_err(certificate_error)?;
     Ok(Joined { identity, managers: issued.managers })
+}
+
+/// Asks a manager to remove the node of the channel's certificate, whose join has failed.
+pub async fn cancel_join(channel: Channel) -> Result<(), Status> {
+    match with_timeout(CaClient::new(channel).cancel_join(pb::CancelJoinRequest {})).await {
+        Ok(pb::CancelJoinResponse {}) => Ok(()),
+        // The response to an earlier call was lost.
+        Err(status) if status.details() == NODE_REMOVED_DETAILS => Ok(()),
+        Err(status) if status.code() == Code::Unimplemented => {
+            Err(Status::unimplemented("the release of this manager does not remove it"))
+        }
+        Err(status) => Err(status),
+    }
 }
 
 /// Renews a node's certificate over a channel that authenticates with the current one. The new certificate

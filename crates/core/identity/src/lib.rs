@@ -12,7 +12,7 @@
 //! * [`KeyStore`] encrypts the secrets on a node's disk if the cluster has autolock, which requires an
 //!   [`UnlockKey`] after a restart.
 //! * [`accept_user`] accepts the connection of a user of the Engine API, who has [`UserCredentials`].
-//! * [`CaServer`] serves [`join`] and [`renew`] on top of a [`CaSource`].
+//! * [`CaServer`] serves [`join`], [`cancel_join`] and [`renew`] on top of a [`CaSource`].
 //!
 //! This crate never opens a plaintext connection, never keeps a list of the cluster's nodes, and never
 //! decides which role a node has.
@@ -44,7 +44,7 @@ pub use base36::random_id;
 pub use ca_server::{Authority, CaServer, CaSource, CertifyError, NewNode, Tokens};
 pub use certificate::{Error as CertificateError, Issuer};
 pub use channel::{channel, node_channel, small_window_channel};
-pub use join::{JoinError, Joined, RenewError, join, renew};
+pub use join::{JoinError, Joined, RenewError, cancel_join, join, renew};
 pub use key_store::KeyStore;
 pub use node::{Error as NodeError, NodeIdentity, SigningRequest};
 pub use peer::{NODE_REMOVED_DETAILS, Peer, require_manager, require_node};

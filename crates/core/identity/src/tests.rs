@@ -94,6 +94,11 @@ impl CaSource for Cluster {
         Ok(())
     }
 
+    async fn cancel_join(&self, node_id: &str) -> Result<(), Status> {
+        self.nodes.lock().unwrap().remove(node_id);
+        Ok(())
+    }
+
     fn managers(&self) -> Vec<String> {
         vec!["192.0.2.1:2377".to_owned()]
     }

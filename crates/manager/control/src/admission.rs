@@ -1,13 +1,18 @@
 //! Admission of nodes: gives the certificate authority access to the cluster state.
 
+use std::time::Duration;
+
 use async_trait::async_trait;
-use consensus::Proposer;
+use consensus::{Member, Proposer};
 use identity::{Authority, CaSource, JoinToken, NewNode, RootCa, Tokens};
-use model::{Availability, Cluster, Node, NodeId, NodeState, Role, Version};
+use model::{Availability, Cluster, Node, NodeId, NodeState, Role, Timestamp, Version};
 use store::{Change, View};
 use tonic::Status;
 
-use crate::{Error, ErrorKind, cluster::admitted_node, manager_version};
+use crate::{Error, ErrorKind, cluster::admitted_node, manager_version, node::removal};
+
+/// The time after its admission in which a node can cancel its join; longer than all time limits of a join.
+const JOIN_DURATION_MAX: Duration = Duration::from_secs(10 * 60);
 
 /// Admits nodes to the cluster, on any manager.
 #[derive(Clone)]
@@ -58,10 +63,18 @@ impl CaSource for Admission {
             let node = Node { spec_based_on: Version(view.index()), ..node.clone() };
             Ok(vec![Change::Put(node.into())])
         });
-        admitted.await.map(|_| ()).map_err(|error| match error.kind {
-            ErrorKind::FailedPrecondition => Status::failed_precondition(error.message),
-            _ => unavailable(error),
-        })
+        admitted.await.map(|_| ()).map_err(to_status)
+    }
+
+    async fn cancel_join(&self, node_id: &str) -> Result<(), Status> {
+        let id = parse_node_id(node_id)?;
+        let removed = self.proposer.update(|view| {
+            let Some(node) = view.node(id) else { return Ok(Vec::new()) };
+            let now = self.proposer.now();
+            check_cancellation(view, &self.proposer.status().members, node, now)?;
+            Ok::<_, Error>(removal(view, node, now))
+        });
+        removed.await.map(|_| ()).map_err(to_status)
     }
 
     fn managers(&self) -> Vec<String> {
@@ -83,6 +96,20 @@ impl CaSource for Admission {
         let view = self.proposer.read_linearizable().await.map_err(unavailable)?;
         Ok(view.node(id).is_none_or(|node| node.status.state != NodeState::Ready))
     }
+}
+
+/// Refuses the removal of a node by itself unless it has just been admitted, and nothing depends on it.
+fn check_cancellation(view: &View, members: &[Member], node: &Node, now: Timestamp) -> Result<(), Error> {
+    let reason = if members.iter().any(|member| member.node_id == node.id.to_string()) {
+        "it is a member of the Raft group"
+    } else if node.meta.created_at.plus(JOIN_DURATION_MAX) < now {
+        "it has not just joined"
+    } else if view.volume_bindings().any(|binding| binding.copies.contains_key(&node.id)) {
+        "replicas are bound to its volumes"
+    } else {
+        return Ok(());
+    };
+    Err(Error::new(ErrorKind::FailedPrecondition, reason))
 }
 
 /// Returns the state of the certificate authority from a view.
@@ -119,6 +146,13 @@ fn model_role(role: identity::Role) -> Role {
 
 fn parse_node_id(node_id: &str) -> Result<NodeId, Status> {
     node_id.parse().map_err(|error: model::NotAnId| Status::invalid_argument(error.to_string()))
+}
+
+fn to_status(error: Error) -> Status {
+    match error.kind {
+        ErrorKind::FailedPrecondition => Status::failed_precondition(error.message),
+        _ => unavailable(error),
+    }
 }
 
 fn unavailable(error: impl std::fmt::Display) -> Status {

@@ -4,7 +4,7 @@ use anyhow::{Context, bail};
 use consensus::Start;
 use docker_api::{ApiError, Status};
 use engine_json::JoinRequest;
-use identity::{JoinToken, Joined, Role};
+use identity::{JoinToken, Joined, Role, Tls};
 use tokio::sync::watch;
 
 use super::addresses::{AddressOptions, Addresses, PORT_DEFAULT};
@@ -40,6 +40,7 @@ impl Member {
         }
         let addresses = Addresses::choose(addresses)?;
         let joined = request_certificate(&remotes, &token, availability.as_str()).await?;
+        let (tls, managers) = (Tls::new(joined.identity.clone()), [&remotes[..], &joined.managers].concat());
         match self.save_and_start(joined, addresses, remotes).await {
             Ok(node) => {
                 self.activate(&mut active, node);
@@ -49,7 +50,8 @@ impl Member {
                 if let Err(error) = self.state_dir.remove() {
                     tracing::warn!(%error, "cannot remove the incomplete state of a cluster");
                 }
-                Err(ApiError::internal(format!("{error:#}")))
+                let advice = cancel_join(&tls, &managers).await.err().unwrap_or_default();
+                Err(ApiError::internal(format!("{error:#}{advice}")))
             }
         }
     }
@@ -80,6 +82,22 @@ impl Member {
         }
         Ok(joined)
     }
+}
+
+/// Asks each manager in turn to remove the node of a failed join. The error is the advice for the user.
+async fn cancel_join(tls: &Tls, managers: &[String]) -> Result<(), String> {
+    let mut reason = None;
+    for manager in managers {
+        match identity::cancel_join(identity::channel(manager, tls)).await {
+            Ok(()) => return Ok(()),
+            Err(status) => reason = reason.or(Some(status.message().to_owned())),
+        }
+    }
+    let (node, reason) = (tls.identity().node_id().to_owned(), reason.unwrap_or_default());
+    Err(format!(
+        ". The cluster may still list this host as node {node} ({reason}): remove it with `drover node demote` and \
+         `drover node rm`"
+    ))
 }
 
 /// Waits until the node has the role that its certificate grants, or cannot have it at once. It may be demoted

@@ -66,6 +66,10 @@ impl CaSource for Unanswered {
         std::future::pending().await
     }
 
+    async fn cancel_join(&self, _node_id: &str) -> Result<(), Status> {
+        std::future::pending().await
+    }
+
     fn managers(&self) -> Vec<String> {
         Vec::new()
     }

@@ -108,3 +108,27 @@ async fn a_rotated_token_counts_at_once() {
     assert!(after.tokens.manager.matches(&before.tokens.manager));
     assert_eq!(after.cluster_id, found.id.to_string());
 }
+
+#[tokio::test]
+async fn only_a_node_that_has_just_been_admitted_can_cancel_its_join() {
+    let cluster = Cluster::new().await;
+    let [recent, earlier] = [100, 101].map(NodeId::from_bits);
+    for id in [recent, earlier] {
+        admission(&cluster).admit(newcomer(id, identity::Role::Manager, "")).await.unwrap();
+    }
+    let raft = cluster.control.proposer().raft().clone();
+    let an_hour_later = || model::Timestamp(1_000).plus(std::time::Duration::from_secs(3600));
+    let later = Admission::new(consensus::Proposer::new(raft, an_hour_later, 1 << 20));
+
+    admission(&cluster).cancel_join(&recent.to_string()).await.unwrap();
+    let member = admission(&cluster).cancel_join(&cluster.manager.to_string()).await.unwrap_err();
+    let late = later.cancel_join(&earlier.to_string()).await.unwrap_err();
+
+    let view = cluster.view();
+    assert!(view.node(recent).is_none() && view.cluster().unwrap().removed_nodes.contains_key(&recent));
+    assert_eq!(
+        [member.message(), late.message()],
+        ["it is a member of the Raft group", "it has not just joined"]
+    );
+    assert_eq!(view.node_count(), 2);
+}
