@@ -24,24 +24,58 @@ fn image_of_one_node_runs_on_every_node() {
     });
     service.remove();
     lone_image_survives_its_node(&lab);
+    worker_refuses_a_removed_node(&lab);
+}
+
+/// `w1` is off. Its certificate asks `w2` for content that no node has.
+fn worker_refuses_a_removed_node(lab: &Lab) {
+    let request = lab.host_dir("m1").join("read-request");
+    fs::write(&request, [[0, 0, 0, 0, 34, 10, 32].as_slice(), &[0; 32]].concat()).unwrap();
+    let curl = format!(
+        "curl -ski -m 20 --noproxy '*' --http2 --cert {} -H content-type:application/grpc --data-binary @{} \
+         https://{}:7946/drover.v1.ContentStore/Read",
+        lab.host_dir("w1").join("data/swarm/identity.pem").display(),
+        request.display(),
+        lab.address("w2")
+    );
+    let wait_for = |text: &str| {
+        eventually(60, text, || {
+            let response = lab.sh("m1", &curl).stdout;
+            if response.contains(text) { Ok(()) } else { Err(response) }
+        })
+    };
+    wait_for("does%20not%20have");
+
+    lab.drover("m1", "node rm --force w1").success();
+
+    wait_for("was%20removed");
+    lab.run_lab("kill", &["--daemon", "m1"]).success();
+    lab.run_lab("kill", &["--daemon", "w2"]).success();
+    lab.run_lab("start", &["w2"]).success();
+    wait_for("was%20removed");
 }
 
 /// A service runs only on the node that built its image. Another node has a copy.
 fn lone_image_survives_its_node(lab: &Lab) {
     let docker = |host| Client { lab, host, program: "docker" };
     build(docker("w1"), "lone:1");
+    let id = docker("w1").run("image inspect --format {{.Id}} lone:1").success();
     let service = create(docker("m1"), "lone", "--constraint node.hostname!=w2 lone:1 sleep 1000");
     service.wait_until_running(1);
     eventually(30, "two nodes have the image", || {
-        let holders =
-            lab.hosts().into_iter().filter(|host| docker(host).run("image inspect lone:1").is_success());
+        let holders = lab
+            .hosts()
+            .into_iter()
+            .filter(|host| docker(host).run(&format!("image inspect {id}")).is_success());
         let holders: Vec<_> = holders.collect();
         if holders.len() >= 2 { Ok(()) } else { Err(format!("{holders:?}")) }
     });
 
     lab.run_lab("kill", &["w1"]).success();
 
-    assert_eq!(docker("w2").run("run --rm lone:1 cat /origin").success(), "lone:1");
+    let (origin, _) =
+        eventually(30, "the name is known", || docker("w2").run("run --rm lone:1 cat /origin").into_result());
+    assert_eq!(origin, "lone:1");
 }
 
 fn build(client: Client<'_>, name: &str) {

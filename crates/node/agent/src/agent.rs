@@ -2,19 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use file_system::{FileSystem, unblock};
+use file_system::unblock;
 use futures_util::FutureExt;
-use identity::{Role, Tls, Tunnel};
-use model::{NodeId, TaskId, TaskState, Timestamp};
+use model::{NodeId, TaskId, TaskState};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use wire::assignment::{Assignment, AssignmentItem, ItemKey};
 use wire::pb;
 
+use crate::config::{Config, Connection, DesiredCertificate};
 use crate::connections::Connections;
 use crate::journal::{self, AgentState, Journal};
 use crate::lease::Leases;
@@ -39,41 +38,6 @@ const JOURNAL_RETRY_BACKOFF: Duration =
     if cfg!(test) { Duration::from_millis(10) } else { Duration::from_secs(1) };
 /// The capacity of the queue of session events; the session stops reading when it is full.
 const EVENT_QUEUE_CAPACITY: usize = 64;
-
-/// The configuration of an agent.
-#[derive(Debug, Clone)]
-pub struct Config {
-    pub node: NodeId,
-    /// The directory of the journal.
-    pub dir: PathBuf,
-    /// The file system of `dir`.
-    pub file_system: Arc<dyn FileSystem>,
-    /// The maximum number of containers that are created or started concurrently.
-    pub concurrency: usize,
-    pub clock: fn() -> Timestamp,
-    /// Receives the connections of managers to the Engine API of this node.
-    pub api_connections: mpsc::Sender<Tunnel>,
-}
-
-/// The parameters of connections to managers.
-#[derive(Debug, Clone)]
-pub struct Connection {
-    /// The identity of this node.
-    pub tls: Tls,
-    /// The address at which other nodes reach this node's containers.
-    pub address: String,
-    /// The managers to try first, as `host:port`. Managers learned from assignments are tried after them.
-    pub managers: Vec<String>,
-}
-
-/// The certificate that a node should have according to the managers.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DesiredCertificate {
-    /// The role stated in the certificate.
-    pub role: Role,
-    /// The CA certificates to trust, PEM; empty if the manager runs an earlier version that does not send them.
-    pub roots_pem: String,
-}
 
 /// An error returned when the agent cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -118,6 +82,8 @@ pub struct Agent {
     manager_nodes: watch::Sender<BTreeMap<NodeId, String>>,
     /// The same without those of the journal, which may be outdated after a power loss.
     assigned_managers: watch::Sender<Vec<String>>,
+    /// The ids of all nodes, likewise only from a session.
+    cluster_nodes: watch::Sender<BTreeSet<String>>,
     /// The desired certificate of this node, as sent in the last session.
     desired_certificate: watch::Sender<Option<DesiredCertificate>>,
     connection_error: watch::Sender<String>,
@@ -174,6 +140,7 @@ impl Agent {
             managers: watch::channel(Vec::new()).0,
             manager_nodes: watch::Sender::default(),
             assigned_managers: watch::Sender::default(),
+            cluster_nodes: watch::Sender::default(),
             desired_certificate: watch::channel(None).0,
             connection_error: watch::Sender::default(),
             preferred: Vec::new(),
@@ -205,6 +172,11 @@ impl Agent {
     /// Returns a watch on the addresses of the managers, which changes only with the assignments of a session.
     pub fn assigned_managers(&self) -> watch::Receiver<Vec<String>> {
         self.assigned_managers.subscribe()
+    }
+
+    /// Returns a watch on the ids of all nodes. It is empty until a session has sent them: the journal may have removed ones.
+    pub fn cluster_nodes(&self) -> watch::Receiver<BTreeSet<String>> {
+        self.cluster_nodes.subscribe()
     }
 
     /// Returns a watch on the certificate that this node should have; `None` until a manager has sent it.
@@ -364,6 +336,9 @@ impl Agent {
         let is_complete = assignment.sequence == 0;
         let affects_networks = assignment.affects_networks();
         let affects_nodes = assignment.affects_nodes();
+        if affects_nodes {
+            self.cluster_nodes.send_modify(|nodes| update_node_ids(nodes, &assignment));
+        }
         assignment.apply(&mut Arc::make_mut(&mut self.state).items);
         #[cfg(feature = "simulation")]
         self.observer.iter_mut().for_each(|observe| observe(self.revision, &self.state.items));
@@ -588,6 +563,18 @@ impl Agent {
             error
         });
     }
+}
+
+/// Applies an assignment to the ids of all nodes.
+fn update_node_ids(nodes: &mut BTreeSet<String>, assignment: &Assignment) {
+    let node_id = |key: ItemKey| if let ItemKey::Node(id) = key { Some(id.to_string()) } else { None };
+    if assignment.sequence == 0 {
+        nodes.clear();
+    }
+    for id in assignment.removed.iter().copied().filter_map(node_id) {
+        nodes.remove(&id);
+    }
+    nodes.extend(assignment.put.iter().map(AssignmentItem::key).filter_map(node_id));
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@
 mod agent;
 mod attachment;
 mod backoff;
+mod config;
 mod connections;
 #[cfg(test)]
 mod fake;
@@ -31,8 +32,9 @@ mod task_assignment;
 mod volume_gate;
 mod volumes;
 
-pub use agent::{Agent, Config, Connection, DesiredCertificate, OpenError};
+pub use agent::{Agent, OpenError};
 pub use attachment::{AttachError, AttachedContainer, Attachments};
+pub use config::{Config, Connection, DesiredCertificate};
 pub use journal::Error as JournalError;
 pub use network_change::{EndpointDelta, NetworkChange, OverlayChange};
 pub use network_state::{

@@ -1,5 +1,6 @@
 //! The exchange in a cluster, and its handle for the rest of the daemon.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -59,16 +60,19 @@ pub struct Exchange {
     handle: ContentExchange,
     listener: TcpListener,
     tls: Tls,
+    nodes: watch::Receiver<BTreeSet<String>>,
     session: SessionLoop,
 }
 
 impl ContentExchange {
-    /// Starts to listen for other nodes on an address of this host. [`Exchange::run`] does the rest.
+    /// Starts to listen for other nodes on an address of this host. [`Exchange::run`] does the rest, and serves
+    /// only the nodes whose ids are in `nodes`.
     pub async fn join(
         &self,
         address: IpAddr,
         tls: Tls,
         managers: watch::Receiver<Vec<String>>,
+        nodes: watch::Receiver<BTreeSet<String>>,
         providers: Arc<[Box<dyn ContentProvider>]>,
     ) -> std::io::Result<(Exchange, mpsc::Receiver<ImageToKeep>)> {
         let listener = match TcpListener::bind((address, PORT_DEFAULT)).await {
@@ -100,7 +104,7 @@ impl ContentExchange {
             images_to_keep,
             requests: Requests::default(),
         };
-        Ok((Exchange { handle: self.clone(), listener, tls, session }, keep_receiver))
+        Ok((Exchange { handle: self.clone(), listener, tls, nodes, session }, keep_receiver))
     }
 
     fn set_connection(&self, connection: Option<Connection>) {
@@ -115,9 +119,9 @@ impl ContentExchange {
 impl Exchange {
     /// Serves other nodes and keeps a session with the leader. Dropping the future ends both.
     pub async fn run(self) {
-        let Self { handle, listener, tls, session } = self;
+        let Self { handle, listener, tls, nodes, session } = self;
         let _disconnect = Disconnect(handle);
-        let routes = Routes::new(ContentServer(session.providers.clone()).service());
+        let routes = Routes::new(ContentServer { providers: session.providers.clone(), nodes }.service());
         let serving = identity::serve(listener, tls, routes, std::future::pending());
         let (served, ()) = tokio::join!(serving, session.run());
         if let Err(error) = served {

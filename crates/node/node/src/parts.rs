@@ -78,14 +78,18 @@ impl Host for NodeParts {
         self.api_connections.clone()
     }
 
-    fn for_worker(&self, node: NodeId) -> Arc<dyn WorkerHost> {
+    fn for_worker(&self, node: NodeId, manager_port: u16) -> Arc<dyn WorkerHost> {
+        let mut host = self.host.clone();
+        host.ports.reserved.insert(manager_port);
+        let networks = Networks::new(self.network.clone(), self.dns_server.clone(), self.dataplane.clone())
+            .with_reserved_ports(host.ports.reserved.clone());
         let runtime = Arc::new(Runtime {
             node,
-            host: self.host.clone(),
+            host,
             images: self.images.clone(),
             image_gc: self.image_gc.clone(),
             engine: self.engine.clone(),
-            networks: Networks::new(self.network.clone(), self.dns_server.clone(), self.dataplane.clone()),
+            networks,
         });
         Arc::new(WorkerParts { parts: self.clone(), runtime })
     }
@@ -106,7 +110,8 @@ impl WorkerHost for WorkerParts {
         parts.overlays.set(ClusterAccess::Active(Arc::new(cluster)));
         parts.managers.send_replace(Some(managers));
         let providers = parts.content_providers.clone();
-        let exchange = parts.content_exchange.join(data_path, tls.clone(), agent.managers(), providers).await;
+        let (managers, nodes) = (agent.managers(), agent.cluster_nodes());
+        let exchange = parts.content_exchange.join(data_path, tls.clone(), managers, nodes, providers).await;
         let (overlays, runtime) = (parts.overlays.clone(), runtime.clone());
         Box::pin(async move {
             tokio::select! {

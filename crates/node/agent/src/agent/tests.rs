@@ -1,7 +1,9 @@
 use std::time::Duration;
 
-use model::{NetworkId, TaskStatus};
+use identity::Tls;
+use model::{NetworkId, TaskStatus, Timestamp};
 use testkit::notation;
+use wire::assignment::AssignedNode;
 
 use super::*;
 use crate::fake::{self, FakeRuntime};
@@ -52,6 +54,31 @@ async fn run_until(agent: &mut Agent, condition: impl Fn(&Agent) -> bool) {
 
 fn state(agent: &Agent, assigned: &TaskAssignment) -> Option<TaskState> {
     agent.state.statuses.get(&assigned.task.id).map(|status: &TaskStatus| status.state)
+}
+
+#[tokio::test]
+async fn the_nodes_of_the_cluster_follow_the_session_and_never_the_journal() {
+    let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
+    let mut agent = open(&dir, &fake).await;
+    let ids = [1, 2, 3].map(NodeId::from_bits);
+    let node = |id| {
+        let bound_volumes = Default::default();
+        let node = AssignedNode { id, address: None, number: None, manager_address: None, bound_volumes };
+        AssignmentItem::Node(node)
+    };
+    let known = |agent: &Agent| ids.map(|id| agent.cluster_nodes().borrow().contains(&id.to_string()));
+
+    agent.on_assignment(assignment(0, vec![node(ids[0]), node(ids[1])], vec![]));
+    agent.on_assignment(assignment(1, vec![node(ids[2])], vec![ItemKey::Node(ids[1])]));
+    assert_eq!(known(&agent), [true, false, true]);
+    agent.on_assignment(assignment(0, vec![node(ids[0])], vec![]));
+    assert_eq!(known(&agent), [true, false, false]);
+    agent.journal.write(&agent.state).unwrap();
+    let mut restarted = open(&dir, &fake).await;
+    restarted.restore();
+
+    assert!(restarted.state.items.contains_key(&ItemKey::Node(ids[0])));
+    assert_eq!(known(&restarted), [false; 3]);
 }
 
 #[tokio::test]
