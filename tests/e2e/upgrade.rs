@@ -71,6 +71,17 @@ fn upgrade_stops_at_a_node_that_does_not_return() {
         upgrade(&lab, "m1", &other.path(), "--allow-quorum-loss").into_result()
     });
     assert_eq!(hosts_running(&lab, &other.path()), ["m1", "w1", "w2"]);
+    clients_without_the_lock_restart_one_node_at_a_time(&lab);
+}
+
+fn clients_without_the_lock_restart_one_node_at_a_time(lab: &Lab) {
+    let path = format!("binaries/sha256:{}", digest(&drover()));
+    configure(lab, "w1", r#"{"exec-root": "/dev/null/run"}"#);
+    post(lab, &format!("nodes/w1/{path}/stage"), &format!("-T {}", drover().display())).prints(&["200"]);
+
+    post(lab, &format!("nodes/w1/{path}/install"), "").success();
+
+    post(lab, &format!("nodes/w2/{path}/install"), "").prints(&["is restarting node w1", "409"]);
 }
 
 #[test]
@@ -95,6 +106,13 @@ fn upgrade_changes_nothing_unless_it_can_succeed() {
     upgrade(&lab, "m1", &other.path(), "--node w9").fails_with(&["w9 not found"]);
     upgrade(&lab, "w1", &other.path(), "").fails_with(&["not a swarm manager"]);
     upgrade(&lab, "m1", &other.path(), "--node w1 --dry-run").prints(&["Nothing was changed."]);
+
+    post(&lab, "upgrades/first/lock", "").prints(&["204"]);
+    refuses(&other.path(), "--node w1", "another upgrade is in progress");
+    for verb in ["stage", "discard", "install"] {
+        post(&lab, &format!("nodes/w1/binaries/sha256:{}/{verb}", "0".repeat(64)), "").prints(&["409"]);
+    }
+    post(&lab, "upgrades/first/unlock", "").prints(&["204"]);
 
     configure(&lab, "w1", r#"{"data-rot": "/srv"}"#);
     refuses(&other.path(), "--allow-quorum-loss", "data-rot");
@@ -213,6 +231,13 @@ fn wait_until_exited(lab: &Lab, host: &str) {
 fn upgrade(lab: &Lab, host: &str, file: &Path, flags: &str) -> CommandOutput {
     let mut command = lab.client(&lab.socket(host));
     CommandOutput::run(command.arg("upgrade").arg(file).args(flags.split_whitespace()))
+}
+
+/// Sends a request to `m1`, and prints the body and the status.
+fn post(lab: &Lab, path: &str, flags: &str) -> CommandOutput {
+    let curl =
+        format!("curl -sS -m 120 -X POST -w '%{{http_code}}' --unix-socket {}", lab.socket("m1").display());
+    lab.sh("m1", &format!("{curl} {flags} http://d/drover/{path}"))
 }
 
 /// Does what the manual says, with a signal and `lab start` in place of systemd.

@@ -30,3 +30,6 @@ class Upgrade(TestCase):
         self.assertTrue(staged["SupportsUpgrade"])
         eventually("the worker runs the new binary", lambda: running_digest() == digest)
         eventually("it is ready", lambda: manager.nodes.get("w1").attrs["Status"]["State"] == "ready")
+        # The installation has released the lock.
+        send(manager, "POST", "/drover/upgrades/sdk/lock")
+        send(manager, "POST", "/drover/upgrades/sdk/unlock")

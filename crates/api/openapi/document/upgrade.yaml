@@ -16,6 +16,8 @@ paths:
       summary: Store a binary on a node, and check that it runs there
       description: The digest is `sha256:` and the hash of the file. A node keeps one staged binary until its daemon restarts.
       x-drover-extension: true
+      parameters:
+        - {name: upgrade, in: query, schema: {type: string}, description: The id with which the client has locked upgrades.}
       requestBody: {required: true, content: {application/octet-stream: {}}}
       responses:
         '200':
@@ -27,6 +29,8 @@ paths:
       operationId: discardBinary
       summary: Remove a staged binary
       x-drover-extension: true
+      parameters:
+        - {name: upgrade, in: query, schema: {type: string}, description: The id with which the client has locked upgrades.}
       responses:
         '204': {description: It is not staged any more.}
 
@@ -34,10 +38,33 @@ paths:
     post:
       operationId: installBinary
       summary: Install a staged binary, and restart the daemon
-      description: It checks neither the quorum nor other nodes, as `drover upgrade` does.
+      description: >-
+        It checks neither the quorum nor other nodes, as `drover upgrade` does. Except for `self`, it takes or renews the lock of
+        upgrades; without `upgrade`, until the node is back.
       x-drover-extension: true
+      parameters:
+        - {name: upgrade, in: query, schema: {type: string}, description: The id with which the client has locked upgrades.}
       responses:
         '204': {description: 'It is installed, and the daemon is about to restart.'}
+
+  /drover/upgrades/{id}/lock:
+    post:
+      operationId: lockUpgrade
+      summary: Take or renew the lock of upgrades
+      description: >-
+        The client chooses the id, of at most 64 bytes. The lock expires after 30 s. Until then, managers answer other clients
+        that lock, stage, discard or install with status 409.
+      x-drover-extension: true
+      responses:
+        '204': {description: This id has the lock.}
+
+  /drover/upgrades/{id}/unlock:
+    post:
+      operationId: unlockUpgrade
+      summary: Release the lock of upgrades
+      x-drover-extension: true
+      responses:
+        '204': {description: This id does not have the lock any more.}
 
 components:
   schemas:

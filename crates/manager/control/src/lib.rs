@@ -18,6 +18,7 @@
 
 mod admission;
 mod attachment;
+mod authorized_proposer;
 mod ca_rotation;
 mod cluster;
 mod control;
@@ -30,12 +31,16 @@ mod manager_version;
 mod network;
 mod network_references;
 mod node;
+mod reserved_ports;
 mod restore;
 mod route_status;
 mod routes;
 mod secret;
 mod service;
+mod traefik;
+mod traefik_warning;
 mod unsupported;
+mod upgrade_lock;
 mod user;
 mod version_check;
 mod volume_binding;

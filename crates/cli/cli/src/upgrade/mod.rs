@@ -2,6 +2,7 @@
 //!
 //! It keeps no state: the digests of the running binaries show what is left to do.
 
+mod lock;
 mod plan;
 mod requests;
 mod rollout;
@@ -19,6 +20,7 @@ use futures_util::{StreamExt as _, stream};
 use image_reference::Digest;
 use upgrade_json::StagedBinary;
 
+use lock::Lock;
 use plan::{NodeState, Plan, Role};
 use rollout::Rollout;
 
@@ -69,6 +71,24 @@ pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let content =
         Bytes::from(tokio::fs::read(&arguments.file).await.with_context(|| format!("read {file}"))?);
     let plan = create_plan(&context.engine, &arguments, Digest::of(&content)).await?;
+    let engine = context.engine.clone();
+    let lock = Lock::take(&engine).await.map_err(|error| refusal(requests::reason(error)))?;
+    if !lock.is_supported() {
+        context.console.write_error_line(
+            "WARNING: the release of this manager does not keep upgrades from running at the same time: start no other one.",
+        );
+    }
+    lock.hold(&engine, upgrade(context, &arguments, plan, &lock, content)).await
+}
+
+async fn upgrade(
+    context: &mut Context,
+    arguments: &Arguments,
+    plan: Plan,
+    lock: &Lock,
+    content: Bytes,
+) -> Result<()> {
+    let file = arguments.file.display();
     let nodes = requests::node_states(&context.engine, |node| plan.selected.contains(&node.id)).await?;
     let mut order = plan.order(&nodes);
     context.console.write(&format!("{file} is {}\n{}", plan.digest, table(&plan, &order)))?;
@@ -78,11 +98,11 @@ pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         return Ok(context.console.write_line("All selected nodes run this binary already.")?);
     }
     context.console.write_line(&format!("Checking the file on {}", names(&order)))?;
-    let staged = stage(&context.engine, &plan, &order, content).await;
+    let staged = stage(&context.engine, lock, &plan, &order, content).await;
     if staged.is_err() || arguments.dry_run {
-        requests::discard(&context.engine, &order, &plan.digest).await;
+        requests::discard(&context.engine, lock, &order, &plan.digest).await;
     }
-    let rollout = Rollout { plan: &plan, binary: staged?, timeout: arguments.timeout };
+    let rollout = Rollout { plan: &plan, lock, binary: staged?, timeout: arguments.timeout };
     let version = &rollout.binary.version;
     if arguments.dry_run {
         return Ok(context
@@ -94,7 +114,7 @@ pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
             tokio::time::sleep(arguments.delay).await;
         }
         if let Err(error) = rollout.upgrade(context, target).await {
-            requests::discard(&context.engine, &order[index..], &plan.digest).await;
+            requests::discard(&context.engine, lock, &order[index..], &plan.digest).await;
             bail!(
                 "{error}\nUpgraded: {}. Remaining: {}.\nThe same command continues; with the former file, it goes back.",
                 names(&order[..index]),
@@ -136,12 +156,13 @@ async fn create_plan(engine: &EngineClient, arguments: &Arguments, digest: Diges
 /// Sends the binary to all nodes, which check it.
 async fn stage(
     engine: &EngineClient,
+    lock: &Lock,
     plan: &Plan,
     nodes: &[&NodeState],
     content: Bytes,
 ) -> Result<StagedBinary> {
     let uploads = stream::iter(nodes)
-        .map(|state| requests::stage(engine, &state.node.id, &plan.digest, content.clone()));
+        .map(|state| requests::stage(engine, lock, &state.node.id, &plan.digest, content.clone()));
     let results: Vec<_> = uploads.buffered(CONCURRENT_UPLOADS).collect().await;
     let failures =
         nodes.iter().zip(&results).filter_map(|(state, result)| Some((state.name(), result.clone().err()?)));

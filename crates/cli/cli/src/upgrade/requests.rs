@@ -10,6 +10,7 @@ use futures_util::{StreamExt as _, stream};
 use http::StatusCode;
 use upgrade_json::{RunningBinary, StagedBinary};
 
+use super::lock::Lock;
 use super::plan::{NodeState, is_ready};
 
 /// Longer than a manager waits for an agent, whose error says more.
@@ -45,12 +46,13 @@ pub(super) async fn running_binary(engine: &EngineClient, node: &str) -> Result<
 
 pub(super) async fn stage(
     engine: &EngineClient,
+    lock: &Lock,
     node: &str,
     digest: &str,
     content: Bytes,
 ) -> Result<StagedBinary, String> {
     let upload = async {
-        let route = route(node, &format!("{digest}/stage"));
+        let route = lock.add_to(route(node, &format!("{digest}/stage")));
         engine.post_stream(route, "application/octet-stream", Cursor::new(content)).await?.next_json().await
     };
     let staged = with_timeout(UPLOAD_TIMEOUT, upload).await.map_err(reason)?;
@@ -58,17 +60,23 @@ pub(super) async fn stage(
 }
 
 /// Removes the staged binary from nodes. One that cannot be reached removes it when its daemon starts.
-pub(super) async fn discard(engine: &EngineClient, nodes: &[&NodeState], digest: &str) {
+pub(super) async fn discard(engine: &EngineClient, lock: &Lock, nodes: &[&NodeState], digest: &str) {
     let requests = stream::iter(nodes).for_each_concurrent(CONCURRENT_REQUESTS, async |state| {
-        let request = engine.post_empty(route(&state.node.id, &format!("{digest}/discard")));
+        let request = engine.post_empty(lock.add_to(route(&state.node.id, &format!("{digest}/discard"))));
         let _unreachable = with_timeout(REQUEST_TIMEOUT, request).await;
     });
     requests.await;
 }
 
 /// Installs the staged binary. It fails only if the node has refused: its restart may have cut off the response.
-pub(super) async fn install(engine: &EngineClient, node: &str, digest: &str) -> Result<(), String> {
-    match with_timeout(REQUEST_TIMEOUT, engine.post_empty(route(node, &format!("{digest}/install")))).await {
+pub(super) async fn install(
+    engine: &EngineClient,
+    lock: &Lock,
+    node: &str,
+    digest: &str,
+) -> Result<(), String> {
+    let route = lock.add_to(route(node, &format!("{digest}/install")));
+    match with_timeout(REQUEST_TIMEOUT, engine.post_empty(route)).await {
         Ok(_)
         | Err(Error::Connection(_) | Error::ErrorResponse { status: StatusCode::SERVICE_UNAVAILABLE, .. }) => {
             Ok(())
@@ -86,7 +94,7 @@ fn route(node: &str, rest: &str) -> Route {
     Route::new(format!("/drover/nodes/{node}/binaries/{rest}"))
 }
 
-async fn with_timeout<T>(
+pub(super) async fn with_timeout<T>(
     limit: Duration,
     request: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {

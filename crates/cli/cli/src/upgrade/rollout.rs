@@ -6,6 +6,7 @@ use anyhow::{Result, anyhow, bail};
 use client::{Context, EngineClient};
 use upgrade_json::StagedBinary;
 
+use super::lock::Lock;
 use super::plan::{NodeState, Plan};
 use super::requests;
 
@@ -14,6 +15,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// An upgrade whose binary is staged.
 pub(super) struct Rollout<'a> {
     pub plan: &'a Plan,
+    pub lock: &'a Lock,
     pub binary: StagedBinary,
     /// The time limit of each wait.
     pub timeout: Duration,
@@ -37,7 +39,7 @@ impl Rollout<'_> {
         }
         context.console.write_line(&format!("{name}: restarting"))?;
         let (started, mut was_down) = (Instant::now(), false);
-        requests::install(&context.engine, id, &self.plan.digest)
+        requests::install(&context.engine, self.lock, id, &self.plan.digest)
             .await
             .map_err(|reason| anyhow!("The upgrade has stopped at {name}, which is unchanged: {reason}"))?;
         let is_back = |nodes: &[NodeState]| {

@@ -16,6 +16,8 @@ mod secrets;
 mod service_volumes;
 mod services;
 mod support;
+mod upgrade_lock;
+mod users;
 mod volume_bindings;
 mod volume_moves;
 mod volume_nodes;
