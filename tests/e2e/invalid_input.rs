@@ -1,6 +1,13 @@
-//! Invalid input and occupied ports: errors are clear.
+//! Invalid input and occupied ports: errors are clear, and input beyond a limit takes little memory and time.
 
-use crate::support::{BackgroundProcess, Lab, Service, eventually, fetch, fetch_from_replicas};
+use std::path::Path;
+
+use crate::support::{
+    BackgroundProcess, CommandOutput, Lab, Service, drover, eventually, fetch, fetch_from_replicas,
+};
+
+/// The limit of the private memory of daemons and clients, including the stacks of their threads.
+const MEMORY_LIMIT: &str = "--data=1073741824";
 
 #[test]
 fn invalid_input_is_refused_with_helpful_errors() {
@@ -8,6 +15,17 @@ fn invalid_input_is_refused_with_helpful_errors() {
     flags_and_names(&lab);
     versions(&lab);
     ports(&lab);
+    control_characters(&lab);
+    for host in lab.hosts() {
+        let pid = lab.daemon_pid(host).unwrap().to_string();
+        CommandOutput::run(std::process::Command::new("prlimit").args(["--pid", &pid, MEMORY_LIMIT]))
+            .success();
+    }
+    let dir = tempfile::tempdir().unwrap();
+    templates(&lab, dir.path());
+    dockerfiles(&lab, dir.path());
+    compose_files(&lab, dir.path());
+    sizes(&lab, dir.path());
 }
 
 fn flags_and_names(lab: &Lab) {
@@ -87,4 +105,112 @@ fn ports(lab: &Lab) {
     eventually(10, "w1 serves once the port is free", || fetch_from_replicas(lab.address("w1"), 8080, 3));
     open.remove();
     lab.wait_until_clean();
+}
+
+fn control_characters(lab: &Lab) {
+    let text = "a\x1b]0;b\x07\nc";
+    let flags = format!("--restart-condition none --sysctl 'net.{text}=1' drover/whoami");
+    let service = Service::create(lab, "m1", "escape", &flags);
+    eventually(30, "the task has the error", || {
+        let errors = lab.drover("m1", "service ps --no-trunc --format '{{.Error}}' escape").into_result()?;
+        if errors.contains(text) { Ok(()) } else { Err(errors) }
+    });
+    lab.drover("m1", &format!("network rm '{text}'")).fails_with(&["a\\u001b]0;b\\u0007"]);
+
+    for command in ["service ps --no-trunc escape", "service why escape", "service inspect --pretty escape"] {
+        let line = format!("{} {command}", drover().display());
+        let shown =
+            lab.run("m1", &["script", "--quiet", "--return", "--command", &line, "/dev/null"]).success();
+        assert!(shown.contains("a\\u001b]0;b\\u0007") && !shown.contains('\x1b'), "{command}: {shown:?}");
+    }
+    lab.drover("m1", "service ps --no-trunc escape").prints(&["a\\u001b]0;b\\u0007\\nc"]);
+    service.remove();
+}
+
+/// Runs the client in a directory, with limits on its memory and time.
+fn limited(lab: &Lab, dir: &Path, args: &str) -> CommandOutput {
+    let program = drover();
+    lab.sh(
+        "m1",
+        &format!("cd {} && timeout 60 prlimit {MEMORY_LIMIT} {} {args}", dir.display(), program.display()),
+    )
+}
+
+fn templates(lab: &Lab, dir: &Path) {
+    let doubling = "{{$a := `x`}}".to_owned() + &"{{$a = print $a $a}}".repeat(60);
+    let loops = "{{range $}}".repeat(60) + &"{{end}}".repeat(60);
+    let widths = format!("{{{{printf `{}` {}}}}}", "%65535d".repeat(10_000), "1 ".repeat(10_000));
+    for template in [&doubling, &loops, &widths] {
+        for args in [
+            format!("service create --detach --env 'A={template}' drover/whoami"),
+            format!("service create --detach --hostname '{template}' drover/whoami"),
+            format!("run --detach --log-driver syslog --log-opt 'tag={template}' drover/whoami"),
+            format!("node ls --format '{template}'"),
+        ] {
+            limited(lab, dir, &args).fails_with(&["templates", "more than"]);
+        }
+    }
+
+    // Managers store a config without expanding it.
+    std::fs::write(dir.join("config"), doubling).unwrap();
+    limited(lab, dir, "config create --template-driver golang doubling config").success();
+    let service = Service::create(lab, "m1", "stored", "--mode global --config doubling drover/whoami");
+    service.wait_for_error("templates process more than 16MiB");
+    service.remove();
+}
+
+fn dockerfiles(lab: &Lab, dir: &Path) {
+    let megabyte = "x".repeat(1 << 20);
+    std::fs::create_dir(dir.join("context")).unwrap();
+    for (instructions, expected) in [
+        ("ENV A=x\n".to_owned() + &"ENV A=$A$A$A$A\n".repeat(30), "bytes of variables"),
+        (format!("EXPOSE {}", "1-65535 ".repeat(10_000)), "exposed ports"),
+        (format!("MAINTAINER {megabyte}{megabyte}{megabyte}\n{}", "USER a\n".repeat(9000)), "exceed 8 MiB"),
+        ("USER a\n".repeat(10_000), "10000 instructions"),
+        (format!("USER {}a{}", "${a:-".repeat(100_000), "}".repeat(100_000)), "nested deeper than 32"),
+        (megabyte.repeat(4), "more than 4194304 bytes"),
+    ] {
+        std::fs::write(dir.join("context/Dockerfile"), format!("FROM scratch\n{instructions}")).unwrap();
+        limited(lab, dir, "build context").fails_with(&[expected]);
+    }
+}
+
+fn compose_files(lab: &Lab, dir: &Path) {
+    let aliases: String = (1..40).map(|at| format!("x-{at}: &a{at} [*a{0}, *a{0}]\n", at - 1)).collect();
+    let ports = "'1-65535:1-65535', ".repeat(2000);
+    for (text, expected) in [
+        (format!("services: {{a: {{image: x, ports: [{ports}]}}}}"), "more than 100000 ports"),
+        (format!("x-0: &a0 x\n{aliases}"), "exceeds 32 MiB"),
+        (format!("x-a: {}{}", "[".repeat(100), "]".repeat(100)), "more than 64 levels"),
+        ("#".repeat(2 << 20), "larger than 1 MiB"),
+    ] {
+        std::fs::write(dir.join("compose.yaml"), text).unwrap();
+        limited(lab, dir, "stack config --compose-file compose.yaml").fails_with(&[expected]);
+    }
+}
+
+fn sizes(lab: &Lab, dir: &Path) {
+    let users: Vec<String> = (0..1001).map(|at| format!("u{at}:{{SHA}}{}=", "A".repeat(27))).collect();
+    let route = |option: &str| {
+        format!("service create --detach --route a.test --label 'drover.route.{option}' drover/whoami")
+    };
+    let ranges = "-p 1-65535:1-65535 ".repeat(2000);
+    let labels: String = (0..30).map(|at| format!("l{at}={}\n", "x".repeat(100_000))).collect();
+    std::fs::write(dir.join("labels"), labels).unwrap();
+    std::fs::write(dir.join("secret"), "x".repeat(600_000)).unwrap();
+    for (args, expected) in [
+        (format!("service create --detach {ranges} drover/whoami"), "more than 100000 ports"),
+        (format!("create {ranges} drover/whoami"), "more than 100000 ports"),
+        ("create --label-file labels drover/whoami".into(), "larger than 2097152 bytes"),
+        ("secret create large secret".into(), "512000"),
+        ("service create --detach --replicas 1000001 drover/whoami".into(), "may have 1000000"),
+        (format!("service create --detach --name {} drover/whoami", "a".repeat(64)), "63 characters"),
+        (format!("volume create {}", "a".repeat(256)), "255 characters"),
+        (route(&format!("basic_auth=a:$2y$15${}", "a".repeat(53))), "use 4 to 14"),
+        (route(&format!("basic_auth={}", users.join(","))), "1000 users"),
+        (route("certificate=a,b,c,d,e"), "up to 4 secrets"),
+        ("network create --opt com.docker.network.driver.mtu=65536 large".into(), "to 65535"),
+    ] {
+        limited(lab, dir, &args).fails_with(&[expected]);
+    }
 }
