@@ -18,6 +18,6 @@ pub struct RouteSummary {
     pub weight: Option<u16>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate_expires_at: Option<Time>,
-    /// What keeps the route from working.
+    /// What keeps the route from working, or makes it unsafe.
     pub problems: Vec<String>,
 }

@@ -22,4 +22,4 @@ components:
         TargetPort: {type: integer, description: The port inside the containers.}
         Weight: {type: integer, description: 'The share of requests, relative to other services with the same URL.'}
         CertificateExpiresAt: {type: string, description: The end of the validity of the certificate.}
-        Problems: {type: array, items: {type: string}, description: What keeps the route from working.}
+        Problems: {type: array, items: {type: string}, description: 'What keeps the route from working, or makes it unsafe.'}

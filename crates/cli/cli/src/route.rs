@@ -3,10 +3,12 @@
 use anyhow::Result;
 use clap::Subcommand;
 use client::{Context, Route};
-use engine_json::RouteSummary;
+use engine_json::{RouteSummary, Swarm, TRAEFIK_LABELS_LABEL, TRAEFIK_STRICT_LABEL};
 use format::align_columns;
 
 const COLUMN_WIDTH_MIN: usize = 10;
+const LENIENT_WARNING: &str = "WARNING: this cluster serves the labels of Traefik without traefik.enable, without Traefik's \
+    order, and without HTTPS for routers that have no entry points. To change that, run: drover swarm update --traefik-strict";
 
 /// Commands on the routes of services.
 #[derive(Debug, Subcommand)]
@@ -21,6 +23,11 @@ impl Command {
     pub async fn run(self, context: &mut Context) -> Result<()> {
         let Self::Ls = self;
         let routes: Vec<RouteSummary> = context.engine.get(Route::new("/drover/routes")).await?;
+        let swarm: Swarm = context.engine.get(Route::new("/swarm")).await?;
+        let is_set = |label: &str| swarm.spec.labels.get(label).is_some_and(|value| value == "true");
+        if is_set(TRAEFIK_LABELS_LABEL) && !is_set(TRAEFIK_STRICT_LABEL) {
+            context.console.write_error_line(LENIENT_WARNING);
+        }
         let header = "URL\tSERVICE\tPORT\tWEIGHT\tEXPIRES\tSTATUS".to_owned();
         let rows: Vec<String> = std::iter::once(header).chain(routes.iter().map(row)).collect();
         Ok(context.console.write(&align_columns(&rows, COLUMN_WIDTH_MIN))?)

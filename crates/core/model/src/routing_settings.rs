@@ -51,6 +51,15 @@ pub fn accepts_traefik_labels(labels: &Labels) -> bool {
     labels.get(TRAEFIK_LABELS_LABEL).is_some_and(|value| value == "true")
 }
 
+/// The label with which those of Traefik protect as they do in Traefik. A cluster gets it when it enables them; one that
+/// had them enabled with format version 3 lacks it, since it can take routes offline.
+pub const TRAEFIK_STRICT_LABEL: &str = "drover.traefik_strict";
+
+/// Returns `true` if the labels of a cluster make those of Traefik strict.
+pub fn is_traefik_strict(labels: &Labels) -> bool {
+    labels.get(TRAEFIK_STRICT_LABEL).is_some_and(|value| value == "true")
+}
+
 impl AcmeSettings {
     /// Returns the label of a setting.
     pub fn label(name: &str) -> String {
@@ -111,8 +120,10 @@ impl AcmeSettings {
 }
 
 pub(crate) fn validate(labels: &Labels) -> Result<(), Invalid> {
-    if labels.get(TRAEFIK_LABELS_LABEL).is_some_and(|value| value != "true" && value != "false") {
-        return Err(Invalid::because(format!("invalid label {TRAEFIK_LABELS_LABEL}: use true or false")));
+    for label in [TRAEFIK_LABELS_LABEL, TRAEFIK_STRICT_LABEL] {
+        if labels.get(label).is_some_and(|value| value != "true" && value != "false") {
+            return Err(Invalid::because(format!("invalid label {label}: use true or false")));
+        }
     }
     AcmeSettings::from_labels(labels).map(drop)
 }

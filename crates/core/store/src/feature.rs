@@ -18,6 +18,8 @@ pub enum Feature {
     VolumeBindings,
     /// A manager without it renews no leases, and replaces tasks that may still run.
     Fencing,
+    /// A manager without it serves the routes in Traefik's labels with less protection.
+    StrictTraefik,
 }
 
 impl Feature {
@@ -26,7 +28,7 @@ impl Feature {
         match self {
             Self::Users | Self::ImageRegistry => FormatVersion::V2,
             Self::Routes => FormatVersion::V3,
-            Self::VolumeBindings | Self::Fencing => FormatVersion::V4,
+            Self::VolumeBindings | Self::Fencing | Self::StrictTraefik => FormatVersion::V4,
         }
     }
 
@@ -37,6 +39,7 @@ impl Feature {
             Self::Routes => "using routes",
             Self::VolumeBindings => "binding volumes",
             Self::Fencing => "fencing",
+            Self::StrictTraefik => "reading the labels of Traefik strictly",
         }
     }
 }
@@ -63,6 +66,13 @@ impl Object {
                 Some(Feature::Fencing)
             }
             Self::Spec(spec) if is_fenced(&spec.service_labels) => Some(Feature::Fencing),
+            Self::Service(service) if specs(service).any(|spec| is_strict(&spec.endpoint)) => {
+                Some(Feature::StrictTraefik)
+            }
+            Self::Spec(spec) if is_strict(&spec.endpoint) => Some(Feature::StrictTraefik),
+            Self::Cluster(cluster) if model::is_traefik_strict(&cluster.spec.labels) => {
+                Some(Feature::StrictTraefik)
+            }
             Self::Certificate(_) => Some(Feature::Routes),
             Self::Cluster(cluster) if cluster.acme_account.is_some() => Some(Feature::Routes),
             Self::Service(service) if specs(service).any(|spec| spec.endpoint.route_format.is_some()) => {
@@ -90,6 +100,10 @@ impl Object {
 /// Returns the spec of a service, and the one that it would have after a rollback.
 fn specs(service: &Service) -> impl Iterator<Item = &ServiceSpec> {
     service.previous.iter().map(|previous| &previous.0).chain([&service.spec])
+}
+
+fn is_strict(endpoint: &model::EndpointSpec) -> bool {
+    endpoint.route_format == Some(model::LabelFormat::StrictTraefik)
 }
 
 fn is_fenced(labels: &Labels) -> bool {

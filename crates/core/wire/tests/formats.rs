@@ -11,8 +11,14 @@ use store::Feature;
 /// The fields, enum values and calls of `proto/`, as `build.rs` lists them.
 const DECLARED: &str = include_str!(concat!(env!("OUT_DIR"), "/declarations.txt"));
 /// The features, by their names in the headings of `proto/formats/`.
-const FEATURES: [Feature; 5] =
-    [Feature::Users, Feature::ImageRegistry, Feature::Routes, Feature::VolumeBindings, Feature::Fencing];
+const FEATURES: [Feature; 6] = [
+    Feature::Users,
+    Feature::ImageRegistry,
+    Feature::Routes,
+    Feature::VolumeBindings,
+    Feature::Fencing,
+    Feature::StrictTraefik,
+];
 
 /// Returns the lines of `proto/formats/`, each with its version and the heading above it.
 fn decisions() -> BTreeMap<String, (FormatVersion, String)> {

@@ -7,6 +7,7 @@ use route::{Host, Route, Scheme};
 use store::View;
 
 use crate::routes::{describe_conflict, read_certificate};
+use crate::traefik_warning::ServiceRoute;
 
 /// A route with its state.
 #[derive(Debug)]
@@ -20,17 +21,19 @@ pub struct RouteStatus<'v> {
 
 /// Returns all routes, ordered by host and path.
 pub fn route_statuses(view: &View, now: Timestamp) -> Vec<RouteStatus<'_>> {
-    let routes = view
-        .services()
-        .flat_map(|service| service.spec.routes().into_iter().map(|route| (&**service, route)));
-    let mut routes: Vec<(&Service, Route)> = routes.collect();
-    routes.sort_by(|(_, a), (_, b)| (&a.host, &a.path, a.scheme).cmp(&(&b.host, &b.path, b.scheme)));
+    let mut all: Vec<ServiceRoute<'_>> =
+        view.services().flat_map(|service| ServiceRoute::all_of(service)).collect();
+    all.sort_by(|ServiceRoute { route: a, .. }, ServiceRoute { route: b, .. }| {
+        (&a.host, &a.path, a.scheme).cmp(&(&b.host, &b.path, b.scheme))
+    });
+    let warnings: Vec<Option<String>> = all.iter().map(|route| route.warning(view, &all)).collect();
+    let routes: Vec<(&Service, Route)> = all.into_iter().map(|it| (it.service, it.route)).collect();
     let with_secrets = routes.iter().filter(|(_, route)| !route.certificate_secrets.is_empty());
     let provided: BTreeMap<Host, CertificateState> = with_secrets
         .map(|(service, route)| (route.host.clone(), provided_certificate(view, service, route)))
         .collect();
     let conflicts = conflicts(&routes);
-    let status = |((service, route), conflict): ((_, Route), Option<String>)| {
+    let status = |(((service, route), conflict), warning): (((_, Route), Option<String>), Option<String>)| {
         let CertificateState { expires_at, problem } = match provided.get(&route.host) {
             _ if route.scheme != Scheme::Https => CertificateState::default(),
             Some(state) => state.clone(),
@@ -41,13 +44,14 @@ pub fn route_statuses(view: &View, now: Timestamp) -> Vec<RouteStatus<'_>> {
             has_expired.then(|| "the certificate has expired".to_owned()).into_iter().collect();
         problems.extend(problem);
         problems.extend(conflict);
-        problems.extend(node_problems(view, route.scheme));
+        problems.extend(node_problems(view, &route));
         if route.policy.redirect.is_none() && !has_running_task(view, service) {
             problems.push("no task is running".to_owned());
         }
+        problems.extend(warning);
         RouteStatus { service, route, expires_at, problems }
     };
-    routes.into_iter().zip(conflicts).map(status).collect()
+    routes.into_iter().zip(conflicts).zip(warnings).map(status).collect()
 }
 
 /// Returns for each route its conflict with another service, which two managers can accept at the same moment.
@@ -109,13 +113,17 @@ fn ordered_certificate(view: &View, host: &Host, now: Timestamp) -> CertificateS
     CertificateState { expires_at, problem }
 }
 
-/// Returns the first reasons why nodes do not serve the routes of a scheme.
-fn node_problems(view: &View, scheme: Scheme) -> impl Iterator<Item = String> {
+/// Returns the first reasons why nodes do not serve a route.
+fn node_problems(view: &View, route: &Route) -> impl Iterator<Item = String> {
     const NODES_MAX: usize = 3;
+    let (scheme, is_strict) = (route.scheme, route.priority.is_some());
     let ready = view.nodes().filter(|node| node.status.state == model::NodeState::Ready);
     let problems = ready.filter_map(move |node| {
         if node.format_version()? < store::Feature::Routes.format_version() {
             return Some(format!("node {} serves no routes: upgrade Drover on it", node.name()));
+        }
+        if is_strict && node.format_version()? < store::Feature::StrictTraefik.format_version() {
+            return Some(format!("node {} does not serve this route: upgrade Drover on it", node.name()));
         }
         let mut failures = node.description.as_ref()?.port_failures.iter();
         let failure =

@@ -8,7 +8,7 @@ use server_certificate::ServerCertificate;
 use store::View;
 use tokio::sync::MutexGuard;
 
-use crate::{Control, Error, ErrorKind};
+use crate::{Control, Error, ErrorKind, traefik};
 
 /// Returns the format in which a spec has routes.
 ///
@@ -20,9 +20,10 @@ pub fn label_format(view: &View, spec: &ServiceSpec, previous: Option<&Service>)
     {
         return previous.endpoint.route_format;
     }
-    let accepts_traefik =
-        view.cluster().is_some_and(|cluster| model::accepts_traefik_labels(&cluster.spec.labels));
-    LabelFormat::detect(&spec.labels).filter(|format| *format == LabelFormat::Drover || accepts_traefik)
+    match LabelFormat::detect(&spec.labels)? {
+        LabelFormat::Drover => Some(LabelFormat::Drover),
+        LabelFormat::Traefik | LabelFormat::StrictTraefik => traefik::label_format(view, &spec.labels),
+    }
 }
 
 impl Control {
@@ -36,7 +37,9 @@ impl Control {
         previous: Option<&ServiceSpec>,
     ) -> Option<MutexGuard<'_, ()>> {
         let is_unchanged = previous.is_some_and(|previous| {
-            (&previous.labels, &previous.endpoint.ports) == (&spec.labels, &spec.endpoint.ports)
+            // A forced update may change the format.
+            (&previous.labels, &previous.endpoint.ports, previous.task.force_update)
+                == (&spec.labels, &spec.endpoint.ports, spec.task.force_update)
         });
         let may_claim = LabelFormat::detect(&spec.labels).is_some() || publishes_route_port(spec);
         if may_claim && !is_unchanged { Some(self.route_lock.lock().await) } else { None }
@@ -49,6 +52,7 @@ impl Control {
         spec: &ServiceSpec,
         previous: Option<&Service>,
     ) -> Result<(), Error> {
+        traefik::check_mixture(view, spec, previous.map(|service| &service.spec))?;
         let others = || view.services().map(|other| &other.spec).filter(|other| other.name != spec.name);
         if publishes_route_port(spec) {
             others()

@@ -111,7 +111,7 @@ fn changed_keys(before: AssignmentInput<'_>, after: AssignmentInput<'_>, node: N
             keys.extend(names.filter(|key| is_on(key, &changed_networks)));
         }
     }
-    if routes::are_supported(before.view, node) != routes::are_supported(after.view, node) {
+    if routes::has_other_support(before.view, after.view, node) {
         keys.extend(routes::keys(before.view).chain(routes::keys(after.view)));
     }
     if before.managers != after.managers {
@@ -288,7 +288,7 @@ impl<'a> NodeView<'a> {
                 is_used.then(|| view.secret(id).cloned().map(AssignmentItem::Secret))?
             }
             ItemKey::Routes(_) | ItemKey::Certificate(_) if !routes::are_supported(view, self.node) => None,
-            ItemKey::Routes(id) => routes::routes(view, view.service(id)?),
+            ItemKey::Routes(id) => routes::routes(view, view.service(id)?, self.node),
             ItemKey::Certificate(id) => Some(routes::certificate(view.certificate(id)?)),
         }
     }

@@ -1,7 +1,7 @@
 //! Settings that `swarm init` and `swarm update` share.
 
 use clap::Args;
-use engine_json::{AcmeSettings, SwarmSpec, TRAEFIK_LABELS_LABEL};
+use engine_json::{AcmeSettings, SwarmSpec, TRAEFIK_LABELS_LABEL, TRAEFIK_STRICT_LABEL};
 use format::duration;
 
 /// Settings of the cluster.
@@ -40,6 +40,10 @@ pub struct Settings {
     /// Serve the routes in Traefik's labels of services
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     traefik_labels: Option<bool>,
+    /// Require `traefik.enable`, keep Traefik's order of routers, and use HTTPS for those without entry points
+    /// [default: true, once Traefik's labels are enabled]
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    traefik_strict: Option<bool>,
 }
 
 impl Settings {
@@ -57,6 +61,7 @@ impl Settings {
             snapshot_interval,
             task_history_limit,
             traefik_labels,
+            traefik_strict,
         } = self;
         for (name, value) in [
             ("ca", acme_ca),
@@ -70,9 +75,10 @@ impl Settings {
                 None => {}
             }
         }
-        spec.labels.extend(
-            traefik_labels.map(|is_enabled| (TRAEFIK_LABELS_LABEL.to_owned(), is_enabled.to_string())),
-        );
+        for (label, value) in [(TRAEFIK_LABELS_LABEL, traefik_labels), (TRAEFIK_STRICT_LABEL, traefik_strict)]
+        {
+            spec.labels.extend(value.map(|is_enabled| (label.to_owned(), is_enabled.to_string())));
+        }
         if let Some(autolock) = autolock {
             spec.encryption_config.auto_lock_managers = *autolock;
         }

@@ -2,8 +2,9 @@
 
 use std::net::Ipv4Addr;
 
-use model::{Endpoint, EndpointSpec, PortSpec, VirtualIp};
+use model::{Endpoint, EndpointSpec, LabelFormat, PortSpec, VirtualIp};
 
+use super::routes;
 use crate::field::{
     convert_enum, convert_list, convert_number, convert_optional, convert_required, to_messages,
     to_optional_message,
@@ -17,6 +18,7 @@ impl From<&EndpointSpec> for pb::EndpointSpec {
             mode: pb::EndpointMode::from(*mode).into(),
             ports: to_messages(ports),
             route_format: pb::RouteFormat::from(*route_format).into(),
+            is_strict: *route_format == Some(LabelFormat::StrictTraefik),
         }
     }
 }
@@ -25,11 +27,12 @@ impl TryFrom<pb::EndpointSpec> for EndpointSpec {
     type Error = Error;
 
     fn try_from(spec: pb::EndpointSpec) -> Result<Self, Error> {
-        let pb::EndpointSpec { mode, ports, route_format } = spec;
+        let pb::EndpointSpec { mode, ports, route_format, is_strict } = spec;
+        let format: Option<LabelFormat> = convert_enum(route_format, "route_format")?;
         Ok(Self {
             mode: convert_enum(mode, "mode")?,
             ports: convert_list(ports, "ports")?,
-            route_format: convert_enum(route_format, "route_format")?,
+            route_format: if is_strict { format.map(routes::strict) } else { format },
         })
     }
 }

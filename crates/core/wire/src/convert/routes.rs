@@ -11,7 +11,7 @@ impl From<Option<LabelFormat>> for pb::RouteFormat {
         match format {
             None => Self::None,
             Some(LabelFormat::Drover) => Self::Drover,
-            Some(LabelFormat::Traefik) => Self::Traefik,
+            Some(LabelFormat::Traefik | LabelFormat::StrictTraefik) => Self::Traefik,
         }
     }
 }
@@ -23,6 +23,14 @@ impl Choice for Option<LabelFormat> {
             pb::RouteFormat::Drover => Some(LabelFormat::Drover),
             pb::RouteFormat::Traefik => Some(LabelFormat::Traefik),
         })
+    }
+}
+
+/// Returns the format that a message has with `is_strict`.
+pub(super) fn strict(format: LabelFormat) -> LabelFormat {
+    match format {
+        LabelFormat::Drover => LabelFormat::Drover,
+        LabelFormat::Traefik | LabelFormat::StrictTraefik => LabelFormat::StrictTraefik,
     }
 }
 
@@ -38,6 +46,7 @@ impl From<&AssignedRoutes> for pb::AssignedRoutes {
             service: Some((*service).into()),
             service_name: service_name.clone(),
             format: pb::RouteFormat::from(Some(*format)).into(),
+            is_strict: *format == LabelFormat::StrictTraefik,
             labels: labels.clone(),
             default_port: default_port.map(u32::from),
             secrets: secrets.iter().map(|(name, data)| (name.clone(), data.0.clone().into())).collect(),
@@ -49,8 +58,10 @@ impl TryFrom<pb::AssignedRoutes> for AssignedRoutes {
     type Error = Error;
 
     fn try_from(routes: pb::AssignedRoutes) -> Result<Self, Error> {
-        let pb::AssignedRoutes { service, service_name, format, labels, default_port, secrets } = routes;
+        let pb::AssignedRoutes { service, service_name, format, is_strict, labels, default_port, secrets } =
+            routes;
         let format = required(convert_enum(format, "format")?, "format")?;
+        let format = if is_strict { strict(format) } else { format };
         let default_port = default_port.map(|port| convert_number(port, "default_port")).transpose()?;
         Ok(Self {
             service: convert_required(service, "service")?,

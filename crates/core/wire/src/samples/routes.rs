@@ -16,7 +16,7 @@ fn data() -> impl Strategy<Value = SecretData> {
 }
 
 pub(super) fn format() -> impl Strategy<Value = LabelFormat> {
-    select(vec![LabelFormat::Drover, LabelFormat::Traefik])
+    select(vec![LabelFormat::Drover, LabelFormat::Traefik, LabelFormat::StrictTraefik])
 }
 
 pub(super) fn account() -> impl Strategy<Value = AcmeAccount> {

@@ -1,7 +1,10 @@
 use std::collections::BTreeMap;
 
 use control::{Error, Rotation, route_statuses};
-use model::{LabelFormat, SecretData, SecretKind, SecretSpec, ServiceSpec, TRAEFIK_LABELS_LABEL, Timestamp};
+use model::{
+    LabelFormat, SecretData, SecretKind, SecretSpec, ServiceSpec, TRAEFIK_LABELS_LABEL, TRAEFIK_STRICT_LABEL,
+    Timestamp,
+};
 use store::Change;
 
 use crate::support::{Cluster, spec};
@@ -20,6 +23,33 @@ fn labeled(words: &str, labels: &str) -> ServiceSpec {
 async fn update(cluster: &Cluster, spec: ServiceSpec) -> Result<(), Error> {
     let service = cluster.service(&spec.name);
     cluster.control.update_service(service.id, service.meta.version, spec).await
+}
+
+/// Replaces the labels of the cluster by these, each with the value `true`.
+async fn set_settings(cluster: &Cluster, labels: &[&str]) -> Result<(), Error> {
+    let mut settings = (**cluster.view().cluster().unwrap()).clone();
+    settings.spec.labels = labels.iter().map(|label| ((*label).to_owned(), "true".to_owned())).collect();
+    cluster.control.update_cluster(settings.meta.version, settings.spec, Rotation::default()).await
+}
+
+/// Returns a cluster that has enabled the labels of Traefik with format version 3.
+async fn upgraded_cluster() -> Cluster {
+    let cluster = Cluster::new().await;
+    let mut settings = (**cluster.view().cluster().unwrap()).clone();
+    settings.spec.labels.insert(TRAEFIK_LABELS_LABEL.into(), "true".into());
+    cluster.put(vec![Change::Put(settings.into())]).await;
+    cluster
+}
+
+/// Returns the URLs of all routes, each with what is unsafe about it.
+fn warnings(cluster: &Cluster) -> BTreeMap<String, String> {
+    let view = cluster.view();
+    let warning =
+        |problems: Vec<String>| problems.into_iter().filter(|it| it.starts_with("unsafe")).collect();
+    route_statuses(&view, clock())
+        .into_iter()
+        .map(|it| (it.route.to_string(), warning(it.problems)))
+        .collect()
 }
 
 /// Creates the secrets `NAME.crt` and `NAME.key` for a host, valid until the start of a year.
@@ -181,16 +211,102 @@ async fn labels_of_traefik_count_once_they_are_enabled_and_the_update_is_forced(
     let cluster = Cluster::new().await;
     let mut web = labeled("web", "traefik.enable=true traefik.http.routers.web.rule=Host(`a.test`)");
     cluster.control.create_service(web.clone()).await.unwrap();
-    let mut settings = (**cluster.view().cluster().unwrap()).clone();
-    settings.spec.labels.insert(TRAEFIK_LABELS_LABEL.into(), "true".into());
-    cluster.control.update_cluster(settings.meta.version, settings.spec, Rotation::default()).await.unwrap();
+    set_settings(&cluster, &[TRAEFIK_LABELS_LABEL]).await.unwrap();
 
     update(&cluster, web.clone()).await.unwrap();
     assert_eq!(cluster.service("web").spec.endpoint.route_format, None);
 
     web.task.force_update += 1;
     update(&cluster, web).await.unwrap();
-    assert_eq!(cluster.service("web").spec.endpoint.route_format, Some(LabelFormat::Traefik));
+    assert_eq!(cluster.service("web").spec.endpoint.route_format, Some(LabelFormat::StrictTraefik));
+}
+
+const RULE: &str = "traefik.http.routers.r.rule";
+const AUTH: &str = "traefik.http.routers.r.middlewares=m \
+                    traefik.http.middlewares.m.basicauth.users=ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=";
+
+#[tokio::test]
+async fn cluster_that_enables_labels_of_traefik_is_strict() {
+    let cluster = Cluster::new().await;
+    // The second update is that of a client which does not send the label back.
+    for _ in 0..2 {
+        set_settings(&cluster, &[TRAEFIK_LABELS_LABEL]).await.unwrap();
+    }
+
+    for (name, enable) in [("a", "traefik.enable=1"), ("b", ""), ("c", "traefik.enable=0")] {
+        let labels = format!("{enable} {RULE}=Host(`{name}`)");
+        cluster.control.create_service(labeled(name, &labels)).await.unwrap();
+    }
+
+    assert_eq!(warnings(&cluster), [("https://a".to_owned(), String::new())].into());
+}
+
+#[tokio::test]
+async fn upgraded_cluster_keeps_its_routes_and_reports_what_is_unsafe() {
+    let cluster = upgraded_cluster().await;
+    set_settings(&cluster, &[TRAEFIK_LABELS_LABEL]).await.unwrap();
+    let (enable, tls) = ("traefik.enable=true", "traefik.http.routers.r.tls=true");
+    let services = [
+        labeled("a", &format!("{enable} {tls} {RULE}=Host(`a`)")),
+        labeled("b", &format!("{tls} {RULE}=Host(`b`)")),
+        labeled("c", &format!("{enable} {RULE}=Host(`c`)")),
+        labeled("d", &format!("{enable} {tls} {RULE}=PathPrefix(`/admin`) {AUTH}")),
+    ];
+    for spec in services.clone() {
+        cluster.control.create_service(spec).await.unwrap();
+    }
+
+    let before = warnings(&cluster);
+    set_settings(&cluster, &[TRAEFIK_LABELS_LABEL, TRAEFIK_STRICT_LABEL]).await.unwrap();
+    let between = warnings(&cluster);
+    for mut spec in services {
+        spec.task.force_update += 1;
+        update(&cluster, spec).await.unwrap();
+    }
+
+    assert_eq!(before["https://a"], "");
+    for (url, cause) in [
+        ("https://b", "without traefik.enable"),
+        ("http://c", "no HTTPS"),
+        ("https://*/admin", "https://a of service 'a' takes requests without this password"),
+    ] {
+        assert!(before[url].contains(cause) && before[url].contains("--traefik-strict"), "{before:?}");
+        assert!(between[url].contains(cause) && !between[url].contains("--traefik-strict"), "{between:?}");
+    }
+    let expected = ["https://*/admin", "https://a", "https://c"].map(|url| (url.to_owned(), String::new()));
+    assert_eq!(warnings(&cluster), expected.into());
+}
+
+#[tokio::test]
+async fn cluster_becomes_strict_only_if_all_nodes_can_serve_its_routes() {
+    let cluster = Cluster::new().await;
+    cluster.put_words("node old plugin=Format:3").await;
+
+    set_settings(&cluster, &[TRAEFIK_LABELS_LABEL]).await.unwrap();
+    let error = set_settings(&cluster, &[TRAEFIK_LABELS_LABEL, TRAEFIK_STRICT_LABEL]).await.unwrap_err();
+
+    assert!(!model::is_traefik_strict(&cluster.view().cluster().unwrap().spec.labels));
+    assert!(error.message.ends_with("upgrade Drover on old"), "{error}");
+}
+
+#[tokio::test]
+async fn new_mixture_of_labels_is_refused_and_an_existing_one_reported() {
+    let cluster = Cluster::new().await;
+    let traefik = format!("{RULE}=Host(`a`) {AUTH}");
+    cluster.control.create_service(labeled("old", &format!("route=a {traefik}"))).await.unwrap();
+    set_settings(&cluster, &[TRAEFIK_LABELS_LABEL]).await.unwrap();
+
+    let created = cluster.control.create_service(labeled("new", &format!("route=b {traefik}"))).await;
+    let changed = update(&cluster, labeled("old", &format!("route=a,c {traefik}"))).await;
+    update(&cluster, labeled("old", &format!("route=a {traefik} version=2"))).await.unwrap();
+    let disabled = labeled("off", &format!("route=d {traefik} traefik.enable=false"));
+    cluster.control.create_service(disabled).await.unwrap();
+
+    for error in [created.unwrap_err(), changed.unwrap_err()] {
+        assert!(error.message.contains("labels of both Drover and Traefik"), "{error}");
+    }
+    let warnings = warnings(&cluster);
+    assert!(warnings["https://a"].contains("no effect") && warnings["https://d"].is_empty(), "{warnings:?}");
 }
 
 #[tokio::test]

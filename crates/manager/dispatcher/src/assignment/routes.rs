@@ -2,13 +2,23 @@
 
 use std::sync::Arc;
 
-use model::NodeId;
+use model::{LabelFormat, NodeId};
 use store::{Feature, View};
 use wire::assignment::{AssignedCertificate, AssignedRoutes, AssignmentItem, ItemKey};
 
 /// Returns `true` if the release of a node knows these items.
 pub(super) fn are_supported(view: &View, node: NodeId) -> bool {
-    view.node(node).and_then(|node| node.format_version()) >= Some(Feature::Routes.format_version())
+    supports(view, node, Feature::Routes)
+}
+
+/// Returns `true` if a node receives other routes in one view than in the other, because its release has changed.
+pub(super) fn has_other_support(before: &View, after: &View, node: NodeId) -> bool {
+    let features = [Feature::Routes, Feature::StrictTraefik];
+    features.into_iter().any(|feature| supports(before, node, feature) != supports(after, node, feature))
+}
+
+fn supports(view: &View, node: NodeId, feature: Feature) -> bool {
+    view.node(node).and_then(|node| node.format_version()) >= Some(feature.format_version())
 }
 
 pub(super) fn keys(view: &View) -> impl Iterator<Item = ItemKey> {
@@ -17,8 +27,12 @@ pub(super) fn keys(view: &View) -> impl Iterator<Item = ItemKey> {
     services.map(|service| ItemKey::Routes(service.id)).chain(certificates)
 }
 
-pub(super) fn routes(view: &View, service: &model::Service) -> Option<AssignmentItem> {
+pub(super) fn routes(view: &View, service: &model::Service, node: NodeId) -> Option<AssignmentItem> {
     let labels = service.spec.route_labels()?;
+    // An earlier release would serve them with less protection.
+    if labels.format == LabelFormat::StrictTraefik && !supports(view, node, Feature::StrictTraefik) {
+        return None;
+    }
     let secrets =
         view.route_secrets(&service.spec).map(|(name, secret)| (name.to_owned(), secret.spec.data.clone()));
     let service_name = service.spec.name.clone();

@@ -104,6 +104,28 @@ fn routes_and_certificates_reach_a_node_once_its_release_knows_them() {
 }
 
 #[test]
+fn strict_routes_reach_no_node_that_would_read_them_otherwise() {
+    let with_routes = |nodes: &str| {
+        let mut view = notation::parse(&format!("{nodes} | web"));
+        let mut web = (**view.service(service_id("web")).unwrap()).clone();
+        web.spec.endpoint.route_format = Some(model::LabelFormat::StrictTraefik);
+        view.apply(view.index() + 1, Timestamp(0), [Change::Put(web.into())]).unwrap();
+        view
+    };
+    let (before, after, managers) = (
+        with_routes("node a plugin=Format:3"),
+        with_routes("node a plugin=Format:4"),
+        ManagerAddresses::new(),
+    );
+    let [before, after] = [&before, &after].map(|view| AssignmentInput { view, managers: &managers });
+
+    let sent = difference(before, after, node_id("a"), 1).unwrap().put;
+
+    assert_eq!(describe(&complete(before, node_id("a"))), ["node a"]);
+    assert!(sent.iter().any(|item| matches!(item, AssignmentItem::Routes(_))));
+}
+
+#[test]
 fn only_wanted_running_tasks_on_living_nodes_serve() {
     let cases = [
         ("running", "", " serving"),
