@@ -1,4 +1,4 @@
-//! Published ports on which another program of a node listens.
+//! Published ports on which another program of a node listens, or its daemon.
 
 use crate::support::{Client, Lab, eventually};
 
@@ -30,4 +30,33 @@ fn a_published_port_in_use_is_reported_until_it_is_free() {
         if explanation == "web: 1 of 1 run" { Ok(()) } else { Err(explanation) }
     });
     assert!(!manager.run("network doctor").success().contains("8601"));
+
+    ports_of_daemons_are_refused(manager);
+    node_keeps_its_own_port_from_an_existing_service(manager, worker);
+}
+
+fn ports_of_daemons_are_refused(manager: Client<'_>) {
+    for port in ["2376", "2377", "7946", "9323", "4789,protocol=udp"] {
+        for mode in ["ingress", "host"] {
+            let publish = format!("target=8080,mode={mode},published={port}");
+            let create = format!("service create --detach --name taken --publish {publish} drover/whoami");
+            manager.run(&create).fails_with(&["is reserved for the daemon of"]);
+        }
+    }
+    manager.run("service update --detach --publish-add 2376:8080 web").fails_with(&["2376/tcp is reserved"]);
+}
+
+/// The worker joins again, with the port of the service as the one for its manager.
+fn node_keeps_its_own_port_from_an_existing_service(manager: Client<'_>, worker: Client<'_>) {
+    let (lab, token) = (manager.lab, manager.run("swarm join-token -q worker").success());
+    worker.run("swarm leave").success();
+
+    let join = format!("swarm join --listen-addr 0.0.0.0:8601 --token {token} {}:2377", lab.address("m1"));
+    worker.run(&join).success();
+
+    manager.wait_for_output(30, "service why web", "8601/tcp: the port is reserved for the daemon");
+    assert_eq!(lab.sh("w1", "ss -Hltn sport = :8601").success(), "");
+    manager.run("service scale --detach web=2").success();
+    let other = manager.run("service create --detach --name other -p 8601:8080 drover/whoami");
+    other.fails_with(&["reserved for the daemon of node w1"]);
 }

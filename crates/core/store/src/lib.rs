@@ -13,6 +13,7 @@
 
 mod apply;
 mod change;
+mod daemon_ports;
 mod diff;
 mod draft;
 mod env;

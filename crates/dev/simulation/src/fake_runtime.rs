@@ -233,7 +233,7 @@ impl node::Host for FakeHost {
         mpsc::channel(1).0
     }
 
-    fn for_worker(&self, _node: NodeId) -> Arc<dyn WorkerHost> {
+    fn for_worker(&self, _node: NodeId, _manager_port: u16) -> Arc<dyn WorkerHost> {
         Arc::new(self.clone())
     }
 }

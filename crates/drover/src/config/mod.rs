@@ -38,7 +38,7 @@ use runtime::{RuntimeArgs, RuntimeConfig};
 /// The configuration files that are read by default: the first one that exists.
 const FILES_DEFAULT: [(&str, Owner); 2] =
     [("/etc/drover/daemon.json", Owner::Drover), ("/etc/docker/daemon.json", Owner::Docker)];
-const REGISTRY_PORT_DEFAULT: u16 = 5000;
+const REGISTRY_PORT_DEFAULT: u16 = model::DaemonPorts::REGISTRY_DEFAULT;
 
 /// Flags of the daemon.
 #[derive(Debug, Clone, Default, clap::Args)]

@@ -3,10 +3,10 @@
 //! Other conflicts are found where they arise: `scheduler` places tasks with the same host-mode port on different
 //! nodes, `network` binds the host's ports of containers, and `compose` compares the services of one file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use model::{PortSpec, Protocol, PublishMode, PublishedPort, Service, ServiceId};
+use model::{DaemonPorts, PortSpec, Protocol, PublishMode, PublishedPort, Service, ServiceId};
 use store::View;
 
 /// The port range for services that name no published port, as in Swarm.
@@ -14,7 +14,11 @@ const DYNAMIC: RangeInclusive<u16> = 30_000..=32_767;
 
 /// The service that owns each ingress port. Each protocol has its own ports.
 #[derive(Debug)]
-pub(crate) struct PortTable(BTreeMap<(Protocol, u16), PortOwner>);
+pub(crate) struct PortTable {
+    owners: BTreeMap<(Protocol, u16), PortOwner>,
+    /// The ports of daemons and their registries, which are not chosen for a service.
+    of_daemons: BTreeSet<(Protocol, u16)>,
+}
 
 #[derive(Debug)]
 struct PortOwner {
@@ -25,7 +29,10 @@ struct PortOwner {
 impl PortTable {
     /// Reads the ports that services have.
     pub(crate) fn from_view(view: &View) -> Self {
-        let mut ports = Self(BTreeMap::new());
+        let registries =
+            view.nodes().filter_map(|node| Some((Protocol::Tcp, DaemonPorts::of_node(node).registry?)));
+        let of_daemons = view.reserved_ports().into_keys().chain(registries).collect();
+        let mut ports = Self { owners: BTreeMap::new(), of_daemons };
         for service in view.services() {
             ports.hold(service, &service.endpoint.ports);
         }
@@ -49,7 +56,9 @@ impl PortTable {
                 let candidate = (ports[at].protocol, number);
                 let is_own =
                     ports.iter().any(|port| is_ingress(port) && (port.protocol, port.published) == candidate);
-                !is_own && self.0.get(&candidate).is_none_or(|owner| owner.service == service.id)
+                !is_own
+                    && !self.of_daemons.contains(&candidate)
+                    && self.owners.get(&candidate).is_none_or(|owner| owner.service == service.id)
             };
             let previous_index =
                 before.iter().position(|old| is_same(old, &ports[at]) && is_free(old.published));
@@ -67,19 +76,19 @@ impl PortTable {
 
     /// Replaces the ports of a service.
     pub(crate) fn replace(&mut self, service: &Service, ports: &[PublishedPort]) {
-        self.0.retain(|_, owner| owner.service != service.id);
+        self.owners.retain(|_, owner| owner.service != service.id);
         self.hold(service, ports);
     }
 
     fn hold(&mut self, service: &Service, ports: &[PublishedPort]) {
         for port in ports.iter().filter(|port| is_ingress(port)) {
             let owner = PortOwner { service: service.id, name: service.spec.name.clone() };
-            self.0.insert((port.protocol, port.published), owner);
+            self.owners.insert((port.protocol, port.published), owner);
         }
     }
 
     fn check_free(&self, service: ServiceId, port: &PortSpec) -> Result<(), String> {
-        match self.0.get(&(port.protocol, port.published)) {
+        match self.owners.get(&(port.protocol, port.published)) {
             Some(owner) if owner.service != service => Err(conflict_text(port, &owner.name, owner.service)),
             Some(_) | None => Ok(()),
         }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::state_dir::UnknownFields;
 
 /// The default port of managers, as in Swarm.
-pub const PORT_DEFAULT: u16 = 2377;
+pub const PORT_DEFAULT: u16 = model::DaemonPorts::MANAGER_DEFAULT;
 /// The default listen address of managers.
 const LISTEN_DEFAULT: &str = "0.0.0.0:2377";
 /// Interfaces whose addresses are never advertised, since they lead to containers of this host.

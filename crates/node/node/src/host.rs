@@ -25,8 +25,8 @@ pub trait Host: Send + Sync {
     /// Returns the receiver of the connections of managers to the Engine API of this host.
     fn api_connections(&self) -> mpsc::Sender<Tunnel>;
 
-    /// Returns the part of this host that a worker uses.
-    fn for_worker(&self, node: NodeId) -> Arc<dyn WorkerHost>;
+    /// Returns the part of this host that a worker uses. `manager_port` is where the node listens while it is a manager.
+    fn for_worker(&self, node: NodeId, manager_port: u16) -> Arc<dyn WorkerHost>;
 }
 
 /// The part of a host that exists while it has a worker.

@@ -52,7 +52,7 @@ impl Worker {
             clock: clock::now,
             api_connections: host.api_connections(),
         };
-        let host = host.for_worker(node);
+        let host = host.for_worker(node, record.addresses.listen.port());
         let mut agent = Agent::open(config, host.runtime()).await.context("start the agent")?;
         let data_path = record.addresses.data_path;
         let connection = Connection { tls: tls.clone(), address: data_path.to_string(), managers };
@@ -86,7 +86,7 @@ impl Worker {
     /// Removes all tasks of a node that is locked or cannot start.
     pub async fn leave_stopped(host: &dyn Host) {
         // The id may be unreadable, and only new containers need it.
-        let host = host.for_worker(NodeId::from_bits(0));
+        let host = host.for_worker(NodeId::from_bits(0), model::DaemonPorts::MANAGER_DEFAULT);
         host.disconnect(Disconnect::Leave);
         remove_tasks(&*host).await;
     }

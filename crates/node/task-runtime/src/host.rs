@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use container_config::spec::LOG_DRIVERS;
-use model::{EngineDescription, GenericResource, NodeDescription, Platform, Plugin, Subnet, TlsInfo};
+use model::{
+    DaemonPorts, EngineDescription, GenericResource, NodeDescription, Platform, Plugin, Subnet, TlsInfo,
+};
 use network::Ipv4Net;
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -24,6 +26,8 @@ pub struct Host {
     pub labels: BTreeMap<String, String>,
     /// Resources from the daemon's configuration that tasks can reserve.
     pub generic_resources: Vec<GenericResource>,
+    /// The ports on which the daemon listens.
+    pub ports: DaemonPorts,
 }
 
 impl Host {
@@ -32,6 +36,7 @@ impl Host {
         hostname: Option<String>,
         labels: BTreeMap<String, String>,
         generic_resources: Vec<GenericResource>,
+        ports: DaemonPorts,
     ) -> Self {
         let own =
             || nix::unistd::gethostname().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
@@ -44,6 +49,7 @@ impl Host {
             operating_system: os_name(),
             labels,
             generic_resources,
+            ports,
         }
     }
 
@@ -77,7 +83,7 @@ impl Host {
             engine: EngineDescription {
                 version: VERSION.into(),
                 labels: self.labels.clone(),
-                plugins: log_plugins.chain(others).collect(),
+                plugins: log_plugins.chain(others).chain(self.ports.plugins()).collect(),
             },
             // Set by the agent, from the connection to its manager.
             tls_info: TlsInfo::default(),

@@ -22,6 +22,7 @@ pub mod network_report;
 mod networks;
 mod overlays;
 mod port_failures;
+mod reserved_ports;
 mod volumes;
 
 use std::sync::Arc;
@@ -294,7 +295,7 @@ impl Runtime {
         name: &str,
         auth: Option<&model::RegistryAuth>,
     ) -> Result<image::Image, RuntimeError> {
-        if let Some(image) = self.images.find(name) {
+        if let Some(image) = self.images.find(&unambiguous_name(name)) {
             return Ok(image);
         }
         let reference: Reference =
@@ -352,6 +353,13 @@ impl Runtime {
                 mac: mac_of(address.address),
             });
         }
+        let reserved = self.networks.reserved_ports();
+        assignment
+            .spec
+            .endpoint
+            .host_ports()
+            .try_for_each(|port| reserved.check(port))
+            .map_err(RuntimeError::new)?;
         let host_ports = assignment.spec.endpoint.host_ports().map(host_port).collect::<Result<_, _>>()?;
         let isolated =
             !assignment.networks.is_empty() && assignment.networks.iter().all(|network| network.internal);
@@ -361,6 +369,14 @@ impl Runtime {
         let attachment = Attachment { overlays, egress: !isolated, host_ports };
         self.networks.attach(id, &attachment, resolver).await.map_err(RuntimeError::new)
     }
+}
+
+/// Adds the tag to a name such as `db`, which would otherwise also stand for any image whose id starts with it.
+fn unambiguous_name(name: &str) -> String {
+    /// The length of ids as clients show them.
+    const SHORT_ID_LENGTH: usize = 12;
+    let is_ambiguous = name.len() < SHORT_ID_LENGTH && name.bytes().all(|byte| byte.is_ascii_hexdigit());
+    if is_ambiguous { format!("{name}:latest") } else { name.to_owned() }
 }
 
 fn host_port(port: &model::PortSpec) -> Result<HostPort, RuntimeError> {
@@ -418,4 +434,16 @@ fn credentials(auth: &RegistryAuth) -> Option<Auth> {
 
 fn runtime_error(error: &dyn std::error::Error) -> RuntimeError {
     RuntimeError::new(error_chain::format(error))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn short_name_of_a_service_image_is_no_prefix_of_an_id() {
+        let names = ["db", "cafe", "web", "db:1", "0123456789ab"].map(unambiguous_name);
+
+        assert_eq!(names, ["db:latest", "cafe:latest", "web", "db:1", "0123456789ab"]);
+    }
 }

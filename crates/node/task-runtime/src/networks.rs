@@ -15,6 +15,7 @@ use tokio::sync::{Mutex, watch};
 
 use super::DnsServer;
 use crate::ingress_table::{self, port_delta, route_delta, service_ports};
+use crate::reserved_ports::ReservedPorts;
 use crate::{clock, error_chain, port_failures};
 
 /// The range of the nodes' own addresses on the ingress network, so that they take none from its subnet. RFC 2544
@@ -49,6 +50,12 @@ pub struct Networks {
     services: watch::Sender<BTreeSet<(NetworkId, ServiceId)>>,
     /// Written while `serves_ports` is locked, so that an older result never replaces a newer one.
     port_failures: watch::Sender<Vec<PortFailure>>,
+    /// The TCP ports of the daemon.
+    reserved_ports: Arc<BTreeSet<u16>>,
+    /// The UDP port of the applied overlays.
+    data_path_port: watch::Sender<Option<u16>>,
+    /// The published ports that the proxy does not get, since they are reserved. Written as `port_failures`.
+    withheld_ports: watch::Sender<Vec<ListenFailure>>,
 }
 
 impl Networks {
@@ -64,7 +71,19 @@ impl Networks {
             cluster_networks,
             services: watch::Sender::default(),
             port_failures: watch::Sender::default(),
+            reserved_ports: Arc::default(),
+            data_path_port: watch::Sender::default(),
+            withheld_ports: watch::Sender::default(),
         }
+    }
+
+    /// Sets the TCP ports of the daemon, which are not published.
+    pub fn with_reserved_ports(self, ports: BTreeSet<u16>) -> Self {
+        Self { reserved_ports: Arc::new(ports), ..self }
+    }
+
+    pub(crate) fn reserved_ports(&self) -> ReservedPorts<'_> {
+        ReservedPorts { tcp: &self.reserved_ports, data_path: *self.data_path_port.borrow() }
     }
 
     /// Returns the published ports on which this node cannot listen, now and after each change.
@@ -229,6 +248,7 @@ impl Networks {
         self.dns_server.resume_pending().await;
         self.network.apply(&overlays).await.map_err(|error| error_chain::format(&error))?;
         self.network.set_revision(state.revision);
+        self.data_path_port.send_replace(overlays.first().map(|overlay| overlay.port));
         self.cluster_networks.send_replace(state.networks.clone());
         self.services.send_replace(named_services(&state));
         self.applied.send_replace(overlays.iter().map(|overlay| overlay.network_id.clone()).collect());
@@ -270,7 +290,7 @@ impl Networks {
                 run_blocking(move || dataplane.stop()).await?;
             }
             self.network.set_service_ports(BTreeSet::new());
-            self.set_port_failures(Vec::new());
+            self.clear_port_failures();
             return Ok(());
         };
         let network = ingress_overlay.id.to_string();
@@ -282,6 +302,7 @@ impl Networks {
             None => run_blocking(move || dataplane.routing()).await?,
         };
         let mut table = ingress_table::table(state, routing);
+        self.withheld_ports.send_replace(self.reserved_ports().remove_from(&mut table));
         let bridges = Bridge::ALL.map(|bridge| self.network.subnet_of(bridge));
         table.local_subnets =
             bridges.iter().map(|net| (net.address(), net.prefix())).chain([NODE_SUBNET]).collect();
@@ -310,7 +331,13 @@ impl Networks {
         self.change_table(move |dataplane| dataplane.mark_lost(tasks)).await
     }
 
-    fn set_port_failures(&self, reported: Vec<ListenFailure>) {
+    fn clear_port_failures(&self) {
+        self.withheld_ports.send_replace(Vec::new());
+        self.set_port_failures(Vec::new());
+    }
+
+    fn set_port_failures(&self, mut reported: Vec<ListenFailure>) {
+        reported.extend(self.withheld_ports.borrow().iter().cloned());
         let known = self.port_failures.borrow().clone();
         let now = clock::now();
         let failures = port_failures::update(&known, reported, now);
@@ -350,7 +377,7 @@ impl Networks {
             tracing::warn!(error, "cannot stop serving published ports");
         }
         self.network.set_service_ports(BTreeSet::new());
-        self.set_port_failures(Vec::new());
+        self.clear_port_failures();
         self.services.send_replace(BTreeSet::new());
         self.applied.send_replace(BTreeSet::new());
         self.cluster_networks.send_replace(Vec::new());

@@ -196,6 +196,14 @@ mod ports {
     }
 
     #[test]
+    fn a_chosen_port_avoids_those_of_daemons() {
+        gives_with_ingress(
+            "node a number=1 plugin=DaemonPort:30000 plugin=RegistryPort:30001 | web publish=80",
+            "web 30002:80/tcp ingress 10.0.0.2",
+        );
+    }
+
+    #[test]
     fn protocols_have_ports_of_their_own() {
         gives_with_ingress(
             "dns publish=53:53/udp publish=53:53/tcp | web publish=80/udp",

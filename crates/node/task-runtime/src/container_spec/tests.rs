@@ -57,6 +57,7 @@ fn host() -> Host {
         operating_system: String::new(),
         labels: BTreeMap::new(),
         generic_resources: Vec::new(),
+        ports: model::DaemonPorts::default(),
     }
 }
 

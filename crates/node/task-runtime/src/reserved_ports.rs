@@ -1,0 +1,94 @@
+//! The ports of this daemon, which are not published for any service.
+//!
+//! Managers refuse such services, but those of earlier releases did not, and a daemon can be given a port that is
+//! published already. The proxy would take it as soon as the daemon restarts.
+
+use std::collections::BTreeSet;
+
+use dataplane::ListenFailure;
+use ingress::{Table, Transport};
+use model::{PortSpec, Protocol};
+
+const REASON: &str = "the port is reserved for the daemon";
+
+/// The ports on which this daemon listens, or will listen as a manager.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ReservedPorts<'a> {
+    pub(crate) tcp: &'a BTreeSet<u16>,
+    /// The UDP port of the overlays, if there are any.
+    pub(crate) data_path: Option<u16>,
+}
+
+impl ReservedPorts<'_> {
+    /// Removes the reserved ports from a table. Returns those that it had.
+    pub(crate) fn remove_from(self, table: &mut Table) -> Vec<ListenFailure> {
+        let mut failures = Vec::new();
+        let mut fail =
+            |port, transport| failures.push(ListenFailure { port, transport, error: REASON.into() });
+        table.ports.retain(|number, port| {
+            if self.tcp.contains(number) && port.tcp.take().is_some() {
+                fail(*number, Transport::Tcp);
+            }
+            if self.data_path == Some(*number) && port.udp.take().is_some() {
+                fail(*number, Transport::Udp);
+            }
+            port.tcp.is_some() || port.udp.is_some()
+        });
+        failures
+    }
+
+    /// Refuses the host-mode port of a task if it is reserved.
+    pub(crate) fn check(self, port: &PortSpec) -> Result<(), String> {
+        let is_reserved = match port.protocol {
+            Protocol::Tcp => self.tcp.contains(&port.published),
+            Protocol::Udp => self.data_path == Some(port.published),
+            Protocol::Sctp => false,
+        };
+        if is_reserved {
+            let (number, protocol) = (port.published, port.protocol.as_str());
+            return Err(format!("cannot publish {number}/{protocol}: {REASON}; publish another port"));
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ingress::{AppProtocol, PublishedPort, TcpPort};
+    use model::PublishMode;
+
+    use super::*;
+
+    #[test]
+    fn proxy_gets_no_port_of_the_daemon() {
+        let tcp = Some(TcpPort { carries: AppProtocol::Bytes, backends: Vec::new() });
+        let both = PublishedPort { tcp: tcp.clone(), udp: Some(Vec::new()), ..PublishedPort::default() };
+        let mut table = Table::default();
+        table.ports.extend([2377, 4789, 8080].map(|number| (number, both.clone())));
+        table.ports.insert(2376, PublishedPort { tcp, ..PublishedPort::default() });
+
+        let failures =
+            ReservedPorts { tcp: &[2376, 2377].into(), data_path: Some(4789) }.remove_from(&mut table);
+
+        let failed: Vec<_> = failures.iter().map(|failure| (failure.port, failure.transport)).collect();
+        assert_eq!(failed, [(2376, Transport::Tcp), (2377, Transport::Tcp), (4789, Transport::Udp)]);
+        let left = table.ports.iter().map(|(number, port)| (*number, port.tcp.is_some(), port.udp.is_some()));
+        assert_eq!(left.collect::<Vec<_>>(), [(2377, false, true), (4789, true, false), (8080, true, true)]);
+    }
+
+    #[test]
+    fn task_gets_no_port_of_the_daemon() {
+        let reserved = ReservedPorts { tcp: &[2377].into(), data_path: Some(4789) };
+
+        for (published, protocol, is_allowed) in [
+            (2377, Protocol::Tcp, false),
+            (4789, Protocol::Udp, false),
+            (2377, Protocol::Udp, true),
+            (4789, Protocol::Tcp, true),
+        ] {
+            let port =
+                PortSpec { name: String::new(), protocol, target: 80, published, mode: PublishMode::Host };
+            assert_eq!(reserved.check(&port).is_ok(), is_allowed, "{port:?}");
+        }
+    }
+}
