@@ -81,9 +81,10 @@ fn deleted_images_are_gone_on_every_node(lab: &Lab) {
     let delete = "curl -sSf -X DELETE http://localhost:5000/v2/copied/manifests/2";
     lab.sh("w1", delete).success();
     lab.sh("w2", "curl -sS http://localhost:5000/v2/copied/manifests/2").prints(&["MANIFEST_UNKNOWN"]);
+    lab.drover("w1", "audit").prints(&["registry push", "team/shop:1", "registry remove", "copied:2"]);
 }
 
-/// Many users run a registry of their own on this port.
+/// Many users run a registry of their own on this port. It gets the repositories that the cluster does not have.
 fn other_programs_can_use_the_port(lab: &Lab, dir: &Path) {
     let catalog = |expected: &str| {
         eventually(10, "the catalog is the expected one", || {
@@ -94,6 +95,14 @@ fn other_programs_can_use_the_port(lab: &Lab, dir: &Path) {
 
     let other = DockerRegistry::start(lab, "w2", "127.0.0.1:5000", dir);
     catalog(r#""repositories":[]"#);
+    lab.docker("w2", "pull localhost:5000/team/shop:1").prints(&["Digest: sha256:"]);
+    lab.docker("w2", "tag localhost:5000/team/shop:1 localhost:5000/own:1").success();
+    lab.docker("w2", "push localhost:5000/own:1").success();
+    catalog(r#""repositories":["own"]"#);
+    lab.docker("w2", "tag localhost:5000/team/shop:1 localhost:5000/team/shop:3").success();
+    lab.docker("w2", "push localhost:5000/team/shop:3").success();
+    catalog(r#""repositories":["own"]"#);
+    lab.sh("m1", "curl -sSf http://localhost:5000/v2/team/shop/tags/list").prints(&[r#""3""#]);
     drop(other);
     catalog("team/shop");
 }

@@ -1,22 +1,28 @@
-//! The image registry of this host, at a port of localhost.
+//! The image registry of this host, at a port of localhost, and on a Unix socket for the daemon itself.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::net::Ipv4Addr;
-use std::path::Path;
+use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
 use async_trait::async_trait;
 use content_exchange::{ContentExchange, ContentProvider};
+use docker_api::backend::AuditLog;
 use futures_util::StreamExt;
+use futures_util::future::join_all;
 use identity::AnyManager;
-use image::{Content, ContentSource, Digest, Fallback, Peers as _};
+use image::{Content, ContentSource, Digest, Fallback, LocalRegistry, Peers as _};
 use network::Network;
-use registry_server::{BlobContent, BlobStore, FileTags, NodeTags, Registry};
-use tokio::net::TcpListener;
+use registry_server::{BlobContent, BlobStore, FileTags, Limits, Listener, NodeTags, Registry};
+use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::watch;
+
+use crate::config::Config;
+use crate::registry_audit::RegistryAudit;
 
 const GARBAGE_COLLECTION_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
@@ -25,13 +31,26 @@ pub struct NodeRegistry {
     blobs: BlobStore,
     tags: Arc<NodeTags>,
     registry: Registry,
+    /// Where the registry is served, unless that is disabled. The socket is open before tasks can pull their images.
+    served: Option<(LocalRegistry, UnixListener)>,
 }
 
-/// The registry of this host with its socket.
+/// The registry of this host with its sockets.
 pub struct RegistryServer {
-    registry: NodeRegistry,
-    listener: TcpListener,
+    registry: Registry,
+    tags: Arc<NodeTags>,
+    socket: (PathBuf, UnixListener),
+    /// `None` if another program has the port.
+    port: Option<TcpListener>,
     network: Network,
+}
+
+/// Returns where the daemon reaches its own registry, unless that is disabled.
+pub fn local_registry(config: &Config, engine_id: &str) -> Option<LocalRegistry> {
+    // Daemons may share the run directory, and the path of a socket has to be short.
+    let suffix: String = engine_id.chars().filter(char::is_ascii_alphanumeric).take(8).collect();
+    let socket = config.exec_root.join(format!("registry-{suffix}.sock"));
+    config.registry_port.map(|port| LocalRegistry { port, socket })
 }
 
 impl NodeRegistry {
@@ -39,16 +58,22 @@ impl NodeRegistry {
     ///
     /// After an error, which is logged, there is none: the host can do everything else without it.
     pub async fn open(
-        root: &Path,
+        config: &Config,
+        engine_id: &str,
         managers: watch::Receiver<Option<AnyManager>>,
         exchange: ContentExchange,
     ) -> Option<Self> {
+        let root = config.data_root.join("registry");
+        let layer_bytes_max = config.registries.image_config().limits.layer_bytes_max;
+        let limits = Limits::default();
+        let limits = Limits { blob_bytes_max: limits.blob_bytes_max.max(layer_bytes_max), ..limits };
         let opened = async {
             let own_tags = FileTags::open(&root.join("tags.json")).await.context("open its tags")?;
             let tags = Arc::new(NodeTags::new(own_tags, managers));
-            let blobs = BlobStore::open(root).await.context("open its blobs")?;
+            let blobs = BlobStore::open(&root).await.context("open its blobs")?;
             let registry = Registry::new(blobs.clone(), tags.clone(), Arc::new(OtherNodes(exchange)));
-            anyhow::Ok(Self { blobs, tags, registry })
+            let served = local_registry(config, engine_id).map(open_socket).transpose()?;
+            anyhow::Ok(Self { blobs, tags, registry: registry.with_limits(limits), served })
         };
         let log = |error: &anyhow::Error| {
             tracing::error!(error = format!("{error:#}"), "the registry of this host is not available");
@@ -60,24 +85,44 @@ impl NodeRegistry {
     pub fn content(&self) -> Box<dyn ContentProvider> {
         Box::new(RegistryContent(self.blobs.clone()))
     }
+}
 
-    /// Listens on a port of localhost. After an error, which is logged, the registry is not served.
-    pub async fn listen(self, port: u16, network: Network) -> Option<RegistryServer> {
-        match listen(port, &network).await {
-            Ok(listener) => Some(RegistryServer { registry: self, listener, network }),
-            Err(error) => {
-                tracing::error!(error = format!("{error:#}"), port, "the registry is not served");
-                None
-            }
-        }
-    }
+fn open_socket(local: LocalRegistry) -> anyhow::Result<(LocalRegistry, UnixListener)> {
+    let path = &local.socket;
+    let _none_left = std::fs::remove_file(path);
+    let listener = UnixListener::bind(path).with_context(|| format!("listen on {}", path.display()))?;
+    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600))
+        .with_context(|| format!("set the mode of {}", path.display()))?;
+    Ok((local, listener))
+}
+
+/// Listens on the port of localhost, unless there is no registry to serve. After an error, which is logged, the registry
+/// serves only this daemon.
+pub async fn listen(
+    registry: Option<NodeRegistry>,
+    network: Network,
+    audit_log: Arc<dyn AuditLog>,
+) -> Option<RegistryServer> {
+    let Some(NodeRegistry { blobs: _, tags, registry, served: Some((local, socket)) }) = registry else {
+        release_port(&network).await;
+        return None;
+    };
+    let log = |error: &anyhow::Error| {
+        tracing::error!(error = format!("{error:#}"), port = local.port, "the registry is not served");
+    };
+    let port = listen_on_port(local.port, &network).await.inspect_err(log).ok();
+    let registry = registry.with_audit(Arc::new(RegistryAudit(audit_log)));
+    Some(RegistryServer { registry, tags, socket: (local.socket, socket), port, network })
 }
 
 impl RegistryServer {
     /// Serves the registry and collects its garbage until `stop` is true.
     pub async fn run(self, mut stop: watch::Receiver<bool>) {
-        let Self { registry: NodeRegistry { blobs: _, tags, registry }, listener, network } = self;
-        let serving = registry_server::serve(listener, registry.clone(), stop.clone());
+        let Self { registry, tags, socket: (path, socket), port, network } = self;
+        let listeners = port.map(Listener::Tcp).into_iter().chain([Listener::Unix(socket)]);
+        let serving = join_all(
+            listeners.map(|listener| registry_server::serve(listener, registry.clone(), stop.clone())),
+        );
         let maintenance = async {
             tokio::select! {
                 never = collect_garbage_forever(&registry) => match never {},
@@ -86,13 +131,14 @@ impl RegistryServer {
             }
             // New connections are refused from now on, while requests in progress finish.
             release_port(&network).await;
+            let _removed_already = std::fs::remove_file(path);
         };
         tokio::join!(serving, maintenance);
     }
 }
 
 /// Removes the rules by which the registry uses its port, if there are any. A daemon that was killed leaves them.
-pub async fn release_port(network: &Network) {
+async fn release_port(network: &Network) {
     if let Err(error) = network.release_unused_port().await {
         let error = &error as &dyn std::error::Error;
         tracing::warn!(error, "cannot remove the rules of the registry");
@@ -100,7 +146,7 @@ pub async fn release_port(network: &Network) {
 }
 
 /// Listens on a port of localhost, without keeping other programs from using it if the kernel supports that.
-async fn listen(port: u16, network: &Network) -> anyhow::Result<TcpListener> {
+async fn listen_on_port(port: u16, network: &Network) -> anyhow::Result<TcpListener> {
     match network.listen_on_unused_port(port).await {
         Ok(listener) => {
             tracing::info!(

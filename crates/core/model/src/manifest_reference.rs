@@ -33,6 +33,9 @@ pub enum ManifestReferenceKind {
 }
 
 impl ManifestReference {
+    /// The maximum number of manifests and tags in a registry. Each manager has all of them in its memory.
+    pub const COUNT_MAX: usize = 100_000;
+
     /// Returns the tag, unless the manifest is named by its digest.
     pub fn tag(&self) -> Option<&Tag> {
         match &self.kind {

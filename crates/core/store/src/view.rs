@@ -326,6 +326,11 @@ impl View {
         self.services.len()
     }
 
+    /// Returns the number of manifests and tags in the image registry.
+    pub fn manifest_reference_count(&self) -> usize {
+        self.manifest_references.len()
+    }
+
     /// Returns the number of networks.
     pub fn network_count(&self) -> usize {
         self.networks.len()

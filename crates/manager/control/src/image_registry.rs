@@ -11,10 +11,12 @@ use tonic::{Request, Response, Status};
 use wire::pb;
 use wire::pb::image_registry_server::{self, ImageRegistryServer};
 
-use crate::Error;
+use crate::{Error, ErrorKind};
 
 /// The number of entries in a message of a stream.
 const ENTRIES_PER_MESSAGE: usize = 1000;
+/// The maximum length of a media type, as in RFC 6838.
+const MEDIA_TYPE_BYTES_MAX: usize = 255;
 
 /// The manifests and tags of the image registry, on any manager.
 #[derive(Clone)]
@@ -54,7 +56,10 @@ impl ImageRegistry {
 
     /// Adds a manifest to a repository, and moves the tag to it.
     pub async fn put_manifest(&self, manifest: &NewManifest) -> Result<(), Error> {
-        self.proposer.update(|view| put_changes(view, manifest)).await.map(|_| ())
+        self.proposer
+            .update(|view| put_changes(view, manifest, ManifestReference::COUNT_MAX))
+            .await
+            .map(|_| ())
     }
 
     /// Deletes a tag, or a manifest with all its tags.
@@ -102,7 +107,7 @@ fn find<'a>(
 
 /// The manifest is written together with its tag even if it exists, so that one of two concurrent changes fails if the
 /// other one deletes the manifest.
-fn put_changes(view: &View, manifest: &NewManifest) -> Result<Vec<Change>, Error> {
+fn put_changes(view: &View, manifest: &NewManifest, count_max: usize) -> Result<Vec<Change>, Error> {
     let NewManifest { repository, digest, media_type, subject, tag } = manifest;
     let kind = ManifestReferenceKind::Manifest { media_type: media_type.clone(), subject: *subject };
     let names = [(ReferenceName::Digest(*digest), kind)].into_iter();
@@ -121,6 +126,11 @@ fn put_changes(view: &View, manifest: &NewManifest) -> Result<Vec<Change>, Error
     };
     if references.iter().all(is_stored) {
         return Ok(Vec::new());
+    }
+    let added = references.iter().filter(|reference| view.manifest_reference(reference.id).is_none()).count();
+    if added > 0 && view.manifest_reference_count() + added > count_max {
+        let text = format!("the registry may have {count_max} manifests and tags: delete some first");
+        return Err(Error::new(ErrorKind::Invalid, text));
     }
     Ok(references.into_iter().map(|reference| Change::Put(reference.into())).collect())
 }
@@ -197,6 +207,9 @@ impl image_registry_server::ImageRegistry for ImageRegistry {
     ) -> Result<Response<pb::ManifestStored>, Status> {
         identity::require_node(&request)?;
         let pb::NewManifest { repository, digest, media_type, subject, tag } = request.into_inner();
+        if media_type.len() > MEDIA_TYPE_BYTES_MAX {
+            return Err(Status::invalid_argument("the media type of the manifest is too long"));
+        }
         let manifest = NewManifest {
             repository: parse_name(&repository)?,
             digest: parse_digest(&digest)?,
@@ -235,4 +248,31 @@ fn parse_name<N: std::str::FromStr<Err = image_reference::InvalidName>>(text: &s
 
 fn parse_digest(bytes: &[u8]) -> Result<Digest, Status> {
     Digest::from_bytes(bytes).ok_or_else(|| Status::invalid_argument("a digest has 32 bytes"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn full_registry_accepts_no_further_tag() {
+        let manifest = |content: &[u8], tag: &str| NewManifest {
+            repository: "shop".parse().unwrap(),
+            digest: Digest::of(content),
+            media_type: "type".into(),
+            subject: None,
+            tag: Some(tag.parse().unwrap()),
+        };
+        let mut view = View::default();
+        for (index, (content, tag)) in (1..).zip([(b"a", "1"), (b"b", "2")]) {
+            let changes = put_changes(&view, &manifest(content, tag), 4).unwrap();
+            view.apply(index, model::Timestamp(0), changes).unwrap();
+        }
+
+        let is_accepted = |content, tag| put_changes(&view, &manifest(content, tag), 4).is_ok();
+
+        assert!(!is_accepted(b"a", "3"), "a new tag");
+        assert!(!is_accepted(b"c", "1"), "a new manifest");
+        assert!(is_accepted(b"b", "1"), "a tag that moves");
+    }
 }

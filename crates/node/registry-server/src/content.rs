@@ -7,10 +7,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use image_reference::Digest;
-use tokio::sync::RwLock;
+use tokio::sync::{Mutex, RwLock};
 use tokio_util::io::ReaderStream;
 
+use crate::audit::Audit;
 use crate::blob_store::{BlobError, BlobStore};
+use crate::limits::Limits;
 use crate::manifest::MANIFEST_BYTES_MAX;
 use crate::peers::{BlobContent, ByteStream, Peers};
 use crate::tags::Tags;
@@ -27,6 +29,10 @@ pub struct Registry {
     /// Manifests are added with read access, and blobs deleted with write access. Otherwise, a blob could disappear
     /// after the manifest was checked.
     pub(crate) blob_deletion: Arc<RwLock<()>>,
+    pub(crate) limits: Limits,
+    /// Held from counting the uploads until a new one has started.
+    pub(crate) upload_admission: Arc<Mutex<()>>,
+    pub(crate) audit: Option<Arc<dyn Audit>>,
 }
 
 /// A blob or manifest, on this node or another.
@@ -38,7 +44,18 @@ pub(crate) enum Content {
 impl Registry {
     /// Creates a registry from its parts.
     pub fn new(blobs: BlobStore, tags: Arc<dyn Tags>, peers: Arc<dyn Peers>) -> Self {
-        Self { blobs, tags, peers, blob_deletion: Arc::default() }
+        let (blob_deletion, upload_admission) = (Arc::default(), Arc::default());
+        Self { blobs, tags, peers, blob_deletion, limits: Limits::default(), upload_admission, audit: None }
+    }
+
+    /// Replaces the default limits.
+    pub fn with_limits(self, limits: Limits) -> Self {
+        Self { limits, ..self }
+    }
+
+    /// Records pushes and deletions there.
+    pub fn with_audit(self, audit: Arc<dyn Audit>) -> Self {
+        Self { audit: Some(audit), ..self }
     }
 
     /// Returns the size of a blob, on this node or another.

@@ -8,6 +8,7 @@ use http::{HeaderName, HeaderValue, Response, StatusCode};
 use image_reference::InvalidName;
 use serde_json::{Value, json};
 
+use crate::audit::{self, Outcome};
 use crate::blob_store::BlobError;
 use crate::garbage_collection::GarbageCollectionError;
 use crate::respond;
@@ -28,6 +29,7 @@ pub(crate) enum ErrorCode {
     NameUnknown,
     PaginationNumberInvalid,
     SizeInvalid,
+    TooManyRequests,
     Unavailable,
     Unknown,
     Unsupported,
@@ -49,6 +51,7 @@ impl ErrorCode {
             Self::NameUnknown => ("NAME_UNKNOWN", StatusCode::NOT_FOUND),
             Self::PaginationNumberInvalid => ("PAGINATION_NUMBER_INVALID", StatusCode::BAD_REQUEST),
             Self::SizeInvalid => ("SIZE_INVALID", StatusCode::BAD_REQUEST),
+            Self::TooManyRequests => ("TOOMANYREQUESTS", StatusCode::TOO_MANY_REQUESTS),
             Self::Unavailable => ("UNAVAILABLE", StatusCode::SERVICE_UNAVAILABLE),
             Self::Unknown => ("UNKNOWN", StatusCode::INTERNAL_SERVER_ERROR),
             Self::Unsupported => ("UNSUPPORTED", StatusCode::METHOD_NOT_ALLOWED),
@@ -83,6 +86,12 @@ impl ApiError {
 
     pub(crate) fn with_headers(self, headers: Vec<(HeaderName, HeaderValue)>) -> Self {
         Self { headers, ..self }
+    }
+
+    /// Returns the result for the audit log.
+    pub(crate) fn outcome(&self) -> Outcome {
+        let error = self.entries.first().map(|(message, _)| audit::truncate(message));
+        Outcome { status: self.status.as_u16(), error: error.unwrap_or_default() }
     }
 
     pub(crate) fn into_response(self) -> Response<Body> {
@@ -133,7 +142,8 @@ impl From<BlobError> for ApiError {
 
 impl From<TagsError> for ApiError {
     fn from(error: TagsError) -> Self {
-        Self::new(ErrorCode::Unavailable, describe(&error))
+        let code = if error.is_refusal() { ErrorCode::Denied } else { ErrorCode::Unavailable };
+        Self::new(code, describe(&error))
     }
 }
 

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use async_trait::async_trait;
 use atomic_file::SyncMode;
 use image_reference::{Digest, RepositoryName, Tag};
+use model::ManifestReference;
 use serde::{Deserialize, Serialize};
 
 use crate::blocking::run_blocking;
@@ -20,6 +21,7 @@ pub struct FileTags {
     tables: Arc<Mutex<Arc<Tables>>>,
     /// Held while the file is written. Readers do not wait for it.
     writer: Arc<tokio::sync::Mutex<()>>,
+    references_max: usize,
 }
 
 type Tables = BTreeMap<RepositoryName, Repository>;
@@ -36,7 +38,12 @@ impl FileTags {
     pub async fn open(path: &Path) -> Result<Self, TagsError> {
         let path = path.to_owned();
         let (path, tables) = run_blocking(move || read(&path).map(|tables| (path, tables))).await?;
-        Ok(Self { path, tables: Arc::new(Mutex::new(Arc::new(tables))), writer: Arc::default() })
+        Ok(Self {
+            path,
+            tables: Arc::new(Mutex::new(Arc::new(tables))),
+            writer: Arc::default(),
+            references_max: ManifestReference::COUNT_MAX,
+        })
     }
 
     fn tables(&self) -> Arc<Tables> {
@@ -56,6 +63,11 @@ impl FileTags {
         if repository.manifests.is_empty() {
             changed.remove(name);
         }
+        let (count, count_max) = (count_references(&changed), self.references_max);
+        if count > count_max && count > count_references(&self.tables()) {
+            let reason = format!("the registry may have {count_max} manifests and tags: delete some first");
+            return Err(TagsError::refusal("save a tag", &reason));
+        }
         let (path, tables) = (self.path.clone(), self.tables.clone());
         run_blocking(move || {
             let bytes = serde_json::to_vec_pretty(&changed).expect("maps with texts as keys are always JSON");
@@ -67,6 +79,10 @@ impl FileTags {
         })
         .await
     }
+}
+
+fn count_references(tables: &Tables) -> usize {
+    tables.values().map(|repository| repository.tags.len() + repository.manifests.len()).sum()
 }
 
 fn read(path: &Path) -> Result<Tables, TagsError> {
@@ -140,6 +156,24 @@ impl Tags for FileTags {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn full_registry_accepts_no_further_tag() {
+        let directory = tempfile::tempdir().unwrap();
+        let tags = FileTags::open(&directory.path().join("tags.json")).await.unwrap();
+        let tags = FileTags { references_max: 2, ..tags };
+        let repository: RepositoryName = "shop".parse().unwrap();
+        let put = async |tag: &str| {
+            let record = ManifestRecord { media_type: "type".into(), subject: None };
+            tags.put_manifest(&repository, Digest::of(b"manifest"), record, Some(&tag.parse().unwrap())).await
+        };
+        put("1").await.unwrap();
+
+        assert!(put("2").await.unwrap_err().is_refusal());
+        put("1").await.unwrap();
+        assert!(tags.delete_tag(&repository, &"1".parse().unwrap()).await.unwrap());
+        put("2").await.unwrap();
+    }
 
     #[tokio::test]
     async fn damaged_file_is_reported_and_kept() {

@@ -5,6 +5,7 @@
 //! * [`Tags`] is the state that all nodes of a cluster share: tags, and the manifests of each repository. [`NodeTags`]
 //!   keeps it in the cluster, and for a host without one in a file ([`FileTags`]).
 //! * [`Peers`] fetches content that this node lacks from other nodes.
+//! * [`Limits`] bounds uploads, and [`Audit`] receives records of pushes and deletions.
 //!
 //! All repositories share their blobs, so that a blob can be read through any of them. There is no authentication:
 //! whoever can connect may read, push and delete. The crate does not bind sockets, and runs nothing periodically;
@@ -12,6 +13,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod audit;
 mod blob_store;
 mod blocking;
 mod cluster_tags;
@@ -19,6 +21,7 @@ mod content;
 mod error;
 mod file_tags;
 mod garbage_collection;
+mod limits;
 mod manifest;
 mod node_tags;
 mod peers;
@@ -28,11 +31,13 @@ mod server;
 mod tags;
 mod upload;
 
+pub use audit::{Action, Audit, Operation, Outcome};
 pub use blob_store::{BlobError, BlobStore};
 pub use content::Registry;
 pub use file_tags::FileTags;
 pub use garbage_collection::{GarbageCollectionError, RemovedBlobs};
+pub use limits::Limits;
 pub use node_tags::NodeTags;
 pub use peers::{BlobContent, ByteStream, NoPeers, Peers};
-pub use server::serve;
+pub use server::{Listener, serve};
 pub use tags::{ManifestRecord, Tags, TagsError};

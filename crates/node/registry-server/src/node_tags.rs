@@ -94,6 +94,9 @@ impl NodeTags {
                 tracing::debug!(%status, "the cluster has no registry yet");
                 Ok(None)
             }
+            Err(status) if status.code() == Code::InvalidArgument => {
+                Err(TagsError::refusal(operation, status.message()))
+            }
             Err(status) => Err(TagsError::new(operation, status)),
         }
     }

@@ -1,6 +1,8 @@
 //! The HTTP server.
 
 use std::convert::Infallible;
+use std::io;
+use std::net::SocketAddr;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -11,10 +13,12 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use crate::audit::{Operation, Outcome};
 use crate::content::Registry;
 use crate::error::ApiError;
 use crate::routes;
@@ -28,10 +32,36 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for requests in progress at shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// A socket on which a registry is served.
+#[derive(Debug)]
+pub enum Listener {
+    Tcp(TcpListener),
+    Unix(UnixListener),
+}
+
+trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+
+impl Listener {
+    /// Returns the next connection, and the address of its client if it has one.
+    async fn accept(&self) -> io::Result<(Box<dyn Stream>, Option<SocketAddr>)> {
+        match self {
+            Self::Tcp(listener) => {
+                let (stream, client) = listener.accept().await?;
+                // Without it, small responses wait for the client's acknowledgement.
+                let _ = stream.set_nodelay(true);
+                Ok((Box::new(stream), Some(client)))
+            }
+            Self::Unix(listener) => Ok((Box::new(listener.accept().await?.0), None)),
+        }
+    }
+}
+
 /// Serves a registry on a listener until `stop` is true.
 ///
 /// Requests in progress then have 5 seconds to finish. Clients can continue interrupted uploads after the next start.
-pub async fn serve(listener: TcpListener, registry: Registry, mut stop: watch::Receiver<bool>) {
+pub async fn serve(listener: Listener, registry: Registry, mut stop: watch::Receiver<bool>) {
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
@@ -40,8 +70,8 @@ pub async fn serve(listener: TcpListener, registry: Registry, mut stop: watch::R
             _ = stop.wait_for(|stop| *stop) => break,
         };
         match accepted {
-            Ok((stream, _)) => {
-                connections.spawn(serve_connection(stream, registry.clone(), stop.clone()));
+            Ok((stream, client)) => {
+                connections.spawn(serve_connection(stream, client, registry.clone(), stop.clone()));
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a connection to the registry");
@@ -53,12 +83,15 @@ pub async fn serve(listener: TcpListener, registry: Registry, mut stop: watch::R
     while connections.join_next().await.is_some() {}
 }
 
-async fn serve_connection(stream: TcpStream, registry: Registry, mut stop: watch::Receiver<bool>) {
-    // Without it, small responses wait for the client's acknowledgement.
-    let _ = stream.set_nodelay(true);
+async fn serve_connection(
+    stream: Box<dyn Stream>,
+    client: Option<SocketAddr>,
+    registry: Registry,
+    mut stop: watch::Receiver<bool>,
+) {
     let service = service_fn(move |request| {
         let registry = registry.clone();
-        async move { Ok::<_, Infallible>(handle_request(&registry, request).await) }
+        async move { Ok::<_, Infallible>(handle_request(&registry, client, request).await) }
     });
     let mut server = http1::Builder::new();
     server.max_buf_size(READ_BUFFER_BYTES_MAX);
@@ -76,9 +109,22 @@ async fn serve_connection(stream: TcpStream, registry: Registry, mut stop: watch
     }
 }
 
-async fn handle_request(registry: &Registry, request: Request<Incoming>) -> Response<Body> {
+async fn handle_request(
+    registry: &Registry,
+    client: Option<SocketAddr>,
+    request: Request<Incoming>,
+) -> Response<Body> {
     let (parts, mut body) = request.into_parts();
+    let audited = registry.audit.as_ref().zip(routes::audited(&parts));
+    let record_end =
+        audited.map(|(audit, (action, object))| audit.record(Operation { client, action, object }));
     let handled = routes::handle(registry, &parts, &mut body).await;
+    if let Some(record_end) = record_end {
+        record_end(match &handled {
+            Ok(response) => Outcome { status: response.status().as_u16(), error: String::new() },
+            Err(error) => error.outcome(),
+        });
+    }
     let mut response = handled.unwrap_or_else(ApiError::into_response);
     let version = HeaderValue::from_static("registry/2.0");
     response.headers_mut().insert("docker-distribution-api-version", version);

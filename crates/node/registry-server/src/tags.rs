@@ -63,17 +63,27 @@ pub trait Tags: Send + Sync {
     async fn delete_manifest(&self, repository: &RepositoryName, digest: Digest) -> Result<bool, TagsError>;
 }
 
-/// An error of reading or changing the tags. The operation may succeed later.
+/// An error of reading or changing the tags. The operation may succeed later, unless it was refused.
 #[derive(Debug, thiserror::Error)]
 #[error("{operation}")]
 pub struct TagsError {
     operation: String,
     source: Box<dyn Error + Send + Sync>,
+    is_refusal: bool,
 }
 
 impl TagsError {
     /// Creates an error with the operation that failed, such as `read the tags`, and its cause.
     pub fn new(operation: impl Into<String>, source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
-        Self { operation: operation.into(), source: source.into() }
+        Self { operation: operation.into(), source: source.into(), is_refusal: false }
+    }
+
+    /// Creates the error of an operation that exceeds a limit, and must not be repeated.
+    pub(crate) fn refusal(operation: &str, reason: &str) -> Self {
+        Self { is_refusal: true, ..Self::new(operation, reason) }
+    }
+
+    pub(crate) fn is_refusal(&self) -> bool {
+        self.is_refusal
     }
 }

@@ -124,6 +124,15 @@ impl BlobStore {
         .await
     }
 
+    /// Returns the number of uploads in progress, including those from before a restart.
+    pub(crate) async fn count_uploads(&self) -> Result<usize, BlobError> {
+        let directory = self.uploads().to_owned();
+        run_blocking(move || {
+            fs::read_dir(&directory).map(Iterator::count).map_err(file_error("read", &directory))
+        })
+        .await
+    }
+
     /// Removes uploads that no request has continued since a time.
     pub(crate) async fn remove_abandoned_uploads(&self, since: SystemTime) -> Result<(), BlobError> {
         let store = self.clone();

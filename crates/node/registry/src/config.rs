@@ -6,6 +6,7 @@ use std::time::Duration;
 use http_client::Proxies;
 
 use crate::insecure_registry::InsecureRegistry;
+use crate::local_registry::LocalRegistry;
 use crate::mirror::Mirror;
 use crate::retry::RetryPolicy;
 
@@ -16,6 +17,8 @@ pub struct Config {
     pub insecure_registries: Vec<InsecureRegistry>,
     /// Mirrors of Docker Hub, in the order in which they are tried.
     pub mirrors: Vec<Mirror>,
+    /// The registry of this daemon, if it serves one.
+    pub local_registry: Option<LocalRegistry>,
     pub proxies: Proxies,
     /// PEM files with additional certificate authorities, for all registries.
     pub extra_roots: Vec<PathBuf>,
@@ -32,6 +35,7 @@ impl Default for Config {
         Self {
             insecure_registries: Vec::new(),
             mirrors: Vec::new(),
+            local_registry: None,
             proxies: Proxies::default(),
             extra_roots: Vec::new(),
             certificate_directories: vec!["/etc/docker/certs.d".into(), "/etc/drover/certs.d".into()],

@@ -1,6 +1,7 @@
 //! HTTP connections to a registry: the choice between HTTPS and plain HTTP, and authentication.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -14,6 +15,7 @@ use crate::challenge::{self, Challenge};
 use crate::config::Config;
 use crate::error::{Error, RequestContext};
 use crate::insecure_registry::Listing;
+use crate::local_registry::LocalRegistry;
 use crate::request_error::{self, RequestError};
 use crate::retry::{RetryPolicy, RetryState};
 use crate::token::{TokenCache, TokenRequest, TokenResponse};
@@ -52,6 +54,8 @@ pub(crate) struct Endpoint {
     /// The base URL for plain HTTP, if HTTPS does not work.
     fallback: Option<String>,
     listing: Listing,
+    /// The Unix socket to which all requests go, instead of the host in their URLs.
+    socket: Option<PathBuf>,
 }
 
 impl Endpoint {
@@ -65,7 +69,24 @@ impl Endpoint {
         };
         let allows_http = listing != Listing::NotListed || is_loopback(split_port(host).0);
         let fallback = allows_http.then(|| format!("http://{host}"));
-        Self { registry: registry.to_owned(), base: format!("https://{host}"), fallback, listing }
+        Self {
+            registry: registry.to_owned(),
+            base: format!("https://{host}"),
+            fallback,
+            listing,
+            socket: None,
+        }
+    }
+
+    /// Returns the endpoint of the daemon's own registry, which a reference names as `registry`.
+    pub(crate) fn of_local(registry: &str, local: &LocalRegistry) -> Self {
+        Self {
+            registry: registry.to_owned(),
+            base: format!("http://{registry}"),
+            fallback: None,
+            listing: Listing::NotListed,
+            socket: Some(local.socket.clone()),
+        }
     }
 
     /// Returns an endpoint whose scheme is known.
@@ -76,6 +97,7 @@ impl Endpoint {
             base: url.trim_end_matches('/').to_owned(),
             fallback: None,
             listing,
+            socket: None,
         }
     }
 
@@ -92,6 +114,9 @@ impl Endpoint {
         let mut builder = http_client::builder(&config.proxies, tls);
         if let Listing::ListedAt(addresses) = &self.listing {
             builder = builder.resolve_to_addrs(split_port(registry).0, addresses);
+        }
+        if let Some(socket) = &self.socket {
+            builder = builder.unix_socket(socket.clone());
         }
         builder.build().map_err(|source| Error::Client { registry: registry.clone(), source })
     }

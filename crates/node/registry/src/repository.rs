@@ -43,10 +43,34 @@ impl Repository {
             Access::Push => RetryPolicy::DEFAULT,
         };
         let auth = auth.cloned().unwrap_or_default();
+        let at = |endpoint: &Endpoint| {
+            let connection = Connection::new(endpoint, &auth, retry_policy, config)?;
+            let context = RequestContext::image(name, access, &auth, &config.proxies);
+            Ok::<_, Error>(Self::new(name, access, connection, context))
+        };
+        if let Some(local) = config.local_registry.as_ref().filter(|local| local.is_at(name.registry())) {
+            let repository = at(&Endpoint::of_local(name.registry(), local))?;
+            if repository.exists().await? {
+                return Ok(repository);
+            }
+        }
         let endpoint = Endpoint::of_registry(name.registry(), config).await;
-        let connection = Connection::new(&endpoint, &auth, retry_policy, config)?;
-        let context = RequestContext::image(name, access, &auth, &config.proxies);
-        Self::new(name, access, connection, context).open(&endpoint).await
+        at(&endpoint)?.open(&endpoint).await
+    }
+
+    /// Returns `true` if the registry has the repository. Only a definite answer counts as `false`.
+    async fn exists(&self) -> Result<bool, Error> {
+        let url = self.url("tags/list?n=0");
+        let mut attempts = self.connection.retry_state();
+        loop {
+            match self.connection.send(&[], |http| http.get(&url)).await {
+                Ok(_) => return Ok(true),
+                Err(RequestError::ErrorStatus(response)) if response.status == StatusCode::NOT_FOUND => {
+                    return Ok(false);
+                }
+                Err(failure) => attempts.back_off(self.context.to_error(failure)).await?,
+            }
+        }
     }
 
     /// Connects to a mirror of the registry of an image, without credentials: they are those for the registry.

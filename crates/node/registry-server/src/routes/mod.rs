@@ -16,6 +16,7 @@ use image_reference::{Digest, RepositoryName};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
+use crate::audit::{self, Action};
 use crate::content::Registry;
 use crate::error::{ApiError, ErrorCode};
 use crate::respond;
@@ -67,8 +68,7 @@ pub(crate) async fn handle(
     if parts.headers.contains_key(ORIGIN) && !matches!(parts.method, Method::GET | Method::HEAD) {
         return Err(ApiError::new(ErrorCode::Denied, "web pages may only read from this registry"));
     }
-    // Of the characters in valid paths, some clients encode only this one.
-    let path = parts.uri.path().replace("%3A", ":").replace("%3a", ":");
+    let path = decoded_path(parts);
     let no_route = || ApiError::new(ErrorCode::Unknown, "no such page").with_status(StatusCode::NOT_FOUND);
     match Route::parse(&path).ok_or_else(no_route)? {
         Route::Version => {
@@ -90,6 +90,35 @@ pub(crate) async fn handle(
             referrers::list(registry, &name.parse()?, parse_digest(digest)?, parts).await
         }
     }
+}
+
+/// Returns the action and the object of a request for the audit log, or `None` if it is neither a push nor a deletion.
+pub(crate) fn audited(parts: &Parts) -> Option<(Action, String)> {
+    let path = decoded_path(parts);
+    let (action, name, reference) = match (Route::parse(&path)?, &parts.method) {
+        (Route::Manifest(name, reference), &Method::PUT) => (Action::Push, name, reference),
+        (Route::Manifest(name, reference) | Route::Blob(name, reference), &Method::DELETE) => {
+            (Action::Delete, name, reference)
+        }
+        (
+            Route::Version
+            | Route::Catalog
+            | Route::Tags(_)
+            | Route::Manifest(..)
+            | Route::Blob(..)
+            | Route::Uploads(_)
+            | Route::Upload(..)
+            | Route::Referrers(..),
+            _,
+        ) => return None,
+    };
+    let separator = if reference.contains(':') { '@' } else { ':' };
+    Some((action, audit::truncate(&format!("{name}{separator}{reference}"))))
+}
+
+/// Of the characters in valid paths, some clients encode only the colon.
+fn decoded_path(parts: &Parts) -> String {
+    parts.uri.path().replace("%3A", ":").replace("%3a", ":")
 }
 
 fn parse_digest(text: &str) -> Result<Digest, ApiError> {

@@ -11,6 +11,7 @@ use serde::Deserialize;
 
 use crate::content::Registry;
 use crate::error::{ApiError, ErrorCode};
+use crate::limits::Limits;
 use crate::respond::{self, header_value};
 use crate::routes::{parse_digest, parse_query, unsupported};
 use crate::upload::Upload;
@@ -42,12 +43,12 @@ pub(super) async fn start(
         return Ok(respond::created(repository, "blobs", digest));
     }
     let Some(digest) = digest else {
-        let upload = registry.blobs.start_upload().await?.keep();
+        let upload = registry.admit_upload().await?.keep();
         return Ok(status(StatusCode::ACCEPTED, repository, &upload));
     };
     let digest = parse_digest(&digest)?;
-    let upload = registry.blobs.start_upload().await?;
-    receive(upload, body, None).await?.commit(digest).await?;
+    let upload = registry.admit_upload().await?;
+    receive(registry.limits, upload, body, None).await?.commit(digest).await?;
     Ok(respond::created(repository, "blobs", digest))
 }
 
@@ -67,7 +68,7 @@ pub(super) async fn handle(
         }
         Method::PATCH => {
             let upload = registry.blobs.resume_upload(&id).await?;
-            let upload = receive_chunk(upload, repository, parts, body).await?;
+            let upload = receive_chunk(registry.limits, upload, repository, parts, body).await?;
             Ok(status(StatusCode::ACCEPTED, repository, &upload))
         }
         Method::PUT => {
@@ -75,7 +76,7 @@ pub(super) async fn handle(
             let missing = || ApiError::new(ErrorCode::DigestInvalid, "the parameter digest is missing");
             let digest = parse_digest(&digest.ok_or_else(missing)?)?;
             let upload = registry.blobs.resume_upload(&id).await?;
-            let upload = receive_chunk(upload, repository, parts, body).await?;
+            let upload = receive_chunk(registry.limits, upload, repository, parts, body).await?;
             upload.commit(digest).await?;
             Ok(respond::created(repository, "blobs", digest))
         }
@@ -107,12 +108,15 @@ fn status_headers(repository: &RepositoryName, upload: &Upload) -> Vec<(HeaderNa
 
 /// Receives a chunk at the position that its `Content-Range` states, if any.
 async fn receive_chunk(
+    limits: Limits,
     upload: Upload,
     repository: &RepositoryName,
     parts: &Parts,
     body: &mut Incoming,
 ) -> Result<Upload, ApiError> {
-    let Some(range) = parts.headers.get(CONTENT_RANGE) else { return receive(upload, body, None).await };
+    let Some(range) = parts.headers.get(CONTENT_RANGE) else {
+        return receive(limits, upload, body, None).await;
+    };
     let range = range.to_str().ok().and_then(parse_content_range);
     let Some((_, last)) = range.filter(|(first, _)| *first == upload.size_bytes()) else {
         let message = format!("the next chunk starts at {}", upload.size_bytes());
@@ -120,7 +124,7 @@ async fn receive_chunk(
         let headers = status_headers(repository, &upload);
         return Err(error.with_status(StatusCode::RANGE_NOT_SATISFIABLE).with_headers(headers));
     };
-    receive(upload, body, Some(last)).await
+    receive(limits, upload, body, Some(last)).await
 }
 
 /// Parses `FIRST-LAST`, where both bytes belong to the chunk.
@@ -133,7 +137,12 @@ fn parse_content_range(text: &str) -> Option<(u64, u64)> {
 }
 
 /// Appends the body of a request, as far as it arrives. `last` is the position of its last byte, if known.
-async fn receive(mut upload: Upload, body: &mut Incoming, last: Option<u64>) -> Result<Upload, ApiError> {
+async fn receive(
+    limits: Limits,
+    mut upload: Upload,
+    body: &mut Incoming,
+    last: Option<u64>,
+) -> Result<Upload, ApiError> {
     let wrong_size =
         || ApiError::new(ErrorCode::SizeInvalid, "the chunk has another size than its Content-Range");
     let end = last.map(|last| last + 1);
@@ -158,6 +167,12 @@ async fn receive(mut upload: Upload, body: &mut Incoming, last: Option<u64>) -> 
         let Ok(chunk) = frame.into_data() else { continue };
         if end.is_some_and(|end| upload.size_bytes() + chunk.len() as u64 > end) {
             return Err(wrong_size());
+        }
+        // A stated length is refused before its bytes are written.
+        let announced = body.size_hint().lower().saturating_add(chunk.len() as u64);
+        if let Err(error) = limits.check_blob_size(upload.size_bytes().saturating_add(announced)) {
+            upload.remove().await;
+            return Err(error);
         }
         upload = upload.append(chunk).await?;
     }

@@ -14,7 +14,7 @@ use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
 use image_reference::Digest;
 use registry::manifest::OCI_MANIFEST;
-use registry_server::{BlobStore, FileTags, NoPeers, Peers, Registry, serve};
+use registry_server::{BlobStore, FileTags, Limits, Listener, NoPeers, Peers, Registry, serve};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::io::AsyncWriteExt;
@@ -37,21 +37,33 @@ pub struct TestRegistry {
 
 impl TestRegistry {
     pub async fn start() -> Self {
-        Self::start_in(tempfile::tempdir().unwrap(), Arc::new(NoPeers)).await
+        Self::start_in(tempfile::tempdir().unwrap(), Arc::new(NoPeers), |registry| registry).await
     }
 
     pub async fn start_with_peers(peers: Arc<dyn Peers>) -> Self {
-        Self::start_in(tempfile::tempdir().unwrap(), peers).await
+        Self::start_in(tempfile::tempdir().unwrap(), peers, |registry| registry).await
     }
 
-    async fn start_in(directory: TempDir, peers: Arc<dyn Peers>) -> Self {
+    pub async fn start_with_limits(limits: Limits) -> Self {
+        Self::start_with(|registry| registry.with_limits(limits)).await
+    }
+
+    pub async fn start_with(configure: impl FnOnce(Registry) -> Registry) -> Self {
+        Self::start_in(tempfile::tempdir().unwrap(), Arc::new(NoPeers), configure).await
+    }
+
+    async fn start_in(
+        directory: TempDir,
+        peers: Arc<dyn Peers>,
+        configure: impl FnOnce(Registry) -> Registry,
+    ) -> Self {
         let blobs = BlobStore::open(directory.path()).await.unwrap();
         let tags = Arc::new(FileTags::open(&directory.path().join("tags.json")).await.unwrap());
-        let registry = Registry::new(blobs, tags.clone(), peers);
+        let registry = configure(Registry::new(blobs, tags.clone(), peers));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let (stop, stopped) = watch::channel(false);
-        let serving = tokio::spawn(serve(listener, registry.clone(), stopped));
+        let serving = tokio::spawn(serve(Listener::Tcp(listener), registry.clone(), stopped));
         let client = Client::builder(TokioExecutor::new()).build_http();
         Self { address, registry, tags, directory, stop, serving, client }
     }
@@ -61,7 +73,7 @@ impl TestRegistry {
         self.stop.send_replace(true);
         self.serving.await.unwrap();
         drop(self.registry);
-        Self::start_in(self.directory, Arc::new(NoPeers)).await
+        Self::start_in(self.directory, Arc::new(NoPeers), |registry| registry).await
     }
 
     pub async fn send(
