@@ -70,7 +70,7 @@ impl Engine {
         self.create_from_record(name, record, &image).await
     }
 
-    /// Records the use of an image, which protects it from the garbage collection until the container exists.
+    /// Records the use of an image, since the garbage collection removes the least recently used ones first.
     async fn protect_image(&self, image: &Image) {
         if let Err(error) = self.images().record_use(image.id).await {
             // If the image was just removed, the creation fails with its own error.
@@ -113,6 +113,7 @@ impl Engine {
 
     async fn create_resources(&self, entry: &ContainerEntry, image: &Image) -> Result<(), Error> {
         let record = entry.record().clone();
+        self.pin_images(&record)?;
         self.write(&record)?;
         let volumes = self.prepare_mounts(record.mounts.clone(), creation_user(&record.id)).await?;
         let spec = build_stopped_spec(&record, image, &SpecMounts::Omitted)?;

@@ -24,6 +24,12 @@ impl Engine {
         uses.collect()
     }
 
+    /// Keeps the images of a new container from being removed until its resources are deleted. Fails if one is gone.
+    pub(crate) fn pin_images(&self, record: &Record) -> Result<(), Error> {
+        let images = used_images(record).into_iter().filter_map(|id| id.parse().ok()).collect();
+        self.images().pin(&record.id, images).map_err(|error| Error::not_found(error.to_string()))
+    }
+
     /// Describes the manifest of a container's image.
     pub(crate) fn image_manifest(&self, image_id: &str) -> Option<Descriptor> {
         manifest_descriptor(self.images(), &self.images().find(image_id)?)

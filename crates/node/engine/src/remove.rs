@@ -148,6 +148,7 @@ impl Engine {
             Err(error) => tracing::warn!(container = record.id, %error, "failed to remove a container"),
         }
         self.release_resources(&record).await;
+        self.images().unpin(&record.id);
         self.table().remove(&record.id);
         if with_volumes {
             self.remove_anonymous_volumes(&record).await;

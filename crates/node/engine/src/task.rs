@@ -137,6 +137,7 @@ impl Engine {
         volume_ids: BTreeMap<String, VolumeId>,
     ) -> Result<(), Error> {
         let record = entry.record().clone();
+        self.pin_images(&record)?;
         if !record.mounts.is_empty() {
             self.write(&Record { stage: Stage::Creating, ..record.clone() })?;
         }

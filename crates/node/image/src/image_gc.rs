@@ -63,7 +63,8 @@ impl ImageStore {
             let sizes = images.inner.layers.sizes();
             let mut state = images.inner.lock_state();
             // Unreadable images may be the only copies, so that only users remove them.
-            let keep = keep.into_iter().chain(state.unreadable.keys().copied()).collect();
+            let keep = keep.into_iter().chain(state.unreadable.keys().copied());
+            let keep = keep.chain(state.pinned_uses().map(|pinned| pinned.image)).collect();
             let candidates =
                 find_candidates(state.index.tables(), &keep, timestamp::now_ms(), watermark.age_min);
             let selected =

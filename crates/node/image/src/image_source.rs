@@ -25,6 +25,8 @@ pub(crate) struct ImageSource {
     pub(crate) config: Bytes,
     pub(crate) layers: Vec<LayerSource>,
     pub(crate) unpack_tasks: UnpackTasks,
+    /// The reason why the nodes have resolved the name instead of its registry.
+    pub(crate) registry_error: Option<String>,
 }
 
 /// A layer of an image that is being pulled.
@@ -70,8 +72,10 @@ impl ImageStore {
                     return Err(error.into());
                 };
                 tracing::info!(image = %name, %error, "using an image of another node instead of its registry");
+                let registry_error = Some(error.to_string());
                 let config = self.read_from_nodes(id).await.ok_or(error)?;
-                self.resolve_document(registry, config, id, platform).await
+                let source = self.resolve_document(registry, config, id, platform).await?;
+                Ok(ImageSource { registry_error, ..source })
             }
         }
     }
@@ -173,7 +177,17 @@ impl ImageStore {
         let (layers, unpack_tasks) = (layers.collect(), UnpackTasks::default());
         // The id is a SHA-256 digest, whatever algorithm the manifest uses.
         let id = Digest::of(&config);
-        Ok(ImageSource { registry, digest, index, manifest, id, config, layers, unpack_tasks })
+        Ok(ImageSource {
+            registry,
+            digest,
+            index,
+            manifest,
+            id,
+            config,
+            layers,
+            unpack_tasks,
+            registry_error: None,
+        })
     }
 
     /// Returns the best manifest of an index, and its configuration.

@@ -26,7 +26,7 @@ pub struct Inventory {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TaggedImage {
     pub id: Digest,
-    /// The last time a reference was assigned, in milliseconds since 1970; 0 if unknown.
+    /// The last time the tag was assigned, in milliseconds since 1970; 0 if unknown.
     pub tagged_at_ms: u64,
 }
 
@@ -37,13 +37,8 @@ impl ImageStore {
         let layers = self.inner.layers.sizes().into_keys().filter(Digest::is_sha256);
         let state = self.inner.lock_state();
         let documents = state.configs.keys().chain(&state.manifests).copied();
-        let tables = state.index.tables();
-        let tagged =
-            tables.references.iter().filter(|(name, _)| !name.contains('@')).filter_map(|(name, id)| {
-                let tagged_at_ms = tables.images.get(id)?.tagged_ms;
-                Some((name.clone(), TaggedImage { id: *id, tagged_at_ms }))
-            });
-        Inventory { digests: layers.chain(documents).collect(), tagged: tagged.collect() }
+        let tagged = state.tag_times.announced(state.index.tables());
+        Inventory { digests: layers.chain(documents).collect(), tagged }
     }
 
     /// Returns a receiver that is notified when the inventory may have changed.

@@ -15,7 +15,7 @@ use crate::layers::{self, Layer, LayerBlob, Pin};
 use crate::peers::{self, ContentRequest, ContentSource, Fallback};
 use crate::progress::{ProgressDetail, ProgressReporter};
 use crate::store::{ImageStore, NewImage, no_such_image, run_blocking};
-use crate::unpack;
+use crate::{timestamp, unpack};
 
 /// The interval of progress messages.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
@@ -38,8 +38,13 @@ impl ImageStore {
             _ => name.familiar_name(),
         };
         reporter.report_status(Some(&shown_tag), format!("Pulling from {from}")).await;
+        if let Some(error) = &source.registry_error {
+            let warning = format!("Warning: using the image of a node instead of the registry: {error}");
+            reporter.report_status(None, warning).await;
+        }
         let pins = self.fetch_layers(&source, reporter).await?;
-        let references = self.references_of_pull(name, &source);
+        let references = references_of_pull(name, &source);
+        let is_copy_by_id = name.digest() == Some(source.id);
         let (images, digest) = (self.clone(), source.digest);
         let (image, is_new) = run_blocking(move || {
             let ImageSource { index, manifest, id, config, .. } = &source;
@@ -47,6 +52,9 @@ impl ImageStore {
             images.register(NewImage { id: *id, config, manifest, index, references, pins })
         })
         .await?;
+        if is_copy_by_id {
+            self.record_copied_tag(name, image.id).await?;
+        }
         reporter.report_status(None, format!("Digest: {digest}")).await;
         let outcome = if is_new { "Downloaded newer image for" } else { "Image is up to date for" };
         reporter.report_status(None, format!("Status: {outcome} {}", name.familiar())).await;
@@ -231,19 +239,29 @@ impl ImageStore {
         Ok(layer)
     }
 
-    /// Returns the references of a pulled image. As in Docker, one that was pulled by its digest does not get the tag.
-    ///
-    /// An image that was never in a registry has no digest there. It gets the tag unless another image has it.
-    fn references_of_pull(&self, name: &Reference, source: &ImageSource) -> Vec<Reference> {
-        let tagged = name.tag().and_then(|tag| name.with_tag(tag).ok());
-        let is_by_digest = name.digest().is_some();
-        if source.manifest.is_some() {
-            let tagged = tagged.filter(|_| !is_by_digest);
-            return [name.by_digest(source.digest)].into_iter().chain(tagged).collect();
+    /// Records the tag in the name of an image that was copied by its id, if the cluster knows the image by that tag. The
+    /// name then keeps its meaning if the node with the tag is lost.
+    async fn record_copied_tag(&self, name: &Reference, id: registry::Digest) -> Result<(), Error> {
+        let Some(tagged) = name.tag().and_then(|tag| name.with_tag(tag).ok()) else { return Ok(()) };
+        if self.inner.config.peers.find_image(&tagged).await != Some(id) {
+            return Ok(());
         }
-        let is_free = |tagged: &Reference| self.find(&tagged.to_string()).is_none();
-        tagged.into_iter().filter(|tagged| !is_by_digest || is_free(tagged)).collect()
+        let images = self.clone();
+        run_blocking(move || {
+            images.inner.lock_state().tag_times.record_copy(&tagged, id, timestamp::now_ms());
+            images.inner.changes.send_replace(());
+            Ok(())
+        })
+        .await
     }
+}
+
+/// Returns the references of a pulled image. As in Docker, one that was pulled by its digest does not get the tag, which
+/// nothing verifies. An image that was never in a registry has no digest there.
+fn references_of_pull(name: &Reference, source: &ImageSource) -> Vec<Reference> {
+    let tag = name.tag().filter(|_| name.digest().is_none());
+    let by_digest = source.manifest.as_ref().map(|_| name.by_digest(source.digest));
+    by_digest.into_iter().chain(tag.and_then(|tag| name.with_tag(tag).ok())).collect()
 }
 
 /// Describes the layer's blob in the registry of the image.

@@ -102,12 +102,13 @@ impl ImageStore {
         &self,
         name_or_id: &str,
         force: Force,
-        in_use: Vec<ImageUse>,
+        mut in_use: Vec<ImageUse>,
     ) -> Result<Vec<Removed>, Error> {
         let (images, requested) = (self.clone(), name_or_id.to_owned());
         run_blocking(move || {
             let mut state = images.inner.lock_state();
             let id = resolve_image(state.index.tables(), &requested)?;
+            in_use.extend(state.pinned_uses());
             let users = in_use.iter().filter(|user| user.image == id).collect();
             let plan = plan_removal(
                 state.index.tables(),
@@ -124,11 +125,15 @@ impl ImageStore {
     }
 
     /// Removes images that no container uses.
-    pub async fn prune(&self, filter: &PruneFilter, in_use: Vec<ImageUse>) -> Result<PruneResult, Error> {
+    pub async fn prune(&self, filter: &PruneFilter, mut in_use: Vec<ImageUse>) -> Result<PruneResult, Error> {
         let (images, filter) = (self.clone(), filter.clone());
         run_blocking(move || {
             let mut state = images.inner.lock_state();
-            let is_free = |image: &Image| !in_use.iter().any(|user| user.image == image.id);
+            in_use.extend(state.pinned_uses());
+            // The copy of an image that has a tag on another node may be the only other one.
+            let is_spared = |id| filter.scope == PruneScope::Dangling && state.tag_times.is_copy(id);
+            let is_free =
+                |image: &Image| !in_use.iter().any(|user| user.image == image.id) && !is_spared(image.id);
             let all = state.index.tables().images.keys().filter_map(|id| images.build_image(&state, *id));
             let unused: Vec<Digest> =
                 all.filter(|image| is_free(image) && filter.matches(image)).map(|image| image.id).collect();

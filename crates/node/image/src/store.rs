@@ -22,6 +22,7 @@ use crate::image::Image;
 use crate::index::{ImageRecord, Index, Tables};
 use crate::layers::{Layer, Layers, Pin};
 use crate::parent_directories;
+use crate::tag_times::TagTimes;
 use crate::timestamp;
 
 /// The lower directory of images without layers.
@@ -60,6 +61,9 @@ pub(crate) struct State {
     /// The manifests and indexes with which images were pulled.
     pub(crate) manifests: BTreeSet<Digest>,
     pub(crate) build_cache: BuildCache,
+    pub(crate) tag_times: TagTimes,
+    /// The images of the containers that were created since the store was opened, by the ids of the containers.
+    pub(crate) container_pins: BTreeMap<String, Vec<Digest>>,
     /// Images that are used while they are built, and are not in the index.
     pub(crate) staged: BTreeMap<Digest, Arc<ConfigFile>>,
     /// The errors of images whose configuration or layers cannot be read.
@@ -106,6 +110,9 @@ impl ImageStore {
         }
         // The removal of unreferenced files below finds the manifests.
         let (manifests, staged) = (BTreeSet::new(), BTreeMap::new());
+        let (tag_times, container_pins) = (TagTimes::open(&root.join("tag-times.json")), BTreeMap::new());
+        let state =
+            State { index, configs, manifests, build_cache, tag_times, container_pins, staged, unreadable };
         let images = Self {
             inner: Arc::new(Inner {
                 layer_permits: Arc::new(tokio::sync::Semaphore::new(config.parallel_layers.max(1))),
@@ -113,7 +120,7 @@ impl ImageStore {
                 layers: Arc::new(layers),
                 staging,
                 changes,
-                state: Mutex::new(State { index, configs, manifests, build_cache, staged, unreadable }),
+                state: Mutex::new(state),
                 _lock: lock,
             }),
         };
@@ -189,7 +196,9 @@ impl ImageStore {
             let mut state = images.inner.lock_state();
             let id = resolve_image(state.index.tables(), &source)?;
             let now_ms = timestamp::now_ms();
-            state.index.update(|tables| {
+            let State { index, tag_times, .. } = &mut *state;
+            tag_times.before_assigning(index.tables(), id, std::slice::from_ref(&target));
+            index.update(|tables| {
                 tables.references.insert(target, id);
                 if let Some(record) = tables.images.get_mut(&id) {
                     record.tagged_ms = now_ms;
@@ -334,9 +343,12 @@ impl ImageStore {
         let record = ImageRecord { layers, manifest, tagged_ms: now_ms, used_ms: now_ms };
         // Builds often produce the same image again.
         if !is_registered(state.index.tables(), id, &record, &references) {
-            state.index.update(|tables| {
+            let names: Vec<String> = references.iter().map(Reference::to_string).collect();
+            let State { index, tag_times, .. } = &mut *state;
+            tag_times.before_assigning(index.tables(), id, &names);
+            index.update(|tables| {
                 tables.images.insert(id, record);
-                tables.references.extend(references.iter().map(|name| (name.to_string(), id)));
+                tables.references.extend(names.into_iter().map(|name| (name, id)));
             })?;
         }
         state.configs.insert(id, Arc::new(parsed));

@@ -40,6 +40,20 @@ pub fn containers_are_named_found_and_described(host: &TestHost) {
     assert!(summary.size_root_fs > 0 && summary.labels["l"] == "v");
 }
 
+pub fn image_is_not_removed_from_under_a_new_container(host: &TestHost) {
+    let (engine, images) = (host.engine(), host.dependencies().images);
+    // A removal lists the containers first, and the creation ends before it continues.
+    let in_use = engine.images_in_use();
+    host.create("box", "true", json!({}));
+
+    let refused = host.block_on(images.remove("busybox", image::Force::No, in_use));
+    host.remove("box");
+    let allowed = host.block_on(images.remove("busybox", image::Force::No, engine.images_in_use()));
+
+    assert!(matches!(refused, Err(image::Error::Conflict(_))), "{refused:?}");
+    assert!(allowed.is_ok(), "{allowed:?}");
+}
+
 pub fn what_cannot_be_made_leaves_nothing(host: &TestHost) {
     for (body, kind, message) in [
         (json!({ "Image": "nothing" }), ErrorKind::NotFound, "No such image: nothing:latest"),

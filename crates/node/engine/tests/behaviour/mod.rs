@@ -19,6 +19,10 @@ use crate::host::Test;
 /// All tests, in the order in which they run.
 pub const TESTS: &[Test] = &[
     ("containers_are_named_found_and_described", create::containers_are_named_found_and_described),
+    (
+        "image_is_not_removed_from_under_a_new_container",
+        create::image_is_not_removed_from_under_a_new_container,
+    ),
     ("what_cannot_be_made_leaves_nothing", create::what_cannot_be_made_leaves_nothing),
     (
         "what_cannot_be_started_stays_created_and_says_why",

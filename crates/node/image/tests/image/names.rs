@@ -127,3 +127,19 @@ async fn prune_takes_what_nobody_needs() {
     assert_eq!(store.images.list().len(), 1);
     store.assert_clean(1);
 }
+
+#[tokio::test]
+async fn image_of_a_container_that_is_being_created_is_not_removed() {
+    let store = store().await;
+    let id = store.images.inspect("one:1").unwrap().id;
+    let unused = PruneFilter { scope: PruneScope::Unused, ..PruneFilter::default() };
+
+    store.images.pin("0123456789abcdef", vec![id]).unwrap();
+    let refused = store.images.remove("one:1", Force::No, Vec::new()).await;
+    store.images.prune(&unused, Vec::new()).await.unwrap();
+    store.images.unpin("0123456789abcdef");
+    store.images.remove("one:1", Force::No, Vec::new()).await.unwrap();
+
+    assert!(matches!(refused, Err(Error::Conflict(_))), "{refused:?}");
+    assert!(matches!(store.images.pin("later", vec![id]), Err(Error::NoSuchImage(_))));
+}

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use image::{
     Content, ContentRequest, ContentSource, Digest, ErrorKind, Fallback, Image, ImageStore, NoRequest, Peers,
-    ProgressReporter, Reference,
+    ProgressReporter, PruneFilter, Reference,
 };
 
 use crate::support::{LayerBuilder, Registry, RegistryMode, TestStore, docker_archive, host_architecture};
@@ -122,10 +122,37 @@ async fn loaded_image_is_pulled_from_another_node() {
 
     assert_eq!((by_name.id, by_id.id), (expected.id, expected.id));
     assert_eq!(fs::read(by_name.layers[0].join("name")).unwrap(), b"shop");
-    assert_eq!((by_name.repo_tags, by_id.repo_tags), (vec![local.clone()], vec![local]));
+    assert_eq!((by_name.repo_tags, by_id.repo_tags), (vec![local], Vec::new()));
     assert!(by_id.repo_digests.is_empty(), "no registry has it");
     assert_eq!((distribution.digest, distribution.platforms.len()), (expected.id, 1));
     second.assert_clean(2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pull_by_digest_changes_the_meaning_of_no_name() {
+    let first = TestStore::open().await;
+    first.load(sample()).await.unwrap();
+    let bank = LayerBuilder::new().file("name", b"bank").tar();
+    // No program listens on this port.
+    let address = Registry::start(RegistryMode::Plain).address.clone();
+    let name = format!("{address}/shop:1");
+    first.load(docker_archive(&[(&[&format!("{address}/bank:1")], &[bank])])).await.unwrap();
+    first.images.tag("shop:1", &name.parse().unwrap()).await.unwrap();
+    let shop = first.images.inventory().tagged[&name];
+    let second = store_beside(&first, Damage::None).await;
+
+    for other in ["bank:1", "unused:1"] {
+        pull(&second, &format!("{address}/{other}@{}", shop.id)).await.unwrap();
+    }
+    let after_false_names = second.images.inventory().tagged;
+    pull(&second, &format!("{name}@{}", shop.id)).await.unwrap();
+    second.images.prune(&PruneFilter::default(), Vec::new()).await.unwrap();
+
+    assert_eq!(after_false_names.len(), 0, "{after_false_names:?}");
+    assert_eq!(second.images.inspect(&shop.id.to_string()).unwrap().repo_tags, [""; 0]);
+    let copied = second.images.inventory().tagged[&name];
+    assert_eq!(copied.id, shop.id, "the name survives the first node");
+    assert!(copied.tagged_at_ms < shop.tagged_at_ms, "and ranks below the tags of nodes");
 }
 
 #[tokio::test(flavor = "multi_thread")]
