@@ -31,12 +31,19 @@ pub struct NodeVolume {
     /// Absent from nodes before format version 4.
     pub id: Option<VolumeId>,
     pub content: VolumeContent,
+    /// The length of the stack in its label if the name is `STACK_…`, and otherwise 0. This keeps the report small.
+    pub stack_length: u32,
 }
 
 impl NodeVolume {
     /// Returns a volume of which only the name is known.
     pub fn named(name: impl Into<String>) -> Self {
-        Self { name: name.into(), id: None, content: VolumeContent::Files }
+        Self { name: name.into(), id: None, content: VolumeContent::Files, stack_length: 0 }
+    }
+
+    /// Returns the stack that has created the volume, if its name starts with that.
+    pub fn stack(&self) -> Option<&str> {
+        self.name.get(..self.stack_length as usize).filter(|stack| !stack.is_empty())
     }
 
     /// Returns `true` if the files of the volume are on its node.

@@ -68,7 +68,10 @@ impl VolumeEntry {
             _ if self.has_user(Access::Container) || self.has_user(Access::Import) => VolumeContent::Files,
             content => content,
         };
-        Some(NodeVolume { name: self.volume.name.clone(), id: self.volume.id, content })
+        let Volume { name, id, labels, .. } = &self.volume;
+        let stack = labels.get(model::STACK_LABEL).filter(|stack| name.starts_with(&format!("{stack}_")));
+        let stack_length = stack.and_then(|stack| stack.len().try_into().ok()).unwrap_or(0);
+        Some(NodeVolume { name: name.clone(), id: *id, content, stack_length })
     }
 }
 

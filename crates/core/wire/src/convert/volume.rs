@@ -9,13 +9,13 @@ use crate::{Error, pb};
 
 impl From<&NodeVolume> for pb::NodeVolume {
     fn from(volume: &NodeVolume) -> Self {
-        let NodeVolume { name, id, content } = volume;
+        let NodeVolume { name, id, content, stack_length } = volume;
         let content = match content {
             VolumeContent::Empty => pb::VolumeContent::Empty,
             VolumeContent::Files => pb::VolumeContent::Files,
             VolumeContent::Mounted => pb::VolumeContent::Mounted,
         };
-        Self { name: name.clone(), id: id.map(Into::into), content: content.into() }
+        Self { name: name.clone(), id: id.map(Into::into), content: content.into(), stack_length: *stack_length }
     }
 }
 
@@ -27,8 +27,8 @@ impl From<pb::NodeVolume> for NodeVolume {
             pb::VolumeContent::Files => VolumeContent::Files,
             pb::VolumeContent::Mounted => VolumeContent::Mounted,
         };
-        let pb::NodeVolume { name, id, content: _ } = volume;
-        Self { name, id: id.map(Into::into), content }
+        let pb::NodeVolume { name, id, content: _, stack_length } = volume;
+        Self { name, id: id.map(Into::into), content, stack_length }
     }
 }
 

@@ -149,7 +149,7 @@ impl Copies {
                 _ if self.is_empty(name) => VolumeContent::Empty,
                 _ => VolumeContent::Files,
             };
-            NodeVolume { name: name.clone(), id: Some(copy.id), content }
+            NodeVolume { name: name.clone(), id: Some(copy.id), content, stack_length: 0 }
         };
         let current = VolumeInventory {
             volumes: self.copies.iter().map(describe).collect(),

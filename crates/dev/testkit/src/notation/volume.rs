@@ -15,7 +15,7 @@ pub(super) fn add_to_inventory(inventory: &mut VolumeInventory, key: &str, value
         _ => VolumeContent::Files,
     };
     let (name, id) = split_id(value);
-    inventory.volumes.push(NodeVolume { name: name.into(), id, content });
+    inventory.volumes.push(NodeVolume { name: name.into(), id, content, stack_length: 0 });
     inventory.volumes.sort_by(|a, b| a.name.cmp(&b.name));
 }
 
