@@ -199,7 +199,8 @@ fn write_block_io<'c>(
 
 fn label_set(container: &ContainerMetrics) -> LabelSet {
     let ContainerMetrics { cgroup, image, name, labels, .. } = container;
-    let labels = labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+    let labels = labels.iter().filter(|(name, _)| !engine_json::is_confidential_label(name));
+    let labels = labels.map(|(name, value)| (name.as_str(), value.as_str()));
     let set = LabelSet::default().with("id", cgroup).with("image", image).with("name", name);
     set.with_prefix("container_label_", labels)
 }
