@@ -29,6 +29,7 @@ const TABLE: &[(&str, &[&str])] = &[
     ("allocator", &["mutant", "model", "store"]),
     ("scheduler", &["mutant", "model", "store", "placeholder"]),
     ("explanation", &["model", "store", "orchestrator", "scheduler"]),
+    ("authorization", &["route", "model", "store", "placeholder"]),
     ("wire", &["format-version", "image-reference", "model", "store"]),
     ("identity", &["format-version", "mutant", "file-system", "atomic-file", "wire"]),
     ("dockerfile", &["format"]),
@@ -41,6 +42,7 @@ const TABLE: &[(&str, &[&str])] = &[
     (
         "control",
         &[
+            "authorization",
             "route",
             "server-certificate",
             "mutant",
@@ -173,6 +175,7 @@ const TABLE: &[(&str, &[&str])] = &[
     (
         "docker-api",
         &[
+            "authorization",
             "route",
             "prometheus-text",
             "monitoring-json",

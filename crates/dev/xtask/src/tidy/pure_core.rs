@@ -6,14 +6,14 @@ use super::{Rule, Severity, Violation};
 
 pub const RULE: Rule = Rule {
     name: "pure core",
-    description: "model, store, orchestrator, allocator, scheduler and explanation do no I/O: no runtime, no clock, no randomness, \
+    description: "model, store, orchestrator, allocator, scheduler, explanation and authorization do no I/O: no runtime, no clock, no randomness, \
            no environment, no `async`, no hash maps; time and ids are arguments, so that decisions are deterministic",
     severity: Severity::Error,
     check,
 };
 
 /// The crates that make decisions, and the data model.
-pub const CRATES: &[&str] = &["model", "store", "orchestrator", "allocator", "scheduler", "explanation"];
+pub const CRATES: &[&str] = &["model", "store", "orchestrator", "allocator", "scheduler", "explanation", "authorization"];
 /// The only other crates that they may use.
 const LIBRARIES: &[&str] =
     &["thiserror", "placeholder", "imbl", "image-reference", "format-version", "route", "mutant"];

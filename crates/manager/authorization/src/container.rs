@@ -1,0 +1,123 @@
+//! The settings of a container that give access to its node.
+
+use model::{
+    AppArmor, ContainerSpec, DEVICES_LABEL, Labels, Mount, MountKind, PRIVILEGED_LABEL, Privileges, Seccomp,
+    Ulimit, VolumeOptions,
+};
+
+use crate::service::RESERVED_PREFIX;
+use crate::{Denied, refuse};
+
+/// The limits whose effect stays within the container and its cgroup.
+const CONTAINED_ULIMITS: [&str; 14] = [
+    "as",
+    "core",
+    "cpu",
+    "data",
+    "fsize",
+    "locks",
+    "memlock",
+    "msgqueue",
+    "nofile",
+    "nproc",
+    "rss",
+    "rttime",
+    "sigpending",
+    "stack",
+];
+/// The value of the limit `nice` that allows no more than the default priority.
+const NICE_DEFAULT: i64 = 20;
+
+/// Refuses a container with which a user could get access to its node, or take precedence over its daemons.
+pub(crate) fn check(container: &ContainerSpec) -> Result<(), Denied> {
+    let ContainerSpec {
+        labels,
+        privileges,
+        mounts,
+        capability_add,
+        ulimits,
+        oom_score_adj,
+        // Images belong to no stack.
+        image: _,
+        // They depend on the stack, and are checked with the service.
+        secrets: _,
+        // Nodes accept only those of the container's own namespaces.
+        sysctls: _,
+        // These take effect inside of the container.
+        command: _,
+        args: _,
+        hostname: _,
+        env: _,
+        dir: _,
+        user: _,
+        groups: _,
+        init: _,
+        stop_signal: _,
+        tty: _,
+        open_stdin: _,
+        read_only: _,
+        stop_grace_period: _,
+        healthcheck: _,
+        hosts: _,
+        dns: _,
+        isolation: _,
+        capability_drop: _,
+    } = container;
+    mounts.iter().try_for_each(check_mount)?;
+    check_labels(labels)?;
+    if !capability_add.is_empty() {
+        return refuse("adds capabilities");
+    }
+    if privileges.as_ref().is_some_and(is_weakened) {
+        return refuse("weakens the security profile");
+    }
+    if *oom_score_adj < 0 {
+        return refuse("lowers the OOM score, so that other processes of the node are killed first");
+    }
+    ulimits.iter().try_for_each(check_ulimit)
+}
+
+fn check_mount(mount: &Mount) -> Result<(), Denied> {
+    let Mount { kind, source: _, target: _, read_only: _, consistency: _ } = mount;
+    let is_contained = match kind {
+        MountKind::Bind(_) => false,
+        // Options can name a path of the host. Nodes confine the subpath to the volume.
+        MountKind::Volume(VolumeOptions { no_copy: _, labels: _, subpath: _, driver }) => driver
+            .as_ref()
+            .is_none_or(|(name, options)| options.is_empty() && matches!(name.as_str(), "" | "local")),
+        MountKind::Tmpfs(_) | MountKind::Image { subpath: _ } => true,
+    };
+    if is_contained { Ok(()) } else { refuse("mounts files of the host, or a volume with options") }
+}
+
+fn check_labels(labels: &Labels) -> Result<(), Denied> {
+    for (label, value) in labels.iter().filter(|(label, _)| label.starts_with(RESERVED_PREFIX)) {
+        match (label.as_str(), value.as_str()) {
+            (PRIVILEGED_LABEL, "false") | (DEVICES_LABEL, "") => {}
+            (PRIVILEGED_LABEL | DEVICES_LABEL, _) => return refuse("has a privileged container or devices"),
+            _ => {
+                return refuse(format!(
+                    "has the unknown container label {label}; in a compose file, labels of the service are under \
+                     deploy.labels"
+                ));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn is_weakened(privileges: &Privileges) -> bool {
+    let Privileges { seccomp, app_armor, no_new_privileges: _ } = privileges;
+    !matches!(seccomp, None | Some(Seccomp::Default)) || !matches!(app_armor, None | Some(AppArmor::Default))
+}
+
+fn check_ulimit(Ulimit { name, soft, hard }: &Ulimit) -> Result<(), Denied> {
+    // A negative value means no limit.
+    let is_at_most = |max: i64| [soft, hard].iter().all(|value| (0..=max).contains(*value));
+    let is_allowed = match name.as_str() {
+        "rtprio" => is_at_most(0),
+        "nice" => is_at_most(NICE_DEFAULT),
+        name => CONTAINED_ULIMITS.contains(&name),
+    };
+    if is_allowed { Ok(()) } else { refuse(format!("raises the ulimit {name}")) }
+}

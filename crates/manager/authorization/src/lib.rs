@@ -1,0 +1,83 @@
+//! Authorization of the users of the Engine API.
+//!
+//! * [`authorize`]: decides whether a user may perform an [`Operation`].
+//! * [`Principal`]: a client that has authenticated with a certificate.
+//! * [`Denied`]: the reason for a refusal.
+//!
+//! The decision is pure, and is made on objects as they will be stored, after all names have been resolved. It
+//! destructures them without `..`, so that a new field does not compile until it has been classified.
+
+mod aliases;
+mod change;
+mod container;
+mod log_driver;
+mod network;
+mod routes;
+mod scope;
+mod service;
+mod volumes;
+
+use model::{Task, User, UserRole};
+use store::{Change, Object, View};
+
+use crate::scope::Scope;
+
+/// A client that has authenticated with a certificate.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Principal {
+    pub name: String,
+    /// The SHA-256 digest of the certificate.
+    pub certificate_digest: Vec<u8>,
+}
+
+impl Principal {
+    /// Returns the user who has this name and this certificate.
+    pub fn find<'a>(&self, view: &'a View) -> Result<&'a User, Denied> {
+        let user = view.cluster().and_then(|cluster| cluster.users.get(&self.name));
+        user.filter(|user| user.certificate_digest == self.certificate_digest).ok_or(Denied::UnknownUser)
+    }
+}
+
+/// An operation beyond reading, with its resolved object.
+#[derive(Debug, Clone, Copy)]
+pub enum Operation<'a> {
+    /// Proposes a change of the cluster state.
+    Write(&'a Change),
+    /// Prepares a change of an existing object, in a way that depends on its confidential content.
+    Edit(&'a Object),
+    /// Runs a process in the container of a task, copies its files, or connects to it.
+    Access(&'a Task),
+    /// Anything that gives access to a node, in words that follow "it".
+    Administer(&'a str),
+}
+
+/// The reason why an operation is refused.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Denied {
+    #[error("this manager does not know the user")]
+    UnknownUser,
+    #[error("the role view does not allow changes")]
+    ReadOnly,
+    #[error("the role deploy does not allow this request: it {0}")]
+    OutOfScope(String),
+}
+
+/// Decides whether a user may perform an operation in this state of the cluster.
+pub fn authorize(view: &View, user: &User, operation: Operation<'_>) -> Result<(), Denied> {
+    match user.role {
+        UserRole::Admin => return Ok(()),
+        UserRole::View => return Err(Denied::ReadOnly),
+        UserRole::Deploy => {}
+    }
+    let scope = Scope { view, user };
+    match operation {
+        Operation::Write(change) => change::check(scope, change),
+        Operation::Edit(object) => change::check_owner(scope, object),
+        Operation::Access(task) => service::check_access(scope, task),
+        Operation::Administer(description) => refuse(description),
+    }
+}
+
+fn refuse(reason: impl Into<String>) -> Result<(), Denied> {
+    Err(Denied::OutOfScope(reason.into()))
+}

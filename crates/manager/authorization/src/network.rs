@@ -1,0 +1,55 @@
+//! The networks that the role `deploy` may create and join.
+
+use model::{Network, NetworkAttachment, NetworkSpec, PredefinedNetwork};
+use store::View;
+
+use crate::scope::Scope;
+use crate::{Denied, refuse};
+
+/// Checks a new network.
+pub(crate) fn check_new(scope: Scope<'_>, spec: &NetworkSpec) -> Result<(), Denied> {
+    let NetworkSpec {
+        name,
+        labels,
+        driver: _,
+        driver_opts,
+        // Only administrators attach standalone containers.
+        attachable: _,
+        internal: _,
+        // It is checked with the owner.
+        ingress: _,
+        // The addresses exist only in the namespaces of the network's containers.
+        ipam: _,
+    } = spec;
+    if !spec.is_overlay() {
+        return refuse("creates a network of the host: use the driver overlay");
+    }
+    let allowed = [NetworkSpec::MTU_OPTION, NetworkSpec::VNI_OPTION];
+    match driver_opts.keys().find(|option| !allowed.contains(&option.as_str())) {
+        Some(option) => refuse(format!("has the unknown network option {option}")),
+        None => scope.check_name("network", name, labels),
+    }
+}
+
+pub(crate) fn check_not_host(attachment: &NetworkAttachment) -> Result<(), Denied> {
+    match PredefinedNetwork::find(&attachment.target) {
+        Some(PredefinedNetwork::Host) => refuse("uses the network of the host"),
+        Some(PredefinedNetwork::Bridge) | None => Ok(()),
+    }
+}
+
+/// Refuses the networks of other stacks.
+pub(crate) fn check_attachment(scope: Scope<'_>, attachment: &NetworkAttachment) -> Result<(), Denied> {
+    // Options concern the container's own interface, and aliases are checked with the service's name.
+    let NetworkAttachment { target, aliases: _, driver_opts: _ } = attachment;
+    match (PredefinedNetwork::find(target), find(scope.view, target)) {
+        (Some(_), _) => check_not_host(attachment),
+        (None, Some(network)) => scope.check_shared(&network.spec.labels),
+        (None, None) => refuse(format!("uses the unknown network {target}")),
+    }
+}
+
+/// Returns the network of a stored attachment, which has its id.
+pub(crate) fn find<'a>(view: &'a View, target: &str) -> Option<&'a Network> {
+    view.network(target.parse().ok()?).map(|network| &**network)
+}

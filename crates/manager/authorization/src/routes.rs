@@ -1,0 +1,56 @@
+//! The routes that the role `deploy` may add.
+
+use model::ServiceSpec;
+use route::{Host, Route};
+
+use crate::scope::Scope;
+use crate::{Denied, refuse};
+
+/// Refuses new routes that could take requests of other stacks, and the certificates of these. Secrets outside of all
+/// stacks are shared for this purpose, in which the user cannot read them.
+pub(crate) fn check(
+    scope: Scope<'_>,
+    spec: &ServiceSpec,
+    current: Option<&ServiceSpec>,
+) -> Result<(), Denied> {
+    scope.view.route_secrets(spec).try_for_each(|(_, secret)| scope.check_shared(&secret.spec.labels))?;
+    let (routes, present) = (spec.routes(), current.map(ServiceSpec::routes).unwrap_or_default());
+    if routes.is_empty() || routes == present {
+        return Ok(());
+    }
+    // In Traefik's order, such a route would also precede those that other stacks add later.
+    let takes_any_host = |route: &&Route| route.priority.is_some() && route.host.as_str() == Host::ANY;
+    let is_present =
+        |route: &Route| present.iter().any(|old| has_same_url(old, route) && old.priority >= route.priority);
+    if let Some(route) =
+        routes.iter().filter(takes_any_host).find(|route| scope.is_restricted() && !is_present(route))
+    {
+        return refuse(format!("has the route {route} for all hosts: add Host() to its rule"));
+    }
+    for other in scope.view.services().filter(|service| !scope.includes(&service.spec.labels)) {
+        for taken in other.spec.routes() {
+            let is_new = |route: &Route| {
+                !present.iter().any(|old| {
+                    has_same_url(old, route) && (old.may_precede(&taken) || !route.may_precede(&taken))
+                })
+            };
+            if let Some(route) = routes.iter().find(|route| conflicts(route, &taken) && is_new(route)) {
+                return refuse(format!(
+                    "has the route {route}, whose host belongs to the service {}",
+                    other.spec.name
+                ));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn has_same_url(a: &Route, b: &Route) -> bool {
+    (a.scheme, &a.host, &a.path) == (b.scheme, &b.host, &b.path)
+}
+
+fn conflicts(route: &Route, taken: &Route) -> bool {
+    // A route for all other hosts reserves none of them.
+    route.host == taken.host
+        || taken.host.as_str() != Host::ANY && (route.host.overlaps(&taken.host) || route.may_precede(taken))
+}

@@ -1,0 +1,97 @@
+//! The services that the role `deploy` may write, and the tasks that it may access.
+
+use model::{
+    DEPENDS_ON_LABEL, DRAIN_TIMEOUT_LABEL, EndpointSpec, FENCING_TIMEOUT_LABEL, Labels, PortSpec, Protocol,
+    Service, ServiceSpec, Spec, Task, TaskSpec, VOLUMES_LABEL,
+};
+use route::LabelFormat;
+
+use crate::scope::Scope;
+use crate::{Denied, aliases, container, log_driver, network, refuse, routes, volumes};
+
+/// The prefix of the labels that Drover interprets.
+pub(crate) const RESERVED_PREFIX: &str = "drover.";
+
+/// Checks the spec of a service. The previous one is checked when a user rolls back to it; an automatic rollback only
+/// returns to what has run before.
+pub(crate) fn check_service(scope: Scope<'_>, service: &Service) -> Result<(), Denied> {
+    let spec = &service.spec;
+    let current = scope.view.service(service.id).map(|current| &current.spec);
+    let ServiceSpec { name, labels, mode: _, task, update: _, rollback: _, endpoint } = spec;
+    let TaskSpec {
+        container,
+        // These choose among the nodes, and the resources that administrators have offered.
+        resources: _,
+        placement: _,
+        restart: _,
+        force_update: _,
+        networks,
+        log_driver,
+    } = task;
+    check_host_access(task)?;
+    if let Some(driver) = log_driver {
+        log_driver::check(scope, driver, current.and_then(|current| current.task.log_driver.as_ref()))?;
+    }
+    check_reserved_labels(labels)?;
+    check_ports(scope, endpoint)?;
+    routes::check(scope, spec, current)?;
+    networks.iter().try_for_each(|attachment| network::check_attachment(scope, attachment))?;
+    for mount in &container.secrets {
+        match scope.view.secret(mount.id) {
+            Some(secret) => scope.check_labels(&secret.spec.labels)?,
+            None => return refuse(format!("uses the unknown {} {}", mount.kind, mount.name)),
+        }
+    }
+    volumes::check(scope, service.id, spec)?;
+    if current.is_none() {
+        scope.check_name("service", name, labels)?;
+    }
+    aliases::check(scope, spec, current)
+}
+
+/// Checks a task template. It is a copy of a part of its service, which is written and checked with it.
+pub(crate) fn check_template(scope: Scope<'_>, template: &Spec) -> Result<(), Denied> {
+    let Spec { id: _, meta: _, service_name: _, service_labels, task, endpoint: _, registry_auth: _ } =
+        template;
+    if scope.view.spec(template.id).is_none() {
+        scope.check_labels(service_labels)?;
+    }
+    check_host_access(task)
+}
+
+/// Refuses the tasks of other stacks, and those to which an administrator has given access to their node.
+pub(crate) fn check_access(scope: Scope<'_>, task: &Task) -> Result<(), Denied> {
+    let Some(template) = scope.view.spec(task.spec_id()) else {
+        return refuse("concerns a container outside of all services");
+    };
+    scope.check_labels(&template.service_labels)?;
+    scope.view.service(task.service).map_or(Ok(()), |service| scope.check_labels(&service.spec.labels))?;
+    check_host_access(&template.task)
+}
+
+fn check_host_access(task: &TaskSpec) -> Result<(), Denied> {
+    container::check(&task.container)?;
+    task.networks.iter().try_for_each(network::check_not_host)
+}
+
+fn check_reserved_labels(labels: &Labels) -> Result<(), Denied> {
+    let is_allowed = |label: &str| {
+        [DEPENDS_ON_LABEL, DRAIN_TIMEOUT_LABEL, FENCING_TIMEOUT_LABEL, VOLUMES_LABEL].contains(&label)
+            || label.starts_with("drover.port.")
+            || LabelFormat::Drover.includes(label)
+    };
+    match labels.keys().find(|label| label.starts_with(RESERVED_PREFIX) && !is_allowed(label)) {
+        Some(label) => refuse(format!("has the unknown service label {label}")),
+        None => Ok(()),
+    }
+}
+
+fn check_ports(scope: Scope<'_>, endpoint: &EndpointSpec) -> Result<(), Denied> {
+    let EndpointSpec { mode: _, ports, route_format: _ } = endpoint;
+    for PortSpec { name: _, protocol, target: _, published, mode: _ } in ports {
+        if *protocol == Protocol::Tcp && *published != 0 && scope.view.is_registry_port(*published) {
+            return refuse(format!("publishes port {published}, which is that of the cluster's registry"));
+        }
+    }
+    Ok(())
+}

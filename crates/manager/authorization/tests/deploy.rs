@@ -1,0 +1,276 @@
+//! What a user with the role `deploy` for the stack `shop` may do.
+
+use authorization::{Denied, Operation, authorize};
+use model::{
+    AppArmor, BindOptions, ContainerSpec, Labels, LogDriver, MountKind, NetworkAttachment, NetworkId,
+    NodeVolume, PredefinedNetwork, Privileges, STACK_LABEL, Seccomp, Service, Timestamp, Ulimit, User,
+    UserRole, VolumeOptions,
+};
+use route::LabelFormat;
+use store::{Change, Draft, Key, Object, View};
+use testkit::notation;
+
+fn user(role: UserRole, stacks: &[&str]) -> User {
+    let stacks = stacks.iter().map(|stack| (*stack).to_owned()).collect();
+    User { role, stacks, certificate_digest: Vec::new(), created_at: Timestamp(0), expires_at: Timestamp(0) }
+}
+
+/// Returns the reason of the refusal, or nothing.
+fn refusal(view: &View, operation: Operation<'_>) -> String {
+    let decision = authorize(view, &user(UserRole::Deploy, &["shop"]), operation);
+    decision.err().map(|denied| denied.to_string()).unwrap_or_default()
+}
+
+#[track_caller]
+fn check(view: &View, object: impl Into<Object>, expected: &str) {
+    let reason = refusal(view, Operation::Write(&Change::Put(object.into())));
+    assert!(
+        reason.contains(expected) && reason.is_empty() == expected.is_empty(),
+        "{expected:?}: {reason:?}"
+    );
+}
+
+fn put(view: &mut View, object: impl Into<Object>) {
+    let mut draft = Draft::new(view.clone());
+    draft.put(object);
+    *view = draft.view().clone();
+}
+
+fn labels(pairs: &[(&str, &str)]) -> Labels {
+    pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+}
+
+fn web() -> Service {
+    notation::service("shop_web stack=shop")
+}
+
+fn attach(mut service: Service, network: &str, aliases: &[&str]) -> Service {
+    service.spec.task.networks.push(NetworkAttachment {
+        target: NetworkId::from_bits(notation::id_bits(network)).to_string(),
+        aliases: aliases.iter().map(|alias| (*alias).to_owned()).collect(),
+        driver_opts: Labels::new(),
+    });
+    service
+}
+
+#[test]
+fn only_objects_of_the_stacks_are_changed() {
+    let view = notation::parse("node a | net back | bank stack=bank : 1→a running | plain : 1→a running");
+    let bank = view.service_by_name("bank").unwrap();
+
+    check(&view, web(), "");
+    check(
+        &view,
+        notation::service("other stack=other"),
+        "concerns the stack other; the user may change shop",
+    );
+    check(&view, notation::service("bank stack=shop"), "concerns the stack bank");
+    check(&view, notation::service("plain stack=shop"), "outside of all stacks");
+    check(&view, (**view.networks().next().unwrap()).clone(), "outside of all stacks");
+    check(&view, notation::node("a drain"), "changes the node");
+    let removal = Change::Delete(Key::Service(bank.id), bank.meta.version);
+    assert!(refusal(&view, Operation::Write(&removal)).contains("concerns the stack bank"));
+    for task in view.tasks() {
+        assert!(refusal(&view, Operation::Access(task)).contains("concerns"));
+        assert_eq!(authorize(&view, &user(UserRole::Deploy, &[]), Operation::Access(task)), Ok(()));
+        assert_eq!(
+            authorize(&view, &user(UserRole::View, &[]), Operation::Access(task)),
+            Err(Denied::ReadOnly)
+        );
+    }
+}
+
+#[test]
+fn services_get_no_access_to_hosts() {
+    let view = notation::parse("node a");
+    let ulimit = |name: &str, value| vec![Ulimit { name: name.into(), soft: value, hard: value }];
+    let mount = |kind| {
+        let mut mounts = notation::service("a volume=shop_a").spec.task.container.mounts;
+        mounts[0].kind = kind;
+        mounts
+    };
+    let options =
+        VolumeOptions { driver: Some(("local".into(), labels(&[("device", "/")]))), ..Default::default() };
+    let privileges = |seccomp, app_armor| Some(Privileges { seccomp, app_armor, no_new_privileges: false });
+    let plain = ContainerSpec::default;
+
+    for (container, expected) in [
+        (
+            ContainerSpec { mounts: mount(MountKind::Bind(BindOptions::default())), ..plain() },
+            "files of the host",
+        ),
+        (ContainerSpec { mounts: mount(MountKind::Volume(options)), ..plain() }, "volume with options"),
+        (ContainerSpec { labels: labels(&[("drover.privileged", "true")]), ..plain() }, "privileged"),
+        (ContainerSpec { labels: labels(&[("drover.devices", "x.org/gpu=all")]), ..plain() }, "devices"),
+        (ContainerSpec { labels: labels(&[("drover.future", "")]), ..plain() }, "unknown container label"),
+        (ContainerSpec { capability_add: vec!["CAP_SYS_ADMIN".into()], ..plain() }, "adds capabilities"),
+        (ContainerSpec { privileges: privileges(Some(Seccomp::Unconfined), None), ..plain() }, "weakens"),
+        (ContainerSpec { privileges: privileges(None, Some(AppArmor::Disabled)), ..plain() }, "weakens"),
+        (ContainerSpec { oom_score_adj: -1000, ..plain() }, "OOM score"),
+        (ContainerSpec { ulimits: ulimit("rtprio", 99), ..plain() }, "ulimit rtprio"),
+        (ContainerSpec { ulimits: ulimit("nice", -1), ..plain() }, "ulimit nice"),
+        (ContainerSpec { ulimits: ulimit("memlock", -1), oom_score_adj: 500, ..plain() }, ""),
+    ] {
+        let mut service = web();
+        service.spec.task.container = container;
+
+        check(&view, notation::spec_at(&service, service.spec_version), expected);
+        check(&view, service, expected);
+    }
+}
+
+#[test]
+fn the_network_of_the_host_is_refused_also_for_access_to_a_task() {
+    let mut view = notation::parse("node a | net back | shop_web stack=shop : 1→a running");
+    let task = view.tasks().next().unwrap().clone();
+    let mut service = attach(web(), "back", &[]);
+    check(&view, service.clone(), "");
+    check(&view, attach(web(), "missing", &[]), "unknown network");
+    assert_eq!(refusal(&view, Operation::Access(&task)), "");
+
+    service.spec.task.networks[0].target = PredefinedNetwork::Host.id().to_string();
+    let template =
+        model::Spec { task: service.spec.task.clone(), ..(**view.specs().next().unwrap()).clone() };
+    put(&mut view, template);
+
+    check(&view, service, "network of the host");
+    assert!(refusal(&view, Operation::Access(&task)).contains("network of the host"));
+}
+
+#[test]
+fn logs_go_to_no_socket_file_or_address_of_a_node() {
+    let mut view = notation::parse("node a");
+    let mut node = (**view.nodes().next().unwrap()).clone();
+    node.status.address = Some([192, 0, 2, 1].into());
+    put(&mut view, node);
+    let with_driver = |name: &str, options: &[(&str, &str)]| {
+        let mut service = web();
+        service.spec.task.log_driver = Some(LogDriver { name: name.into(), options: labels(options) });
+        service
+    };
+
+    for address in [
+        "unix:///run/drover.sock",
+        "tcp://127.0.0.2:2375",
+        "tcp://0.0.0.0:1",
+        "tcp://:1",
+        "tcp://[::ffff:127.0.0.1]:1",
+        "tcp://2130706433:1",
+        "tcp://logs.example",
+        "udp://192.0.2.1:4789",
+    ] {
+        check(&view, with_driver("syslog", &[("syslog-address", address)]), "log driver syslog");
+    }
+    let remote = ("syslog-address", "tcp+tls://192.0.2.9");
+    check(&view, with_driver("syslog", &[remote, ("tag", "a")]), "");
+    check(&view, with_driver("syslog", &[remote, ("syslog-tls-key", "/etc/key")]), "log driver");
+    check(&view, with_driver("fluentd", &[]), "log driver");
+    check(&view, with_driver("journald", &[]), "log driver");
+    check(&view, with_driver("json-file", &[("max-size", "1m")]), "");
+
+    put(&mut view, with_driver("journald", &[]));
+    check(&view, with_driver("journald", &[("tag", "set by an administrator before")]), "");
+}
+
+#[test]
+fn volumes_are_attributed_by_their_expanded_names_and_their_labels() {
+    let mut view = notation::parse("node a | db stack=shop_x");
+    let mut node = (**view.nodes().next().unwrap()).clone();
+    let of_removed_stack = NodeVolume { stack_length: 6, ..NodeVolume::named("shop_1_data") };
+    node.description.as_mut().unwrap().volumes.volumes = vec![of_removed_stack];
+    put(&mut view, node);
+
+    for (name, expected) in [
+        ("shop_db_data", ""),
+        ("{{.Service.Name}}-{{.Task.Slot}}", ""),
+        ("bank_data", "does not start with shop_"),
+        ("data", "does not start with shop_"),
+        ("shop_x_data", "belongs to the stack shop_x"),
+        ("shop_1_data", "belongs to the stack shop_1"),
+        ("shop_{{.Task.Slot}}_data", "belongs to the stack shop_1"),
+        ("shop_{{.Service.Labels.part}}_data", "other placeholders"),
+        ("{{.Node.Hostname}}_data", "does not start with shop_"),
+    ] {
+        let mut service = notation::service("shop_web stack=shop volume=any");
+        service.spec.task.container.mounts[0].source = name.into();
+
+        check(&view, service, expected);
+    }
+}
+
+#[test]
+fn names_of_other_stacks_cannot_be_taken() {
+    let view = notation::parse("net back | db stack=shop_x");
+    let named = |name: &str| {
+        let mut network = (**view.networks().next().unwrap()).clone();
+        network.id = NetworkId::from_bits(1);
+        (network.spec.name, network.spec.labels) = (name.into(), labels(&[(STACK_LABEL, "shop")]));
+        network
+    };
+
+    for (name, expected) in
+        [("api", ""), ("shop_api", ""), ("bank_api", "shop_"), ("shop_x_api", "stack shop_x")]
+    {
+        check(&view, notation::service(&format!("{name} stack=shop")), expected);
+        check(&view, named(name), expected);
+    }
+}
+
+#[test]
+fn aliases_on_a_shared_network_take_no_requests_of_other_stacks() {
+    let mut view = notation::parse("net proxy | net private");
+    put(
+        &mut view,
+        attach(attach(notation::service("bank_web stack=bank"), "proxy", &["site"]), "private", &[]),
+    );
+    put(&mut view, attach(notation::service("bank_db stack=bank"), "private", &["db"]));
+
+    for (alias, expected) in [
+        ("web", ""),
+        ("SITE", "requests for the service bank_web"),
+        ("db", "requests for the service bank_db"),
+        ("bank_cache", "does not start with shop_"),
+        ("example.com", "has the domain"),
+    ] {
+        check(&view, attach(web(), "proxy", &[alias]), expected);
+    }
+}
+
+#[test]
+fn hosts_of_other_stacks_cannot_be_routed() {
+    let routed = |mut service: Service, urls: &str| {
+        service.spec.labels.insert("drover.route".into(), urls.into());
+        service.spec.endpoint.route_format = Some(LabelFormat::Drover);
+        service
+    };
+    let mut view = notation::parse("node a");
+    put(
+        &mut view,
+        routed(notation::service("bank stack=bank"), "https://bank.test http://*.wild.test http://*"),
+    );
+
+    for (url, expected) in [
+        ("https://shop.test", ""),
+        ("http://bank.test/login", "belongs to the service bank"),
+        ("a.wild.test", "belongs to the service bank"),
+        ("http://*/x", "belongs to the service bank"),
+    ] {
+        check(&view, routed(web(), url), expected);
+    }
+}
+
+#[test]
+fn a_router_of_traefik_needs_a_host() {
+    for (rule, expected) in [("Host(`shop.test`)", ""), ("PathPrefix(`/login`)", "for all hosts")] {
+        let mut service = web();
+        service.spec.labels.extend(labels(&[
+            ("traefik.enable", "true"),
+            ("traefik.http.routers.a.rule", rule),
+            ("traefik.http.routers.a.entrypoints", "web"),
+            ("traefik.http.services.a.loadbalancer.server.port", "80"),
+        ]));
+        service.spec.endpoint.route_format = Some(LabelFormat::StrictTraefik);
+
+        check(&notation::parse("node a"), service, expected);
+    }
+}
