@@ -2,17 +2,19 @@
 
 use std::sync::Arc;
 
+use authorization::Principal;
 use consensus::{Proposer, ReadError, UpdateError};
 use model::{RegistryAuth, Timestamp};
 use store::View;
 use tokio::sync::Mutex;
 
 use crate::Error;
+use crate::authorized_proposer::AuthorizedProposer;
 
 /// The operations of the Engine API on cluster objects, on one manager.
 #[derive(Clone)]
 pub struct Control {
-    pub(crate) proposer: Proposer,
+    pub(crate) proposer: AuthorizedProposer,
     pub(crate) clock: fn() -> Timestamp,
     /// The registry credentials of the client, for the images of services.
     pub(crate) registry_auth: Option<RegistryAuth>,
@@ -24,6 +26,7 @@ pub struct Control {
 impl Control {
     /// Creates the operations with this manager's proposer.
     pub fn new(proposer: Proposer, clock: fn() -> Timestamp) -> Self {
+        let proposer = AuthorizedProposer { inner: proposer, principal: None };
         Self { proposer, clock, registry_auth: None, is_dry_run: false, route_lock: Arc::default() }
     }
 
@@ -31,6 +34,12 @@ impl Control {
     /// ones.
     pub fn with_registry_auth(self, registry_auth: Option<RegistryAuth>) -> Self {
         Self { registry_auth, ..self }
+    }
+
+    /// Returns the operations for a user, whose role limits the changes.
+    pub fn with_principal(mut self, principal: Option<Principal>) -> Self {
+        self.proposer.principal = principal;
+        self
     }
 
     /// Returns the local view of this manager, which can be stale, and is without a quorum.
@@ -60,6 +69,6 @@ impl Control {
 
     /// Returns the proposer, which also has the stream of views and the status of this Raft member.
     pub fn proposer(&self) -> &Proposer {
-        &self.proposer
+        &self.proposer.inner
     }
 }

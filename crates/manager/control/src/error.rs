@@ -49,6 +49,12 @@ impl From<Invalid> for Error {
     }
 }
 
+impl From<authorization::Denied> for Error {
+    fn from(denied: authorization::Denied) -> Self {
+        Self::new(ErrorKind::PermissionDenied, denied.to_string())
+    }
+}
+
 impl From<Conflict> for Error {
     fn from(conflict: Conflict) -> Self {
         let kind = match &conflict {

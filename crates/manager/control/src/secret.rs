@@ -1,5 +1,8 @@
 //! Creation, update and removal of secrets and configs, and checks of services that refer to them.
 
+use std::sync::Arc;
+
+use authorization::Operation;
 use model::{Labels, Meta, Secret, SecretId, SecretKind, SecretMount, SecretSpec, ServiceSpec, Version};
 use store::{Change, Key, View};
 
@@ -32,6 +35,8 @@ impl Control {
     ) -> Result<(), Error> {
         let updated = self.proposer.update(|view| {
             let secret = find::secret(view, kind, name)?;
+            // The comparison would tell whether a guess of the content is right.
+            self.proposer.authorize(view, Operation::Edit(&Arc::clone(secret).into()))?;
             let SecretSpec { name, labels, data: content, is_template } = &spec;
             let is_same = *name == secret.spec.name
                 && (content.0.is_empty() || *content == secret.spec.data)

@@ -1,10 +1,13 @@
 //! Creation, update and removal of services.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use authorization::Operation;
+use image_reference::Reference;
 use model::{
-    Endpoint, Meta, Mode, Service, ServiceId, ServiceSpec, Spec, SpecVersion, TaskSpec, UpdateState,
-    UpdateStatus, Version,
+    Endpoint, Meta, Mode, MountKind, Service, ServiceId, ServiceSpec, Spec, SpecVersion, TaskSpec,
+    UpdateState, UpdateStatus, Version,
 };
 use store::{Change, Key, View};
 
@@ -55,6 +58,7 @@ impl Control {
             let (mut spec, spec_version) = (**previous).clone();
             let is_possible = network_references::resolve(view, &mut spec)
                 .and_then(|()| secret::check_references(view, &spec))
+                .and_then(|()| crate::reserved_ports::check(view, &spec, Some(&service.spec)))
                 .and_then(|()| self.check_routes(view, &spec, Some(service)))
                 .and_then(|()| volume_options::check(view, &spec, Some(&service.spec)));
             is_possible.map_err(|error| {
@@ -170,7 +174,16 @@ impl Control {
         if task.log_driver.is_none() {
             task.log_driver = view.cluster().and_then(|cluster| cluster.spec.log_driver.clone());
         }
-        let previous_auth = view.spec(service.spec_id()).and_then(|spec| spec.registry_auth.clone());
+        // The credentials may be another user's, and nodes send them to the registry of each image.
+        let may_reuse = |previous: &&Arc<Spec>| {
+            registries(&task).is_subset(&registries(&previous.task))
+                || self
+                    .proposer
+                    .authorize(view, Operation::Administer("sends credentials to another registry"))
+                    .is_ok()
+        };
+        let previous = view.spec(service.spec_id()).filter(may_reuse);
+        let previous_auth = previous.and_then(|spec| spec.registry_auth.clone());
         Spec {
             id: service.spec_id(),
             meta: Meta::default(),
@@ -206,6 +219,13 @@ pub(crate) fn has_same_tasks(a: &ServiceSpec, b: &ServiceSpec) -> bool {
         && model::fencing_timeout(&a.labels) == model::fencing_timeout(&b.labels)
 }
 
+/// Returns the registries from which nodes pull for a task.
+fn registries(task: &TaskSpec) -> BTreeSet<Option<String>> {
+    let mounts = task.container.mounts.iter().filter(|mount| matches!(mount.kind, MountKind::Image { .. }));
+    let images = mounts.map(|mount| &mount.source).chain([&task.container.image]);
+    images.map(|image| Some(Reference::parse_normalized(image).ok()?.registry().to_owned())).collect()
+}
+
 fn find_version(view: &View, id: ServiceId, version: Version) -> Result<&Arc<Service>, Error> {
     let service = view.service(id).ok_or_else(|| Error::not_found("service", &id.to_string()))?;
     version_check::check(version, &service.meta, service.spec_based_on)?;
@@ -233,6 +253,7 @@ fn validate(view: &View, mut spec: ServiceSpec, previous: Option<&Service>) -> R
     }
     network_references::resolve(view, &mut spec)?;
     secret::check_references(view, &spec)?;
+    crate::reserved_ports::check(view, &spec, previous.map(|service| &service.spec))?;
     check_ports(view, &spec, previous)?;
     Ok(spec)
 }

@@ -1,0 +1,69 @@
+//! The operations of users, which are authorized where they are proposed.
+
+use std::time::Duration;
+
+use authorization::Principal;
+use control::{Control, ErrorKind};
+use model::{RegistryAuth, STACK_LABEL, SecretData, SecretKind, SecretSpec, UserRole};
+
+use crate::support::{Cluster, spec};
+
+/// Returns the operations of a new user with the role `deploy` for the stack `shop`.
+async fn deployer(cluster: &Cluster) -> Control {
+    let validity = Duration::from_secs(86_400);
+    cluster.control.create_user("ci", UserRole::Deploy, vec!["shop".into()], validity).await.unwrap();
+    let certificate_digest = cluster.view().cluster().unwrap().users["ci"].certificate_digest.clone();
+    cluster.control.clone().with_principal(Some(Principal { name: "ci".into(), certificate_digest }))
+}
+
+#[tokio::test]
+async fn operations_without_a_rule_and_those_of_removed_users_are_refused() {
+    let cluster = Cluster::new().await;
+    let user = deployer(&cluster).await;
+    user.create_service(spec("web stack=shop")).await.unwrap();
+
+    let own_removal = user.remove_user("ci").await.unwrap_err();
+    let dry_run = user.dry_run().await.unwrap().put_service(spec("bank stack=bank")).unwrap_err();
+    cluster.control.remove_user("ci").await.unwrap();
+    let late = user.remove_service("web").await.unwrap_err();
+
+    for error in [own_removal, dry_run, late] {
+        assert_eq!(error.kind, ErrorKind::PermissionDenied, "{error}");
+    }
+}
+
+#[tokio::test]
+async fn an_update_does_not_tell_whether_a_guess_of_a_secret_is_right() {
+    let cluster = Cluster::new().await;
+    let user = deployer(&cluster).await;
+    let secret = |content: &str| SecretSpec {
+        name: "bank_pin".into(),
+        labels: [(STACK_LABEL.to_owned(), "bank".to_owned())].into(),
+        data: SecretData(content.into()),
+        is_template: false,
+    };
+    let id = cluster.control.create_secret(SecretKind::Secret, secret("1234")).await.unwrap();
+    let version = cluster.view().secret(id).unwrap().meta.version;
+
+    let right = user.update_secret(SecretKind::Secret, "bank_pin", version, secret("1234")).await;
+    let wrong = user.update_secret(SecretKind::Secret, "bank_pin", version, secret("0000")).await;
+
+    assert!(right.is_err() && right == wrong, "{right:?} {wrong:?}");
+}
+
+#[tokio::test]
+async fn stored_credentials_do_not_follow_an_image_to_another_registry() {
+    let cluster = Cluster::new().await;
+    let user = deployer(&cluster).await;
+    let with_image = |image: &str| spec(&format!("web stack=shop image={image}"));
+    let admin = cluster.control.clone().with_registry_auth(Some(RegistryAuth("secret".into())));
+    admin.create_service(with_image("own.test/web:1")).await.unwrap();
+
+    for (image, has_credentials) in [("own.test/web:2", true), ("other.test/web:2", false)] {
+        let service = cluster.service("web");
+        user.update_service(service.id, service.meta.version, with_image(image)).await.unwrap();
+
+        let template = cluster.view().spec(cluster.service("web").spec_id()).cloned().unwrap();
+        assert_eq!(template.registry_auth.is_some(), has_credentials, "{image}");
+    }
+}
