@@ -34,6 +34,7 @@ mod limits_and_stop;
 mod live_restore;
 mod local_networks;
 mod log_drivers;
+mod masking;
 mod metrics;
 mod network_reconciliation;
 mod network_settings;

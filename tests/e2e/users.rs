@@ -2,10 +2,12 @@
 
 use std::fs;
 
+use serde_json::{Value, json};
+
 use crate::support::{BackgroundProcess, Client, CommandOutput, Lab, Service, eventually};
 
-const STACK: &str =
-    "services:\n  web:\n    image: busybox\n    command: sleep 1000\n    environment: [PASSWORD=hidden]\n";
+const STACK: &str = "services:\n  web:\n    image: busybox\n    command: sleep 1000\n    environment: [PASSWORD=hidden]\n    \
+     deploy: {placement: {constraints: [node.role==worker]}}\n";
 
 #[test]
 fn roles_limit_what_users_may_do() {
@@ -58,20 +60,92 @@ fn roles_limit_what_users_may_do() {
     lab.sh("w1", &format!("{drover} service rm shop_test_web")).fails_with(&["needs the role deploy"]);
     docker("viewer", "inspect shop_test_web.1").prints(&["PASSWORD=***"]);
     docker("viewer", "service rm shop_test_web").fails_with(&["needs the role deploy"]);
-    lab.drover("m1", "audit").prints(&["ci", "service create", "container exec"]);
+    let api = |method: &str, target: &str, body: &Value| {
+        let (user, file) = (path("ci"), path("body"));
+        fs::write(&file, body.to_string()).unwrap();
+        let tls = format!("--cacert {user}/ca.pem --cert {user}/cert.pem --key {user}/key.pem");
+        let curl = format!("curl -sS --noproxy '*' {tls} --json @{file} --request {method}");
+        lab.sh("w1", &format!("{curl} 'https://{address}:2376{target}'")).success()
+    };
+    deploy_is_checked_on_what_takes_effect(&lab, &docker, &api);
+    exports_and_refusals_are_recorded(&lab, &docker, &api);
     revoked_users_are_disconnected(&lab, &docker, &path("viewer"));
 
     for stack in ["shop_test", "other"] {
         docker("root", &format!("stack rm {stack}")).success();
     }
     lab.wait_until_clean();
+
+    // Without a quorum, a manager cannot know whether a user has been removed.
+    lab.drover("m1", "node promote w1").success();
+    eventually(60, "both are managers", || lab.drover("w1", "node ls").into_result());
+    eventually(60, "both vote", || {
+        let statuses = lab.drover("m1", "node ls --format {{.ManagerStatus}}").into_result()?;
+        if statuses.contains("Reachable") { Ok(()) } else { Err(statuses) }
+    });
+    lab.run_lab("kill", &["--daemon", "w1"]).success();
+    docker("root", "volume create late").fails_with(&["the user cannot be verified"]);
 }
 
-fn revoked_users_are_disconnected(
-    lab: &Lab,
-    docker: &dyn Fn(&str, &str) -> CommandOutput,
-    certificate: &str,
-) {
+type Docker<'a> = &'a dyn Fn(&str, &str) -> CommandOutput;
+/// Sends a request as the user `ci`, and returns the body of the response.
+type Api<'a> = &'a dyn Fn(&str, &str, &Value) -> String;
+
+fn deploy_is_checked_on_what_takes_effect(lab: &Lab, docker: Docker<'_>, api: Api<'_>) {
+    let create = "service create -d --no-resolve-image --replicas 0 --label com.docker.stack.namespace=shop";
+    let is_refused = |response: String, reason: &str| assert!(response.contains(reason), "{response}");
+    let id = docker("ci", &format!("{create} --name create busybox")).success();
+    let service: Value = serde_json::from_str(&api("GET", &format!("/services/{id}"), &Value::Null)).unwrap();
+    let update = format!("/services/create/update?version={}", service["Version"]["Index"]);
+
+    let mut spec = service["Spec"].clone();
+    spec["TaskTemplate"]["ContainerSpec"]["Mounts"] =
+        json!([{"Type": "bind", "Source": "/", "Target": "/m"}]);
+    is_refused(api("POST", &update, &spec), "mounts files of the host");
+
+    let host: Value = serde_json::from_str(&api("GET", "/networks/host?scope=local", &Value::Null)).unwrap();
+    let mut spec = service["Spec"].clone();
+    spec["TaskTemplate"]["Networks"] = json!([{"Target": host["Id"]}]);
+    is_refused(api("POST", &update, &spec), "network of the host");
+
+    lab.docker("m1", &format!("{create} --name back --mount type=bind,source=/,target=/m busybox")).success();
+    lab.docker("m1", "service update -d --mount-rm /m back").success();
+    docker("ci", "service rollback -d back").fails_with(&["mounts files of the host"]);
+    docker("ci", &format!("service rm back {id}")).success();
+
+    docker("ci", &format!("{create} -p 5000:80 busybox")).fails_with(&["the cluster's registry"]);
+    docker("ci", "network create local").fails_with(&["creates a network of the host"]);
+    docker("ci", "exec --privileged shop_test_web.1 true").fails_with(&["privileged process"]);
+    is_refused(api("GET", "/images/busybox/%67et", &Value::Null), "needs the role admin");
+
+    lab.drover("m1", "run --detach --name alone busybox sleep 1000").success();
+    let socket = lab.socket("m1").display().to_string();
+    let exec = format!("curl -sS --unix-socket {socket} --json '{}'", json!({"Cmd": ["true"]}));
+    let exec = lab.sh("m1", &format!("{exec} http://localhost/containers/alone/exec")).success();
+    let exec: Value = serde_json::from_str(&exec).unwrap();
+    let start = format!("/exec/{}/start", exec["Id"].as_str().unwrap());
+    is_refused(api("POST", &start, &json!({"Detach": true})), "outside of all services");
+    lab.drover("m1", "rm --force alone").success();
+}
+
+fn exports_and_refusals_are_recorded(lab: &Lab, docker: Docker<'_>, api: Api<'_>) {
+    let task = json!({"ContainerSpec": {"Image": "X".repeat(1_000_000)}});
+    api("POST", "/services/create", &json!({"Name": "large", "TaskTemplate": task}));
+    docker("ci", "cp shop_test_web.1:/etc/hostname - >/dev/null").success();
+    docker("viewer", "top shop_test_web.1 axeww").fails_with(&["may print the environment"]);
+    docker("viewer", "top shop_test_web.1").prints(&["sleep 1000"]);
+
+    lab.drover("m1", "audit --format '{{.User}} {{.Action}} {{.Object}} {{.Status}}'").prints(&[
+        "ci container exec shop_test_web.1 201",
+        "ci container copy out shop_test_web.1 200",
+        "ci service update create 403",
+        "viewer service remove shop_test_web 403",
+        "viewer container top shop_test_web.1 403",
+    ]);
+    assert!(fs::metadata(lab.host_dir("m1").join("data/audit.log")).unwrap().len() < 100_000);
+}
+
+fn revoked_users_are_disconnected(lab: &Lab, docker: Docker<'_>, certificate: &str) {
     let address = lab.address("m1");
     let variables = [
         format!("DOCKER_HOST=tcp://{address}:2376"),

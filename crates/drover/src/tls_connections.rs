@@ -134,5 +134,5 @@ async fn authenticate(
     let root = root.map_err(io::Error::other)?;
     let (stream, UserCertificate { name, digest }) =
         accept_user(stream, &root, &cluster.trusted_roots_pem()).await?;
-    Ok((Box::new(stream), ApiUser { name, certificate_digest: digest.to_vec(), address }))
+    Ok((Box::new(stream), ApiUser::new(name, digest.to_vec(), address)))
 }

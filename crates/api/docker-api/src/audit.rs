@@ -3,19 +3,23 @@
 use std::net::SocketAddr;
 use std::sync::OnceLock;
 
+use authorization::Principal;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
 use engine_json::{AuditRecord, ErrorBody, Time};
-use http::{Method, StatusCode};
+use http::{Method, StatusCode, Uri};
 use http_body_util::BodyExt;
 use serde_json::Value;
 use tokio::net::unix::UCred;
 
+use crate::access::Access;
 use crate::backend::Backend;
+use crate::request::Query;
+use crate::routes::MatchedRoute;
 
-/// Operations that change nothing, or that belong to one that is recorded.
-const UNRECORDED: [&str; 5] = ["/auth", "/wait", "/resize", "/session", "/dry-run"];
+/// The user in the records of the read-only socket. No real one has this name.
+const READ_ONLY_USER: &str = "(read-only)";
 /// Objects of the cluster, whose changes are in its log.
 const CLUSTER_KINDS: [&str; 7] = ["config", "node", "secret", "service", "swarm", "task", "user"];
 
@@ -34,16 +38,21 @@ pub(crate) enum Client {
 /// A user who has authenticated with a client certificate.
 #[derive(Debug, Clone)]
 pub struct ApiUser {
-    pub name: String,
-    /// The SHA-256 digest of the certificate.
-    pub certificate_digest: Vec<u8>,
-    pub address: SocketAddr,
+    principal: Principal,
+    address: SocketAddr,
+}
+
+impl ApiUser {
+    /// Creates the user with the name and the SHA-256 digest of a certificate.
+    pub fn new(name: String, certificate_digest: Vec<u8>, address: SocketAddr) -> Self {
+        Self { principal: Principal { name, certificate_digest }, address }
+    }
 }
 
 impl Client {
     /// Returns the user if the client has authenticated as one.
-    pub fn user(&self) -> Option<&ApiUser> {
-        if let Self::User(user) = self { Some(user) } else { None }
+    pub fn principal(&self) -> Option<&Principal> {
+        if let Self::User(user) = self { Some(&user.principal) } else { None }
     }
 
     /// Returns the name of the user, and the process or the address.
@@ -53,7 +62,7 @@ impl Client {
                 description.get_or_init(|| describe_process(credentials)).clone()
             }
             Self::Remote(address) => (String::new(), address.to_string()),
-            Self::User(user) => (user.name.clone(), user.address.to_string()),
+            Self::User(user) => (user.principal.name.clone(), user.address.to_string()),
             Self::Unknown => (String::new(), String::new()),
         }
     }
@@ -75,58 +84,85 @@ fn describe_process(credentials: &UCred) -> (String, String) {
     (name.unwrap_or(uid), process)
 }
 
-/// Returns the operation and the object of a request; `None` for one that is not recorded.
-fn describe(method: &Method, path: &str) -> Option<(String, String)> {
-    let is_websocket = path.ends_with("/terminal") || path.ends_with("/attach/ws");
-    if matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS) && !is_websocket {
-        return None;
-    }
-    let path = path.strip_prefix("/drover").unwrap_or(path);
-    let path = path.strip_suffix("/ws").filter(|_| is_websocket).unwrap_or(path);
-    let is_exec_start = path.starts_with("/exec/");
-    if is_exec_start || UNRECORDED.iter().any(|end| path.ends_with(end)) {
-        return None;
-    }
-    let mut segments: Vec<&str> = path.split('/').filter(|segment| !segment.is_empty()).collect();
+/// Returns the action and the object of a request, from the pattern of its route.
+fn describe(method: &Method, route: Option<&MatchedRoute<'_>>, uri: &Uri) -> (String, String) {
+    let Some(route) = route else {
+        return ("unknown request".to_owned(), format!("{method} {}", uri.path()));
+    };
+    let pattern = route.pattern.strip_prefix("/drover").unwrap_or(route.pattern).trim_end_matches("/ws");
+    let mut segments: Vec<&str> = pattern.split('/').filter(|segment| !segment.is_empty()).collect();
     let first = if segments.is_empty() { "" } else { segments.remove(0) };
-    let (kind, verb) = match (first, method) {
-        ("build", _) if segments.is_empty() => ("image", "build"),
-        ("commit", _) => ("container", "commit"),
-        (_, &Method::DELETE) => (first, "remove"),
-        _ => (first, segments.pop().unwrap_or_default()),
+    let last = segments.pop_if(|last| !last.starts_with('{'));
+    let (kind, verb) = match (first, last) {
+        ("build", None) => ("image", "build"),
+        ("commit", None) => ("container", "commit"),
+        _ if method == Method::DELETE => (first, "remove"),
+        // `docker cp` transfers an archive.
+        (_, Some("archive")) => (first, if method == Method::PUT { "copy" } else { "copy out" }),
+        (_, Some("terminal")) => (first, "exec"),
+        (_, Some("get")) => (first, "save"),
+        (_, Some("json") | None) => (first, "read"),
+        (_, Some(verb)) => (first, verb),
     };
-    let verb = match verb {
-        // `docker cp` writes an archive.
-        "archive" => "copy",
-        "terminal" => "exec",
-        verb => verb,
+    let action = format!("{} {verb}", kind.strip_suffix('s').unwrap_or(kind));
+    let mut parameters = route.parameters.iter().map(String::as_str);
+    let value = |segment: &'_ &str| {
+        if segment.starts_with('{') {
+            parameters.next().map(str::to_owned)
+        } else {
+            Some((*segment).to_owned())
+        }
     };
-    let kind = if kind == "swarm" { kind } else { kind.strip_suffix('s').unwrap_or(kind) };
-    Some((format!("{kind} {verb}"), segments.join("/")))
+    let object = segments.iter().filter_map(value).collect::<Vec<_>>().join("/");
+    (action, if object.is_empty() { object_in_query(route.pattern, uri) } else { object })
 }
 
-/// Handles a request, and records it if it is a change or an access to a container.
+/// Returns the images or the container of the routes that have them in their query.
+fn object_in_query(pattern: &str, uri: &Uri) -> String {
+    let names: &[&str] = match pattern {
+        "/images/create" => &["fromImage", "repo", "tag"],
+        "/images/get" => &["names"],
+        "/build" => &["t"],
+        "/commit" => &["container"],
+        _ => return String::new(),
+    };
+    let query = Query::from_uri(uri).unwrap_or_default();
+    let values = names.iter().flat_map(|name| query.all(name)).filter(|value| !value.is_empty());
+    values.map(String::as_str).collect::<Vec<_>>().join(" ")
+}
+
+/// Handles a request, and records it if its route demands that, or if it is refused.
 pub(crate) async fn record(
     backend: &dyn Backend,
-    client: &Client,
+    (client, access): (&Client, Access),
+    route: Option<&MatchedRoute<'_>>,
     request: Request,
     handle: impl AsyncFnOnce(Request) -> Response,
 ) -> Response {
-    let Some((action, object)) = describe(request.method(), request.uri().path()) else {
-        return handle(request).await;
+    let (method, uri, time) = (request.method().clone(), request.uri().clone(), Time::now());
+    let new_record = || {
+        let ((action, object), (mut user, mut source)) = (describe(&method, route, &uri), client.describe());
+        // Such a client may run as any user, and must not displace the records of that one.
+        if access == Access::ReadOnly {
+            (user, source) = (READ_ONLY_USER.to_owned(), format!("{source} of {user}"));
+        }
+        AuditRecord { time, user, source, action, object, ..AuditRecord::default() }
     };
-    let (user, source) = client.describe();
-    let mut record =
-        AuditRecord { time: Time::now(), user, source, action, object, ..AuditRecord::default() };
-    let id = backend.record_start(&record);
+    let started = route.filter(|route| route.permission.is_recorded()).map(|_| new_record());
+    let id = started.as_ref().map(|record| backend.record_start(record));
     let response = handle(request).await;
+    let is_refused = matches!(response.status(), StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN);
+    let Some(mut record) = started.or_else(|| is_refused.then(new_record)) else { return response };
     record.status = response.status().as_u16();
     let response = add_result(&mut record, response).await;
     let kind = record.action.split(' ').next().unwrap_or_default();
     if CLUSTER_KINDS.contains(&kind) && response.status().is_success() {
         record.log_index = backend.membership().control.map(|control| control.view().index());
     }
-    backend.record_end(id, &record);
+    match id {
+        Some(id) => backend.record_end(id, &record),
+        None => _ = backend.record_start(&record),
+    }
     response
 }
 
@@ -156,31 +192,45 @@ async fn add_result(record: &mut AuditRecord, response: Response) -> Response {
 mod tests {
     use super::*;
 
-    #[test]
-    fn changes_are_described_by_kind_operation_and_object() {
-        let text = |method: Method, path: &str| {
-            describe(&method, path).map(|(action, object)| format!("{action}: {object}")).unwrap_or_default()
-        };
+    /// Returns the record of a request that succeeds, if it gets one.
+    fn recorded(request: &str) -> String {
+        let (method, uri) = request.split_once(' ').unwrap();
+        let (method, uri): (Method, Uri) = (method.parse().unwrap(), uri.parse().unwrap());
+        let table = crate::routes::table();
+        let route = table.find(&method, uri.path()).unwrap();
+        let (action, object) = describe(&method, Some(&route), &uri);
+        if route.permission.is_recorded() { format!("{action}: {object}") } else { String::new() }
+    }
 
-        for (path, expected) in [
-            ("/containers/create", "container create: "),
-            ("/containers/web.1/exec", "container exec: web.1"),
-            ("/containers/web/stop", "container stop: web"),
-            ("/services/web/update", "service update: web"),
-            ("/images/localhost:5000/shop/push", "image push: localhost:5000/shop"),
-            ("/swarm/init", "swarm init: "),
-            ("/build", "image build: "),
-            ("/commit", "container commit: "),
-            ("/drover/volumes/data/import", "volume import: data"),
-            ("/containers/web/wait", ""),
-            ("/exec/abc/start", ""),
-            ("/auth", ""),
+    #[test]
+    fn changes_and_exports_are_described_by_their_routes_whatever_the_names_are() {
+        for (request, expected) in [
+            ("POST /containers/create", "container create: "),
+            ("POST /containers/web.1/exec", "container exec: web.1"),
+            ("POST /services/create/update", "service update: create"),
+            ("DELETE /services/auth", "service remove: auth"),
+            ("DELETE /secrets/session", "secret remove: session"),
+            ("DELETE /images/a/wait", "image remove: a/wait"),
+            ("POST /images/localhost:5000/shop/push", "image push: localhost:5000/shop"),
+            ("POST /images/create?fromImage=shop&tag=2", "image create: shop 2"),
+            ("GET /images/shop/get", "image save: shop"),
+            ("POST /swarm/init", "swarm init: "),
+            ("GET /swarm/unlockkey", "swarm unlockkey: "),
+            ("POST /build?t=shop", "image build: shop"),
+            ("POST /commit?container=web", "container commit: web"),
+            ("POST /drover/volumes/data/import", "volume import: data"),
+            ("GET /drover/volumes/data/export", "volume export: data"),
+            ("POST /drover/nodes/a/binaries/b/stage", "node stage: a/binaries/b"),
+            ("GET /containers/web/attach/ws", "container attach: web"),
+            ("GET /containers/web/export", "container export: web"),
+            ("PUT /containers/web/archive", "container copy: web"),
+            ("GET /containers/web/archive", "container copy out: web"),
+            ("POST /containers/web/wait", ""),
+            ("POST /exec/abc/start", ""),
+            ("POST /auth", ""),
+            ("GET /services/web", ""),
         ] {
-            assert_eq!(text(Method::POST, path), expected, "{path}");
+            assert_eq!(recorded(request), expected, "{request}");
         }
-        assert_eq!(text(Method::GET, "/containers/web/attach/ws"), "container attach: web");
-        assert_eq!(text(Method::PUT, "/containers/web/archive"), "container copy: web");
-        assert_eq!(text(Method::DELETE, "/services/web"), "service remove: web");
-        assert_eq!(text(Method::GET, "/services/web"), "");
     }
 }

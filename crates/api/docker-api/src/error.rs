@@ -79,6 +79,13 @@ impl From<control::Error> for ApiError {
     }
 }
 
+impl From<authorization::Denied> for ApiError {
+    fn from(denied: authorization::Denied) -> Self {
+        let is_unknown = denied == authorization::Denied::UnknownUser;
+        Self::new(if is_unknown { Status::Unauthorized } else { Status::Forbidden }, denied.to_string())
+    }
+}
+
 impl From<engine::Error> for ApiError {
     fn from(error: engine::Error) -> Self {
         let status = match error.kind() {

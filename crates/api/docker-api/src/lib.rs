@@ -3,8 +3,7 @@
 //! * [`Backend`] has the operations of this host, one trait per kind of object, and leads to its container engine;
 //!   those of the cluster are in `control`.
 //! * [`serve`] serves the API on one listener, whose clients have a certain [`Access`].
-//! * `audit` records changes.
-//! * `deploy_scope` and `read_only` limit what users of a role may do. Each route declares its role.
+//! * Each route declares its `permission`, from which authorization, `masking` and the records of `audit` follow.
 //! * `forward` sends requests for containers of other nodes to these.
 //! * `ignored_input` reports fields and parameters that have no effect.
 //! * `routes` has one file per kind of object; `hijack` upgrades connections to raw streams.
@@ -14,14 +13,14 @@
 mod access;
 mod audit;
 pub mod backend;
-mod deploy_scope;
 mod error;
 mod forward;
 mod hijack;
 mod ignored_input;
 mod json_array;
+mod masking;
 mod name_pattern;
-mod read_only;
+mod permission;
 mod request;
 mod respond;
 mod routes;

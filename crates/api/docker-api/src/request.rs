@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use authorization::{Operation, Principal};
 use axum::body::{Body, BodyDataStream};
 use axum::extract::{FromRequest, FromRequestParts, Path, Request};
 use axum::response::Response;
@@ -25,7 +26,7 @@ use crate::shared_body::DRAIN_TIMEOUT;
 /// Limit of a JSON body. A service's spec fits a log entry of 1 MiB; twice that leaves room for white space.
 const JSON_BYTES_MAX: usize = 2 << 20;
 
-/// The state of all routes.
+/// The state of all routes. Handlers extract it from the request, which adds its user.
 #[derive(Clone)]
 pub(crate) struct App {
     /// The container engine of this host.
@@ -33,17 +34,34 @@ pub(crate) struct App {
     pub backend: Arc<dyn Backend>,
     /// The Engine APIs of other nodes.
     pub nodes: NodeClient,
+    /// Absent for a client with full access.
+    pub principal: Option<Principal>,
 }
 
 /// The result of a route.
 pub(crate) type RouteResult = Result<Response, ApiError>;
 
+impl FromRequestParts<App> for App {
+    type Rejection = std::convert::Infallible;
+
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Self::Rejection> {
+        Ok(Self { principal: parts.extensions.get().cloned(), ..app.clone() })
+    }
+}
+
 impl App {
+    /// Refuses an operation on this host in a route that is not only for administrators.
+    pub fn require_admin(&self, description: &str) -> Result<(), ApiError> {
+        let Some(principal) = &self.principal else { return Ok(()) };
+        let view = self.control()?.view();
+        Ok(authorization::authorize(&view, principal.find(&view)?, Operation::Administer(description))?)
+    }
+
     /// Returns the operations of the cluster, or an error that says why this host does not have them.
     pub fn control(&self) -> Result<Control, ApiError> {
         let membership = self.backend.membership();
         if let Some(control) = membership.control {
-            return Ok(control);
+            return Ok(control.with_principal(self.principal.clone()));
         }
         let message = match membership.state {
             LocalState::Inactive => {

@@ -1,7 +1,9 @@
 //! The HTTP server: listeners, the API version in the path, and the headers of every response.
 
+mod authorize;
 mod cross_origin;
 mod disconnect;
+mod revocation;
 
 use std::net::SocketAddr;
 use std::sync::{Arc, LazyLock, OnceLock};
@@ -16,8 +18,7 @@ use futures_util::stream::BoxStream;
 use http::{HeaderValue, Method, StatusCode, Uri, header};
 use hyper::server::conn::http1;
 use hyper_util::rt::TokioIo;
-use model::{User, UserRole};
-use store::View;
+use model::UserRole;
 use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -26,14 +27,13 @@ use tower::ServiceExt;
 use crate::access::Access;
 use crate::audit::{ApiUser, Client};
 use crate::backend::{Backend, Connection};
-use crate::deploy_scope::DeployScope;
-use crate::error::{ApiError, Status};
-use crate::forward::{Forwarder, NodeClient, set_path};
+use crate::error::ApiError;
+use crate::forward::{Forwarder, NodeClient};
 use crate::hijack::UpgradeTask;
-use crate::request::{App, Version, read_json_body};
-use crate::routes::{ClientRole, RouteRoles};
+use crate::request::{App, Version};
+use crate::routes::{ClientRole, MatchedRoute, RouteTable};
 use crate::shared_body::SharedBody;
-use crate::{audit, read_only, respond, routes};
+use crate::{audit, masking, respond, routes};
 use cross_origin::Transport;
 use disconnect::DisconnectWatch;
 
@@ -62,7 +62,7 @@ struct Api {
     transport: Transport,
     backend: Arc<dyn Backend>,
     router: Router,
-    roles: RouteRoles,
+    routes: RouteTable,
     /// Absent for requests that were forwarded already.
     forwarder: Option<Forwarder>,
 }
@@ -75,8 +75,9 @@ pub async fn serve(
     mut stop: watch::Receiver<bool>,
 ) {
     let nodes = NodeClient::new(backend.clone());
-    let app = App { engine: backend.clone().container_engine(), backend: backend.clone(), nodes };
-    let (router, roles) = routes::router(app);
+    let app =
+        App { engine: backend.clone().container_engine(), backend: backend.clone(), nodes, principal: None };
+    let (router, routes) = routes::router(app);
     let forwarder = (!matches!(access, Access::Forwarded | Access::Metrics))
         .then(|| Forwarder::new(backend.clone(), router.clone(), access));
     let transport = match listener {
@@ -84,7 +85,7 @@ pub async fn serve(
         Listener::Tcp(_) => Transport::Tcp,
         Listener::Tls(_) | Listener::Users(_) => Transport::Tls,
     };
-    let api = Arc::new(Api { access, transport, backend, router, roles, forwarder });
+    let api = Arc::new(Api { access, transport, backend, router, routes, forwarder });
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
@@ -106,83 +107,61 @@ pub async fn serve(
 }
 
 impl Api {
-    async fn route(&self, mut request: Request, client: &Client) -> Response {
-        if let Err(error) = cross_origin::check(&request, self.transport) {
-            return error.into_response();
-        }
-        let role = match self.access {
-            Access::Full | Access::Cluster | Access::Forwarded => UserRole::Admin,
-            // That of a user is set below.
-            Access::ReadOnly | Access::Metrics | Access::User => UserRole::View,
-        };
-        request.extensions_mut().insert(ClientRole(role));
+    async fn route(&self, request: Request, client: &Client) -> Response {
+        let route = self.routes.find(request.method(), request.uri().path());
+        let handle = async |request| self.handle(request, route.as_ref(), client).await.into_response();
         match self.access {
-            Access::Full | Access::Cluster => {
-                let handle = async |request| self.forward_or_route(request).await;
-                audit::record(&*self.backend, client, request, handle).await
+            Access::Full | Access::Cluster | Access::ReadOnly | Access::User => {
+                audit::record(&*self.backend, (client, self.access), route.as_ref(), request, handle).await
             }
-            // The manager has recorded it.
-            Access::Forwarded => self.forward_or_route(request).await,
-            Access::Metrics if *request.method() == Method::GET && request.uri().path() == "/metrics" => {
-                self.forward_or_route(request).await
-            }
-            Access::Metrics => {
-                ApiError::new(Status::NotFound, "this port has GET /metrics alone").into_response()
-            }
-            Access::ReadOnly => {
-                let path = request.uri().path().to_owned();
-                let role = self.roles.required(request.method(), &path);
-                match read_only::check(request.method(), &path, role) {
-                    Ok(()) => {
-                        let response = self.forward_or_route(request).await;
-                        read_only::mask_response(&path, response, |_| false).await
-                    }
-                    Err(error) => error.into_response(),
-                }
-            }
-            // Boxed, so that the future of every other request is small.
-            Access::User => match Box::pin(self.route_for_user(request, client)).await {
-                Ok(response) => response,
-                Err(error) => error.into_response(),
-            },
+            // The manager has recorded a forwarded request.
+            Access::Forwarded | Access::Metrics => handle(request).await,
         }
     }
 
-    /// Handles a request if the role of the user allows it.
-    async fn route_for_user(&self, mut request: Request, client: &Client) -> Result<Response, ApiError> {
-        let view = self.backend.membership().control.map(|control| control.view());
-        let user = view.as_ref().zip(client.user()).and_then(|(view, user)| find_user(view, user));
-        let (Some(view), Some(user)) = (&view, user) else {
-            return Err(ApiError::new(Status::Unauthorized, "this manager does not know the user"));
-        };
-        request.extensions_mut().insert(ClientRole(user.role));
-        let (method, path) = (request.method().clone(), request.uri().path().to_owned());
-        let required = self.roles.required(&method, &path);
-        if required > user.role {
-            let (own, required) = (user.role.as_str(), required.as_str());
-            let message =
-                format!("{method} {path} needs the role {required}, and the user has the role {own}");
-            return Err(ApiError::new(Status::Forbidden, message));
-        }
-        let scope = DeployScope { view, user: &user };
-        let is_limited = user.role == UserRole::Deploy;
-        let request = if is_limited && required == UserRole::Deploy {
-            check_scope(&scope, request).await?
-        } else {
-            request
-        };
-        let handle = async |request| self.forward_or_route(request).await;
-        let response = audit::record(&*self.backend, client, request, handle).await;
-        Ok(match user.role {
-            UserRole::Admin => response,
-            UserRole::Deploy => {
-                let (view, has_labels) = (view.clone(), is_about_objects(&path));
-                let is_visible =
-                    move |labels: &_| has_labels && DeployScope { view: &view, user: &user }.includes(labels);
-                read_only::mask_response(&path, response, is_visible).await
+    async fn handle(
+        &self,
+        mut request: Request,
+        route: Option<&MatchedRoute<'_>>,
+        client: &Client,
+    ) -> Result<Response, ApiError> {
+        cross_origin::check(&request, self.transport)?;
+        match self.access {
+            Access::Full | Access::Cluster | Access::Forwarded => {
+                request.extensions_mut().insert(ClientRole(UserRole::Admin));
+                Ok(self.forward_or_route(request).await)
             }
-            UserRole::View => read_only::mask_response(&path, response, |_| false).await,
-        })
+            Access::Metrics if *request.method() == Method::GET && request.uri().path() == "/metrics" => {
+                Ok(self.forward_or_route(request).await)
+            }
+            Access::Metrics => Err(ApiError::not_found("this port has GET /metrics alone")),
+            Access::ReadOnly => {
+                authorize::check_read_only(&request, route)?;
+                request.extensions_mut().insert(ClientRole(UserRole::View));
+                masking::mask_response(route, self.forward_or_route(request).await, None).await
+            }
+            // Boxed, so that the future of every other request is small.
+            Access::User => Box::pin(self.handle_for_user(request, route, client)).await,
+        }
+    }
+
+    async fn handle_for_user(
+        &self,
+        request: Request,
+        route: Option<&MatchedRoute<'_>>,
+        client: &Client,
+    ) -> Result<Response, ApiError> {
+        let principal = client.principal().ok_or(authorization::Denied::UnknownUser)?;
+        let (view, user) = self.authenticate(principal, route).await?;
+        let mut request = self.authorize(&view, &user, route, request).await?;
+        request.extensions_mut().insert(ClientRole(user.role));
+        request.extensions_mut().insert(principal.clone());
+        let response = self.forward_or_route(request).await;
+        match user.role {
+            UserRole::Admin => Ok(response),
+            UserRole::Deploy => masking::mask_response(route, response, Some(user)).await,
+            UserRole::View => masking::mask_response(route, response, None).await,
+        }
     }
 
     async fn forward_or_route(&self, request: Request) -> Response {
@@ -195,45 +174,6 @@ impl Api {
         };
         self.router.clone().oneshot(request).await.unwrap_or_else(|never| match never {})
     }
-}
-
-/// Returns a user who exists and has the certificate of the connection.
-fn find_user(view: &View, client: &ApiUser) -> Option<User> {
-    let user = view.cluster()?.users.get(&client.name)?;
-    (user.certificate_digest == client.certificate_digest).then(|| user.clone())
-}
-
-/// Returns `true` if the responses for a path have labels, by which they belong to a stack.
-fn is_about_objects(path: &str) -> bool {
-    let kind = path.split('/').nth(1).unwrap_or_default();
-    ["configs", "containers", "networks", "services", "tasks"].contains(&kind)
-}
-
-/// Checks a request of a user with the role `deploy`, and returns it with the complete id of its object.
-async fn check_scope(scope: &DeployScope<'_>, request: Request) -> Result<Request, ApiError> {
-    let (parts, body) = request.into_parts();
-    let (method, path) = (&parts.method, parts.uri.path());
-    let (path, body) = if DeployScope::depends_on_body(method, path) {
-        let body = read_json_body(body).await?;
-        (scope.check(path, &body)?, Body::from(body))
-    } else {
-        (scope.check(path, b"")?, body)
-    };
-    let mut request = Request::from_parts(parts, body);
-    set_path(&mut request, &path)?;
-    Ok(request)
-}
-
-/// Waits until the user of a connection is removed. One who has been removed before gets a response with the reason.
-async fn wait_until_revoked(client: &Client, backend: &dyn Backend) {
-    if let (Some(user), Some(control)) = (client.user(), backend.membership().control) {
-        let mut views = control.proposer().views();
-        let is_known = find_user(&views.borrow(), user).is_some();
-        if is_known && views.wait_for(|view| find_user(view, user).is_none()).await.is_ok() {
-            return;
-        }
-    }
-    std::future::pending().await
 }
 
 /// A new connection.
@@ -278,10 +218,14 @@ async fn accept(listener: &mut Listener) -> std::io::Result<Accepted> {
 }
 
 async fn serve_connection(accepted: Accepted, api: Arc<Api>) {
-    let (revoked_client, backend) = (accepted.client.clone(), api.backend.clone());
+    let principal = accepted.client.principal().cloned();
+    let Some((principal, control)) = principal.and_then(|it| Some((it, api.backend.membership().control?)))
+    else {
+        return serve_requests(accepted, api).await;
+    };
     tokio::select! {
         () = serve_requests(accepted, api) => {}
-        () = wait_until_revoked(&revoked_client, &*backend) => {}
+        () = revocation::wait_until_revoked(&principal, control.proposer()) => {}
     }
 }
 

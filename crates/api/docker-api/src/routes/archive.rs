@@ -1,15 +1,14 @@
 //! Routes that copy files to and from containers.
 
 use axum::body::Body;
-use axum::extract::State;
 use axum::response::Response;
 use container_json::PathStat;
 use engine::ExtractOptions;
 use http::{HeaderName, HeaderValue};
-use model::UserRole;
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use crate::error::ApiError;
+use crate::permission::Permission;
 use crate::request::{App, Name, Query, RouteResult, body_stream};
 use crate::respond;
 
@@ -17,22 +16,22 @@ const STAT: HeaderName = HeaderName::from_static("x-docker-container-path-stat")
 
 pub(super) fn routes() -> Routes {
     Routes::default()
-        .get(UserRole::Deploy, "/containers/{id}/archive", pack)
-        .head(UserRole::Deploy, "/containers/{id}/archive", stat)
-        .put(UserRole::Deploy, "/containers/{id}/archive", unpack)
+        .get(Permission::AccessTask, "/containers/{id}/archive", pack)
+        .head(Permission::QueryTask, "/containers/{id}/archive", stat)
+        .put(Permission::AccessTask, "/containers/{id}/archive", unpack)
 }
 
-async fn stat(State(app): State<App>, Name(id): Name, query: Query) -> RouteResult {
+async fn stat(app: App, Name(id): Name, query: Query) -> RouteResult {
     let stat = app.engine.path_stat(&id, query.path()?).await?;
     with_stat(respond::empty(), &stat)
 }
 
-async fn pack(State(app): State<App>, Name(id): Name, query: Query) -> RouteResult {
+async fn pack(app: App, Name(id): Name, query: Query) -> RouteResult {
     let (stat, archive) = app.engine.pack(&id, query.path()?).await?;
     with_stat(respond::archive("application/x-tar", archive), &stat)
 }
 
-async fn unpack(State(app): State<App>, Name(id): Name, query: Query, body: Body) -> RouteResult {
+async fn unpack(app: App, Name(id): Name, query: Query, body: Body) -> RouteResult {
     let options = ExtractOptions {
         no_overwrite_dir_non_dir: query.flag("noOverwriteDirNonDir"),
         copy_uid_gid: query.flag("copyUIDGID"),

@@ -1,30 +1,29 @@
 //! The routes that connect a client with a container: its process, or a port.
 
-use axum::extract::State;
 use engine::{AttachOptions, Framing};
 use engine_json::ApiVersion;
-use model::UserRole;
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use crate::error::ApiError;
 use crate::hijack::Hijack;
 use crate::hijack::websocket::{self, MessageKind, WebSocketRequest};
+use crate::permission::Permission;
 use crate::request::{App, Name, Query, RouteResult, Version};
 
 pub(super) fn routes() -> Routes {
     Routes::default()
-        .post(UserRole::Deploy, "/containers/{id}/attach", attach)
-        .get(UserRole::Deploy, "/containers/{id}/attach/ws", attach_websocket)
+        .post(Permission::AccessTask, "/containers/{id}/attach", attach)
+        .get(Permission::AccessTask, "/containers/{id}/attach/ws", attach_websocket)
         // An extension to Docker's API.
-        .post(UserRole::Deploy, "/containers/{id}/forward", forward)
+        .post(Permission::AccessTask, "/containers/{id}/forward", forward)
 }
 
-async fn attach(State(app): State<App>, Name(id): Name, query: Query, hijack: Hijack) -> RouteResult {
+async fn attach(app: App, Name(id): Name, query: Query, hijack: Hijack) -> RouteResult {
     Ok(hijack.into_response(app.engine.attach_container(&id, attach_options(&query)).await?))
 }
 
 async fn attach_websocket(
-    State(app): State<App>,
+    app: App,
     Name(id): Name,
     query: Query,
     Version(version): Version,
@@ -50,7 +49,7 @@ fn attach_options(query: &Query) -> AttachOptions {
     }
 }
 
-async fn forward(State(app): State<App>, Name(id): Name, query: Query, hijack: Hijack) -> RouteResult {
+async fn forward(app: App, Name(id): Name, query: Query, hijack: Hijack) -> RouteResult {
     let port = query.number("port")?.ok_or_else(|| ApiError::bad_request("the parameter port is missing"))?;
     hijack.into_connection(app.engine.connect_to_port(&id, port).await?)
 }

@@ -1,36 +1,35 @@
 //! Routes that back up the cluster state, and restore it.
 
 use axum::body::Body;
-use axum::extract::State;
 use backup::{Backup, EncryptedBackup, OpenError, Passphrase, Restored};
 use engine_json::{InitRequest, Time};
 use http::HeaderMap;
-use model::UserRole;
 use tokio_util::io::{StreamReader, SyncIoBridge};
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use super::swarm::run_to_completion;
 use crate::backend::RestoreRequest;
 use crate::error::ApiError;
+use crate::permission::Permission;
 use crate::request::{App, Query, RouteResult, body_stream};
 use crate::respond;
 
 pub(super) fn routes() -> Routes {
-    Routes::default().post(UserRole::Admin, "/drover/swarm/backup", create).post(
-        UserRole::Admin,
+    Routes::default().post(Permission::Administer, "/drover/swarm/backup", create).post(
+        Permission::Administer,
         "/drover/swarm/restore",
         restore,
     )
 }
 
-async fn create(State(app): State<App>, headers: HeaderMap) -> RouteResult {
+async fn create(app: App, headers: HeaderMap) -> RouteResult {
     let passphrase = passphrase(&headers)?;
     let backup = Backup::new(app.control()?.linearizable_view().await?, Time::now());
     let encrypted = run_blocking(move || EncryptedBackup::new(&backup, &passphrase)).await?;
     Ok(respond::typed(http::StatusCode::OK, "application/octet-stream", encrypted.into_bytes().into()))
 }
 
-async fn restore(State(app): State<App>, query: Query, headers: HeaderMap, body: Body) -> RouteResult {
+async fn restore(app: App, query: Query, headers: HeaderMap, body: Body) -> RouteResult {
     let file = SyncIoBridge::new(StreamReader::new(body_stream(body)));
     let passphrase = passphrase(&headers)?;
     let availability = InitRequest { availability: query.text("availability").into(), ..Default::default() };

@@ -4,17 +4,16 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use axum::body::Body;
-use axum::extract::State;
 use builder::{Auth, BuildRequest, Reference};
 use container_json::{BuildCachePruned, Committed, Resources};
 use engine::CommitOptions;
 use engine_json::{RegistryAuth, Ulimit};
 use http::{HeaderMap, StatusCode};
-use model::UserRole;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use crate::error::ApiError;
+use crate::permission::Permission;
 use crate::request::{App, OptionalJson, Query, RouteResult, body_stream};
 use crate::respond;
 
@@ -24,12 +23,12 @@ const DOCKER_HUB: &str = "https://index.docker.io/v1/";
 
 pub(super) fn routes() -> Routes {
     Routes::default()
-        .post(UserRole::Admin, "/build", build)
-        .post(UserRole::Admin, "/build/prune", prune)
-        .post(UserRole::Admin, "/commit", commit)
+        .post(Permission::Administer, "/build", build)
+        .post(Permission::Administer, "/build/prune", prune)
+        .post(Permission::Administer, "/commit", commit)
 }
 
-async fn build(State(app): State<App>, query: Query, headers: HeaderMap, body: Body) -> RouteResult {
+async fn build(app: App, query: Query, headers: HeaderMap, body: Body) -> RouteResult {
     refuse_unsupported(&query)?;
     let request = build_request(&query, &headers)?;
     let progress = app.backend.build_image(request, body_stream(body), query.flag("q")).await?;
@@ -131,7 +130,7 @@ fn credentials(headers: &HeaderMap) -> BTreeMap<String, Auth> {
     config.into_iter().map(entry).collect()
 }
 
-async fn prune(State(app): State<App>, query: Query) -> RouteResult {
+async fn prune(app: App, query: Query) -> RouteResult {
     let filters = query.filters(&["until", "label", "label!"])?;
     if query.number::<i64>("min-free-space")?.is_some_and(|bytes| bytes > 0) {
         return Err(ApiError::not_supported("min-free-space is not supported: use max-used-space"));
@@ -148,7 +147,7 @@ async fn prune(State(app): State<App>, query: Query) -> RouteResult {
 }
 
 async fn commit(
-    State(app): State<App>,
+    app: App,
     query: Query,
     OptionalJson(config): OptionalJson<container_json::Config>,
 ) -> RouteResult {

@@ -1,19 +1,18 @@
 //! The route that lists the volumes of all nodes, from the cluster state.
 
-use axum::extract::State;
 use container_json::{VolumeCopy, VolumeCopyList};
-use model::UserRole;
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use crate::name_pattern::NamePatterns;
+use crate::permission::{Content, Permission};
 use crate::request::{App, Query, RouteResult};
 use crate::respond;
 
 pub(super) fn routes() -> Routes {
-    Routes::default().get(UserRole::View, "/drover/volumes", list)
+    Routes::default().get(Permission::Read(Content::Shared), "/drover/volumes", list)
 }
 
-async fn list(State(app): State<App>, query: Query) -> RouteResult {
+async fn list(app: App, query: Query) -> RouteResult {
     let names = NamePatterns::regexes(&query.filters(&["name"])?, "name")?;
     let view = app.control()?.linearizable_view().await?;
     let copies = control::volume_copies(&view).into_iter().filter(|copy| names.is_match(copy.name));

@@ -1,52 +1,51 @@
 //! Routes of single containers.
 
-use axum::extract::State;
 use bytes::Bytes;
 use container_json::{CreateBody, UpdateBody, WaitResponse};
 use engine::{DiskUsageQuery, RemoveOptions, StopOptions, TerminalSize, WaitCondition};
 use futures_util::stream;
 use http::StatusCode;
-use model::UserRole;
 
 use super::image::platform;
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use crate::error::ApiError;
+use crate::permission::{Content, Permission};
 use crate::request::{App, Json, Name, Query, RouteResult};
 use crate::respond;
 
 pub(super) fn routes() -> Routes {
     Routes::default()
-        .post(UserRole::Admin, "/containers/create", create)
-        .post(UserRole::Admin, "/containers/prune", prune)
-        .delete(UserRole::Admin, "/containers/{id}", remove)
-        .get(UserRole::View, "/containers/{id}/json", inspect)
-        .get(UserRole::View, "/containers/{id}/top", top)
-        .get(UserRole::View, "/containers/{id}/changes", changes)
-        .get(UserRole::Admin, "/containers/{id}/export", export)
-        .post(UserRole::Admin, "/containers/{id}/start", start)
-        .post(UserRole::Admin, "/containers/{id}/stop", stop)
-        .post(UserRole::Admin, "/containers/{id}/restart", restart)
-        .post(UserRole::Admin, "/containers/{id}/kill", kill)
-        .post(UserRole::Admin, "/containers/{id}/pause", pause)
-        .post(UserRole::Admin, "/containers/{id}/unpause", unpause)
-        .post(UserRole::View, "/containers/{id}/wait", wait)
-        .post(UserRole::Deploy, "/containers/{id}/resize", resize)
-        .post(UserRole::Admin, "/containers/{id}/rename", rename)
-        .post(UserRole::Admin, "/containers/{id}/update", update)
+        .post(Permission::Administer, "/containers/create", create)
+        .post(Permission::Administer, "/containers/prune", prune)
+        .delete(Permission::Administer, "/containers/{id}", remove)
+        .get(Permission::Read(Content::Stack), "/containers/{id}/json", inspect)
+        .get(Permission::Read(Content::Processes), "/containers/{id}/top", top)
+        .get(Permission::Read(Content::Shared), "/containers/{id}/changes", changes)
+        .get(Permission::Administer, "/containers/{id}/export", export)
+        .post(Permission::Administer, "/containers/{id}/start", start)
+        .post(Permission::Administer, "/containers/{id}/stop", stop)
+        .post(Permission::Administer, "/containers/{id}/restart", restart)
+        .post(Permission::Administer, "/containers/{id}/kill", kill)
+        .post(Permission::Administer, "/containers/{id}/pause", pause)
+        .post(Permission::Administer, "/containers/{id}/unpause", unpause)
+        .post(Permission::Read(Content::Public), "/containers/{id}/wait", wait)
+        .post(Permission::QueryTask, "/containers/{id}/resize", resize)
+        .post(Permission::Administer, "/containers/{id}/rename", rename)
+        .post(Permission::Administer, "/containers/{id}/update", update)
 }
 
-async fn create(State(app): State<App>, query: Query, Json(body): Json<CreateBody>) -> RouteResult {
+async fn create(app: App, query: Query, Json(body): Json<CreateBody>) -> RouteResult {
     let warning = platform::check_creation(&app, &body.config.image, &query)?;
     let mut created = app.engine.create_container(query.text("name"), body).await?;
     created.warnings.extend(warning);
     Ok(respond::json(StatusCode::CREATED, &created))
 }
 
-async fn inspect(State(app): State<App>, Name(id): Name, query: Query) -> RouteResult {
+async fn inspect(app: App, Name(id): Name, query: Query) -> RouteResult {
     Ok(respond::ok(&app.engine.container(&id, query.disk_usage()).await?))
 }
 
-async fn start(State(app): State<App>, Name(id): Name, query: Query) -> RouteResult {
+async fn start(app: App, Name(id): Name, query: Query) -> RouteResult {
     if !query.text("checkpoint").is_empty() {
         return Err(ApiError::not_supported("checkpoints are not supported"));
     }
@@ -54,34 +53,34 @@ async fn start(State(app): State<App>, Name(id): Name, query: Query) -> RouteRes
     Ok(respond::no_content())
 }
 
-async fn stop(State(app): State<App>, Name(id): Name, query: Query) -> RouteResult {
+async fn stop(app: App, Name(id): Name, query: Query) -> RouteResult {
     app.engine.stop_container(&id, query.stop()?).await?;
     Ok(respond::no_content())
 }
 
-async fn restart(State(app): State<App>, Name(id): Name, query: Query) -> RouteResult {
+async fn restart(app: App, Name(id): Name, query: Query) -> RouteResult {
     app.engine.restart_container(&id, query.stop()?).await?;
     Ok(respond::no_content())
 }
 
-async fn kill(State(app): State<App>, Name(id): Name, query: Query) -> RouteResult {
+async fn kill(app: App, Name(id): Name, query: Query) -> RouteResult {
     app.engine.kill_container(&id, query.text("signal")).await?;
     Ok(respond::no_content())
 }
 
-async fn pause(State(app): State<App>, Name(id): Name) -> RouteResult {
+async fn pause(app: App, Name(id): Name) -> RouteResult {
     app.engine.pause_container(&id).await?;
     Ok(respond::no_content())
 }
 
-async fn unpause(State(app): State<App>, Name(id): Name) -> RouteResult {
+async fn unpause(app: App, Name(id): Name) -> RouteResult {
     app.engine.unpause_container(&id).await?;
     Ok(respond::no_content())
 }
 
 /// Responds when the wait is over. The headers are sent at once, since a client starts the container only when it has
 /// them.
-async fn wait(State(app): State<App>, Name(id): Name, query: Query) -> RouteResult {
+async fn wait(app: App, Name(id): Name, query: Query) -> RouteResult {
     let condition = match query.text("condition") {
         "" | "not-running" => WaitCondition::NotRunning,
         "next-exit" => WaitCondition::NextExit,
@@ -98,41 +97,41 @@ async fn wait(State(app): State<App>, Name(id): Name, query: Query) -> RouteResu
     Ok(respond::stream("application/json", body))
 }
 
-async fn resize(State(app): State<App>, Name(id): Name, query: Query) -> RouteResult {
+async fn resize(app: App, Name(id): Name, query: Query) -> RouteResult {
     app.engine.resize_container(&id, query.size()?).await?;
     Ok(respond::empty())
 }
 
-async fn rename(State(app): State<App>, Name(id): Name, query: Query) -> RouteResult {
+async fn rename(app: App, Name(id): Name, query: Query) -> RouteResult {
     app.engine.rename_container(&id, query.text("name")).await?;
     Ok(respond::no_content())
 }
 
-async fn update(State(app): State<App>, Name(id): Name, Json(body): Json<UpdateBody>) -> RouteResult {
+async fn update(app: App, Name(id): Name, Json(body): Json<UpdateBody>) -> RouteResult {
     Ok(respond::ok(&app.engine.update_container(&id, body).await?))
 }
 
-async fn remove(State(app): State<App>, Name(id): Name, query: Query) -> RouteResult {
+async fn remove(app: App, Name(id): Name, query: Query) -> RouteResult {
     let options =
         RemoveOptions { force: query.flag("force"), volumes: query.flag("v"), link: query.flag("link") };
     app.engine.remove_container(&id, options).await?;
     Ok(respond::no_content())
 }
 
-async fn prune(State(app): State<App>, query: Query) -> RouteResult {
+async fn prune(app: App, query: Query) -> RouteResult {
     let filters = query.filters(&["until", "label", "label!"])?;
     Ok(respond::ok(&app.engine.prune_containers(filters).await?))
 }
 
-async fn top(State(app): State<App>, Name(id): Name, query: Query) -> RouteResult {
+async fn top(app: App, Name(id): Name, query: Query) -> RouteResult {
     Ok(respond::ok(&app.engine.container_top(&id, query.text("ps_args")).await?))
 }
 
-async fn changes(State(app): State<App>, Name(id): Name) -> RouteResult {
+async fn changes(app: App, Name(id): Name) -> RouteResult {
     Ok(respond::ok(&app.engine.container_changes(&id).await?))
 }
 
-async fn export(State(app): State<App>, Name(id): Name) -> RouteResult {
+async fn export(app: App, Name(id): Name) -> RouteResult {
     Ok(respond::archive("application/octet-stream", app.engine.export_container(&id).await?))
 }
 

@@ -2,16 +2,15 @@
 
 use std::ops::RangeInclusive;
 
-use axum::extract::State;
 use container_json::{Inspect, Summary};
 use engine::{DiskUsageQuery, ErrorKind};
 use engine_json as json;
 use image_reference::familiar_name;
-use model::UserRole;
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use crate::error::ApiError;
 use crate::name_pattern::NamePatterns;
+use crate::permission::{Content, Permission};
 use crate::request::{App, Query, RouteResult};
 use crate::respond;
 
@@ -38,10 +37,10 @@ const HEALTHS: [&str; 4] = ["none", "starting", "healthy", "unhealthy"];
 const DETAIL_FILTERS: [&str; 3] = ["exited", "expose", "health"];
 
 pub(super) fn routes() -> Routes {
-    Routes::default().get(UserRole::View, "/containers/json", list)
+    Routes::default().get(Permission::Read(Content::Stack), "/containers/json", list)
 }
 
-async fn list(State(app): State<App>, query: Query) -> RouteResult {
+async fn list(app: App, query: Query) -> RouteResult {
     let filter = ContainerFilter::read(&app, &query).await?;
     let containers = app.engine.containers(query.disk_usage()).await;
     let mut matching = Vec::new();

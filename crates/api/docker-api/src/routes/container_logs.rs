@@ -1,21 +1,20 @@
 //! The route for logs of containers.
 
-use axum::extract::State;
 use engine::LogsOptions;
 use engine_json::Time;
-use model::UserRole;
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use super::service_logs::parse_logs_request;
 use crate::backend::LogsRequest;
+use crate::permission::{Content, Permission};
 use crate::request::{App, Name, Query, RouteResult, Version};
 use crate::respond;
 
 pub(super) fn routes() -> Routes {
-    Routes::default().get(UserRole::View, "/containers/{id}/logs", logs)
+    Routes::default().get(Permission::Read(Content::Public), "/containers/{id}/logs", logs)
 }
 
-async fn logs(State(app): State<App>, Name(id): Name, query: Query, version: Version) -> RouteResult {
+async fn logs(app: App, Name(id): Name, query: Query, version: Version) -> RouteResult {
     let LogsRequest { follow, stdout, stderr, since, until, tail, text } = parse_logs_request(&query)?;
     let options = LogsOptions {
         follow,

@@ -2,22 +2,22 @@
 
 use std::collections::BTreeMap;
 
-use axum::extract::State;
 use engine_json as json;
-use model::{Service, ServiceId, TaskState, UserRole};
+use model::{Service, ServiceId, TaskState};
 use store::View;
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use super::{drain_forecast, network, service};
+use crate::permission::Permission;
 use crate::request::{App, Json, RouteResult, Version};
 use crate::respond;
 
 pub(super) fn routes() -> Routes {
-    Routes::default().post(UserRole::Deploy, "/drover/forecast", dry_run)
+    Routes::default().post(Permission::Validate, "/drover/forecast", dry_run)
 }
 
 async fn dry_run(
-    State(app): State<App>,
+    app: App,
     Version(version): Version,
     Json(request): Json<json::DryRunRequest>,
 ) -> RouteResult {

@@ -2,16 +2,15 @@
 
 use std::sync::Arc;
 
-use axum::extract::State;
 use bytes::Bytes;
 use engine_json as json;
 use futures_util::stream::{self, BoxStream, StreamExt};
 use futures_util::{FutureExt, future};
 use image_reference::familiar_name;
-use model::UserRole;
 
 use super::cluster_events;
-use super::route_roles::Routes;
+use super::route_table::Routes;
+use crate::permission::{Content, Permission};
 use crate::request::{App, Query, RouteResult};
 use crate::respond;
 
@@ -36,10 +35,10 @@ const FILTERS: [&str; 14] = [
 ];
 
 pub(super) fn routes() -> Routes {
-    Routes::default().get(UserRole::View, "/events", events)
+    Routes::default().get(Permission::Read(Content::Events), "/events", events)
 }
 
-async fn events(State(app): State<App>, query: Query) -> RouteResult {
+async fn events(app: App, query: Query) -> RouteResult {
     let filters = json::Filters::parse(query.text("filters"))?;
     // Docker ignores unknown filters of events, unlike those of lists, and clients send them.
     let warning = filters.check(&FILTERS).err().map(|error| format!("{error}: it is ignored"));

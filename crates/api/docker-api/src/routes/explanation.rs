@@ -1,19 +1,18 @@
 //! The route that explains why a service is not in its desired state.
 
-use axum::extract::State;
 use control::find;
 use engine_json as json;
-use model::UserRole;
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
+use crate::permission::{Content, Permission};
 use crate::request::{App, Name, RouteResult};
 use crate::respond;
 
 pub(super) fn routes() -> Routes {
-    Routes::default().get(UserRole::View, "/drover/services/{id}/why", why)
+    Routes::default().get(Permission::Read(Content::Shared), "/drover/services/{id}/why", why)
 }
 
-async fn why(State(app): State<App>, Name(id): Name) -> RouteResult {
+async fn why(app: App, Name(id): Name) -> RouteResult {
     let view = app.control()?.linearizable_view().await?;
     let service = find::service(&view, &id)?;
     let explanation::Explanation { running, desired, findings } =

@@ -3,31 +3,32 @@
 pub(super) mod platform;
 
 use axum::body::Body;
-use axum::extract::State;
 use http::{Method, StatusCode, Uri};
-use model::UserRole;
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use crate::backend::{ImageRemoveRequest, ImportRequest, ProgressStream};
 use crate::error::ApiError;
+use crate::permission::{Content, Permission};
 use crate::request::{App, Auth, Name, Query, RouteResult, Version, body_stream};
 use crate::respond;
 use crate::routes::unsupported::no_route_error;
 
 pub(super) fn routes() -> Routes {
-    // Names of images contain slashes, so that the router cannot match what follows a name.
     Routes::default()
-        .post(UserRole::Admin, "/images/create", create)
-        .post(UserRole::Admin, "/images/load", load)
-        .post(UserRole::Admin, "/images/prune", prune)
-        .get(UserRole::Admin, "/images/get", save)
-        .get(UserRole::View, "/images/{*rest}", dispatch_by_suffix)
-        .post(UserRole::Admin, "/images/{*rest}", dispatch_by_suffix)
-        .delete(UserRole::Admin, "/images/{*rest}", dispatch_by_suffix)
-        .get(UserRole::Deploy, "/distribution/{*rest}", distribution)
+        .post(Permission::Administer, "/images/create", create)
+        .post(Permission::Administer, "/images/load", load)
+        .post(Permission::Administer, "/images/prune", prune)
+        .get(Permission::Administer, "/images/get", save)
+        .get(Permission::Read(Content::Shared), "/images/{*rest}/json", dispatch_by_suffix)
+        .get(Permission::Read(Content::History), "/images/{*rest}/history", dispatch_by_suffix)
+        .get(Permission::Administer, "/images/{*rest}/get", dispatch_by_suffix)
+        .post(Permission::Administer, "/images/{*rest}/tag", dispatch_by_suffix)
+        .post(Permission::Administer, "/images/{*rest}/push", dispatch_by_suffix)
+        .delete(Permission::Administer, "/images/{*rest}", dispatch_by_suffix)
+        .get(Permission::Validate, "/distribution/{*rest}/json", distribution)
 }
 
-async fn create(State(app): State<App>, query: Query, Auth(auth): Auth, body: Body) -> RouteResult {
+async fn create(app: App, query: Query, Auth(auth): Auth, body: Body) -> RouteResult {
     let progress = match query.text("fromImage") {
         "" => import(&app, &query, body).await?,
         name => {
@@ -68,12 +69,12 @@ fn tagged(name: &str, tag: &str) -> String {
     }
 }
 
-async fn load(State(app): State<App>, query: Query, body: Body) -> RouteResult {
+async fn load(app: App, query: Query, body: Body) -> RouteResult {
     let progress = app.backend.load_images(body_stream(body), query.platform()?, query.flag("quiet")).await?;
     Ok(respond::progress(progress))
 }
 
-async fn save(State(app): State<App>, query: Query) -> RouteResult {
+async fn save(app: App, query: Query) -> RouteResult {
     let names = query.all("names");
     if names.is_empty() {
         return Err(ApiError::bad_request("no image is named: expected names"));
@@ -86,13 +87,13 @@ async fn save_response(app: &App, names: Vec<String>, query: &Query) -> RouteRes
     Ok(respond::archive("application/x-tar", archive))
 }
 
-async fn prune(State(app): State<App>, query: Query) -> RouteResult {
+async fn prune(app: App, query: Query) -> RouteResult {
     let filters = query.filters(&["dangling", "until", "label", "label!"])?;
     Ok(respond::ok(&app.backend.prune_images(filters).await?))
 }
 
 async fn dispatch_by_suffix(
-    State(app): State<App>,
+    app: App,
     method: Method,
     uri: Uri,
     Name(rest): Name,
@@ -141,7 +142,7 @@ async fn tag(app: &App, name: &str, query: &Query) -> RouteResult {
     Ok(response)
 }
 
-async fn distribution(State(app): State<App>, Name(rest): Name, Auth(auth): Auth) -> RouteResult {
+async fn distribution(app: App, Name(rest): Name, Auth(auth): Auth) -> RouteResult {
     let Some(name) = rest.strip_suffix("/json") else { return Err(ApiError::not_found("page not found")) };
     Ok(respond::ok(&app.backend.distribution(name, auth).await?))
 }

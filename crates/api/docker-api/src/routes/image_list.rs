@@ -1,21 +1,20 @@
 //! The list of images, and its filters.
 
-use axum::extract::State;
 use engine_json as json;
 use image_reference::familiar_name;
-use model::UserRole;
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use crate::error::ApiError;
 use crate::name_pattern::NamePatterns;
+use crate::permission::{Content, Permission};
 use crate::request::{App, Query, RouteResult, Version};
 use crate::respond;
 
 pub(super) fn routes() -> Routes {
-    Routes::default().get(UserRole::View, "/images/json", list)
+    Routes::default().get(Permission::Read(Content::Shared), "/images/json", list)
 }
 
-async fn list(State(app): State<App>, query: Query, Version(version): Version) -> RouteResult {
+async fn list(app: App, query: Query, Version(version): Version) -> RouteResult {
     let mut filters = query.filters(&["dangling", "label", "reference", "before", "since", "until"])?;
     // The parameter of clients before API 1.41.
     if !query.text("filter").is_empty() {

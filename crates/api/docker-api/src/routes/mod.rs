@@ -24,7 +24,7 @@ mod network_lookup;
 mod network_usage;
 mod node;
 mod openapi;
-mod route_roles;
+mod route_table;
 #[cfg(test)]
 mod route_table_tests;
 mod secret;
@@ -54,17 +54,21 @@ use crate::error::ApiError;
 use crate::ignored_input;
 use crate::request::App;
 
-pub(crate) use openapi::PATH as OPENAPI_PATH;
-pub(crate) use route_roles::RouteRoles;
-use route_roles::Routes;
+use route_table::Routes;
+pub(crate) use route_table::{MatchedRoute, RouteTable};
 pub(crate) use system::swarm_header;
 pub(crate) use web_ui::ClientRole;
 
-/// Returns all routes, and the roles that they need.
-pub(crate) fn router(app: App) -> (Router, RouteRoles) {
-    let (router, roles) = all().into_parts();
+/// Returns all routes, and their permissions.
+pub(crate) fn router(app: App) -> (Router, RouteTable) {
+    let (router, table) = all().into_parts();
     let router = router.fallback(unsupported::unknown).method_not_allowed_fallback(unsupported::unknown);
-    (router.layer(middleware::from_fn(ignored_input::report)).with_state(app), roles)
+    (router.layer(middleware::from_fn(ignored_input::report)).with_state(app), table)
+}
+
+#[cfg(test)]
+pub(crate) fn table() -> RouteTable {
+    all().into_parts().1
 }
 
 fn all() -> Routes {

@@ -1,16 +1,16 @@
 //! Routes for networks: those of this host and, on a manager, those of the cluster.
 
-use axum::extract::State;
 use container_json::{NetworkConnect, NetworkDisconnect, NetworksPruned};
 use engine::DiskUsageQuery;
 use engine_json as json;
 use http::StatusCode;
-use model::{NetworkSpec, UserRole};
+use model::NetworkSpec;
 
 use super::network_lookup::{self, FoundNetwork, is_predefined};
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use super::{network_list, network_usage};
 use crate::error::{ApiError, Status};
+use crate::permission::{Content, Permission};
 use crate::request::{App, Json, Name, Query, RouteResult};
 use crate::respond;
 
@@ -19,18 +19,18 @@ const SERVICE_LABEL: &str = "com.docker.swarm.service.name";
 
 pub(super) fn routes() -> Routes {
     Routes::default()
-        .get(UserRole::View, "/networks", network_list::list)
-        .get(UserRole::View, "/networks/", network_list::list)
-        .post(UserRole::Deploy, "/networks/create", create)
-        .post(UserRole::Admin, "/networks/prune", prune)
-        .get(UserRole::View, "/drover/networks/report", report)
-        .get(UserRole::View, "/networks/{id}", inspect)
-        .delete(UserRole::Deploy, "/networks/{id}", remove)
-        .post(UserRole::Admin, "/networks/{id}/connect", connect)
-        .post(UserRole::Admin, "/networks/{id}/disconnect", disconnect)
+        .get(Permission::Read(Content::Stack), "/networks", network_list::list)
+        .get(Permission::Read(Content::Stack), "/networks/", network_list::list)
+        .post(Permission::Write, "/networks/create", create)
+        .post(Permission::Administer, "/networks/prune", prune)
+        .get(Permission::Read(Content::Shared), "/drover/networks/report", report)
+        .get(Permission::Read(Content::Stack), "/networks/{id}", inspect)
+        .delete(Permission::Write, "/networks/{id}", remove)
+        .post(Permission::Administer, "/networks/{id}/connect", connect)
+        .post(Permission::Administer, "/networks/{id}/disconnect", disconnect)
 }
 
-async fn inspect(State(app): State<App>, Name(id): Name, query: Query) -> RouteResult {
+async fn inspect(app: App, Name(id): Name, query: Query) -> RouteResult {
     let found_network = network_lookup::find(&app, &id, query.text("scope")).await?;
     let containers = app.engine.containers(DiskUsageQuery::Skip).await;
     let mut response = found_network.to_json();
@@ -44,11 +44,11 @@ async fn inspect(State(app): State<App>, Name(id): Name, query: Query) -> RouteR
     Ok(respond::ok(&response))
 }
 
-async fn report(State(app): State<App>) -> RouteResult {
+async fn report(app: App) -> RouteResult {
     Ok(respond::ok(&app.backend.report_networks().await?))
 }
 
-async fn create(State(app): State<App>, Json(body): Json<json::NetworkCreate>) -> RouteResult {
+async fn create(app: App, Json(body): Json<json::NetworkCreate>) -> RouteResult {
     // Containers refer to their default network by this name.
     if is_predefined(&body.name) || body.name == "default" {
         let text = format!("operation is not permitted on predefined {} network", body.name);
@@ -66,6 +66,7 @@ async fn create(State(app): State<App>, Json(body): Json<json::NetworkCreate>) -
     let created = if is_for_cluster(&body)? {
         create_in_cluster(&app, body).await?
     } else {
+        app.require_admin("creates a network of the host: use the driver overlay")?;
         app.engine.create_network(body).await?
     };
     Ok(respond::json(StatusCode::CREATED, &created))
@@ -109,13 +110,16 @@ pub(super) fn spec(body: json::NetworkCreate) -> Result<NetworkSpec, ApiError> {
     Ok(spec)
 }
 
-async fn remove(State(app): State<App>, Name(id): Name) -> RouteResult {
+async fn remove(app: App, Name(id): Name) -> RouteResult {
     match network_lookup::find(&app, &id, "").await? {
         FoundNetwork::Local(network) if is_predefined(&network.name) => {
             let text = format!("{} is a pre-defined network and cannot be removed", network.name);
             return Err(ApiError::new(Status::Forbidden, text));
         }
-        FoundNetwork::Local(network) => app.engine.remove_network(&network.id).await?,
+        FoundNetwork::Local(network) => {
+            app.require_admin("removes a network of the host")?;
+            app.engine.remove_network(&network.id).await?;
+        }
         FoundNetwork::Predefined(network) => {
             let (name, id) = (network.name(), network.id());
             let text = format!(
@@ -130,7 +134,7 @@ async fn remove(State(app): State<App>, Name(id): Name) -> RouteResult {
     Ok(respond::no_content())
 }
 
-async fn prune(State(app): State<App>, query: Query) -> RouteResult {
+async fn prune(app: App, query: Query) -> RouteResult {
     let filters = query.filters(&["until", "label", "label!"])?;
     let until = engine::parse_until(&filters)?;
     let mut networks_deleted = app.engine.prune_networks(filters.clone()).await?;
@@ -152,17 +156,13 @@ async fn prune(State(app): State<App>, query: Query) -> RouteResult {
     Ok(respond::ok(&NetworksPruned { networks_deleted }))
 }
 
-async fn connect(State(app): State<App>, Name(id): Name, Json(body): Json<NetworkConnect>) -> RouteResult {
+async fn connect(app: App, Name(id): Name, Json(body): Json<NetworkConnect>) -> RouteResult {
     let network = resolve_network(&app, id, &body.container, |network| network.id.to_string()).await?;
     app.engine.connect_network(&network, body).await?;
     Ok(respond::empty())
 }
 
-async fn disconnect(
-    State(app): State<App>,
-    Name(id): Name,
-    Json(body): Json<NetworkDisconnect>,
-) -> RouteResult {
+async fn disconnect(app: App, Name(id): Name, Json(body): Json<NetworkDisconnect>) -> RouteResult {
     // The name is part of the error for a container that was never connected.
     let network = resolve_network(&app, id, &body.container, |network| network.spec.name.clone()).await?;
     app.engine.disconnect_network(&network, body).await?;

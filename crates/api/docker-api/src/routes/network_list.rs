@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use axum::extract::State;
 use engine::DiskUsageQuery;
 use engine_json as json;
 
@@ -13,7 +12,7 @@ use crate::name_pattern::NamePatterns;
 use crate::request::{App, Query, RouteResult};
 use crate::respond;
 
-pub(super) async fn list(State(app): State<App>, query: Query) -> RouteResult {
+pub(super) async fn list(app: App, query: Query) -> RouteResult {
     let filters = query.filters(&["name", "id", "driver", "label", "scope", "type", "dangling"])?;
     for (key, valid_values) in
         [("type", &["custom", "builtin"][..]), ("scope", &["local", "swarm", "global"])]

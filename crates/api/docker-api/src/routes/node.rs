@@ -2,25 +2,25 @@
 
 use std::collections::BTreeMap;
 
-use axum::extract::State;
 use control::find;
 use engine_json as json;
-use model::{NodeId, UserRole};
+use model::NodeId;
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use crate::error::ApiError;
+use crate::permission::{Content, Permission};
 use crate::request::{App, Json, Name, Query, RouteResult};
 use crate::respond;
 
 pub(super) fn routes() -> Routes {
     Routes::default()
-        .get(UserRole::View, "/nodes", list)
-        .get(UserRole::View, "/nodes/{id}", inspect)
-        .delete(UserRole::Admin, "/nodes/{id}", remove)
-        .post(UserRole::Admin, "/nodes/{id}/update", update)
+        .get(Permission::Read(Content::Shared), "/nodes", list)
+        .get(Permission::Read(Content::Shared), "/nodes/{id}", inspect)
+        .delete(Permission::Administer, "/nodes/{id}", remove)
+        .post(Permission::Administer, "/nodes/{id}/update", update)
 }
 
-async fn list(State(app): State<App>, query: Query) -> RouteResult {
+async fn list(app: App, query: Query) -> RouteResult {
     let control = app.control()?;
     let filters = query.filters(&["id", "name", "label", "node.label", "role", "membership"])?;
     for (key, valid_values) in [("role", ["worker", "manager"]), ("membership", ["accepted", "pending"])] {
@@ -51,19 +51,14 @@ fn matches(node: &model::Node, filters: &json::Filters) -> bool {
         && filters.is_exactly("membership", "accepted")
 }
 
-async fn inspect(State(app): State<App>, Name(id): Name) -> RouteResult {
+async fn inspect(app: App, Name(id): Name) -> RouteResult {
     let control = app.control()?;
     let view = control.linearizable_view().await?;
     let node = find::node(&view, &id)?;
     Ok(respond::ok(&node_json(&control, &successors(&view), node)))
 }
 
-async fn update(
-    State(app): State<App>,
-    Name(id): Name,
-    query: Query,
-    Json(spec): Json<json::NodeSpec>,
-) -> RouteResult {
+async fn update(app: App, Name(id): Name, query: Query, Json(spec): Json<json::NodeSpec>) -> RouteResult {
     let control = app.control()?;
     let version = query.version("node")?;
     let id = find::node(&control.linearizable_view().await?, &id)?.id;
@@ -71,7 +66,7 @@ async fn update(
     Ok(respond::empty())
 }
 
-async fn remove(State(app): State<App>, Name(id): Name, query: Query) -> RouteResult {
+async fn remove(app: App, Name(id): Name, query: Query) -> RouteResult {
     let warnings = app.control()?.remove_node(&id, query.flag("force")).await?;
     // Docker's response has no body.
     Ok(if warnings.is_empty() {

@@ -6,23 +6,25 @@ use axum::body::Body;
 use http::{Method, StatusCode};
 use model::UserRole;
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
+use crate::permission::{Content, Permission};
 use crate::respond;
 
-pub(crate) const PATH: &str = "/drover/openapi.json";
+const PATH: &str = "/drover/openapi.json";
 
 /// The document, with the roles that the routes declare.
 static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
-    let (_, roles) = super::all().into_parts();
+    let (_, table) = super::all().into_parts();
     let mut document = openapi::document();
     for (method, path, operation) in openapi::operations(&mut document) {
         let method: Method = method.parse().expect("tests compare the methods with those of the routes");
-        operation["x-drover-role"] = roles.required(&method, path).as_str().into();
+        let role = table.find(&method, path).map_or(UserRole::Admin, |route| route.permission.role());
+        operation["x-drover-role"] = role.as_str().into();
     }
     document.to_string()
 });
 
 pub(super) fn routes() -> Routes {
     let document = async || respond::typed(StatusCode::OK, "application/json", Body::from(DOCUMENT.as_str()));
-    Routes::default().get(UserRole::View, PATH, document)
+    Routes::default().get(Permission::Read(Content::Public), PATH, document)
 }

@@ -1,13 +1,13 @@
 //! Routes for secrets and configs.
 
 use axum::Extension;
-use axum::extract::State;
 use control::find;
 use engine_json as json;
 use http::StatusCode;
-use model::{SecretKind, UserRole};
+use model::SecretKind;
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
+use crate::permission::{Content, Permission};
 use crate::request::{App, Json, Name, Query, RouteResult};
 use crate::respond;
 
@@ -17,17 +17,17 @@ pub(super) fn routes() -> Routes {
 
 fn routes_of(kind: SecretKind) -> Routes {
     Routes::default()
-        .get(UserRole::View, &format!("/{kind}s"), list)
-        .post(UserRole::Deploy, &format!("/{kind}s/create"), create)
-        .get(UserRole::View, &format!("/{kind}s/{{id}}"), inspect)
-        .delete(UserRole::Deploy, &format!("/{kind}s/{{id}}"), remove)
-        .post(UserRole::Deploy, &format!("/{kind}s/{{id}}/update"), update)
+        .get(Permission::Read(Content::Stack), &format!("/{kind}s"), list)
+        .post(Permission::Write, &format!("/{kind}s/create"), create)
+        .get(Permission::Read(Content::Stack), &format!("/{kind}s/{{id}}"), inspect)
+        .delete(Permission::Write, &format!("/{kind}s/{{id}}"), remove)
+        .post(Permission::Write, &format!("/{kind}s/{{id}}/update"), update)
         .with_extension(kind)
 }
 
 type Kind = Extension<SecretKind>;
 
-async fn list(Extension(kind): Kind, State(app): State<App>, query: Query) -> RouteResult {
+async fn list(Extension(kind): Kind, app: App, query: Query) -> RouteResult {
     let control = app.control()?;
     let filters = match kind {
         SecretKind::Secret => query.filters(&["id", "name", "names", "label"])?,
@@ -45,23 +45,19 @@ async fn list(Extension(kind): Kind, State(app): State<App>, query: Query) -> Ro
     Ok(respond::ok(&secrets.map(|secret| json::Secret::new(secret)).collect::<Vec<_>>()))
 }
 
-async fn inspect(Extension(kind): Kind, State(app): State<App>, Name(id): Name) -> RouteResult {
+async fn inspect(Extension(kind): Kind, app: App, Name(id): Name) -> RouteResult {
     let view = app.control()?.linearizable_view().await?;
     Ok(respond::ok(&json::Secret::new(find::secret(&view, kind, &id)?)))
 }
 
-async fn create(
-    Extension(kind): Kind,
-    State(app): State<App>,
-    Json(spec): Json<json::SecretSpec>,
-) -> RouteResult {
+async fn create(Extension(kind): Kind, app: App, Json(spec): Json<json::SecretSpec>) -> RouteResult {
     let id = app.control()?.create_secret(kind, spec.try_into()?).await?;
     Ok(respond::json(StatusCode::CREATED, &json::SecretCreated { id: id.to_string() }))
 }
 
 async fn update(
     Extension(kind): Kind,
-    State(app): State<App>,
+    app: App,
     Name(id): Name,
     query: Query,
     Json(spec): Json<json::SecretSpec>,
@@ -72,7 +68,7 @@ async fn update(
     Ok(respond::empty())
 }
 
-async fn remove(Extension(kind): Kind, State(app): State<App>, Name(id): Name) -> RouteResult {
+async fn remove(Extension(kind): Kind, app: App, Name(id): Name) -> RouteResult {
     app.control()?.remove_secret(kind, &id).await?;
     Ok(respond::no_content())
 }

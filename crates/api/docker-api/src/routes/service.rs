@@ -2,29 +2,29 @@
 
 use std::collections::BTreeSet;
 
-use axum::extract::State;
 use control::{Control, find};
 use engine_json as json;
 use http::StatusCode;
-use model::{Mode, NetworkId, NodeState, ServiceId, TaskState, UserRole};
+use model::{Mode, NetworkId, NodeState, ServiceId, TaskState};
 use store::View;
 
 use super::network_lookup::{self, FoundNetwork, is_predefined};
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use crate::error::{ApiError, Status};
+use crate::permission::{Content, Permission};
 use crate::request::{App, EncodedAuth, Json, Name, Query, RouteResult, Version};
 use crate::respond;
 
 pub(super) fn routes() -> Routes {
     Routes::default()
-        .get(UserRole::View, "/services", list)
-        .post(UserRole::Deploy, "/services/create", create)
-        .get(UserRole::View, "/services/{id}", inspect)
-        .delete(UserRole::Deploy, "/services/{id}", remove)
-        .post(UserRole::Deploy, "/services/{id}/update", update)
+        .get(Permission::Read(Content::Stack), "/services", list)
+        .post(Permission::Write, "/services/create", create)
+        .get(Permission::Read(Content::Stack), "/services/{id}", inspect)
+        .delete(Permission::Write, "/services/{id}", remove)
+        .post(Permission::Write, "/services/{id}/update", update)
 }
 
-async fn list(State(app): State<App>, query: Query, Version(version): Version) -> RouteResult {
+async fn list(app: App, query: Query, Version(version): Version) -> RouteResult {
     let view = app.control()?.linearizable_view().await?;
     let with_status = query.flag("status") && version >= json::ApiVersion::new(1, 41);
     let filters = query.filters(&["id", "name", "label", "mode", "runtime"])?;
@@ -99,7 +99,7 @@ fn prefix_of(view: &View) -> impl Fn(NetworkId) -> Option<u8> {
     |network| view.network(network).and_then(|network| network.subnet).map(|subnet| subnet.prefix)
 }
 
-async fn inspect(State(app): State<App>, Name(id): Name, query: Query) -> RouteResult {
+async fn inspect(app: App, Name(id): Name, query: Query) -> RouteResult {
     let view = app.control()?.linearizable_view().await?;
     let service = find::service(&view, &id)?;
     let mut response = service_json(&view, service);
@@ -110,7 +110,7 @@ async fn inspect(State(app): State<App>, Name(id): Name, query: Query) -> RouteR
 }
 
 async fn create(
-    State(app): State<App>,
+    app: App,
     Version(version): Version,
     EncodedAuth(auth): EncodedAuth,
     Json(spec): Json<json::ServiceSpec>,
@@ -118,7 +118,10 @@ async fn create(
     let control = app.control()?.with_registry_auth(auth);
     let mut spec = check_spec(spec, version)?;
     if spec.name.is_empty() {
-        spec.name = generate_name(&control.view());
+        // The names of a user's services start with their stack.
+        let stack = spec.labels.get(model::STACK_LABEL).filter(|_| app.principal.is_some());
+        spec.name =
+            generate_name(&control.view(), &stack.map(|stack| format!("{stack}_")).unwrap_or_default());
     }
     let mut spec: model::ServiceSpec = spec.try_into()?;
     resolve_networks(&app, &mut spec).await?;
@@ -132,7 +135,7 @@ async fn create(
 }
 
 async fn update(
-    State(app): State<App>,
+    app: App,
     Name(id): Name,
     query: Query,
     Version(version): Version,
@@ -175,7 +178,7 @@ async fn placement_warning(control: &Control, id: ServiceId, mode: &Mode) -> Opt
     explanation::no_eligible_node_warning(&view, view.service(id)?, json::Time::now().into())
 }
 
-async fn remove(State(app): State<App>, Name(id): Name) -> RouteResult {
+async fn remove(app: App, Name(id): Name) -> RouteResult {
     app.control()?.remove_service(&id).await?;
     Ok(respond::empty())
 }
@@ -224,7 +227,7 @@ pub(super) fn check_spec(
 }
 
 /// Generates an unused name for a service without one.
-fn generate_name(view: &View) -> String {
+fn generate_name(view: &View, prefix: &str) -> String {
     const ADJECTIVES: [&str; 12] = [
         "brisk", "calm", "daring", "eager", "fleet", "gentle", "hardy", "keen", "lively", "merry", "nimble",
         "steady",
@@ -237,7 +240,8 @@ fn generate_name(view: &View) -> String {
     let names = (first..).map(|n| {
         let (adjective, noun) = (ADJECTIVES[n % ADJECTIVES.len()], NOUNS[n / ADJECTIVES.len() % NOUNS.len()]);
         let suffix = n.wrapping_sub(first) / (ADJECTIVES.len() * NOUNS.len());
-        if suffix == 0 { format!("{adjective}_{noun}") } else { format!("{adjective}_{noun}{suffix}") }
+        let suffix = if suffix == 0 { String::new() } else { suffix.to_string() };
+        format!("{prefix}{adjective}_{noun}{suffix}")
     });
     let mut available = names.filter(|name| view.service_by_name(name).is_none());
     available.next().expect("the numbers never end")

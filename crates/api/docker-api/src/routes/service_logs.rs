@@ -6,33 +6,33 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use axum::extract::State;
 use bytes::Bytes;
 use container_json::LogConfig;
 use control::{Control, find};
 use engine_json as json;
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream, SelectAll};
-use model::{ServiceId, Task, TaskId, TaskState, UserRole};
+use model::{ServiceId, Task, TaskId, TaskState};
 use store::View;
 use tokio::sync::watch;
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use crate::backend::{LogLine, LogsRequest};
 use crate::error::ApiError;
+use crate::permission::{Content, Permission};
 use crate::request::{App, Name, Query, RouteResult, Version};
 use crate::respond;
 
 pub(super) fn routes() -> Routes {
-    Routes::default().get(UserRole::View, "/services/{id}/logs", of_service).get(
-        UserRole::View,
+    Routes::default().get(Permission::Read(Content::Public), "/services/{id}/logs", of_service).get(
+        Permission::Read(Content::Public),
         "/tasks/{id}/logs",
         of_task,
     )
 }
 
-async fn of_service(State(app): State<App>, Name(id): Name, query: Query, version: Version) -> RouteResult {
+async fn of_service(app: App, Name(id): Name, query: Query, version: Version) -> RouteResult {
     let control = app.control()?;
     let view = control.linearizable_view().await?;
     let service = find::service(&view, &id)?;
@@ -40,7 +40,7 @@ async fn of_service(State(app): State<App>, Name(id): Name, query: Query, versio
     logs(&app, &control, source, &query, version)
 }
 
-async fn of_task(State(app): State<App>, Name(id): Name, query: Query, version: Version) -> RouteResult {
+async fn of_task(app: App, Name(id): Name, query: Query, version: Version) -> RouteResult {
     let control = app.control()?;
     let view = control.linearizable_view().await?;
     let task = find::task(&view, &id)?;

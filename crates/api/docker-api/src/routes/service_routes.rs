@@ -1,19 +1,18 @@
 //! The list of the routes of services, an extension to Docker's API.
 
-use axum::extract::State;
 use control::RouteStatus;
 use engine_json::RouteSummary;
-use model::UserRole;
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
+use crate::permission::{Content, Permission};
 use crate::request::{App, RouteResult};
 use crate::respond;
 
 pub(super) fn routes() -> Routes {
-    Routes::default().get(UserRole::View, "/drover/routes", list)
+    Routes::default().get(Permission::Read(Content::Shared), "/drover/routes", list)
 }
 
-async fn list(State(app): State<App>) -> RouteResult {
+async fn list(app: App) -> RouteResult {
     let control = app.control()?;
     let view = control.linearizable_view().await?;
     let statuses = control::route_statuses(&view, control.proposer().now());

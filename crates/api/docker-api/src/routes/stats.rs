@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-use axum::extract::State;
 use bytes::Bytes;
 use container_json::{CpuStats, Stats};
 use engine_json::Time;
 use futures_util::stream;
-use model::UserRole;
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use crate::error::ApiError;
+use crate::permission::{Content, Permission};
 use crate::request::{App, Name, Query, RouteResult};
 use crate::respond;
 
@@ -18,10 +17,10 @@ use crate::respond;
 const INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) fn routes() -> Routes {
-    Routes::default().get(UserRole::View, "/containers/{id}/stats", stats)
+    Routes::default().get(Permission::Read(Content::Public), "/containers/{id}/stats", stats)
 }
 
-async fn stats(State(app): State<App>, Name(id): Name, query: Query) -> RouteResult {
+async fn stats(app: App, Name(id): Name, query: Query) -> RouteResult {
     let mut reader = StatsReader { app, id, previous: None };
     let first = reader.read().await?;
     // As in Docker, streaming is the default.

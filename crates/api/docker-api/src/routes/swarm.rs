@@ -1,27 +1,26 @@
 //! Routes that initialize, join, leave and update the cluster.
 
-use axum::extract::State;
 use control::Rotation;
 use engine_json as json;
-use model::UserRole;
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use crate::error::ApiError;
+use crate::permission::{Content, Permission};
 use crate::request::{App, Json, Query, RouteResult, Version};
 use crate::respond;
 
 pub(super) fn routes() -> Routes {
     Routes::default()
-        .get(UserRole::View, "/swarm", inspect)
-        .post(UserRole::Admin, "/swarm/init", init)
-        .post(UserRole::Admin, "/swarm/join", join)
-        .post(UserRole::Admin, "/swarm/leave", leave)
-        .post(UserRole::Admin, "/swarm/update", update)
-        .get(UserRole::Admin, "/swarm/unlockkey", unlock_key)
-        .post(UserRole::Admin, "/swarm/unlock", unlock)
+        .get(Permission::Read(Content::Shared), "/swarm", inspect)
+        .post(Permission::Administer, "/swarm/init", init)
+        .post(Permission::Administer, "/swarm/join", join)
+        .post(Permission::Administer, "/swarm/leave", leave)
+        .post(Permission::Administer, "/swarm/update", update)
+        .get(Permission::Administer, "/swarm/unlockkey", unlock_key)
+        .post(Permission::Administer, "/swarm/unlock", unlock)
 }
 
-async fn inspect(State(app): State<App>) -> RouteResult {
+async fn inspect(app: App) -> RouteResult {
     let view = app.control()?.linearizable_view().await?;
     let cluster =
         view.cluster().ok_or_else(|| ApiError::internal("this manager does not know its cluster yet"))?;
@@ -34,7 +33,7 @@ pub(super) fn tls_info(cluster: &model::Cluster) -> json::TlsInfo {
 }
 
 async fn init(
-    State(app): State<App>,
+    app: App,
     Version(version): Version,
     Json(mut request): Json<json::InitRequest>,
 ) -> RouteResult {
@@ -49,12 +48,12 @@ async fn init(
     Ok(respond::ok(&node.to_string()))
 }
 
-async fn join(State(app): State<App>, Json(request): Json<json::JoinRequest>) -> RouteResult {
+async fn join(app: App, Json(request): Json<json::JoinRequest>) -> RouteResult {
     run_to_completion(async move { app.backend.swarm_join(request).await }).await?;
     Ok(respond::empty())
 }
 
-async fn leave(State(app): State<App>, query: Query) -> RouteResult {
+async fn leave(app: App, query: Query) -> RouteResult {
     let force = query.flag("force");
     run_to_completion(async move { app.backend.swarm_leave(force).await }).await?;
     Ok(respond::empty())
@@ -68,7 +67,7 @@ pub(super) async fn run_to_completion<T: Send + 'static>(
     result.map_err(|error| ApiError::internal(format!("the daemon failed: {error}; see its log")))?
 }
 
-async fn update(State(app): State<App>, query: Query, Json(mut spec): Json<json::SwarmSpec>) -> RouteResult {
+async fn update(app: App, query: Query, Json(mut spec): Json<json::SwarmSpec>) -> RouteResult {
     let control = app.control()?;
     let version = query.version("swarm")?;
     let (worker, manager) =
@@ -93,13 +92,13 @@ async fn update(State(app): State<App>, query: Query, Json(mut spec): Json<json:
     Ok(respond::empty())
 }
 
-async fn unlock_key(State(app): State<App>) -> RouteResult {
+async fn unlock_key(app: App) -> RouteResult {
     let view = app.control()?.linearizable_view().await?;
     let unlock_key = view.cluster().map(|cluster| cluster.unlock_key.0.clone()).unwrap_or_default();
     Ok(respond::ok(&json::UnlockKey { unlock_key }))
 }
 
-async fn unlock(State(app): State<App>, Json(request): Json<json::UnlockKey>) -> RouteResult {
+async fn unlock(app: App, Json(request): Json<json::UnlockKey>) -> RouteResult {
     run_to_completion(async move { app.backend.swarm_unlock(&request.unlock_key).await }).await?;
     Ok(respond::empty())
 }

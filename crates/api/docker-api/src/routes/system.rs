@@ -1,28 +1,27 @@
 //! Routes for ping, version, info, disk usage and registry login.
 
 use axum::body::Body;
-use axum::extract::State;
 use axum::response::Response;
 use engine_json as json;
 use http::{HeaderName, HeaderValue, header};
-use model::{Role, UserRole};
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use crate::backend::{DiskUsageRequest, LocalState, Membership};
 use crate::error::ApiError;
+use crate::permission::{Content, Permission};
 use crate::request::{App, Json, Query, RouteResult, Version};
 use crate::respond;
 
 pub(super) fn routes() -> Routes {
     Routes::default()
         // An extension to Docker's API.
-        .get(UserRole::Admin, "/drover/audit", audit)
-        .get(UserRole::View, "/_ping", ping)
-        .head(UserRole::View, "/_ping", ping_head)
-        .get(UserRole::View, "/version", version)
-        .get(UserRole::View, "/info", info)
-        .get(UserRole::View, "/system/df", disk_usage)
-        .post(UserRole::View, "/auth", login)
+        .get(Permission::Inspect, "/drover/audit", audit)
+        .get(Permission::Read(Content::Public), "/_ping", ping)
+        .head(Permission::Read(Content::Public), "/_ping", ping_head)
+        .get(Permission::Read(Content::Shared), "/version", version)
+        .get(Permission::Read(Content::Shared), "/info", info)
+        .get(Permission::Read(Content::Shared), "/system/df", disk_usage)
+        .post(Permission::Validate, "/auth", login)
 }
 
 async fn ping() -> Response {
@@ -55,15 +54,15 @@ pub(crate) fn swarm_header(membership: &Membership) -> String {
     }
 }
 
-async fn audit(State(app): State<App>, query: Query) -> RouteResult {
+async fn audit(app: App, query: Query) -> RouteResult {
     Ok(respond::ok(&app.backend.audit_records(query.time("since")?).await?))
 }
 
-async fn version(State(app): State<App>) -> Response {
+async fn version(app: App) -> Response {
     respond::ok(&app.backend.version())
 }
 
-async fn info(State(app): State<App>) -> RouteResult {
+async fn info(app: App) -> RouteResult {
     let mut info = app.backend.info().await;
     info.swarm = swarm_info(&app.backend.membership());
     // Clients print only the general warnings.
@@ -73,7 +72,7 @@ async fn info(State(app): State<App>) -> RouteResult {
     Ok(respond::ok(&info))
 }
 
-async fn disk_usage(State(app): State<App>, query: Query, Version(version): Version) -> RouteResult {
+async fn disk_usage(app: App, query: Query, Version(version): Version) -> RouteResult {
     let kinds = query.all("type");
     let valid_kinds = ["container", "image", "volume", "build-cache"];
     if let Some(unknown) = kinds.iter().find(|kind| !valid_kinds.contains(&kind.as_str())) {
@@ -87,7 +86,7 @@ async fn disk_usage(State(app): State<App>, query: Query, Version(version): Vers
     Ok(respond::ok(&usage))
 }
 
-async fn login(State(app): State<App>, Json(auth): Json<json::RegistryAuth>) -> RouteResult {
+async fn login(app: App, Json(auth): Json<json::RegistryAuth>) -> RouteResult {
     Ok(respond::ok(&app.backend.login(auth).await?))
 }
 
@@ -114,7 +113,10 @@ fn swarm_info(membership: &Membership) -> json::SwarmInfo {
         }
         let view = control.view();
         info.nodes = view.node_count() as u64;
-        info.managers = view.nodes().filter(|node| node.role == Role::Manager).count() as u64;
+        // The members of the Raft group, as in the list of nodes: a node has the role before it has joined.
+        let members = control.proposer().status().members;
+        let is_listed = |id: &str| id.parse().is_ok_and(|id| view.node(id).is_some());
+        info.managers = members.iter().filter(|member| is_listed(&member.node_id)).count() as u64;
         super::node::report_former_nodes(&mut info, &view);
         info.warnings.extend(explanation::duplicate_volumes(&view).iter().map(|volume| volume.warning()));
         info.cluster =

@@ -3,22 +3,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use axum::extract::State;
 use control::find;
 use engine_json as json;
-use model::{ServiceId, Spec, Task, TaskState, UserRole};
+use model::{ServiceId, Spec, Task, TaskState};
 use store::View;
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use crate::error::ApiError;
+use crate::permission::{Content, Permission};
 use crate::request::{App, Name, Query, RouteResult};
 use crate::{json_array, respond};
 
 pub(super) fn routes() -> Routes {
-    Routes::default().get(UserRole::View, "/tasks", list).get(UserRole::View, "/tasks/{id}", inspect)
+    Routes::default().get(Permission::Read(Content::Stack), "/tasks", list).get(
+        Permission::Read(Content::Stack),
+        "/tasks/{id}",
+        inspect,
+    )
 }
 
-async fn list(State(app): State<App>, query: Query) -> RouteResult {
+async fn list(app: App, query: Query) -> RouteResult {
     let view = app.control()?.linearizable_view().await?;
     let filters = query.filters(&[
         "id",
@@ -48,7 +52,7 @@ async fn list(State(app): State<App>, query: Query) -> RouteResult {
     Ok(json_array::respond(tasks.into_iter().filter_map(to_json)))
 }
 
-async fn inspect(State(app): State<App>, Name(id): Name) -> RouteResult {
+async fn inspect(app: App, Name(id): Name) -> RouteResult {
     let view = app.control()?.linearizable_view().await?;
     let task = find::task(&view, &id)?;
     let spec =

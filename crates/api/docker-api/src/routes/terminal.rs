@@ -2,19 +2,18 @@
 
 use std::time::Duration;
 
-use axum::extract::State;
 use axum::extract::ws::{Message, Utf8Bytes, WebSocket};
 use container_json::{ExecBody, ExecStart};
 use engine::{Session, TerminalSize};
-use model::UserRole;
 use serde::Deserialize;
 use terminal_screen::{ScreenSize, TerminalScreen};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::Instant;
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use crate::error::ApiError;
 use crate::hijack::websocket::WebSocketRequest;
+use crate::permission::Permission;
 use crate::request::{App, Name, Query, RouteResult};
 
 /// The best shell of the container.
@@ -28,7 +27,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 const SIZE_DEFAULT: ScreenSize = ScreenSize { rows: 24, columns: 80 };
 
 pub(super) fn routes() -> Routes {
-    Routes::default().get(UserRole::Deploy, "/containers/{id}/terminal", terminal)
+    Routes::default().get(Permission::AccessTask, "/containers/{id}/terminal", terminal)
 }
 
 /// A message of the client.
@@ -41,12 +40,7 @@ enum ClientMessage {
     Scroll(i32),
 }
 
-async fn terminal(
-    State(app): State<App>,
-    Name(id): Name,
-    query: Query,
-    websocket: WebSocketRequest,
-) -> RouteResult {
+async fn terminal(app: App, Name(id): Name, query: Query, websocket: WebSocketRequest) -> RouteResult {
     let command = match query.all("cmd") {
         [] => vec!["sh".to_owned(), "-c".to_owned(), SHELL.to_owned()],
         command => command.to_vec(),

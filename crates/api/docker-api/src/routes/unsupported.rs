@@ -2,10 +2,10 @@
 //! names the operation.
 
 use http::{Method, Uri};
-use model::UserRole;
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use crate::error::{ApiError, Status};
+use crate::permission::{Content, Permission};
 use crate::request::Name;
 use crate::respond;
 
@@ -33,9 +33,9 @@ pub(super) const REFUSED: &[(Method, &str, &str)] = &[
 
 pub(super) fn routes() -> Routes {
     Routes::default()
-        .get(UserRole::View, "/plugins", async || respond::ok(&EMPTY))
+        .get(Permission::Read(Content::Shared), "/plugins", async || respond::ok(&EMPTY))
         // `docker inspect NAME` queries plugins as well, and continues only after a 404.
-        .get(UserRole::View, "/plugins/{name}/json", no_plugin)
+        .get(Permission::Read(Content::Shared), "/plugins/{name}/json", no_plugin)
 }
 
 /// Responds to requests without a route.

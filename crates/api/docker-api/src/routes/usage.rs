@@ -4,19 +4,20 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use control::find;
 use futures_util::future::join_all;
 use http_body_util::BodyExt;
-use model::{NodeId, NodeState, UserRole};
+use model::{NodeId, NodeState};
 use monitoring_json::{ObjectKind, UsageReport};
 use node_metrics::{SeriesSubject, UsageQuery};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use store::View;
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use crate::error::ApiError;
 use crate::forward::find_task;
+use crate::permission::{Content, Permission};
 use crate::request::{App, Query, RouteResult};
 use crate::respond;
 
@@ -24,15 +25,15 @@ use crate::respond;
 const NODE_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) fn routes() -> Routes {
-    Routes::default().get(UserRole::View, "/drover/usage", cluster_usage).get(
-        UserRole::View,
+    Routes::default().get(Permission::Read(Content::Shared), "/drover/usage", cluster_usage).get(
+        Permission::Read(Content::Shared),
         "/drover/usage/node",
         node_usage,
     )
 }
 
 /// Responds with the usage of this node, with past usage of the node, or of one task or service.
-async fn node_usage(State(app): State<App>, query: Query) -> RouteResult {
+async fn node_usage(app: App, query: Query) -> RouteResult {
     let series_of = match query.text("series") {
         "" => None,
         "node" => Some(SeriesSubject::Node),
@@ -55,7 +56,7 @@ struct Selection {
 }
 
 /// Responds with the usage of all nodes, or of those that matter for one `node`, `service` or `task`.
-async fn cluster_usage(State(app): State<App>, query: Query) -> RouteResult {
+async fn cluster_usage(app: App, query: Query) -> RouteResult {
     let view = app.control()?.view();
     let selection = select(&view, &query)?;
     let reports = selection.nodes.iter().map(|node| async {
@@ -116,7 +117,7 @@ async fn ask(app: &App, node: NodeId, query: &str) -> Result<UsageReport, ApiErr
     let uri = uri.map_err(|_invalid| ApiError::internal("invalid query"))?;
     if app.backend.membership().node == Some(node) {
         let query = Query::from_uri(&uri)?;
-        let response = node_usage(State(app.clone()), query).await?;
+        let response = node_usage(app.clone(), query).await?;
         return decode(response.into_body()).await;
     }
     let mut request = Request::new(Body::empty());

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use axum::extract::State;
 use engine_json::{User, UserCreate, UserCreated};
 use http::StatusCode;
 use model::UserRole;
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use crate::error::ApiError;
+use crate::permission::Permission;
 use crate::request::{App, Json, Name, RouteResult};
 use crate::respond;
 
@@ -18,18 +18,18 @@ const VALIDITY_MAX: Duration = Duration::from_secs(20 * 365 * 24 * 3600);
 
 pub(super) fn routes() -> Routes {
     Routes::default()
-        .get(UserRole::Admin, "/drover/users", list)
-        .post(UserRole::Admin, "/drover/users/create", create)
-        .delete(UserRole::Admin, "/drover/users/{name}", remove)
+        .get(Permission::Inspect, "/drover/users", list)
+        .post(Permission::Administer, "/drover/users/create", create)
+        .delete(Permission::Administer, "/drover/users/{name}", remove)
 }
 
-async fn list(State(app): State<App>) -> RouteResult {
+async fn list(app: App) -> RouteResult {
     let view = app.control()?.linearizable_view().await?;
     let users = view.cluster().into_iter().flat_map(|cluster| &cluster.users);
     Ok(respond::ok(&users.map(User::from).collect::<Vec<_>>()))
 }
 
-async fn create(State(app): State<App>, Json(body): Json<UserCreate>) -> RouteResult {
+async fn create(app: App, Json(body): Json<UserCreate>) -> RouteResult {
     let UserCreate { name, role, stacks, validity_seconds } = body;
     let role = UserRole::ALL
         .into_iter()
@@ -52,7 +52,7 @@ async fn create(State(app): State<App>, Json(body): Json<UserCreate>) -> RouteRe
     Ok(respond::json(StatusCode::CREATED, &created))
 }
 
-async fn remove(State(app): State<App>, Name(name): Name) -> RouteResult {
+async fn remove(app: App, Name(name): Name) -> RouteResult {
     app.control()?.remove_user(&name).await?;
     Ok(respond::no_content())
 }

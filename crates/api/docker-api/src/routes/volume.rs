@@ -2,32 +2,32 @@
 
 use std::collections::BTreeSet;
 
-use axum::extract::State;
 use container_json::{VolumeBody, VolumeList};
 use engine::{DiskUsageQuery, RemovalCondition};
 use engine_json::ApiVersion;
 use http::StatusCode;
-use model::{UserRole, VolumeId};
+use model::VolumeId;
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use crate::error::ApiError;
 use crate::name_pattern::NamePatterns;
+use crate::permission::{Content, Permission};
 use crate::request::{App, Json, Name, Query, RouteResult, Version};
 use crate::respond;
 
 pub(super) fn routes() -> Routes {
     Routes::default()
-        .get(UserRole::View, "/volumes", list)
-        .post(UserRole::Admin, "/volumes/create", create)
-        .post(UserRole::Admin, "/volumes/prune", prune)
-        .get(UserRole::View, "/volumes/{name}", inspect)
-        .delete(UserRole::Admin, "/volumes/{name}", remove)
+        .get(Permission::Read(Content::Shared), "/volumes", list)
+        .post(Permission::Administer, "/volumes/create", create)
+        .post(Permission::Administer, "/volumes/prune", prune)
+        .get(Permission::Read(Content::Shared), "/volumes/{name}", inspect)
+        .delete(Permission::Administer, "/volumes/{name}", remove)
         // Extensions to Docker's API.
-        .get(UserRole::Admin, "/drover/volumes/{name}/state", state)
-        .delete(UserRole::Admin, "/drover/volumes/{name}", remove_copy)
+        .get(Permission::Inspect, "/drover/volumes/{name}/state", state)
+        .delete(Permission::Administer, "/drover/volumes/{name}", remove_copy)
 }
 
-async fn list(State(app): State<App>, query: Query) -> RouteResult {
+async fn list(app: App, query: Query) -> RouteResult {
     let filters = query.filters(&["dangling", "driver", "label", "name"])?;
     let dangling = filters.flag("dangling")?;
     let names = NamePatterns::regexes(&filters, "name")?;
@@ -52,20 +52,20 @@ async fn volumes_in_use(app: &App) -> BTreeSet<String> {
     mounts.filter(|mount| mount.kind == "volume").map(|mount| mount.name).collect()
 }
 
-async fn inspect(State(app): State<App>, Name(name): Name) -> RouteResult {
+async fn inspect(app: App, Name(name): Name) -> RouteResult {
     Ok(respond::ok(&app.engine.volume(&name).await?))
 }
 
-async fn create(State(app): State<App>, Json(body): Json<VolumeBody>) -> RouteResult {
+async fn create(app: App, Json(body): Json<VolumeBody>) -> RouteResult {
     Ok(respond::json(StatusCode::CREATED, &app.engine.create_volume(body).await?))
 }
 
-async fn remove(State(app): State<App>, Name(name): Name, query: Query) -> RouteResult {
+async fn remove(app: App, Name(name): Name, query: Query) -> RouteResult {
     app.engine.remove_volume(&name, query.flag("force")).await?;
     Ok(respond::no_content())
 }
 
-async fn prune(State(app): State<App>, query: Query, Version(version): Version) -> RouteResult {
+async fn prune(app: App, query: Query, Version(version): Version) -> RouteResult {
     let mut filters = query.filters(&["label", "label!", "all"])?;
     if filters.flag("all")?.is_none() && version < ApiVersion::new(1, 42) {
         filters.add("all", "true");
@@ -73,11 +73,11 @@ async fn prune(State(app): State<App>, query: Query, Version(version): Version) 
     Ok(respond::ok(&app.engine.prune_volumes(filters).await?))
 }
 
-async fn state(State(app): State<App>, Name(name): Name) -> RouteResult {
+async fn state(app: App, Name(name): Name) -> RouteResult {
     Ok(respond::ok(&app.engine.state_of_volume(&name).await?))
 }
 
-async fn remove_copy(State(app): State<App>, Name(name): Name, query: Query) -> RouteResult {
+async fn remove_copy(app: App, Name(name): Name, query: Query) -> RouteResult {
     let id = parse_id(&query)?.ok_or_else(|| ApiError::bad_request("the parameter id is required"))?;
     let generation = query.all("generation").first().cloned();
     app.engine.remove_volume_if(&name, RemovalCondition { id, generation }).await?;

@@ -3,21 +3,22 @@
 use std::collections::BTreeMap;
 
 use axum::body::Body;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::response::Response;
 use container_json::VolumeImported;
 use control::find;
 use engine::{ErrorKind, ImportMode, ImportOptions};
 use http::{HeaderValue, Method};
 use http_body_util::BodyExt;
-use model::{FormatVersion, Node, UserRole};
+use model::{FormatVersion, Node};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use super::volume::parse_id;
 use super::volume_choice;
 use crate::backend::RemoteVolume;
 use crate::error::{ApiError, Status};
+use crate::permission::Permission;
 use crate::request::{App, Name, Query, RouteResult, body_stream};
 use crate::respond;
 
@@ -25,14 +26,14 @@ use crate::respond;
 const WARNING_HEADER: &str = "Drover-Warning";
 
 pub(super) fn routes() -> Routes {
-    Routes::default().get(UserRole::Admin, "/drover/volumes/{name}/export", export).post(
-        UserRole::Admin,
+    Routes::default().get(Permission::Administer, "/drover/volumes/{name}/export", export).post(
+        Permission::Administer,
         "/drover/volumes/{name}/import",
         import,
     )
 }
 
-async fn export(State(app): State<App>, Name(name): Name, query: Query) -> RouteResult {
+async fn export(app: App, Name(name): Name, query: Query) -> RouteResult {
     let (node, may_locate) = (query.text("node"), query.flag("locate"));
     if let Some(remote) = find_remote_volume(&app, &name, node).await? {
         return Ok(respond::archive("application/x-tar", app.backend.export_remote_volume(&remote).await?));
@@ -59,7 +60,7 @@ async fn export(State(app): State<App>, Name(name): Name, query: Query) -> Route
     Ok(response)
 }
 
-async fn import(State(app): State<App>, Name(name): Name, query: Query, body: Body) -> RouteResult {
+async fn import(app: App, Name(name): Name, query: Query, body: Body) -> RouteResult {
     let options = parse_import_options(&query)?;
     let remote = find_remote_volume(&app, &name, query.text("node")).await?;
     let membership = app.backend.membership();

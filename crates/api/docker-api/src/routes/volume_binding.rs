@@ -1,20 +1,19 @@
 //! Binding replicas to a node's copy of a volume.
 
-use axum::extract::State;
 use control::BindRequest;
-use model::UserRole;
 use serde_json::json;
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use super::volume_nodes::{VolumeClient, api_error};
+use crate::permission::Permission;
 use crate::request::{App, Name, Query, RouteResult};
 use crate::respond;
 
 pub(super) fn routes() -> Routes {
-    Routes::default().post(UserRole::Admin, "/drover/volumes/{name}/bind", bind)
+    Routes::default().post(Permission::Administer, "/drover/volumes/{name}/bind", bind)
 }
 
-async fn bind(State(app): State<App>, Name(name): Name, query: Query) -> RouteResult {
+async fn bind(app: App, Name(name): Name, query: Query) -> RouteResult {
     let control = app.control()?;
     let nodes = VolumeClient::new(&app, control.clone());
     let (node, from) = (query.text("node").to_owned(), query.text("from").to_owned());

@@ -1,20 +1,19 @@
 //! Moving a volume to another node of the cluster.
 
-use axum::extract::State;
 use control::MoveRequest;
-use model::UserRole;
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
 use super::volume_nodes::{VolumeClient, api_error};
 use crate::error::ApiError;
+use crate::permission::Permission;
 use crate::request::{App, Name, Query, RouteResult};
 use crate::respond;
 
 pub(super) fn routes() -> Routes {
-    Routes::default().post(UserRole::Admin, "/drover/volumes/{name}/move", move_volume)
+    Routes::default().post(Permission::Administer, "/drover/volumes/{name}/move", move_volume)
 }
 
-async fn move_volume(State(app): State<App>, Name(name): Name, query: Query) -> RouteResult {
+async fn move_volume(app: App, Name(name): Name, query: Query) -> RouteResult {
     let control = app.control()?;
     let nodes = VolumeClient::new(&app, control.clone());
     let request =

@@ -4,20 +4,19 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::extract::State;
 use bytes::Bytes;
 use cluster_monitoring::{changes, snapshot};
 use consensus::Status;
 use engine_json::Time;
 use futures_util::stream::{self, StreamExt};
 use http::StatusCode;
-use model::UserRole;
 use monitoring_json::WatchEvent;
 use store::View;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
+use crate::permission::{Content, Permission};
 use crate::request::{App, Query, RouteResult};
 use crate::respond;
 
@@ -29,11 +28,11 @@ const INTERVAL_MIN: Duration = Duration::from_millis(100);
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 pub(super) fn routes() -> Routes {
-    Routes::default().get(UserRole::View, "/drover/watch", watch_state)
+    Routes::default().get(Permission::Read(Content::Public), "/drover/watch", watch_state)
 }
 
 /// Streams the present state and further changes, or responds with the past ones if there is a time `since`.
-async fn watch_state(State(app): State<App>, query: Query) -> RouteResult {
+async fn watch_state(app: App, query: Query) -> RouteResult {
     if let Some(since) = query.time("since")? {
         // On a worker, this explains that it has no history.
         let _control = app.control()?;

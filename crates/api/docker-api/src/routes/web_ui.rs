@@ -7,7 +7,8 @@ use http::{HeaderMap, HeaderValue, StatusCode, header};
 use model::UserRole;
 use serde_json::json;
 
-use super::route_roles::Routes;
+use super::route_table::Routes;
+use crate::permission::{Content, Permission};
 use crate::request::RouteResult;
 use crate::respond;
 
@@ -21,12 +22,14 @@ pub(crate) struct ClientRole(pub UserRole);
 
 pub(super) fn routes() -> Routes {
     Routes::default()
-        .get(UserRole::View, "/ui", async || file("index.html", &HeaderMap::new()))
-        .get(UserRole::View, "/ui/", async || file("index.html", &HeaderMap::new()))
-        .get(UserRole::View, "/ui/{file}", async |Path(name): Path<String>, headers: HeaderMap| {
-            file(&name, &headers)
-        })
-        .get(UserRole::View, "/drover/access", access)
+        .get(Permission::Read(Content::Public), "/ui", async || file("index.html", &HeaderMap::new()))
+        .get(Permission::Read(Content::Public), "/ui/", async || file("index.html", &HeaderMap::new()))
+        .get(
+            Permission::Read(Content::Public),
+            "/ui/{file}",
+            async |Path(name): Path<String>, headers: HeaderMap| file(&name, &headers),
+        )
+        .get(Permission::Read(Content::Shared), "/drover/access", access)
 }
 
 fn file(name: &str, headers: &HeaderMap) -> RouteResult {

@@ -1,0 +1,133 @@
+//! No name of an object makes a confidential value appear for the role `view` or on the read-only socket.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::{Read, Write};
+use std::os::unix::net::UnixStream;
+
+use serde_json::{Value, json};
+
+use crate::support::{Client, Lab, Service};
+
+/// In base64, it is `ENCODED_MARKER`.
+const MARKER: &str = "HIDDEN";
+const ENCODED_MARKER: &str = "SElEREVO";
+/// Makes streams end, and asks for all details.
+const QUERY: &str = "since=1&until=0s&stream=false&one-shot=true&stdout=1&all=1&verbose=1&insertDefaults=1";
+
+#[test]
+fn no_response_has_a_confidential_value_whatever_its_object_is_named() {
+    let lab = Lab::start("masking", 1, 0);
+    Client { lab: &lab, host: "m1", program: "drover" }.load("busybox");
+    let dir = lab.host_dir("m1");
+    let document: Value =
+        serde_json::from_str(&send(&lab, "GET /drover/openapi.json", &Value::Null)).unwrap();
+    let paths = document["paths"].as_object().unwrap();
+    let is_word = |word: &&str| word.len() > 1 && word.bytes().all(|byte| byte.is_ascii_lowercase());
+    let words: BTreeSet<&str> = paths.keys().flat_map(|path| path.split('/')).filter(is_word).collect();
+    assert!(words.contains("stats") && words.contains("events"), "{words:?}");
+    create_objects(&lab, &words);
+    let user = dir.join("viewer").display().to_string();
+    lab.drover("m1", &format!("user create viewer --role view --output {user}")).success();
+    let readable = paths.iter().filter(|(_, methods)| methods.get("get").is_some());
+    let mut targets: BTreeSet<String> =
+        readable.flat_map(|(path, _)| words.iter().map(|word| fill_in(path, word))).collect();
+    targets.extend(["axeww", "e", "-ef%20e", "-ef"].map(|it| format!("/containers/top/top?ps_args={it}")));
+
+    let address = lab.address("m1");
+    for (options, server) in [
+        (format!("--unix-socket {}", dir.join("drover-read.sock").display()), "http://localhost".to_owned()),
+        (
+            format!("--cacert {user}/ca.pem --cert {user}/cert.pem --key {user}/key.pem"),
+            format!("https://{address}:2376"),
+        ),
+    ] {
+        let urls: String = targets.iter().map(|target| format!("url = \"{server}{target}\"\n")).collect();
+        fs::write(dir.join("urls"), urls).unwrap();
+        let (urls, output) = (dir.join("urls").display().to_string(), dir.join("responses"));
+        let curl = format!(
+            "curl -sS --noproxy '*' --max-time 60 {options} --write-out '\\n%{{url}} %{{http_code}}\\n'"
+        );
+        lab.sh("m1", &format!("{curl} --config {urls} > {}", output.display())).success();
+
+        let responses = String::from_utf8_lossy(&fs::read(output).unwrap()).into_owned();
+        assert_eq!(find_leak(&responses), None);
+        assert!(responses.contains("PASSWORD=***") && responses.contains("container_label_"));
+        assert!(!responses.lines().any(|line| line.ends_with(" 500")), "a response could not be masked");
+    }
+    for path in
+        ["/services/stats", "/containers/events/json", "/images/get/history", "/volumes/json", "/configs/top"]
+    {
+        assert!(
+            find_leak(&send(&lab, &format!("GET {path}"), &Value::Null)).is_some(),
+            "{path} has the marker"
+        );
+    }
+}
+
+/// Creates objects of each kind with each name, and with the marker in each confidential field.
+fn create_objects(lab: &Lab, names: &BTreeSet<&str>) {
+    let context = lab.host_dir("m1").join("context");
+    fs::create_dir(&context).unwrap();
+    let dockerfile =
+        format!("FROM busybox\nARG TOKEN\nENV PASSWORD={MARKER}\nRUN true\nONBUILD ENV A={MARKER}\n");
+    fs::write(context.join("Dockerfile"), dockerfile).unwrap();
+    lab.drover("m1", &format!("build -q -t image --build-arg TOKEN={MARKER} {}", context.display()))
+        .success();
+    let env = json!([format!("PASSWORD={MARKER}")]);
+    let labels = json!({"traefik.http.middlewares.a.basicauth.users": MARKER, "shown": "yes"});
+    let options = json!({"type": "cifs", "device": "//nas.test/share", "o": format!("password={MARKER}")});
+    let mount =
+        json!({"Type": "volume", "Target": "/data", "VolumeOptions": {"DriverConfig": {"Options": options}}});
+    for name in names {
+        let container = json!({"Image": "image", "Env": env, "Labels": labels, "Mounts": [mount]});
+        // Its task stays pending.
+        let task = json!({"ContainerSpec": container, "Placement": {"Constraints": ["node.id==none"]}});
+        send(lab, "POST /services/create", &json!({"Name": name, "Labels": labels, "TaskTemplate": task}));
+        for kind in ["configs", "secrets"] {
+            send(
+                lab,
+                &format!("POST /{kind}/create"),
+                &json!({"Name": name, "Labels": labels, "Data": ENCODED_MARKER}),
+            );
+        }
+        send(lab, "POST /networks/create", &json!({"Name": name, "Driver": "overlay", "Labels": labels}));
+        send(lab, "POST /volumes/create", &json!({"Name": name, "DriverOpts": options, "Labels": labels}));
+        send(lab, &format!("POST /images/image/tag?repo={name}"), &Value::Null);
+        let container = json!({"Image": "image", "Env": env, "Labels": labels, "Cmd": ["sleep", "999"]});
+        send(lab, &format!("POST /containers/create?name={name}"), &container);
+    }
+    lab.drover("m1", "start top").success();
+    lab.drover("m1", "service update --detach --no-resolve-image --force stats").success();
+    Service::create(lab, "m1", "with-task", &format!("--env PASSWORD={MARKER} busybox sleep 999"))
+        .wait_until_running(1);
+}
+
+/// Sends a request with full access, and returns the body of its successful response.
+fn send(lab: &Lab, request: &str, body: &Value) -> String {
+    let body = if body.is_null() { String::new() } else { body.to_string() };
+    let mut stream = UnixStream::connect(lab.socket("m1")).unwrap();
+    let length = body.len();
+    write!(
+        stream,
+        "{request} HTTP/1.0\r\nContent-Type: application/json\r\nContent-Length: {length}\r\n\r\n{body}"
+    )
+    .unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    assert!(response.starts_with("HTTP/1.0 20"), "{request}: {response}");
+    response.split_once("\r\n\r\n").unwrap().1.to_owned()
+}
+
+/// Returns the target of a request with the name in place of each parameter.
+fn fill_in(path: &str, name: &str) -> String {
+    let segments: Vec<&str> =
+        path.split('/').map(|part| if part.starts_with('{') { name } else { part }).collect();
+    format!("{}?{QUERY}", segments.join("/"))
+}
+
+/// Returns the text around a marker. A short response is followed by its URL.
+fn find_leak(responses: &str) -> Option<String> {
+    let start = [MARKER, ENCODED_MARKER, "SWMTKN-1-"].iter().find_map(|marker| responses.find(marker))?;
+    Some(responses[responses.floor_char_boundary(start.saturating_sub(200))..].chars().take(2000).collect())
+}
