@@ -197,7 +197,7 @@ impl PortFailure {
     pub fn remedy(&self) -> String {
         let (port, protocol) = (self.port, self.protocol.as_str());
         format!(
-            "stop the program that `ss --{protocol} -lnp sport = :{port}` shows on the node, or publish another port"
+            "publish another port, or stop the program that `ss --{protocol} -lnp sport = :{port}` shows on the node, unless it is the daemon"
         )
     }
 }
