@@ -73,8 +73,7 @@ fn clients_need_a_certificate_of_the_configured_authority() {
     };
     config("client-key.pem").fails_with(&["server.pem cannot be used with tlskey"]);
     config("server-key.pem").prints(&["configuration OK"]);
-    lab.run_lab("kill", &["--daemon", "m1"]).success();
-    lab.run_lab("start", &["m1"]).success();
+    restart_without_the_address(&lab);
     let docker = |client: &str| {
         let flags =
             format!("--tlscacert {dir}/ca.pem --tlscert {dir}/{client}.pem --tlskey {dir}/{client}-key.pem");
@@ -86,6 +85,28 @@ fn clients_need_a_certificate_of_the_configured_authority() {
     assert!(!docker("stranger").is_success());
     assert!(!lab.docker("m1", &format!("-H tcp://{address}:2376 volume create plain")).is_success());
     assert_eq!(lab.docker("m1", "volume ls --quiet").success().trim(), "client");
+}
+
+/// Restarts the daemon while its host lacks the address of `--listen` and `--metrics-addr`, and then restores that.
+fn restart_without_the_address(lab: &Lab) {
+    let address = lab.address("m1");
+    let own =
+        lab.sh("m1", &format!("ip -o address show to {address} | awk '{{print $4, \"dev\", $2}}'")).success();
+    let warnings = || lab.docker("m1", "info --format {{.Warnings}}").into_result();
+    lab.run_lab("kill", &["--daemon", "m1"]).success();
+    lab.sh("m1", &format!("ip address del {own}")).success();
+
+    lab.run_lab("start", &["m1"]).success();
+
+    let (reported, _) = eventually(60, "the Unix socket is served", warnings);
+    for port in [2376, 9323] {
+        assert!(reported.contains(&format!("cannot listen on {address}:{port}")), "{reported}");
+    }
+    lab.sh("m1", &format!("ip address add {own}")).success();
+    eventually(30, "the warnings end", || {
+        warnings().and_then(|text| if text.contains("cannot listen") { Err(text) } else { Ok(()) })
+    });
+    lab.sh("m1", &format!("curl -sf -m 20 {address}:9323/metrics")).success();
 }
 
 #[test]

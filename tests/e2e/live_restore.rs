@@ -47,6 +47,7 @@ fn containers_keep_running_while_the_daemon_is_replaced() {
     eventually(10, "the container exits without a daemon", || {
         if brief_proc_dir.exists() { Err("it runs".to_owned()) } else { Ok(()) }
     });
+    clients_of_the_host_fail(&lab);
     lab.run_lab("start", &["m1"]).success();
     eventually(20, "the daemon answers again", || client.run("ps -q").into_result());
     ping().prints(&["OK"]);
@@ -63,6 +64,24 @@ fn containers_keep_running_while_the_daemon_is_replaced() {
     let names: Vec<String> = (0..COUNT).map(|number| format!("box{number}")).collect();
     client.run(&format!("rm -f brief again tool {}", names.join(" "))).success();
     lab.wait_until_clean();
+}
+
+/// Asserts that clients do not wait for a daemon that was killed, nor for one whose start has failed.
+fn clients_of_the_host_fail(lab: &Lab) {
+    let assert_refused = || {
+        eventually(10, "the socket is hidden", || {
+            if lab.socket("m1").exists() { Err("it is visible".to_owned()) } else { Ok(()) }
+        });
+        lab.sh("m1", "timeout 20 drover ps").fails_with(&["Cannot connect"]);
+    };
+    assert_refused();
+    let dir = lab.host_dir("m1").display().to_string();
+    let flags =
+        format!("--config-file {dir}/daemon.json --data-root {dir}/data --listen unix://{dir}/drover.sock");
+    // The second socket cannot be created, after the first one was restored.
+    lab.drover("m1", &format!("daemon {flags} --listen unix://{dir}/daemon.json/api.sock"))
+        .fails_with(&["daemon.json"]);
+    assert_refused();
 }
 
 /// Starts clients that follow logs, are attached or execute a command until the daemon is killed.

@@ -38,10 +38,11 @@ use crate::audit::AuditLog;
 use crate::backup_schedule::BackupSchedule;
 use crate::config::{Config, LOCK_FILE, Listen};
 use crate::engine::Engine;
-use crate::listeners::Listeners;
+use crate::listeners::{Listeners, SocketStore};
 use crate::reexec::{self, InheritedState, Reexec};
 use crate::registry::{self, NodeRegistry};
-use crate::{data_root_format, engine_id, service_manager, tls_connections, unauthenticated_api};
+use crate::tcp_endpoint::{MissingAddresses, TcpEndpoint, TcpService};
+use crate::{data_root_format, engine_id, service_manager, unauthenticated_api};
 
 /// Timeout for the lock of a directory that another daemon holds.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -52,6 +53,8 @@ const CONNECTIONS_CAPACITY: usize = 64;
 /// The control sockets of the processes that outlive the daemon, in the run directory.
 pub const DATAPLANE_SOCKET: &str = "dataplane.sock";
 pub const SOCKET_STORE_SOCKET: &str = "listeners.sock";
+/// The file in the run directory that the daemon with the stored sockets locks.
+const SOCKET_STORE_LOCK: &str = "listeners.lock";
 
 /// The directories in the data root and in the run directory that only root may access.
 const PRIVATE_DATA_DIRS: &[&str] = &["containers", "engine", "images", "networks", "registry", "volumes"];
@@ -77,7 +80,7 @@ pub async fn run(mut config: Config) -> anyhow::Result<()> {
     create_private_dirs(&config.exec_root, PRIVATE_RUN_DIRS)?;
     let mut terminate = signal(SignalKind::terminate()).context("listen for the stop signal")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("listen for the interrupt signal")?;
-    let store_lock = lock_directory(&config.exec_root, "listeners.lock", "--exec-root").await;
+    let store_lock = lock_directory(&config.exec_root, SOCKET_STORE_LOCK, "--exec-root").await;
     if let Err(error) = &store_lock {
         let error = format!("{error:#}");
         tracing::warn!(
@@ -85,8 +88,13 @@ pub async fn run(mut config: Config) -> anyhow::Result<()> {
             "cannot store the socket of the Engine API: containers that have it mounted lose it when this daemon exits"
         );
     }
+    if store_lock.is_ok() {
+        crate::daemon_ports::take_from_proxy(&config).await?;
+    }
     let socket_store =
         store_lock.is_ok().then(|| dataplane_handle(&config, SOCKET_STORE_SOCKET, 1)).transpose()?;
+    let lock_file = config.exec_root.join(SOCKET_STORE_LOCK);
+    let socket_store = socket_store.map(|process| SocketStore { process, lock_file });
     let mut listeners = Listeners::open(&config.api, socket_store).await?;
     let (api_connections, connections_of_managers) = mpsc::channel(CONNECTIONS_CAPACITY);
     let (engine, network, registry) = assemble(&config, engine_id, api_connections).await?;
@@ -95,13 +103,8 @@ pub async fn run(mut config: Config) -> anyhow::Result<()> {
     let engine = Arc::new(engine);
     let (stop, stopped) = watch::channel(false);
     let mut serving = JoinSet::new();
-    match (registry, config.registry_port) {
-        (Some(registry), Some(port)) => {
-            if let Some(server) = registry.listen(port, network.clone()).await {
-                serving.spawn(server.run(stopped.clone()));
-            }
-        }
-        (None, _) | (_, None) => registry::release_port(&network).await,
+    if let Some(server) = registry::listen(registry, network.clone(), engine.clone()).await {
+        serving.spawn(server.run(stopped.clone()));
     }
     let (collector, shutdown) = (engine.image_gc.clone(), stopped.clone());
     serving.spawn(async move { collector.run(shutdown).await });
@@ -127,21 +130,16 @@ pub async fn run(mut config: Config) -> anyhow::Result<()> {
         }
     });
     if let Some(address) = &config.monitoring.metrics_addr {
-        let listener = tokio::net::TcpListener::bind(address).await;
-        let listener = Listener::Tcp(listener.with_context(|| format!("serve metrics at {address}"))?);
-        serving.spawn(docker_api::serve(listener, Access::Metrics, engine.clone(), stopped.clone()));
+        listeners.tcp.push(TcpEndpoint::open(address, TcpService::Metrics).await);
+    }
+    for endpoint in std::mem::take(&mut listeners.tcp) {
+        serving.spawn(endpoint.serve(engine.clone(), stopped.clone()));
     }
     let connections =
         ReceiverStream::new(connections_of_managers).map(|tunnel| Box::new(tunnel) as Connection);
     let managers = Listener::Managers(connections.boxed());
     serving.spawn(docker_api::serve(managers, Access::Forwarded, engine.clone(), stopped.clone()));
-    for (listener, access) in std::mem::take(&mut listeners.all) {
-        let listener = match (listener, access) {
-            (Listener::Tcp(listener), Access::User) => {
-                Listener::Users(tls_connections::accept_users(listener, engine.clone()))
-            }
-            (listener, _) => listener,
-        };
+    for (listener, access) in std::mem::take(&mut listeners.unix) {
         serving.spawn(docker_api::serve(listener, access, engine.clone(), stopped.clone()));
     }
     tracing::info!(data_root = %config.data_root.display(), listen = ?config.api.listen, config_file = ?config.file, "ready");
@@ -281,15 +279,14 @@ async fn assemble(
     id: String,
     api_connections: mpsc::Sender<Tunnel>,
 ) -> anyhow::Result<(Engine, Network, Option<NodeRegistry>)> {
-    let host = Host::detect(config.hostname.clone(), config.labels.clone(), config.generic_resources.clone());
+    let host = Host::detect(
+        config.hostname.clone(),
+        config.labels.clone(),
+        config.generic_resources.clone(),
+        crate::daemon_ports::configured(config),
+    );
     let content_exchange = ContentExchange::default();
-    let images = ImageStore::open(image::Config {
-        root: config.data_root.join("images"),
-        peers: Arc::new(content_exchange.clone()),
-        ..config.registries.image_config()
-    })
-    .await
-    .context("open the images")?;
+    let images = open_images(config, &id, content_exchange.clone()).await?;
     let own_binary = std::env::current_exe().context("find this program")?;
     let name = embedded_image::NAME.parse().context("name the embedded image")?;
     images.install_embedded(&name, &own_binary).await.context("install the embedded image")?;
@@ -317,8 +314,7 @@ async fn assemble(
     names.resume().await;
     let builder = Builder::new(engine.clone(), images.clone(), config.data_root.join("build")).await;
     let managers = watch::Sender::default();
-    let registry_dir = config.data_root.join("registry");
-    let registry = NodeRegistry::open(&registry_dir, managers.subscribe(), content_exchange.clone()).await;
+    let registry = NodeRegistry::open(config, &id, managers.subscribe(), content_exchange.clone()).await;
     let mut content_providers: Vec<Box<dyn ContentProvider>> = vec![Box::new(images.clone())];
     content_providers.extend(registry.as_ref().map(NodeRegistry::content));
     let node_metrics = Arc::new(NodeMetrics::new(engine.clone(), dataplane.clone()));
@@ -345,6 +341,7 @@ async fn assemble(
         host,
         data_root,
         warnings: config.warnings.clone(),
+        missing_addresses: MissingAddresses::default(),
         network_settings: config.networks.settings.clone(),
         images,
         builder,
@@ -359,6 +356,13 @@ async fn assemble(
         overlays,
     };
     Ok((engine, network, registry))
+}
+
+async fn open_images(config: &Config, engine_id: &str, peers: ContentExchange) -> anyhow::Result<ImageStore> {
+    let mut images = config.registries.image_config();
+    images.registry.local_registry = registry::local_registry(config, engine_id);
+    let images = image::Config { root: config.data_root.join("images"), peers: Arc::new(peers), ..images };
+    ImageStore::open(images).await.context("open the images")
 }
 
 pub async fn open_containers(config: &Config) -> anyhow::Result<Containers> {

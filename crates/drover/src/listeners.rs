@@ -3,110 +3,120 @@
 //!
 //! A container that bind-mounts a Unix socket keeps that inode, whatever is created at its path later. So the socket
 //! stays the same across restarts of the daemon: a process of its own stores the file descriptor meanwhile, and
-//! connections from containers wait in the backlog.
+//! connections from containers wait in the backlog. The file is hidden meanwhile, so that clients on the host fail.
 
 use std::collections::BTreeMap;
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
-use dataplane::Dataplane;
+use dataplane::{DaemonSockets, Dataplane, SocketFile};
 use docker_api::{Access, Listener};
 
 use crate::config::{ApiConfig, Listen, SOCKET_DEFAULT, Tls, TlsFiles};
+use crate::tcp_endpoint::{TcpEndpoint, TcpService};
 use crate::{docker_socket, socket_group, tls_connections};
 
 /// The sockets beside each Unix socket, by the suffix of their names.
 const RESTRICTED: [(&str, Access); 2] = [("cluster", Access::Cluster), ("read", Access::ReadOnly)];
 
-/// Sockets in the store that outlives the daemon, by [`name`].
+/// Sockets in the store that outlives the daemon, by [`SocketFile::name`].
 type StoredSockets = BTreeMap<String, Vec<OwnedFd>>;
 
 /// The listening sockets of the Engine API.
+#[derive(Default)]
 pub struct Listeners {
-    pub all: Vec<(Listener, Access)>,
+    pub unix: Vec<(Listener, Access)>,
+    pub tcp: Vec<TcpEndpoint>,
     /// The descriptors that systemd passed, which stay open for the binary of an upgrade.
     pub activated: Vec<OwnedFd>,
-    /// The Unix sockets that this daemon opened itself, with their ids in the descriptor store.
-    unix_sockets: Vec<(PathBuf, String)>,
+    /// The Unix sockets that this daemon opened itself.
+    unix_sockets: Vec<(SocketFile, OwnedFd)>,
+}
+
+/// The process that holds the Unix sockets while no daemon runs.
+pub struct SocketStore {
+    pub process: Dataplane,
+    /// The file that this daemon has locked, by which the process learns of its end.
+    pub lock_file: PathBuf,
 }
 
 impl Listeners {
-    /// Listens on the addresses of the configuration, and takes over the sockets that systemd opened. The store is a
-    /// process that holds the sockets while no daemon runs; it is absent if another daemon has it.
-    pub async fn open(config: &ApiConfig, store: Option<Dataplane>) -> anyhow::Result<Self> {
-        let passed = passed_descriptors();
-        let mut activated = activated_sockets(&passed)?;
-        let mut stored = match store.clone() {
+    /// Listens on the addresses of the configuration, and takes over the sockets that systemd opened. The store is absent
+    /// if another daemon has it.
+    pub async fn open(config: &ApiConfig, store: Option<SocketStore>) -> anyhow::Result<Self> {
+        let mut listeners = Self::default();
+        listeners.activated = passed_descriptors();
+        let mut activated = activated_sockets(&listeners.activated)?;
+        let mut stored = match store.as_ref().map(|store| store.process.clone()) {
             Some(store) => tokio::task::spawn_blocking(move || store.stored()).await?.unwrap_or_else(|error| {
                 tracing::warn!(%error, "containers that have the API's socket mounted have to be started again");
                 StoredSockets::new()
             }),
             None => StoredSockets::new(),
         };
-        let (mut listeners, mut to_store) =
-            (Self { all: Vec::new(), activated: passed, unix_sockets: Vec::new() }, StoredSockets::new());
         for address in &config.listen {
             if let Some(index) = activated.iter().position(|socket| socket.is_at(address)) {
-                listeners.add(activated.remove(index).into_listener()?, config)?;
+                listeners.add_activated(activated.remove(index), config)?;
                 continue;
             }
-            let listener = match address {
-                Listen::Unix(path) => listeners.open_unix(path, &mut stored, &mut to_store)?,
+            match address {
+                Listen::Unix(path) => listeners.open_unix(path, Access::Full, &mut stored)?,
                 Listen::Tcp(address) => {
-                    let listener = tokio::net::TcpListener::bind(address).await;
-                    Listener::Tcp(listener.with_context(|| format!("listen on {address}"))?)
+                    listeners.tcp.push(TcpEndpoint::open(address, tcp_service(config, address)?).await);
                 }
-            };
-            listeners.add(listener, config)?;
+            }
         }
-        listeners.open_restricted(config, &mut stored, &mut to_store);
+        listeners.open_restricted(config, &mut stored);
         for socket in activated {
-            listeners.add(socket.into_listener()?, config)?;
+            listeners.add_activated(socket, config)?;
         }
         listeners.grant_access(config);
-        if let Some(store) = store.filter(|_| !to_store.is_empty()) {
-            // Nobody has to wait for it: it counts once this daemon ends.
-            tokio::task::spawn_blocking(move || {
-                if let Err(error) = store.store_exclusively(to_store) {
-                    let error = format!("{:#}", anyhow::Error::from(error));
-                    tracing::warn!(
-                        error,
-                        "cannot store the socket of the Engine API: containers that have it mounted lose it when this daemon exits"
-                    );
-                }
-            });
+        if let Some(store) = store.filter(|_| !listeners.unix_sockets.is_empty()) {
+            listeners.store(store)?;
         }
         Ok(listeners)
     }
 
-    /// Adds a listener with full access, or for users who authenticate with certificates of the cluster.
-    fn add(&mut self, listener: Listener, config: &ApiConfig) -> anyhow::Result<()> {
-        let Listener::Tcp(tcp) = listener else {
-            self.all.push((listener, Access::Full));
-            return Ok(());
-        };
-        if matches!(config.tls, Tls::Off | Tls::Files(TlsFiles { client_ca: None, .. })) {
-            let address = tcp.local_addr().map(|address| address.to_string()).unwrap_or_default();
-            tracing::warn!(%address, "the API is served without authentication: whoever reaches this port is root on this host");
+    /// Passes the Unix sockets to the store, in the background: that counts only once this daemon ends.
+    fn store(&self, SocketStore { process, lock_file }: SocketStore) -> std::io::Result<()> {
+        let (mut files, mut sockets) = (Vec::new(), StoredSockets::new());
+        for (file, socket) in &self.unix_sockets {
+            files.push(file.clone());
+            sockets.insert(file.name.clone(), vec![socket.try_clone()?]);
         }
-        self.all.push(match &config.tls {
-            Tls::Off => (Listener::Tcp(tcp), Access::Full),
-            Tls::Cluster => (Listener::Tcp(tcp), Access::User),
-            Tls::Files(files) => (
-                Listener::Tls(tls_connections::accept_clients(tcp, tls_connections::acceptor(files)?)),
-                Access::Full,
-            ),
+        process.hide_without_daemon(DaemonSockets { lock_file, files });
+        tokio::task::spawn_blocking(move || {
+            if let Err(error) = process.store_exclusively(sockets) {
+                let error = format!("{:#}", anyhow::Error::from(error));
+                tracing::warn!(
+                    error,
+                    "cannot store the socket of the Engine API: containers that have it mounted lose it when this daemon exits"
+                );
+            }
         });
+        Ok(())
+    }
+
+    fn add_activated(&mut self, socket: ActivatedSocket, config: &ApiConfig) -> anyhow::Result<()> {
+        match socket {
+            ActivatedSocket::Unix(listener) => self.unix.push((unix_listener(listener)?, Access::Full)),
+            ActivatedSocket::Tcp(listener) => {
+                listener.set_nonblocking(true)?;
+                let service = tcp_service(config, &listener.local_addr()?.to_string())?;
+                self.tcp
+                    .push(TcpEndpoint::with_listener(tokio::net::TcpListener::from_std(listener)?, service));
+            }
+        }
         Ok(())
     }
 
     /// Sets the group of the Unix sockets, and links the socket of Docker. An error is logged.
     fn grant_access(&self, config: &ApiConfig) {
         if let Some(group) = socket_group::resolve(config) {
-            for (path, _) in &self.unix_sockets {
+            for (SocketFile { path, .. }, _) in &self.unix_sockets {
                 if let Err(error) = std::os::unix::fs::lchown(path, None, Some(group)) {
                     tracing::warn!(path = %path.display(), %error, "cannot set the group of a socket");
                 }
@@ -126,50 +136,55 @@ impl Listeners {
     }
 
     /// Opens the sockets for the whole cluster and for reading beside each Unix socket. An error is logged.
-    fn open_restricted(
-        &mut self,
-        config: &ApiConfig,
-        stored: &mut StoredSockets,
-        to_store: &mut StoredSockets,
-    ) {
+    fn open_restricted(&mut self, config: &ApiConfig, stored: &mut StoredSockets) {
         for address in &config.listen {
             let Listen::Unix(path) = address else { continue };
             for (suffix, access) in RESTRICTED {
-                let path = path_with_suffix(path, suffix);
-                match self.open_unix(&path, stored, to_store) {
-                    Ok(listener) => self.all.push((listener, access)),
-                    Err(error) => {
-                        tracing::warn!(error = format!("{error:#}"), "a socket of the API is missing")
-                    }
+                if let Err(error) = self.open_unix(&path_with_suffix(path, suffix), access, stored) {
+                    tracing::warn!(error = format!("{error:#}"), "a socket of the API is missing");
                 }
             }
         }
     }
 
-    fn open_unix(
-        &mut self,
-        path: &Path,
-        stored: &mut StoredSockets,
-        to_store: &mut StoredSockets,
-    ) -> anyhow::Result<Listener> {
+    fn open_unix(&mut self, path: &Path, access: Access, stored: &mut StoredSockets) -> anyhow::Result<()> {
         let listener = listen_unix(path, stored)?;
-        let name = socket_id(path, path).with_context(|| format!("look at {}", path.display()))?;
-        to_store.insert(name.clone(), vec![listener.try_clone()?.into()]);
-        self.unix_sockets.push((path.to_owned(), name));
-        ActivatedSocket::Unix(listener).into_listener()
+        let file = SocketFile::at(path).with_context(|| format!("look at {}", path.display()))?;
+        self.unix_sockets.push((file, listener.try_clone()?.into()));
+        self.unix.push((unix_listener(listener)?, access));
+        Ok(())
     }
 
     /// Hides the Unix sockets, so that clients on this host fail at once instead of waiting for the next daemon.
     pub fn hide(&self) {
-        for (path, id) in &self.unix_sockets {
-            // Another daemon may have replaced the socket by its own.
-            if socket_id(path, path).is_ok_and(|name| name == *id)
-                && let Err(error) = std::fs::rename(path, hidden_path(path))
-            {
-                tracing::warn!(path = %path.display(), %error, "cannot hide the socket of the Engine API: its clients will wait for the next daemon");
-            }
+        for (file, _) in &self.unix_sockets {
+            file.hide();
         }
     }
+}
+
+/// Ends the wait of clients after a failed start. The store does the same, unless it is of an earlier release.
+impl Drop for Listeners {
+    fn drop(&mut self) {
+        self.unix_sockets.iter().for_each(|(file, socket)| file.hide_and_disconnect(socket));
+    }
+}
+
+/// Returns how the API is served at a TCP address, and warns if that is without authentication.
+fn tcp_service(config: &ApiConfig, address: &str) -> anyhow::Result<TcpService> {
+    if matches!(config.tls, Tls::Off | Tls::Files(TlsFiles { client_ca: None, .. })) {
+        tracing::warn!(%address, "the API is served without authentication: whoever reaches this port is root on this host");
+    }
+    Ok(match &config.tls {
+        Tls::Off => TcpService::Plain,
+        Tls::Cluster => TcpService::Users,
+        Tls::Files(files) => TcpService::Tls(tls_connections::acceptor(files)?),
+    })
+}
+
+fn unix_listener(listener: UnixListener) -> std::io::Result<Listener> {
+    listener.set_nonblocking(true)?;
+    Ok(Listener::Unix(tokio::net::UnixListener::from_std(listener)?))
 }
 
 /// A listening socket by socket activation: systemd opened it.
@@ -189,19 +204,6 @@ impl ActivatedSocket {
             }
             (Self::Unix(_), Listen::Tcp(_)) | (Self::Tcp(_), Listen::Unix(_)) => false,
         }
-    }
-
-    fn into_listener(self) -> anyhow::Result<Listener> {
-        Ok(match self {
-            Self::Unix(listener) => {
-                listener.set_nonblocking(true)?;
-                Listener::Unix(tokio::net::UnixListener::from_std(listener)?)
-            }
-            Self::Tcp(listener) => {
-                listener.set_nonblocking(true)?;
-                Listener::Tcp(tokio::net::TcpListener::from_std(listener)?)
-            }
-        })
     }
 }
 
@@ -233,17 +235,11 @@ fn listen_fds(pid: &str, count: &str, own_pid: u32) -> u16 {
     if pid.parse() == Ok(own_pid) { count.parse().unwrap_or(0) } else { 0 }
 }
 
-/// Returns the name by which the socket in a file is stored that is served at a path.
-fn socket_id(file: &Path, path: &Path) -> std::io::Result<String> {
-    let file = std::fs::symlink_metadata(file)?;
-    Ok(format!("{}:{} {}", file.dev(), file.ino(), path.display()))
-}
-
 /// Returns all files that the daemon may create for a socket.
 pub fn all_paths(socket: &Path) -> impl Iterator<Item = PathBuf> {
     let sockets =
         RESTRICTED.map(|(suffix, _)| path_with_suffix(socket, suffix)).into_iter().chain([socket.to_owned()]);
-    sockets.flat_map(|path| [hidden_path(&path), path])
+    sockets.flat_map(|path| [SocketFile::hidden_path(&path), path])
 }
 
 /// Returns the path of another socket beside one: `drover-read.sock` beside `drover.sock`.
@@ -253,16 +249,11 @@ fn path_with_suffix(path: &Path, suffix: &str) -> PathBuf {
     path.with_file_name(format!("{stem}-{suffix}.sock"))
 }
 
-/// Returns the path of a socket while there is no daemon: in the same directory, so that the socket can be renamed.
-fn hidden_path(path: &Path) -> PathBuf {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    path.with_file_name(format!(".{name}.kept"))
-}
-
 /// Listens at a path: with the socket that was served there before if it was stored, or with a new one.
 fn listen_unix(path: &Path, stored: &mut StoredSockets) -> anyhow::Result<UnixListener> {
-    let hidden = hidden_path(path);
-    let mut take = |file: &Path| stored.remove(&socket_id(file, path).ok()?)?.pop().map(UnixListener::from);
+    let hidden = SocketFile::hidden_path(path);
+    let mut take =
+        |file: &Path| stored.remove(&SocketFile::name_of(file, path).ok()?)?.pop().map(UnixListener::from);
     if let Some(listener) = take(path) {
         return Ok(listener);
     }
@@ -301,7 +292,7 @@ mod tests {
 
     /// Returns what the store has of a socket.
     fn store(listener: &UnixListener, path: &Path) -> StoredSockets {
-        [(socket_id(path, path).unwrap(), vec![listener.try_clone().unwrap().into()])].into()
+        [(SocketFile::name_of(path, path).unwrap(), vec![listener.try_clone().unwrap().into()])].into()
     }
 
     #[test]
@@ -314,12 +305,7 @@ mod tests {
         for is_stopped in [true, false] {
             let mut stored = store(&first, &path);
             if is_stopped {
-                Listeners {
-                    all: Vec::new(),
-                    activated: Vec::new(),
-                    unix_sockets: vec![(path.clone(), socket_id(&path, &path).unwrap())],
-                }
-                .hide();
+                assert!(SocketFile::at(&path).unwrap().hide());
                 assert!(
                     UnixStream::connect(&path).is_err(),
                     "clients of the host hear that there is no daemon"
@@ -333,6 +319,22 @@ mod tests {
             let _finds = UnixStream::connect(&path).unwrap();
             second.accept().unwrap();
         }
+    }
+
+    #[tokio::test]
+    async fn a_failed_start_hides_the_socket_and_disconnects_its_clients() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("api.sock");
+        let mut listeners = Listeners::default();
+        listeners.open_unix(&path, Access::Full, &mut StoredSockets::new()).unwrap();
+        let _stored = listeners.unix_sockets[0].1.try_clone().unwrap();
+        let mut waiting = UnixStream::connect(&path).unwrap();
+        waiting.set_read_timeout(Some(std::time::Duration::from_secs(10))).unwrap();
+
+        drop(listeners);
+
+        assert_eq!(std::io::Read::read(&mut waiting, &mut [0]).unwrap(), 0);
+        assert!(UnixStream::connect(&path).is_err());
     }
 
     #[test]

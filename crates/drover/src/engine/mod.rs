@@ -29,6 +29,7 @@ use task_runtime::image_gc::ImageGc;
 
 use crate::audit::AuditLog;
 use crate::backup_schedule::BackupSchedule;
+use crate::tcp_endpoint::MissingAddresses;
 
 /// The operations of this host, for the Engine API.
 pub struct Engine {
@@ -38,6 +39,7 @@ pub struct Engine {
     pub data_root: String,
     /// Problems of the configuration and of the kernel, as shown by `docker info`.
     pub warnings: Vec<String>,
+    pub missing_addresses: MissingAddresses,
     pub network_settings: ::network::Settings,
     pub images: ImageStore,
     pub builder: Builder,

@@ -62,7 +62,8 @@ impl System for Engine {
         let cdi = self.engine.cdi_registry().await;
         let discovered = |id: &str| json::DiscoveredDevice { source: "cdi".into(), id: id.into() };
         let backups = self.backups.as_ref().and_then(|backups| backups.warning());
-        let warnings = self.warnings.iter().chain(cdi.problems()).chain(&backups);
+        let missing_addresses = self.missing_addresses.warnings();
+        let warnings = self.warnings.iter().chain(&missing_addresses).chain(cdi.problems()).chain(&backups);
         let warnings: Vec<_> = warnings.map(|warning| format!("WARNING: {warning}")).collect();
         let runtime = self.engine.containers().options();
         json::Info {

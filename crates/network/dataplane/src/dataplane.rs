@@ -1,6 +1,6 @@
 //! The daemon's handle on the data plane process.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::File;
 use std::io;
@@ -12,12 +12,11 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-use ingress::{EndpointDelta, PortCounters, RouteDelta, Routing, Span, Table};
+use ingress::{EndpointDelta, PortCounters, RouteDelta, Routing, Span, Table, Transport};
 
-use crate::frame;
-use crate::message::{Hello, ListenFailure, Reply, Request, diff};
+use crate::message::{Hello, ListenFailure, Reply, Request, diff, removal};
 use crate::process::{Arguments, SUBCOMMAND};
-use crate::stored_fds;
+use crate::{DaemonSockets, frame, stored_fds};
 
 /// The limit for starting a process, and for each reply.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -78,6 +77,7 @@ struct State {
     connection: Option<(UnixStream, Table)>,
     /// Sockets that are stored in each process that this handle starts.
     stored: BTreeMap<String, Vec<OwnedFd>>,
+    daemon_sockets: Option<DaemonSockets>,
 }
 
 impl Dataplane {
@@ -150,6 +150,24 @@ impl Dataplane {
         }
     }
 
+    /// Has the process of an earlier daemon, of any build, close these TCP ports and stop retrying them. The UDP ports of
+    /// the same numbers are closed until the next table. Blocks until the ports are free.
+    pub fn close_tcp_ports(&self, ports: &BTreeSet<u16>) -> io::Result<()> {
+        let Ok((stream, _)) = self.shared.connect() else { return Ok(()) };
+        let waiting = ask(&stream, &Request::ApplyDeltas(Vec::new()))?;
+        let waiting = waiting.into_iter().map(|failure| (failure.port, failure.transport));
+        let open = self.counters()?.into_iter().map(|counters| (counters.port, counters.transport));
+        let published = waiting
+            .chain(open)
+            .filter(|(port, transport)| *transport == Transport::Tcp && ports.contains(port));
+        let published: Vec<u16> = published.map(|(port, _)| port).collect();
+        if !published.is_empty() && ask(&stream, &removal(published)).is_err() {
+            // A build that does not know the request can only close all its ports.
+            self.stop();
+        }
+        Ok(())
+    }
+
     /// Removes and returns the spans of traced requests; none if no process runs. Blocks until they are received.
     pub fn take_spans(&self) -> io::Result<Vec<Span>> {
         let Ok((stream, _)) = self.shared.connect() else { return Ok(Vec::new()) };
@@ -158,6 +176,11 @@ impl Dataplane {
             Some(Reply::Spans(spans)) => Ok(spans),
             _ => Err(io::ErrorKind::UnexpectedEof.into()),
         }
+    }
+
+    /// Names the files that the process of [`Dataplane::store_exclusively`] hides when the daemon has ended.
+    pub fn hide_without_daemon(&self, sockets: DaemonSockets) {
+        self.shared.state().daemon_sockets = Some(sockets);
     }
 
     /// Has a process keep these sockets and no others, and serve no ports: it is started if there is none, and again if it
@@ -228,6 +251,9 @@ impl Shared {
         let problems = ask(&stream, &Request::Replace(state.desired.clone())).map_err(Error::Update)?;
         for (name, sockets) in &state.stored {
             store(&stream, name, sockets).map_err(Error::Update)?;
+        }
+        if let Some(sockets) = &state.daemon_sockets {
+            ask(&stream, &Request::HideWithoutDaemon(sockets.clone())).map_err(Error::Update)?;
         }
         self.watch().map_err(Error::Start)?;
         state.connection = Some((stream, state.desired.clone()));

@@ -7,7 +7,7 @@
 //! * [`main`] is the entry point of the process.
 //!
 //! The process also stores sockets that would be closed with the daemon ([`FdStore`]). It may run for that purpose
-//! alone ([`Dataplane::store_exclusively`]).
+//! alone ([`Dataplane::store_exclusively`]), and hides the files of such sockets while no daemon runs ([`SocketFile`]).
 //!
 //! Both sides exchange requests and replies over a Unix socket (`message`, `frame`). The process makes no decisions:
 //! the last table stays in force until a daemon changes it.
@@ -17,9 +17,11 @@ mod fd_store;
 mod frame;
 mod message;
 mod process;
+mod socket_file;
 mod stored_fds;
 
 pub use dataplane::{Config, Dataplane, Error};
 pub use fd_store::FdStore;
 pub use message::ListenFailure;
 pub use process::{SUBCOMMAND, main};
+pub use socket_file::{DaemonSockets, SocketFile};

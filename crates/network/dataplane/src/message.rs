@@ -10,6 +10,8 @@ use ingress::{
 };
 use serde::{Deserialize, Serialize};
 
+use crate::DaemonSockets;
+
 /// The first message of the process on each connection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Hello {
@@ -48,6 +50,8 @@ pub(crate) enum Request {
     /// Remove the stored sockets of a name.
     #[serde(rename = "Forget")]
     RemoveFds { name: String },
+    /// Hide these files of stored sockets whenever a daemon has ended.
+    HideWithoutDaemon(DaemonSockets),
     /// Send all stored sockets.
     #[serde(rename = "ShowKept")]
     ListFds,
@@ -101,7 +105,7 @@ impl From<ListenError> for ListenFailure {
     }
 }
 
-/// The difference between two tables. Only processes of the daemon's own build receive it.
+/// The difference between two tables. Processes of other builds receive it only from [`removal`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct TableChange {
     ports: MapChange<u16, PublishedPort>,
@@ -125,6 +129,12 @@ pub(crate) fn diff(before: &Table, after: &Table) -> Request {
         certificates: MapChange::between(&before.routing.certificates, certificates),
         local_subnets: local_subnets.clone(),
     })
+}
+
+/// Returns the request that removes ports. The next table restores the local subnets, which it has to replace.
+pub(crate) fn removal(ports: Vec<u16>) -> Request {
+    let ports = ports.into_iter().map(|port| (port, PublishedPort::default())).collect();
+    diff(&Table { ports, ..Table::default() }, &Table::default())
 }
 
 impl TableChange {

@@ -18,6 +18,7 @@ use tracing_subscriber::EnvFilter;
 
 use crate::frame;
 use crate::message::{Hello, ListenFailure, ListenerHeader, Reply, Request};
+use crate::socket_file::{self, DaemonSockets};
 use crate::stored_fds::{self, StoredFds};
 
 /// The subcommand of the executable that runs the process.
@@ -113,6 +114,7 @@ fn run(arguments: Arguments, set_log_level: SetLogLevel) -> io::Result<()> {
         ingress: Some(ingress),
         table: Table::default(),
         stored_sockets,
+        daemon_watch: DaemonWatch::default(),
         set_log_level,
     }));
     let (end, ending) = mpsc::channel();
@@ -139,7 +141,43 @@ struct State {
     table: Table,
     /// Sockets that would be closed with the daemon.
     stored_sockets: StoredFds,
+    daemon_watch: DaemonWatch,
     set_log_level: SetLogLevel,
+}
+
+/// The wait for the end of the daemon, after which the files of its sockets are hidden.
+#[derive(Default)]
+struct DaemonWatch {
+    sockets: Option<DaemonSockets>,
+    is_waiting: bool,
+}
+
+impl DaemonWatch {
+    /// Starts the thread that waits, unless there is one.
+    fn start(&mut self, state: &Arc<Mutex<State>>) -> io::Result<()> {
+        let Some(sockets) = self.sockets.as_ref().filter(|_| !self.is_waiting) else { return Ok(()) };
+        let (lock_file, state) = (sockets.lock_file.clone(), state.clone());
+        std::thread::Builder::new()
+            .name("daemon-watch".into())
+            .spawn(move || hide_after_daemon(&lock_file, &state))?;
+        self.is_waiting = true;
+        Ok(())
+    }
+}
+
+fn hide_after_daemon(lock_file: &Path, state: &Mutex<State>) {
+    let lock = socket_file::wait_until_no_daemon(lock_file);
+    let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
+    state.daemon_watch.is_waiting = false;
+    if let Err(error) = &lock {
+        tracing::warn!(path = %lock_file.display(), %error, "cannot wait for the daemon's lock: after a crash, its clients will wait");
+        return;
+    }
+    for file in state.daemon_watch.sockets.iter().flat_map(|sockets| &sockets.files) {
+        if let Some(socket) = state.stored_sockets.get(&file.name).and_then(|sockets| sockets.first()) {
+            file.hide_and_disconnect(socket);
+        }
+    }
 }
 
 /// Accepts connections of daemons, and serves each in a thread.
@@ -161,13 +199,13 @@ fn accept(listener: &UnixListener, hello: &Hello, state: &Arc<Mutex<State>>, end
 fn serve_connection(
     stream: &UnixStream,
     hello: &Hello,
-    state: &Mutex<State>,
+    shared: &Arc<Mutex<State>>,
     end: &mpsc::Sender<ExitReason>,
 ) -> io::Result<()> {
     frame::send(stream, hello)?;
     while let Some((request, sockets)) = frame::receive_with(stream)? {
-        let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
-        let State { ingress, table, stored_sockets, set_log_level } = &mut *state;
+        let mut state = shared.lock().unwrap_or_else(PoisonError::into_inner);
+        let State { ingress, table, stored_sockets, daemon_watch, set_log_level } = &mut *state;
         let Some(ingress) = ingress else { return Ok(()) };
         let problems = match request {
             Request::Replace(new_table) => {
@@ -223,7 +261,14 @@ fn serve_connection(
                 stored_sockets.remove(&name);
                 Vec::new()
             }
+            Request::HideWithoutDaemon(sockets) => {
+                daemon_watch.sockets = Some(sockets);
+                daemon_watch.start(shared)?;
+                Vec::new()
+            }
             Request::ListFds => {
+                // A new daemon is about to restore the files, and may end before its next request.
+                daemon_watch.start(shared)?;
                 stored_fds::send(stream, stored_sockets)?;
                 continue;
             }

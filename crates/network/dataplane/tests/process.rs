@@ -13,8 +13,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use dataplane::{Config, Dataplane, FdStore};
+use dataplane::{Config, DaemonSockets, Dataplane, FdStore, SocketFile};
 use ingress::{Backend, Table};
+use nix::fcntl::{Flock, FlockArg};
 
 const DEADLINE: Duration = Duration::from_secs(10);
 
@@ -32,9 +33,11 @@ fn main() -> ExitCode {
         ("a_killed_process_is_started_again", killed),
         ("it_is_tried_until_it_starts", tried),
         ("an_ended_process_lets_go_of_its_ports", ended),
+        ("the_next_daemon_gets_its_own_ports_back", ports_of_the_daemon),
         ("sockets_are_kept_for_the_next_daemon_whatever_its_build", kept),
         ("a_process_holds_sockets_without_any_port", held),
         ("sockets_are_held_once_a_process_can_be_started", hold_retried),
+        ("socket_files_are_hidden_whenever_a_daemon_has_ended", hidden),
     ];
     harness::run(tests, &args, |test| {
         let host = Host::new();
@@ -287,6 +290,33 @@ fn held(host: &Host) {
     eventually("the former process has nothing left to do", || host.processes().len() == 1);
 }
 
+fn hidden(host: &Host) {
+    let [path, mounted, lock_file] = ["api.sock", "mounted", "lock"].map(|name| host.dir.path().join(name));
+    let lock = || Flock::lock(File::create(&lock_file).unwrap(), FlockArg::LockExclusive).unwrap();
+    let assert_hidden_after = |lock: Flock<File>| {
+        let mut waiting = UnixStream::connect(&path).unwrap();
+        waiting.set_read_timeout(Some(DEADLINE)).unwrap();
+        drop(lock);
+        assert_eq!(waiting.read(&mut [0]).unwrap(), 0, "the client is disconnected");
+        assert!(!path.exists());
+    };
+    let (first_lock, first) = (lock(), host.handle("a"));
+    let listener = UnixListener::bind(&path).unwrap();
+    std::fs::hard_link(&path, &mounted).unwrap();
+    let file = SocketFile::at(&path).unwrap();
+    first.hide_without_daemon(DaemonSockets { lock_file: lock_file.clone(), files: vec![file.clone()] });
+    first.store_exclusively([(file.name.clone(), vec![listener.into()])].into()).unwrap();
+    drop(first);
+    assert_hidden_after(first_lock);
+
+    let second_lock = lock();
+    let _container = UnixStream::connect(&mounted).unwrap();
+    let socket = host.handle("a").stored().unwrap().remove(&file.name).unwrap().pop().unwrap();
+    UnixListener::from(socket).accept().expect("the container has waited");
+    std::fs::rename(SocketFile::hidden_path(&path), &path).unwrap();
+    assert_hidden_after(second_lock);
+}
+
 fn kept(host: &Host) {
     let first = host.handle("a");
     let fd_store = FdStore::new(first.clone());
@@ -312,4 +342,22 @@ fn kept(host: &Host) {
     let mut question = [0; 4];
     socket.recv(&mut question).unwrap();
     assert_eq!((&question, stored.into_keys().collect::<Vec<_>>()), (b"wait", vec!["two".to_owned()]));
+}
+
+fn ports_of_the_daemon(host: &Host) {
+    let daemon = TcpListener::bind("127.0.0.1:0").unwrap();
+    let waiting_port = daemon.local_addr().unwrap().port();
+    let mut table = host.table();
+    table.ports.insert(waiting_port, table.ports[&host.port].clone());
+    let namespace = File::open("/proc/self/ns/net").unwrap();
+    let earlier = host.handle("1");
+    assert_eq!(earlier.apply("ingress", namespace, table).unwrap().len(), 1);
+    let next = host.handle("2");
+
+    next.close_tcp_ports(&[waiting_port].into()).unwrap();
+    assert_eq!(earlier.apply_deltas(Vec::new()).unwrap(), [], "no port is retried");
+    host.connect().unwrap();
+    next.close_tcp_ports(&[host.port].into()).unwrap();
+
+    assert_eq!(next.counters().unwrap(), []);
 }
