@@ -15,7 +15,12 @@ impl From<&NodeVolume> for pb::NodeVolume {
             VolumeContent::Files => pb::VolumeContent::Files,
             VolumeContent::Mounted => pb::VolumeContent::Mounted,
         };
-        Self { name: name.clone(), id: id.map(Into::into), content: content.into(), stack_length: *stack_length }
+        Self {
+            name: name.clone(),
+            id: id.map(Into::into),
+            content: content.into(),
+            stack_length: *stack_length,
+        }
     }
 }
 

@@ -10,12 +10,8 @@ fn volume_id() -> impl Strategy<Value = VolumeId> {
 
 pub(super) fn inventory() -> BoxedStrategy<VolumeInventory> {
     let content = select(vec![VolumeContent::Empty, VolumeContent::Files, VolumeContent::Mounted]);
-    let volume = (text(), maybe(volume_id()), content, any::<u32>()).prop_map(|(name, id, content, stack_length)| NodeVolume {
-        stack_length,
-        name,
-        id,
-        content,
-    });
+    let volume = (text(), maybe(volume_id()), content, any::<u32>())
+        .prop_map(|(name, id, content, stack_length)| NodeVolume { stack_length, name, id, content });
     (vec(volume, 0..3), vec(volume_id(), 0..3))
         .prop_map(|(volumes, removed)| VolumeInventory { volumes, removed })
         .boxed()

@@ -13,7 +13,8 @@ pub const RULE: Rule = Rule {
 };
 
 /// The crates that make decisions, and the data model.
-pub const CRATES: &[&str] = &["model", "store", "orchestrator", "allocator", "scheduler", "explanation", "authorization"];
+pub const CRATES: &[&str] =
+    &["model", "store", "orchestrator", "allocator", "scheduler", "explanation", "authorization"];
 /// The only other crates that they may use.
 const LIBRARIES: &[&str] =
     &["thiserror", "placeholder", "imbl", "image-reference", "format-version", "route", "mutant"];

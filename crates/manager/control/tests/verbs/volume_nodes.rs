@@ -5,8 +5,7 @@ use std::sync::Mutex;
 
 use control::{CopyRemoval, CopyStatus, Error, ErrorKind, NodeVolumes, Transfer, VolumeContainer};
 use model::{
-    CopyState, FormatVersion, Node, NodeId, NodeVolume, Plugin, TaskVolume, VolumeBinding,
-    VolumeId,
+    CopyState, FormatVersion, Node, NodeId, NodeVolume, Plugin, TaskVolume, VolumeBinding, VolumeId,
 };
 use store::{Change, View};
 use testkit::notation::id_bits;
@@ -80,8 +79,7 @@ impl Nodes {
 
     async fn report(&self, id: NodeId) {
         let copy = self.copy_of(id).map(|(status, _)| status.id);
-        let volume =
-            copy.map(|id| NodeVolume { id: Some(id), ..NodeVolume::named(NAME) });
+        let volume = copy.map(|id| NodeVolume { id: Some(id), ..NodeVolume::named(NAME) });
         self.change_node(id, |node| {
             let description =
                 node.description.get_or_insert_with(|| testkit::notation::node("m").description.unwrap());
