@@ -60,11 +60,6 @@ impl VolumePattern {
         (!self.0.contains(&ANY_SLOT.to_string())).then_some(&self.0)
     }
 
-    /// Returns the part of the name that is the same in all slots.
-    pub fn prefix(&self) -> &str {
-        self.0.split_once(&ANY_SLOT.to_string()).map_or(&self.0, |(prefix, _)| prefix)
-    }
-
     /// Returns `true` if some slot has a volume with this name.
     pub fn matches(&self, name: &str) -> bool {
         let marker = ANY_SLOT.to_string();

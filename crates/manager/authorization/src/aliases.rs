@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use model::{NetworkAttachment, ServiceSpec};
 
 use crate::scope::Scope;
-use crate::{Denied, network, refuse};
+use crate::{Denied, network, placeholders, refuse};
 
 /// Refuses a new name that would answer the lookups of other stacks: for a public domain, or for one of their services.
 pub(crate) fn check(
@@ -21,22 +21,32 @@ pub(crate) fn check(
             continue;
         }
         let shared = &network.spec.name;
-        if let Some(name) = added.iter().find(|name| name.contains('.')) {
-            return refuse(format!("has the domain {name} as an alias on the shared network {shared}"));
+        let aliases = attachment.aliases.iter().chain([&spec.task.container.hostname]);
+        for alias in aliases.filter(|alias| added.contains(&alias.to_ascii_lowercase())) {
+            check_alias(scope, spec, alias, shared)?;
         }
-        attachment
-            .aliases
-            .iter()
-            .filter(|alias| !is_short_name(spec, alias))
-            .try_for_each(|alias| scope.check_name("alias", alias, &spec.labels))?;
         if let Some((name, owner)) = find_conflict(scope, attachment, &added) {
             return refuse(format!(
                 "has the name {name} on the shared network {shared}, where it would get the requests for the service \
-                 {owner}: rename the service or its alias"
+                 {owner}: change its name, alias or host name"
             ));
         }
     }
     Ok(())
+}
+
+fn check_alias(scope: Scope<'_>, spec: &ServiceSpec, alias: &str, network: &str) -> Result<(), Denied> {
+    let kind = "alias or host name";
+    if alias.contains("{{") {
+        placeholders::check(kind, alias)?;
+        scope.check_prefix(kind, &placeholders::fixed_prefix(alias, &spec.name), &spec.labels)
+    } else if alias.contains('.') {
+        refuse(format!("has the domain {alias} as an alias or host name on the shared network {network}"))
+    } else if is_short_name(spec, alias) {
+        Ok(())
+    } else {
+        scope.check_name(kind, alias, &spec.labels)
+    }
 }
 
 /// Returns `true` for the alias that `stack deploy` gives each service.
@@ -58,7 +68,8 @@ fn find_conflict<'a>(
         clients.flat_map(|client| &client.task.networks).map(|it| &it.target).collect();
     others().find_map(|other| {
         let networks = other.task.networks.iter().filter(|it| visible.contains(&it.target));
-        let name = networks.flat_map(|it| names_on(other, &it.target)).find(|name| added.contains(name))?;
+        let mut names = networks.flat_map(|it| names_on(other, &it.target));
+        let name = names.find(|name| added.contains(name) && !name.contains("{{"))?;
         Some((name, other.name.as_str()))
     })
 }
@@ -66,6 +77,7 @@ fn find_conflict<'a>(
 /// Returns the names of a service on a network, in lower case.
 fn names_on(spec: &ServiceSpec, target: &str) -> BTreeSet<String> {
     let attachments = spec.task.networks.iter().filter(|attachment| attachment.target == target);
-    let names = attachments.flat_map(|attachment| attachment.aliases.iter().chain([&spec.name]));
-    names.map(|name| name.to_ascii_lowercase()).collect()
+    let own = [&spec.name, &spec.task.container.hostname];
+    let names = attachments.flat_map(|attachment| attachment.aliases.iter().chain(own));
+    names.filter(|name| !name.is_empty()).map(|name| name.to_ascii_lowercase()).collect()
 }

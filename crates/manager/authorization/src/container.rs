@@ -39,14 +39,14 @@ pub(crate) fn check(container: &ContainerSpec) -> Result<(), Denied> {
         oom_score_adj,
         // Images belong to no stack.
         image: _,
-        // They depend on the stack, and are checked with the service.
+        // These depend on the stack, and are checked with the service. The host name is a DNS name too.
         secrets: _,
+        hostname: _,
         // Nodes accept only those of the container's own namespaces.
         sysctls: _,
         // These take effect inside of the container.
         command: _,
         args: _,
-        hostname: _,
         env: _,
         dir: _,
         user: _,

@@ -12,6 +12,7 @@ mod change;
 mod container;
 mod log_driver;
 mod network;
+mod placeholders;
 mod routes;
 mod scope;
 mod service;

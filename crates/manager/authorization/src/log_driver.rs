@@ -1,7 +1,5 @@
 //! The log drivers of the role `deploy`. A forwarder runs as root in the namespaces of the node.
 
-use std::net::{IpAddr, SocketAddr};
-
 use model::{Labels, LogDriver};
 
 use crate::scope::Scope;
@@ -41,7 +39,8 @@ const FORMAT_OPTIONS: [&str; 28] = [
     "tag",
 ];
 
-/// Refuses a driver with a destination on the node, unless the cluster's default or the service has it already.
+/// Refuses a destination unless the cluster's default or the service has it already. Managers know neither all addresses
+/// of a node, nor how it resolves a name.
 pub(crate) fn check(scope: Scope<'_>, driver: &LogDriver, current: Option<&LogDriver>) -> Result<(), Denied> {
     let LogDriver { name, options } = driver;
     let default = scope.view.cluster().and_then(|cluster| cluster.spec.log_driver.as_ref());
@@ -50,36 +49,12 @@ pub(crate) fn check(scope: Scope<'_>, driver: &LogDriver, current: Option<&LogDr
     if FILE_DRIVERS.contains(&name.as_str()) || [default, current].into_iter().flatten().any(is_same) {
         return Ok(());
     }
-    let is_remote = match destination(options).collect::<Vec<_>>()[..] {
-        [(option, address)] if *option == format!("{name}-address") => {
-            parse_address(address).is_some_and(|address| !is_local(scope, address))
-        }
-        _ => false,
-    };
-    if is_remote {
-        return Ok(());
-    }
     refuse(format!(
-        "has the log driver {name} with a socket, file or host name that may be on a node: use the IP address of \
-         another host, or let an administrator set the driver"
+        "has the log driver {name}, whose destination may be on a node: an administrator can set it for the service, \
+         or as the default of the cluster"
     ))
 }
 
 fn destination(options: &Labels) -> impl Iterator<Item = (&String, &String)> {
     options.iter().filter(|(option, _)| !FORMAT_OPTIONS.contains(&option.as_str()))
-}
-
-/// Returns the IP address in `[SCHEME://]ADDRESS[:PORT]`. A name could resolve to anything on the node.
-fn parse_address(text: &str) -> Option<IpAddr> {
-    let schemes = ["udp://", "tcp://", "tls://", "tcp+tls://"];
-    let rest = schemes.iter().find_map(|scheme| text.strip_prefix(scheme)).unwrap_or(text);
-    let with_port = rest.parse::<SocketAddr>().or_else(|_| format!("{rest}:0").parse());
-    Some(with_port.ok()?.ip().to_canonical())
-}
-
-fn is_local(scope: Scope<'_>, address: IpAddr) -> bool {
-    address.is_loopback()
-        || address.is_unspecified()
-        || address.is_multicast()
-        || scope.view.nodes().any(|node| node.status.address == Some(address))
 }

@@ -5,6 +5,9 @@ use store::View;
 
 use crate::{Denied, refuse};
 
+/// The length from which a name is not the start of an id by chance.
+const ID_PREFIX_MIN: usize = 7;
+
 /// A user with the role `deploy` in a state of the cluster.
 #[derive(Clone, Copy)]
 pub(crate) struct Scope<'a> {
@@ -46,7 +49,17 @@ impl<'a> Scope<'a> {
 
     /// Refuses a new name that another stack has, or may need: `stack deploy` names objects `STACK_NAME`.
     pub fn check_name(self, kind: &str, name: &str, labels: &Labels) -> Result<(), Denied> {
-        if name.contains('_') { self.check_prefix(kind, name, labels) } else { Ok(()) }
+        if name.contains('_') {
+            return self.check_prefix(kind, name, labels);
+        }
+        // Commands look for a name before they look for the start of an id.
+        let services = self.view.services().map(|it| it.id.to_string());
+        let networks = self.view.networks().map(|it| it.id.to_string());
+        let mut ids = services.chain(networks).chain(self.view.secrets().map(|it| it.id.to_string()));
+        match self.is_restricted() && name.len() >= ID_PREFIX_MIN && ids.any(|id| id.starts_with(name)) {
+            true => refuse(format!("uses the {kind} {name}, which is the start of another object's id")),
+            false => Ok(()),
+        }
     }
 
     /// Refuses a name unless the stack of these labels is the longest one with which it starts.

@@ -42,7 +42,7 @@ pub(crate) fn check_service(scope: Scope<'_>, service: &Service) -> Result<(), D
             None => return refuse(format!("uses the unknown {} {}", mount.kind, mount.name)),
         }
     }
-    volumes::check(scope, service.id, spec)?;
+    volumes::check(scope, service.id, spec, current)?;
     if current.is_none() {
         scope.check_name("service", name, labels)?;
     }

@@ -1,65 +1,77 @@
-//! The volumes that a user with some of the stacks may mount.
+//! The volumes that the role `deploy` may mount.
 
-use model::{Mount, ServiceId, ServiceSpec, TaskId};
+use model::{Mount, NodeVolume, ServiceId, ServiceSpec, TaskId};
 use placeholder::VolumePattern;
 
 use crate::scope::Scope;
-use crate::{Denied, refuse};
+use crate::{Denied, placeholders, refuse};
 
-/// The placeholders whose values a user cannot choose. Any other template could expand to a name that was not checked.
-const PLACEHOLDERS: [&str; 7] =
-    [".Service.ID", ".Service.Name", ".Node.ID", ".Node.Hostname", ".Task.ID", ".Task.Name", ".Task.Slot"];
-
-/// Refuses volumes of other stacks, by their expanded names and by the labels that they have on their nodes.
-pub(crate) fn check(scope: Scope<'_>, service: ServiceId, spec: &ServiceSpec) -> Result<(), Denied> {
-    for mount in spec.task.container.mounts.iter().filter(|_| scope.is_restricted()) {
-        let Some(options) = mount.named_volume() else { continue };
-        scope.check_shared(&options.labels)?;
-        if !has_only_known_placeholders(&mount.source) {
-            return refuse(format!(
-                "uses the volume {}, whose name has other placeholders than {}",
-                mount.source,
-                PLACEHOLDERS.join(", ")
-            ));
-        }
-        check_names(scope, service, spec, mount)?;
-    }
-    Ok(())
-}
-
-fn check_names(
+/// Refuses the volumes of other stacks, and those with mount options that the service does not have yet. Both follow from
+/// the expanded names, and from what nodes report under these.
+pub(crate) fn check(
     scope: Scope<'_>,
     service: ServiceId,
     spec: &ServiceSpec,
-    mount: &Mount,
+    current: Option<&ServiceSpec>,
 ) -> Result<(), Denied> {
-    let mut checked = None;
-    for node in scope.view.nodes().map(|node| Some(&**node)).chain([None]) {
-        if node.is_none_or(|node| node.description.is_none()) && checked.is_some() {
-            continue;
-        }
-        let Some(pattern) = VolumePattern::new(service, spec, mount, node, TaskId::from_bits(0)) else {
-            return refuse(format!("uses the volume {}, whose name cannot be expanded", mount.source));
-        };
-        if checked.as_ref() != Some(&pattern) {
-            scope.check_prefix("volume", pattern.prefix(), &spec.labels)?;
-        }
-        let volumes = node.into_iter().flat_map(|node| &node.description).flat_map(|it| &it.volumes.volumes);
-        for volume in volumes.filter(|volume| pattern.matches(&volume.name)) {
+    for mount in &spec.task.container.mounts {
+        let Some(options) = mount.named_volume() else { continue };
+        scope.check_shared(&options.labels)?;
+        placeholders::check("volume", &mount.source)?;
+        scope.check_prefix("volume", &placeholders::fixed_prefix(&mount.source, &spec.name), &spec.labels)?;
+        let mut present = current.iter().flat_map(|current| &current.task.container.mounts);
+        let is_new = !present.any(|old| old.source == mount.source && old.named_volume().is_some());
+        for volume in existing_volumes(scope, service, spec, mount)? {
+            let name = &volume.name;
             if let Some(stack) = volume.stack().filter(|stack| !scope.user.may_change(Some(stack))) {
-                return refuse(format!(
-                    "uses the volume {}, which belongs to the stack {stack}",
-                    volume.name
-                ));
+                return refuse(format!("uses the volume {name}, which belongs to the stack {stack}"));
+            }
+            if is_new && !volume.is_local() {
+                return refuse_options(name);
             }
         }
-        checked = Some(pattern);
+        if is_new && has_options_in_a_service(scope, mount) {
+            return refuse_options(&mount.source);
+        }
     }
     Ok(())
 }
 
-fn has_only_known_placeholders(source: &str) -> bool {
-    source.split("{{").skip(1).all(|rest| {
-        rest.split_once("}}").is_some_and(|(action, _)| PLACEHOLDERS.contains(&action.trim_matches(' ')))
+/// Returns the volumes of all nodes that a mount may stand for.
+fn existing_volumes<'a>(
+    scope: Scope<'a>,
+    service: ServiceId,
+    spec: &ServiceSpec,
+    mount: &Mount,
+) -> Result<Vec<&'a NodeVolume>, Denied> {
+    let mut found = Vec::new();
+    for node in scope.view.nodes() {
+        let volumes = node.description.as_ref().map_or(&[][..], |description| &description.volumes.volumes);
+        if volumes.is_empty() {
+            continue;
+        }
+        let pattern = VolumePattern::new(service, spec, mount, Some(node), TaskId::from_bits(0));
+        let unknown =
+            || Denied::OutOfScope(format!("uses the volume {}, which cannot be expanded", mount.source));
+        let pattern = pattern.ok_or_else(unknown)?;
+        match pattern.as_name() {
+            Some(name) => found.extend(node.volume(name)),
+            None => found.extend(volumes.iter().filter(|volume| pattern.matches(&volume.name))),
+        }
+    }
+    Ok(found)
+}
+
+/// Returns `true` if a service creates the volume with mount options on each node to which it comes.
+fn has_options_in_a_service(scope: Scope<'_>, mount: &Mount) -> bool {
+    let mut mounts = scope.view.services().flat_map(|service| &service.spec.task.container.mounts);
+    mounts.any(|other| {
+        other.source == mount.source && other.named_volume().is_some() && !other.is_local_volume()
     })
+}
+
+fn refuse_options(name: &str) -> Result<(), Denied> {
+    refuse(format!(
+        "uses the volume {name}, whose options may mount files of a host: an administrator can add it to the service"
+    ))
 }

@@ -140,36 +140,44 @@ fn the_network_of_the_host_is_refused_also_for_access_to_a_task() {
 #[test]
 fn logs_go_to_no_socket_file_or_address_of_a_node() {
     let mut view = notation::parse("node a");
-    let mut node = (**view.nodes().next().unwrap()).clone();
-    node.status.address = Some([192, 0, 2, 1].into());
-    put(&mut view, node);
     let with_driver = |name: &str, options: &[(&str, &str)]| {
         let mut service = web();
         service.spec.task.log_driver = Some(LogDriver { name: name.into(), options: labels(options) });
         service
     };
 
-    for address in [
-        "unix:///run/drover.sock",
-        "tcp://127.0.0.2:2375",
-        "tcp://0.0.0.0:1",
-        "tcp://:1",
-        "tcp://[::ffff:127.0.0.1]:1",
-        "tcp://2130706433:1",
-        "tcp://logs.example",
-        "udp://192.0.2.1:4789",
-    ] {
+    for address in
+        ["unix:///run/drover.sock", "tcp://127.0.0.1:2375", "tcp://logs.example", "udp://172.31.0.1"]
+    {
         check(&view, with_driver("syslog", &[("syslog-address", address)]), "log driver syslog");
     }
-    let remote = ("syslog-address", "tcp+tls://192.0.2.9");
-    check(&view, with_driver("syslog", &[remote, ("tag", "a")]), "");
-    check(&view, with_driver("syslog", &[remote, ("syslog-tls-key", "/etc/key")]), "log driver");
     check(&view, with_driver("fluentd", &[]), "log driver");
     check(&view, with_driver("journald", &[]), "log driver");
     check(&view, with_driver("json-file", &[("max-size", "1m")]), "");
 
-    put(&mut view, with_driver("journald", &[]));
-    check(&view, with_driver("journald", &[("tag", "set by an administrator before")]), "");
+    let granted = ("syslog-address", "tcp+tls://logs.example");
+    put(&mut view, with_driver("syslog", &[granted]));
+    check(&view, with_driver("syslog", &[granted, ("tag", "a")]), "");
+    check(&view, with_driver("syslog", &[granted, ("syslog-tls-key", "/etc/key")]), "log driver");
+}
+
+#[test]
+fn volumes_that_exist_with_mount_options_are_added_only_by_administrators() {
+    let mut view = notation::parse("node a mounted=shop_host mounted=shop_2");
+    let mut declared = notation::service("shop_admin stack=shop volume=shop_share");
+    let driver = Some(("local".into(), labels(&[("device", "/")])));
+    declared.spec.task.container.mounts[0].kind =
+        MountKind::Volume(VolumeOptions { driver, ..Default::default() });
+    put(&mut view, declared);
+    let with_volume = |name: &str| notation::service(&format!("shop_web stack=shop volume={name}"));
+
+    for name in ["shop_host", "shop_{{.Task.Slot}}", "shop_share"] {
+        check(&view, with_volume(name), "may mount files of a host");
+        let change = Change::Put(with_volume(name).into());
+        assert!(authorize(&view, &user(UserRole::Deploy, &[]), Operation::Write(&change)).is_err(), "{name}");
+    }
+    put(&mut view, with_volume("shop_host"));
+    check(&view, with_volume("shop_host"), "");
 }
 
 #[test]
@@ -214,6 +222,8 @@ fn names_of_other_stacks_cannot_be_taken() {
         check(&view, notation::service(&format!("{name} stack=shop")), expected);
         check(&view, named(name), expected);
     }
+    let id = view.services().next().unwrap().id.to_string();
+    check(&view, named(&id[..12]), "start of another object's id");
 }
 
 #[test]
@@ -231,8 +241,15 @@ fn aliases_on_a_shared_network_take_no_requests_of_other_stacks() {
         ("db", "requests for the service bank_db"),
         ("bank_cache", "does not start with shop_"),
         ("example.com", "has the domain"),
+        ("{{.Service.Name}}-{{.Task.Slot}}", ""),
+        ("{{.Node.Hostname}}", "does not start with shop_"),
+        ("{{print `db`}}", "other placeholders"),
     ] {
+        let mut with_hostname = attach(web(), "proxy", &[]);
+        with_hostname.spec.task.container.hostname = alias.into();
+
         check(&view, attach(web(), "proxy", &[alias]), expected);
+        check(&view, with_hostname, expected);
     }
 }
 
