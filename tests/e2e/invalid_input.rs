@@ -123,6 +123,7 @@ fn control_characters(lab: &Lab) {
             lab.run("m1", &["script", "--quiet", "--return", "--command", &line, "/dev/null"]).success();
         assert!(shown.contains("a\\u001b]0;b\\u0007") && !shown.contains('\x1b'), "{command}: {shown:?}");
     }
+    lab.drover("m1", "service why escape").prints(&["a\\u001b]0;b\\u0007\\nc"]);
     lab.drover("m1", "service ps --no-trunc escape").prints(&["a\\u001b]0;b\\u0007\\nc"]);
     service.remove();
 }
@@ -190,6 +191,13 @@ fn compose_files(lab: &Lab, dir: &Path) {
 }
 
 fn sizes(lab: &Lab, dir: &Path) {
+    let bindings = [r#"{"HostPort":"1-65535"}"#; 4].join(",");
+    let body =
+        format!(r#"{{"Image":"drover/whoami","HostConfig":{{"PortBindings":{{"1-65535":[{bindings}]}}}}}}"#);
+    let socket = lab.socket("m1").display().to_string();
+    let (header, url) = ("Content-Type: application/json", "http://d/containers/create");
+    lab.run("m1", &["curl", "-sS", "-m", "60", "--unix-socket", &socket, "-H", header, "-d", &body, url])
+        .prints(&["may publish 200000 ports"]);
     let users: Vec<String> = (0..1001).map(|at| format!("u{at}:{{SHA}}{}=", "A".repeat(27))).collect();
     let route = |option: &str| {
         format!("service create --detach --route a.test --label 'drover.route.{option}' drover/whoami")

@@ -63,7 +63,7 @@ async fn serve(listener: TcpListener, engine: EngineClient, target: String, port
         let (engine, target) = (engine.clone(), target.clone());
         connections.spawn(async move {
             if let Err(error) = forward(stream, &engine, &target, port).await {
-                eprintln!("{error:#}");
+                eprintln!("{}", format::escape::lines(&format!("{error:#}")));
             }
         });
     }

@@ -138,16 +138,8 @@ impl Console {
         matches!(self.input, InputSource::Stdin) && io::stderr().is_terminal()
     }
 
-    /// Writes text to standard output. A text that starts with a cursor movement redraws a display, and is kept.
-    pub fn write(&mut self, text: &str) -> io::Result<()> {
-        if text.starts_with(['\x1b', '\r']) {
-            return self.write_bytes(text.as_bytes());
-        }
-        self.write_text(text)
-    }
-
     /// Writes text to standard output. On a terminal, control characters are escaped.
-    fn write_text(&mut self, text: &str) -> io::Result<()> {
+    pub fn write(&mut self, text: &str) -> io::Result<()> {
         let text = if self.is_terminal { escape::lines(text) } else { text.into() };
         self.write_bytes(text.as_bytes())
     }
@@ -160,7 +152,7 @@ impl Console {
 
     /// Writes a line to standard output.
     pub fn write_line(&mut self, text: &str) -> io::Result<()> {
-        self.write_text(&format!("{text}\n"))
+        self.write(&format!("{text}\n"))
     }
 
     /// Writes a line to standard error, with control characters escaped. A failure is ignored, since it cannot be
@@ -186,7 +178,7 @@ mod tests {
 
     #[test]
     fn text_for_people_has_no_control_characters() {
-        let (raw, escaped) = ("a\x1b]0;b\x07\r\t", "a\\u001b]0;b\\u0007\\r\t");
+        let (raw, escaped) = ("\x1b]0;b\x07\r\t", "\\u001b]0;b\\u0007\\r\t");
         for (is_terminal, expected) in [(true, escaped), (false, raw)] {
             let ((out, out_writer), (err, err_writer)) = (io::pipe().unwrap(), io::pipe().unwrap());
             let streams = Console::with_streams(Box::new(out_writer), Box::new(err_writer), "");

@@ -4,7 +4,7 @@
 use anyhow::{Result, bail};
 use client::{Console, ResponseStream, terminal};
 use engine_json::{Progress, ProgressDetail};
-use format::size;
+use format::{escape, size};
 
 /// The length of a progress bar.
 const BAR_CHARACTERS: usize = 50;
@@ -78,7 +78,7 @@ impl ProgressDisplay {
         }
         self.ids.clear();
         let prefix = if progress.id.is_empty() { String::new() } else { format!("{}: ", progress.id) };
-        self.write(console, &format!("{prefix}{}\n", progress.status))
+        self.write(console, &escape::lines(&format!("{prefix}{}\n", progress.status)))
     }
 
     /// Redraws the line of one id, above the cursor.
@@ -98,12 +98,15 @@ impl ProgressDisplay {
         };
         let lines_up = self.ids.len() - at;
         let line = format!("{}: {} {}", progress.id, progress.status, bar(detail, self.width));
-        self.write(console, &format!("\x1b[{lines_up}A\x1b[2K\r{}\x1b[{lines_up}B\r", line.trim_end()))
+        self.write(
+            console,
+            &format!("\x1b[{lines_up}A\x1b[2K\r{}\x1b[{lines_up}B\r", escape::line(line.trim_end())),
+        )
     }
 
     fn write(&self, console: &mut Console, text: &str) -> std::io::Result<()> {
         match self.show {
-            ProgressOutput::Stdout => console.write(text),
+            ProgressOutput::Stdout => console.write_bytes(text.as_bytes()),
             ProgressOutput::Stderr => {
                 console.write_error_bytes(text.as_bytes());
                 Ok(())

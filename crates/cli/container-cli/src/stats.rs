@@ -70,7 +70,7 @@ async fn watch(context: &mut Context, arguments: &Arguments) -> Result<()> {
     let mut readers = BTreeMap::new();
     let mut tasks = JoinSet::new();
     if context.console.is_terminal() {
-        context.console.write("\x1b[2J")?;
+        context.console.write_bytes(b"\x1b[2J")?;
     }
     for draw in 0_u32.. {
         if draw % REFRESH_REDRAWS == 0 {
@@ -105,13 +105,12 @@ async fn watch(context: &mut Context, arguments: &Arguments) -> Result<()> {
             .collect();
         let output = show(rows, arguments)?;
         // The table overwrites the previous one, because clearing the screen would flicker.
-        let is_terminal = context.console.is_terminal();
-        let lines = || output.replace('\n', "\x1b[K\n");
-        context.console.write(&if is_terminal {
-            format!("\x1b[H{}\x1b[J", lines())
+        if context.console.is_terminal() {
+            let lines = format::escape::lines(&output).replace('\n', "\x1b[K\n");
+            context.console.write_bytes(format!("\x1b[H{lines}\x1b[J").as_bytes())?;
         } else {
-            output.clone()
-        })?;
+            context.console.write(&output)?;
+        }
     }
     Ok(())
 }

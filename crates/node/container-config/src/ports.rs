@@ -2,11 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
+use std::ops::RangeInclusive;
 
 use container_json::{Config, HostConfig, Port, PortBinding};
 use network::{HostPort, Protocol};
 
 use crate::Error;
+
+/// The maximum number of ports that the ranges of one container expand to: more than all ports of TCP and UDP.
+const PORTS_MAX: usize = 200_000;
 
 /// A request to publish a container port on the first free one of several host ports.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -14,7 +18,7 @@ pub struct PortRequest {
     /// The host address; `None` selects the network's default address.
     pub host_ip: Option<IpAddr>,
     /// The acceptable host ports in the order in which they are tried. 0 selects an ephemeral port.
-    pub candidates: Vec<u16>,
+    pub candidates: RangeInclusive<u16>,
     /// The container port.
     pub target: u16,
     pub protocol: Protocol,
@@ -24,7 +28,7 @@ impl PortRequest {
     /// Returns the host port for the given attempt, or `None` if there are no more candidates. `default_ip` is the host
     /// address for requests without one.
     pub fn host_port(&self, attempt: usize, default_ip: Ipv4Addr) -> Option<HostPort> {
-        let published = *self.candidates.get(attempt)?;
+        let published = self.candidates.clone().nth(attempt)?;
         let host_ip = self.host_ip.unwrap_or(default_ip.into());
         Some(HostPort { host_ip, published, target: self.target, protocol: self.protocol })
     }
@@ -33,48 +37,65 @@ impl PortRequest {
 /// Returns the ports to publish: the port bindings and, with `--publish-all`, the remaining exposed ports.
 pub fn requested_ports(config: &Config, host_config: &HostConfig) -> Result<Vec<PortRequest>, Error> {
     let mut requests = Vec::new();
+    let mut count = 0_usize;
+    let mut deduct = |ports: usize| {
+        count = count.saturating_add(ports);
+        if count > PORTS_MAX {
+            let reason =
+                format!("a container may publish {PORTS_MAX} ports: use smaller ranges, or the network host");
+            return Err(Error::invalid(reason));
+        }
+        Ok(())
+    };
     for (port_spec, bindings) in &host_config.port_bindings {
         let (targets, protocol) = parse_container_ports(port_spec)?;
+        deduct(targets.len().saturating_mul(bindings.len().max(1)))?;
+        let hosts = parse_bindings(bindings)?;
         for target in targets {
-            for binding in bindings.iter().filter(|binding| !is_covered(binding, bindings)) {
-                let candidates = parse_host_ports(&binding.host_port)?;
-                requests.push(PortRequest {
-                    host_ip: parse_host_ip(&binding.host_ip)?,
-                    candidates,
-                    target,
-                    protocol,
-                });
-            }
+            let request = |(host_ip, candidates)| PortRequest { host_ip, candidates, target, protocol };
+            requests.extend(hosts.iter().cloned().map(request));
             if bindings.is_empty() {
                 requests.push(ephemeral_port(target, protocol));
             }
         }
     }
     if host_config.publish_all_ports {
+        let mut published: BTreeSet<_> =
+            requests.iter().map(|request| (request.target, request.protocol.name())).collect();
         for port_spec in config.exposed_ports.keys() {
             let (targets, protocol) = parse_container_ports(port_spec)?;
-            for target in targets {
-                if !requests.iter().any(|request| (request.target, request.protocol) == (target, protocol)) {
-                    requests.push(ephemeral_port(target, protocol));
-                }
-            }
+            deduct(targets.len())?;
+            let remaining = targets.filter(|target| published.insert((*target, protocol.name())));
+            requests.extend(remaining.map(|target| ephemeral_port(target, protocol)));
         }
     }
     Ok(requests)
 }
 
-/// Returns `true` for a binding on IPv6 whose host port is also bound on `0.0.0.0`, which includes IPv6.
-fn is_covered(binding: &PortBinding, all: &[PortBinding]) -> bool {
-    let covers = |other: &PortBinding| other.host_ip == "0.0.0.0" && other.host_port == binding.host_port;
-    binding.host_ip.contains(':') && parse_host_ip(&binding.host_ip).is_ok() && all.iter().any(covers)
+/// An address of the host with the ports to try.
+type HostPorts = (Option<IpAddr>, RangeInclusive<u16>);
+
+/// Parses bindings, without those on IPv6 whose host port is also bound on `0.0.0.0`, which includes IPv6.
+fn parse_bindings(bindings: &[PortBinding]) -> Result<Vec<HostPorts>, Error> {
+    let on_all = bindings.iter().filter(|binding| binding.host_ip == "0.0.0.0");
+    let covered: BTreeSet<&String> = on_all.map(|binding| &binding.host_port).collect();
+    let mut hosts = Vec::new();
+    for binding in bindings {
+        let candidates = parse_host_ports(&binding.host_port)?;
+        let host_ip = parse_host_ip(&binding.host_ip)?;
+        if !(binding.host_ip.contains(':') && covered.contains(&binding.host_port)) {
+            hosts.push((host_ip, candidates));
+        }
+    }
+    Ok(hosts)
 }
 
 fn ephemeral_port(target: u16, protocol: Protocol) -> PortRequest {
-    PortRequest { host_ip: None, candidates: vec![0], target, protocol }
+    PortRequest { host_ip: None, candidates: 0..=0, target, protocol }
 }
 
 /// Parses a container port such as `80/tcp` or `8000-8010/udp`.
-fn parse_container_ports(text: &str) -> Result<(Vec<u16>, Protocol), Error> {
+fn parse_container_ports(text: &str) -> Result<(RangeInclusive<u16>, Protocol), Error> {
     let refuse = || Error::invalid(format!("invalid port specification: \"{text}\""));
     let (ports, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
     let protocol = match protocol.to_ascii_lowercase().as_str() {
@@ -89,17 +110,17 @@ fn parse_container_ports(text: &str) -> Result<(Vec<u16>, Protocol), Error> {
     Ok((range, protocol))
 }
 
-fn parse_host_ports(text: &str) -> Result<Vec<u16>, Error> {
+fn parse_host_ports(text: &str) -> Result<RangeInclusive<u16>, Error> {
     if text.is_empty() {
-        return Ok(vec![0]);
+        return Ok(0..=0);
     }
     parse_port_range(text).ok_or_else(|| Error::invalid(format!("invalid port specification: \"{text}\"")))
 }
 
-fn parse_port_range(text: &str) -> Option<Vec<u16>> {
+fn parse_port_range(text: &str) -> Option<RangeInclusive<u16>> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     let (first, last) = (first.parse::<u16>().ok()?, last.parse::<u16>().ok()?);
-    (first <= last).then(|| (first..=last).collect())
+    (first <= last).then_some(first..=last)
 }
 
 /// Parses the host address of a binding. `::` stands for all addresses, as does `0.0.0.0`.
@@ -171,7 +192,7 @@ mod tests {
         let exposed_ports = exposed.iter().map(|port| ((*port).to_owned(), EmptyObject {})).collect();
         let config = Config { exposed_ports, ..Config::default() };
         let format_request = |request: &PortRequest| {
-            let ports: Vec<_> = request.candidates.iter().map(u16::to_string).collect();
+            let ports: Vec<_> = request.candidates.clone().map(|port| port.to_string()).collect();
             format!(
                 "{}:{}→{}/{}",
                 request.host_ip.map_or("any".into(), |ip| ip.to_string()),
@@ -205,6 +226,18 @@ mod tests {
             (&[("80/tcp", "80")], true, &["80/tcp", "443/tcp"], "any:80→80/tcp any:0→443/tcp"),
         ] {
             assert_eq!(formatted_requests(bindings, all, exposed).unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn all_ranges_of_a_container_share_a_limit() {
+        let exposed = ["1-65535/tcp", "2-65535/tcp", "3-65535/tcp", "4-65535/tcp"];
+
+        let bound = formatted_requests(&[("1-65535/tcp", "1-65535"); 4], false, &[]);
+        let all = formatted_requests(&[], true, &exposed);
+
+        for result in [bound, all] {
+            assert!(result.unwrap_err().to_string().contains("may publish 200000 ports"));
         }
     }
 

@@ -24,6 +24,7 @@ impl ImageConfig {
     /// Applies the instructions of `--change` in order. After an error, the configuration is unchanged.
     pub fn apply_changes(&mut self, changes: &[String]) -> Result<(), Error> {
         let mut builder = ConfigBuilder::new(self.clone());
+        let scope = dockerfile::Scope::default();
         for change in changes.iter().map(|change| change.trim()).filter(|change| !change.is_empty()) {
             let invalid = |reason| match reason {
                 reason @ ErrorKind::InvalidChange(_) => Error::Instruction(reason),
@@ -31,7 +32,7 @@ impl ImageConfig {
             };
             let instruction = dockerfile::parse_change(change).map_err(invalid)?;
             // Without variables, this only removes quotes and escapes.
-            let instruction = instruction.expand(&dockerfile::Scope::default(), '\\').map_err(invalid)?;
+            let instruction = instruction.expand(&scope, '\\').map_err(invalid)?;
             builder.apply(&instruction.kind).map_err(invalid)?;
         }
         *self = builder.config;
@@ -69,9 +70,8 @@ impl ConfigBuilder {
             }
             InstructionKind::Env(pairs) => set_env(&mut config.env, pairs),
             InstructionKind::Expose(ports) => {
-                for port in ports {
-                    merge_sorted(&mut config.exposed_ports, parse_ports(port)?);
-                }
+                let ports = ports.iter().map(|port| parse_ports(port)).collect::<Result<Vec<_>, _>>()?;
+                merge_sorted(&mut config.exposed_ports, ports.concat());
             }
             InstructionKind::HealthCheck(check) => {
                 config.healthcheck = Some(health_check(check, &config.shell))

@@ -282,11 +282,11 @@ impl ProgressDisplay {
             out.push_str(&format!("\x1b[{}A", self.drawn_lines.len()));
         }
         for line in &lines {
-            out.push_str(&format!("\r\x1b[2K{line}\n"));
+            out.push_str(&format!("\r\x1b[2K{}\n", format::escape::line(line)));
         }
         out.push_str("\x1b[J");
         self.drawn_lines = lines;
-        Ok(console.write(&out)?)
+        Ok(console.write_bytes(out.as_bytes())?)
     }
 }
 

@@ -52,6 +52,7 @@ fn page(explanation: &Explanation, now: Time) -> String {
 
 fn paragraph(finding: &Finding, now: Time) -> String {
     let Finding { tasks, state, since, reason, help, nodes } = finding;
+    let reason = format::escape::line(reason);
     let age = duration::human(now.since(*since)).to_lowercase();
     let subject = match tasks.len() {
         0 => "the service".to_owned(),
@@ -71,7 +72,7 @@ fn paragraph(finding: &Finding, now: Time) -> String {
 }
 
 fn remedy_line(help: &str) -> String {
-    if help.is_empty() { String::new() } else { format!("  → {help}\n") }
+    if help.is_empty() { String::new() } else { format!("  → {}\n", format::escape::line(help)) }
 }
 
 /// Groups nodes by the remedy that applies to them.

@@ -60,5 +60,5 @@ fn format_event(event: &Event) -> String {
             event.actor.attributes.iter().map(|(key, value)| format!("{key}={value}")).collect();
         line.push_str(&format!(" ({})", attributes.join(", ")));
     }
-    line
+    format::escape::line(&line).into_owned()
 }

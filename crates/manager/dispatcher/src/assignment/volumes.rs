@@ -27,8 +27,7 @@ pub(super) fn bound_on(view: &View, node: &Node) -> Labels {
     {
         let spec = &service.spec;
         let mounts = spec.task.container.mounts.iter().filter(|mount| mount.is_local_volume());
-        let pattern = |mount| VolumePattern::new(service.id, spec, mount, Some(node), TaskId::from_bits(0));
-        for pattern in mounts.filter_map(pattern) {
+        for pattern in VolumePattern::all(service.id, spec, mounts, Some(node), TaskId::from_bits(0)) {
             let matching: Vec<&mut BTreeSet<&str>> = match pattern.as_name() {
                 Some(name) => users.get_mut(name).into_iter().collect(),
                 None => {

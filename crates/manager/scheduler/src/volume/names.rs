@@ -1,5 +1,7 @@
 //! The volumes of a replica that are bound, by their expanded names.
 
+use std::cell::LazyCell;
+
 use model::{BoundCopy, Mode, Mount, NodeId, Platform, Service, Spec, TaskId, TaskState};
 use placeholder::{Placeholders, TaskContext};
 use store::View;
@@ -44,9 +46,15 @@ pub(crate) fn is_single_replica(service: &Service) -> bool {
 /// the node or on the task asks for other data there, and is left out.
 pub fn bound_volume_names(spec: &Spec, slot: u32) -> Vec<String> {
     let mounts = spec.task.container.mounts.iter().filter(|mount| mount.is_local_volume());
+    // All mounts share the budget of a task. The node rejects a task whose placeholders cannot be expanded.
+    let variants = LazyCell::new(|| [1, 2].map(|variant| placeholders(spec, slot, variant)));
     let stable_name = |mount: &Mount| {
-        let name = expand(spec, mount, slot, 1)?;
-        (expand(spec, mount, slot, 2)? == name && !name.is_empty()).then_some(name)
+        if !mount.source.contains("{{") {
+            return (!mount.source.is_empty()).then(|| mount.source.clone());
+        }
+        let [one, other] = &*variants;
+        let name = one.expand_source(mount).ok()?;
+        (other.expand_source(mount).ok()? == name && !name.is_empty()).then_some(name)
     };
     let mut names: Vec<String> = mounts.filter_map(stable_name).collect();
     names.sort_unstable();
@@ -54,11 +62,8 @@ pub fn bound_volume_names(spec: &Spec, slot: u32) -> Vec<String> {
     names
 }
 
-/// Returns the source of a mount for a task on a node, which both differ with `variant`.
-fn expand(spec: &Spec, mount: &Mount, slot: u32, variant: u128) -> Option<String> {
-    if !mount.source.contains("{{") {
-        return Some(mount.source.clone());
-    }
+/// Returns the placeholders of a task on a node, which both differ with `variant`.
+fn placeholders(spec: &Spec, slot: u32, variant: u128) -> Placeholders {
     let text = variant.to_string();
     let context = TaskContext {
         service: spec.id.service,
@@ -71,6 +76,5 @@ fn expand(spec: &Spec, mount: &Mount, slot: u32, variant: u128) -> Option<String
         hostname: &text,
         platform: &Platform { architecture: text.clone(), os: "linux".into() },
     };
-    // The node rejects a task whose placeholders cannot be expanded.
-    Placeholders::new(context).expand_source(mount).ok()
+    Placeholders::new(context)
 }
