@@ -44,7 +44,7 @@ impl Principal {
 pub enum Operation<'a> {
     /// Proposes a change of the cluster state.
     Write(&'a Change),
-    /// Prepares a change of an existing object, in a way that depends on its confidential content.
+    /// Prepares a change of an existing object, whose validation could tell something about it.
     Edit(&'a Object),
     /// Runs a process in the container of a task, copies its files, or connects to it.
     Access(&'a Task),

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use allocator::AllocationError;
+use authorization::Operation;
 use model::{
     EndpointSpec, Meta, Network, NetworkId, NetworkSpec, Service, ServiceSpec, SpecId, TaskSpec, UpdateState,
 };
@@ -29,6 +30,7 @@ impl Control {
         self.proposer
             .update(|view| {
                 let network = find::network(view, name)?;
+                self.proposer.authorize(view, Operation::Edit(&Arc::clone(network).into()))?;
                 check_unused(view, network)?;
                 removed = Some(network.id);
                 Ok::<_, Error>(vec![Change::Delete(Key::Network(network.id), network.meta.version)])

@@ -56,6 +56,7 @@ impl Control {
     pub async fn remove_secret(&self, kind: SecretKind, name: &str) -> Result<(), Error> {
         let removed = self.proposer.update(|view| {
             let secret = find::secret(view, kind, name)?;
+            self.proposer.authorize(view, Operation::Edit(&Arc::clone(secret).into()))?;
             check_unused(view, secret)?;
             Ok::<_, Error>(vec![Change::Delete(Key::Secret(secret.id), secret.meta.version)])
         });

@@ -9,6 +9,7 @@ use model::{
     Endpoint, Meta, Mode, MountKind, Service, ServiceId, ServiceSpec, Spec, SpecVersion, TaskSpec,
     UpdateState, UpdateStatus, Version,
 };
+use route::LabelFormat;
 use store::{Change, Key, View};
 
 use crate::{
@@ -38,7 +39,7 @@ impl Control {
         let current = self.view().service(id).cloned();
         let _routes = self.lock_routes(&spec, current.as_ref().map(|service| &service.spec)).await;
         let updated = self.proposer.update(|view| {
-            let service = find_version(view, id, version)?;
+            let service = self.find_for_update(view, id, version)?;
             self.update_changes(view, service, spec.clone())
         });
         updated.await.map(|_| ())
@@ -48,7 +49,7 @@ impl Control {
     pub async fn rollback_service(&self, id: ServiceId, version: Version) -> Result<(), Error> {
         let _routes = self.route_lock.lock().await;
         let result = self.proposer.update(|view| {
-            let service = find_version(view, id, version)?;
+            let service = self.find_for_update(view, id, version)?;
             let Some(previous) = &service.previous else {
                 return Err(Error::new(
                     ErrorKind::FailedPrecondition,
@@ -56,6 +57,12 @@ impl Control {
                 ));
             };
             let (mut spec, spec_version) = (**previous).clone();
+            // A service that has become strict stays so, since its former routes had less protection.
+            if spec.endpoint.route_format == Some(LabelFormat::Traefik)
+                && service.spec.endpoint.route_format != spec.endpoint.route_format
+            {
+                spec.endpoint.route_format = routes::label_format(view, &spec, None);
+            }
             let is_possible = network_references::resolve(view, &mut spec)
                 .and_then(|()| secret::check_references(view, &spec))
                 .and_then(|()| crate::reserved_ports::check(view, &spec, Some(&service.spec)))
@@ -82,6 +89,19 @@ impl Control {
             })
             .await
             .map(|_| ())
+    }
+
+    /// Returns a service that the client may change, and has read in this version.
+    fn find_for_update<'a>(
+        &self,
+        view: &'a View,
+        id: ServiceId,
+        version: Version,
+    ) -> Result<&'a Arc<Service>, Error> {
+        let service = view.service(id).ok_or_else(|| Error::not_found("service", &id.to_string()))?;
+        self.proposer.authorize(view, Operation::Edit(&Arc::clone(service).into()))?;
+        version_check::check(version, &service.meta, service.spec_based_on)?;
+        Ok(service)
     }
 
     /// Returns the changes that create a service.
@@ -224,12 +244,6 @@ fn registries(task: &TaskSpec) -> BTreeSet<Option<String>> {
     let mounts = task.container.mounts.iter().filter(|mount| matches!(mount.kind, MountKind::Image { .. }));
     let images = mounts.map(|mount| &mount.source).chain([&task.container.image]);
     images.map(|image| Some(Reference::parse_normalized(image).ok()?.registry().to_owned())).collect()
-}
-
-fn find_version(view: &View, id: ServiceId, version: Version) -> Result<&Arc<Service>, Error> {
-    let service = view.service(id).ok_or_else(|| Error::not_found("service", &id.to_string()))?;
-    version_check::check(version, &service.meta, service.spec_based_on)?;
-    Ok(service)
 }
 
 /// Validates a spec by itself and against the state of the cluster, and resolves the names in it.

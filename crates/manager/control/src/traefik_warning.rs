@@ -55,8 +55,13 @@ impl<'v> ServiceRoute<'v> {
         }));
         let is_strict = view.cluster().is_some_and(|cluster| model::is_traefik_strict(&cluster.spec.labels));
         let setting = if is_strict { "" } else { "`swarm update --traefik-strict`, then " };
-        (!causes.is_empty())
-            .then(|| format!("unsafe: {} (run {setting}`service update --force`)", causes.join(", ")))
+        let update = match route::has_traefik_enable(&spec.labels) {
+            true => "`service update --force`",
+            false => {
+                "`service update --force`, which removes the route, or with `--label-add traefik.enable=true` keeps it"
+            }
+        };
+        (!causes.is_empty()).then(|| format!("unsafe: {} (run {setting}{update})", causes.join(", ")))
     }
 
     /// Returns `true` if this route takes requests that Traefik would send to the `protected` one.

@@ -328,3 +328,18 @@ async fn status_says_what_keeps_a_route_from_working() {
         assert!(problems[1].contains(expected), "{problems:?}");
     }
 }
+
+#[tokio::test]
+async fn rollback_does_not_take_https_from_a_service_that_has_become_strict() {
+    let cluster = upgraded_cluster().await;
+    let mut spec = labeled("a", &format!("traefik.enable=true {RULE}=Host(`a`)"));
+    cluster.control.create_service(spec.clone()).await.unwrap();
+    set_settings(&cluster, &[TRAEFIK_LABELS_LABEL, TRAEFIK_STRICT_LABEL]).await.unwrap();
+    spec.task.force_update += 1;
+    let service = cluster.service("a");
+    cluster.control.update_service(service.id, service.meta.version, spec).await.unwrap();
+
+    cluster.control.rollback_service(service.id, cluster.service("a").meta.version).await.unwrap();
+
+    assert_eq!(warnings(&cluster), [("https://a".to_owned(), String::new())].into());
+}
