@@ -142,6 +142,7 @@ fn exports_and_refusals_are_recorded(lab: &Lab, docker: Docker<'_>, api: Api<'_>
         "viewer service remove shop_test_web 403",
         "viewer container top shop_test_web.1 403",
     ]);
+    lab.drover("m1", "audit").prints(&["(create)"]);
     assert!(fs::metadata(lab.host_dir("m1").join("data/audit.log")).unwrap().len() < 100_000);
 }
 

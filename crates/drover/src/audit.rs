@@ -124,14 +124,25 @@ impl AuditLog {
 }
 
 fn truncate(record: &AuditRecord) -> AuditRecord {
-    let AuditRecord { time, user, source, action, object, status, error, log_index } = record;
+    let AuditRecord { time, user, source, action, object, name, status, error, log_index } = record;
     let cut = |text: &str, bytes_max: usize| match text.len() > bytes_max {
         true => format!("{}…", &text[..text.floor_char_boundary(bytes_max)]),
         false => text.to_owned(),
     };
-    let [user, source, action, object] = [user, source, action, object].map(|text| cut(text, TEXT_BYTES_MAX));
+    let [user, source, action, object, name] =
+        [user, source, action, object, name].map(|text| cut(text, TEXT_BYTES_MAX));
     let error = cut(error, ERROR_BYTES_MAX);
-    AuditRecord { time: *time, user, source, action, object, status: *status, error, log_index: *log_index }
+    AuditRecord {
+        time: *time,
+        user,
+        source,
+        action,
+        object,
+        name,
+        status: *status,
+        error,
+        log_index: *log_index,
+    }
 }
 
 fn read_lines(path: &Path) -> io::Result<Vec<Line<AuditRecord>>> {

@@ -146,7 +146,8 @@ pub(crate) async fn record(
         if access == Access::ReadOnly {
             (user, source) = (READ_ONLY_USER.to_owned(), format!("{source} of {user}"));
         }
-        AuditRecord { time, user, source, action, object, ..AuditRecord::default() }
+        let name = find_name(backend, &action, &object).unwrap_or_default();
+        AuditRecord { time, user, source, action, object, name, ..AuditRecord::default() }
     };
     let started = route.filter(|route| route.permission.is_recorded()).map(|_| new_record());
     let id = started.as_ref().map(|record| backend.record_start(record));
@@ -155,6 +156,9 @@ pub(crate) async fn record(
     let Some(mut record) = started.or_else(|| is_refused.then(new_record)) else { return response };
     record.status = response.status().as_u16();
     let response = add_result(&mut record, response).await;
+    if response.status() == StatusCode::CREATED {
+        record.name = find_name(backend, &record.action, &record.object).unwrap_or_default();
+    }
     let kind = record.action.split(' ').next().unwrap_or_default();
     if CLUSTER_KINDS.contains(&kind) && response.status().is_success() {
         record.log_index = backend.membership().control.map(|control| control.view().index());
@@ -164,6 +168,18 @@ pub(crate) async fn record(
         None => _ = backend.record_start(&record),
     }
     response
+}
+
+/// Returns the name of an object of the cluster with this id, which says nothing once the object is removed.
+fn find_name(backend: &dyn Backend, action: &str, id: &str) -> Option<String> {
+    let view = || backend.membership().control.map(|control| control.view());
+    match action.split(' ').next()? {
+        "service" => id.parse().ok().and_then(|id| Some(view()?.service(id)?.spec.name.clone())),
+        "secret" | "config" => id.parse().ok().and_then(|id| Some(view()?.secret(id)?.spec.name.clone())),
+        "network" => id.parse().ok().and_then(|id| Some(view()?.network(id)?.spec.name.clone())),
+        "node" => id.parse().ok().and_then(|id| Some(view()?.node(id)?.name())),
+        _ => None,
+    }
 }
 
 /// Adds the id of a new object, or the error. These responses are short.

@@ -1,16 +1,20 @@
 //! Masking of confidential values in responses for clients other than administrators.
 
+use std::sync::Arc;
+
 use axum::body::Body;
 use axum::response::Response;
 use bytes::Bytes;
-use engine_json::Labels;
+use engine_json::container_id;
 use futures_util::StreamExt;
 use http::header;
 use http_body_util::BodyExt;
-use model::{STACK_LABEL, User, is_confidential_label};
+use model::{STACK_LABEL, Service, User, is_confidential_label};
 use serde_json::Value;
+use store::View;
 
 use crate::error::ApiError;
+use crate::forward::TASK_LABEL;
 use crate::json_array::{self, StreamedArray};
 use crate::permission::{Content, Permission};
 use crate::routes::MatchedRoute;
@@ -29,18 +33,26 @@ const MOUNT_OPTIONS: &str = "o";
 pub(crate) async fn mask_response(
     route: Option<&MatchedRoute<'_>>,
     response: Response,
-    deployer: Option<User>,
+    deployer: Option<(User, View)>,
 ) -> Result<Response, ApiError> {
     let Some(Permission::Read(content)) = route.map(|route| route.permission) else { return Ok(response) };
     match content {
         _ if !response.status().is_success() => Ok(response),
         Content::Public | Content::Processes => Ok(response),
         Content::Shared => map_objects(response, mask).await,
-        Content::Stack => {
+        Content::Stack | Content::Tasks => {
+            let is_own = move |object: &Value| {
+                let Some((user, view)) = &deployer else { return false };
+                match content == Content::Stack {
+                    true => user.may_change(stack_of(object)),
+                    false => service_of(view, object).is_some_and(|service| {
+                        user.may_change(service.spec.labels.get(STACK_LABEL).map(String::as_str))
+                    }),
+                }
+            };
             map_objects(response, move |object| {
-                let stack = labels_of(object).remove(STACK_LABEL);
-                if !deployer.as_ref().is_some_and(|user| user.may_change(stack.as_deref())) {
-                    mask(object);
+                if !is_own(object) {
+                    mask(object)
                 }
             })
             .await
@@ -82,11 +94,19 @@ fn mask_event(chunk: Result<Bytes, axum::Error>) -> Result<String, axum::Error> 
     Ok(format!("{event}\n"))
 }
 
-/// Returns the labels of an object. Those of a task are in its container spec.
-fn labels_of(object: &Value) -> Labels {
-    let paths = ["/Spec/Labels", "/Spec/ContainerSpec/Labels", "/Config/Labels", "/Labels"];
-    let labels = paths.iter().find_map(|path| object.pointer(path).filter(|labels| labels.is_object()));
-    labels.and_then(|labels| serde_json::from_value(labels.clone()).ok()).unwrap_or_default()
+fn stack_of(object: &Value) -> Option<&str> {
+    object.get("Spec").unwrap_or(object)["Labels"][STACK_LABEL].as_str()
+}
+
+/// Returns the service of a task, or of the container of a task.
+fn service_of<'a>(view: &'a View, object: &Value) -> Option<&'a Arc<Service>> {
+    if let Some(service) = object["ServiceID"].as_str() {
+        return view.service(service.parse().ok()?);
+    }
+    let task = object.get("Config").unwrap_or(object)["Labels"][TASK_LABEL].as_str()?.parse().ok()?;
+    // Any container can have that label, but not this id.
+    let task = view.task(task).filter(|_| object["Id"] == container_id(task))?;
+    view.service(task.service)
 }
 
 /// Masks the confidential fields at any depth.
@@ -155,22 +175,52 @@ mod tests {
         MatchedRoute { pattern: "/", permission: Permission::Read(content), parameters: Vec::new() }
     }
 
+    fn deployer() -> User {
+        User {
+            role: model::UserRole::Deploy,
+            stacks: vec!["own".into()],
+            certificate_digest: Vec::new(),
+            created_at: model::Timestamp(0),
+            expires_at: model::Timestamp(0),
+        }
+    }
+
+    #[tokio::test]
+    async fn a_container_belongs_to_the_stack_of_its_service_whatever_its_labels_say() {
+        let view = testkit::notation::parse("node a | mine stack=own : 1→a running | other : 1→a running");
+        let [own, other] = ["mine", "other"].map(|name| testkit::notation::live_task(&view, name, 1));
+        let container = |id: String, task: &model::Task| {
+            let labels = json!({ (STACK_LABEL): "own", (TASK_LABEL): task.id.to_string() });
+            json!({ "Id": id, "Config": { "Labels": labels, "Env": ["A=b"] } })
+        };
+        let task = |task: &model::Task| json!({ "ServiceID": task.service.to_string(), "Labels": { (STACK_LABEL): "own" }, "Env": ["A=b"] });
+
+        for (object, is_visible) in [
+            (container(container_id(own.id), &own), true),
+            (container(container_id(other.id), &other), false),
+            (container("standalone".into(), &own), false),
+            (task(&own), true),
+            (task(&other), false),
+        ] {
+            let deployer = Some((deployer(), view.clone()));
+            let masked = mask_response(Some(&route(Content::Tasks)), respond::ok(&object), deployer).await;
+
+            let body = masked.unwrap().into_body().collect().await.unwrap().to_bytes();
+            assert_eq!(String::from_utf8_lossy(&body).contains("A=b"), is_visible, "{object}");
+        }
+    }
+
     #[tokio::test]
     async fn own_objects_are_not_masked() {
         let service = |stack: &str| json!({ "Spec": { "Labels": { (STACK_LABEL): stack }, "Env": ["A=b"] } });
         let services = [service("own"), service("other")];
         let mut expected = json!(services);
         expected[1]["Spec"]["Env"] = json!(["A=***"]);
-        let user = User {
-            role: model::UserRole::Deploy,
-            stacks: vec!["own".into()],
-            certificate_digest: Vec::new(),
-            created_at: model::Timestamp(0),
-            expires_at: model::Timestamp(0),
-        };
 
         for response in [respond::ok(&services), json_array::respond(services.into_iter())] {
-            let masked = mask_response(Some(&route(Content::Stack)), response, Some(user.clone())).await;
+            let masked =
+                mask_response(Some(&route(Content::Stack)), response, Some((deployer(), View::default())))
+                    .await;
 
             let body = masked.unwrap().into_body().collect().await.unwrap().to_bytes();
             assert_eq!(serde_json::from_slice::<Value>(&body).unwrap(), expected);

@@ -30,8 +30,10 @@ pub(crate) enum Permission {
 pub(crate) enum Content {
     /// Data without confidential fields, or the output of programs.
     Public,
-    /// Objects of stacks, whose confidential fields the users of these stacks see.
+    /// Objects with the label of a stack, whose confidential fields the users of that stack see.
     Stack,
+    /// Tasks and containers, which belong to the stack of their service. Their own labels may come from an image.
+    Tasks,
     /// Other objects, whose confidential fields only administrators see.
     Shared,
     /// The instructions with which an image was built.

@@ -159,7 +159,7 @@ impl Api {
         let response = self.forward_or_route(request).await;
         match user.role {
             UserRole::Admin => Ok(response),
-            UserRole::Deploy => masking::mask_response(route, response, Some(user)).await,
+            UserRole::Deploy => masking::mask_response(route, response, Some((user, view))).await,
             UserRole::View => masking::mask_response(route, response, None).await,
         }
     }

@@ -17,6 +17,9 @@ pub struct AuditRecord {
     pub action: String,
     /// The name or id of the object, as the client wrote it; the id of a new object.
     pub object: String,
+    /// The name of an object of the cluster, if `object` is its id.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub name: String,
     /// The HTTP status; 0 if the daemon ended before its response.
     pub status: u16,
     /// The error, if there was one.

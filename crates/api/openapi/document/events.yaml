@@ -43,6 +43,7 @@ components:
         Object:
           type: string
           description: The name or id of the object, as the client wrote it; the id of a new object.
+        Name: {type: string, description: 'The name of an object of the cluster, if `Object` is its id.'}
         Status: {type: integer, description: The HTTP status; 0 if the daemon ended before its response.}
         Error: {type: string, description: 'The error, if there was one.'}
         LogIndex: {type: [integer, 'null'], description: The index of the cluster's log after a change of the cluster.}

@@ -41,7 +41,7 @@ pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
 }
 
 fn row(record: &AuditRecord) -> String {
-    let AuditRecord { time, user, source, action, object, status, error, log_index } = record;
+    let AuditRecord { time, user, source, action, object, name, status, error, log_index } = record;
     let result = match status {
         0 => "interrupted".to_owned(),
         101 | 200..=399 => "ok".to_owned(),
@@ -50,5 +50,6 @@ fn row(record: &AuditRecord) -> String {
     let log_index = log_index.map(|index| index.to_string()).unwrap_or_default();
     // Names are short, but a client may send any text.
     let object = object.replace(['\t', '\n'], " ");
+    let object = if name.is_empty() { object.to_string() } else { format!("{object} ({name})") };
     format!("{time}\t{user}\t{source}\t{action}\t{object}\t{result}\t{log_index}")
 }

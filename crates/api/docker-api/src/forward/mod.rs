@@ -33,8 +33,8 @@ use crate::hijack::{UpgradeTask, relay};
 use crate::request::Version;
 pub(crate) use client::NodeClient;
 use cluster::GetRequest;
-pub(crate) use location::find_task;
 use location::{Location, find_container};
+pub(crate) use location::{TASK_LABEL, find_task};
 
 /// The maximum number of exec processes whose node is remembered. Clients use them right after their creation.
 const EXECS_MAX: usize = 10_000;

@@ -18,7 +18,7 @@ pub(super) fn routes() -> Routes {
         .post(Permission::Administer, "/containers/create", create)
         .post(Permission::Administer, "/containers/prune", prune)
         .delete(Permission::Administer, "/containers/{id}", remove)
-        .get(Permission::Read(Content::Stack), "/containers/{id}/json", inspect)
+        .get(Permission::Read(Content::Tasks), "/containers/{id}/json", inspect)
         .get(Permission::Read(Content::Processes), "/containers/{id}/top", top)
         .get(Permission::Read(Content::Shared), "/containers/{id}/changes", changes)
         .get(Permission::Administer, "/containers/{id}/export", export)

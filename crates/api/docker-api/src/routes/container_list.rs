@@ -37,7 +37,7 @@ const HEALTHS: [&str; 4] = ["none", "starting", "healthy", "unhealthy"];
 const DETAIL_FILTERS: [&str; 3] = ["exited", "expose", "health"];
 
 pub(super) fn routes() -> Routes {
-    Routes::default().get(Permission::Read(Content::Stack), "/containers/json", list)
+    Routes::default().get(Permission::Read(Content::Tasks), "/containers/json", list)
 }
 
 async fn list(app: App, query: Query) -> RouteResult {

@@ -15,8 +15,8 @@ use crate::request::{App, Name, Query, RouteResult};
 use crate::{json_array, respond};
 
 pub(super) fn routes() -> Routes {
-    Routes::default().get(Permission::Read(Content::Stack), "/tasks", list).get(
-        Permission::Read(Content::Stack),
+    Routes::default().get(Permission::Read(Content::Tasks), "/tasks", list).get(
+        Permission::Read(Content::Tasks),
         "/tasks/{id}",
         inspect,
     )

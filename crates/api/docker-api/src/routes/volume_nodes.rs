@@ -15,11 +15,9 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 
 use crate::error::{ApiError, Status};
-use crate::forward::NodeClient;
+use crate::forward::{NodeClient, TASK_LABEL};
 use crate::request::App;
 
-/// The label of containers that belong to tasks.
-const TASK_LABEL: &str = "com.docker.swarm.task.id";
 /// The deadline of requests whose duration does not depend on the size of a volume.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 

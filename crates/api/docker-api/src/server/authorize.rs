@@ -141,7 +141,8 @@ fn with_container_id(
 /// Checks access to a container, and returns its id.
 fn check_container(view: &View, user: &User, name: &str) -> Result<String, ApiError> {
     let Some(task) = find_task(view, name) else {
-        let operation = Operation::Administer("concerns a container outside of all services");
+        let operation =
+            Operation::Administer("concerns a container outside of all services, or one that does not exist");
         return Ok(authorize(view, user, operation).map(|()| name.to_owned())?);
     };
     authorize(view, user, Operation::Access(task))?;
