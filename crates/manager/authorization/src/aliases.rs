@@ -39,11 +39,12 @@ fn check_alias(scope: Scope<'_>, spec: &ServiceSpec, alias: &str, network: &str)
     let kind = "alias or host name";
     if alias.contains("{{") {
         placeholders::check(kind, alias)?;
+        let kind = &format!("template {alias} on the shared network {network}, and thus the prefix");
         scope.check_prefix(kind, &placeholders::fixed_prefix(alias, &spec.name), &spec.labels)
     } else if alias.contains('.') {
         refuse(format!("has the domain {alias} as an alias or host name on the shared network {network}"))
     } else if is_short_name(spec, alias) {
-        Ok(())
+        scope.check_unclaimed(kind, alias, "")
     } else {
         scope.check_name(kind, alias, &spec.labels)
     }

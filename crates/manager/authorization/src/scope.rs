@@ -65,12 +65,17 @@ impl<'a> Scope<'a> {
     /// Refuses a name unless the stack of these labels is the longest one with which it starts.
     pub fn check_prefix(self, kind: &str, name: &str, labels: &Labels) -> Result<(), Denied> {
         let Some(own) = stack_of(labels).filter(|_| self.is_restricted()) else { return Ok(()) };
-        let has_prefix = |stack: &str| name.strip_prefix(stack).is_some_and(|rest| rest.starts_with('_'));
-        if !has_prefix(own) {
-            return refuse(format!("uses the {kind} {name}, whose name does not start with {own}_"));
+        if !name.starts_with(own) || !has_prefix(name, own) {
+            return refuse(format!("uses the {kind} {name}, which does not start with {own}_"));
         }
-        let is_owner =
-            |stack: &&str| stack.len() > own.len() && has_prefix(stack) && !self.user.may_change(Some(stack));
+        self.check_unclaimed(kind, name, own)
+    }
+
+    /// Refuses a name that starts with another known stack, unless `own` is at least as long.
+    pub fn check_unclaimed(self, kind: &str, name: &str, own: &str) -> Result<(), Denied> {
+        let is_owner = |stack: &&str| {
+            stack.len() > own.len() && has_prefix(name, stack) && !self.user.may_change(Some(stack))
+        };
         match self.known_stacks().find(is_owner) {
             Some(stack) => refuse(format!("uses the {kind} {name}, which belongs to the stack {stack}")),
             None => Ok(()),
@@ -86,4 +91,10 @@ impl<'a> Scope<'a> {
         let of_users = users.flat_map(|user| &user.stacks).map(|pattern| pattern.trim_end_matches('*'));
         services.chain(networks).chain(secrets).filter_map(stack_of).chain(of_users)
     }
+}
+
+/// Returns `true` for `STACK_…` in any case, as DNS compares names.
+fn has_prefix(name: &str, stack: &str) -> bool {
+    name.split_at_checked(stack.len())
+        .is_some_and(|(start, rest)| start.eq_ignore_ascii_case(stack) && rest.starts_with('_'))
 }

@@ -251,6 +251,13 @@ fn aliases_on_a_shared_network_take_no_requests_of_other_stacks() {
         check(&view, attach(web(), "proxy", &[alias]), expected);
         check(&view, with_hostname, expected);
     }
+    for (name, expected) in [("my_api", ""), ("bank_auth", "the stack bank"), ("BANK_auth", "the stack bank")]
+    {
+        let mut service = attach(web(), "proxy", &[name]);
+        service.spec.name = format!("shop_{name}");
+
+        check(&view, service, expected);
+    }
 }
 
 #[test]
