@@ -117,6 +117,11 @@ fn mask(value: &mut Value) {
             for (name, value) in fields {
                 match (name.as_str(), value) {
                     ("Env", Value::Array(variables)) => variables.iter_mut().for_each(mask_variable),
+                    ("Labels" | "Attributes", Value::Object(labels)) => {
+                        let confidential =
+                            labels.iter_mut().filter(|(label, _)| is_confidential_label(label));
+                        confidential.for_each(|(_, value)| mask_strings(value));
+                    }
                     ("OnBuild", Value::Array(instructions)) => {
                         instructions.iter_mut().for_each(mask_instruction)
                     }
@@ -256,7 +261,7 @@ mod tests {
         let mut value = json!([{
             "Spec": { "Data": "c2VjcmV0", "Name": "conf", "TaskTemplate": { "ContainerSpec": { "Env": ["A=b=c", "D"] } } },
             "JoinTokens": { "Worker": "SWMTKN-1-x" },
-            "Labels": { "drover.route.basic_auth": "a:b", "traefik.http.middlewares.a.basicAuth.users": "a:b" },
+            "Labels": { "Data": "a", "traefik.frontend.auth.basic": "a:b", "drover.route.basic_auth": "a:b", "traefik.http.middlewares.a.basicAuth.users": "a:b" },
             "GraphDriver": { "Data": { "UpperDir": "/x" } },
         }]);
 
@@ -265,7 +270,7 @@ mod tests {
         let expected = json!([{
             "Spec": { "Data": "Kioq", "Name": "conf", "TaskTemplate": { "ContainerSpec": { "Env": ["A=***", "D"] } } },
             "JoinTokens": { "Worker": "***" },
-            "Labels": { "drover.route.basic_auth": "***", "traefik.http.middlewares.a.basicAuth.users": "***" },
+            "Labels": { "Data": "a", "traefik.frontend.auth.basic": "***", "drover.route.basic_auth": "***", "traefik.http.middlewares.a.basicAuth.users": "***" },
             "GraphDriver": { "Data": { "UpperDir": "/x" } },
         }]);
         assert_eq!(value, expected);
