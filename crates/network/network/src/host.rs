@@ -373,9 +373,7 @@ impl Host {
     fn remove_kernel_side(&self, id: &str, published: Vec<PublishedPort>) -> Result<(), Error> {
         let withdrawn = self.table.unpublish(&published).map_err(Error::from);
         self.update_udp_entries(published, Vec::new());
-        // The kernel removes the interfaces with the namespace, asynchronously; waiting for it takes 36 ms
-        // each.
-        let released = namespace::release(&self.paths.namespaces.join(id));
+        let released = container::remove(&self.paths.namespaces.join(id));
         let forgotten = AttachmentRecord::remove(&self.paths.records.join(id));
         withdrawn.and(released).and(forgotten)
     }

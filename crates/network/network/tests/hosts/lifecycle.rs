@@ -335,3 +335,31 @@ fn two_hundred_containers_leave_nothing() {
     // Other tests of this process open descriptors too, but not hundreds.
     assert!(descriptors() < 400, "{}", descriptors());
 }
+
+#[test]
+fn interfaces_are_removed_although_their_namespace_is_still_in_use() {
+    let lab = Lab::new(1, 1500);
+    let one = lab.open(1);
+    wait(one.apply(&[overlay("net", 4097, &[(A, 1), (B, 1)])])).unwrap();
+    let a = wait(one.attach("a", &Attachment { egress: true, ..on_overlay("net", A) })).unwrap();
+    let b = wait(one.attach("b", &on_overlay("net", B))).unwrap();
+    serve(&b.namespace, 80);
+    let mut stream = connect(&a.namespace, (B, 80), DEADLINE).unwrap();
+    greeting(&mut stream);
+    // The kernel retransmits the FIN of the closed socket for minutes, and keeps its namespace meanwhile.
+    lab.run_in(
+        &b.namespace,
+        "nft 'add table inet t; add chain inet t c { type filter hook input priority 0; policy drop; }'",
+    );
+    drop(stream);
+
+    wait(one.detach("a")).unwrap();
+    // The thread of the server is still in this namespace.
+    wait(one.detach("b")).unwrap();
+
+    let overlay = lab.run_dir(1).join("overlays/net");
+    eventually("the host has no port of a container", || !lab.run_on(1, "ip -br link").contains("dv"));
+    eventually("the overlay has no port of a container", || {
+        !lab.run_in(&overlay, "ip -br link").contains("dv")
+    });
+}
