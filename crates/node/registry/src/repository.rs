@@ -17,6 +17,8 @@ use crate::request_error::{self, RequestError};
 use crate::retry::RetryPolicy;
 use crate::{Digest, Reference};
 
+const MANIFEST_TYPES: [&str; 4] = [OCI_MANIFEST, OCI_INDEX, DOCKER_MANIFEST, DOCKER_LIST];
+
 /// A repository, with the connection to its registry.
 #[derive(Debug)]
 pub struct Repository {
@@ -127,7 +129,7 @@ impl Repository {
     /// Downloads and verifies a manifest or index, by digest or else by the tag or digest of the repository's
     /// reference.
     pub async fn get_manifest(&self, digest: Option<Digest>) -> Result<(Bytes, Digest), Error> {
-        let accepted = [OCI_MANIFEST, OCI_INDEX, DOCKER_MANIFEST, DOCKER_LIST].join(", ");
+        let accepted = MANIFEST_TYPES.join(", ");
         let requested = digest.or(self.name.digest());
         let reference =
             requested.map_or_else(|| self.name.tag().unwrap_or("latest").to_owned(), |it| it.to_string());
@@ -147,6 +149,15 @@ impl Repository {
             }
             Some(_) | None => Ok((bytes, actual)),
         }
+    }
+
+    /// Returns the digest of the repository's tag, as a `HEAD` request states it. It is tried once: the caller
+    /// continues with [`Repository::get_manifest`], whose errors have a body with the cause.
+    pub(crate) async fn head_manifest(&self) -> Option<Digest> {
+        let url = self.url(&format!("manifests/{}", self.name.tag().unwrap_or("latest")));
+        let response =
+            self.send(|http| http.head(&url).header(ACCEPT, MANIFEST_TYPES.join(", "))).await.ok()?;
+        response.headers().get("docker-content-digest")?.to_str().ok()?.parse().ok()
     }
 
     async fn read_manifest(&self, response: Result<Response, Error>) -> Result<Vec<u8>, Error> {
