@@ -51,7 +51,7 @@ fn local_digest(tracker: &Tracker, image: &Reference) -> Option<Digest> {
         (Some(digest), _) if is_in_cluster => Some(digest),
         // Images that were never in a registry are pinned to their ids.
         (Some(digest), Some(name)) => tracker.has_tagged_image(&name, digest).then_some(digest),
-        (None, Some(name)) => tracker.find_image(&name),
+        (None, Some(name)) => tracker.find_image(&name).map(|tagged| tagged.image),
         (_, None) => None,
     }
 }
@@ -80,7 +80,7 @@ mod tests {
             tracker.connect(node.id);
         }
         for holder in holders {
-            let tagged = TaggedImage { tagged_at_ms: 1, image };
+            let tagged = TaggedImage { tagged_at_ms: 1, image, is_from_registry: false };
             let tagged = vec![("docker.io/library/shop:1".to_owned(), tagged)];
             let change = InventoryChange { added: vec![image], tagged, ..InventoryChange::default() };
             tracker.update(NodeId::from_bits(notation::id_bits(holder)), change);

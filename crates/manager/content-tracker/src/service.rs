@@ -165,9 +165,7 @@ impl Leadership {
                 self.tracker.end_request(node, id, is_complete)
             }
             Report::Query(pb::ImageNameQuery { id, name }) => {
-                let image = self.tracker.find_image(&name).map(|image| image.as_bytes().to_vec());
-                let image = image.unwrap_or_default().into();
-                self.notify(node, Notice::Answer(pb::ImageNameAnswer { query_id: id, image }));
+                self.notify(node, Notice::Answer(name_answer(id, self.tracker.find_image(&name))));
                 Vec::new()
             }
         };
@@ -257,11 +255,18 @@ fn digest(bytes: &[u8]) -> Result<Digest, Status> {
     Digest::from_bytes(bytes).ok_or_else(|| Status::invalid_argument("a digest has 32 bytes"))
 }
 
+fn name_answer(query_id: u64, tagged: Option<TaggedImage>) -> pb::ImageNameAnswer {
+    let Some(TaggedImage { tagged_at_ms, image, is_from_registry }) = tagged else {
+        return pb::ImageNameAnswer { query_id, ..pb::ImageNameAnswer::default() };
+    };
+    pb::ImageNameAnswer { query_id, image: image.as_bytes().to_vec().into(), tagged_at_ms, is_from_registry }
+}
+
 fn inventory_change(inventory: pb::ContentInventory) -> Result<InventoryChange, Status> {
     let pb::ContentInventory { address: _, added, removed, tagged, untagged } = inventory;
     let tagged = tagged.into_iter().map(|tagged| {
-        let pb::TaggedImage { name, image, tagged_at_ms } = tagged;
-        Ok((name, TaggedImage { tagged_at_ms, image: digest(&image)? }))
+        let pb::TaggedImage { name, image, tagged_at_ms, is_from_registry } = tagged;
+        Ok((name, TaggedImage { tagged_at_ms, image: digest(&image)?, is_from_registry }))
     });
     Ok(InventoryChange {
         added: added.iter().map(|bytes| digest(bytes)).collect::<Result<_, _>>()?,

@@ -18,6 +18,7 @@ pub(crate) struct TaggedImage {
     pub tagged_at_ms: i64,
     /// The digest of the image configuration.
     pub image: Digest,
+    pub is_from_registry: bool,
 }
 
 /// A request of a node for content.
@@ -187,8 +188,8 @@ impl Tracker {
     }
 
     /// Returns the image that was last tagged with a name.
-    pub fn find_image(&self, name: &str) -> Option<Digest> {
-        self.images.get(name)?.values().max().map(|tagged| tagged.image)
+    pub fn find_image(&self, name: &str) -> Option<TaggedImage> {
+        self.images.get(name)?.values().max().copied()
     }
 
     /// Returns `true` if the name belongs to this image on a node.
@@ -358,15 +359,16 @@ mod tests {
     fn name_belongs_to_the_image_that_was_tagged_last() {
         let mut tracker = tracker(2);
         let tag = |text: &str, tagged_at_ms| {
-            let image = TaggedImage { tagged_at_ms, image: Digest::of(text.as_bytes()) };
+            let image =
+                TaggedImage { tagged_at_ms, image: Digest::of(text.as_bytes()), is_from_registry: false };
             InventoryChange { tagged: vec![("shop:1".to_owned(), image)], ..InventoryChange::default() }
         };
         tracker.update(node(1), tag("new", 2));
         tracker.update(node(2), tag("old", 1));
 
-        assert_eq!(tracker.find_image("shop:1"), Some(Digest::of(b"new")));
+        assert_eq!(tracker.find_image("shop:1").map(|tagged| tagged.image), Some(Digest::of(b"new")));
         tracker.disconnect(node(1));
-        assert_eq!(tracker.find_image("shop:1"), Some(Digest::of(b"old")));
+        assert_eq!(tracker.find_image("shop:1").map(|tagged| tagged.image), Some(Digest::of(b"old")));
         let untagged = vec!["shop:1".to_owned()];
         tracker.update(node(2), InventoryChange { untagged, ..InventoryChange::default() });
         assert_eq!(tracker.find_image("shop:1"), None);

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use identity::Tls;
-use image::{ContentRequest, Digest, Fallback, NoRequest, Peers, Reference};
+use image::{ContentRequest, Digest, Fallback, NoRequest, Peers, Reference, TaggedImage};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
@@ -144,7 +144,7 @@ impl Connection {
         self.last_request.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    async fn find_image(&self, name: String) -> Option<Digest> {
+    async fn find_image(&self, name: String) -> Option<TaggedImage> {
         let (image, answer) = oneshot::channel();
         self.commands.send(Command::FindImage { name, image }).await.ok()?;
         answer.await.ok()?
@@ -166,22 +166,22 @@ impl Peers for ContentExchange {
         }
     }
 
-    async fn find_image(&self, name: &Reference) -> Option<Digest> {
+    async fn find_image(&self, name: &Reference) -> Option<TaggedImage> {
         let connection = self.connection()?;
         tokio::time::timeout(QUERY_TIMEOUT, connection.find_image(name.to_string())).await.ok()?
     }
 
     /// Without a leader it returns at once: the next session starts with a report.
-    async fn announce(&self) {
-        let Some(connection) = self.connection() else { return };
+    async fn announce(&self) -> bool {
+        let Some(connection) = self.connection() else { return false };
         if connection.disconnected_since.borrow().is_some() {
-            return;
+            return false;
         }
         let reported = async {
             connection.commands.send(Command::ReportInventory).await.ok()?;
             // Reports are not acknowledged, but the leader handles them in order, and answers every query.
             connection.find_image(String::new()).await
         };
-        let _no_leader = tokio::time::timeout(QUERY_TIMEOUT, reported).await;
+        tokio::time::timeout(QUERY_TIMEOUT, reported).await.is_ok()
     }
 }

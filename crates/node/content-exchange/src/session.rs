@@ -41,7 +41,7 @@ pub(crate) enum Command {
     },
     FindImage {
         name: String,
-        image: oneshot::Sender<Option<Digest>>,
+        image: oneshot::Sender<Option<TaggedImage>>,
     },
     /// Reports the content now, without [`REPORT_DELAY`].
     ReportInventory,
@@ -65,7 +65,7 @@ pub(crate) struct SessionLoop {
 #[derive(Default)]
 pub(crate) struct Requests {
     content: BTreeMap<u64, (pb::ContentRequest, oneshot::Sender<SourceKind>)>,
-    images: BTreeMap<u64, (String, oneshot::Sender<Option<Digest>>)>,
+    images: BTreeMap<u64, (String, oneshot::Sender<Option<TaggedImage>>)>,
     last_query: u64,
 }
 
@@ -168,9 +168,11 @@ impl SessionLoop {
                     let _dropped = source.send(kind.unwrap_or(SourceKind::Missing(pb::NoNode {})));
                 }
             }
-            Notice::Answer(pb::ImageNameAnswer { query_id, image }) => {
+            Notice::Answer(pb::ImageNameAnswer { query_id, image, tagged_at_ms, is_from_registry }) => {
                 if let Some((_, answer)) = self.requests.images.remove(&query_id) {
-                    let _dropped = answer.send(Digest::from_bytes(&image));
+                    let tagged_at_ms = u64::try_from(tagged_at_ms).unwrap_or(0);
+                    let tagged = |id| TaggedImage { id, tagged_at_ms, is_from_registry };
+                    let _dropped = answer.send(Digest::from_bytes(&image).map(tagged));
                 }
             }
             Notice::Keep(pb::ImageToKeep { service_id, image }) => {
@@ -234,9 +236,10 @@ async fn send(outbox: &Outbox, report: Report) -> Result<(), Status> {
 fn difference(before: &Inventory, after: &Inventory) -> pb::ContentInventory {
     let bytes = |digest: &Digest| digest.as_bytes().to_vec().into();
     let is_new = |(name, image): &(&String, &TaggedImage)| before.tagged.get(*name) != Some(*image);
-    let tagged = after.tagged.iter().filter(is_new).map(|(name, TaggedImage { id, tagged_at_ms })| {
-        let tagged_at_ms = i64::try_from(*tagged_at_ms).unwrap_or(i64::MAX);
-        pb::TaggedImage { name: name.clone(), image: bytes(id), tagged_at_ms }
+    let tagged = after.tagged.iter().filter(is_new).map(|(name, image)| {
+        let TaggedImage { id, tagged_at_ms, is_from_registry } = *image;
+        let tagged_at_ms = i64::try_from(tagged_at_ms).unwrap_or(i64::MAX);
+        pb::TaggedImage { name: name.clone(), image: bytes(&id), tagged_at_ms, is_from_registry }
     });
     pb::ContentInventory {
         address: String::new(),
@@ -252,8 +255,11 @@ mod tests {
     use super::*;
 
     fn inventory(digests: &[&str], tagged: &[(&str, &str)]) -> Inventory {
-        let tagged_image =
-            |text: &str| TaggedImage { id: Digest::of(text.as_bytes()), tagged_at_ms: text.len() as u64 };
+        let tagged_image = |text: &str| TaggedImage {
+            id: Digest::of(text.as_bytes()),
+            tagged_at_ms: text.len() as u64,
+            is_from_registry: false,
+        };
         Inventory {
             digests: digests.iter().map(|text| Digest::of(text.as_bytes())).collect(),
             tagged: tagged.iter().map(|(name, image)| ((*name).to_owned(), tagged_image(image))).collect(),

@@ -201,7 +201,7 @@ impl ImageStore {
         references: Vec<Reference>,
     ) -> Result<Image, Error> {
         let (images, config) = (self.clone(), content.encode());
-        let layers = content.diff_ids.clone();
+        let (layers, names) = (content.diff_ids.clone(), references.clone());
         let image = run_blocking(move || {
             let id = Digest::of(&config);
             // The pins come first, so that no layer is removed between the two steps.
@@ -214,7 +214,7 @@ impl ImageStore {
             Ok(images.register(complete)?.0)
         })
         .await?;
-        self.announce().await;
+        self.announce(names.into_iter().map(|name| (name, image.id))).await?;
         Ok(image)
     }
 }

@@ -6,9 +6,10 @@ use registry::image_config::ConfigFile;
 use registry::manifest::{Descriptor, Document, OCI_CONFIG, media_type_of, parse_json};
 use registry::{Auth, Digest, Platform, PullSource, Reference};
 
+use crate::cluster_tags::KnownTag;
 use crate::error::Error;
 use crate::image_source::is_image_config;
-use crate::store::ImageStore;
+use crate::store::{ImageStore, no_such_image};
 
 /// Limit for the entries of an index that are downloaded because they name no platform.
 const READS_MAX: usize = 16;
@@ -26,44 +27,53 @@ pub struct DistributionInfo {
 }
 
 impl ImageStore {
-    /// Returns the digest of an image, and the platforms for which it is available. If the registry does not help, this
-    /// is the id of the image on this node or another.
+    /// Returns the digest of an image, and the platforms for which it is available. For an image that only nodes have,
+    /// this is its id. An image that was pulled earlier does not replace the answer of its registry, as the tag may
+    /// have moved there.
     pub async fn inspect_distribution(
         &self,
         name: &Reference,
         auth: Option<&Auth>,
     ) -> Result<DistributionInfo, Error> {
-        let registry = PullSource::new(name, auth, self.registry_config());
-        let error = match describe_in_registry(&registry).await {
-            Ok(info) => return Ok(info),
-            Err(error) => error,
-        };
-        if let Some(image) = self.find(&name.to_string()) {
-            let (digest, platforms) = (image.id, vec![image.platform]);
-            let media_type = OCI_CONFIG.to_owned();
-            return Ok(DistributionInfo { media_type, digest, size_bytes: image.size_bytes, platforms });
+        let known = if name.digest().is_none() { self.known_tag(name).await } else { None };
+        if let Some(KnownTag { newest, is_local: true }) = known {
+            return self.describe_on_nodes(newest.id).await?.ok_or_else(|| no_such_image(&name.familiar()));
         }
-        let id = match name.digest() {
-            Some(digest) => Some(digest),
-            None => self.inner.config.peers.find_image(name).await,
+        let error =
+            match self.describe_in_registry(&PullSource::new(name, auth, self.registry_config())).await {
+                Ok(info) => return Ok(info),
+                Err(error) => error,
+            };
+        let id = match (name.digest(), known) {
+            (Some(digest), _) => self.find(&name.to_string()).map_or(digest, |image| image.id),
+            (None, Some(KnownTag { newest, .. })) if !newest.is_from_registry => newest.id,
+            (None, Some(_) | None) => return Err(error),
         };
-        let Some(id) = id else { return Err(error) };
-        let config = self.read_from_nodes(id).await.filter(|bytes| is_image_config(bytes)).ok_or(error)?;
+        self.describe_on_nodes(id).await?.ok_or(error)
+    }
+
+    async fn describe_on_nodes(&self, id: Digest) -> Result<Option<DistributionInfo>, Error> {
+        let Some(config) = self.read_stored(id).await.filter(|bytes| is_image_config(bytes)) else {
+            return Ok(None);
+        };
         let parsed: ConfigFile = parse_json("image configuration", &config)?;
-        Ok(DistributionInfo {
+        Ok(Some(DistributionInfo {
             media_type: OCI_CONFIG.to_owned(),
             digest: id,
-            size_bytes: config.len() as u64,
+            size_bytes: self.find(&id.to_string()).map_or(config.len() as u64, |image| image.size_bytes),
             platforms: vec![parsed.platform()],
-        })
+        }))
     }
-}
 
-async fn describe_in_registry(registry: &PullSource) -> Result<DistributionInfo, Error> {
-    let (bytes, digest) = registry.get_manifest(None).await?;
-    let platforms = platforms_of(registry, Document::parse(&registry.name().familiar(), &bytes)?).await?;
-    let size_bytes = bytes.len() as u64;
-    Ok(DistributionInfo { media_type: media_type_of(&bytes), digest, size_bytes, platforms })
+    async fn describe_in_registry(&self, registry: &PullSource) -> Result<DistributionInfo, Error> {
+        let (bytes, digest) = match registry.name().digest() {
+            Some(_) => registry.get_manifest(None).await?,
+            None => self.manifest_of_tag(registry).await?,
+        };
+        let platforms = platforms_of(registry, Document::parse(&registry.name().familiar(), &bytes)?).await?;
+        let size_bytes = bytes.len() as u64;
+        Ok(DistributionInfo { media_type: media_type_of(&bytes), digest, size_bytes, platforms })
+    }
 }
 
 /// Returns the platforms of a manifest or index. If not all can be determined, returns none, which excludes no node.

@@ -1,5 +1,7 @@
 //! Where an image is pulled from: its manifest and configuration, from other nodes or from its registry.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use futures_util::TryStreamExt;
 use registry::image_config::ConfigFile;
@@ -9,6 +11,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use crate::error::Error;
+use crate::inventory::TaggedImage;
 use crate::peers::{self, ContentSource, Fallback};
 use crate::store::{ImageStore, UnpackTasks};
 
@@ -25,8 +28,14 @@ pub(crate) struct ImageSource {
     pub(crate) config: Bytes,
     pub(crate) layers: Vec<LayerSource>,
     pub(crate) unpack_tasks: UnpackTasks,
-    /// The reason why the nodes have resolved the name instead of its registry.
-    pub(crate) registry_error: Option<String>,
+    pub(crate) fallback: Option<NodeFallback>,
+}
+
+/// The tag of a node that is used instead of that of the registry.
+#[derive(Clone)]
+pub(crate) struct NodeFallback {
+    pub(crate) image: TaggedImage,
+    pub(crate) registry_error: String,
 }
 
 /// A layer of an image that is being pulled.
@@ -65,23 +74,44 @@ impl ImageStore {
             let document = self.read_manifest(&registry, digest).await?;
             return self.resolve_document(registry, document, digest, platform).await;
         }
-        match registry.get_manifest(None).await {
+        match self.manifest_of_tag(&registry).await {
             Ok((document, digest)) => self.resolve_document(registry, document, digest, platform).await,
             Err(error) => {
-                let Some(id) = self.inner.config.peers.find_image(name).await else {
-                    return Err(error.into());
-                };
+                let Some(image) = self.inner.config.peers.find_image(name).await else { return Err(error) };
                 tracing::info!(image = %name, %error, "using an image of another node instead of its registry");
-                let registry_error = Some(error.to_string());
-                let config = self.read_from_nodes(id).await.ok_or(error)?;
-                let source = self.resolve_document(registry, config, id, platform).await?;
-                Ok(ImageSource { registry_error, ..source })
+                let fallback = Some(NodeFallback { image, registry_error: error.to_string() });
+                let config = self.read_stored(image.id).await.ok_or(error)?;
+                let source = self.resolve_document(registry, config, image.id, platform).await?;
+                Ok(ImageSource { fallback, ..source })
             }
         }
     }
 
-    /// Reads a manifest or configuration from another node, and verifies it.
-    pub(crate) async fn read_from_nodes(&self, digest: Digest) -> Option<Bytes> {
+    /// Asks the registry for the manifest or index of a tag. That of an image which the tag means on this node is not
+    /// downloaded again.
+    pub(crate) async fn manifest_of_tag(&self, registry: &PullSource) -> Result<(Bytes, Digest), Error> {
+        let name = registry.name();
+        let references = {
+            let state = self.inner.lock_state();
+            let tables = state.index.tables();
+            let announced = state.tag_times.announced(tables).remove(&name.to_string()).map(|image| image.id);
+            let ids = announced.into_iter().chain(tables.references.get(&name.to_string()).copied());
+            ids.flat_map(|id| tables.references_of(id)).collect::<Vec<_>>()
+        };
+        let mut known = BTreeMap::new();
+        for digest in
+            references.iter().filter(|other| other.is_same_repository(name)).filter_map(Reference::digest)
+        {
+            known.extend(self.read_document(digest).await.map(|document| (digest, document)));
+        }
+        Ok(registry.revalidate_manifest(&known).await?)
+    }
+
+    /// Reads a manifest or configuration from this node or another, and verifies it.
+    pub(crate) async fn read_stored(&self, digest: Digest) -> Option<Bytes> {
+        if let Some(document) = self.read_document(digest).await {
+            return Some(document);
+        }
         let mut request = peers::request(&*self.inner.config.peers, digest, Fallback::None);
         loop {
             let mut stream = match request.next_source().await {
@@ -101,7 +131,7 @@ impl ImageStore {
         }
     }
 
-    async fn resolve_document(
+    pub(crate) async fn resolve_document(
         &self,
         registry: PullSource,
         document: Bytes,
@@ -129,14 +159,14 @@ impl ImageStore {
     }
 
     async fn read_manifest(&self, registry: &PullSource, digest: Digest) -> Result<Bytes, Error> {
-        match self.read_from_nodes(digest).await {
+        match self.read_stored(digest).await {
             Some(manifest) => Ok(manifest),
             None => Ok(registry.get_manifest(Some(digest)).await?.0),
         }
     }
 
     async fn read_config(&self, registry: &PullSource, manifest: &Manifest) -> Result<Bytes, Error> {
-        match self.read_from_nodes(manifest.config.digest).await {
+        match self.read_stored(manifest.config.digest).await {
             Some(config) => Ok(config),
             None => Ok(registry.get_small_blob(&manifest.config).await?.into()),
         }
@@ -186,7 +216,7 @@ impl ImageStore {
             config,
             layers,
             unpack_tasks,
-            registry_error: None,
+            fallback: None,
         })
     }
 

@@ -37,6 +37,7 @@ impl ImageStore {
         config.apply_changes(&import.changes)?;
         let root = SyncIoBridge::new(root);
         let images = self.clone();
+        let name = import.name.clone();
         let image = run_blocking(move || {
             let staging = images.inner.layers.create_staging()?;
             let (files, skeleton) =
@@ -68,7 +69,7 @@ impl ImageStore {
             Ok(images.register(complete)?.0)
         })
         .await?;
-        self.announce().await;
+        self.announce(name.map(|name| (name, image.id))).await?;
         Ok(image)
     }
 }

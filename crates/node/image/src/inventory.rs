@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream;
 use registry::Digest;
+use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use crate::byte_stream::{self, Content};
@@ -23,11 +24,13 @@ pub struct Inventory {
 }
 
 /// An image with a tag.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TaggedImage {
     pub id: Digest,
     /// The last time the tag was assigned, in milliseconds since 1970; 0 if unknown.
     pub tagged_at_ms: u64,
+    /// `true` if the image was pulled from the repository of its name, or pushed to it.
+    pub is_from_registry: bool,
 }
 
 impl ImageStore {
@@ -59,11 +62,17 @@ impl ImageStore {
             });
             return Some(Content { size_bytes, stream });
         }
+        let document = self.read_document(digest).await?;
+        let size_bytes = document.len() as u64;
+        Some(Content { size_bytes, stream: stream::iter([io::Result::Ok(document)]).boxed() })
+    }
+
+    /// Returns a manifest, index or configuration of the store, unless it is damaged.
+    pub(crate) async fn read_document(&self, digest: Digest) -> Option<Bytes> {
         let root = &self.inner.config.root;
         let paths = [blob_path(root, digest), manifest_path(root, digest)];
         let read = move || paths.iter().find_map(|path| fs::read(path).ok());
         let document = tokio::task::spawn_blocking(read).await.ok()??;
-        let size_bytes = document.len() as u64;
-        Some(Content { size_bytes, stream: stream::iter([io::Result::Ok(Bytes::from(document))]).boxed() })
+        (Digest::of(&document) == digest).then(|| document.into())
     }
 }

@@ -12,6 +12,7 @@
 
 mod build_cache;
 mod byte_stream;
+mod cluster_tags;
 mod commit;
 mod config;
 mod container_pins;

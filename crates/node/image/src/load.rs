@@ -64,7 +64,8 @@ impl ImageStore {
             Ok(())
         })
         .await?;
-        self.announce().await;
+        let tag = |image: &LoadedImage| Some((image.name.as_ref()?.parse().ok()?, image.id));
+        self.announce(loaded.iter().filter_map(tag).collect::<Vec<_>>()).await?;
         Ok(loaded)
     }
 

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use registry::{Digest, Reference};
 
 use crate::byte_stream::Content;
+use crate::inventory::TaggedImage;
 
 /// Access to the images of other nodes.
 #[async_trait]
@@ -13,11 +14,11 @@ pub trait Peers: Debug + Send + Sync {
     /// Asks for content: a manifest, an image configuration or an uncompressed layer.
     fn request(&self, digest: Digest, fallback: Fallback) -> Box<dyn ContentRequest>;
 
-    /// Returns the id of the image that was last tagged with a name on any node.
-    async fn find_image(&self, name: &Reference) -> Option<Digest>;
+    /// Returns the image that was last tagged with a name on any node.
+    async fn find_image(&self, name: &Reference) -> Option<TaggedImage>;
 
-    /// Waits until other nodes can find the images that this host has now.
-    async fn announce(&self);
+    /// Waits until other nodes can find the images that this host has now. Returns `false` if no leader answers.
+    async fn announce(&self) -> bool;
 }
 
 /// Asks other nodes for content, unless their protocol cannot name it: it has only SHA-256.
@@ -63,11 +64,13 @@ impl Peers for NoPeers {
         Box::new(NoRequest(fallback))
     }
 
-    async fn find_image(&self, _name: &Reference) -> Option<Digest> {
+    async fn find_image(&self, _name: &Reference) -> Option<TaggedImage> {
         None
     }
 
-    async fn announce(&self) {}
+    async fn announce(&self) -> bool {
+        false
+    }
 }
 
 /// A request that no other node answers.

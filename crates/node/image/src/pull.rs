@@ -10,12 +10,13 @@ use tokio::sync::Semaphore;
 use crate::byte_stream::{self, ChunkSender, Content};
 use crate::error::Error;
 use crate::image::Image;
-use crate::image_source::{ImageSource, LayerSource};
+use crate::image_source::{ImageSource, LayerSource, NodeFallback};
+use crate::inventory::TaggedImage;
 use crate::layers::{self, Layer, LayerBlob, Pin};
 use crate::peers::{self, ContentRequest, ContentSource, Fallback};
 use crate::progress::{ProgressDetail, ProgressReporter};
 use crate::store::{ImageStore, NewImage, no_such_image, run_blocking};
-use crate::{timestamp, unpack};
+use crate::unpack;
 
 /// The interval of progress messages.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
@@ -38,27 +39,61 @@ impl ImageStore {
             _ => name.familiar_name(),
         };
         reporter.report_status(Some(&shown_tag), format!("Pulling from {from}")).await;
-        if let Some(error) = &source.registry_error {
-            let warning = format!("Warning: using the image of a node instead of the registry: {error}");
+        if let Some(NodeFallback { image, registry_error }) = &source.fallback {
+            let id = image.id.short();
+            let warning =
+                format!("Warning: using the image {id} of a node instead of the registry: {registry_error}");
             reporter.report_status(None, warning).await;
         }
-        let pins = self.fetch_layers(&source, reporter).await?;
-        let references = references_of_pull(name, &source);
-        let is_copy_by_id = name.digest() == Some(source.id);
-        let (images, digest) = (self.clone(), source.digest);
-        let (image, is_new) = run_blocking(move || {
-            let ImageSource { index, manifest, id, config, .. } = &source;
-            let (index, manifest) = (index.as_deref(), manifest.as_deref());
-            images.register(NewImage { id: *id, config, manifest, index, references, pins })
-        })
-        .await?;
-        if is_copy_by_id {
+        let (digest, fallback) = (source.digest, source.fallback.clone());
+        let (image, is_new) = match fallback {
+            Some(fallback) => self.fetch_with_tag_of_node(name, source, fallback.image, reporter).await?,
+            None => self.fetch_image(name, source, reporter).await?,
+        };
+        if name.digest() == Some(image.id) {
             self.record_copied_tag(name, image.id).await?;
         }
         reporter.report_status(None, format!("Digest: {digest}")).await;
         let outcome = if is_new { "Downloaded newer image for" } else { "Image is up to date for" };
         reporter.report_status(None, format!("Status: {outcome} {}", name.familiar())).await;
         Ok(image)
+    }
+
+    /// Fetches the missing layers of an image and registers it. Returns it, and whether it is new.
+    pub(crate) async fn fetch_image(
+        &self,
+        name: &Reference,
+        source: ImageSource,
+        reporter: &ProgressReporter,
+    ) -> Result<(Image, bool), Error> {
+        let pins = self.fetch_layers(&source, reporter).await?;
+        let (images, references) = (self.clone(), references_of_pull(name, &source));
+        run_blocking(move || {
+            let ImageSource { index, manifest, id, config, .. } = &source;
+            let (index, manifest) = (index.as_deref(), manifest.as_deref());
+            images.register(NewImage { id: *id, config, manifest, index, references, pins })
+        })
+        .await
+    }
+
+    /// Fetches the image of another node. Its tag keeps the time that it has there, so that it does not outrank a build
+    /// that ends during the transfer.
+    async fn fetch_with_tag_of_node(
+        &self,
+        name: &Reference,
+        source: ImageSource,
+        tagged: TaggedImage,
+        reporter: &ProgressReporter,
+    ) -> Result<(Image, bool), Error> {
+        let (_, is_new) = self.fetch_image(&name.by_digest(tagged.id), source, reporter).await?;
+        let (images, name) = (self.clone(), name.clone());
+        run_blocking(move || {
+            let mut state = images.inner.lock_state();
+            state.assign_tag(&name, tagged.id)?;
+            state.tag_times.set(&name, tagged);
+            Ok((images.usable_image(&state, tagged.id, &name.familiar())?, is_new))
+        })
+        .await
     }
 
     /// Returns the names of all tags that a repository has in its registry.
@@ -239,20 +274,13 @@ impl ImageStore {
         Ok(layer)
     }
 
-    /// Records the tag in the name of an image that was copied by its id, if the cluster knows the image by that tag. The
-    /// name then keeps its meaning if the node with the tag is lost.
+    /// Records the tag in the name of an image that was copied by its id, if the cluster knows the image by that tag.
     async fn record_copied_tag(&self, name: &Reference, id: registry::Digest) -> Result<(), Error> {
-        let Some(tagged) = name.tag().and_then(|tag| name.with_tag(tag).ok()) else { return Ok(()) };
-        if self.inner.config.peers.find_image(&tagged).await != Some(id) {
-            return Ok(());
+        let Some(name) = name.tag().and_then(|tag| name.with_tag(tag).ok()) else { return Ok(()) };
+        match self.inner.config.peers.find_image(&name).await {
+            Some(tagged) if tagged.id == id => self.record_copy(&name, tagged).await,
+            Some(_) | None => Ok(()),
         }
-        let images = self.clone();
-        run_blocking(move || {
-            images.inner.lock_state().tag_times.record_copy(&tagged, id, timestamp::now_ms());
-            images.inner.changes.send_replace(());
-            Ok(())
-        })
-        .await
     }
 }
 

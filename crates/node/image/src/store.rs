@@ -191,29 +191,14 @@ impl ImageStore {
         if target.digest().is_some() {
             return Err(Error::TagWithDigest);
         }
-        let (images, source, target) = (self.clone(), source.to_owned(), target.to_string());
-        run_blocking(move || {
+        let (images, source, name) = (self.clone(), source.to_owned(), target.clone());
+        let id = run_blocking(move || {
             let mut state = images.inner.lock_state();
             let id = resolve_image(state.index.tables(), &source)?;
-            let now_ms = timestamp::now_ms();
-            let State { index, tag_times, .. } = &mut *state;
-            tag_times.before_assigning(index.tables(), id, std::slice::from_ref(&target));
-            index.update(|tables| {
-                tables.references.insert(target, id);
-                if let Some(record) = tables.images.get_mut(&id) {
-                    record.tagged_ms = now_ms;
-                }
-            })?;
-            Ok(())
+            state.assign_tag(&name, id).map(|()| id)
         })
         .await?;
-        self.announce().await;
-        Ok(())
-    }
-
-    /// Waits until other nodes can find new images and tags. The next command of the user may start tasks there.
-    pub(crate) async fn announce(&self) {
-        self.inner.config.peers.announce().await;
+        self.announce([(target.clone(), id)]).await
     }
 
     /// Removes unreferenced layers, configurations and manifests. Returns the size of the removed layers.
@@ -378,6 +363,20 @@ impl ImageStore {
             state.configs.remove(id);
             state.unreadable.remove(id);
         }
+        Ok(())
+    }
+}
+
+impl State {
+    pub(crate) fn assign_tag(&mut self, name: &Reference, id: Digest) -> Result<(), Error> {
+        let name = name.to_string();
+        self.tag_times.before_assigning(self.index.tables(), id, std::slice::from_ref(&name));
+        self.index.update(|tables| {
+            if let Some(record) = tables.images.get_mut(&id) {
+                record.tagged_ms = timestamp::now_ms();
+                tables.references.insert(name, id);
+            }
+        })?;
         Ok(())
     }
 }

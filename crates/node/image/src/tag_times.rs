@@ -4,7 +4,7 @@
 //! name, or of a digest, from changing the meaning of another name. They have a file of their own, since earlier releases
 //! refuse unknown fields in the index. Without it, each tag has the time of its image.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use registry::{Digest, Reference};
@@ -14,93 +14,100 @@ use crate::disk;
 use crate::index::Tables;
 use crate::inventory::TaggedImage;
 
-/// Copied tags are announced with their time in seconds instead of milliseconds. They keep their order, and rank below
-/// every tag that was assigned on a node.
-const COPIED_TIME_DIVISOR: u64 = 1000;
-
-/// Images and times in milliseconds since 1970, by complete references with a tag.
-type Times = BTreeMap<String, (Digest, u64)>;
+/// Images by complete references with a tag.
+type Tags = BTreeMap<String, TaggedImage>;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Entries {
-    /// The tags that are older than the latest reference of their image.
-    earlier: Times,
-    /// The tags that images had in the cluster when this node copied them by their ids. They are no names on this node,
-    /// and only serve the cluster once no node has the tag itself.
-    copied: Times,
+struct TagTables {
+    /// The tags whose time is not that of the latest reference of their image.
+    own: Tags,
+    /// The tags that images had elsewhere when this node copied them for tasks. They are no names on this node.
+    copied: Tags,
 }
 
-/// The entries in memory, and the path of their file.
+/// The tables in memory, and the path of their file.
 #[derive(Debug)]
 pub(crate) struct TagTimes {
     path: PathBuf,
-    entries: Entries,
+    tags: TagTables,
 }
 
 impl TagTimes {
     pub(crate) fn open(path: &Path) -> Self {
         let bytes = disk::read_if_present(path).ok().flatten();
-        let entries = bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok());
-        Self { path: path.to_owned(), entries: entries.unwrap_or_default() }
+        let tags = bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok());
+        Self { path: path.to_owned(), tags: tags.unwrap_or_default() }
     }
 
     /// Keeps the times of the other tags of an image. Must be called before the index gets the new references.
     pub(crate) fn before_assigning(&mut self, tables: &Tables, id: Digest, references: &[String]) {
-        let mut entries = self.entries.clone();
-        entries.earlier.retain(|name, (image, _)| tables.references.get(name) == Some(image));
-        entries.copied.retain(|_, (image, _)| tables.images.contains_key(image));
+        let mut tags = self.tags.clone();
+        tags.own.retain(|name, image| tables.references.get(name) == Some(&image.id));
+        tags.copied.retain(|name, image| tables.images.contains_key(&image.id) && !references.contains(name));
         if let Some(record) = tables.images.get(&id) {
-            for (name, _) in tags(tables).filter(|(_, image)| *image == id) {
-                entries.earlier.entry(name.clone()).or_insert((id, record.tagged_ms));
+            let image = TaggedImage { id, tagged_at_ms: record.tagged_ms, is_from_registry: false };
+            for (name, _) in references_with_tag(tables).filter(|(_, image)| *image == id) {
+                tags.own.entry(name.clone()).or_insert(image);
             }
         }
-        entries.earlier.retain(|name, _| !references.contains(name));
-        self.replace(entries);
+        tags.own.retain(|name, _| !references.contains(name));
+        self.replace(tags);
     }
 
-    /// Records that an image, which was copied by its id, has this tag in the cluster.
-    pub(crate) fn record_copy(&mut self, name: &Reference, id: Digest, now_ms: u64) {
-        let mut entries = self.entries.clone();
-        entries.copied.insert(name.to_string(), (id, now_ms));
-        self.replace(entries);
+    /// Sets the time of a tag of this node.
+    pub(crate) fn set(&mut self, name: &Reference, image: TaggedImage) {
+        let mut tags = self.tags.clone();
+        tags.own.insert(name.to_string(), image);
+        self.replace(tags);
+    }
+
+    /// Records the tag that a copied image has on another node or in its registry.
+    pub(crate) fn record_copy(&mut self, name: &Reference, image: TaggedImage) {
+        let mut tags = self.tags.clone();
+        tags.copied.insert(name.to_string(), image);
+        self.replace(tags);
     }
 
     /// Returns `true` if the image is the latest copy of a tag of the cluster.
     pub(crate) fn is_copy(&self, id: Digest) -> bool {
-        self.entries.copied.values().any(|(image, _)| *image == id)
+        self.tags.copied.values().any(|image| image.id == id && !image.is_from_registry)
     }
 
-    /// Returns the tags that this node announces to the cluster.
-    pub(crate) fn announced(&self, tables: &Tables) -> BTreeMap<String, TaggedImage> {
-        let copied = self.entries.copied.iter().filter(|(_, (id, _))| tables.images.contains_key(id));
-        let copied = copied.map(|(name, (id, time_ms))| {
-            (name.clone(), TaggedImage { id: *id, tagged_at_ms: time_ms / COPIED_TIME_DIVISOR })
-        });
-        let mut announced: BTreeMap<_, _> = copied.collect();
-        announced.extend(tags(tables).filter_map(|(name, id)| {
-            let tagged_at_ms = match self.entries.earlier.get(name) {
-                Some((image, time_ms)) if *image == id => *time_ms,
-                Some(_) | None => tables.images.get(&id)?.tagged_ms,
-            };
-            Some((name.clone(), TaggedImage { id, tagged_at_ms }))
-        }));
+    /// Returns the tags that this node announces to the cluster: for each name its own or its copy, whichever is newer.
+    pub(crate) fn announced(&self, tables: &Tables) -> Tags {
+        let in_registries: BTreeSet<(&str, Digest)> =
+            tables.references.iter().filter_map(|(name, id)| Some((name.split_once('@')?.0, *id))).collect();
+        let mut announced = self.tags.copied.clone();
+        announced.retain(|_, image| tables.images.contains_key(&image.id));
+        for (name, id) in references_with_tag(tables) {
+            let Some(record) = tables.images.get(&id) else { continue };
+            let default = TaggedImage { id, tagged_at_ms: record.tagged_ms, is_from_registry: false };
+            let mut image =
+                self.tags.own.get(name).copied().filter(|image| image.id == id).unwrap_or(default);
+            image.is_from_registry |= name
+                .rsplit_once(':')
+                .is_some_and(|(repository, _)| in_registries.contains(&(repository, id)));
+            if announced.get(name).is_none_or(|copied| copied.tagged_at_ms <= image.tagged_at_ms) {
+                announced.insert(name.clone(), image);
+            }
+        }
         announced
     }
 
-    /// Replaces the entries. If the file cannot be written, they last until the daemon ends.
-    fn replace(&mut self, entries: Entries) {
-        if entries == self.entries {
+    /// Replaces the tables. If the file cannot be written, they last until the daemon ends.
+    fn replace(&mut self, tags: TagTables) {
+        if tags == self.tags {
             return;
         }
-        let bytes = serde_json::to_vec(&entries).expect("tables of texts and numbers are always JSON");
+        let bytes = serde_json::to_vec(&tags).expect("tables of texts and numbers are always JSON");
         if let Err(error) = disk::write_atomically(&self.path, &bytes) {
             tracing::warn!(error = &error as &dyn std::error::Error, "cannot save the times of tags");
         }
-        self.entries = entries;
+        self.tags = tags;
     }
 }
 
-fn tags(tables: &Tables) -> impl Iterator<Item = (&String, Digest)> {
+fn references_with_tag(tables: &Tables) -> impl Iterator<Item = (&String, Digest)> {
     tables.references.iter().filter(|(name, _)| !name.contains('@')).map(|(name, id)| (name, *id))
 }
 

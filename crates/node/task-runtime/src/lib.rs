@@ -289,17 +289,20 @@ impl Runtime {
         Ok(())
     }
 
-    /// Finds an image, or pulls it with the credentials of its service.
+    /// Finds an image, or pulls it with the credentials of its service. A tag without a digest is resolved each time.
     async fn image(
         &self,
         name: &str,
         auth: Option<&model::RegistryAuth>,
     ) -> Result<image::Image, RuntimeError> {
-        if let Some(image) = self.images.find(&unambiguous_name(name)) {
+        let reference = name.parse::<Reference>();
+        if !reference.as_ref().is_ok_and(|reference| self.images.has_tag(reference))
+            && let Some(image) = self.images.find(&unambiguous_name(name))
+        {
             return Ok(image);
         }
-        let reference: Reference =
-            name.parse().map_err(|error| RuntimeError::new(format!("invalid image {name:?}: {error}")))?;
+        let reference =
+            reference.map_err(|error| RuntimeError::new(format!("invalid image {name:?}: {error}")))?;
         if let Some(digest) = reference.digest() {
             // An image that never was in a registry is pinned to its own id.
             if let Ok(image) = self.images.inspect(&digest.to_string()) {
@@ -314,7 +317,10 @@ impl Runtime {
         }
         let auth = auth.map(|auth| RegistryAuth::from_header(&auth.0)).transpose();
         let auth = auth.map_err(|error| runtime_error(&error))?.and_then(|auth| credentials(&auth));
-        let pulled = self.images.pull(&reference, auth.as_ref(), None, &ProgressReporter::none()).await;
+        let pulled = match reference.digest() {
+            Some(_) => self.images.pull(&reference, auth.as_ref(), None, &ProgressReporter::none()).await,
+            None => self.images.pull_for_task(&reference, auth.as_ref()).await,
+        };
         self.image_gc.trigger();
         pulled.map_err(|error| {
             let message = format!("No such image: {name}: {}", error.error_chain());

@@ -172,6 +172,7 @@ pub async fn distribution(
 ) -> Result<json::Distribution, ApiError> {
     if let Some(image) = images.find(reference)
         && image.repo_digests.is_empty()
+        && !parse(reference).is_ok_and(|name| images.has_tag(&name))
     {
         return Ok(distribution_response(
             "application/vnd.oci.image.config.v1+json",

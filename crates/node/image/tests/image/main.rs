@@ -4,6 +4,7 @@
 
 mod archive;
 mod certificates;
+mod cluster_tags;
 mod disk_usage;
 mod embedded;
 mod import;

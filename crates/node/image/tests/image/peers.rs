@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use image::{
     Content, ContentRequest, ContentSource, Digest, ErrorKind, Fallback, Image, ImageStore, NoRequest, Peers,
-    ProgressReporter, PruneFilter, Reference,
+    ProgressReporter, PruneFilter, Reference, TaggedImage,
 };
 
 use crate::support::{LayerBuilder, Registry, RegistryMode, TestStore, docker_archive, host_architecture};
@@ -21,7 +21,7 @@ struct OtherNode {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum Damage {
+pub enum Damage {
     None,
     /// The first chunk of each layer has a wrong byte.
     Layers,
@@ -42,11 +42,13 @@ impl Peers for OtherNode {
         Box::new(Request { images, damage, digest, fallback, is_repeated: false })
     }
 
-    async fn find_image(&self, name: &Reference) -> Option<Digest> {
-        self.images.inventory().tagged.get(&name.to_string()).map(|image| image.id)
+    async fn find_image(&self, name: &Reference) -> Option<TaggedImage> {
+        self.images.inventory().tagged.remove(&name.to_string())
     }
 
-    async fn announce(&self) {}
+    async fn announce(&self) -> bool {
+        true
+    }
 }
 
 /// A leader that counts the announcements of a node.
@@ -59,12 +61,13 @@ impl Peers for Leader {
         Box::new(NoRequest(fallback))
     }
 
-    async fn find_image(&self, _name: &Reference) -> Option<Digest> {
+    async fn find_image(&self, _name: &Reference) -> Option<TaggedImage> {
         None
     }
 
-    async fn announce(&self) {
+    async fn announce(&self) -> bool {
         self.0.fetch_add(1, Ordering::Relaxed);
+        true
     }
 }
 
@@ -89,7 +92,7 @@ impl ContentRequest for Request {
     fn complete(self: Box<Self>) {}
 }
 
-async fn store_beside(other: &TestStore, damage: Damage) -> TestStore {
+pub async fn store_beside(other: &TestStore, damage: Damage) -> TestStore {
     let images = other.images.clone();
     TestStore::open_with(|config| config.peers = Arc::new(OtherNode { images, damage })).await
 }
@@ -100,7 +103,7 @@ fn sample() -> Vec<u8> {
     docker_archive(&[(&["shop:1"], &[base, top])])
 }
 
-async fn pull(store: &TestStore, name: &str) -> Result<Image, image::Error> {
+pub async fn pull(store: &TestStore, name: &str) -> Result<Image, image::Error> {
     store.images.pull(&name.parse().unwrap(), None, None, &ProgressReporter::none()).await
 }
 
@@ -151,8 +154,7 @@ async fn pull_by_digest_changes_the_meaning_of_no_name() {
     assert_eq!(after_false_names.len(), 0, "{after_false_names:?}");
     assert_eq!(second.images.inspect(&shop.id.to_string()).unwrap().repo_tags, [""; 0]);
     let copied = second.images.inventory().tagged[&name];
-    assert_eq!(copied.id, shop.id, "the name survives the first node");
-    assert!(copied.tagged_at_ms < shop.tagged_at_ms, "and ranks below the tags of nodes");
+    assert_eq!(copied, shop, "the name survives the first node, with its time");
 }
 
 #[tokio::test(flavor = "multi_thread")]

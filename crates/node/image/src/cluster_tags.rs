@@ -1,0 +1,173 @@
+//! The meaning of a tag in a cluster: the image of its registry, or else the one that was tagged last on any node.
+
+use std::time::Duration;
+
+use registry::{Auth, Digest, Platform, PullSource, Reference};
+
+use crate::error::Error;
+use crate::image::Image;
+use crate::image_source::ImageSource;
+use crate::inventory::TaggedImage;
+use crate::progress::ProgressReporter;
+use crate::store::{ImageStore, no_such_image, run_blocking};
+use crate::timestamp;
+
+/// The time for which a task waits for a registry if a node has an image with its tag.
+const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// What the nodes know about a tag.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct KnownTag {
+    pub(crate) newest: TaggedImage,
+    /// `true` if no registry is asked: this node has the tag on an image that was never in one, and the newest image
+    /// is not from one either.
+    pub(crate) is_local: bool,
+}
+
+impl ImageStore {
+    /// Returns `true` if an image of this node has this tag.
+    pub fn has_tag(&self, name: &Reference) -> bool {
+        name.digest().is_none()
+            && self.inner.lock_state().index.tables().references.contains_key(&name.to_string())
+    }
+
+    /// Returns the current image of a tag for a task, and pulls it if necessary. The tag is not assigned on this node,
+    /// since the task of one user must not change what a name means for others.
+    pub async fn pull_for_task(&self, name: &Reference, auth: Option<&Auth>) -> Result<Image, Error> {
+        let known = self.known_tag(name).await;
+        let source = match known {
+            Some(KnownTag { newest, is_local: true }) => return self.copy_for_task(name, newest).await,
+            Some(KnownTag { newest, is_local: false }) => {
+                let resolved =
+                    tokio::time::timeout(REGISTRY_TIMEOUT, self.resolve_in_registry(name, auth)).await;
+                let resolved = resolved.map_err(|_| format!("no answer within {REGISTRY_TIMEOUT:?}"));
+                match resolved.and_then(|result| result.map_err(|error| error.error_chain())) {
+                    Ok(source) => source,
+                    Err(error) => {
+                        if newest.is_from_registry {
+                            let (image, id) = (name.familiar(), newest.id.short());
+                            tracing::warn!(
+                                image,
+                                id,
+                                error,
+                                "the registry fails: a task gets an earlier image"
+                            );
+                        }
+                        return self.copy_for_task(name, newest).await;
+                    }
+                }
+            }
+            None => self.resolve_in_registry(name, auth).await?,
+        };
+        let id = source.id;
+        let image = self.pull_without_tag(name, source).await?;
+        let pulled = TaggedImage { id, tagged_at_ms: timestamp::now_ms(), is_from_registry: true };
+        let same =
+            known.map(|known| known.newest).filter(|newest| newest.id == id && newest.is_from_registry);
+        self.record_copy(name, same.unwrap_or(pulled)).await?;
+        Ok(image)
+    }
+
+    async fn resolve_in_registry(&self, name: &Reference, auth: Option<&Auth>) -> Result<ImageSource, Error> {
+        let registry = PullSource::new(name, auth, self.registry_config());
+        let (document, digest) = self.manifest_of_tag(&registry).await?;
+        self.resolve_document(registry, document, digest, None).await
+    }
+
+    /// Returns the image of a tag of the cluster. One for another platform yields to the image of this node.
+    async fn copy_for_task(&self, name: &Reference, tagged: TaggedImage) -> Result<Image, Error> {
+        let image = match self.find(&tagged.id.to_string()) {
+            Some(image) => image,
+            None => {
+                let config =
+                    self.read_stored(tagged.id).await.ok_or_else(|| no_such_image(&name.familiar()))?;
+                let registry = PullSource::new(name, None, self.registry_config());
+                let platform = self.has_tag(name).then(Platform::host);
+                match self.resolve_document(registry, config, tagged.id, platform.as_ref()).await {
+                    Err(Error::PlatformMismatch { .. }) => return self.inspect(&name.to_string()),
+                    source => self.pull_without_tag(name, source?).await?,
+                }
+            }
+        };
+        self.record_copy(name, tagged).await?;
+        Ok(image)
+    }
+
+    async fn pull_without_tag(&self, name: &Reference, source: ImageSource) -> Result<Image, Error> {
+        let by_digest = name.by_digest(source.digest);
+        match self.find(&by_digest.to_string()) {
+            Some(image) => Ok(image),
+            None => Ok(self.fetch_image(&by_digest, source, &ProgressReporter::none()).await?.0),
+        }
+    }
+
+    /// Looks a tag up on this node and, unless it is that of the embedded image, on the others.
+    pub(crate) async fn known_tag(&self, name: &Reference) -> Option<KnownTag> {
+        let text = name.to_string();
+        let is_embedded = self.inner.lock_state().index.tables().embedded.contains_key(&text);
+        let elsewhere = if is_embedded { None } else { self.inner.config.peers.find_image(name).await };
+        let newest =
+            self.announced_tag(name).into_iter().chain(elsewhere).max_by_key(|image| image.tagged_at_ms)?;
+        let is_unpublished = self.find(&text).is_some_and(|image| image.repo_digests.is_empty());
+        Some(KnownTag { newest, is_local: is_unpublished && !newest.is_from_registry })
+    }
+
+    fn announced_tag(&self, name: &Reference) -> Option<TaggedImage> {
+        let state = self.inner.lock_state();
+        state.tag_times.announced(state.index.tables()).remove(&name.to_string())
+    }
+
+    /// Records the tag of a copied image with its original time, so that the name keeps its meaning if the node with
+    /// the tag is lost.
+    pub(crate) async fn record_copy(&self, name: &Reference, tagged: TaggedImage) -> Result<(), Error> {
+        if self.announced_tag(name) == Some(tagged) {
+            return Ok(());
+        }
+        let (images, name) = (self.clone(), name.clone());
+        run_blocking(move || {
+            images.inner.lock_state().tag_times.record_copy(&name, tagged);
+            images.inner.changes.send_replace(());
+            Ok(())
+        })
+        .await
+    }
+
+    /// Waits until other nodes can find new images, and these tags mean them. The next command of the user may start
+    /// tasks there.
+    ///
+    /// A tag that another node claims to have assigned later gets a time after that, since clocks differ.
+    pub(crate) async fn announce(
+        &self,
+        tags: impl IntoIterator<Item = (Reference, Digest)>,
+    ) -> Result<(), Error> {
+        let peers = &self.inner.config.peers;
+        if !peers.announce().await {
+            return Ok(());
+        }
+        let mut outranked = Vec::new();
+        for (name, id) in tags.into_iter().filter(|(name, _)| name.digest().is_none()).collect::<Vec<_>>() {
+            let Some(newest) = peers.find_image(&name).await else { break };
+            if newest.id != id {
+                let tagged_at_ms = newest.tagged_at_ms.saturating_add(1).max(timestamp::now_ms());
+                outranked.push((name, TaggedImage { id, tagged_at_ms, is_from_registry: false }));
+            }
+        }
+        if outranked.is_empty() {
+            return Ok(());
+        }
+        let images = self.clone();
+        run_blocking(move || {
+            let mut state = images.inner.lock_state();
+            for (name, image) in outranked {
+                // A concurrent build may have moved the tag again.
+                if state.index.tables().references.get(&name.to_string()) == Some(&image.id) {
+                    state.tag_times.set(&name, image);
+                }
+            }
+            Ok(())
+        })
+        .await?;
+        peers.announce().await;
+        Ok(())
+    }
+}

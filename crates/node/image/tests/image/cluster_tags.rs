@@ -1,0 +1,150 @@
+//! Which image a tag means for services and their tasks.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use image::{ContentRequest, Digest, Fallback, Image, NoRequest, Peers, Reference, TaggedImage};
+
+use crate::peers::{Damage, pull, store_beside};
+use crate::support::proxy::{Interruptions, Proxy};
+use crate::support::{LayerBuilder, Registry, RegistryMode, TestStore, docker_archive};
+
+/// A cluster in which a node with a wrong clock has every tag.
+#[derive(Debug)]
+struct FastClock;
+
+const IN_A_CENTURY_MS: u64 = 5_000_000_000_000;
+
+#[async_trait]
+impl Peers for FastClock {
+    fn request(&self, _digest: Digest, fallback: Fallback) -> Box<dyn ContentRequest> {
+        Box::new(NoRequest(fallback))
+    }
+
+    async fn find_image(&self, _name: &Reference) -> Option<TaggedImage> {
+        Some(TaggedImage { id: Digest::of(b"other"), tagged_at_ms: IN_A_CENTURY_MS, is_from_registry: false })
+    }
+
+    async fn announce(&self) -> bool {
+        true
+    }
+}
+
+fn archive(name: &str, version: &str) -> Vec<u8> {
+    docker_archive(&[(&[name], &[LayerBuilder::new().file("version", version.as_bytes()).tar()])])
+}
+
+fn version(image: &Image) -> String {
+    std::fs::read_to_string(image.layers[0].join("version")).unwrap()
+}
+
+/// Returns a name in a registry on which no program listens.
+fn unpublished_name() -> String {
+    format!("{}/shop:1", Registry::start(RegistryMode::Plain).address)
+}
+
+async fn task(store: &TestStore, name: &str) -> Image {
+    store.images.pull_for_task(&name.parse().unwrap(), None).await.unwrap()
+}
+
+async fn pinned(store: &TestStore, name: &str) -> Result<Digest, image::Error> {
+    Ok(store.images.inspect_distribution(&name.parse().unwrap(), None).await?.digest)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_leaves_no_tag_that_hides_a_later_build() {
+    let (name, worker) = (unpublished_name(), TestStore::open().await);
+    let manager = store_beside(&worker, Damage::None).await;
+    worker.load(archive(&name, "old")).await.unwrap();
+    let first = task(&manager, &name).await;
+
+    let rebuilt = worker.load(archive(&name, "new")).await.unwrap()[0].id;
+
+    assert_eq!((version(&first).as_str(), manager.images.find(&name)), ("old", None));
+    assert_eq!(pinned(&manager, &name).await.unwrap(), rebuilt);
+    assert_eq!(version(&task(&manager, &name).await), "new");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn service_gets_the_image_that_was_tagged_last_on_any_node() {
+    let (name, worker) = (unpublished_name(), TestStore::open().await);
+    let manager = store_beside(&worker, Damage::None).await;
+    manager.load(archive(&name, "old")).await.unwrap();
+    let of_worker = worker.load(archive(&name, "new")).await.unwrap()[0].id;
+
+    let (first_pin, first_task) = (pinned(&manager, &name).await.unwrap(), task(&manager, &name).await);
+    let of_manager = manager.load(archive(&name, "old")).await.unwrap()[0].id;
+
+    assert_eq!((first_pin, first_task.id), (of_worker, of_worker));
+    assert_eq!(pinned(&manager, &name).await.unwrap(), of_manager, "the same image is tagged again");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn new_tag_outranks_that_of_a_node_whose_clock_is_ahead() {
+    let name = unpublished_name();
+    let store = TestStore::open_with(|config| config.peers = Arc::new(FastClock)).await;
+
+    let id = store.load(archive(&name, "new")).await.unwrap()[0].id;
+
+    assert!(store.images.inventory().tagged[&name].tagged_at_ms > IN_A_CENTURY_MS);
+    assert_eq!(pinned(&store, &name).await.unwrap(), id);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tag_that_is_pulled_from_a_node_keeps_its_time() {
+    let (name, worker) = (unpublished_name(), TestStore::open().await);
+    let manager = store_beside(&worker, Damage::None).await;
+    worker.load(archive(&name, "old")).await.unwrap();
+
+    pull(&manager, &name).await.unwrap();
+
+    assert_eq!(manager.images.inventory().tagged, worker.images.inventory().tagged);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_follows_its_registry_and_starts_without_it() {
+    let (registry, store) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
+    let name = format!("{}/shop:1", registry.address);
+    registry.push(&archive("shop:1", "old"), "shop:1", &[]);
+    pull(&store, &name).await.unwrap();
+    registry.push(&archive("shop:1", "new"), "shop:1", &[]);
+
+    let with_registry = task(&store, &name).await;
+    drop(registry);
+    let without_registry = task(&store, &name).await;
+
+    assert_eq!([version(&with_registry), version(&without_registry)], ["new", "new"]);
+    assert_eq!(version(&store.images.inspect(&name).unwrap()), "old", "the tag of the node stays");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn service_is_not_pinned_to_an_earlier_pull_if_the_registry_fails() {
+    let (registry, worker) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
+    let manager = store_beside(&worker, Damage::None).await;
+    let name = format!("{}/shop:1", registry.address);
+    registry.push(&archive("shop:1", "old"), "shop:1", &[]);
+    pull(&worker, &name).await.unwrap();
+
+    drop(registry);
+
+    for store in [&worker, &manager] {
+        assert_eq!(pinned(store, &name).await.unwrap_err().kind(), image::ErrorKind::Unavailable);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pull_that_changes_nothing_sends_only_head() {
+    let (registry, store) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
+    registry.push(&archive("shop:1", "old"), "shop:1", &[]);
+    let proxy = Proxy::start(&registry.address, Interruptions::NEVER);
+    let name = format!("{}/shop:1", proxy.address);
+    pull(&store, &name).await.unwrap();
+    let before = proxy.requests().len();
+
+    pull(&store, &name).await.unwrap();
+    task(&store, &name).await;
+
+    let requests = proxy.requests().split_off(before);
+    assert_eq!(requests.matches("HEAD /v2/shop/manifests/1 ").count(), 2, "{requests}");
+    assert!(!requests.contains("GET /v2/shop/"), "{requests}");
+}
