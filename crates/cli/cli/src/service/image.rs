@@ -13,16 +13,20 @@ pub(crate) struct PinnedImage {
 }
 
 /// An image whose registry could not be queried.
-pub(crate) struct UnresolvedImage(String);
+pub(crate) struct UnresolvedImage {
+    image: String,
+    cause: String,
+}
 
 impl UnresolvedImage {
     pub(crate) fn warn(&self, context: &mut Context) {
-        let image = &self.0;
+        let Self { image, cause } = self;
         context.console.write_error_line(&format!(
             "image {image} could not be accessed on a registry to record\n\
              its digest. Each node will access {image} independently,\n\
              possibly leading to different nodes running different\n\
-             versions of the image.\n"
+             versions of the image.\n\
+             Cause: {cause}\n"
         ));
     }
 }
@@ -53,14 +57,17 @@ pub(crate) async fn query_registry(
     context: &Context,
     image: &str,
 ) -> Result<Result<PinnedImage, UnresolvedImage>, Error> {
-    let Ok(reference) = image.parse::<Reference>() else { return Ok(Err(UnresolvedImage(image.to_owned()))) };
+    let reference = match image.parse::<Reference>() {
+        Ok(reference) => reference,
+        Err(error) => return Ok(Err(UnresolvedImage { image: image.to_owned(), cause: error.to_string() })),
+    };
     let image = reference.familiar();
     let route = Route::new(format!("/distribution/{}/json", percent_encode_path(&image)))
         .with_registry_auth(credentials::auth_header(&image));
     let distribution = match context.engine.get::<Distribution>(route).await {
         Ok(distribution) => distribution,
         Err(error @ Error::Unreachable { .. }) => return Err(error),
-        Err(_) => return Ok(Err(UnresolvedImage(image))),
+        Err(error) => return Ok(Err(UnresolvedImage { image, cause: error.to_string() })),
     };
     let platforms = distribution.platforms.into_iter().map(|platform| Platform {
         // `arm` without a variant is too unspecific to be matched against nodes.
