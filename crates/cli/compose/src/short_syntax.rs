@@ -77,7 +77,7 @@ pub(crate) fn ports(text: &str, at: &Location, _: &mut Diagnostics) -> LongSynta
             "invalid port {text:?}: {reason}; write [PUBLISHED:]TARGET[/PROTOCOL], such as \"8080:80\""
         ))
     };
-    let PortParts { address, published, target, protocol } = split_port(text);
+    let PortMapping { address, published, target, protocol } = split_port(text);
     let targets = range(target).ok_or_else(|| refuse("the target port is not valid"))?;
     let published = match published.filter(|text| !is_any_port(text)) {
         None => None,
@@ -102,14 +102,14 @@ pub(crate) fn ports(text: &str, at: &Location, _: &mut Diagnostics) -> LongSynta
 }
 
 /// The parts of a port in short syntax.
-pub(crate) struct PortParts<'t> {
+pub(crate) struct PortMapping<'t> {
     pub address: Option<&'t str>,
     pub published: Option<&'t str>,
     pub target: &'t str,
     pub protocol: &'t str,
 }
 
-pub(crate) fn split_port(text: &str) -> PortParts<'_> {
+pub(crate) fn split_port(text: &str) -> PortMapping<'_> {
     let (ports, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
     let (rest, target) = ports.rsplit_once(':').map_or((None, ports), |(rest, target)| (Some(rest), target));
     let (address, published) = match rest {
@@ -119,7 +119,7 @@ pub(crate) fn split_port(text: &str) -> PortParts<'_> {
             Some((address, published)) => (Some(address), Some(published)),
         },
     };
-    PortParts { address, published, target, protocol }
+    PortMapping { address, published, target, protocol }
 }
 
 /// Returns `true` if a published port leaves the choice to the cluster.

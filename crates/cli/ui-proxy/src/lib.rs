@@ -4,7 +4,7 @@
 //! this computer and pages of other sites could connect too, so that each request needs a secret (`session`), which
 //! is part of the link's path. If the daemon cannot be reached, another manager answers (`upstream`).
 
-mod earlier_scripts;
+mod legacy_scripts;
 mod session;
 mod upstream;
 
@@ -23,7 +23,7 @@ use hyper_util::rt::TokioIo;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
-use earlier_scripts::Replacement;
+use legacy_scripts::Replacement;
 use session::{Admission, Session};
 use upstream::Upstream;
 

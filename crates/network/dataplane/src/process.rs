@@ -114,7 +114,7 @@ fn run(arguments: Arguments, set_log_level: SetLogLevel) -> io::Result<()> {
         ingress: Some(ingress),
         table: Table::default(),
         stored_sockets,
-        daemon_watch: DaemonWatch::default(),
+        daemon_monitor: DaemonMonitor::default(),
         set_log_level,
     }));
     let (end, ending) = mpsc::channel();
@@ -141,24 +141,24 @@ struct State {
     table: Table,
     /// Sockets that would be closed with the daemon.
     stored_sockets: StoredFds,
-    daemon_watch: DaemonWatch,
+    daemon_monitor: DaemonMonitor,
     set_log_level: SetLogLevel,
 }
 
 /// The wait for the end of the daemon, after which the files of its sockets are hidden.
 #[derive(Default)]
-struct DaemonWatch {
+struct DaemonMonitor {
     sockets: Option<DaemonSockets>,
     is_waiting: bool,
 }
 
-impl DaemonWatch {
+impl DaemonMonitor {
     /// Starts the thread that waits, unless there is one.
     fn start(&mut self, state: &Arc<Mutex<State>>) -> io::Result<()> {
         let Some(sockets) = self.sockets.as_ref().filter(|_| !self.is_waiting) else { return Ok(()) };
         let (lock_file, state) = (sockets.lock_file.clone(), state.clone());
         std::thread::Builder::new()
-            .name("daemon-watch".into())
+            .name("daemon-monitor".into())
             .spawn(move || hide_after_daemon(&lock_file, &state))?;
         self.is_waiting = true;
         Ok(())
@@ -168,12 +168,12 @@ impl DaemonWatch {
 fn hide_after_daemon(lock_file: &Path, state: &Mutex<State>) {
     let lock = socket_file::wait_until_no_daemon(lock_file);
     let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
-    state.daemon_watch.is_waiting = false;
+    state.daemon_monitor.is_waiting = false;
     if let Err(error) = &lock {
         tracing::warn!(path = %lock_file.display(), %error, "cannot wait for the daemon's lock: after a crash, its clients will wait");
         return;
     }
-    for file in state.daemon_watch.sockets.iter().flat_map(|sockets| &sockets.files) {
+    for file in state.daemon_monitor.sockets.iter().flat_map(|sockets| &sockets.files) {
         if let Some(socket) = state.stored_sockets.get(&file.name).and_then(|sockets| sockets.first()) {
             file.hide_and_disconnect(socket);
         }
@@ -205,7 +205,7 @@ fn serve_connection(
     frame::send(stream, hello)?;
     while let Some((request, sockets)) = frame::receive_with(stream)? {
         let mut state = shared.lock().unwrap_or_else(PoisonError::into_inner);
-        let State { ingress, table, stored_sockets, daemon_watch, set_log_level } = &mut *state;
+        let State { ingress, table, stored_sockets, daemon_monitor, set_log_level } = &mut *state;
         let Some(ingress) = ingress else { return Ok(()) };
         let problems = match request {
             Request::Replace(new_table) => {
@@ -262,13 +262,13 @@ fn serve_connection(
                 Vec::new()
             }
             Request::HideWithoutDaemon(sockets) => {
-                daemon_watch.sockets = Some(sockets);
-                daemon_watch.start(shared)?;
+                daemon_monitor.sockets = Some(sockets);
+                daemon_monitor.start(shared)?;
                 Vec::new()
             }
             Request::ListFds => {
                 // A new daemon is about to restore the files, and may end before its next request.
-                daemon_watch.start(shared)?;
+                daemon_monitor.start(shared)?;
                 stored_fds::send(stream, stored_sockets)?;
                 continue;
             }

@@ -24,7 +24,7 @@ pub struct WriteHistory {
 }
 
 /// The numbers of the assignments that first told an agent to run and to stop a task.
-pub struct AssignmentSpan {
+pub struct AssignmentInterval {
     host: HostId,
     run: u64,
     stop: Option<u64>,
@@ -35,15 +35,15 @@ impl Volumes {
     pub fn observe_assignments(&mut self, host: HostId, items: &AssignmentItems) {
         self.assignment_count += 1;
         let number = self.assignment_count;
-        for span in self.assignment_spans.values_mut().filter(|span| span.host == host) {
-            span.stop.get_or_insert(number);
+        for interval in self.assignment_intervals.values_mut().filter(|interval| interval.host == host) {
+            interval.stop.get_or_insert(number);
         }
         for item in items.values() {
             // Tasks sort first.
             let AssignmentItem::Task(task) = item else { break };
             if task.desired_state >= TaskState::Running && !task.desired_state.is_stop() {
-                let run = self.assignment_spans.get(&task.id).map_or(number, |span| span.run);
-                self.assignment_spans.insert(task.id, AssignmentSpan { host, run, stop: None });
+                let run = self.assignment_intervals.get(&task.id).map_or(number, |interval| interval.run);
+                self.assignment_intervals.insert(task.id, AssignmentInterval { host, run, stop: None });
             }
         }
     }
@@ -112,10 +112,10 @@ impl Volumes {
             assert!(has_data, "{container} starts on {host} without the latest write to volume {volume}");
         }
         // An agent cannot consider an assignment to stop that arrives while it starts a container.
-        let run = self.assignment_spans[&task].run;
+        let run = self.assignment_intervals[&task].run;
         for (other, writer) in self.hosts[&host].users_of(volume).filter(|(_, user)| user.is_running) {
             assert!(
-                self.assignment_spans[&other].stop.is_none_or(|stop| stop > run),
+                self.assignment_intervals[&other].stop.is_none_or(|stop| stop > run),
                 "{container} starts on {host} while {}, which is to stop, writes to volume {volume}",
                 writer.container
             );

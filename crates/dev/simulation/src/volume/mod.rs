@@ -18,7 +18,7 @@ use tokio_stream::StreamExt;
 
 use crate::host::HostId;
 use copies::{Copies, User, Write};
-use invariants::{AssignmentSpan, WriteHistory};
+use invariants::{AssignmentInterval, WriteHistory};
 
 thread_local! {
     static VOLUMES: RefCell<Volumes> = RefCell::default();
@@ -45,7 +45,7 @@ pub struct Volumes {
     forced_removals: BTreeSet<NodeId>,
     removed_nodes: BTreeSet<NodeId>,
     /// What the assignments have told the agents about each task.
-    assignment_spans: BTreeMap<TaskId, AssignmentSpan>,
+    assignment_intervals: BTreeMap<TaskId, AssignmentInterval>,
     assignment_count: u64,
     /// For each host, the end of the latest time in which its daemon did not run.
     stalled_until: BTreeMap<HostId, Duration>,

@@ -35,7 +35,7 @@ pub(crate) struct DataKey {
 
 /// Which data key a file uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum KeyAge {
+pub(crate) enum KeyVersion {
     Current,
     Former,
 }
@@ -94,11 +94,11 @@ impl DataKey {
         &self,
         salt: &[u8; SALT_BYTES],
         decrypts: impl Fn(&FileKey) -> bool,
-    ) -> (FileKey, KeyAge) {
+    ) -> (FileKey, KeyVersion) {
         let former = self.former.filter(|former| *former != self.current).map(|former| derive(&former, salt));
         match former.filter(decrypts) {
-            Some(key) => (key, KeyAge::Former),
-            None => (self.for_file(salt), KeyAge::Current),
+            Some(key) => (key, KeyVersion::Former),
+            None => (self.for_file(salt), KeyVersion::Current),
         }
     }
 }

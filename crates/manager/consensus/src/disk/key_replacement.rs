@@ -8,7 +8,7 @@
 
 use std::path::Path;
 
-use super::encryption::{DataKey, KeyAge};
+use super::encryption::{DataKey, KeyVersion};
 use super::file::Directory;
 use super::segment::{self, Content, Tail};
 use super::store::Store;
@@ -59,7 +59,7 @@ fn reencrypt_segment(dir: &Directory, path: &Path, key: &DataKey) -> Result<(), 
     }
     let Content { frames, end, tail, key_age } =
         segment::read(&dir.read(path)?, key).map_err(|damage| Error::damaged_log(path, damage))?;
-    if key_age == KeyAge::Current {
+    if key_age == KeyVersion::Current {
         return Ok(());
     }
     if tail != Tail::None {

@@ -4,7 +4,7 @@
 //! whole sectors missing. Any other frame that cannot be decrypted is damaged.
 
 use super::Error;
-use super::encryption::{DataKey, FileKey, KeyAge, OVERHEAD_BYTES, SALT_BYTES, fill};
+use super::encryption::{DataKey, FileKey, KeyVersion, OVERHEAD_BYTES, SALT_BYTES, fill};
 use super::file::File;
 
 const MAGIC: &[u8; 8] = b"DRVRLOG1";
@@ -104,7 +104,7 @@ pub(crate) struct Content {
     /// The offset after the last intact frame.
     pub end: usize,
     pub tail: Tail,
-    pub key_age: KeyAge,
+    pub key_age: KeyVersion,
 }
 
 /// The bytes after the last intact frame.

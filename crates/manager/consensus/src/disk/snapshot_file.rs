@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::Error;
-use super::encryption::{DataKey, FileKey, KeyAge, OVERHEAD_BYTES, SALT_BYTES, fill};
+use super::encryption::{DataKey, FileKey, KeyVersion, OVERHEAD_BYTES, SALT_BYTES, fill};
 use super::file::{Directory, File};
 use super::numbered_files;
 use crate::codec::{Reader, Writer};
@@ -72,8 +72,8 @@ pub(crate) fn read(dir: &Directory, path: &Path, key: &DataKey) -> Result<(Snaps
 pub(super) fn reencrypt(dir: &Directory, path: &Path, key: &DataKey) -> Result<(), Error> {
     let decrypted = decrypt(&dir.read(path)?, path, key)?;
     match decrypted {
-        (meta, state, KeyAge::Former) => write(dir, key, &meta, &state),
-        (_, _, KeyAge::Current) => Ok(()),
+        (meta, state, KeyVersion::Former) => write(dir, key, &meta, &state),
+        (_, _, KeyVersion::Current) => Ok(()),
     }
 }
 
@@ -85,7 +85,7 @@ fn next_chunk(rest: &mut &[u8], key: &FileKey, sequence: u64) -> Option<Vec<u8>>
     key.open(sequence, ciphertext)
 }
 
-fn decrypt(bytes: &[u8], path: &Path, key: &DataKey) -> Result<(SnapshotMeta, Vec<u8>, KeyAge), Error> {
+fn decrypt(bytes: &[u8], path: &Path, key: &DataKey) -> Result<(SnapshotMeta, Vec<u8>, KeyVersion), Error> {
     let damaged = |what: &str| Error::damaged(path, what);
     let mut rest = bytes.strip_prefix(MAGIC.as_slice()).ok_or_else(|| damaged("not a snapshot"))?;
     let mut salt = [0; SALT_BYTES];
