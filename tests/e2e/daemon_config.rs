@@ -51,7 +51,7 @@ fn new_containers_and_tasks_get_the_defaults_of_the_daemon() {
 }
 
 #[test]
-fn clients_need_a_certificate_of_the_configured_authority() {
+fn tcp_address_is_served_once_it_exists_and_only_with_a_valid_certificate() {
     let lab = Lab::start_with("tlsfiles", 1, 0, &["--no-init"]);
     let (dir, address) = (lab.host_dir("m1").display().to_string(), lab.address("m1"));
     let create_certificates = format!(
