@@ -31,8 +31,10 @@ impl ImageStore {
             && self.inner.lock_state().index.tables().references.contains_key(&name.to_string())
     }
 
-    /// Returns the current image of a tag for a task, and pulls it if necessary. The tag is not assigned on this node,
-    /// since the task of one user must not change what a name means for others.
+    /// Returns the current image of a tag for a task, and pulls it if necessary.
+    ///
+    /// The task of one user must not change what a name means for others. It therefore moves no tag of this node, and
+    /// adds only those of registries, which hide no later image from services.
     pub async fn pull_for_task(&self, name: &Reference, auth: Option<&Auth>) -> Result<Image, Error> {
         let known = self.known_tag(name).await;
         let source = match known {
@@ -59,6 +61,9 @@ impl ImageStore {
             }
             None => self.resolve_in_registry(name, auth).await?,
         };
+        if !self.has_tag(name) {
+            return Ok(self.fetch_image(name, source, &ProgressReporter::none()).await?.0);
+        }
         let id = source.id;
         let image = self.pull_without_tag(name, source).await?;
         let pulled = TaggedImage { id, tagged_at_ms: timestamp::now_ms(), is_from_registry: true };

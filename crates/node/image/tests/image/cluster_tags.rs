@@ -106,7 +106,7 @@ async fn task_follows_its_registry_and_starts_without_it() {
     let (registry, store) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
     let name = format!("{}/shop:1", registry.address);
     registry.push(&archive("shop:1", "old"), "shop:1", &[]);
-    pull(&store, &name).await.unwrap();
+    task(&store, &name).await;
     registry.push(&archive("shop:1", "new"), "shop:1", &[]);
 
     let with_registry = task(&store, &name).await;
