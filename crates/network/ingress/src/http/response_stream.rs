@@ -201,6 +201,10 @@ impl ResponseStream {
                 self.rest = bytes.to_vec();
                 return Ok(());
             };
+            if response.head_bytes > HEAD_BYTES_MAX {
+                self.out.truncate(before);
+                return Err(Fault::Bad("header too long"));
+            }
             bytes = &bytes[response.head_bytes..];
             if !response.is_interim() {
                 self.response = Some(response);

@@ -762,6 +762,28 @@ fn heads_that_are_long_or_slow_are_refused() {
 }
 
 #[test]
+fn response_heads_that_are_long_or_have_many_fields_are_refused() {
+    let ingress = start();
+    let head = |fields: &str| format!("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n{fields}\r\n");
+    let of_size = |bytes: usize| head(&format!("x: {}\r\n", "a".repeat(bytes - head("x: \r\n").len())));
+    let of_fields = |count: usize| head(&(1..count).map(|at| format!("x{at}: a\r\n")).collect::<String>());
+
+    for (response, status) in [
+        (of_size(64 << 10), "200 OK"),
+        (of_size((64 << 10) + 1), "502 Bad Gateway"),
+        (of_fields(256), "200 OK"),
+        (of_fields(257), "502 Bad Gateway"),
+    ] {
+        let bytes = response.len();
+        let port = publish(&ingress, &[web(move |_| Some(response.clone()))]);
+
+        let answer = Client::new(port).ask(GET);
+
+        assert_eq!(answer.first, format!("HTTP/1.1 {status}"), "{bytes} bytes");
+    }
+}
+
+#[test]
 fn idle_client_is_let_go_and_a_busy_one_is_not() {
     let config = Config { idle_timeout: Duration::from_millis(300), ..Config::default() };
     let ingress = Ingress::start(config).unwrap();
