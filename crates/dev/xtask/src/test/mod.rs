@@ -3,6 +3,7 @@
 //! Clippy, test programs and end-to-end tests run in parallel. A failure does not stop the others.
 
 mod dependents;
+mod memory_limit;
 mod pool;
 mod programs;
 mod summary;
@@ -17,6 +18,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 
 use crate::{image, workspace};
+use memory_limit::LimitTests;
 use pool::Job;
 use programs::BuildResult;
 use summary::{Counts, Outcome, Stage};
@@ -122,6 +124,8 @@ fn lints() -> Vec<Job> {
 
 /// Returns a job for each test program, and one for each end-to-end test.
 fn test_jobs(built: &BuildResult, filters: &[String]) -> Result<Vec<Job>> {
+    let root = workspace::root();
+    let limit_tests = LimitTests::read(&root)?;
     let mut jobs = Vec::new();
     for program in &built.programs {
         if program.package == SIMULATION {
@@ -132,7 +136,8 @@ fn test_jobs(built: &BuildResult, filters: &[String]) -> Result<Vec<Job>> {
             continue;
         }
         if program.package != END_TO_END {
-            jobs.push(Job::new(&program.name, program.command()));
+            let memory_limit_bytes = limit_tests.memory_limit_bytes(&program.source_prefix());
+            jobs.push(Job { memory_limit_bytes, ..Job::new(&program.name, program.command()) });
             continue;
         }
         // They run it. The stage of the build says why there is none.
@@ -140,7 +145,9 @@ fn test_jobs(built: &BuildResult, filters: &[String]) -> Result<Vec<Job>> {
         for test in program.tests()? {
             let mut command = program.command();
             command.args(["--exact", &test]).env("DROVER_BIN", drover);
-            jobs.push(Job::new(format!("{END_TO_END}/{test}"), command));
+            let module = test.split("::").next().unwrap_or_default();
+            let memory_limit_bytes = limit_tests.memory_limit_bytes(&root.join("tests/e2e").join(module));
+            jobs.push(Job { memory_limit_bytes, ..Job::new(format!("{END_TO_END}/{test}"), command) });
         }
     }
     if !filters.is_empty() {

@@ -24,11 +24,13 @@ pub struct Job {
     pub command: Command,
     /// The time limit, in the syntax of `timeout`.
     pub time_limit: &'static str,
+    /// The limit of the private memory of each of its processes (`RLIMIT_DATA`).
+    pub memory_limit_bytes: Option<u64>,
 }
 
 impl Job {
     pub fn new(name: impl Into<String>, command: Command) -> Self {
-        Self { name: name.into(), command, time_limit: TIME_LIMIT }
+        Self { name: name.into(), command, time_limit: TIME_LIMIT, memory_limit_bytes: None }
     }
 }
 
@@ -79,6 +81,9 @@ fn execute(job: &Job, log: &Path) -> io::Result<ExitStatus> {
     let command = &job.command;
     let mut limited = Command::new("setpriv");
     limited.args(["--pdeathsig=TERM", "timeout", "--kill-after=10", job.time_limit]);
+    if let Some(bytes) = job.memory_limit_bytes {
+        limited.args(["prlimit", &format!("--data={bytes}")]);
+    }
     limited.arg(command.get_program()).args(command.get_args());
     if let Some(dir) = command.get_current_dir() {
         limited.current_dir(dir);
@@ -146,5 +151,17 @@ mod tests {
         assert!(failure(missing).contains("/no/such/program"), "{}", failure(missing));
         assert_eq!(fs::read_to_string(logs.join("crate-bad.log")).unwrap(), "what went wrong\n");
         fs::remove_dir_all(logs).unwrap();
+    }
+
+    #[test]
+    fn memory_limit_applies_to_the_children_of_a_job() {
+        let log = std::env::temp_dir().join(format!("xtask-memory-{}", std::process::id()));
+        let job = Job { memory_limit_bytes: Some(1 << 30), ..shell("limited", "sh -c 'ulimit -d'") };
+
+        let status = execute(&job, &log).unwrap();
+
+        assert!(status.success(), "{status}");
+        assert_eq!(fs::read_to_string(&log).unwrap(), "1048576\n");
+        fs::remove_file(log).unwrap();
     }
 }

@@ -27,6 +27,14 @@ impl Program {
         command
     }
 
+    /// Returns the start of the paths of the files with its tests.
+    pub fn source_prefix(&self) -> PathBuf {
+        match self.name.split_once('/') {
+            Some((_, target)) => self.dir.join("tests").join(target),
+            None => self.dir.join("src"),
+        }
+    }
+
     /// Returns the names of the program's tests.
     pub fn tests(&self) -> Result<Vec<String>> {
         let listing = program::output(self.command().args(["--list", "--format=terse"]))?;
