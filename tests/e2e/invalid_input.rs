@@ -26,6 +26,7 @@ fn invalid_input_is_refused_with_helpful_errors() {
     dockerfiles(&lab, dir.path());
     compose_files(&lab, dir.path());
     sizes(&lab, dir.path());
+    large_stack(&lab, dir.path());
 }
 
 fn flags_and_names(lab: &Lab) {
@@ -221,4 +222,24 @@ fn sizes(lab: &Lab, dir: &Path) {
     ] {
         limited(lab, dir, &args).fails_with(&[expected]);
     }
+}
+
+/// A stack above 2 MiB is not checked as a whole, so that the services before a refused one are created.
+fn large_stack(lab: &Lab, dir: &Path) {
+    let label = "x".repeat(450_000);
+    let file = format!(
+        "services:
+  a: &large {{image: drover/whoami, deploy: {{replicas: 0, labels: {{large: {label}}}}}}}
+  b: *large
+  c: *large
+  d: *large
+  e: *large
+  refused: {{image: drover/whoami, depends_on: [a, b, c, d, e], deploy: {{replicas: 1000001}}}}
+"
+    );
+    std::fs::write(dir.join("large.yaml"), file).unwrap();
+
+    limited(lab, dir, "stack deploy --detach -c large.yaml large").fails_with(&["may have 1000000"]);
+
+    assert_eq!(lab.drover("m1", "stack services -q large").success().lines().count(), 5);
 }

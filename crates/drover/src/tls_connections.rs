@@ -136,3 +136,36 @@ async fn authenticate(
         accept_user(stream, &root, &cluster.trusted_roots_pem()).await?;
     Ok((Box::new(stream), ApiUser::new(name, digest.to_vec(), address)))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn client_above_the_limit_waits_until_a_handshake_ends() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let (started, mut handshakes) = mpsc::unbounded_channel();
+        // A handshake lasts until its receiver is dropped.
+        let _connections = accept(listener, move |_stream, _address| {
+            let (running, handle) = mpsc::channel::<()>(1);
+            started.send(handle).unwrap();
+            async move {
+                running.closed().await;
+                Err::<(), _>(io::Error::other("no certificate"))
+            }
+        });
+        let mut next = async |wait| tokio::time::timeout(wait, handshakes.recv()).await.ok().flatten();
+        let mut running = Vec::new();
+        for _ in 0..256 {
+            let _client = TcpStream::connect(address).await.unwrap();
+            running.push(next(HANDSHAKE_TIMEOUT).await.unwrap());
+        }
+
+        let _client = TcpStream::connect(address).await.unwrap();
+
+        assert!(next(Duration::from_millis(100)).await.is_none());
+        running.pop();
+        assert!(next(HANDSHAKE_TIMEOUT).await.is_some());
+    }
+}

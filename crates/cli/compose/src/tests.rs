@@ -484,6 +484,17 @@ fn only_networks_with_services_are_made() {
 }
 
 #[test]
+fn name_of_a_stack_has_at_most_50_characters() {
+    let files = [("compose.yaml", "services: {web: {image: x}}")];
+    let named = |length| project(&files).unwrap().stack(&"s".repeat(length), &InMemoryHost::with(&files));
+
+    let error = named(51).unwrap_err().to_string();
+
+    assert!(error.contains("at most 50"), "{error}");
+    assert!(named(50).is_ok());
+}
+
+#[test]
 fn includes_are_limited_in_depth() {
     let file = |at: usize| (format!("{at}.yaml"), format!("include: [{}.yaml]", at + 1));
     let included: Vec<(String, String)> = (0..20).map(file).collect();

@@ -320,4 +320,15 @@ mod tests {
         let Overlay::Log { scrolled_back, .. } = state.overlay else { panic!("the log is open") };
         assert_eq!(scrolled_back, 3);
     }
+
+    #[test]
+    fn oldest_log_lines_above_the_limit_are_dropped() {
+        let mut state = state();
+        press(&mut state, "l");
+
+        (0..=5000).for_each(|line| state.add_log_line(line.to_string()));
+
+        let Overlay::Log { lines, .. } = state.overlay else { panic!("the log is open") };
+        assert_eq!((lines.len(), lines[0].as_str(), lines[4999].as_str()), (5000, "1", "5000"));
+    }
 }

@@ -290,4 +290,15 @@ mod tests {
             prop_assert!(open(&[MAGIC, &rest].concat()).is_err());
         }
     }
+
+    #[test]
+    fn a_backup_above_2_gib_is_refused() {
+        // Only the first page is written, so that the others take no memory.
+        let mut bytes = vec![0; (2 << 30) + 1];
+        bytes[..MAGIC.len()].copy_from_slice(MAGIC);
+
+        let result = EncryptedBackup::parse(bytes).map(drop);
+
+        assert!(matches!(result, Err(OpenError::TooLarge)), "{result:?}");
+    }
 }

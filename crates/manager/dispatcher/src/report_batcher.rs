@@ -198,4 +198,20 @@ mod tests {
         drop(waiting);
         assert_eq!(reports.send(report(), 1).await, Err(Stopping));
     }
+
+    #[test]
+    fn oversized_report_is_ignored_and_others_are_stored() {
+        let view = testkit::notation::parse("node a | node b");
+        let mut batch = Batch::default();
+        for (node, bytes) in view.nodes().zip([256 << 10, 250 << 10]) {
+            let description =
+                NodeDescription { hostname: "h".repeat(bytes), ..*node.description.clone().unwrap() };
+            batch.hellos.insert(node.id, (description, None));
+        }
+
+        let changes = batch.changes(&view);
+
+        let keys: Vec<_> = changes.iter().map(Change::key).collect();
+        assert_eq!(keys, [store::Key::from(view.nodes().nth(1).unwrap().id)]);
+    }
 }

@@ -196,4 +196,17 @@ mod tests {
         }
         assert!(enabled.begin(&mut head("")).is_some_and(|span| span.parent_id.is_none()));
     }
+
+    #[test]
+    fn oldest_spans_above_the_limit_are_dropped() {
+        let tracer = Tracer::default();
+        tracer.set_ratio(1.0);
+
+        for port in 0..=8192 {
+            let span = tracer.begin(&mut head("")).unwrap();
+            tracer.end(span, Duration::ZERO, &Outcome { status: 200, port, service: "web", task: "t1" });
+        }
+
+        assert!(tracer.take().iter().map(|span| span.port).eq(1..=8192));
+    }
 }

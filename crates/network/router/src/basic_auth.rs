@@ -134,4 +134,19 @@ mod tests {
             assert_eq!(auth.check(None).await.unwrap_err().status, 401);
         }
     }
+
+    #[tokio::test]
+    async fn correct_credentials_above_the_limit_are_refused() {
+        // 768 bytes are 1,024 in Base64.
+        for (bytes, expected) in [(768, None), (769, Some(401))] {
+            let name = "a".repeat(bytes - ":password".len());
+            let value = format!("Basic {}", BASE64_STANDARD.encode(format!("{name}:password")));
+            let hash = "{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=".into();
+            let auth = BasicAuth::new(&[User { name, scheme: HashScheme::Sha1, hash }]);
+
+            let result = auth.check(Some(value.as_bytes())).await;
+
+            assert_eq!(result.err().map(|reply| reply.status), expected, "{bytes}");
+        }
+    }
 }

@@ -85,6 +85,8 @@ mod tests {
         for (json, expected) in [
             (option(INTERFACE_NAME, "front0"), ""),
             (option(INTERFACE_NAME, "a/b"), "invalid com.docker.network.endpoint.ifname \"a/b\""),
+            (option(INTERFACE_NAME, "0123456789abcde"), ""),
+            (option(INTERFACE_NAME, "0123456789abcdef"), "15"),
             (option(INTERFACE_NAME, "all"), "other than lo, all and default"),
             (option(SYSCTLS, "net.ipv4.conf.ifname.forwarding=0,net.ipv6.conf.IFNAME.hop_limit=9"), ""),
             (option(SYSCTLS, "net.ipv4.conf.eth0.forwarding=0"), "with the word IFNAME"),

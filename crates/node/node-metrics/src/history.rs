@@ -160,4 +160,16 @@ mod tests {
         assert!(history.series(&SeriesSubject::Task("a".into())).is_empty());
         assert_eq!(history.series(&SeriesSubject::Task("b".into())).len(), SLOTS_MAX);
     }
+
+    #[test]
+    fn task_above_the_limit_has_no_history() {
+        let mut history = History::default();
+        let names: Vec<String> = (0..5000).map(|number| number.to_string()).collect();
+        history.add(0, usage(&names.iter().map(|name| ("s1", name.as_str(), 1.0)).collect::<Vec<_>>(), 1));
+
+        history.add(1, usage(&[("s1", "4999", 1.0), ("s1", "further", 1.0)], 1));
+
+        assert!(history.series(&SeriesSubject::Task("further".into())).is_empty());
+        assert_eq!(history.series(&SeriesSubject::Task("4999".into())).len(), 2);
+    }
 }

@@ -97,8 +97,9 @@ impl Updater {
         *staged = None;
         files.remove_staged();
         let cleanup = RemoveStaged(files);
-        let (header, size_bytes) =
-            write(&files.staged, content).await.map_err(Error::file("write", &files.staged))?;
+        let (header, size_bytes) = write(&files.staged, content, FILE_BYTES_MAX)
+            .await
+            .map_err(Error::file("write", &files.staged))?;
         let received = self.run_blocking(|Inner { files, .. }| {
             files::digest(&files.staged).map_err(Error::file("read", &files.staged))
         });
@@ -157,11 +158,11 @@ impl Updater {
 }
 
 /// Writes a new executable to disk, and returns its header and its size.
-async fn write(path: &Path, content: impl AsyncRead + Unpin) -> io::Result<(Vec<u8>, u64)> {
+async fn write(path: &Path, content: impl AsyncRead + Unpin, bytes_max: u64) -> io::Result<(Vec<u8>, u64)> {
     let file = OpenOptions::new().read(true).write(true).create_new(true).mode(0o700).open(path).await?;
     let mut writer = BufWriter::with_capacity(WRITE_BYTES, file);
-    let size_bytes = tokio::io::copy(&mut content.take(FILE_BYTES_MAX), &mut writer).await?;
-    if size_bytes == FILE_BYTES_MAX {
+    let size_bytes = tokio::io::copy(&mut content.take(bytes_max), &mut writer).await?;
+    if size_bytes == bytes_max {
         return Err(io::ErrorKind::FileTooLarge.into());
     }
     let (mut file, mut header) = (writer.into_inner(), Vec::new());
@@ -273,5 +274,17 @@ mod tests {
         assert!(matches!(updater.stage(digest, &b"new"[..]).await, Err(Error::Disabled)));
         assert!(matches!(updater.install(digest).await, Err(Error::Disabled)));
         assert!(updater.running().await.unwrap().upgrade_disabled);
+    }
+
+    /// The limit is lowered, because writing 2 GiB takes too long.
+    #[tokio::test]
+    async fn endless_upload_is_refused_at_the_limit() {
+        let dir = tempfile::tempdir().unwrap();
+
+        let below = write(&dir.path().join("below"), tokio::io::repeat(0).take(4095), 4096).await;
+        let endless = write(&dir.path().join("endless"), tokio::io::repeat(0), 4096).await;
+
+        assert_eq!(below.unwrap().1, 4095);
+        assert_eq!(endless.unwrap_err().kind(), io::ErrorKind::FileTooLarge);
     }
 }

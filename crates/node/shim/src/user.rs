@@ -158,4 +158,23 @@ mod tests {
         // The image has a user and a group with these names.
         check("1000:7", &[], Ok((1000, 7, &[], "/")));
     }
+
+    #[test]
+    fn entries_after_16_mib_are_not_read() {
+        use std::os::unix::fs::FileExt;
+
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir(dir.path().join("etc")).unwrap();
+        let root = File::open(dir.path()).unwrap();
+        let (early, late) = ("\nearly:x:1:\n", "late:x:2:\n");
+
+        for path in ["etc/passwd", "etc/group"] {
+            let file = File::create(dir.path().join(path)).unwrap();
+            file.write_all_at([early, late].concat().as_bytes(), (16 << 20) - early.len() as u64).unwrap();
+
+            let text = database(&root, path).unwrap();
+
+            assert!(text.len() == 16 << 20 && text.ends_with(early), "{path}: {} bytes", text.len());
+        }
+    }
 }

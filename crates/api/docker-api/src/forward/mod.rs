@@ -252,3 +252,18 @@ fn add_upgrade_headers(headers: &mut HeaderMap, protocol: Option<HeaderValue>) {
     headers.insert(header::CONNECTION, HeaderValue::from_static("Upgrade"));
     headers.insert(header::UPGRADE, protocol.unwrap_or(HeaderValue::from_static("tcp")));
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn oldest_exec_process_above_the_limit_is_forgotten() {
+        let mut execs = ExecNodes::default();
+
+        (0..=10_000).for_each(|id| execs.insert(id.to_string(), NodeId::from_bits(1)));
+
+        assert_eq!((execs.nodes.len(), execs.order.len()), (10_000, 10_000));
+        assert_eq!(["0", "1", "10000"].map(|id| execs.nodes.contains_key(id)), [false, true, true]);
+    }
+}

@@ -243,6 +243,22 @@ async fn websockets_carry_input_and_output_without_stream_frames() {
 }
 
 #[tokio::test]
+async fn websocket_message_above_1_mib_ends_the_connection() {
+    let host = host();
+    let request = "GET /containers/web/attach/ws?stream=1 HTTP/1.1\nConnection: Upgrade\nUpgrade: websocket\n\
+                   Sec-WebSocket-Version: 13\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==";
+    let mut wire = RawConnection::open(&host, request, "").await;
+    wire.exactly(b"\x82\x06hello\n").await;
+    let payload = vec![b'x'; (1 << 20) + 1];
+    // A binary frame with a length of 64 bits, and a mask that changes nothing.
+    let frame = [&b"\x82\xff"[..], &(payload.len() as u64).to_be_bytes(), &[0; 4], &payload].concat();
+
+    timeout(TIMEOUT, wire.stream.write_all(&frame)).await.expect("it is read").unwrap();
+
+    assert!(!wire.rest().await.contains(&b'x'), "the process repeats what it has read");
+}
+
+#[tokio::test]
 async fn body_that_no_handler_needs_is_read_before_the_response() {
     let host = host();
     let mut stream = UnixStream::connect(&host.socket).await.unwrap();

@@ -203,3 +203,16 @@ async fn a_locked_manager_says_how_to_go_on() {
     assert!(message.starts_with("Swarm is encrypted and needs to be unlocked"), "{message}");
     assert_eq!(host.get("/info").await.json()["Swarm"]["LocalNodeState"], "locked");
 }
+
+#[tokio::test]
+async fn certificate_of_a_user_is_valid_for_at_most_20_years() {
+    let host = Host::manager().await;
+    let body = |seconds: u64| json!({"Name": "ci", "Role": "view", "ValiditySeconds": seconds});
+    let longest = 20 * 365 * 24 * 3600;
+
+    let refused = host.post("/drover/users/create", &body(longest + 1)).await;
+    let created = host.post("/drover/users/create", &body(longest)).await;
+
+    assert_eq!(refused.error(), (400, "a certificate is valid for at most 20 years".to_owned()));
+    assert_eq!(created.status, 201, "{}", created.json());
+}

@@ -29,6 +29,25 @@ mod nodes {
     }
 
     #[test]
+    fn node_beyond_the_last_number_gets_none() {
+        let template = model::Node { description: None, ..testkit::notation::node("a") };
+        let mut cluster = testkit::TestCluster::empty();
+        cluster.edit(|draft| {
+            for index in 1..=65_535 {
+                let (id, number) =
+                    (model::NodeId::from_bits(index.into()), (index < 65_534).then_some(index));
+                draft.put(model::Node { id, number, ..template.clone() });
+            }
+        });
+
+        cluster.apply(&cluster.plan(allocator::plan));
+
+        let numbers = || cluster.view.nodes().map(|node| node.number);
+        assert_eq!(numbers().max(), Some(Some(65_534)));
+        assert_eq!(numbers().filter(Option::is_none).count(), 1);
+    }
+
+    #[test]
     fn a_number_stays() {
         gives("node a number=1 | node b number=7 down drain", "");
     }

@@ -25,6 +25,21 @@ async fn update(cluster: &Cluster, spec: ServiceSpec) -> Result<(), Error> {
 }
 
 #[tokio::test]
+async fn fencing_timeout_is_between_5_seconds_and_24_hours() {
+    let cluster = Cluster::new().await;
+
+    for (timeout, is_valid) in [("4s", false), ("5s", true), ("24h", true), ("86401s", false)] {
+        let mut spec = spec(&format!("db{timeout}"));
+        spec.labels.insert(FENCING_TIMEOUT_LABEL.to_owned(), timeout.to_owned());
+
+        let error = cluster.control.create_service(spec).await.err().map(|error| error.to_string());
+
+        assert_eq!(error.is_none(), is_valid, "{timeout}: {error:?}");
+        assert!(error.iter().all(|error| error.contains("use 5s to 24h")), "{error:?}");
+    }
+}
+
+#[tokio::test]
 async fn another_fencing_timeout_replaces_the_tasks() {
     let cluster = Cluster::new().await;
     cluster.control.create_service(spec("db")).await.unwrap();

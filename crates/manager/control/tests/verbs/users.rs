@@ -67,3 +67,21 @@ async fn stored_credentials_do_not_follow_an_image_to_another_registry() {
         assert_eq!(template.registry_auth.is_some(), has_credentials, "{image}");
     }
 }
+
+#[tokio::test]
+async fn cluster_has_at_most_1000_users() {
+    let cluster = Cluster::new().await;
+    let create =
+        |name| cluster.control.create_user(name, UserRole::View, Vec::new(), Duration::from_secs(60));
+    create("first").await.unwrap();
+    let mut object = (**cluster.view().cluster().unwrap()).clone();
+    let user = object.users["first"].clone();
+    object.users.extend((2..1000).map(|number| (format!("user{number}"), user.clone())));
+    cluster.put(vec![store::Change::Put(object.into())]).await;
+
+    create("last").await.unwrap();
+    let error = create("further").await.map(drop).unwrap_err();
+
+    assert!(error.to_string().contains("there are 1000 users"), "{error}");
+    assert_eq!(cluster.view().cluster().unwrap().users.len(), 1000);
+}

@@ -214,6 +214,32 @@ async fn garbage_and_idle_connections_hinder_nobody() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn connection_above_the_limit_waits_until_another_ends() {
+    let server = server();
+    server.put_zone("n1", back(1));
+    let container = Container::serve(&server, "c1", &["n1"], Upstream::Disabled);
+    let query = question(1, "web", RecordType::A);
+    let ask = || {
+        let mut stream = TcpStream::connect(container.tcp).unwrap();
+        stream.write_all(&[&(query.len() as u16).to_be_bytes()[..], &query].concat()).unwrap();
+        stream
+    };
+    let is_answered = |stream: &mut TcpStream, wait| {
+        stream.set_read_timeout(Some(wait)).unwrap();
+        support::read_framed(stream).is_ok()
+    };
+    let deadline = Duration::from_secs(10);
+    let mut open: Vec<TcpStream> = (0..32).map(|_| ask()).collect();
+    assert!(open.iter_mut().all(|stream| is_answered(stream, deadline)));
+
+    let mut further = ask();
+
+    assert!(!is_answered(&mut further, QUICK));
+    open.pop();
+    assert!(is_answered(&mut further, deadline));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_connection_answers_many_questions() {
     let server = server();
     server.put_zone("n1", back(1));

@@ -264,6 +264,40 @@ fn idle_connection_is_let_go_in_order() {
 }
 
 #[test]
+fn stream_above_the_limit_waits_until_another_ends() {
+    let ingress = start();
+    let (arrived, mut arrivals) = tokio::sync::mpsc::unbounded_channel();
+    // A request is answered when its sender is dropped.
+    let (holding, _) = serve(true, move |_| {
+        let (hold, released) = tokio::sync::oneshot::channel::<()>();
+        let _ = arrived.send(hold);
+        async move {
+            let _ = released.await;
+            Response::new(Full::default())
+        }
+    });
+    let port = publish(&ingress, &[holding]);
+
+    wait(async {
+        let client = client(port).await;
+        let mut requests = tokio::task::JoinSet::new();
+        let mut send = || drop(requests.spawn(client.clone().send_request(get("/"))));
+        let mut next = async |wait| tokio::time::timeout(wait, arrivals.recv()).await.ok().flatten();
+        let mut held = Vec::new();
+        for _ in 0..1024 {
+            send();
+            held.push(next(DEADLINE).await.unwrap());
+        }
+
+        send();
+
+        assert!(next(Duration::from_millis(100)).await.is_none());
+        held.pop();
+        assert!(next(DEADLINE).await.is_some());
+    });
+}
+
+#[test]
 fn garbage_after_the_preface_ends_the_connection_alone() {
     let ingress = start();
     let port = publish(&ingress, &[echo_request(false, "a")]);

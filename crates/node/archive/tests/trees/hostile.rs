@@ -148,6 +148,41 @@ fn trees_that_are_too_deep_are_refused() {
 }
 
 #[test]
+fn paths_that_are_too_long_or_have_too_many_links_are_refused() {
+    let through_links = |count: usize| {
+        let links: String = (1..=count).map(|at| format!("2 l{at} l{},", at - 1)).collect();
+        unpack_hostile(&parse(&format!("5 l0,{links}0 l{count}/x"))).0
+    };
+    let dir = tempfile::tempdir().unwrap();
+    let mut long = tar::Builder::new(Vec::new());
+    let mut header = tar::Header::new_gnu();
+    header.set_size(0);
+    long.append_data(&mut header, "x".repeat(4097), &b""[..]).unwrap();
+
+    let error = unpack(dir.path(), &long.into_inner().unwrap()).unwrap_err();
+
+    assert!(error.to_string().contains("longer than 4096 bytes"), "{error}");
+    assert!(through_links(41).is_some());
+    // The kernel counts links twice if it repeats a lookup, so that 40 are not always followed.
+    assert!(through_links(10).is_none());
+}
+
+#[test]
+fn attributes_above_900_kib_are_left_out() {
+    // Unlike ext4, tmpfs has room for that many.
+    let dir = tempfile::tempdir_in("/dev/shm").unwrap();
+    create_tree(dir.path(), "file=x");
+    for number in 10..30 {
+        xattr::set(dir.path().join("file"), format!("trusted.{number}"), &vec![b'v'; 64_000]).unwrap();
+    }
+
+    let packed = pack(dir.path(), "/file", TopEntry::BaseName).unwrap();
+
+    assert_eq!(String::from_utf8_lossy(&packed).matches("SCHILY.xattr.trusted.").count(), 14);
+    assert_eq!(names(&packed), ["file"]);
+}
+
+#[test]
 fn links_are_packed_and_never_followed() {
     let dir = tempfile::tempdir().unwrap();
     create_tree(

@@ -403,4 +403,19 @@ mod tests {
         assert_eq!(parse_kernel_version("4.8"), Ok((4, 8)));
         assert!(parse_kernel_version("new").is_err());
     }
+
+    #[test]
+    fn profile_above_4096_instructions_is_refused() {
+        let rule = |value| {
+            format!(
+                r#"{{"names":["read"],"action":"SCMP_ACT_ALLOW","args":[{{"index":0,"value":{value},"op":"SCMP_CMP_EQ"}}]}}"#
+            )
+        };
+        let rules = (0..2000).map(rule).collect::<Vec<_>>().join(",");
+        let text = format!(r#"{{"defaultAction":"SCMP_ACT_ERRNO","syscalls":[{rules}]}}"#);
+
+        let error = compile(&text, circumstances()).map(drop).unwrap_err();
+
+        assert!(error.ends_with("the kernel accepts at most 4096"), "{error}");
+    }
 }

@@ -5,6 +5,7 @@
 mod credentials;
 mod fake;
 mod files;
+mod limits;
 mod proxies;
 mod retries;
 mod transfer;
