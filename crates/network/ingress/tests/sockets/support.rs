@@ -86,7 +86,13 @@ pub fn echo(name: &'static str) -> SocketAddr {
 
 /// Returns an address that refuses connections.
 pub fn refusing() -> SocketAddr {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
+    let socket = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
+    socket.set_reuse_address(true).unwrap();
+    socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into()).unwrap();
+    let address = socket.local_addr().unwrap().as_socket().unwrap();
+    // It stays bound without listening, so that no backend of another test gets the port.
+    std::mem::forget(socket);
+    address
 }
 
 pub fn connect(port: u16) -> TcpStream {
