@@ -19,8 +19,7 @@ const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct KnownTag {
     pub(crate) newest: TaggedImage,
-    /// `true` if no registry is asked: this node has the tag on an image that was never in one, and the newest image
-    /// is not from one either.
+    /// `true` if no registry is asked: neither the tag of this node nor the newest one is from its registry.
     pub(crate) is_local: bool,
 }
 
@@ -61,15 +60,12 @@ impl ImageStore {
             }
             None => self.resolve_in_registry(name, auth).await?,
         };
+        let pulled = pulled_by_task(source.id, known.map(|known| known.newest), timestamp::now_ms());
         if !self.has_tag(name) {
-            return Ok(self.fetch_image(name, source, &ProgressReporter::none()).await?.0);
+            return Ok(self.fetch_with_tag(name, source, pulled, &ProgressReporter::none()).await?.0);
         }
-        let id = source.id;
         let image = self.pull_without_tag(name, source).await?;
-        let pulled = TaggedImage { id, tagged_at_ms: timestamp::now_ms(), is_from_registry: true };
-        let same =
-            known.map(|known| known.newest).filter(|newest| newest.id == id && newest.is_from_registry);
-        self.record_copy(name, same.unwrap_or(pulled)).await?;
+        self.record_copy(name, pulled).await?;
         Ok(image)
     }
 
@@ -113,7 +109,11 @@ impl ImageStore {
         let elsewhere = if is_embedded { None } else { self.inner.config.peers.find_image(name).await };
         let newest =
             self.announced_tag(name).into_iter().chain(elsewhere).max_by_key(|image| image.tagged_at_ms)?;
-        let is_unpublished = self.find(&text).is_some_and(|image| image.repo_digests.is_empty());
+        let state = self.inner.lock_state();
+        let is_unpublished = state
+            .tag_times
+            .own(state.index.tables())
+            .any(|(name, image)| name == text && !image.is_from_registry);
         Some(KnownTag { newest, is_local: is_unpublished && !newest.is_from_registry })
     }
 
@@ -175,4 +175,15 @@ impl ImageStore {
         peers.announce().await;
         Ok(())
     }
+}
+
+/// Returns the tag of an image that a task has pulled from its registry. It follows earlier pulls, and ranks below the
+/// tags that users have assigned, since its time is in seconds instead of milliseconds.
+fn pulled_by_task(id: Digest, newest: Option<TaggedImage>, now_ms: u64) -> TaggedImage {
+    let tagged_at_ms = match newest.filter(|newest| newest.is_from_registry) {
+        Some(earlier) if earlier.id == id => earlier.tagged_at_ms,
+        Some(earlier) => earlier.tagged_at_ms.saturating_add(1),
+        None => now_ms / 1000,
+    };
+    TaggedImage { id, tagged_at_ms, is_from_registry: true }
 }

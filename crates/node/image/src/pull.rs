@@ -47,7 +47,7 @@ impl ImageStore {
         }
         let (digest, fallback) = (source.digest, source.fallback.clone());
         let (image, is_new) = match fallback {
-            Some(fallback) => self.fetch_with_tag_of_node(name, source, fallback.image, reporter).await?,
+            Some(fallback) => self.fetch_with_tag(name, source, fallback.image, reporter).await?,
             None => self.fetch_image(name, source, reporter).await?,
         };
         if name.digest() == Some(image.id) {
@@ -76,9 +76,8 @@ impl ImageStore {
         .await
     }
 
-    /// Fetches the image of another node. Its tag keeps the time that it has there, so that it does not outrank a build
-    /// that ends during the transfer.
-    async fn fetch_with_tag_of_node(
+    /// Fetches an image whose tag gets the given time, so that it does not outrank a build that ends during the transfer.
+    pub(crate) async fn fetch_with_tag(
         &self,
         name: &Reference,
         source: ImageSource,

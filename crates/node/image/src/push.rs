@@ -96,7 +96,7 @@ impl ImageStore {
         }
         let (media_type, manifest) = build_manifest(&outgoing, &blobs);
         let digest = repository.put_manifest(&media_type, &manifest).await?;
-        self.add_repo_digest(name, digest, outgoing.id).await?;
+        self.record_push(name, manifest.to_vec(), outgoing.id).await?;
         let tag = name.tag().unwrap_or("latest").to_owned();
         let size_bytes = manifest.len() as u64;
         reporter.report_status(None, format!("{tag}: digest: {digest} size: {size_bytes}")).await;
@@ -176,12 +176,15 @@ impl ImageStore {
         Ok((diff_id, blob))
     }
 
-    async fn add_repo_digest(&self, name: &Reference, digest: Digest, id: Digest) -> Result<(), Error> {
-        let (images, by_digest) = (self.clone(), name.by_digest(digest).to_string());
+    /// Keeps the manifest, so that other nodes can copy the image by its digest.
+    async fn record_push(&self, name: &Reference, manifest: Vec<u8>, id: Digest) -> Result<(), Error> {
+        let (images, name) = (self.clone(), name.clone());
         run_blocking(move || {
             let mut state = images.inner.lock_state();
             // The image may have been removed during the push.
             if state.index.tables().images.contains_key(&id) {
+                let by_digest = name.by_digest(images.write_manifest(&mut state, &manifest)?).to_string();
+                state.tag_times.record_push(&name, id);
                 state.index.update(|tables| tables.references.insert(by_digest, id))?;
             }
             Ok(())

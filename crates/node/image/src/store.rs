@@ -343,7 +343,7 @@ impl ImageStore {
         Ok((image, is_new))
     }
 
-    fn write_manifest(&self, state: &mut State, bytes: &[u8]) -> Result<Digest, disk::Error> {
+    pub(crate) fn write_manifest(&self, state: &mut State, bytes: &[u8]) -> Result<Digest, disk::Error> {
         let digest = Digest::of(bytes);
         if !state.manifests.contains(&digest) {
             disk::write_atomically(&manifest_path(&self.inner.config.root, digest), bytes)?;

@@ -19,7 +19,7 @@ type Tags = BTreeMap<String, TaggedImage>;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct TagTables {
-    /// The tags whose time is not that of the latest reference of their image.
+    /// The tags for which the references of their image do not tell the time and the origin.
     own: Tags,
     /// The tags that images had elsewhere when this node copied them for tasks. They are no names on this node.
     copied: Tags,
@@ -39,17 +39,12 @@ impl TagTimes {
         Self { path: path.to_owned(), tags: tags.unwrap_or_default() }
     }
 
-    /// Keeps the times of the other tags of an image. Must be called before the index gets the new references.
+    /// Keeps the times and origins of the other tags of an image. Must be called before the index gets the new references.
     pub(crate) fn before_assigning(&mut self, tables: &Tables, id: Digest, references: &[String]) {
         let mut tags = self.tags.clone();
         tags.own.retain(|name, image| tables.references.get(name) == Some(&image.id));
         tags.copied.retain(|name, image| tables.images.contains_key(&image.id) && !references.contains(name));
-        if let Some(record) = tables.images.get(&id) {
-            let image = TaggedImage { id, tagged_at_ms: record.tagged_ms, is_from_registry: false };
-            for (name, _) in references_with_tag(tables).filter(|(_, image)| *image == id) {
-                tags.own.entry(name.clone()).or_insert(image);
-            }
-        }
+        tags.own.extend(self.own(tables).filter(|(_, image)| image.id == id));
         tags.own.retain(|name, _| !references.contains(name));
         self.replace(tags);
     }
@@ -75,23 +70,34 @@ impl TagTimes {
 
     /// Returns the tags that this node announces to the cluster: for each name its own or its copy, whichever is newer.
     pub(crate) fn announced(&self, tables: &Tables) -> Tags {
-        let in_registries: BTreeSet<(&str, Digest)> =
-            tables.references.iter().filter_map(|(name, id)| Some((name.split_once('@')?.0, *id))).collect();
         let mut announced = self.tags.copied.clone();
         announced.retain(|_, image| tables.images.contains_key(&image.id));
-        for (name, id) in references_with_tag(tables) {
-            let Some(record) = tables.images.get(&id) else { continue };
-            let default = TaggedImage { id, tagged_at_ms: record.tagged_ms, is_from_registry: false };
-            let mut image =
-                self.tags.own.get(name).copied().filter(|image| image.id == id).unwrap_or(default);
-            image.is_from_registry |= name
-                .rsplit_once(':')
-                .is_some_and(|(repository, _)| in_registries.contains(&(repository, id)));
-            if announced.get(name).is_none_or(|copied| copied.tagged_at_ms <= image.tagged_at_ms) {
-                announced.insert(name.clone(), image);
+        for (name, image) in self.own(tables) {
+            if announced.get(&name).is_none_or(|copied| copied.tagged_at_ms <= image.tagged_at_ms) {
+                announced.insert(name, image);
             }
         }
         announced
+    }
+
+    /// Returns the tags that are names on this node.
+    pub(crate) fn own(&self, tables: &Tables) -> impl Iterator<Item = (String, TaggedImage)> {
+        let in_registries: BTreeSet<(&str, Digest)> =
+            tables.references.iter().filter_map(|(name, id)| Some((name.split_once('@')?.0, *id))).collect();
+        references_with_tag(tables).filter_map(move |(name, id)| {
+            let recorded = self.tags.own.get(name).copied().filter(|image| image.id == id);
+            let is_from_registry = in_registries.contains(&(name.rsplit_once(':')?.0, id));
+            let derived =
+                TaggedImage { id, tagged_at_ms: tables.images.get(&id)?.tagged_ms, is_from_registry };
+            Some((name.clone(), recorded.unwrap_or(derived)))
+        })
+    }
+
+    /// Records that a tag of this node was pushed.
+    pub(crate) fn record_push(&mut self, name: &Reference, id: Digest) {
+        if let Some(image) = self.tags.own.get(&name.to_string()).filter(|image| image.id == id) {
+            self.set(name, TaggedImage { is_from_registry: true, ..*image });
+        }
     }
 
     /// Replaces the tables. If the file cannot be written, they last until the daemon ends.

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use image::{ContentRequest, Digest, Fallback, Image, NoRequest, Peers, Reference, TaggedImage};
+use image::{
+    ContentRequest, Digest, Fallback, Image, NoRequest, Peers, ProgressReporter, Reference, TaggedImage,
+};
 
 use crate::peers::{Damage, pull, store_beside};
 use crate::support::proxy::{Interruptions, Proxy};
@@ -147,4 +149,39 @@ async fn pull_that_changes_nothing_sends_only_head() {
     let requests = proxy.requests().split_off(before);
     assert_eq!(requests.matches("HEAD /v2/shop/manifests/1 ").count(), 2, "{requests}");
     assert!(!requests.contains("GET /v2/shop/"), "{requests}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tasks_of_others_do_not_replace_a_build_by_the_image_of_its_registry() {
+    let (registry, worker) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
+    let manager = store_beside(&worker, Damage::None).await;
+    let name = format!("{}/bank:1", registry.address);
+    registry.push(&archive("bank:1", "old"), "bank:1", &[]);
+    registry.push(&archive("shop:1", "new"), "shop:1", &[]);
+    let built = manager.load(archive(&name, "new")).await.unwrap()[0].id;
+    let digest = Digest::of(registry.get_manifest("shop", "1").as_bytes());
+
+    task(&worker, &name).await;
+    for repository in ["shop", "bank"] {
+        let pulled = pull(&manager, &format!("{}/{repository}@{digest}", registry.address)).await.unwrap();
+        assert_eq!(pulled.id, built);
+    }
+
+    assert_eq!(pinned(&manager, &name).await.unwrap(), built);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pushed_image_is_copied_by_its_digest_without_the_registry() {
+    let (registry, builder) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
+    let name = format!("{}/shop:1", registry.address);
+    builder.load(archive(&name, "new")).await.unwrap();
+    builder.images.tag(&name, &"other:1".parse().unwrap()).await.unwrap();
+    let pushed = builder.images.push(&name.parse().unwrap(), None, &ProgressReporter::none()).await.unwrap();
+    drop(registry);
+    let builder = builder.reopen().await;
+
+    let copy = pull(&store_beside(&builder, Damage::None).await, &format!("{name}@{}", pushed.digest)).await;
+
+    let tagged = builder.images.inventory().tagged[&name];
+    assert_eq!((copy.unwrap().id, tagged.is_from_registry), (tagged.id, true));
 }
