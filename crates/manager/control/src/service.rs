@@ -194,9 +194,11 @@ impl Control {
         if task.log_driver.is_none() {
             task.log_driver = view.cluster().and_then(|cluster| cluster.spec.log_driver.clone());
         }
-        // The credentials may be another user's, and nodes send them to the registry of each image.
+        // The credentials may be another user's, and nodes before format version 4 send them
+        // to the registry of each image.
         let may_reuse = |previous: &&Arc<Spec>| {
-            registries(&task).is_subset(&registries(&previous.task))
+            registry_of(&task.container.image) == registry_of(&previous.task.container.image)
+                && registries(&task).is_subset(&registries(&previous.task))
                 || self
                     .proposer
                     .authorize(view, Operation::Administer("sends credentials to another registry"))
@@ -243,7 +245,11 @@ pub(crate) fn has_same_tasks(a: &ServiceSpec, b: &ServiceSpec) -> bool {
 fn registries(task: &TaskSpec) -> BTreeSet<Option<String>> {
     let mounts = task.container.mounts.iter().filter(|mount| matches!(mount.kind, MountKind::Image { .. }));
     let images = mounts.map(|mount| &mount.source).chain([&task.container.image]);
-    images.map(|image| Some(Reference::parse_normalized(image).ok()?.registry().to_owned())).collect()
+    images.map(|image| registry_of(image)).collect()
+}
+
+fn registry_of(image: &str) -> Option<String> {
+    Some(Reference::parse_normalized(image).ok()?.registry().to_owned())
 }
 
 /// Validates a spec by itself and against the state of the cluster, and resolves the names in it.

@@ -74,7 +74,10 @@ impl agent::Runtime for Runtime {
         let image = self.image(&container.image, assignment.spec.registry_auth.as_ref()).await?;
         self.image_gc.record_service(&assignment.task.service.to_string(), image.id).await;
         for mount in container.mounts.iter().filter(|mount| matches!(mount.kind, MountKind::Image { .. })) {
-            let mounted = self.image(&mount.source, assignment.spec.registry_auth.as_ref()).await?;
+            // The credentials are those for the registry of the container's image.
+            let auth = assignment.spec.registry_auth.as_ref();
+            let auth = auth.filter(|_| is_same_registry(&container.image, &mount.source));
+            let mounted = self.image(&mount.source, auth).await?;
             self.image_gc.record_use(mounted.id).await;
         }
         let attached = if container_spec::uses_host_network(assignment) {
@@ -385,6 +388,11 @@ fn unambiguous_name(name: &str) -> String {
     if is_ambiguous { format!("{name}:latest") } else { name.to_owned() }
 }
 
+fn is_same_registry(image: &str, other: &str) -> bool {
+    let [image, other] = [image, other].map(Reference::parse_normalized);
+    matches!((image, other), (Ok(image), Ok(other)) if image.registry() == other.registry())
+}
+
 fn host_port(port: &model::PortSpec) -> Result<HostPort, RuntimeError> {
     let protocol = match port.protocol {
         model::Protocol::Tcp => network::Protocol::Tcp,
@@ -445,6 +453,14 @@ fn runtime_error(error: &dyn std::error::Error) -> RuntimeError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn mounted_image_gets_the_credentials_only_in_the_same_registry() {
+        assert!(is_same_registry("a.test/web:1", "a.test/files") && is_same_registry("web", "docker.io/a/b"));
+        for other in ["b.test/web:1", "a.test:5000/web:1", "web:1", ""] {
+            assert!(!is_same_registry("a.test/web:1", other), "{other}");
+        }
+    }
 
     #[test]
     fn short_name_of_a_service_image_is_no_prefix_of_an_id() {
