@@ -7,7 +7,7 @@ use model::{NetworkAttachment, ServiceSpec};
 use crate::scope::Scope;
 use crate::{Denied, network, placeholders, refuse};
 
-/// Refuses a new name that would answer the lookups of other stacks: for a public domain, or for one of their services.
+/// Refuses a new name that would answer the lookups of other stacks: for a public domain, or for one of their services or a standalone container.
 pub(crate) fn check(
     scope: Scope<'_>,
     spec: &ServiceSpec,
@@ -27,7 +27,7 @@ pub(crate) fn check(
         }
         if let Some((name, owner)) = find_conflict(scope, attachment, &added) {
             return refuse(format!(
-                "has the name {name} on the shared network {shared}, where it would get the requests for the service \
+                "has the name {name} on the shared network {shared}, where it would get the requests for the \
                  {owner}: change its name, alias or host name"
             ));
         }
@@ -55,23 +55,35 @@ fn is_short_name(spec: &ServiceSpec, alias: &str) -> bool {
     spec.name.strip_suffix(alias).is_some_and(|prefix| prefix.ends_with('_'))
 }
 
-/// Returns a name that other stacks' clients on this network resolve already, on any of their networks.
-fn find_conflict<'a>(
-    scope: Scope<'a>,
+/// Returns a name that other stacks' clients on this network resolve already, on any of their networks, and its owner.
+fn find_conflict(
+    scope: Scope<'_>,
     attachment: &NetworkAttachment,
     added: &BTreeSet<String>,
-) -> Option<(String, &'a str)> {
+) -> Option<(String, String)> {
     let others =
         || scope.view.services().map(|other| &other.spec).filter(|other| !scope.includes(&other.labels));
     let clients =
         others().filter(|other| other.task.networks.iter().any(|it| it.target == attachment.target));
-    let visible: BTreeSet<&String> =
+    let mut visible: BTreeSet<&String> =
         clients.flat_map(|client| &client.task.networks).map(|it| &it.target).collect();
-    others().find_map(|other| {
+    visible.insert(&attachment.target);
+    let of_service = others().find_map(|other| {
         let networks = other.task.networks.iter().filter(|it| visible.contains(&it.target));
         let mut names = networks.flat_map(|it| names_on(other, &it.target));
         let name = names.find(|name| added.contains(name) && !name.contains("{{"))?;
-        Some((name, other.name.as_str()))
+        Some((name, format!("service {}", other.name)))
+    });
+    of_service.or_else(|| {
+        let networks = visible.iter().filter_map(|target| network::find(scope.view, target));
+        networks.flat_map(|network| &network.attachments).find_map(|container| {
+            let name = container
+                .names
+                .iter()
+                .map(|name| name.to_ascii_lowercase())
+                .find(|name| added.contains(name))?;
+            Some((name, format!("container {}", container.names.first()?)))
+        })
     })
 }
 

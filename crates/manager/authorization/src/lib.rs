@@ -13,6 +13,7 @@ mod container;
 mod log_driver;
 mod network;
 mod placeholders;
+mod ports;
 mod routes;
 mod scope;
 mod service;

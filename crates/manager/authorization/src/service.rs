@@ -1,13 +1,13 @@
 //! The services that the role `deploy` may write, and the tasks that it may access.
 
 use model::{
-    DEPENDS_ON_LABEL, DRAIN_TIMEOUT_LABEL, EndpointSpec, FENCING_TIMEOUT_LABEL, Labels, PortSpec, Protocol,
-    Service, ServiceSpec, Spec, Task, TaskSpec, VOLUMES_LABEL,
+    DEPENDS_ON_LABEL, DRAIN_TIMEOUT_LABEL, FENCING_TIMEOUT_LABEL, Labels, Service, ServiceSpec, Spec, Task,
+    TaskSpec, VOLUMES_LABEL,
 };
 use route::LabelFormat;
 
 use crate::scope::Scope;
-use crate::{Denied, aliases, container, log_driver, network, refuse, routes, volumes};
+use crate::{Denied, aliases, container, log_driver, network, ports, refuse, routes, volumes};
 
 /// The prefix of the labels that Drover interprets.
 pub(crate) const RESERVED_PREFIX: &str = "drover.";
@@ -33,7 +33,7 @@ pub(crate) fn check_service(scope: Scope<'_>, service: &Service) -> Result<(), D
         log_driver::check(scope, driver, current.and_then(|current| current.task.log_driver.as_ref()))?;
     }
     check_reserved_labels(labels)?;
-    check_ports(scope, endpoint)?;
+    ports::check(scope, endpoint, current.map(|current| &current.endpoint))?;
     routes::check(scope, spec, current)?;
     networks.iter().try_for_each(|attachment| network::check_attachment(scope, attachment))?;
     for mount in &container.secrets {
@@ -84,14 +84,4 @@ fn check_reserved_labels(labels: &Labels) -> Result<(), Denied> {
         Some(label) => refuse(format!("has the unknown service label {label}")),
         None => Ok(()),
     }
-}
-
-fn check_ports(scope: Scope<'_>, endpoint: &EndpointSpec) -> Result<(), Denied> {
-    let EndpointSpec { mode: _, ports, route_format: _ } = endpoint;
-    for PortSpec { name: _, protocol, target: _, published, mode: _ } in ports {
-        if *protocol == Protocol::Tcp && *published != 0 && scope.view.is_registry_port(*published) {
-            return refuse(format!("publishes port {published}, which is that of the cluster's registry"));
-        }
-    }
-    Ok(())
 }

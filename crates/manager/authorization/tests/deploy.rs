@@ -261,6 +261,49 @@ fn aliases_on_a_shared_network_take_no_requests_of_other_stacks() {
 }
 
 #[test]
+fn aliases_take_no_requests_of_standalone_containers() {
+    let mut view = notation::parse("node a | net proxy");
+    let mut network = (**view.networks().next().unwrap()).clone();
+    network.attachments.push(model::Attachment {
+        id: model::AttachmentId::from_bits(1),
+        node: view.nodes().next().unwrap().id,
+        container: "0".repeat(64),
+        address: [10, 0, 0, 2].into(),
+        names: vec!["postgres".into(), "DB".into()],
+    });
+    put(&mut view, network);
+
+    check(&view, attach(web(), "proxy", &["db"]), "requests for the container postgres");
+    check(&view, attach(web(), "proxy", &["cache"]), "");
+}
+
+#[test]
+fn ports_from_which_other_stacks_pull_cannot_be_published() {
+    let publishing = |port: u16| notation::service(&format!("shop_web stack=shop publish={port}:80"));
+
+    for (owner, image, port, is_refused) in [
+        ("bank", "localhost:5001/api:1", 5001, true),
+        ("bank", "127.0.0.9:5001/api", 5001, true),
+        ("bank", "[::1]:5001/api", 5001, true),
+        ("bank", "a:5001/api", 5001, true),
+        ("bank", "localhost/api", 80, true),
+        ("bank", "localhost:5001/api", 5002, false),
+        ("bank", "registry.test:5001/api", 5001, false),
+        ("shop", "localhost:5001/api", 5001, false),
+    ] {
+        let mut view = notation::parse("node a");
+        let mut api = notation::service(&format!("api stack={owner}"));
+        api.spec.task.container.image = image.into();
+        put(&mut view, api);
+
+        check(&view, publishing(port), if is_refused { "pull an image of the service api" } else { "" });
+        // An administrator has granted the port.
+        put(&mut view, publishing(port));
+        check(&view, publishing(port), "");
+    }
+}
+
+#[test]
 fn hosts_of_other_stacks_cannot_be_routed() {
     let routed = |mut service: Service, urls: &str| {
         service.spec.labels.insert("drover.route".into(), urls.into());

@@ -29,7 +29,7 @@ const TABLE: &[(&str, &[&str])] = &[
     ("allocator", &["mutant", "model", "store"]),
     ("scheduler", &["mutant", "model", "store", "placeholder"]),
     ("explanation", &["model", "store", "orchestrator", "scheduler"]),
-    ("authorization", &["route", "model", "store", "placeholder"]),
+    ("authorization", &["image-reference", "route", "model", "store", "placeholder"]),
     ("wire", &["format-version", "image-reference", "model", "store"]),
     ("identity", &["format-version", "mutant", "file-system", "atomic-file", "wire"]),
     ("dockerfile", &["format"]),
