@@ -107,7 +107,12 @@ pub async fn serve(
 }
 
 impl Api {
-    async fn route(&self, request: Request, client: &Client) -> Response {
+    async fn route(&self, mut request: Request, client: &Client) -> Response {
+        if let Some(path) = self.routes.escape_name(request.method(), request.uri().path())
+            && let Err(error) = set_path(&mut request, &path)
+        {
+            return error.into_response();
+        }
         let route = self.routes.find(request.method(), request.uri().path());
         let handle = async |request| self.handle(request, route.as_ref(), client).await.into_response();
         match self.access {
@@ -316,10 +321,15 @@ fn strip_version(request: &mut Request) -> Result<(), ApiError> {
     let Some((version, rest)) = split_version(path) else { return Ok(()) };
     let version = version.parse::<ApiVersion>().and_then(ApiVersion::served);
     let version = version.map_err(|error| ApiError::bad_request(error.to_string()))?;
-    let query = request.uri().query().map(|query| format!("?{query}")).unwrap_or_default();
-    let uri: Uri = format!("/{rest}{query}").parse().map_err(|_| ApiError::bad_request("invalid path"))?;
-    *request.uri_mut() = uri;
+    let path = format!("/{rest}");
     request.extensions_mut().insert(Version(version));
+    set_path(request, &path)
+}
+
+fn set_path(request: &mut Request, path: &str) -> Result<(), ApiError> {
+    let query = request.uri().query().map(|query| format!("?{query}")).unwrap_or_default();
+    let uri: Uri = format!("{path}{query}").parse().map_err(|_| ApiError::bad_request("invalid path"))?;
+    *request.uri_mut() = uri;
     Ok(())
 }
 

@@ -103,6 +103,18 @@ impl RouteTable {
         Self(router)
     }
 
+    /// Returns the path with which a request reaches an object that is named like a route of another method, such as
+    /// `/services/%63reate` for `DELETE /services/create`. The router chooses by the path first.
+    pub fn escape_name(&self, method: &Method, path: &str) -> Option<String> {
+        let found = self.0.at(path).ok()?;
+        if !found.params.is_empty() || found.value.iter().any(|route| route.method == method) {
+            return None;
+        }
+        let (collection, name) = path.rsplit_once('/')?;
+        let escaped = format!("{collection}/%{:02X}{}", name.bytes().next()?, name.get(1..)?);
+        self.find(method, &escaped).map(|_| escaped.clone())
+    }
+
     pub fn find(&self, method: &Method, path: &str) -> Option<MatchedRoute<'_>> {
         let found = self.0.at(path).ok()?;
         let decode = |(_, value)| percent_decode_str(value).decode_utf8_lossy().into_owned();
@@ -145,6 +157,25 @@ mod tests {
             (Method::PUT, "/services/a", None),
         ] {
             assert_eq!(table.find(&method, path).map(|route| route.permission), expected, "{method} {path}");
+        }
+    }
+
+    #[test]
+    fn objects_may_be_named_like_the_routes_of_other_methods() {
+        let (_, table) = routes::all().into_parts();
+
+        for (method, path, expected) in [
+            (Method::GET, "/services/create", Some("create")),
+            (Method::DELETE, "/volumes/prune", Some("prune")),
+            (Method::DELETE, "/images/json", Some("json")),
+            (Method::POST, "/services/create", None),
+            (Method::DELETE, "/services/web", None),
+            (Method::DELETE, "/info", None),
+        ] {
+            let escaped = table.escape_name(&method, path);
+
+            let name = escaped.map(|path| table.find(&method, &path).unwrap().parameters.concat());
+            assert_eq!(name.as_deref(), expected, "{method} {path}");
         }
     }
 
