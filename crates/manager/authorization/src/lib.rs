@@ -14,6 +14,7 @@ mod log_driver;
 mod network;
 mod placeholders;
 mod ports;
+mod registries;
 mod routes;
 mod scope;
 mod service;

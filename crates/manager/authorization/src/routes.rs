@@ -4,7 +4,7 @@ use model::ServiceSpec;
 use route::{Host, Route};
 
 use crate::scope::Scope;
-use crate::{Denied, refuse};
+use crate::{Denied, refuse, registries};
 
 /// Refuses new routes that could take requests of other stacks, and the certificates of these. Secrets outside of all
 /// stacks are shared for this purpose, in which the user cannot read them.
@@ -27,6 +27,8 @@ pub(crate) fn check(
     {
         return refuse(format!("has the route {route} for all hosts: add Host() to its rule"));
     }
+    let added = routes.iter().filter(|route| !present.iter().any(|old| has_same_url(old, route)));
+    check_registries(scope, &added.collect::<Vec<_>>())?;
     for other in scope.view.services().filter(|service| !scope.includes(&service.spec.labels)) {
         for taken in other.spec.routes() {
             let is_new = |route: &Route| {
@@ -40,6 +42,24 @@ pub(crate) fn check(
                     other.spec.name
                 ));
             }
+        }
+    }
+    Ok(())
+}
+
+/// Refuses routes that could answer for the registry of another stack's image.
+fn check_registries(scope: Scope<'_>, routes: &[&Route]) -> Result<(), Denied> {
+    let registries = registries::of_other_stacks(scope);
+    for registry in registries.iter().filter(|it| [route::HTTP_PORT, route::HTTPS_PORT].contains(&it.port)) {
+        let answers = |route: &&&Route| match route.host.as_str().strip_prefix('*') {
+            Some(suffix) => registry.is_on_nodes && registry.host.ends_with(suffix),
+            None => route.host.as_str() == registry.host,
+        };
+        if let Some(route) = routes.iter().find(answers) {
+            let service = registry.service;
+            return refuse(format!(
+                "has the route {route}, from whose host nodes pull an image of the service {service}"
+            ));
         }
     }
     Ok(())

@@ -53,6 +53,12 @@ fn attach(mut service: Service, network: &str, aliases: &[&str]) -> Service {
     service
 }
 
+fn routed(mut service: Service, urls: &str) -> Service {
+    service.spec.labels.insert("drover.route".into(), urls.into());
+    service.spec.endpoint.route_format = Some(LabelFormat::Drover);
+    service
+}
+
 #[test]
 fn only_objects_of_the_stacks_are_changed() {
     let view = notation::parse("node a | net back | bank stack=bank : 1→a running | plain : 1→a running");
@@ -284,6 +290,7 @@ fn ports_from_which_other_stacks_pull_cannot_be_published() {
     for (owner, image, port, is_refused) in [
         ("bank", "localhost:5001/api:1", 5001, true),
         ("bank", "127.0.0.9:5001/api", 5001, true),
+        ("bank", "127.1:5001/api", 5001, true),
         ("bank", "[::1]:5001/api", 5001, true),
         ("bank", "a:5001/api", 5001, true),
         ("bank", "localhost/api", 80, true),
@@ -304,12 +311,24 @@ fn ports_from_which_other_stacks_pull_cannot_be_published() {
 }
 
 #[test]
+fn hosts_from_which_other_stacks_pull_cannot_be_routed() {
+    for (image, url, is_refused) in [
+        ("localhost/api", "http://localhost", true),
+        ("localhost/api", "http://*/v2", true),
+        ("a:80/api", "http://a", true),
+        ("images.test/api", "https://images.test", true),
+        ("images.test/api", "http://*", false),
+        ("localhost:5001/api", "http://localhost", false),
+        ("localhost/api", "http://shop.test", false),
+    ] {
+        let view = notation::parse(&format!("node a | api stack=bank image={image}"));
+
+        check(&view, routed(web(), url), if is_refused { "pull an image of the service api" } else { "" });
+    }
+}
+
+#[test]
 fn hosts_of_other_stacks_cannot_be_routed() {
-    let routed = |mut service: Service, urls: &str| {
-        service.spec.labels.insert("drover.route".into(), urls.into());
-        service.spec.endpoint.route_format = Some(LabelFormat::Drover);
-        service
-    };
     let mut view = notation::parse("node a");
     put(
         &mut view,

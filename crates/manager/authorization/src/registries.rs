@@ -1,0 +1,56 @@
+//! The addresses from which nodes pull the images of other stacks. Whoever answers there chooses these images.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use image_reference::Reference;
+use model::MountKind;
+
+use crate::scope::Scope;
+
+/// An address of a registry.
+pub(crate) struct Registry<'a> {
+    pub host: String,
+    pub port: u16,
+    /// `true` if the host is known to be a node. Other names may lead to one too.
+    pub is_on_nodes: bool,
+    /// A service with an image of the registry.
+    pub service: &'a str,
+}
+
+pub(crate) fn of_other_stacks(scope: Scope<'_>) -> Vec<Registry<'_>> {
+    let addresses = scope.view.nodes().filter_map(|node| Some(node.status.address?.to_string()));
+    let hostnames =
+        scope.view.nodes().filter_map(|node| Some(node.description.as_ref()?.hostname.to_lowercase()));
+    let nodes: BTreeSet<String> = addresses.chain(hostnames).collect();
+    let mut registries = Vec::new();
+    for spec in scope.view.services().map(|other| &other.spec).filter(|other| !scope.includes(&other.labels))
+    {
+        let container = &spec.task.container;
+        let mounts = container.mounts.iter().filter(|mount| matches!(mount.kind, MountKind::Image { .. }));
+        let images = mounts.map(|mount| &mount.source).chain([&container.image]);
+        for image in images.filter_map(|image| Reference::parse_normalized(image).ok()) {
+            let (host, ports) = host_and_ports(image.registry());
+            let is_on_nodes = may_be_loopback(&host) || nodes.contains(&host);
+            let registry = |port| Registry { host: host.clone(), port, is_on_nodes, service: &spec.name };
+            registries.extend(ports.into_iter().map(registry));
+        }
+    }
+    registries
+}
+
+fn host_and_ports(registry: &str) -> (String, Vec<u16>) {
+    let with_port = registry.rsplit_once(':').and_then(|(host, port)| Some((host, vec![port.parse().ok()?])));
+    let (host, ports) = with_port.unwrap_or((registry, vec![route::HTTP_PORT, route::HTTPS_PORT]));
+    (host.trim_matches(['[', ']']).to_lowercase(), ports)
+}
+
+fn may_be_loopback(host: &str) -> bool {
+    match host.parse::<IpAddr>() {
+        Ok(address) => address.to_canonical().is_loopback() || address.is_unspecified(),
+        // No top-level domain starts with a digit: it is another spelling of an address, such as `127.1`.
+        Err(_) => host.rsplit('.').next().is_some_and(|last| {
+            last == "localhost" || last.starts_with(|first: char| first.is_ascii_digit())
+        }),
+    }
+}
