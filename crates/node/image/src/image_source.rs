@@ -29,6 +29,9 @@ pub(crate) struct ImageSource {
     pub(crate) layers: Vec<LayerSource>,
     pub(crate) unpack_tasks: UnpackTasks,
     pub(crate) fallback: Option<NodeFallback>,
+    /// `true` if an administrator has pulled a tag. Otherwise the manifest may be that of any user, and a blob counts as
+    /// the content of its layer only after a download; a later push would publish a false one.
+    pub(crate) is_manifest_trusted: bool,
 }
 
 /// The tag of a node that is used instead of that of the registry.
@@ -217,6 +220,7 @@ impl ImageStore {
             layers,
             unpack_tasks,
             fallback: None,
+            is_manifest_trusted: false,
         })
     }
 

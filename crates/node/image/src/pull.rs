@@ -33,6 +33,7 @@ impl ImageStore {
         reporter: &ProgressReporter,
     ) -> Result<Image, Error> {
         let source = self.resolve_source(name, auth, platform).await?;
+        let source = ImageSource { is_manifest_trusted: name.digest().is_none(), ..source };
         let shown_tag = name.tag().map_or_else(|| source.digest.to_string(), str::to_owned);
         let from = match name.registry() {
             "docker.io" => name.repository().to_owned(),
@@ -142,7 +143,7 @@ impl ImageStore {
         let lock = self.inner.layers.fetch_lock(diff_id);
         let _guard = lock.lock().await;
         if self.inner.layers.get(diff_id).is_some() {
-            if let Some(blob) = registry_blob(source, layer) {
+            if let Some(blob) = trusted_blob(source, layer) {
                 let images = self.clone();
                 run_blocking(move || Ok(images.inner.layers.record_blob(diff_id, blob)?)).await?;
             }
@@ -173,8 +174,9 @@ impl ImageStore {
             let _permit = self.inner.layer_permits.acquire().await.map_err(|_closed| Error::Canceled)?;
             match (content, &layer.blob) {
                 (ContentSource::Node(content), _) => {
-                    let received =
-                        self.unpack_received(source, layer, |out| forward(content, out, layer, reporter));
+                    let received = self.unpack_received(source, layer, trusted_blob(source, layer), |out| {
+                        forward(content, out, layer, reporter)
+                    });
                     match received.await {
                         Ok(layer) => return Ok(layer),
                         Err(error) if error.is_local() => return Err(error),
@@ -226,7 +228,7 @@ impl ImageStore {
         reporter: &ProgressReporter,
     ) -> Result<Layer, Error> {
         let receive = |out| forward_download(repository.download(blob), out, layer, blob.size, reporter);
-        self.unpack_received(source, layer, receive).await
+        self.unpack_received(source, layer, registry_blob(source, layer), receive).await
     }
 
     /// Unpacks a layer while it is received. The transferred layer is never written to disk.
@@ -234,13 +236,14 @@ impl ImageStore {
         &self,
         source: &ImageSource,
         layer: &LayerSource,
+        blob: Option<LayerBlob>,
         receive: impl FnOnce(ChunkSender) -> F,
     ) -> Result<Layer, Error>
     where
         F: Future<Output = Result<(), Error>>,
     {
         let (sender, reader) = byte_stream::reader();
-        let (images, diff_id, blob) = (self.clone(), layer.diff_id, registry_blob(source, layer));
+        let (images, diff_id) = (self.clone(), layer.diff_id);
         let description = format!("layer {} of {}", layer.short_id(), source.registry.name().familiar());
         let unpacking =
             source.unpack_tasks.run(move || images.unpack_layer(reader, diff_id, &description, blob));
@@ -294,6 +297,11 @@ fn references_of_pull(name: &Reference, source: &ImageSource) -> Vec<Reference> 
 /// Describes the layer's blob in the registry of the image.
 fn registry_blob(source: &ImageSource, layer: &LayerSource) -> Option<LayerBlob> {
     Some(LayerBlob::from_pull(layer.blob.as_ref()?, source.registry.name()))
+}
+
+/// Describes a blob that this node does not download.
+fn trusted_blob(source: &ImageSource, layer: &LayerSource) -> Option<LayerBlob> {
+    registry_blob(source, layer).filter(|_| source.is_manifest_trusted)
 }
 
 /// Forwards the content of another node to the unpacking thread. The digest of the layer is verified there.

@@ -230,8 +230,12 @@ async fn find_or_mount_blob(
 fn build_manifest(outgoing: &ImageToPush, blobs: &[LayerBlob]) -> (String, Vec<u8>) {
     if let Some(bytes) = &outgoing.manifest
         && let Ok(Document::Manifest(manifest)) = Document::parse("manifest", bytes)
-        && manifest.config.digest == outgoing.id
-        && manifest.layers.iter().map(|layer| layer.digest).eq(blobs.iter().map(|blob| blob.digest))
+        && (manifest.config.digest, manifest.config.size) == (outgoing.id, outgoing.config.len() as u64)
+        && manifest
+            .layers
+            .iter()
+            .map(|layer| (layer.digest, layer.size))
+            .eq(blobs.iter().map(|blob| (blob.digest, blob.size_bytes)))
     {
         return (media_type_of(bytes), bytes.clone());
     }

@@ -185,3 +185,25 @@ async fn pushed_image_is_copied_by_its_digest_without_the_registry() {
     let tagged = builder.images.inventory().tagged[&name];
     assert_eq!((copy.unwrap().id, tagged.is_from_registry), (tagged.id, true));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn manifest_of_a_task_with_false_blobs_does_not_reach_a_later_push() {
+    let (registry, builder) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
+    let name = format!("{}/bank:1", registry.address);
+    builder.load(archive(&name, "bank")).await.unwrap();
+    let manifests = ["bank", "shop"].map(|tag| {
+        registry.push(&archive("shop:1", tag), &format!("shop:{tag}"), &[]);
+        serde_json::from_str::<serde_json::Value>(&registry.get_manifest("shop", tag)).unwrap()
+    });
+    let [mut forged, other] = manifests;
+    forged["layers"] = other["layers"].clone();
+    let (media_type, bytes) = (forged["mediaType"].as_str().unwrap(), forged.to_string().into_bytes());
+    registry.put_manifest("shop", "forged", media_type, &bytes);
+
+    pull(&builder, &format!("{}/shop@{}", registry.address, Digest::of(&bytes))).await.unwrap();
+    task(&builder, &format!("{}/shop:forged", registry.address)).await;
+    builder.images.push(&name.parse().unwrap(), None, &ProgressReporter::none()).await.unwrap();
+
+    let elsewhere = TestStore::open().await;
+    assert_eq!(version(&pull(&elsewhere, &name).await.unwrap()), "bank");
+}
