@@ -13,10 +13,11 @@ pub fn configured(config: &Config) -> DaemonPorts {
         Listen::Unix(_) => None,
     });
     let addresses = api.chain(&config.monitoring.metrics_addr);
-    DaemonPorts::new(
-        addresses.filter_map(|address| address.rsplit_once(':')?.1.parse().ok()),
-        config.registry_port,
-    )
+    let ports = addresses.filter_map(|address| address.rsplit_once(':')?.1.parse().ok());
+    DaemonPorts {
+        mirrors: config.registries.mirror_and_proxy_hosts(),
+        ..DaemonPorts::new(ports, config.registry_port)
+    }
 }
 
 /// Makes the proxy of published ports close these ports. It has one if an earlier release has published it, or if the

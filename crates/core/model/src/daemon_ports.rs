@@ -1,4 +1,4 @@
-//! The ports on which the daemon of a node listens.
+//! The ports on which the daemon of a node listens, and those through which it pulls.
 
 use std::collections::BTreeSet;
 
@@ -7,6 +7,7 @@ use crate::{Node, Plugin};
 /// The kinds of plugins by which a node announces its ports; see [`Plugin::format`] for why they are plugins.
 const RESERVED_PLUGIN: &str = "DaemonPort";
 const REGISTRY_PLUGIN: &str = "RegistryPort";
+const MIRROR_PLUGIN: &str = "RegistryMirror";
 
 /// The TCP ports of a daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,6 +16,8 @@ pub struct DaemonPorts {
     pub reserved: BTreeSet<u16>,
     /// The port of localhost with the registry, which yields to other programs.
     pub registry: Option<u16>,
+    /// The registry mirrors and proxies of the daemon, as `host[:port]`.
+    pub mirrors: BTreeSet<String>,
 }
 
 impl DaemonPorts {
@@ -27,7 +30,7 @@ impl DaemonPorts {
     /// Returns the ports of a daemon that listens on `configured` beside those that every daemon reserves.
     pub fn new(configured: impl IntoIterator<Item = u16>, registry: Option<u16>) -> Self {
         let reserved = configured.into_iter().chain([Self::MANAGER_DEFAULT, Self::CONTENT]);
-        Self { reserved: reserved.filter(|port| *port != 0).collect(), registry }
+        Self { reserved: reserved.filter(|port| *port != 0).collect(), registry, mirrors: BTreeSet::new() }
     }
 
     /// Returns the ports that a node has announced, or the defaults if it has announced none.
@@ -40,7 +43,10 @@ impl DaemonPorts {
     pub fn plugins(&self) -> Vec<Plugin> {
         let plugin = |kind: &str, port: &u16| Plugin { kind: kind.to_owned(), name: port.to_string() };
         let reserved = self.reserved.iter().map(|port| plugin(RESERVED_PLUGIN, port));
-        reserved.chain(self.registry.iter().map(|port| plugin(REGISTRY_PLUGIN, port))).collect()
+        let registry = self.registry.iter().map(|port| plugin(REGISTRY_PLUGIN, port));
+        let mirrors =
+            self.mirrors.iter().map(|name| Plugin { kind: MIRROR_PLUGIN.to_owned(), name: name.clone() });
+        reserved.chain(registry).chain(mirrors).collect()
     }
 
     fn from_plugins(plugins: &[Plugin]) -> Self {
@@ -48,10 +54,12 @@ impl DaemonPorts {
             let of_kind = plugins.iter().filter(move |plugin| plugin.kind == kind);
             of_kind.filter_map(|plugin| plugin.name.parse::<u16>().ok())
         };
-        match ports(RESERVED_PLUGIN).next() {
+        let own = match ports(RESERVED_PLUGIN).next() {
             Some(_) => Self::new(ports(RESERVED_PLUGIN), ports(REGISTRY_PLUGIN).next()),
             None => Self::default(),
-        }
+        };
+        let mirrors = plugins.iter().filter(|plugin| plugin.kind == MIRROR_PLUGIN);
+        Self { mirrors: mirrors.map(|plugin| plugin.name.clone()).collect(), ..own }
     }
 }
 
@@ -67,7 +75,10 @@ mod tests {
 
     #[test]
     fn announced_ports_are_read_back() {
-        for ports in [DaemonPorts::new([2376, 9323], Some(5001)), DaemonPorts::new([], None)] {
+        let with_mirror =
+            DaemonPorts { mirrors: ["[::1]:5001".to_owned()].into(), ..DaemonPorts::new([], None) };
+
+        for ports in [DaemonPorts::new([2376, 9323], Some(5001)), with_mirror] {
             assert_eq!(DaemonPorts::from_plugins(&ports.plugins()), ports);
         }
     }
@@ -76,6 +87,9 @@ mod tests {
     fn node_of_an_earlier_release_has_the_default_ports() {
         let ports = DaemonPorts::from_plugins(&[Plugin::image_registry()]);
 
-        assert_eq!(ports, DaemonPorts { reserved: [2377, 7946].into(), registry: Some(5000) });
+        assert_eq!(
+            ports,
+            DaemonPorts { reserved: [2377, 7946].into(), registry: Some(5000), mirrors: [].into() }
+        );
     }
 }

@@ -246,7 +246,7 @@ pub struct EngineDescription {
 /// A plugin (driver) of an engine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plugin {
-    /// `Network`, `Volume`, `Log`, `Registry`, `Ingress`, `Format`, `DaemonPort` or `RegistryPort`.
+    /// `Network`, `Volume`, `Log`, `Registry`, `Ingress`, `Format`, `DaemonPort`, `RegistryPort` or `RegistryMirror`.
     pub kind: String,
     pub name: String,
 }

@@ -4,6 +4,7 @@ use anyhow::{Context, ensure};
 use http_client::{NoProxy, Proxies, ProxyUrl};
 use image::Limits;
 use serde::Deserialize;
+use std::collections::BTreeSet;
 
 use super::ConfigFile;
 
@@ -102,6 +103,15 @@ impl RegistryConfig {
 
     pub fn proxies(&self) -> &Proxies {
         &self.client.proxies
+    }
+
+    /// Returns `host[:port]` of the servers that answer pulls in place of registries.
+    pub fn mirror_and_proxy_hosts(&self) -> BTreeSet<String> {
+        let Proxies { http, https, no_proxy: _ } = self.proxies();
+        let proxies = http.iter().chain(https).map(ToString::to_string);
+        let urls = self.client.mirrors.iter().map(ToString::to_string).chain(proxies);
+        let host = |url: String| Some(url.split('/').nth(2)?.rsplit('@').next()?.to_owned());
+        urls.filter_map(host).collect()
     }
 
     /// Returns the configuration of the image store, without its directory and its peers.
@@ -217,6 +227,18 @@ mod tests {
         assert_eq!((config.limits.layer_bytes_max, config.limits.ratio_free_bytes), (200 << 30, 200 << 30));
         assert!(config.limits.archive_bytes_max > 200 << 30);
         assert_eq!(warnings, [""; 0]);
+    }
+
+    #[test]
+    fn hosts_of_mirrors_and_proxies_have_no_credentials() {
+        let json = r#"{"registry-mirrors": ["http://[::1]:5001/hub", "https://mirror.example"],
+            "proxies": {"https-proxy": "http://me:secret@localhost:3128"}}"#;
+        let mut file = ConfigFile::from_json(json);
+
+        let config = RegistryConfig::read_with_environment(RegistryArgs::default(), &mut file, &|_| None);
+
+        let hosts = Vec::from_iter(config.unwrap().mirror_and_proxy_hosts());
+        assert_eq!(hosts, ["[::1]:5001", "localhost:3128", "mirror.example"]);
     }
 
     #[test]
