@@ -1,4 +1,4 @@
-//! The ports that the role `deploy` may publish: none at which nodes look for the images of others.
+//! The ports that the role `deploy` may publish: a limited number, and none at which nodes look for the images of others.
 
 use std::collections::BTreeSet;
 
@@ -7,6 +7,9 @@ use model::{EndpointSpec, PortSpec, Protocol};
 use crate::registries::{self, Registry};
 use crate::scope::Scope;
 use crate::{Denied, refuse};
+
+/// The limit of the ports of all stacks of a user. Each takes descriptors from the proxy that all stacks share.
+const PORTS_MAX: usize = 1000;
 
 /// Refuses the port of the cluster's registry, and a new one of a registry on the nodes that other stacks use.
 pub(crate) fn check(
@@ -18,14 +21,23 @@ pub(crate) fn check(
     if let Some(port) = ports.iter().find(|port| scope.view.is_registry_port(**port)) {
         return refuse(format!("publishes port {port}, which is that of the cluster's registry"));
     }
+    let present = current.map_or(0, |current| current.ports.len());
+    if scope.is_restricted() && endpoint.ports.len() > present {
+        let own = scope.view.services().filter(|service| scope.includes(&service.spec.labels));
+        let count =
+            own.map(|service| service.spec.endpoint.ports.len()).sum::<usize>() + endpoint.ports.len();
+        if count.saturating_sub(present) > PORTS_MAX {
+            return refuse(format!("publishes more than {PORTS_MAX} ports in the stacks of the user"));
+        }
+    }
     let added = &ports - &current.map(tcp_ports).unwrap_or_default();
     if added.is_empty() || !scope.is_restricted() {
         return Ok(());
     }
     let mut registries = registries::of_other_stacks(scope).into_iter();
     match registries.find(|registry| registry.is_on_nodes && added.contains(&registry.port)) {
-        Some(Registry { port, service, .. }) => {
-            refuse(format!("publishes port {port}, from which nodes pull an image of the service {service}"))
+        Some(Registry { port, images, .. }) => {
+            refuse(format!("publishes port {port}, from which nodes pull {images}"))
         }
         None => Ok(()),
     }

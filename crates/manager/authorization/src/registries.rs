@@ -4,37 +4,48 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use image_reference::Reference;
-use model::MountKind;
+use model::{DaemonPorts, MountKind};
 
 use crate::scope::Scope;
 
-/// An address of a registry.
-pub(crate) struct Registry<'a> {
+/// An address of a registry, a mirror or a proxy.
+pub(crate) struct Registry {
     pub host: String,
     pub port: u16,
     /// `true` if the host is known to be a node. Other names may lead to one too.
     pub is_on_nodes: bool,
-    /// A service with an image of the registry.
-    pub service: &'a str,
+    /// What is pulled from there, for messages.
+    pub images: String,
 }
 
-pub(crate) fn of_other_stacks(scope: Scope<'_>) -> Vec<Registry<'_>> {
+pub(crate) fn of_other_stacks(scope: Scope<'_>) -> Vec<Registry> {
     let addresses = scope.view.nodes().filter_map(|node| Some(node.status.address?.to_string()));
     let hostnames =
         scope.view.nodes().filter_map(|node| Some(node.description.as_ref()?.hostname.to_lowercase()));
     let nodes: BTreeSet<String> = addresses.chain(hostnames).collect();
     let mut registries = Vec::new();
-    for spec in scope.view.services().map(|other| &other.spec).filter(|other| !scope.includes(&other.labels))
-    {
-        let container = &spec.task.container;
-        let mounts = container.mounts.iter().filter(|mount| matches!(mount.kind, MountKind::Image { .. }));
-        let images = mounts.map(|mount| &mount.source).chain([&container.image]);
-        for image in images.filter_map(|image| Reference::parse_normalized(image).ok()) {
-            let (host, ports) = host_and_ports(image.registry());
-            let is_on_nodes = may_be_loopback(&host) || nodes.contains(&host);
-            let registry = |port| Registry { host: host.clone(), port, is_on_nodes, service: &spec.name };
-            registries.extend(ports.into_iter().map(registry));
+    let mut add = |address: &str, images: String| {
+        let (host, ports) = host_and_ports(address);
+        let is_on_nodes = may_be_loopback(&host) || nodes.contains(&host);
+        let registry = |port| Registry { host: host.clone(), port, is_on_nodes, images: images.clone() };
+        registries.extend(ports.into_iter().map(registry));
+    };
+    for service in scope.view.services().filter(|other| !scope.includes(&other.spec.labels)) {
+        // A rollback returns to the previous spec.
+        for spec in [&service.spec].into_iter().chain(service.previous.iter().map(|previous| &previous.0)) {
+            let container = &spec.task.container;
+            let mounts =
+                container.mounts.iter().filter(|mount| matches!(mount.kind, MountKind::Image { .. }));
+            let images = mounts.map(|mount| &mount.source).chain([&container.image]);
+            for image in images.filter_map(|image| Reference::parse_normalized(image).ok()) {
+                add(image.registry(), format!("an image of the service {}", spec.name));
+            }
         }
+    }
+    if scope.is_restricted() {
+        let mirrors: BTreeSet<String> =
+            scope.view.nodes().flat_map(|node| DaemonPorts::of_node(node).mirrors).collect();
+        mirrors.iter().for_each(|mirror| add(mirror, format!("through the mirror or proxy {mirror}")));
     }
     registries
 }

@@ -56,10 +56,8 @@ fn check_registries(scope: Scope<'_>, routes: &[&Route]) -> Result<(), Denied> {
             None => route.host.as_str() == registry.host,
         };
         if let Some(route) = routes.iter().find(answers) {
-            let service = registry.service;
-            return refuse(format!(
-                "has the route {route}, from whose host nodes pull an image of the service {service}"
-            ));
+            let images = &registry.images;
+            return refuse(format!("has the route {route}, from whose host nodes pull {images}"));
         }
     }
     Ok(())

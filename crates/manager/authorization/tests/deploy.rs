@@ -311,6 +311,37 @@ fn ports_from_which_other_stacks_pull_cannot_be_published() {
 }
 
 #[test]
+fn stacks_of_a_user_publish_at_most_1000_ports() {
+    let publishing = |name: &str, ports: std::ops::Range<u16>| {
+        let ports: String = ports.map(|port| format!(" publish={port}:80")).collect();
+        notation::service(&format!("{name} stack=shop{ports}"))
+    };
+    let mut view = notation::parse("node a");
+    put(&mut view, publishing("shop_a", 10_000..10_600));
+
+    check(&view, publishing("shop_b", 20_000..20_400), "");
+    check(&view, publishing("shop_b", 20_000..20_401), "more than 1000 ports");
+    check(&view, publishing("shop_a", 10_000..11_000), "");
+    // An administrator has published more.
+    put(&mut view, publishing("shop_a", 10_000..12_000));
+    check(&view, publishing("shop_a", 10_000..12_000), "");
+}
+
+#[test]
+fn mirrors_and_proxies_of_nodes_cannot_be_replaced() {
+    let mut view = notation::parse("node a");
+    let mut node = (**view.nodes().next().unwrap()).clone();
+    let mirrors = ["127.0.0.1:5001", "mirror.test", "proxy.test:3128"].map(str::to_owned).into();
+    let ports = model::DaemonPorts { mirrors, ..model::DaemonPorts::default() };
+    node.description.as_mut().unwrap().engine.plugins = ports.plugins();
+    put(&mut view, node);
+
+    check(&view, notation::service("shop_web stack=shop publish=5001:80"), "mirror or proxy 127.0.0.1:5001");
+    check(&view, routed(web(), "https://mirror.test"), "mirror or proxy mirror.test");
+    check(&view, notation::service("shop_web stack=shop publish=3128:80"), "");
+}
+
+#[test]
 fn hosts_from_which_other_stacks_pull_cannot_be_routed() {
     for (image, url, is_refused) in [
         ("localhost/api", "http://localhost", true),
