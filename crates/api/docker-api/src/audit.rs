@@ -1,13 +1,14 @@
 //! Records of requests for the audit log.
 
 use std::net::SocketAddr;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use authorization::Principal;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
 use engine_json::{AuditRecord, ErrorBody, Time};
+use futures_util::{StreamExt, stream};
 use http::{Method, StatusCode, Uri};
 use http_body_util::BodyExt;
 use serde_json::Value;
@@ -22,6 +23,8 @@ use crate::routes::MatchedRoute;
 const READ_ONLY_USER: &str = "(read-only)";
 /// Objects of the cluster, whose changes are in its log.
 const CLUSTER_KINDS: [&str; 7] = ["config", "node", "secret", "service", "swarm", "task", "user"];
+/// The routes that answer with 200 at once, and end their stream of progress with an error if they fail.
+const PROGRESS_ROUTES: [&str; 4] = ["/build", "/images/create", "/images/load", "/images/{*rest}/push"];
 
 /// The client of a connection.
 #[derive(Debug, Clone)]
@@ -133,7 +136,7 @@ fn object_in_query(pattern: &str, uri: &Uri) -> String {
 
 /// Handles a request, and records it if its route demands that, or if it is refused.
 pub(crate) async fn record(
-    backend: &dyn Backend,
+    backend: &Arc<dyn Backend>,
     (client, access): (&Client, Access),
     route: Option<&MatchedRoute<'_>>,
     request: Request,
@@ -146,7 +149,7 @@ pub(crate) async fn record(
         if access == Access::ReadOnly {
             (user, source) = (READ_ONLY_USER.to_owned(), format!("{source} of {user}"));
         }
-        let name = find_name(backend, &action, &object).unwrap_or_default();
+        let name = find_name(&**backend, &action, &object).unwrap_or_default();
         AuditRecord { time, user, source, action, object, name, ..AuditRecord::default() }
     };
     let started = route.filter(|route| route.permission.is_recorded()).map(|_| new_record());
@@ -157,17 +160,47 @@ pub(crate) async fn record(
     record.status = response.status().as_u16();
     let response = add_result(&mut record, response).await;
     if response.status() == StatusCode::CREATED {
-        record.name = find_name(backend, &record.action, &record.object).unwrap_or_default();
+        record.name = find_name(&**backend, &record.action, &record.object).unwrap_or_default();
     }
     let kind = record.action.split(' ').next().unwrap_or_default();
     if CLUSTER_KINDS.contains(&kind) && response.status().is_success() {
         record.log_index = backend.membership().control.map(|control| control.view().index());
     }
+    let has_progress = response.status() == StatusCode::OK
+        && route.is_some_and(|route| PROGRESS_ROUTES.contains(&route.pattern));
     match id {
+        Some(id) if has_progress => {
+            let backend = backend.clone();
+            return record_after_progress(response, record, move |record| backend.record_end(id, record));
+        }
         Some(id) => backend.record_end(id, &record),
         None => _ = backend.record_start(&record),
     }
     response
+}
+
+/// Ends a record with the error in a stream of progress, or with its end. It stays open if the client disconnects first.
+fn record_after_progress(
+    response: Response,
+    mut record: AuditRecord,
+    end: impl FnOnce(&AuditRecord) + Send + 'static,
+) -> Response {
+    let (parts, body) = response.into_parts();
+    let mut end = Some(end);
+    let chunks = body.into_data_stream().map(Some).chain(stream::iter([None])).filter_map(move |chunk| {
+        let error = chunk.as_ref().and_then(|chunk| progress_error(chunk.as_ref().ok()?));
+        if let Some(end) = end.take_if(|_| chunk.is_none() || error.is_some()) {
+            record.error = error.unwrap_or_default();
+            end(&record);
+        }
+        std::future::ready(chunk)
+    });
+    Response::from_parts(parts, Body::from_stream(chunks))
+}
+
+fn progress_error(lines: &[u8]) -> Option<String> {
+    let line = lines.split(|byte| *byte == b'\n').find(|line| line.starts_with(b"{\"errorDetail\""))?;
+    Some(serde_json::from_slice::<Value>(line).ok()?["error"].as_str()?.to_owned())
 }
 
 /// Returns the name of an object of the cluster with this id, which says nothing once the object is removed.
@@ -207,6 +240,25 @@ async fn add_result(record: &mut AuditRecord, response: Response) -> Response {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn record_has_the_error_at_the_end_of_a_stream() {
+        use engine_json::Progress;
+        let output =
+            Progress { stream: "{\"errorDetail\":{},\"error\":\"output\"}\n".into(), ..Progress::default() };
+
+        for (last, expected) in [(Progress::error("exit code 1"), "exit code 1"), (Progress::default(), "")] {
+            let (sender, ended) = std::sync::mpsc::channel();
+            let response = crate::respond::progress(stream::iter([output.clone(), last]));
+            let end = move |record: &AuditRecord| sender.send(record.error.clone()).unwrap();
+
+            let body = record_after_progress(response, AuditRecord::default(), end).into_body();
+
+            assert!(ended.try_recv().is_err());
+            assert_eq!(body.collect().await.unwrap().to_bytes().split(|byte| *byte == b'\n').count(), 3);
+            assert_eq!(ended.try_recv().unwrap(), expected);
+        }
+    }
 
     /// Returns the record of a request that succeeds, if it gets one.
     fn recorded(request: &str) -> String {

@@ -117,7 +117,7 @@ impl Api {
         let handle = async |request| self.handle(request, route.as_ref(), client).await.into_response();
         match self.access {
             Access::Full | Access::Cluster | Access::ReadOnly | Access::User => {
-                audit::record(&*self.backend, (client, self.access), route.as_ref(), request, handle).await
+                audit::record(&self.backend, (client, self.access), route.as_ref(), request, handle).await
             }
             // The manager has recorded a forwarded request.
             Access::Forwarded | Access::Metrics => handle(request).await,

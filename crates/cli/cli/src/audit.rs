@@ -44,7 +44,8 @@ fn row(record: &AuditRecord) -> String {
     let AuditRecord { time, user, source, action, object, name, status, error, log_index } = record;
     let result = match status {
         0 => "interrupted".to_owned(),
-        101 | 200..=399 => "ok".to_owned(),
+        101 | 200..=399 if error.is_empty() => "ok".to_owned(),
+        200 => format!("failed: {}", error.replace(['\t', '\n'], " ")),
         _ => format!("{status} {}", error.replace(['\t', '\n'], " ")),
     };
     let log_index = log_index.map(|index| index.to_string()).unwrap_or_default();
