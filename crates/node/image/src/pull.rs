@@ -46,6 +46,8 @@ impl ImageStore {
                 format!("Warning: using the image {id} of a node instead of the registry: {registry_error}");
             reporter.report_status(None, warning).await;
         }
+        let moves_tag =
+            name.digest().is_none() && self.find(&name.to_string()).is_none_or(|old| old.id != source.id);
         let (digest, fallback) = (source.digest, source.fallback.clone());
         let (image, is_new) = match fallback {
             Some(fallback) => self.fetch_with_tag(name, source, fallback.image, reporter).await?,
@@ -55,7 +57,8 @@ impl ImageStore {
             self.record_copied_tag(name, image.id).await?;
         }
         reporter.report_status(None, format!("Digest: {digest}")).await;
-        let outcome = if is_new { "Downloaded newer image for" } else { "Image is up to date for" };
+        let outcome =
+            if is_new || moves_tag { "Downloaded newer image for" } else { "Image is up to date for" };
         reporter.report_status(None, format!("Status: {outcome} {}", name.familiar())).await;
         Ok(image)
     }

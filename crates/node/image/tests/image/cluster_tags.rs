@@ -207,3 +207,23 @@ async fn manifest_of_a_task_with_false_blobs_does_not_reach_a_later_push() {
     let elsewhere = TestStore::open().await;
     assert_eq!(version(&pull(&elsewhere, &name).await.unwrap()), "bank");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pull_that_moves_a_tag_to_the_image_of_a_task_says_that_it_is_newer() {
+    let (name, worker) = (unpublished_name(), TestStore::open().await);
+    let manager = store_beside(&worker, Damage::None).await;
+    worker.load(archive(&name, "new")).await.unwrap();
+    task(&manager, &name).await;
+
+    for expected in ["Downloaded newer image", "Image is up to date"] {
+        let (sender, mut messages) = tokio::sync::mpsc::channel(100);
+        manager
+            .images
+            .pull(&name.parse().unwrap(), None, None, &ProgressReporter::new(sender))
+            .await
+            .unwrap();
+
+        let printed = format!("{:?}", std::iter::from_fn(|| messages.try_recv().ok()).collect::<Vec<_>>());
+        assert!(printed.contains(expected), "{printed}");
+    }
+}
