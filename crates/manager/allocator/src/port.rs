@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use model::{DaemonPorts, PortSpec, Protocol, PublishMode, PublishedPort, Service, ServiceId};
+use model::{DaemonPorts, MountKind, PortSpec, Protocol, PublishMode, PublishedPort, Service, ServiceId};
 use store::View;
 
 /// The port range for services that name no published port, as in Swarm.
@@ -18,6 +18,8 @@ pub(crate) struct PortTable {
     owners: BTreeMap<(Protocol, u16), PortOwner>,
     /// The ports of daemons and their registries, which are not chosen for a service.
     of_daemons: BTreeSet<(Protocol, u16)>,
+    /// The ports from which nodes pull. A service that got one by chance would supply the images of others.
+    of_registries: BTreeSet<u16>,
 }
 
 #[derive(Debug)]
@@ -32,7 +34,7 @@ impl PortTable {
         let registries =
             view.nodes().filter_map(|node| Some((Protocol::Tcp, DaemonPorts::of_node(node).registry?)));
         let of_daemons = view.reserved_ports().into_keys().chain(registries).collect();
-        let mut ports = Self { owners: BTreeMap::new(), of_daemons };
+        let mut ports = Self { owners: BTreeMap::new(), of_daemons, of_registries: registry_ports(view) };
         for service in view.services() {
             ports.hold(service, &service.endpoint.ports);
         }
@@ -64,10 +66,13 @@ impl PortTable {
                 before.iter().position(|old| is_same(old, &ports[at]) && is_free(old.published));
             let number = match previous_index {
                 Some(previous_index) => before.swap_remove(previous_index).published,
-                None => DYNAMIC.into_iter().find(|number| is_free(*number)).ok_or_else(|| {
-                    let (from, to) = (DYNAMIC.start(), DYNAMIC.end());
-                    format!("no {} port from {from} to {to} is free", ports[at].protocol.as_str())
-                })?,
+                None => DYNAMIC
+                    .into_iter()
+                    .find(|number| is_free(*number) && !self.of_registries.contains(number))
+                    .ok_or_else(|| {
+                        let (from, to) = (DYNAMIC.start(), DYNAMIC.end());
+                        format!("no {} port from {from} to {to} is free", ports[at].protocol.as_str())
+                    })?,
             };
             ports[at].published = number;
         }
@@ -93,6 +98,20 @@ impl PortTable {
             Some(_) | None => Ok(()),
         }
     }
+}
+
+/// Returns the ports in the image names of services, and in the mirrors and proxies of nodes.
+fn registry_ports(view: &View) -> BTreeSet<u16> {
+    let port = |address: &str| address.rsplit_once(':')?.1.parse::<u16>().ok();
+    let previous = view.services().filter_map(|service| Some(&service.previous.as_ref()?.0));
+    let images = view.services().map(|service| &service.spec).chain(previous).flat_map(|spec| {
+        let container = &spec.task.container;
+        let mounts = container.mounts.iter().filter(|mount| matches!(mount.kind, MountKind::Image { .. }));
+        mounts.map(|mount| &mount.source).chain([&container.image])
+    });
+    let mirrors = view.nodes().flat_map(|node| DaemonPorts::of_node(node).mirrors);
+    let of_images = images.filter_map(|image| port(image.split_once('/')?.0));
+    of_images.chain(mirrors.filter_map(|mirror| port(&mirror))).collect()
 }
 
 /// Returns an error if another service than `own` publishes one of the ports or is about to. [`plan`](crate::plan)

@@ -223,6 +223,14 @@ mod ports {
     }
 
     #[test]
+    fn a_chosen_port_avoids_those_from_which_nodes_pull() {
+        gives_with_ingress(
+            "node a number=1 plugin=RegistryMirror:localhost:30000 | web image=localhost:30001/web:30002 publish=80",
+            "web 30002:80/tcp ingress 10.0.0.2",
+        );
+    }
+
+    #[test]
     fn protocols_have_ports_of_their_own() {
         gives_with_ingress(
             "dns publish=53:53/udp publish=53:53/tcp | web publish=80/udp",
