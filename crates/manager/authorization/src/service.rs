@@ -1,8 +1,8 @@
 //! The services that the role `deploy` may write, and the tasks that it may access.
 
 use model::{
-    DEPENDS_ON_LABEL, DRAIN_TIMEOUT_LABEL, FENCING_TIMEOUT_LABEL, Labels, Service, ServiceSpec, Spec, Task,
-    TaskSpec, VOLUMES_LABEL,
+    DEPENDS_ON_LABEL, DRAIN_TIMEOUT_LABEL, FENCING_TIMEOUT_LABEL, Labels, STACK_LABEL, Service, ServiceSpec,
+    Spec, Task, TaskSpec, VOLUMES_LABEL,
 };
 use route::LabelFormat;
 
@@ -31,6 +31,10 @@ pub(crate) fn check_service(scope: Scope<'_>, service: &Service) -> Result<(), D
     check_host_access(task)?;
     if let Some(driver) = log_driver {
         log_driver::check(scope, driver, current.and_then(|current| current.task.log_driver.as_ref()))?;
+    }
+    // Filters, metrics and log collectors attribute containers by this label.
+    if container.labels.contains_key(STACK_LABEL) {
+        scope.check_labels(&container.labels)?;
     }
     check_reserved_labels(labels)?;
     ports::check(scope, endpoint, current.map(|current| &current.endpoint))?;

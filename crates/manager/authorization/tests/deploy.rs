@@ -87,6 +87,16 @@ fn only_objects_of_the_stacks_are_changed() {
 }
 
 #[test]
+fn containers_cannot_have_the_label_of_another_stack() {
+    for (stack, expected) in [("shop", ""), ("bank", "concerns the stack bank")] {
+        let mut service = web();
+        service.spec.task.container.labels = labels(&[(STACK_LABEL, stack)]);
+
+        check(&notation::parse("node a"), service, expected);
+    }
+}
+
+#[test]
 fn services_get_no_access_to_hosts() {
     let view = notation::parse("node a");
     let ulimit = |name: &str, value| vec![Ulimit { name: name.into(), soft: value, hard: value }];
