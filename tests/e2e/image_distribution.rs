@@ -122,10 +122,13 @@ fn registry_is_read_once_and_then_not_needed() {
     lab.wait_until_clean();
 }
 
-/// Returns the digests of the compressed layers.
+/// Returns the digests of the compressed layers. Only the node that has downloaded one records it.
 fn layer_digests(lab: &Lab) -> Vec<String> {
-    let script = format!("cat {}/data/images/layers/*/layer.json", lab.host_dir("w1").display());
-    let records = lab.sh("w1", &script).success();
+    let records_of = |host: &str| {
+        let script = format!("cat {}/data/images/layers/*/layer.json", lab.host_dir(host).display());
+        lab.sh(host, &script).success()
+    };
+    let records = ["w1", "w2", "w3", "w4"].map(records_of).concat();
     let blobs = records.split("\"packed\":[{\"digest\":\"").skip(1);
     blobs.filter_map(|rest| rest.split('"').next()).map(str::to_owned).collect()
 }
