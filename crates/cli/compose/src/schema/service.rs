@@ -196,10 +196,7 @@ const SERVICE_KEYS: &[Key] = &[
     ignored("memswap_limit", LIMITS),
     ignored("oom_kill_disable", "without it a container could stop its whole node"),
     ignored("pid", "each container has a PID namespace of its own"),
-    ignored(
-        "pull_policy",
-        "a node fetches an image that it does not have; `--resolve-image` says when a tag is looked up anew",
-    ),
+    ignored("pull_policy", "`--resolve-image` says when a tag is looked up anew"),
     ignored("pull_refresh_after", "a tag is looked up anew with every `stack deploy`"),
     ignored("runtime", "there is one runtime"),
     ignored("storage_opt", "images are stored in one way"),
