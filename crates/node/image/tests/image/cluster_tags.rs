@@ -7,18 +7,18 @@ use image::{
     ContentRequest, Digest, Fallback, Image, NoRequest, Peers, ProgressReporter, Reference, TaggedImage,
 };
 
-use crate::peers::{Damage, pull, store_beside};
+use crate::peers::{Corruption, pull, store_beside};
 use crate::support::proxy::{Interruptions, Proxy};
 use crate::support::{LayerBuilder, Registry, RegistryMode, TestStore, docker_archive};
 
 /// A cluster in which a node with a wrong clock has every tag.
 #[derive(Debug)]
-struct FastClock;
+struct ClockSkew;
 
 const IN_A_CENTURY_MS: u64 = 5_000_000_000_000;
 
 #[async_trait]
-impl Peers for FastClock {
+impl Peers for ClockSkew {
     fn request(&self, _digest: Digest, fallback: Fallback) -> Box<dyn ContentRequest> {
         Box::new(NoRequest(fallback))
     }
@@ -56,7 +56,7 @@ async fn pinned(store: &TestStore, name: &str) -> Result<Digest, image::Error> {
 #[tokio::test(flavor = "multi_thread")]
 async fn task_leaves_no_tag_that_hides_a_later_build() {
     let (name, worker) = (unpublished_name(), TestStore::open().await);
-    let manager = store_beside(&worker, Damage::None).await;
+    let manager = store_beside(&worker, Corruption::None).await;
     worker.load(archive(&name, "old")).await.unwrap();
     let first = task(&manager, &name).await;
 
@@ -70,7 +70,7 @@ async fn task_leaves_no_tag_that_hides_a_later_build() {
 #[tokio::test(flavor = "multi_thread")]
 async fn service_gets_the_image_that_was_tagged_last_on_any_node() {
     let (name, worker) = (unpublished_name(), TestStore::open().await);
-    let manager = store_beside(&worker, Damage::None).await;
+    let manager = store_beside(&worker, Corruption::None).await;
     manager.load(archive(&name, "old")).await.unwrap();
     let of_worker = worker.load(archive(&name, "new")).await.unwrap()[0].id;
 
@@ -84,7 +84,7 @@ async fn service_gets_the_image_that_was_tagged_last_on_any_node() {
 #[tokio::test(flavor = "multi_thread")]
 async fn new_tag_outranks_that_of_a_node_whose_clock_is_ahead() {
     let name = unpublished_name();
-    let store = TestStore::open_with(|config| config.peers = Arc::new(FastClock)).await;
+    let store = TestStore::open_with(|config| config.peers = Arc::new(ClockSkew)).await;
 
     let id = store.load(archive(&name, "new")).await.unwrap()[0].id;
 
@@ -95,7 +95,7 @@ async fn new_tag_outranks_that_of_a_node_whose_clock_is_ahead() {
 #[tokio::test(flavor = "multi_thread")]
 async fn tag_that_is_pulled_from_a_node_keeps_its_time() {
     let (name, worker) = (unpublished_name(), TestStore::open().await);
-    let manager = store_beside(&worker, Damage::None).await;
+    let manager = store_beside(&worker, Corruption::None).await;
     worker.load(archive(&name, "old")).await.unwrap();
 
     pull(&manager, &name).await.unwrap();
@@ -122,7 +122,7 @@ async fn task_follows_its_registry_and_starts_without_it() {
 #[tokio::test(flavor = "multi_thread")]
 async fn service_is_not_pinned_to_an_earlier_pull_if_the_registry_fails() {
     let (registry, worker) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
-    let manager = store_beside(&worker, Damage::None).await;
+    let manager = store_beside(&worker, Corruption::None).await;
     let name = format!("{}/shop:1", registry.address);
     registry.push(&archive("shop:1", "old"), "shop:1", &[]);
     pull(&worker, &name).await.unwrap();
@@ -154,7 +154,7 @@ async fn pull_that_changes_nothing_sends_only_head() {
 #[tokio::test(flavor = "multi_thread")]
 async fn tasks_of_others_do_not_replace_a_build_by_the_image_of_its_registry() {
     let (registry, worker) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
-    let manager = store_beside(&worker, Damage::None).await;
+    let manager = store_beside(&worker, Corruption::None).await;
     let name = format!("{}/bank:1", registry.address);
     registry.push(&archive("bank:1", "old"), "bank:1", &[]);
     registry.push(&archive("shop:1", "new"), "shop:1", &[]);
@@ -180,7 +180,8 @@ async fn pushed_image_is_copied_by_its_digest_without_the_registry() {
     drop(registry);
     let builder = builder.reopen().await;
 
-    let copy = pull(&store_beside(&builder, Damage::None).await, &format!("{name}@{}", pushed.digest)).await;
+    let copy =
+        pull(&store_beside(&builder, Corruption::None).await, &format!("{name}@{}", pushed.digest)).await;
 
     let tagged = builder.images.inventory().tagged[&name];
     assert_eq!((copy.unwrap().id, tagged.is_from_registry), (tagged.id, true));
@@ -211,7 +212,7 @@ async fn manifest_of_a_task_with_false_blobs_does_not_reach_a_later_push() {
 #[tokio::test(flavor = "multi_thread")]
 async fn pull_that_moves_a_tag_to_the_image_of_a_task_says_that_it_is_newer() {
     let (name, worker) = (unpublished_name(), TestStore::open().await);
-    let manager = store_beside(&worker, Damage::None).await;
+    let manager = store_beside(&worker, Corruption::None).await;
     worker.load(archive(&name, "new")).await.unwrap();
     task(&manager, &name).await;
 

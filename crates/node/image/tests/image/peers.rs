@@ -17,11 +17,11 @@ use crate::support::{LayerBuilder, Registry, RegistryMode, TestStore, docker_arc
 #[derive(Debug)]
 struct OtherNode {
     images: ImageStore,
-    damage: Damage,
+    corruption: Corruption,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Damage {
+pub enum Corruption {
     None,
     /// The first chunk of each layer has a wrong byte.
     Layers,
@@ -29,7 +29,7 @@ pub enum Damage {
 
 struct Request {
     images: ImageStore,
-    damage: Damage,
+    corruption: Corruption,
     digest: Digest,
     fallback: Fallback,
     is_repeated: bool,
@@ -38,8 +38,8 @@ struct Request {
 #[async_trait]
 impl Peers for OtherNode {
     fn request(&self, digest: Digest, fallback: Fallback) -> Box<dyn ContentRequest> {
-        let (images, damage) = (self.images.clone(), self.damage);
-        Box::new(Request { images, damage, digest, fallback, is_repeated: false })
+        let (images, corruption) = (self.images.clone(), self.corruption);
+        Box::new(Request { images, corruption, digest, fallback, is_repeated: false })
     }
 
     async fn find_image(&self, name: &Reference) -> Option<TaggedImage> {
@@ -76,7 +76,7 @@ impl ContentRequest for Request {
     async fn next_source(&mut self) -> ContentSource {
         let is_first = !std::mem::replace(&mut self.is_repeated, true);
         match self.images.read_content(self.digest).await.filter(|_| is_first) {
-            Some(content) if self.damage == Damage::None || self.fallback == Fallback::None => {
+            Some(content) if self.corruption == Corruption::None || self.fallback == Fallback::None => {
                 ContentSource::Node(content)
             }
             Some(content) => {
@@ -92,9 +92,9 @@ impl ContentRequest for Request {
     fn complete(self: Box<Self>) {}
 }
 
-pub async fn store_beside(other: &TestStore, damage: Damage) -> TestStore {
+pub async fn store_beside(other: &TestStore, corruption: Corruption) -> TestStore {
     let images = other.images.clone();
-    TestStore::open_with(|config| config.peers = Arc::new(OtherNode { images, damage })).await
+    TestStore::open_with(|config| config.peers = Arc::new(OtherNode { images, corruption })).await
 }
 
 fn sample() -> Vec<u8> {
@@ -111,7 +111,7 @@ pub async fn pull(store: &TestStore, name: &str) -> Result<Image, image::Error> 
 async fn loaded_image_is_pulled_from_another_node() {
     let first = TestStore::open().await;
     first.load(sample()).await.unwrap();
-    let second = store_beside(&first, Damage::None).await;
+    let second = store_beside(&first, Corruption::None).await;
     // No program listens on this port.
     let address = Registry::start(RegistryMode::Plain).address.clone();
     let local = format!("{address}/shop:1");
@@ -120,7 +120,7 @@ async fn loaded_image_is_pulled_from_another_node() {
 
     let by_name = pull(&second, &local).await.unwrap();
     let distribution = second.images.inspect_distribution(&local.parse().unwrap(), None).await.unwrap();
-    let third = store_beside(&first, Damage::None).await;
+    let third = store_beside(&first, Corruption::None).await;
     let by_id = pull(&third, &format!("{local}@{}", expected.id)).await.unwrap();
 
     assert_eq!((by_name.id, by_id.id), (expected.id, expected.id));
@@ -142,7 +142,7 @@ async fn pull_by_digest_changes_the_meaning_of_no_name() {
     first.load(docker_archive(&[(&[&format!("{address}/bank:1")], &[bank])])).await.unwrap();
     first.images.tag("shop:1", &name.parse().unwrap()).await.unwrap();
     let shop = first.images.inventory().tagged[&name];
-    let second = store_beside(&first, Damage::None).await;
+    let second = store_beside(&first, Corruption::None).await;
 
     for other in ["bank:1", "unused:1"] {
         pull(&second, &format!("{address}/{other}@{}", shop.id)).await.unwrap();
@@ -171,7 +171,7 @@ async fn pulled_image_needs_no_registry_on_further_nodes() {
     let pinned = format!("{}/shop:all@{}", registry.address, Digest::of(index.to_string().as_bytes()));
     let expected = pull(&first, &pinned).await.unwrap();
     drop(registry);
-    let second = store_beside(&first, Damage::None).await;
+    let second = store_beside(&first, Corruption::None).await;
 
     let image = pull(&second, &pinned).await.unwrap();
 
@@ -192,14 +192,14 @@ async fn damaged_content_of_a_node_is_not_used() {
     registry.push(&sample(), "shop:1", &[]);
     let name = format!("{}/shop:1", registry.address);
     pull(&first, &name).await.unwrap();
-    let second = store_beside(&first, Damage::Layers).await;
+    let second = store_beside(&first, Corruption::Layers).await;
 
     let image = pull(&second, &name).await.unwrap();
 
     assert_eq!(fs::read(image.layers[0].join("name")).unwrap(), b"shop");
     second.assert_clean(2);
     drop(registry);
-    let third = store_beside(&first, Damage::Layers).await;
+    let third = store_beside(&first, Corruption::Layers).await;
     let pinned = first.images.inspect(&name).unwrap().repo_digests[0].clone();
     let error = pull(&third, &pinned).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Unavailable, "{error:?}");
