@@ -44,6 +44,17 @@ impl Root {
     /// during packing is truncated to its initial size, and one that shrinks is padded with zeros. Files that are
     /// removed meanwhile are skipped, as are sockets.
     pub fn pack(&self, path: &Path, packing: PackOptions, out: impl Write) -> Result<(), Error> {
+        self.pack_with_time(path, packing, None, out)
+    }
+
+    /// As [`Root::pack`]; with `mtime_seconds`, all entries have that modification time.
+    pub fn pack_with_time(
+        &self,
+        path: &Path,
+        packing: PackOptions,
+        mtime_seconds: Option<i64>,
+        out: impl Write,
+    ) -> Result<(), Error> {
         let PackOptions { top, mounts } = packing;
         let location = self.locate(path)?;
         let name = base_name(path);
@@ -54,7 +65,7 @@ impl Root {
         };
         let mut writer = TarWriter::new(out);
         walk(&location, path, mounts == MountPolicy::Cross, &mut |visited| {
-            pack_one(&mut writer, visited, prefix, self.overlay)
+            pack_one(&mut writer, visited, prefix, self.overlay, mtime_seconds)
         })?;
         writer.finish().map_err(Error::Write)
     }
@@ -65,12 +76,14 @@ fn pack_one<W: Write>(
     visited: &VisitedFile<'_>,
     prefix: Option<&[u8]>,
     overlay: OverlayAttributes,
+    mtime_seconds: Option<i64>,
 ) -> Result<(), Error> {
     if prefix.is_none() && visited.path.is_empty() {
         return Ok(());
     }
     let Some((mut entry, file)) = visited.read_entry_with(overlay)? else { return Ok(()) };
     prefix_paths(&mut entry, prefix);
+    entry.mtime = mtime_seconds.map_or(entry.mtime, |seconds| (seconds, 0));
     writer.write_header(&entry).map_err(Error::Write)?;
     match file {
         None => Ok(()),
