@@ -39,6 +39,8 @@ pub struct Progress {
 pub enum Aux {
     Built(Built),
     Pushed(Pushed),
+    /// The progress of a build in the protocol of BuildKit: a `StatusResponse` in base64.
+    Trace(String),
 }
 
 /// The result of a build.

@@ -14,7 +14,7 @@ pub mod ping {
     pub const CONTENT_TYPE: &str = "text/plain; charset=utf-8";
     /// The headers beside those of every response.
     pub const HEADERS: [(&str, &str); 3] = [
-        ("Builder-Version", "1"),
+        ("Builder-Version", "2"),
         ("Cache-Control", "no-cache, no-store, must-revalidate"),
         ("Pragma", "no-cache"),
     ];

@@ -22,7 +22,7 @@ async fn ping_tells_the_version_and_the_place_in_the_cluster() {
     assert_eq!(get.header("api-version"), "1.50");
     assert_eq!(get.header("docker-experimental"), "false");
     assert_eq!(get.header("ostype"), "linux");
-    assert_eq!(get.header("builder-version"), "1");
+    assert_eq!(get.header("builder-version"), "2");
     assert_eq!(get.header("cache-control"), "no-cache, no-store, must-revalidate");
     assert_eq!(get.header("content-type"), "text/plain; charset=utf-8");
     assert_eq!(get.header("swarm"), "inactive");
