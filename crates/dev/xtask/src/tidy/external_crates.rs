@@ -5,7 +5,7 @@ use super::{Rule, Severity, Violation};
 
 pub const RULE: Rule = Rule {
     name: "external crates",
-    description: "an external crate that shapes the code around it is used by few: prost and its generated code in `wire`, \
+    description: "an external crate that shapes the code around it is used by few: prost and its generated code in `wire` and `buildkit-wire`, \
            raft and its protobuf in `consensus`, system calls in the crates for kernel features; others use our own types",
     severity: Severity::Error,
     check,
@@ -13,7 +13,7 @@ pub const RULE: Rule = Rule {
 
 /// External crates, and the crates of ours that may use them.
 const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
-    (&["prost", "tonic-prost", "tonic-prost-build", "protox"], &["wire"]),
+    (&["prost", "tonic-prost", "tonic-prost-build", "protox"], &["wire", "buildkit-wire"]),
     (&["raft", "protobuf", "slog"], &["consensus"]),
     (
         &["nix"],

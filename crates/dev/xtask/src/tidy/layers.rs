@@ -31,6 +31,7 @@ const TABLE: &[(&str, &[&str])] = &[
     ("explanation", &["model", "store", "orchestrator", "scheduler"]),
     ("authorization", &["image-reference", "route", "model", "store", "placeholder"]),
     ("wire", &["format-version", "image-reference", "model", "store"]),
+    ("buildkit-wire", &[]),
     ("identity", &["format-version", "mutant", "file-system", "atomic-file", "wire"]),
     ("dockerfile", &["format"]),
     ("engine-json", &["model", "format"]),

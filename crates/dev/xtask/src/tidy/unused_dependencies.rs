@@ -12,7 +12,8 @@ pub const RULE: Rule = Rule {
 };
 
 /// Dependencies that only generated code uses.
-const USED_BY_GENERATED_CODE: &[(&str, &str)] = &[("wire", "tonic-prost"), ("wire", "prost")];
+const USED_BY_GENERATED_CODE: &[(&str, &str)] =
+    &[("wire", "tonic-prost"), ("wire", "prost"), ("buildkit-wire", "tonic-prost")];
 
 fn check(repository: &Repository) -> Vec<Violation> {
     let mut violations = Vec::new();
