@@ -59,10 +59,11 @@ def service(secret_id: str, config_id: str) -> list[Case]:
         kept("TaskTemplate", ForceUpdate=2, Runtime="container", LogDriver=LOG_DRIVER),
         kept("TaskTemplate.Resources", Limits={"NanoCPUs": SECOND, "MemoryBytes": 64 * MIB, "Pids": 9}),
         kept("TaskTemplate.Resources.Reservations", NanoCPUs=SECOND, MemoryBytes=32 * MIB),
-        kept("TaskTemplate.Resources.Reservations", GenericResources=GENERIC_RESOURCES[1:]),
-        refused(
-            "TaskTemplate.Resources.Reservations.GenericResources", GENERIC_RESOURCES[:1], "Named Generic Resources"
-        ),
+        kept("TaskTemplate.Resources.Reservations", GenericResources=GENERIC_RESOURCES),
+        kept("TaskTemplate.Resources", Limits={"MemoryBytes": 64 * MIB}, SwapBytes=MIB, MemorySwappiness=10),
+        refused("TaskTemplate.Resources.SwapBytes", MIB, "needs a memory limit"),
+        refused("TaskTemplate.Resources.SwapBytes", -2),
+        refused("TaskTemplate.Resources.MemorySwappiness", 101),
         kept("TaskTemplate.RestartPolicy", Condition="on-failure", Delay=SECOND, MaxAttempts=2, Window=9 * SECOND),
         kept("TaskTemplate.Placement", Constraints=["node.labels.a==b"], MaxReplicas=2),
         kept("TaskTemplate.Placement", Preferences=[{"Spread": {"SpreadDescriptor": "node.labels.a"}}]),

@@ -1,6 +1,6 @@
 //! Resource limits and reservations of tasks, and resources of nodes.
 
-use model::Invalid;
+use model::{Invalid, SwapLimit};
 use serde::{Deserialize, Serialize};
 
 use crate::omitempty::empty;
@@ -13,6 +13,12 @@ pub struct Resources {
     pub limits: Option<Limits>,
     #[serde(skip_serializing_if = "empty")]
     pub reservations: Option<Reservations>,
+    /// Bytes of swap in addition to the memory limit; -1 means unlimited.
+    #[serde(skip_serializing_if = "empty")]
+    pub swap_bytes: Option<i64>,
+    /// From 0 to 100; -1 selects that of the node.
+    #[serde(skip_serializing_if = "empty")]
+    pub memory_swappiness: Option<i64>,
 }
 
 /// Resource limits of a task; 0 means unlimited.
@@ -103,19 +109,31 @@ impl From<&model::Platform> for Platform {
 impl TryFrom<Resources> for model::Resources {
     type Error = Invalid;
 
-    fn try_from(Resources { limits, reservations }: Resources) -> Result<Self, Invalid> {
+    fn try_from(resources: Resources) -> Result<Self, Invalid> {
+        let Resources { limits, reservations, swap_bytes, memory_swappiness } = resources;
+        for (field, value) in [("SwapBytes", swap_bytes), ("MemorySwappiness", memory_swappiness)] {
+            if let Some(value @ ..-1) = value {
+                return Err(Invalid::because(format!(
+                    "invalid {field} {value}: the only negative value is -1"
+                )));
+            }
+        }
         Ok(Self {
             limits: limits.map(model::Limits::try_from).transpose()?,
             reservations: reservations.map(model::Reservations::try_from).transpose()?,
+            swap: swap_bytes.map(SwapLimit::from_signed),
+            swappiness: memory_swappiness.and_then(|value| u64::try_from(value).ok()),
         })
     }
 }
 
 impl From<&model::Resources> for Resources {
-    fn from(model::Resources { limits, reservations }: &model::Resources) -> Self {
+    fn from(model::Resources { limits, reservations, swap, swappiness }: &model::Resources) -> Self {
         Self {
             limits: limits.as_ref().map(Limits::from),
             reservations: reservations.as_ref().map(Reservations::from),
+            swap_bytes: swap.map(SwapLimit::to_signed),
+            memory_swappiness: swappiness.map(saturating_i64),
         }
     }
 }

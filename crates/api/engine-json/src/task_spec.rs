@@ -149,7 +149,7 @@ impl TryFrom<RestartPolicy> for model::RestartPolicy {
             condition,
             delay: delay.map(|delay| duration(delay, "TaskSpec: restart-delay")).transpose()?,
             max_attempts: max_attempts.unwrap_or(0),
-            window: duration(window.unwrap_or(0), "TaskSpec: restart-window")?,
+            window: window.map(|window| duration(window, "TaskSpec: restart-window")).transpose()?,
         })
     }
 }
@@ -166,7 +166,7 @@ impl From<&model::RestartPolicy> for RestartPolicy {
             condition: condition.into(),
             delay: delay.map(nanoseconds),
             max_attempts: Some(*max_attempts),
-            window: (!window.is_zero()).then(|| nanoseconds(*window)),
+            window: window.map(nanoseconds),
         }
     }
 }

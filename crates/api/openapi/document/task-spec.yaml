@@ -164,6 +164,8 @@ components:
       properties:
         Limits: {$ref: '#/components/schemas/Limits'}
         Reservations: {$ref: '#/components/schemas/Reservations'}
+        SwapBytes: {type: integer, description: Bytes of swap in addition to the memory limit; -1 means unlimited.}
+        MemorySwappiness: {type: integer, description: From 0 to 100; -1 selects that of the node.}
 
     Limits:
       type: object

@@ -126,6 +126,14 @@ pub fn host(text: &str) -> Result<String> {
     Ok(format!("{name}:{without_brackets}"))
 }
 
+/// Parses a size, or -1 for unlimited.
+pub(crate) fn swap(text: &str) -> Result<i64> {
+    match text {
+        "-1" => Ok(-1),
+        text => format::size::parse(text).map_err(|error| crate::InvalidFlag::new(error.to_string())),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -85,7 +85,7 @@ pub use port_label::{
     CLIENT_ADDRESS, ForwardingMode, PORT_TIMEOUT_NAMES, PortTimeouts, ProxyProtocolVersion, port_label,
     preserves_client_address,
 };
-pub use resources::{GenericResource, Limits, Reservations, ReservedResources, Resources};
+pub use resources::{GenericResource, Limits, Reservations, ReservedResources, Resources, SwapLimit};
 pub use restart::{RestartCondition, RestartPolicy};
 pub use route::LabelFormat;
 pub use route_labels::{RouteLabels, STACK_LABEL};

@@ -1,6 +1,6 @@
 //! Resource limits and reservations of tasks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{Invalid, NodeDescription};
 
@@ -8,12 +8,39 @@ use crate::{Invalid, NodeDescription};
 const NANO_CPUS_MIN: u64 = 1_000_000;
 /// The minimum memory limit or reservation, as in Docker.
 const MEMORY_BYTES_MIN: u64 = 4 << 20;
+const SWAPPINESS_MAX: u64 = 100;
 
 /// The resource requirements of a task.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Resources {
     pub limits: Option<Limits>,
     pub reservations: Option<Reservations>,
+    /// Absent means as much as the memory limit.
+    pub swap: Option<SwapLimit>,
+    /// The kernel's preference for swapping, from 0 to 100; absent means that of the node.
+    pub swappiness: Option<u64>,
+}
+
+/// The swap that a task may use in addition to its memory limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SwapLimit {
+    Unlimited,
+    Bytes(u64),
+}
+
+impl SwapLimit {
+    /// Converts a number of bytes; a negative one means unlimited.
+    pub fn from_signed(bytes: i64) -> Self {
+        u64::try_from(bytes).map_or(Self::Unlimited, Self::Bytes)
+    }
+
+    /// Returns the number of bytes, or -1 for unlimited.
+    pub fn to_signed(self) -> i64 {
+        match self {
+            Self::Unlimited => -1,
+            Self::Bytes(bytes) => i64::try_from(bytes).unwrap_or(i64::MAX),
+        }
+    }
 }
 
 /// The resource limits of a task; 0 means unlimited.
@@ -36,7 +63,7 @@ pub struct Reservations {
 }
 
 /// A generic resource, which nodes declare.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum GenericResource {
     /// One item of a kind, identified by a name.
     Named {
@@ -49,6 +76,11 @@ pub enum GenericResource {
 }
 
 impl GenericResource {
+    /// Returns `true` for an item with a name.
+    pub fn is_named(&self) -> bool {
+        matches!(self, Self::Named { .. })
+    }
+
     /// Returns the kind and the number of items; a named resource is one item.
     pub fn amount(&self) -> (&str, i64) {
         match self {
@@ -83,6 +115,16 @@ impl GenericResource {
 }
 
 impl Reservations {
+    /// Returns the number of generic items by kind.
+    pub fn generic_counts(&self) -> BTreeMap<&str, i64> {
+        let mut counts = BTreeMap::<&str, i64>::new();
+        for (kind, count) in self.generic.iter().map(GenericResource::amount) {
+            let total = counts.entry(kind).or_default();
+            *total = total.saturating_add(count);
+        }
+        counts
+    }
+
     /// Returns `true` if nothing is reserved.
     pub fn is_empty(&self) -> bool {
         self.nano_cpus == 0 && self.memory_bytes == 0 && self.generic.is_empty()
@@ -97,6 +139,8 @@ pub struct ReservedResources {
     pub memory_bytes: u64,
     /// The reserved number of items by kind.
     pub generic: BTreeMap<String, i64>,
+    /// The named items among them, as far as they are known.
+    named: BTreeSet<GenericResource>,
 }
 
 impl ReservedResources {
@@ -108,6 +152,17 @@ impl ReservedResources {
             let reserved = self.generic.entry(kind.to_owned()).or_default();
             *reserved = reserved.saturating_add(count);
         }
+        self.add_names(&task.generic);
+    }
+
+    /// Records which named items a task has got for its reservations.
+    pub fn add_names(&mut self, assigned: &[GenericResource]) {
+        self.named.extend(assigned.iter().filter(|resource| resource.is_named()).cloned());
+    }
+
+    /// Returns `true` if the node has a named item, and no task has it.
+    pub fn is_free(&self, node: &NodeDescription, item: &GenericResource) -> bool {
+        node.generic.contains(item) && !self.named.contains(item)
     }
 
     /// Returns `true` if the node has enough unreserved resources for another task.
@@ -117,7 +172,8 @@ impl ReservedResources {
         };
         has_room(task.nano_cpus, self.nano_cpus, node.nano_cpus)
             && has_room(task.memory_bytes, self.memory_bytes, node.memory_bytes)
-            && task.generic.iter().map(GenericResource::amount).all(|(kind, count)| {
+            && task.generic.iter().all(|resource| !resource.is_named() || self.is_free(node, resource))
+            && task.generic_counts().into_iter().all(|(kind, count)| {
                 let available = GenericResource::total(&node.generic, kind);
                 self.generic.get(kind).copied().unwrap_or(0).saturating_add(count) <= available
             })
@@ -125,20 +181,41 @@ impl ReservedResources {
 }
 
 impl Resources {
-    pub(crate) fn validate(&self) -> Result<(), Invalid> {
-        for resource in self.reservations.iter().flat_map(|reservations| &reservations.generic) {
-            match resource {
-                GenericResource::Named { kind, value } => {
-                    return Err(Invalid::because(format!(
-                        "invalid generic-resource request `{kind}={value}`, Named Generic Resources is not supported \
-                         for service create or update: ask for a number of {kind}"
-                    )));
-                }
-                GenericResource::Discrete { kind, value } if *value < 0 => {
-                    return Err(Invalid::because(format!("cannot ask for negative resource {kind}")));
-                }
-                GenericResource::Discrete { .. } => {}
+    /// Returns `true` if the swap limit or the swappiness is set.
+    pub fn configures_swap(&self) -> bool {
+        self.swap.is_some() || self.swappiness.is_some()
+    }
+
+    /// Returns `true` if a generic resource is reserved by its name.
+    pub fn reserves_by_name(&self) -> bool {
+        self.reserved_generic().any(GenericResource::is_named)
+    }
+
+    fn reserved_generic(&self) -> impl Iterator<Item = &GenericResource> {
+        self.reservations.iter().flat_map(|reservations| &reservations.generic)
+    }
+
+    fn validate_swap(&self) -> Result<(), Invalid> {
+        let has_memory_limit = self.limits.as_ref().is_some_and(|limits| limits.memory_bytes != 0);
+        if matches!(self.swap, Some(SwapLimit::Bytes(_))) && !has_memory_limit {
+            return Err(Invalid::because(
+                "a swap limit needs a memory limit: set --limit-memory, or --memory-swap -1 for unlimited swap",
+            ));
+        }
+        match self.swappiness {
+            Some(value) if value > SWAPPINESS_MAX => {
+                Err(Invalid::because(format!("invalid MemorySwappiness {value}: use 0 to {SWAPPINESS_MAX}")))
             }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    pub(crate) fn validate(&self) -> Result<(), Invalid> {
+        self.validate_swap()?;
+        if let Some((kind, _)) =
+            self.reserved_generic().map(GenericResource::amount).find(|(_, count)| *count < 0)
+        {
+            return Err(Invalid::because(format!("cannot ask for negative resource {kind}")));
         }
         let limits = self.limits.iter().map(|limits| (limits.nano_cpus, limits.memory_bytes));
         let reserved =
@@ -195,16 +272,18 @@ mod tests {
     }
 
     #[test]
-    fn resources_are_asked_for_by_number() {
+    fn resources_are_asked_for_by_number_or_name() {
         for (requested, refusal) in [
             (counted("gpu", 2), None),
             (counted("gpu", -1), Some("cannot ask for negative resource gpu")),
-            (named("gpu", "card1"), Some("Named Generic Resources is not supported")),
+            (named("gpu", "card1"), None),
         ] {
             let reservations = Some(Reservations { generic: vec![requested], ..Reservations::default() });
 
-            let refused =
-                Resources { limits: None, reservations }.validate().err().map(|error| error.to_string());
+            let refused = Resources { reservations, ..Resources::default() }
+                .validate()
+                .err()
+                .map(|error| error.to_string());
 
             assert_eq!(refused.is_some(), refusal.is_some(), "{refused:?}");
             assert!(refusal.is_none_or(|text| refused.unwrap().contains(text)));

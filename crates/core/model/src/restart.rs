@@ -10,18 +10,23 @@ pub struct RestartPolicy {
     pub delay: Option<Duration>,
     /// The maximum number of restarts within the window; 0 means unlimited.
     pub max_attempts: u64,
-    /// The period over which restarts are counted; zero means forever.
-    pub window: Duration,
+    /// The period over which restarts are counted; absent or zero means forever.
+    pub window: Option<Duration>,
 }
 
 impl RestartPolicy {
     /// The default restart delay, as in Swarm.
     pub const DELAY_DEFAULT: Duration = Duration::from_secs(5);
+
+    /// Returns the window, unless restarts are counted forever.
+    pub fn finite_window(&self) -> Option<Duration> {
+        self.window.filter(|window| !window.is_zero())
+    }
 }
 
 impl Default for RestartPolicy {
     fn default() -> Self {
-        Self { condition: RestartCondition::Any, delay: None, max_attempts: 0, window: Duration::ZERO }
+        Self { condition: RestartCondition::Any, delay: None, max_attempts: 0, window: None }
     }
 }
 

@@ -1,7 +1,7 @@
 //! The features that managers of earlier releases would skip or lose, and the checks that keep them out of the log
 //! until all managers support them.
 
-use model::{FormatVersion, Labels, Node, NodeId, Role, Service, ServiceSpec};
+use model::{FormatVersion, Labels, Node, NodeId, Role, Service, ServiceSpec, TaskSpec};
 
 use crate::{Change, Key, Object, View};
 
@@ -20,6 +20,10 @@ pub enum Feature {
     Fencing,
     /// A manager without it serves the routes in Traefik's labels with less protection.
     StrictTraefik,
+    /// A manager without it drops the swap limit and the swappiness of services.
+    Swap,
+    /// A manager without it assigns any item of the kind.
+    NamedReservations,
 }
 
 impl Feature {
@@ -28,7 +32,11 @@ impl Feature {
         match self {
             Self::Users | Self::ImageRegistry => FormatVersion::V2,
             Self::Routes => FormatVersion::V3,
-            Self::VolumeBindings | Self::Fencing | Self::StrictTraefik => FormatVersion::V4,
+            Self::VolumeBindings
+            | Self::Fencing
+            | Self::StrictTraefik
+            | Self::Swap
+            | Self::NamedReservations => FormatVersion::V4,
         }
     }
 
@@ -40,6 +48,8 @@ impl Feature {
             Self::VolumeBindings => "binding volumes",
             Self::Fencing => "fencing",
             Self::StrictTraefik => "reading the labels of Traefik strictly",
+            Self::Swap => "configuring the swap of services",
+            Self::NamedReservations => "reserving generic resources by name",
         }
     }
 }
@@ -73,6 +83,10 @@ impl Object {
             Self::Cluster(cluster) if model::is_traefik_strict(&cluster.spec.labels) => {
                 Some(Feature::StrictTraefik)
             }
+            Self::Service(service) if specs(service).any(|spec| resource_feature(&spec.task).is_some()) => {
+                specs(service).find_map(|spec| resource_feature(&spec.task))
+            }
+            Self::Spec(spec) if resource_feature(&spec.task).is_some() => resource_feature(&spec.task),
             Self::Certificate(_) => Some(Feature::Routes),
             Self::Cluster(cluster) if cluster.acme_account.is_some() => Some(Feature::Routes),
             Self::Service(service) if specs(service).any(|spec| spec.endpoint.route_format.is_some()) => {
@@ -100,6 +114,14 @@ impl Object {
 /// Returns the spec of a service, and the one that it would have after a rollback.
 fn specs(service: &Service) -> impl Iterator<Item = &ServiceSpec> {
     service.previous.iter().map(|previous| &previous.0).chain([&service.spec])
+}
+
+fn resource_feature(task: &TaskSpec) -> Option<Feature> {
+    let resources = task.resources.as_ref()?;
+    if resources.configures_swap() {
+        return Some(Feature::Swap);
+    }
+    resources.reserves_by_name().then_some(Feature::NamedReservations)
 }
 
 fn is_strict(endpoint: &model::EndpointSpec) -> bool {

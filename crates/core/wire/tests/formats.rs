@@ -11,13 +11,14 @@ use store::Feature;
 /// The fields, enum values and calls of `proto/`, as `build.rs` lists them.
 const DECLARED: &str = include_str!(concat!(env!("OUT_DIR"), "/declarations.txt"));
 /// The features, by their names in the headings of `proto/formats/`.
-const FEATURES: [Feature; 6] = [
+const FEATURES: [Feature; 7] = [
     Feature::Users,
     Feature::ImageRegistry,
     Feature::Routes,
     Feature::VolumeBindings,
     Feature::Fencing,
     Feature::StrictTraefik,
+    Feature::Swap,
 ];
 
 /// Returns the lines of `proto/formats/`, each with its version and the heading above it.

@@ -394,7 +394,7 @@ fn apply_restart_word(policy: &mut RestartPolicy, key: &str, value: &str) {
         ("restart", "any") => policy.condition = RestartCondition::Any,
         ("delay", time) => policy.delay = Some(seconds(time)),
         ("attempts", count) => policy.max_attempts = number(count),
-        ("window", time) => policy.window = seconds(time),
+        ("window", time) => policy.window = Some(seconds(time)),
         _ => panic!("restart: {key}={value}"),
     }
 }
@@ -403,6 +403,7 @@ fn apply_task_word(task: &mut TaskSpec, key: &str, value: &str) {
     match key {
         "cpu" => reservations_mut(task).nano_cpus = nano_cpus(value),
         "mem" => reservations_mut(task).memory_bytes = bytes(value),
+        "swappiness" => task.resources.get_or_insert_default().swappiness = Some(number(value)),
         "gpu" => reservations_mut(task).generic.push(gpu(value)),
         "where" => task.placement.get_or_insert_default().constraints.push(value.replace('_', " ")),
         "spread" => task.placement.get_or_insert_default().spread.push(value.into()),

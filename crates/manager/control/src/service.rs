@@ -231,12 +231,18 @@ impl Control {
 /// Returns `true` if both specs result in the same tasks. The placement is not compared: tasks on nodes that still
 /// match may stay, and the orchestrator moves the others.
 pub(crate) fn has_same_tasks(a: &ServiceSpec, b: &ServiceSpec) -> bool {
-    let without_placement = |spec: &ServiceSpec| TaskSpec { placement: None, ..spec.task.clone() };
+    let normalized = |spec: &ServiceSpec| {
+        let mut task = TaskSpec { placement: None, ..spec.task.clone() };
+        if let Some(policy) = &mut task.restart {
+            policy.window = policy.finite_window();
+        }
+        task
+    };
     let (one, other) = (&a.endpoint, &b.endpoint);
     // Routes concern tasks only through the ingress network.
     (one.mode, &one.ports, one.needs_ingress_network())
         == (other.mode, &other.ports, other.needs_ingress_network())
-        && without_placement(a) == without_placement(b)
+        && normalized(a) == normalized(b)
         // Nodes read the timeout from the template of a task.
         && model::fencing_timeout(&a.labels) == model::fencing_timeout(&b.labels)
 }

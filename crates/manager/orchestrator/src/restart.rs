@@ -107,7 +107,7 @@ fn restart_count(view: &View, slot: &Slot, task: &Task, policy: &RestartPolicy) 
     let restarts = chain.iter().zip(&chain[1..]).filter(|(restart, old)| {
         delays = delays.saturating_add(delayed_start::restart_delay(view, old, restart));
         let age = end.duration_since(restart.meta.created_at).saturating_sub(delays);
-        policy.window.is_zero() || age < policy.window
+        policy.finite_window().is_none_or(|window| age < window)
     });
     restarts.count() as u64
 }

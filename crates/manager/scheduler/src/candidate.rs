@@ -39,6 +39,10 @@ impl ResourceUsage {
         self.reserved.add(&request.reservations);
         self.host_ports.extend(request.host_ports.iter().copied());
     }
+
+    pub(crate) fn add_names(&mut self, assigned: &[GenericResource]) {
+        self.reserved.add_names(assigned);
+    }
 }
 
 impl Candidate {
@@ -75,7 +79,12 @@ impl Candidate {
             used.memory_bytes,
             node.memory_bytes,
         );
-        let generic = requested.generic.iter().map(GenericResource::amount).map(|(kind, requested)| {
+        let named = requested.generic.iter().filter_map(|item| {
+            let GenericResource::Named { kind, value } = item else { return None };
+            let (used, total) = (!used.is_free(node, item), node.generic.contains(item));
+            Some(Shortage::of(&format!("{kind}={value}"), "--generic-resource", 1, used.into(), total.into()))
+        });
+        let generic = requested.generic_counts().into_iter().map(|(kind, requested)| {
             let total = GenericResource::total(&node.generic, kind);
             let used = used.generic.get(kind).copied().unwrap_or(0);
             let [requested, used, total] =
@@ -85,6 +94,7 @@ impl Candidate {
         [cpus, memory]
             .into_iter()
             .chain(generic)
+            .chain(named)
             .filter(|shortage| shortage.requested > shortage.free)
             .collect()
     }

@@ -8,6 +8,7 @@ mod platform;
 mod plugin;
 mod ready;
 mod resource;
+mod swap;
 mod volume;
 
 use store::View;
@@ -59,6 +60,7 @@ pub(crate) const FILTERS: &[&dyn Filter] = &[
     &resource::Resource,
     &plugin::Plugin,
     &fencing::Fencing,
+    &swap::Swap,
     &constraint::Constraints,
     &platform::Platforms,
     &host_port::HostPorts,

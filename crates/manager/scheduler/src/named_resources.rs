@@ -29,8 +29,10 @@ impl NamedResources {
             return Vec::new();
         };
         let used = self.assigned.entry(node).or_insert_with(|| assigned_on(view, node));
-        let mut assigned = Vec::new();
-        for (kind, count) in reserved.iter().map(GenericResource::amount) {
+        let (mut assigned, counted): (Vec<_>, Vec<_>) =
+            reserved.iter().cloned().partition(GenericResource::is_named);
+        used.extend(assigned.iter().filter_map(named));
+        for (kind, count) in counted.iter().map(GenericResource::amount) {
             let mut names = description
                 .generic
                 .iter()

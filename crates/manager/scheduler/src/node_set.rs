@@ -186,6 +186,7 @@ impl<'a> NodeSet<'a> {
         for task in self.view.tasks_on_node(self.candidates[index].id) {
             if (self.uses_resources)(task) {
                 uses.add(requirements_of(&mut self.requirements, self.view, task.spec_id()));
+                uses.add_names(&task.generic);
             }
         }
         self.candidates[index].usage = Some(uses);
@@ -195,6 +196,16 @@ impl<'a> NodeSet<'a> {
     pub(crate) fn assign(&mut self, index: usize, request: &SchedulingRequest) -> NodeId {
         self.candidates[index].add_task(&request.resources);
         self.candidates[index].id
+    }
+
+    /// Records the named resources of a task that was assigned to a node.
+    pub(crate) fn add_names(&mut self, node: NodeId, assigned: &[model::GenericResource]) {
+        if !assigned.is_empty()
+            && let Some(usage) =
+                self.indexes.get(&node).and_then(|index| self.candidates[*index].usage.as_mut())
+        {
+            usage.add_names(assigned);
+        }
     }
 
     fn add_candidate(&mut self, id: NodeId) -> Option<usize> {

@@ -137,6 +137,7 @@ impl<'a> Pass<'a> {
         for (task, node) in tasks.into_iter().zip(nodes) {
             let volumes = if has_volumes { self.bind(&group, spec, task, node) } else { Vec::new() };
             let generic = self.named_resources.assign(self.view, node, spec);
+            self.node_set.add_names(node, &generic);
             let message = self.assigned_message.clone();
             self.decisions.push((TaskKey::of(task), Decision::Assign { node, generic, volumes, message }));
         }
@@ -155,6 +156,7 @@ impl<'a> Pass<'a> {
             match result {
                 Ok(node) => {
                     let generic = self.named_resources.assign(self.view, node, spec);
+                    self.node_set.add_names(node, &generic);
                     let message = self.confirmed_message.clone();
                     let decision = Decision::Assign { node, generic, volumes: Vec::new(), message };
                     self.decisions.push((TaskKey::of(task), decision));

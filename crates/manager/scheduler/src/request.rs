@@ -35,6 +35,7 @@ pub(crate) struct SchedulingRequest {
     pub(crate) volumes: Vec<VolumeRequirement>,
     /// Set if the node must stop the task when it has lost the managers.
     pub(crate) is_fenced: bool,
+    pub(crate) configures_swap: bool,
     /// The placement preferences, outermost first.
     pub(crate) spread: Vec<String>,
 }
@@ -52,6 +53,7 @@ impl SchedulingRequest {
             max_replicas: placement.max_replicas,
             volumes,
             is_fenced: model::fencing_timeout(&spec.service_labels).is_some(),
+            configures_swap: spec.task.resources.as_ref().is_some_and(model::Resources::configures_swap),
             spread: placement.spread,
         }
     }

@@ -208,7 +208,7 @@ fn devices(labels: &BTreeMap<String, String>) -> Vec<Device> {
 }
 
 fn resources(requirements: model::Resources) -> Resources {
-    let model::Resources { limits, reservations } = requirements;
+    let model::Resources { limits, reservations, swap, swappiness } = requirements;
     let Limits { nano_cpus, memory_bytes, pids } = limits.unwrap_or_default();
     // The scheduler alone regards reservations of CPUs.
     let Reservations { nano_cpus: _, memory_bytes: reserved_bytes, generic: _ } =
@@ -216,6 +216,12 @@ fn resources(requirements: model::Resources) -> Resources {
     let unless_zero = |value: u64| (value != 0).then_some(value);
     Resources {
         memory_bytes: unless_zero(memory_bytes),
+        // The limit of a container is for memory and swap together.
+        memory_swap_bytes: swap.map(|swap| match swap {
+            model::SwapLimit::Unlimited => -1,
+            model::SwapLimit::Bytes(_) => swap.to_signed().saturating_add_unsigned(memory_bytes),
+        }),
+        memory_swappiness: swappiness,
         memory_reservation_bytes: unless_zero(reserved_bytes),
         nano_cpus: unless_zero(nano_cpus),
         pids: unless_zero(pids),

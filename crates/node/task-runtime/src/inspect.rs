@@ -61,6 +61,8 @@ fn resources(assignment: &TaskAssignment, settings: &HostSettings) -> Resources 
     Resources {
         memory: limits.memory_bytes.map_or(0, signed),
         memory_reservation: limits.memory_reservation_bytes.map_or(0, signed),
+        memory_swap: limits.memory_swap_bytes.unwrap_or(0),
+        memory_swappiness: limits.memory_swappiness.map(signed),
         nano_cpus: limits.nano_cpus.map_or(0, signed),
         pids_limit: limits.pids.map(signed),
         ulimits: ulimits.map(engine_json::Ulimit::from).collect(),

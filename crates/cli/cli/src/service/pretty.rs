@@ -238,6 +238,14 @@ impl Page {
         if let Some(limits) = &resources.limits {
             part("Limits", limits.nano_cpus, limits.memory_bytes, limits.pids);
         }
+        match resources.swap_bytes {
+            Some(..0) => self.line(" Swap:\t\tunlimited"),
+            Some(bytes) => self.line(format!(" Swap:\t\t{}", size::binary(bytes))),
+            None => {}
+        }
+        if let Some(swappiness) = resources.memory_swappiness {
+            self.line(format!(" Swappiness:\t{swappiness}"));
+        }
     }
 
     fn health(&mut self, check: &Healthcheck) {

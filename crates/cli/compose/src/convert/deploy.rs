@@ -5,7 +5,7 @@ use engine_json::{
     Replicated, ReplicatedJob, Reservations, Resources, RestartPolicy, SpreadOver, UpdateConfig,
 };
 
-use super::device;
+use super::{device, swap};
 use crate::location::Problem;
 use crate::yaml::Node;
 
@@ -66,6 +66,8 @@ pub(super) fn resources(node: &Node, deploy: &Node) -> Result<Resources, Problem
         generic_resources,
     };
     Ok(Resources {
+        swap_bytes: swap::limit(node, limits.memory_bytes)?,
+        memory_swappiness: swap::swappiness(node)?,
         limits: (limits != Limits::default()).then_some(limits),
         reservations: (reservations != Reservations::default()).then_some(reservations),
     })

@@ -10,6 +10,7 @@ mod mount;
 mod network;
 mod routes;
 mod secret;
+mod swap;
 mod validation;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -150,6 +150,13 @@ const SERVICE_KEYS: &[Key] = &[
     supported("cpus", ValueSyntax::Scalar, "0.5", "`deploy.resources.limits.cpus`"),
     supported("mem_limit", ValueSyntax::Scalar, "64m", "`deploy.resources.limits.memory`"),
     supported("mem_reservation", ValueSyntax::Scalar, "32m", "`deploy.resources.reservations.memory`"),
+    supported("mem_swappiness", ValueSyntax::Number, "10", "from 0 to 100; has no effect with cgroup v2"),
+    supported(
+        "memswap_limit",
+        ValueSyntax::Scalar,
+        "-1",
+        "the limit of memory and swap together; -1 is unlimited",
+    ),
     supported("pids_limit", ValueSyntax::Number, "100", "`deploy.resources.limits.pids`"),
     supported(
         "gpus",
@@ -192,8 +199,6 @@ const SERVICE_KEYS: &[Key] = &[
     ignored("ipc", "each container has an IPC namespace of its own"),
     ignored("isolation", WINDOWS),
     ignored("mac_address", "containers get addresses that are free"),
-    ignored("mem_swappiness", LIMITS),
-    ignored("memswap_limit", LIMITS),
     ignored("oom_kill_disable", "without it a container could stop its whole node"),
     ignored("pid", "each container has a PID namespace of its own"),
     ignored("pull_policy", "`--resolve-image` says when a tag is looked up anew"),

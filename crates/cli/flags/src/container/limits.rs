@@ -1,6 +1,6 @@
 //! Flags for resource limits.
 
-use crate::text::{cpus, number, parse_bool};
+use crate::text::{cpus, number, parse_bool, swap};
 use crate::{InvalidFlag, Result, refuse, ulimit};
 use clap::Args;
 use container_json::{HostConfig, Resources};
@@ -164,12 +164,5 @@ impl LimitFlags {
         host.oom_score_adj = self.oom_score_adj.unwrap_or(0);
         host.shm_size = self.shm_size.unwrap_or(0);
         Ok(())
-    }
-}
-
-fn swap(text: &str) -> Result<i64> {
-    match text {
-        "-1" => Ok(-1),
-        text => size::parse(text).map_err(|error| InvalidFlag::new(error.to_string())),
     }
 }

@@ -152,3 +152,19 @@ fn the_fencing_timeout_is_a_label() {
         assert!(error.contains("use 5s to 24h"), "{value}: {error}");
     }
 }
+
+#[test]
+fn swap_settings_stay_until_they_are_changed() {
+    let before = edited("--limit-memory 64m --memory-swap 1k --memory-swappiness 0", PLAIN).to_string();
+
+    for (flags, expected) in [
+        ("--limit-memory 32m", json!([1024, 0])),
+        ("--memory-swap 0 --memory-swappiness 100", json!([0, 100])),
+        ("--memory-swap -1 --memory-swappiness -1", json!([-1, null])),
+        ("--limit-memory 0", json!([null, 0])),
+    ] {
+        let resources = &edited(flags, &before)["TaskTemplate"]["Resources"];
+
+        assert_eq!(json!([resources["SwapBytes"], resources["MemorySwappiness"]]), expected, "{flags}");
+    }
+}

@@ -122,6 +122,7 @@ impl CreateFlags {
                         generic_resources: self.generic_resource.clone(),
                         ..Reservations::default()
                     }),
+                    ..Resources::default()
                 }),
                 placement: Some(Placement {
                     constraints: self.constraint.clone(),

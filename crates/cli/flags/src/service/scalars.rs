@@ -1,6 +1,6 @@
 //! Flags with one value that `service create` and `service update` share.
 
-use crate::text::{cpus, pair};
+use crate::text::{cpus, pair, swap};
 use crate::{Result, refuse, shell_words};
 use clap::Args;
 use engine_json::{ContainerSpec, CredentialSpec, Replicated, ServiceSpec, TaskSpec};
@@ -53,6 +53,12 @@ pub struct ScalarFlags {
     /// Number of job tasks to run concurrently
     #[arg(long, value_name = "COUNT")]
     max_concurrent: Option<u64>,
+    /// Swap in addition to the memory limit; -1 is unlimited
+    #[arg(long, value_name = "BYTES", value_parser = swap, allow_negative_numbers = true)]
+    memory_swap: Option<i64>,
+    /// Memory swappiness, 0 to 100; -1 selects that of the node
+    #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(i64).range(-1..=100), allow_negative_numbers = true)]
+    memory_swappiness: Option<i64>,
     /// Tune the host's OOM preferences, -1000 to 1000
     #[arg(long, value_name = "SCORE", allow_negative_numbers = true)]
     oom_score_adj: Option<i64>,
@@ -176,6 +182,14 @@ impl ScalarFlags {
             limits.nano_cpus = self.limit_cpu.unwrap_or(limits.nano_cpus);
             limits.memory_bytes = self.limit_memory.unwrap_or(limits.memory_bytes);
             limits.pids = self.limit_pids.unwrap_or(limits.pids);
+        }
+        // The swap limit is removed with the memory limit, which it needs.
+        if self.memory_swap.is_some() || self.limit_memory == Some(0) {
+            task.resources.get_or_insert_default().swap_bytes = self.memory_swap;
+        }
+        if let Some(swappiness) = self.memory_swappiness {
+            task.resources.get_or_insert_default().memory_swappiness =
+                (swappiness >= 0).then_some(swappiness);
         }
         if self.reserve_cpu.is_some() || self.reserve_memory.is_some() {
             let reservations = task.resources.get_or_insert_default().reservations.get_or_insert_default();

@@ -1,14 +1,19 @@
 //! Conversion of resource limits and reservations.
 
-use model::{GenericResource, Reservations, Resources};
+use model::{GenericResource, Reservations, Resources, SwapLimit};
 
 use crate::field::{convert_list, convert_optional, required, to_messages, to_optional_message};
 use crate::{Error, pb};
 
 impl From<&Resources> for pb::Resources {
     fn from(resources: &Resources) -> Self {
-        let Resources { limits, reservations } = resources;
-        Self { limits: to_optional_message(limits), reservations: to_optional_message(reservations) }
+        let Resources { limits, reservations, swap, swappiness } = resources;
+        Self {
+            limits: to_optional_message(limits),
+            reservations: to_optional_message(reservations),
+            swap_bytes: swap.map(SwapLimit::to_signed),
+            swappiness: *swappiness,
+        }
     }
 }
 
@@ -16,10 +21,12 @@ impl TryFrom<pb::Resources> for Resources {
     type Error = Error;
 
     fn try_from(resources: pb::Resources) -> Result<Self, Error> {
-        let pb::Resources { limits, reservations } = resources;
+        let pb::Resources { limits, reservations, swap_bytes, swappiness } = resources;
         Ok(Self {
             limits: convert_optional(limits, "limits")?,
             reservations: convert_optional(reservations, "reservations")?,
+            swap: swap_bytes.map(SwapLimit::from_signed),
+            swappiness,
         })
     }
 }

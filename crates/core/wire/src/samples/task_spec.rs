@@ -131,14 +131,24 @@ fn resources() -> BoxedStrategy<Resources> {
     });
     let reservations = (any::<u64>(), any::<u64>(), generic())
         .prop_map(|(nano_cpus, memory_bytes, generic)| Reservations { nano_cpus, memory_bytes, generic });
-    (maybe(limits), maybe(reservations))
-        .prop_map(|(limits, reservations)| Resources { limits, reservations })
+    (
+        maybe(limits),
+        maybe(reservations),
+        maybe(any::<i64>().prop_map(model::SwapLimit::from_signed)),
+        any::<Option<u64>>(),
+    )
+        .prop_map(|(limits, reservations, swap, swappiness)| Resources {
+            limits,
+            reservations,
+            swap,
+            swappiness,
+        })
         .boxed()
 }
 
 fn restart() -> BoxedStrategy<RestartPolicy> {
     let condition = select(vec![RestartCondition::None, RestartCondition::OnFailure, RestartCondition::Any]);
-    (condition, maybe(span()), any::<u64>(), span())
+    (condition, maybe(span()), any::<u64>(), maybe(span()))
         .prop_map(|(condition, delay, max_attempts, window)| RestartPolicy {
             condition,
             delay,

@@ -32,7 +32,8 @@ impl Filter for Resource {
             return Reason::no_description();
         }
         let reasons: Vec<String> = shortages.iter().map(Shortage::to_string).collect();
-        let flags: Vec<&str> = shortages.iter().map(|shortage| shortage.flag).collect();
+        let mut flags: Vec<&str> = shortages.iter().map(|shortage| shortage.flag).collect();
+        flags.dedup();
         Reason::new(
             format!("has {}", reasons.join(" and ")),
             format!("lower {}, or add a node with that much free", flags.join(" and ")),

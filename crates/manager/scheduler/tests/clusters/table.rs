@@ -198,6 +198,35 @@ mod filtering {
     }
 
     #[test]
+    fn a_resource_that_is_reserved_by_name_is_that_one_or_none() {
+        let waits = "(no suitable node (insufficient resources on 1 node))";
+        let on_node = |services: &str| format!("node a gpu=card1 gpu=card2 | {services}");
+
+        places(&on_node("ml gpu=card2 : 1 pending"), "ml.1→a gpu=card2");
+        places(&on_node("ml gpu=1 gpu=card1 : 1 pending"), "ml.1→a gpu=card1 gpu=card2");
+        for services in [
+            "ml gpu=card3 : 1 pending",
+            "ml gpu=2 gpu=card1 : 1 pending",
+            "ml gpu=card1 : 1 pending | web gpu=1 : 1→a running gpu=card1",
+        ] {
+            places(&on_node(services), &format!("ml.1 {waits}"));
+        }
+        places(
+            &on_node("ml x2 gpu=card2 : 1 pending, 2 pending"),
+            &format!("ml.1→a gpu=card2 | ml.2 {waits}"),
+        );
+        places(
+            &on_node("ml gpu=1 : 1 pending | web gpu=card1 : 1 pending"),
+            &format!("ml.1→a gpu=card1 | web.1 {waits}"),
+        );
+    }
+
+    #[test]
+    fn node_of_an_earlier_release_gets_no_task_with_swap_settings() {
+        refuses("format=3", "format=4", "swappiness=0", "no support for swap settings on 1 node");
+    }
+
+    #[test]
     fn a_resource_that_has_a_name_is_free_when_its_task_has_ended() {
         let cluster_with =
             |task: &str| format!("node a gpu=card1 | ml gpu=1 : 1→a {task} gpu=card1, 1 pending");
