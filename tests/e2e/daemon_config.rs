@@ -149,7 +149,7 @@ fn clients_see_a_version_that_they_accept_and_an_id_that_outlives_the_daemon() {
     restart_with(&lab, r#"{"default-address-pools": [{"base": "10.200.0.0/16", "size": 24}]}"#);
 
     assert_eq!((id.len(), info("ID")), (36, id));
-    assert!(info("ServerVersion").starts_with("28.2.2+drover."));
+    assert!(info("ServerVersion").starts_with("29.5.0+drover."));
     assert_eq!(info("IndexServerAddress"), "https://index.docker.io/v1/");
     assert_eq!(info("DefaultAddressPools"), "[{10.200.0.0/16 24}]");
 }

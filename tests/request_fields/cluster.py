@@ -1,4 +1,4 @@
-"""The fields of requests about the cluster and its objects, in the API versions 1.24 to 1.50."""
+"""The fields of requests about the cluster and its objects, in the API versions 1.24 to 1.54."""
 
 from case import Case, header_only, kept, refused, used, warned
 from containers import BIND, HEALTHCHECK, MIB, MOUNTS, SECOND, ULIMITS

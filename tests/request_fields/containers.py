@@ -1,4 +1,4 @@
-"""The fields of requests about containers, volumes and networks, in the API versions 1.24 to 1.50."""
+"""The fields of requests about containers, volumes and networks, in the API versions 1.24 to 1.54."""
 
 from case import Case, Object, header_only, kept, refused, used, warned
 

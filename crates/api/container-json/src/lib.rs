@@ -28,6 +28,7 @@ mod stats;
 mod summary;
 mod top;
 mod update;
+mod usage_summary;
 mod volume;
 mod volume_copy;
 mod wait;
@@ -53,9 +54,10 @@ pub use stats::{
     BlkioEntry, BlkioStats, CpuStats, CpuUsage, MemoryStats, NetworkStats, PidsStats, Stats, StorageStats,
     ThrottlingData,
 };
-pub use summary::{Port, Summary, SummaryHostConfig, SummaryNetworks};
+pub use summary::{Port, Summary, SummaryHealth, SummaryHostConfig, SummaryNetworks};
 pub use top::Top;
 pub use update::{UpdateBody, UpdateResponse};
+pub use usage_summary::UsageSummary;
 pub use volume::{Volume, VolumeBody, VolumeImported, VolumeList, VolumeState, VolumeUsage};
 pub use volume_copy::{VolumeCopy, VolumeCopyList};
 pub use wait::{WaitError, WaitResponse};

@@ -17,6 +17,9 @@ pub struct Stats {
     pub name: String,
     #[serde(skip_serializing_if = "empty")]
     pub id: String,
+    /// The operating system, since API 1.52.
+    #[serde(skip_serializing_if = "empty")]
+    pub os_type: String,
     /// The time of this sample.
     pub read: Time,
     /// The time of the previous sample, [`Stats::precpu_stats`].

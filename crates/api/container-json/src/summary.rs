@@ -6,7 +6,7 @@ use engine_json::{Descriptor, Labels};
 use serde::{Deserialize, Serialize};
 
 use crate::omitempty::empty;
-use crate::{EndpointSettings, MountPoint};
+use crate::{EndpointSettings, Health, MountPoint};
 
 /// The description of a container in a list.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -39,8 +39,30 @@ pub struct Summary {
     /// The state in readable form, such as `Up 5 minutes`.
     pub status: String,
     pub host_config: SummaryHostConfig,
+    /// Since API 1.52.
+    #[serde(skip_serializing_if = "empty")]
+    pub health: Option<SummaryHealth>,
     pub network_settings: SummaryNetworks,
     pub mounts: Vec<MountPoint>,
+}
+
+/// The health of a container in a list.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct SummaryHealth {
+    /// `none`, `starting`, `healthy` or `unhealthy`.
+    pub status: String,
+    /// The number of consecutive failed checks.
+    pub failing_streak: i64,
+}
+
+impl From<Option<Health>> for SummaryHealth {
+    fn from(health: Option<Health>) -> Self {
+        match health {
+            Some(Health { status, failing_streak, log: _ }) => Self { status, failing_streak },
+            None => Self { status: "none".to_owned(), failing_streak: 0 },
+        }
+    }
 }
 
 /// A port of a container.

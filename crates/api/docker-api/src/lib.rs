@@ -20,6 +20,7 @@ mod ignored_input;
 mod json_array;
 mod masking;
 mod name_pattern;
+mod omitted_fields;
 mod permission;
 mod request;
 mod respond;

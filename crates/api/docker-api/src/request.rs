@@ -90,7 +90,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Version {
     type Rejection = std::convert::Infallible;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Self::Rejection> {
-        Ok(parts.extensions.get::<Self>().copied().unwrap_or(Self(ApiVersion::CURRENT)))
+        Ok(parts.extensions.get::<Self>().copied().unwrap_or(Self(ApiVersion::DEFAULT)))
     }
 }
 
@@ -238,7 +238,7 @@ fn decode_body<T: RequestBody>(parts: &Parts, bytes: &[u8]) -> Result<T, ApiErro
     }
     let body = engine_json::decode(bytes)?;
     if let Some(ignored) = parts.extensions.get::<IgnoredInput>() {
-        let version = parts.extensions.get::<Version>().map_or(ApiVersion::CURRENT, |version| version.0);
+        let version = parts.extensions.get::<Version>().map_or(ApiVersion::DEFAULT, |version| version.0);
         ignored.check_body(&body, bytes, version)?;
     }
     Ok(body)

@@ -3,6 +3,7 @@
 mod authorize;
 mod cross_origin;
 mod disconnect;
+mod event_format;
 mod revocation;
 
 use std::net::SocketAddr;
@@ -298,7 +299,10 @@ async fn handle_request(mut request: Request, client: &Client, api: &Api) -> Res
         Ok(()) if request.method() == Method::HEAD && !routes::has_head(request.uri().path()) => {
             routes::no_route_error(&request).into_response()
         }
-        Ok(()) => api.route(request, client).await,
+        Ok(()) => {
+            let media_type = event_format::negotiate(&request);
+            event_format::convert(api.route(request, client).await, media_type)
+        }
     };
     let headers = response.headers_mut();
     headers.insert("api-version", API_VERSION.clone());

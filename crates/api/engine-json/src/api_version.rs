@@ -28,8 +28,11 @@ pub enum InvalidVersion {
 }
 
 impl ApiVersion {
-    /// The latest supported version, which applies if a client requests none.
-    pub const CURRENT: Self = Self::new(1, 50);
+    /// The latest supported version.
+    pub const CURRENT: Self = Self::new(1, 54);
+    /// The version of requests that name none, and of Drover's own clients. Every release of Drover serves it, and
+    /// later versions lack fields that scripts read.
+    pub const DEFAULT: Self = Self::new(1, 50);
     /// The earliest supported version.
     pub const MIN: Self = Self::new(1, 24);
 
@@ -77,7 +80,7 @@ mod tests {
     fn versions_compare_by_number() {
         let version = |text: &str| text.parse::<ApiVersion>().and_then(ApiVersion::served);
 
-        assert_eq!(version("1.50"), Ok(ApiVersion::CURRENT));
+        assert_eq!(version("1.54"), Ok(ApiVersion::CURRENT));
         assert!(
             version("1.9")
                 .unwrap_err()
@@ -85,8 +88,8 @@ mod tests {
                 .contains("too old. Minimum supported API version is 1.24")
         );
         assert_eq!(
-            version("1.51").unwrap_err().to_string(),
-            "client version 1.51 is too new. Maximum supported API version is 1.50"
+            version("1.55").unwrap_err().to_string(),
+            "client version 1.55 is too new. Maximum supported API version is 1.54"
         );
         for bad in ["", "1", "1.", ".5", "1.x", "1.+5", "99999.1"] {
             assert!(matches!(version(bad), Err(InvalidVersion::Unreadable(_))), "{bad}");

@@ -20,7 +20,7 @@ pub struct ImageSummary {
     pub id: String,
     /// Labels of its configuration.
     pub labels: Option<Labels>,
-    /// Always empty.
+    /// The image of the container from which it was committed.
     pub parent_id: String,
     /// Names with digests.
     pub repo_digests: Vec<String>,
@@ -51,7 +51,7 @@ pub struct ImageInspect {
     pub repo_tags: Vec<String>,
     /// Names with digests.
     pub repo_digests: Vec<String>,
-    /// Always empty.
+    /// The image of the container from which it was committed.
     pub parent: String,
     /// The comment of its build.
     pub comment: String,
@@ -114,8 +114,9 @@ pub struct ImageManifest {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct ManifestSize {
-    /// What is stored as it was transferred. Layers are only stored unpacked.
+    /// The manifest, the configuration and the packed layers, as they are transferred.
     pub content: i64,
+    /// What is on disk, where layers are only stored unpacked.
     pub total: i64,
 }
 

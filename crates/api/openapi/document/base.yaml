@@ -1,14 +1,14 @@
 openapi: 3.1.0
 info:
   title: Drover Engine API
-  version: '1.50'
+  version: '1.54'
   license: {name: Apache-2.0, identifier: Apache-2.0}
   description: >-
     The Docker Engine API as Drover serves it, and Drover's own operations, which are marked with `x-drover-extension`.
     `x-drover-role` is the role that a user needs for an operation.
 
 
-    Each path may have a prefix from `/v1.24` to `/v1.50`. Names of images contain slashes, which need no escaping.
+    Each path may have a prefix from `/v1.24` to `/v1.54`. Names of images contain slashes, which need no escaping.
     In requests, names of fields may have any case, and null stands for an absent field. Integers have up to 64 bits.
     Later versions may add fields to responses. A response may have `Warning` headers with messages for the user.
 
@@ -17,7 +17,7 @@ info:
     frames: a byte for the stream (1 for standard output, 2 for standard error), three zeros, the length as a big-endian
     number of four bytes, and the data.
 servers:
-  - url: /v1.50
+  - url: /v1.54
 
 components:
   responses:

@@ -256,7 +256,7 @@ impl RequestBody {
 fn request(method: Method, route: &Route, body: RequestBody) -> Result<Request<BoxBody>, Error> {
     let mut request = Request::builder()
         .method(method)
-        .uri(format!("/v{}{}", ApiVersion::CURRENT, route.path))
+        .uri(format!("/v{}{}", ApiVersion::DEFAULT, route.path))
         .header(header::HOST, "drover")
         .header(header::USER_AGENT, concat!("Drover-Client/", env!("CARGO_PKG_VERSION")));
     for (name, value) in &route.headers {

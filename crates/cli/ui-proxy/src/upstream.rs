@@ -124,7 +124,7 @@ async fn connect(host: &DaemonHost) -> Result<Sender, Error> {
 
 /// Returns the addresses of the cluster's managers.
 async fn managers(sender: &mut Sender) -> Option<Vec<IpAddr>> {
-    let request = Request::get(format!("/v{}/info", ApiVersion::CURRENT))
+    let request = Request::get(format!("/v{}/info", ApiVersion::DEFAULT))
         .header(header::HOST, "drover")
         .body(Either::Right(Empty::new()))
         .ok()?;

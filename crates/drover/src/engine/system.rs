@@ -14,7 +14,7 @@ use task_runtime::host::VERSION;
 /// The name of the only runtime.
 const RUNTIME: &str = "drover";
 /// The release of Docker with the same API version. Clients compare the version of the server with Docker's.
-const DOCKER_VERSION: &str = "28.2.2";
+const DOCKER_VERSION: &str = "29.5.0";
 
 #[async_trait]
 impl System for Engine {

@@ -107,6 +107,7 @@ impl Engine {
             labels: record.config.labels.clone(),
             status: state::status_text(&state, Time::now()),
             state: state.status,
+            health: Some(state.health.into()),
             host_config: SummaryHostConfig {
                 network_mode: record.host_config.network_mode.clone(),
                 annotations: record.host_config.annotations.clone(),

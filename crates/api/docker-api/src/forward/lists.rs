@@ -96,6 +96,10 @@ fn merge_images(lists: Vec<(String, Value)>) -> Value {
             images.insert(id, image);
             continue;
         };
+        if let (Some(sum), Some(count)) = (known["Containers"].as_i64(), image["Containers"].as_i64()) {
+            // -1 means that a node has not counted them.
+            known["Containers"] = if sum < 0 || count < 0 { -1 } else { sum.saturating_add(count) }.into();
+        }
         for field in ["RepoTags", "RepoDigests"] {
             let Value::Array(names) = &image[field] else { continue };
             for name in names {
@@ -130,6 +134,15 @@ mod tests {
         let merged = List::Images.merge(of_nodes(lists), &[]);
 
         assert_eq!(merged, json!([{ "Id": "x", "Created": 1, "RepoTags": ["shop:1", "shop:latest"] }]));
+    }
+
+    #[test]
+    fn containers_of_an_image_are_counted_on_all_nodes() {
+        for (counts, expected) in [([0, 2], 2), ([3, -1], -1), ([-1, -1], -1)] {
+            let lists = counts.map(|count| json!([{ "Id": "x", "Containers": count }]));
+
+            assert_eq!(List::Images.merge(of_nodes(lists), &[])[0]["Containers"], expected);
+        }
     }
 
     #[test]

@@ -19,12 +19,13 @@ use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use container_json::ExecCreated;
 use engine::ErrorKind;
+use engine_json::ApiVersion;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
-use model::NodeId;
+use model::{FormatVersion, NodeId};
 
 use crate::access::Access;
 use crate::backend::{Backend, ContainerEngine};
@@ -167,6 +168,9 @@ impl Forwarder {
 
     async fn send(&self, node: NodeId, mut request: Request) -> Result<Response, ApiError> {
         if let Some(Version(version)) = request.extensions().get().copied() {
+            let control = self.backend.membership().control;
+            let format = control.and_then(|control| control.view().node(node)?.format_version());
+            let version = version.min(latest_version(format));
             let path = format!("/v{version}{}", request.uri().path());
             set_path(&mut request, &path)?;
         }
@@ -219,6 +223,11 @@ impl Forwarder {
     }
 }
 
+/// Returns the latest API version that a node serves. Clients have negotiated theirs with the manager.
+fn latest_version(format: Option<FormatVersion>) -> ApiVersion {
+    if format >= Some(FormatVersion::V4) { ApiVersion::CURRENT } else { ApiVersion::DEFAULT }
+}
+
 async fn relay_upgraded(client: OnUpgrade, process: OnUpgrade) {
     match tokio::try_join!(client, process) {
         Ok((client, process)) => relay(TokioIo::new(client), TokioIo::new(process)).await,
@@ -265,5 +274,12 @@ mod tests {
 
         assert_eq!((execs.nodes.len(), execs.order.len()), (10_000, 10_000));
         assert_eq!(["0", "1", "10000"].map(|id| execs.nodes.contains_key(id)), [false, true, true]);
+    }
+
+    #[test]
+    fn nodes_of_earlier_releases_are_asked_in_a_version_that_they_serve() {
+        let formats = [None, Some(FormatVersion::V3), Some(FormatVersion::V4)];
+
+        assert_eq!(formats.map(|format| latest_version(format).to_string()), ["1.50", "1.50", "1.54"]);
     }
 }

@@ -209,7 +209,7 @@ impl RequestBody for ServiceSpec {
     }
 
     fn for_version(&self, version: ApiVersion) -> Option<Self> {
-        (version < ApiVersion::CURRENT).then(|| {
+        (version < ApiVersion::DEFAULT).then(|| {
             let mut spec = self.clone();
             engine_json::remove_newer_fields(&mut spec, version);
             spec

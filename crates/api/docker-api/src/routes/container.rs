@@ -10,8 +10,8 @@ use super::image::platform;
 use super::route_table::Routes;
 use crate::error::ApiError;
 use crate::permission::{Content, Permission};
-use crate::request::{App, Json, Name, Query, RouteResult};
-use crate::respond;
+use crate::request::{App, Json, Name, Query, RouteResult, Version};
+use crate::{omitted_fields, respond};
 
 pub(super) fn routes() -> Routes {
     Routes::default()
@@ -41,8 +41,9 @@ async fn create(app: App, query: Query, Json(body): Json<CreateBody>) -> RouteRe
     Ok(respond::json(StatusCode::CREATED, &created))
 }
 
-async fn inspect(app: App, Name(id): Name, query: Query) -> RouteResult {
-    Ok(respond::ok(&app.engine.container(&id, query.disk_usage()).await?))
+async fn inspect(app: App, Name(id): Name, query: Query, Version(version): Version) -> RouteResult {
+    let container = app.engine.container(&id, query.disk_usage()).await?;
+    Ok(omitted_fields::respond_with_details(&container, omitted_fields::CONTAINER, version))
 }
 
 async fn start(app: App, Name(id): Name, query: Query) -> RouteResult {

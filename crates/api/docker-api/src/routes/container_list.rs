@@ -11,7 +11,7 @@ use super::route_table::Routes;
 use crate::error::ApiError;
 use crate::name_pattern::NamePatterns;
 use crate::permission::{Content, Permission};
-use crate::request::{App, Query, RouteResult};
+use crate::request::{App, Query, RouteResult, Version};
 use crate::respond;
 
 const FILTERS: [&str; 15] = [
@@ -40,15 +40,16 @@ pub(super) fn routes() -> Routes {
     Routes::default().get(Permission::Read(Content::Tasks), "/containers/json", list)
 }
 
-async fn list(app: App, query: Query) -> RouteResult {
+async fn list(app: App, query: Query, Version(version): Version) -> RouteResult {
     let filter = ContainerFilter::read(&app, &query).await?;
     let containers = app.engine.containers(query.disk_usage()).await;
     let mut matching = Vec::new();
-    for container in filter.between(containers)? {
+    for mut container in filter.between(containers)? {
         if matching.len() >= filter.limit {
             break;
         }
         if filter.matches(&container) && filter.matches_details(&app, &container.id).await? {
+            container.health.take_if(|_| version < json::ApiVersion::new(1, 52));
             matching.push(container);
         }
     }

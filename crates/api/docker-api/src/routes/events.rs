@@ -11,7 +11,7 @@ use image_reference::familiar_name;
 use super::cluster_events;
 use super::route_table::Routes;
 use crate::permission::{Content, Permission};
-use crate::request::{App, Query, RouteResult};
+use crate::request::{App, Query, RouteResult, Version};
 use crate::respond;
 
 /// Filters that name an object of their kind.
@@ -38,7 +38,7 @@ pub(super) fn routes() -> Routes {
     Routes::default().get(Permission::Read(Content::Events), "/events", events)
 }
 
-async fn events(app: App, query: Query) -> RouteResult {
+async fn events(app: App, query: Query, Version(version): Version) -> RouteResult {
     let filters = json::Filters::parse(query.text("filters"))?;
     // Docker ignores unknown filters of events, unlike those of lists, and clients send them.
     let warning = filters.check(&FILTERS).err().map(|error| format!("{error}: it is ignored"));
@@ -47,7 +47,7 @@ async fn events(app: App, query: Query) -> RouteResult {
         let is_late = until.is_some_and(|until| event.time_nano > until.nanoseconds());
         future::ready(!is_late && matches_filters(event, &filters))
     };
-    let lines = subscribe(&app, since).filter(is_selected).map(|event| encode(&event)).boxed();
+    let lines = subscribe(&app, since).filter(is_selected).map(move |event| encode(event, version)).boxed();
     let lines = match until {
         Some(until) => {
             let deadline = tokio::time::Instant::now() + until.since(json::Time::now());
@@ -76,8 +76,14 @@ fn subscribe(app: &App, since: Option<json::Time>) -> BoxStream<'static, Arc<jso
     stream::iter(past).chain(stream::select(local, cluster)).boxed()
 }
 
-fn encode(event: &json::Event) -> Bytes {
-    let mut line = serde_json::to_vec(event).expect("strings and numbers are always JSON");
+fn encode(mut event: Arc<json::Event>, version: json::ApiVersion) -> Bytes {
+    if version >= json::ApiVersion::new(1, 52) {
+        let json::Event { status, id, from, .. } = Arc::make_mut(&mut event);
+        for legacy_field in [status, id, from] {
+            legacy_field.clear();
+        }
+    }
+    let mut line = serde_json::to_vec(&*event).expect("strings and numbers are always JSON");
     line.push(b'\n');
     line.into()
 }

@@ -10,8 +10,8 @@ use crate::backend::{ImageRemoveRequest, ImportRequest, ProgressStream};
 use crate::error::ApiError;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Auth, Name, Query, RouteResult, Version, body_stream};
-use crate::respond;
 use crate::routes::unsupported::no_route_error;
+use crate::{omitted_fields, respond};
 
 pub(super) fn routes() -> Routes {
     Routes::default()
@@ -129,7 +129,7 @@ async fn inspect(app: &App, name: &str, query: &Query, Version(version): Version
         image.manifests.clear();
     }
     image.adapt_to(version);
-    Ok(respond::ok(&image))
+    Ok(omitted_fields::respond_with_details(&image, omitted_fields::IMAGE, version))
 }
 
 async fn tag(app: &App, name: &str, query: &Query) -> RouteResult {

@@ -34,13 +34,19 @@ async fn list(app: App, query: Query, Version(version): Version) -> RouteResult 
             && until.is_none_or(|until| image.created_at() < until)
             && (references.is_empty() || retain_names(image, &references))
     });
-    let (has_shared_size, has_manifests) = (query.flag("shared-size"), query.flag("manifests"));
+    // Identities would be part of the manifests. No image has one, since signatures are not verified.
+    let [has_shared_size, manifests, identity] =
+        ["shared-size", "manifests", "identity"].map(|name| query.flag(name));
+    let has_manifests = manifests || identity;
     for image in &mut images {
         if !has_shared_size {
             image.shared_size = -1;
         }
         if !has_manifests {
             image.manifests.clear();
+        }
+        if version < json::ApiVersion::new(1, 51) {
+            image.containers = -1;
         }
         image.adapt_to(version);
     }

@@ -7,11 +7,12 @@ use http::StatusCode;
 use model::NetworkSpec;
 
 use super::network_lookup::{self, FoundNetwork, is_predefined};
+use super::network_status::{NetworkWithStatus, allocated_addresses};
 use super::route_table::Routes;
 use super::{network_list, network_usage};
 use crate::error::{ApiError, Status};
 use crate::permission::{Content, Permission};
-use crate::request::{App, Json, Name, Query, RouteResult};
+use crate::request::{App, Json, Name, Query, RouteResult, Version};
 use crate::respond;
 
 /// The label with the service name of a task's container.
@@ -30,7 +31,7 @@ pub(super) fn routes() -> Routes {
         .post(Permission::Administer, "/networks/{id}/disconnect", disconnect)
 }
 
-async fn inspect(app: App, Name(id): Name, query: Query) -> RouteResult {
+async fn inspect(app: App, Name(id): Name, query: Query, Version(version): Version) -> RouteResult {
     let found_network = network_lookup::find(&app, &id, query.text("scope")).await?;
     let containers = app.engine.containers(DiskUsageQuery::Skip).await;
     let mut response = found_network.to_json();
@@ -41,7 +42,14 @@ async fn inspect(app: App, Name(id): Name, query: Query) -> RouteResult {
         response.services = network_usage::services(view, network);
         response.peers = network_usage::peers(view, network);
     }
-    Ok(respond::ok(&response))
+    let allocated = match &found_network {
+        _ if version < json::ApiVersion::new(1, 52) => return Ok(respond::ok(&response)),
+        // A worker does not know all addresses.
+        FoundNetwork::Cluster(None, _) => return Ok(respond::ok(&response)),
+        FoundNetwork::Cluster(Some(view), network) => allocated_addresses(view, network),
+        FoundNetwork::Local(_) | FoundNetwork::Predefined(_) => Vec::new(),
+    };
+    Ok(respond::ok(&NetworkWithStatus::new(response, allocated)))
 }
 
 async fn report(app: App) -> RouteResult {

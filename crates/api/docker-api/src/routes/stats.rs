@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use container_json::{CpuStats, Stats};
-use engine_json::Time;
+use engine_json::{ApiVersion, Time};
 use futures_util::stream;
 
 use super::route_table::Routes;
 use crate::error::ApiError;
 use crate::permission::{Content, Permission};
-use crate::request::{App, Name, Query, RouteResult};
+use crate::request::{App, Name, Query, RouteResult, Version};
 use crate::respond;
 
 /// Interval between two readings, as in Docker; clients compute usage per second from it.
@@ -20,8 +20,8 @@ pub(super) fn routes() -> Routes {
     Routes::default().get(Permission::Read(Content::Public), "/containers/{id}/stats", stats)
 }
 
-async fn stats(app: App, Name(id): Name, query: Query) -> RouteResult {
-    let mut reader = StatsReader { app, id, previous: None };
+async fn stats(app: App, Name(id): Name, query: Query, Version(version): Version) -> RouteResult {
+    let mut reader = StatsReader { app, id, version, previous: None };
     let first = reader.read().await?;
     // As in Docker, streaming is the default.
     if query.text("stream").is_empty() || query.flag("stream") {
@@ -38,6 +38,7 @@ async fn stats(app: App, Name(id): Name, query: Query) -> RouteResult {
 struct StatsReader {
     app: App,
     id: String,
+    version: ApiVersion,
     previous: Option<(Time, CpuStats)>,
 }
 
@@ -46,6 +47,9 @@ impl StatsReader {
         let mut stats = self.app.engine.container_stats(&self.id).await?;
         let previous = self.previous.replace((stats.read, stats.cpu_stats.clone()));
         (stats.preread, stats.precpu_stats) = previous.unwrap_or_default();
+        if self.version >= ApiVersion::new(1, 52) {
+            "linux".clone_into(&mut stats.os_type);
+        }
         Ok(stats)
     }
 }

@@ -80,10 +80,8 @@ async fn disk_usage(app: App, query: Query, Version(version): Version) -> RouteR
     }
     let is_requested = |kind: &str| kinds.is_empty() || kinds.iter().any(|requested| requested == kind);
     let [containers, images, volumes, build_cache] = valid_kinds.map(is_requested);
-    let mut usage =
-        app.backend.disk_usage(DiskUsageRequest { images, containers, volumes, build_cache }).await?;
-    usage.images.iter_mut().flatten().for_each(|image| image.adapt_to(version));
-    Ok(respond::ok(&usage))
+    let usage = app.backend.disk_usage(DiskUsageRequest { images, containers, volumes, build_cache }).await?;
+    Ok(super::disk_usage::respond(usage, &query, version))
 }
 
 async fn login(app: App, Json(auth): Json<json::RegistryAuth>) -> RouteResult {

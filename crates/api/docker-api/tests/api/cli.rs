@@ -224,7 +224,7 @@ async fn everything_else_is_empty_or_refused_in_words() {
     let nothing = docker.try_run("inspect nope").await;
     let created = docker.try_run("plugin install net").await;
 
-    assert!(version.contains("API version:      1.50 (minimum version 1.24)"), "{version}");
+    assert!(version.contains("API version:      1.54 (minimum version 1.24)"), "{version}");
     assert!(
         networks.contains("ingress|overlay|swarm\n") && networks.contains("bridge|bridge|local\n"),
         "{networks}"

@@ -78,14 +78,14 @@ fn host() -> Host {
 #[tokio::test]
 async fn an_upgrade_is_answered_as_docker_does_and_ends_one_direction_at_a_time() {
     let host = host();
-    let attach = "POST /v1.50/containers/web/attach?stream=1&stdin=1&stdout=1&stderr=1 HTTP/1.1";
+    let attach = "POST /v1.54/containers/web/attach?stream=1&stdin=1&stdout=1&stderr=1 HTTP/1.1";
 
     let mut wire = RawConnection::upgrade(&host, attach, "").await;
 
     assert!(wire.head.starts_with("HTTP/1.1 101 UPGRADED\r\n"), "{}", wire.head);
     assert!(wire.has("Content-Type: application/vnd.docker.multiplexed-stream"), "{}", wire.head);
     assert!(wire.has("Connection: Upgrade") && wire.has("Upgrade: tcp"), "{}", wire.head);
-    assert!(wire.has("Api-Version: 1.50"), "{}", wire.head);
+    assert!(wire.has("Api-Version: 1.54"), "{}", wire.head);
     wire.exactly(&stdout("hello\n")).await;
     wire.stream.write_all(b"one ").await.unwrap();
     wire.stream.write_all(b"two").await.unwrap();
@@ -174,7 +174,7 @@ async fn commands_are_prepared_started_and_described() {
     let created = host.post("/containers/web/exec", &body).await;
     let mut wire = RawConnection::upgrade(
         &host,
-        "POST /v1.50/exec/e0e0/start HTTP/1.1",
+        "POST /v1.54/exec/e0e0/start HTTP/1.1",
         r#"{"Detach":false,"ConsoleSize":[24,80]}"#,
     )
     .await;

@@ -19,7 +19,7 @@ async fn ping_tells_the_version_and_the_place_in_the_cluster() {
     let head = manager.send(Request::head("/v1.30/_ping"), Bytes::new()).await;
 
     assert_eq!((get.status, &get.body[..]), (200, &b"OK"[..]));
-    assert_eq!(get.header("api-version"), "1.50");
+    assert_eq!(get.header("api-version"), "1.54");
     assert_eq!(get.header("docker-experimental"), "false");
     assert_eq!(get.header("ostype"), "linux");
     assert_eq!(get.header("builder-version"), "2");
@@ -40,7 +40,7 @@ async fn headers_are_written_as_docker_writes_them() {
     let mut response = String::new();
     stream.read_to_string(&mut response).await.unwrap();
 
-    for header in ["\r\nApi-Version: 1.50\r\n", "\r\nOstype: linux\r\n", "\r\nServer: Drover/"] {
+    for header in ["\r\nApi-Version: 1.54\r\n", "\r\nOstype: linux\r\n", "\r\nServer: Drover/"] {
         assert!(response.contains(header), "{header:?} in {response}");
     }
 }
@@ -68,8 +68,8 @@ async fn unknown_paths_and_methods_are_not_found() {
 
     for (method, path) in [
         ("GET", "/nope"),
-        ("GET", "/v1.50/nope"),
-        ("GET", "/v1.50"),
+        ("GET", "/v1.54/nope"),
+        ("GET", "/v1.54"),
         ("GET", "/"),
         ("DELETE", "/services"),
         ("PUT", "/services/create"),
@@ -79,7 +79,7 @@ async fn unknown_paths_and_methods_are_not_found() {
         let response = host.send(Request::builder().method(method).uri(path), Bytes::new()).await;
 
         assert_eq!(response.error(), (404, "page not found".into()), "{method} {path}");
-        assert_eq!(response.header("api-version"), "1.50");
+        assert_eq!(response.header("api-version"), "1.54");
     }
     let head = host.send(Request::head("/events"), Bytes::new()).await;
     assert_eq!(head.status, 404);
@@ -110,11 +110,11 @@ async fn options_are_answered_everywhere() {
 async fn versions_outside_the_window_are_refused() {
     let host = Host::manager().await;
 
-    let new = host.get("/v1.51/services").await.error();
+    let new = host.get("/v1.55/services").await.error();
     let old = host.get("/v1.23/services").await.error();
 
     assert_eq!(new.0, 400);
-    assert_eq!(new.1, "client version 1.51 is too new. Maximum supported API version is 1.50");
+    assert_eq!(new.1, "client version 1.55 is too new. Maximum supported API version is 1.54");
     assert_eq!(old.0, 400);
     assert!(old.1.contains("Minimum supported API version is 1.24"), "{}", old.1);
     assert_eq!(host.get("/v1.24/services").await.status, 200);
@@ -213,8 +213,8 @@ async fn managers_alone_answer_for_the_cluster() {
 async fn what_is_not_supported_is_refused_by_name_or_empty() {
     let host = Host::manager().await;
 
-    let session = host.post("/v1.50/session", &json!({})).await.error();
-    let build = host.post("/v1.50/build?version=2", &json!({})).await.error();
+    let session = host.post("/v1.54/session", &json!({})).await.error();
+    let build = host.post("/v1.54/build?version=2", &json!({})).await.error();
 
     assert_eq!((session.0, build.0), (501, 501));
     assert!(session.1.contains("DOCKER_BUILDKIT=0") && build.1.contains("DOCKER_BUILDKIT=0"), "{}", build.1);
@@ -229,7 +229,7 @@ async fn info_and_version_are_the_hosts_and_the_clusters() {
     let host = Host::manager().await;
 
     let info = host.get("/info").await.json();
-    let version = host.get("/v1.50/version").await.json();
+    let version = host.get("/v1.54/version").await.json();
 
     let swarm = &info["Swarm"];
     assert_eq!(swarm["LocalNodeState"], "active");
@@ -237,7 +237,7 @@ async fn info_and_version_are_the_hosts_and_the_clusters() {
     assert_eq!((&swarm["Nodes"], &swarm["Managers"]), (&json!(1), &json!(1)));
     assert_eq!(swarm["NodeID"], host.cluster().node.to_string());
     assert!(swarm["Cluster"].get("JoinTokens").is_none(), "{swarm}");
-    assert_eq!(version["ApiVersion"], "1.50");
+    assert_eq!(version["ApiVersion"], "1.54");
 
     let outside = Host::not_a_manager(LocalState::Inactive).get("/info").await.json();
     assert_eq!(outside["Swarm"]["RemoteManagers"], json!(null));

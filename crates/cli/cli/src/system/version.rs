@@ -18,7 +18,7 @@ pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let server = context.engine.get::<Value>(Route::new("/version")).await;
     let client = json!({
         "Version": env!("CARGO_PKG_VERSION"),
-        "ApiVersion": ApiVersion::CURRENT.to_string(),
+        "ApiVersion": ApiVersion::DEFAULT.to_string(),
         "Os": std::env::consts::OS,
         "Arch": architecture(),
     });
@@ -33,7 +33,7 @@ pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     context.console.write(&format!(
         "Client:\n Version:           {}\n API version:       {}\n OS/Arch:           {}/{}\n",
         env!("CARGO_PKG_VERSION"),
-        ApiVersion::CURRENT,
+        ApiVersion::DEFAULT,
         std::env::consts::OS,
         architecture()
     ))?;

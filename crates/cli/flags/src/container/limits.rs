@@ -1,7 +1,7 @@
 //! Flags for resource limits.
 
 use crate::text::{cpus, number, parse_bool, swap};
-use crate::{InvalidFlag, Result, refuse, ulimit};
+use crate::{Result, refuse, ulimit};
 use clap::Args;
 use container_json::{HostConfig, Resources};
 use engine_json::Ulimit;

@@ -14,6 +14,7 @@ use super::{credentials, image_error, parse};
 pub fn list(images: &ImageStore, uses: &[ImageUse]) -> Vec<json::ImageSummary> {
     let usage = images.usage();
     newest_first(images, |image| json::ImageSummary {
+        containers: size(uses.iter().filter(|user| user.image == image.id).count() as u64),
         descriptor: target_descriptor(images, image),
         manifests: manifests(images, image, uses),
         ..summary(images, image, &usage)

@@ -16,7 +16,7 @@ impl System for FakeEngine {
     fn version(&self) -> json::Version {
         json::Version {
             version: "0.1.0".into(),
-            api_version: "1.50".into(),
+            api_version: "1.54".into(),
             min_api_version: "1.24".into(),
             os: "linux".into(),
             arch: "amd64".into(),
