@@ -32,14 +32,15 @@ impl ImageStore {
         archive: impl AsyncRead + Send + Unpin + 'static,
         reporter: &ProgressReporter,
     ) -> Result<Vec<LoadedImage>, Error> {
-        self.load_platform(archive, None, reporter).await
+        self.load_platforms(archive, Vec::new(), reporter).await
     }
 
-    /// Loads like [`ImageStore::load`], but only the images for a platform, if one is given.
-    pub async fn load_platform(
+    /// Loads like [`ImageStore::load`], but only the images for some platforms, if any are given. A name means
+    /// one image: that for this host, or else that of the last platform.
+    pub async fn load_platforms(
         &self,
         archive: impl AsyncRead + Send + Unpin + 'static,
-        platform: Option<Platform>,
+        mut platforms: Vec<Platform>,
         reporter: &ProgressReporter,
     ) -> Result<Vec<LoadedImage>, Error> {
         let archive = SyncIoBridge::new(archive);
@@ -47,10 +48,12 @@ impl ImageStore {
         let (spool, archived) = run_blocking(move || {
             let directory = StagingDirectory::create(&images.inner.staging)?;
             let spool = Spool::read(archive, directory, images.inner.config.limits, &images.inner.layers)?;
-            let archived = match &platform {
-                Some(platform) => spool.images_of_platform(platform)?,
-                None => spool.images(&Platform::host())?,
-            };
+            let host = Platform::host();
+            let mut archived = if platforms.is_empty() { spool.images(&host)? } else { Vec::new() };
+            platforms.sort_by_key(|platform| host.can_run(platform));
+            for platform in &platforms {
+                archived.extend(spool.images_of_platform(platform)?);
+            }
             Ok((spool, archived))
         })
         .await?;

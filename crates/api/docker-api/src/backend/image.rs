@@ -39,20 +39,17 @@ pub trait Images: Send + Sync + 'static {
         platform: Option<Platform>,
     ) -> Result<ProgressStream, ApiError>;
 
-    /// Loads images from an archive: all, or those for a platform.
+    /// Loads images from an archive: all, or those for some platforms.
     async fn load_images(
         &self,
         archive: ByteStream,
-        platform: Option<Platform>,
+        platforms: Vec<Platform>,
         quiet: bool,
     ) -> Result<ProgressStream, ApiError>;
 
-    /// Saves images to an archive.
-    async fn save_images(
-        &self,
-        names: Vec<String>,
-        platform: Option<Platform>,
-    ) -> Result<ByteStream, ApiError>;
+    /// Saves images to an archive. If platforms are given, these must be those of the images.
+    async fn save_images(&self, names: Vec<String>, platforms: Vec<Platform>)
+    -> Result<ByteStream, ApiError>;
 
     /// Creates an image with one layer from a tree of files.
     async fn import_image(&self, import: ImportRequest, tree: ByteStream)

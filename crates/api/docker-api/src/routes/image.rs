@@ -70,7 +70,8 @@ fn tagged(name: &str, tag: &str) -> String {
 }
 
 async fn load(app: App, query: Query, body: Body) -> RouteResult {
-    let progress = app.backend.load_images(body_stream(body), query.platform()?, query.flag("quiet")).await?;
+    let progress =
+        app.backend.load_images(body_stream(body), query.platforms("platform")?, query.flag("quiet")).await?;
     Ok(respond::progress(progress))
 }
 
@@ -83,7 +84,7 @@ async fn save(app: App, query: Query) -> RouteResult {
 }
 
 async fn save_response(app: &App, names: Vec<String>, query: &Query) -> RouteResult {
-    let archive = app.backend.save_images(names, query.platform()?).await?;
+    let archive = app.backend.save_images(names, query.platforms("platform")?).await?;
     Ok(respond::archive("application/x-tar", archive))
 }
 

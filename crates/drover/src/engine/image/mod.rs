@@ -57,18 +57,18 @@ impl Images for Engine {
     async fn load_images(
         &self,
         archive: ByteStream,
-        platform: Option<Platform>,
+        platforms: Vec<Platform>,
         quiet: bool,
     ) -> Result<ProgressStream, ApiError> {
-        Ok(self.transfer().load(archive, platform, quiet))
+        Ok(self.transfer().load(archive, platforms, quiet))
     }
 
     async fn save_images(
         &self,
         names: Vec<String>,
-        platform: Option<Platform>,
+        platforms: Vec<Platform>,
     ) -> Result<ByteStream, ApiError> {
-        self.transfer().save(names, platform)
+        self.transfer().save(names, &platforms)
     }
 
     async fn import_image(

@@ -100,6 +100,18 @@ impl Transfer {
         Err(ApiError::other_platform(name, &image.platform, requested))
     }
 
+    /// Requires a requested platform for each image, and an image for each of them.
+    fn check_platforms(&self, names: &[String], requested: &[Platform]) -> Result<(), ApiError> {
+        let mut missing: Vec<&Platform> = requested.iter().collect();
+        for name in names {
+            let actual = self.images.inspect(name).map_err(|error| image_error(&error))?.platform;
+            let matching = requested.iter().find(|platform| platform.can_run(&actual));
+            self.check_platform(name, matching.or(requested.first()))?;
+            missing.retain(|platform| !platform.can_run(&actual));
+        }
+        names.iter().try_for_each(|name| self.check_platform(name, missing.first().copied()))
+    }
+
     fn publish(&self, id: &str, reference: &Reference, action: Action) {
         let labels = self.images.find(&reference.familiar()).map(|image| image.config.labels.clone());
         let subject = EventSubject::image(id, &reference.familiar(), &labels.unwrap_or_default());
@@ -107,11 +119,11 @@ impl Transfer {
     }
 
     /// Loads images from an archive.
-    pub fn load(self, archive: ByteStream, platform: Option<Platform>, quiet: bool) -> ProgressStream {
+    pub fn load(self, archive: ByteStream, platforms: Vec<Platform>, quiet: bool) -> ProgressStream {
         let (reporter, lines) = mpsc::channel(PROGRESS_CHANNEL_CAPACITY);
         let loading = tokio::spawn(async move {
             let reporter = if quiet { ProgressReporter::none() } else { ProgressReporter::new(reporter) };
-            let loaded = self.images.load_platform(StreamReader::new(archive), platform, &reporter).await;
+            let loaded = self.images.load_platforms(StreamReader::new(archive), platforms, &reporter).await;
             self.image_gc.trigger();
             let loaded = loaded?;
             for image in &loaded {
@@ -159,8 +171,8 @@ impl Transfer {
     }
 
     /// Saves images to an archive. A missing image is returned as an error response.
-    pub fn save(self, names: Vec<String>, platform: Option<Platform>) -> Result<ByteStream, ApiError> {
-        names.iter().try_for_each(|name| self.check_platform(name, platform.as_ref()))?;
+    pub fn save(self, names: Vec<String>, platforms: &[Platform]) -> Result<ByteStream, ApiError> {
+        self.check_platforms(&names, platforms)?;
         for name in &names {
             let image = self.images.inspect(name).map_err(|error| image_error(&error))?;
             let subject = EventSubject::image(&image.id.to_string(), name, &image.config.labels);

@@ -20,7 +20,7 @@ impl Query {
     }
 
     /// Returns all values of a parameter as platforms.
-    fn platforms(&self, name: &str) -> Result<Vec<Platform>, ApiError> {
+    pub fn platforms(&self, name: &str) -> Result<Vec<Platform>, ApiError> {
         self.all(name).iter().filter(|text| !text.is_empty()).map(|text| parse(text)).collect()
     }
 }

@@ -48,7 +48,7 @@ impl Images for FakeEngine {
     async fn load_images(
         &self,
         mut archive: ByteStream,
-        _: Option<Platform>,
+        _: Vec<Platform>,
         quiet: bool,
     ) -> Result<ProgressStream, ApiError> {
         let mut size = 0;
@@ -94,9 +94,9 @@ impl Images for FakeEngine {
     async fn save_images(
         &self,
         names: Vec<String>,
-        platform: Option<Platform>,
+        mut platforms: Vec<Platform>,
     ) -> Result<ByteStream, ApiError> {
-        self.record(format!("save {names:?} {}", text(platform)));
+        self.record(format!("save {names:?} {}", text(platforms.pop())));
         for name in &names {
             self.found_image(name)?;
         }
