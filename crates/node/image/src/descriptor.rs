@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use registry::manifest::{Descriptor, OCI_MANIFEST, media_type_of};
+use registry::manifest::{Descriptor, Document, OCI_MANIFEST, media_type_of};
 use registry::{Digest, Reference};
 
 use crate::image::Image;
@@ -28,6 +28,22 @@ impl ImageStore {
         let mut digests =
             image.repo_digests.iter().filter_map(|name| name.parse::<Reference>().ok()?.digest());
         digests.find_map(|digest| self.stored_descriptor(digest))
+    }
+
+    /// Returns the size of an image's configuration and packed layers: compressed if it was pulled with a manifest,
+    /// and otherwise as it is saved.
+    pub fn packed_bytes(&self, image: &Image) -> Option<u64> {
+        let root = &self.inner.config.root;
+        let pulled = self.inner.lock_state().index.tables().images.get(&image.id)?.manifest;
+        let document = pulled.and_then(|digest| fs::read(manifest_path(root, digest)).ok());
+        let layers: Vec<u64> = match document.and_then(|bytes| Document::parse("manifest", &bytes).ok()) {
+            Some(Document::Manifest(manifest)) => manifest.layers.iter().map(|layer| layer.size).collect(),
+            Some(Document::Index(_)) | None => {
+                image.diff_ids.iter().filter_map(|id| Some(self.inner.layers.get(*id)?.tar_bytes)).collect()
+            }
+        };
+        let config_bytes = fs::metadata(blob_path(root, image.id)).ok()?.len();
+        Some(layers.into_iter().fold(config_bytes, u64::saturating_add))
     }
 
     fn stored_descriptor(&self, digest: Digest) -> Option<Descriptor> {

@@ -77,7 +77,7 @@ fn manifests(images: &ImageStore, image: &Image, uses: &[ImageUse]) -> Vec<json:
         id: descriptor.digest.clone(),
         available: true,
         size: json::ManifestSize {
-            content: descriptor.size,
+            content: images.packed_bytes(image).map_or(0, size).saturating_add(descriptor.size),
             total: unpacked.saturating_add(descriptor.size),
         },
         kind: "image".to_owned(),
