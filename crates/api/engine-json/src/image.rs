@@ -20,7 +20,7 @@ pub struct ImageSummary {
     pub id: String,
     /// Labels of its configuration.
     pub labels: Option<Labels>,
-    /// The image of the container from which it was committed.
+    /// The image of this host to which it adds one step, as a commit does.
     pub parent_id: String,
     /// Names with digests.
     pub repo_digests: Vec<String>,
@@ -51,7 +51,7 @@ pub struct ImageInspect {
     pub repo_tags: Vec<String>,
     /// Names with digests.
     pub repo_digests: Vec<String>,
-    /// The image of the container from which it was committed.
+    /// The image of this host to which it adds one step, as a commit does.
     pub parent: String,
     /// The comment of its build.
     pub comment: String,

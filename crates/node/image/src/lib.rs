@@ -33,6 +33,7 @@ mod layer_blob;
 mod layers;
 mod load;
 mod parent_directories;
+mod parent_image;
 mod peers;
 mod progress;
 mod pull;

@@ -12,9 +12,10 @@ use super::{credentials, image_error, parse};
 
 /// Returns the images, newest first, with their shared sizes and manifests.
 pub fn list(images: &ImageStore, uses: &[ImageUse]) -> Vec<json::ImageSummary> {
-    let usage = images.usage();
+    let (usage, parents) = (images.usage(), images.parents());
     newest_first(images, |image| json::ImageSummary {
         containers: size(uses.iter().filter(|user| user.image == image.id).count() as u64),
+        parent_id: parents.get(&image.id).map(ToString::to_string).unwrap_or_default(),
         descriptor: target_descriptor(images, image),
         manifests: manifests(images, image, uses),
         ..summary(images, image, &usage)
@@ -121,6 +122,7 @@ pub fn inspect(images: &ImageStore, name: &str, uses: &[ImageUse]) -> Result<jso
         id: image.id.to_string(),
         repo_tags: image.repo_tags.clone(),
         repo_digests: image.repo_digests.clone(),
+        parent: images.parents().get(&image.id).map(ToString::to_string).unwrap_or_default(),
         comment: image.comment.clone(),
         created: program_time(images, &image).unwrap_or_else(|| image.created.clone()),
         docker_version: image.docker_version.clone(),
