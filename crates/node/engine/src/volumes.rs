@@ -26,7 +26,6 @@ impl Engine {
     pub async fn volumes_list(&self, sizes: DiskUsageQuery) -> Result<Vec<Json>, Error> {
         let engine = self.clone();
         run_blocking(move || {
-            let users = engine.volume_users();
             let unreadable = engine.volumes().unreadable()?.into_iter().map(unreadable_to_json);
             let list = engine
                 .volumes()
@@ -34,17 +33,16 @@ impl Engine {
                 .into_iter()
                 .map(|volume| engine.describe_volume(volume))
                 .chain(unreadable);
+            if matches!(sizes, DiskUsageQuery::Skip) {
+                return Ok(list.collect());
+            }
+            let users = engine.volume_users();
             let volumes = list.map(|volume| {
                 let ref_count = users.get(&volume.name).map_or(0, BTreeSet::len);
                 let ref_count = i64::try_from(ref_count).unwrap_or(i64::MAX);
-                let size = match sizes {
-                    DiskUsageQuery::Compute => {
-                        // A volume that was removed meanwhile has no size.
-                        let bytes = engine.volumes().usage_bytes(&volume.name).unwrap_or_default();
-                        i64::try_from(bytes).unwrap_or(i64::MAX)
-                    }
-                    DiskUsageQuery::Skip => -1,
-                };
+                // A volume that was removed meanwhile has no size.
+                let bytes = engine.volumes().usage_bytes(&volume.name).unwrap_or_default();
+                let size = i64::try_from(bytes).unwrap_or(i64::MAX);
                 Json { usage_data: Some(VolumeUsage { ref_count, size }), ..volume }
             });
             Ok(volumes.collect())
