@@ -25,13 +25,17 @@ pub struct RemoveOptions {
     pub link: bool,
 }
 
+impl RemoveOptions {
+    /// The error message for the removal of a link.
+    pub const LINK_REFUSAL: &str =
+        "removing a link is not supported: create the container again without --link";
+}
+
 impl Engine {
     pub async fn remove(&self, name: &str, options: RemoveOptions) -> Result<(), Error> {
         let entry = self.entry(name)?;
         if options.link {
-            return Err(Error::invalid(
-                "removing a link is not supported: create the container again without --link",
-            ));
+            return Err(Error::invalid(RemoveOptions::LINK_REFUSAL));
         }
         self.run_to_completion(move |engine| async move { engine.remove_inner(&entry, options).await }).await
     }

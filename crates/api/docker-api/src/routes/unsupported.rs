@@ -40,6 +40,11 @@ pub(super) fn routes() -> Routes {
 
 /// Responds to requests without a route.
 pub(super) async fn unknown(method: Method, uri: Uri) -> ApiError {
+    // The name of a link is `CONTAINER/ALIAS`.
+    let has_link = uri.query().is_some_and(|query| query.split('&').any(|pair| pair.starts_with("link=")));
+    if method == Method::DELETE && has_link && matches_path("/containers/*/*", uri.path()) {
+        return ApiError::bad_request(engine::RemoveOptions::LINK_REFUSAL);
+    }
     no_route_error(&method, uri.path())
 }
 
