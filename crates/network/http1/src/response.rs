@@ -59,7 +59,9 @@ pub fn read_response(
 ) -> Result<Option<Response>, ResponseError> {
     let mut headers = [const { MaybeUninit::uninit() }; FIELDS_MAX];
     let mut parsed = httparse::Response::new(&mut []);
-    let parse = httparse::ParserConfig::default();
+    let mut parse = httparse::ParserConfig::default();
+    // A proxy must remove these spaces from responses (RFC 9112, section 5.1).
+    parse.allow_spaces_after_header_name_in_responses(true);
     let parsing = parse.parse_response_with_uninit_headers(&mut parsed, input, &mut headers);
     let head_bytes = match parsing {
         Ok(Status::Complete(bytes)) => bytes,
@@ -378,5 +380,16 @@ mod tests {
         ] {
             assert!(read(invalid, &PLAIN).is_err(), "{invalid}");
         }
+    }
+
+    #[test]
+    fn spaces_before_a_colon_are_removed() {
+        check(
+            "HTTP/1.1 200 OK|X-Odd : yes|Content-Length \t: 5",
+            &PLAIN,
+            "HTTP/1.1 200 OK|X-Odd: yes|Content-Length: 5",
+            "5 stays stays",
+        );
+        assert!(read("HTTP/1.1 200 OK|Content-Length : 5|Content-Length: 6", &PLAIN).is_err());
     }
 }
