@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use saphyr_parser::{Parser, ScanError};
+use saphyr_parser::{Event, Parser, ScanError};
 
 /// The number of spaces added to a line, which is more than any key is indented.
 pub(super) const PADDING: usize = 128;
@@ -15,6 +15,11 @@ const PARSED_BYTES_MAX: usize = 16 << 20;
 
 const IN_BRACKETS: [&str; 2] = ["invalid indentation", "invalid indentation in flow construct"];
 const IN_QUOTES: &str = "invalid indentation in quoted scalar";
+const AT_TABS: [&str; 3] = [
+    "tabs disallowed within this context (block indentation)",
+    "while scanning a plain scalar, found a tab",
+    "tab cannot be used as indentation",
+];
 
 /// A text to which indentation was added.
 pub(super) struct Repaired {
@@ -25,13 +30,54 @@ pub(super) struct Repaired {
 
 /// Returns `true` if more indentation can resolve the error.
 pub(super) fn is_repairable(error: &ScanError) -> bool {
-    IN_BRACKETS.contains(&error.info()) || error.info() == IN_QUOTES
+    IN_BRACKETS.contains(&error.info()) || error.info() == IN_QUOTES || AT_TABS.contains(&error.info())
 }
 
 /// Indents the lines that the parser complains about.
 pub(super) fn repair(original: &str) -> Repaired {
     let original = original.replace("\r\n", "\n").replace('\r', "\n");
-    let mut repaired = Repaired { text: original.clone(), padded_lines: BTreeSet::new() };
+    let has_tab = |(_, line): &(usize, &str)| line.trim_start_matches(' ').starts_with('\t');
+    let mut with_tabs: BTreeSet<usize> =
+        (1..).zip(original.lines()).filter(has_tab).map(|(number, _)| number).collect();
+    if !with_tabs.is_empty() {
+        // Outside of brackets a tab is an error, or part of a value. A trial shows where these are.
+        let trial = pad_until_valid(&original, with_tabs.clone());
+        with_tabs = &with_tabs & &lines_in_brackets(&trial.text);
+    }
+    pad_until_valid(&original, with_tabs)
+}
+
+/// Returns the numbers of the lines that start within brackets, up to the first error.
+fn lines_in_brackets(text: &str) -> BTreeSet<usize> {
+    let mut brackets = BTreeSet::new();
+    for (number, line) in (1..).zip(text.lines()) {
+        let columns = line.chars().enumerate().filter(|(_, c)| matches!(c, '[' | '{'));
+        brackets.extend(columns.map(|(column, _)| (number, column)));
+    }
+    let (mut lines, mut depth, mut first_line) = (BTreeSet::new(), 0_usize, 0);
+    for (event, span) in Parser::new_from_str(text).map_while(Result::ok) {
+        let line = span.start.line();
+        match event {
+            Event::SequenceStart(..) | Event::MappingStart(..) if depth > 0 => depth += 1,
+            Event::SequenceStart(..) | Event::MappingStart(..)
+                if brackets.contains(&(line, span.start.col())) =>
+            {
+                (depth, first_line) = (1, line);
+            }
+            Event::SequenceEnd | Event::MappingEnd if depth > 0 => {
+                depth -= 1;
+                lines.extend(first_line + 1..=span.end.line());
+                first_line = span.end.line();
+            }
+            _ => {}
+        }
+    }
+    lines
+}
+
+fn pad_until_valid(original: &str, initial_lines: BTreeSet<usize>) -> Repaired {
+    let is_within_limit = initial_lines.len() * PADDING <= PARSED_BYTES_MAX;
+    let mut repaired = pad(original, if is_within_limit { initial_lines } else { BTreeSet::new() });
     let mut before_first_quote = None;
     let mut parsed_bytes = 0;
     while let Some(error) = Parser::new_from_str(&repaired.text).find_map(Result::err) {
@@ -40,15 +86,15 @@ pub(super) fn repair(original: &str) -> Repaired {
         if error.info() == IN_QUOTES {
             before_first_quote.get_or_insert_with(|| padded_lines.clone());
             padded_lines.extend(continuation_lines(&repaired.text, line, error.marker().col()));
-        } else if is_repairable(&error) {
+        } else if IN_BRACKETS.contains(&error.info()) {
             padded_lines.insert(line);
         }
         parsed_bytes += original.len() + padded_lines.len() * PADDING;
         if padded_lines == repaired.padded_lines || parsed_bytes > PARSED_BYTES_MAX {
             // A missing closing quote is the likely cause, which the error at the opening one shows best.
-            return before_first_quote.map_or(repaired, |lines| pad(&original, lines));
+            return before_first_quote.map_or(repaired, |lines| pad(original, lines));
         }
-        repaired = pad(&original, padded_lines);
+        repaired = pad(original, padded_lines);
     }
     repaired
 }

@@ -97,3 +97,20 @@ fn bombs_are_refused() {
         assert!(error.contains(expected), "{error}");
     }
 }
+
+#[test]
+fn tabs_indent_lines_in_brackets_only() {
+    for list in [
+        "[\n\tx,\n\tz\n\t]",
+        "[\n\t\t\"x\",\n \t'z',\n]",
+        "&é [\r\n\t# note\r\n\tx, z\r\n  ]",
+        "[x,\n\tz,\n\t]",
+    ] {
+        let file = |list| format!("a:\n  b: {list}\n  c: |\n    all:\n    \tmake [\n    \t]\n");
+
+        assert_eq!(to_yaml(&file(list)), to_yaml(&file("[x, z]")), "{list:?}");
+    }
+    assert_eq!(to_yaml("a:\n  b: {\n\tc: [\n\t1],\n\td: 2}"), to_yaml("a: {b: {c: [1], d: 2}}"));
+    let error = read("a:\n  b: [\n\tx]\n  c:\n\td: 1").unwrap_err();
+    assert!(error.starts_with("f:5:") && error.contains("tab"), "{error}");
+}
