@@ -52,10 +52,21 @@ impl Platform {
     }
 
     /// Returns how well an image for `other` suits this platform, or `None` if it cannot run. 0 is an exact match; lower
-    /// variants follow, and then compatible architectures.
+    /// variants follow, then the levels of amd64 that this processor has, and then compatible architectures.
     pub(crate) fn distance(&self, other: &Platform) -> Option<u64> {
+        self.distance_on(amd64_level(), other)
+    }
+
+    fn distance_on(&self, amd64_level: u8, other: &Platform) -> Option<u64> {
         if let Some(distance) = self.variant_distance(other) {
             return Some(distance.into());
+        }
+        // The lowest level is preferred, since other nodes may copy the image.
+        if self.architecture == "amd64" && self.variant.is_none() {
+            let processor = Self { variant: Some(format!("v{amd64_level}")), ..self.clone() };
+            if processor.can_run(other) {
+                return other.variant_level().map(u64::from);
+            }
         }
         let (_, architecture, variant) =
             COMPATIBLE_ARCHITECTURES.iter().find(|(own, ..)| *own == self.architecture)?;
@@ -94,6 +105,25 @@ impl Platform {
         let (major, minor) = number.split_once('.').unwrap_or((number, "0"));
         Some(u32::from(major.parse::<u8>().ok()?) * 100 + u32::from(minor.parse::<u8>().ok()?))
     }
+}
+
+/// Returns the microarchitecture level of this processor, as the psABI of x86-64 defines it.
+#[cfg(target_arch = "x86_64")]
+fn amd64_level() -> u8 {
+    macro_rules! has_all {
+        ($($feature:tt),*) => { $(std::arch::is_x86_feature_detected!($feature))&&* };
+    }
+    let levels = [
+        (2, has_all!("cmpxchg16b", "popcnt", "sse3", "ssse3", "sse4.1", "sse4.2")),
+        (3, has_all!("avx", "avx2", "bmi1", "bmi2", "f16c", "fma", "lzcnt", "movbe")),
+        (4, has_all!("avx512f", "avx512bw", "avx512cd", "avx512dq", "avx512vl")),
+    ];
+    levels.into_iter().take_while(|(_, is_supported)| *is_supported).last().map_or(1, |(level, _)| level)
+}
+
+#[cfg(not(target_arch = "x86_64"))]
+fn amd64_level() -> u8 {
+    1
 }
 
 /// Returns the name that Go has for an architecture.
@@ -147,7 +177,7 @@ mod tests {
     fn check(host: &str, offered: &str, expected: Option<&str>) {
         let host: Platform = host.parse().unwrap();
         let rated =
-            offered.split(' ').filter_map(|text| Some((host.distance(&text.parse().unwrap())?, text)));
+            offered.split(' ').filter_map(|text| Some((host.distance_on(3, &text.parse().unwrap())?, text)));
 
         assert_eq!(rated.min().map(|(_, text)| text), expected, "{host} of {offered}");
     }
@@ -164,6 +194,13 @@ mod tests {
         check("linux/arm64/v8", "linux/arm64/v9 linux/arm64/v8.2 linux/arm64/v8.0", Some("linux/arm64/v8.0"));
         check("linux/ppc64le", "linux/ppc64le/power9 linux/ppc64le/power8", Some("linux/ppc64le/power8"));
         check("linux/riscv64", "linux/riscv64/rva20u64", Some("linux/riscv64/rva20u64"));
+    }
+
+    #[test]
+    fn levels_of_amd64_are_chosen_up_to_that_of_the_processor() {
+        check("linux/amd64", "linux/386 linux/amd64/v3 linux/amd64/v2", Some("linux/amd64/v2"));
+        check("linux/amd64", "linux/amd64/v4 windows/amd64/v2", None);
+        check("linux/amd64/v1", "linux/amd64/v2", None);
     }
 
     #[test]
