@@ -43,6 +43,8 @@ struct AuthState {
     /// The scopes that the registry required in addition to those of a request.
     extra_scopes: BTreeMap<Vec<String>, Vec<String>>,
     tokens: TokenCache,
+    /// The tokens for servers to which the registry redirects, by their origin and the scopes.
+    redirect_tokens: TokenCache,
 }
 
 /// The server of a connection.
@@ -206,8 +208,7 @@ impl Connection {
         scopes: &[String],
         build: impl Fn(&Client) -> RequestBuilder,
     ) -> Result<Response, RequestError> {
-        let request = self.authorize(build(&self.http), scopes).await?;
-        let response = self.send_with_timeout(request).await?;
+        let response = self.send_once(scopes, &build).await?;
         if response.status() != StatusCode::UNAUTHORIZED {
             return request_error::check_status(response, self.stall_timeout).await;
         }
@@ -219,8 +220,43 @@ impl Connection {
             return request_error::check_status(response, self.stall_timeout).await;
         }
         self.lock_auth_state().tokens.remove(&used_scopes);
-        let request = self.authorize(build(&self.http), scopes).await?;
-        request_error::check_status(self.send_with_timeout(request).await?, self.stall_timeout).await
+        request_error::check_status(self.send_once(scopes, &build).await?, self.stall_timeout).await
+    }
+
+    /// Sends a request. If a download is redirected to a server that asks for a token, it gets an anonymous one.
+    async fn send_once(
+        &self,
+        scopes: &[String],
+        build: &impl Fn(&Client) -> RequestBuilder,
+    ) -> Result<Response, RequestError> {
+        let response = self.send_with_timeout(self.authorize(build(&self.http), scopes).await?).await?;
+        if response.status() != StatusCode::UNAUTHORIZED || is_same_server(&self.base, response.url()) {
+            return Ok(response);
+        }
+        let mut request = build(&self.http).build().map_err(RequestError::Transport)?;
+        let challenge = Challenge::select(challenges(&response)).filter(|_| request.method().is_safe());
+        let Some(Challenge::Bearer { realm, service }) = challenge else { return Ok(response) };
+        // The repository may have another name there.
+        let required = challenge::required_scopes(challenges(&response));
+        let scopes = if required.is_empty() { scopes } else { &required };
+        let token_request =
+            TokenRequest { realm: &realm, service: service.as_deref(), scopes, is_login: false };
+        let token = self.redirect_token(response.url(), &token_request).await?;
+        request.url_mut().clone_from(response.url());
+        self.send_with_timeout(RequestBuilder::from_parts(self.http.clone(), request).bearer_auth(token))
+            .await
+    }
+
+    async fn redirect_token(&self, target: &Url, request: &TokenRequest<'_>) -> Result<String, RequestError> {
+        let key = [&[target.origin().ascii_serialization()], request.scopes].concat();
+        let cached = self.lock_auth_state().redirect_tokens.get(&key, Instant::now());
+        if let Some(token) = cached {
+            return Ok(token);
+        }
+        let response = self.fetch_token(request, &Auth::default()).await?;
+        let token = access_token(&response)?;
+        self.lock_auth_state().redirect_tokens.insert(&key, token.clone(), &response, Instant::now());
+        Ok(token)
     }
 
     /// Adds the `Authorization` header that the registry requires, unless the request is for another server.
@@ -268,9 +304,7 @@ impl Connection {
             return Ok(token);
         }
         let response = self.request_token(request).await?;
-        let token = response.access_token().map(str::to_owned);
-        let token = token
-            .ok_or_else(|| RequestError::InvalidResponse("its token server returned no token".to_owned()))?;
+        let token = access_token(&response)?;
         self.lock_auth_state().tokens.insert(request.scopes, token.clone(), &response, Instant::now());
         Ok(token)
     }
@@ -281,7 +315,15 @@ impl Connection {
         request: &TokenRequest<'_>,
     ) -> Result<TokenResponse, RequestError> {
         self.check_encryption(request.realm)?;
-        let response = self.send_with_timeout(request.build(&self.http, &self.auth)).await?;
+        self.fetch_token(request, &self.auth).await
+    }
+
+    async fn fetch_token(
+        &self,
+        request: &TokenRequest<'_>,
+        auth: &Auth,
+    ) -> Result<TokenResponse, RequestError> {
+        let response = self.send_with_timeout(request.build(&self.http, auth)).await?;
         let response = request_error::check_status(response, self.stall_timeout).await?;
         let bytes = request_error::read_body(response, TOKEN_RESPONSE_BYTES_MAX, self.stall_timeout).await?;
         let malformed = |_error| {
@@ -333,7 +375,7 @@ impl Connection {
         if !is_same_server(&self.base, response.url()) {
             return Vec::new();
         }
-        response.headers().get_all(WWW_AUTHENTICATE).iter().filter_map(|value| value.to_str().ok()).collect()
+        challenges(response)
     }
 
     /// Sends a request, and waits for the response headers.
@@ -348,6 +390,15 @@ impl Connection {
     fn lock_auth_state(&self) -> MutexGuard<'_, AuthState> {
         self.auth_state.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn challenges(response: &Response) -> Vec<&str> {
+    response.headers().get_all(WWW_AUTHENTICATE).iter().filter_map(|value| value.to_str().ok()).collect()
+}
+
+fn access_token(response: &TokenResponse) -> Result<String, RequestError> {
+    let missing = || RequestError::InvalidResponse("its token server returned no token".to_owned());
+    response.access_token().map(str::to_owned).ok_or_else(missing)
 }
 
 /// Returns `host[:port]` of a URL, without credentials and without the default port.

@@ -235,7 +235,32 @@ async fn challenge_of_a_redirect_target_gets_no_password() {
 
     document(&fake, Some(&user("secret"))).await.unwrap_err();
 
-    assert_eq!(storage.requests(), ["GET /blob -"]);
+    assert_eq!(
+        storage.requests(),
+        ["GET /blob -", "GET /token?scope=repository%3Ateam%2Fweb%3Apull&service=fake -"]
+    );
+}
+
+#[tokio::test]
+async fn redirect_target_gets_an_anonymous_token_of_its_own() {
+    let target = FakeRegistry::start(|request: Request<Incoming>| async move {
+        match request.uri().path() {
+            "/token" => respond(200, &[], r#"{"token":"good"}"#),
+            _ => with_tokens(request).await,
+        }
+    })
+    .await;
+    let address = target.address;
+    let fake = FakeRegistry::start(move |request: Request<Incoming>| {
+        std::future::ready(respond(307, &[("location", &format!("http://{address}{}", request.uri()))], ""))
+    })
+    .await;
+
+    document(&fake, Some(&user("secret"))).await.unwrap();
+
+    let (direct, redirected) = (fake.requests().concat(), target.requests().concat());
+    assert_eq!(redirected.matches(" /token").count(), 1, "{redirected}");
+    assert!(!redirected.contains("Basic") && !direct.contains("Bearer"), "{direct} {redirected}");
 }
 
 #[tokio::test]
