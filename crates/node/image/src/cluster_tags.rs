@@ -10,18 +10,11 @@ use crate::image_source::ImageSource;
 use crate::inventory::TaggedImage;
 use crate::progress::ProgressReporter;
 use crate::store::{ImageStore, no_such_image, run_blocking};
+use crate::tag_source::{KnownTag, TagSource, pulled_by_task};
 use crate::timestamp;
 
 /// The time for which a task waits for a registry if a node has an image with its tag.
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// What the nodes know about a tag.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct KnownTag {
-    pub(crate) newest: TaggedImage,
-    /// `true` if no registry is asked: neither the tag of this node nor the newest one is from its registry.
-    pub(crate) is_local: bool,
-}
 
 impl ImageStore {
     /// Returns `true` if an image of this node has this tag.
@@ -36,37 +29,42 @@ impl ImageStore {
     /// adds only those of registries, which hide no later image from services.
     pub async fn pull_for_task(&self, name: &Reference, auth: Option<&Auth>) -> Result<Image, Error> {
         let known = self.known_tag(name).await;
-        let source = match known {
-            Some(KnownTag { newest, is_local: true }) => return self.copy_for_task(name, newest).await,
-            Some(KnownTag { newest, is_local: false }) => {
-                let resolved =
-                    tokio::time::timeout(REGISTRY_TIMEOUT, self.resolve_in_registry(name, auth)).await;
-                let resolved = resolved.map_err(|_| format!("no answer within {REGISTRY_TIMEOUT:?}"));
-                match resolved.and_then(|result| result.map_err(|error| error.error_chain())) {
-                    Ok(source) => source,
-                    Err(error) => {
-                        if newest.is_from_registry {
-                            let (image, id) = (name.familiar(), newest.id.short());
-                            tracing::warn!(
-                                image,
-                                id,
-                                error,
-                                "the registry fails: a task gets an earlier image"
-                            );
-                        }
-                        return self.copy_for_task(name, newest).await;
-                    }
+        let source = match known.source_for_task() {
+            TagSource::Nodes(image) => return self.copy_for_task(name, image).await,
+            TagSource::Registry { fallback: None } => self.resolve_in_registry(name, auth).await?,
+            TagSource::Registry { fallback: Some(fallback) } => {
+                match self.try_registry(name, auth, fallback).await {
+                    Some(source) => source,
+                    None => return self.copy_for_task(name, fallback).await,
                 }
             }
-            None => self.resolve_in_registry(name, auth).await?,
         };
-        let pulled = pulled_by_task(source.id, known.map(|known| known.newest), timestamp::now_ms());
+        let pulled = pulled_by_task(source.id, known.newest, timestamp::now_ms());
         if !self.has_tag(name) {
             return Ok(self.fetch_with_tag(name, source, pulled, &ProgressReporter::none()).await?.0);
         }
         let image = self.pull_without_tag(name, source).await?;
         self.record_copy(name, pulled).await?;
         Ok(image)
+    }
+
+    /// Asks a registry for a limited time. If it fails, warns of a fallback that may be outdated.
+    async fn try_registry(
+        &self,
+        name: &Reference,
+        auth: Option<&Auth>,
+        fallback: TaggedImage,
+    ) -> Option<ImageSource> {
+        let error = match tokio::time::timeout(REGISTRY_TIMEOUT, self.resolve_in_registry(name, auth)).await {
+            Ok(Ok(source)) => return Some(source),
+            Ok(Err(error)) => error.error_chain(),
+            Err(_elapsed) => format!("no answer within {REGISTRY_TIMEOUT:?}"),
+        };
+        if fallback.is_from_registry {
+            let (image, id) = (name.familiar(), fallback.id.short());
+            tracing::warn!(image, id, error, "the registry fails: a task gets an earlier image");
+        }
+        None
     }
 
     async fn resolve_in_registry(&self, name: &Reference, auth: Option<&Auth>) -> Result<ImageSource, Error> {
@@ -103,23 +101,23 @@ impl ImageStore {
     }
 
     /// Looks a tag up on this node and, unless it is that of the embedded image, on the others.
-    pub(crate) async fn known_tag(&self, name: &Reference) -> Option<KnownTag> {
+    pub(crate) async fn known_tag(&self, name: &Reference) -> KnownTag {
         let text = name.to_string();
         let is_embedded = self.inner.lock_state().index.tables().embedded.contains_key(&text);
         let elsewhere = if is_embedded { None } else { self.inner.config.peers.find_image(name).await };
         let newest =
-            self.announced_tag(name).into_iter().chain(elsewhere).max_by_key(|image| image.tagged_at_ms)?;
+            self.announced_tag(name).into_iter().chain(elsewhere).max_by_key(|image| image.tagged_at_ms);
+        KnownTag { own: self.own_tag(name), newest }
+    }
+
+    pub(crate) fn own_tag(&self, name: &Reference) -> Option<TaggedImage> {
         let state = self.inner.lock_state();
-        let is_unpublished = state
-            .tag_times
-            .own(state.index.tables())
-            .any(|(name, image)| name == text && !image.is_from_registry);
-        Some(KnownTag { newest, is_local: is_unpublished && !newest.is_from_registry })
+        state.tag_times.own_tag(state.index.tables(), &name.to_string())
     }
 
     fn announced_tag(&self, name: &Reference) -> Option<TaggedImage> {
         let state = self.inner.lock_state();
-        state.tag_times.announced(state.index.tables()).remove(&name.to_string())
+        state.tag_times.announced_tag(state.index.tables(), &name.to_string())
     }
 
     /// Records the tag of a copied image with its original time, so that the name keeps its meaning if the node with
@@ -175,15 +173,4 @@ impl ImageStore {
         peers.announce().await;
         Ok(())
     }
-}
-
-/// Returns the tag of an image that a task has pulled from its registry. It follows earlier pulls, and ranks below the
-/// tags that users have assigned, since its time is in seconds instead of milliseconds.
-fn pulled_by_task(id: Digest, newest: Option<TaggedImage>, now_ms: u64) -> TaggedImage {
-    let tagged_at_ms = match newest.filter(|newest| newest.is_from_registry) {
-        Some(earlier) if earlier.id == id => earlier.tagged_at_ms,
-        Some(earlier) => earlier.tagged_at_ms.saturating_add(1),
-        None => now_ms / 1000,
-    };
-    TaggedImage { id, tagged_at_ms, is_from_registry: true }
 }

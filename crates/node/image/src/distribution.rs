@@ -6,10 +6,10 @@ use registry::image_config::ConfigFile;
 use registry::manifest::{Descriptor, Document, OCI_CONFIG, media_type_of, parse_json};
 use registry::{Auth, Digest, Platform, PullSource, Reference};
 
-use crate::cluster_tags::KnownTag;
 use crate::error::Error;
 use crate::image_source::is_image_config;
 use crate::store::{ImageStore, no_such_image};
+use crate::tag_source::{KnownTag, TagSource};
 
 /// Limit for the entries of an index that are downloaded because they name no platform.
 const READS_MAX: usize = 16;
@@ -28,26 +28,31 @@ pub struct DistributionInfo {
 
 impl ImageStore {
     /// Returns the digest of an image, and the platforms for which it is available. For an image that only nodes have,
-    /// this is its id. An image that was pulled earlier does not replace the answer of its registry, as the tag may
-    /// have moved there.
+    /// this is its id.
     pub async fn inspect_distribution(
         &self,
         name: &Reference,
         auth: Option<&Auth>,
     ) -> Result<DistributionInfo, Error> {
-        let known = if name.digest().is_none() { self.known_tag(name).await } else { None };
-        if let Some(KnownTag { newest, is_local: true }) = known {
-            return self.describe_on_nodes(newest.id).await?.ok_or_else(|| no_such_image(&name.familiar()));
-        }
+        let known = if name.digest().is_none() { self.known_tag(name).await } else { KnownTag::default() };
+        let fallback = match known.source_for_pinning() {
+            TagSource::Nodes(image) => {
+                return self
+                    .describe_on_nodes(image.id)
+                    .await?
+                    .ok_or_else(|| no_such_image(&name.familiar()));
+            }
+            TagSource::Registry { fallback } => fallback,
+        };
         let error =
             match self.describe_in_registry(&PullSource::new(name, auth, self.registry_config())).await {
                 Ok(info) => return Ok(info),
                 Err(error) => error,
             };
-        let id = match (name.digest(), known) {
+        let id = match (name.digest(), fallback) {
             (Some(digest), _) => self.find(&name.to_string()).map_or(digest, |image| image.id),
-            (None, Some(KnownTag { newest, .. })) if !newest.is_from_registry => newest.id,
-            (None, Some(_) | None) => return Err(error),
+            (None, Some(image)) => image.id,
+            (None, None) => return Err(error),
         };
         self.describe_on_nodes(id).await?.ok_or(error)
     }

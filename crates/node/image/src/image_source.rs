@@ -14,6 +14,7 @@ use crate::error::Error;
 use crate::inventory::TaggedImage;
 use crate::peers::{self, ContentSource, Fallback};
 use crate::store::{ImageStore, UnpackTasks};
+use crate::tag_source::KnownTag;
 
 /// An image that is being pulled.
 pub(crate) struct ImageSource {
@@ -80,7 +81,9 @@ impl ImageStore {
         match self.manifest_of_tag(&registry).await {
             Ok((document, digest)) => self.resolve_document(registry, document, digest, platform).await,
             Err(error) => {
-                let Some(image) = self.inner.config.peers.find_image(name).await else { return Err(error) };
+                let newest = self.inner.config.peers.find_image(name).await;
+                let known = KnownTag { own: self.own_tag(name), newest };
+                let Some(image) = known.fallback_for_pull() else { return Err(error) };
                 tracing::info!(image = %name, %error, "using an image of another node instead of its registry");
                 let fallback = Some(NodeFallback { image, registry_error: error.to_string() });
                 let config = self.read_stored(image.id).await.ok_or(error)?;
@@ -97,7 +100,7 @@ impl ImageStore {
         let references = {
             let state = self.inner.lock_state();
             let tables = state.index.tables();
-            let announced = state.tag_times.announced(tables).remove(&name.to_string()).map(|image| image.id);
+            let announced = state.tag_times.announced_tag(tables, &name.to_string()).map(|image| image.id);
             let ids = announced.into_iter().chain(tables.references.get(&name.to_string()).copied());
             ids.flat_map(|id| tables.references_of(id)).collect::<Vec<_>>()
         };

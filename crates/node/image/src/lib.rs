@@ -42,6 +42,7 @@ mod remove;
 mod save;
 mod shared_libraries;
 mod store;
+mod tag_source;
 mod tag_times;
 mod tar_split;
 mod timestamp;

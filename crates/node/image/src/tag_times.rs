@@ -44,7 +44,9 @@ impl TagTimes {
         let mut tags = self.tags.clone();
         tags.own.retain(|name, image| tables.references.get(name) == Some(&image.id));
         tags.copied.retain(|name, image| tables.images.contains_key(&image.id) && !references.contains(name));
-        tags.own.extend(self.own(tables).filter(|(_, image)| image.id == id));
+        let names = tables.references.iter().filter(|(_, target)| **target == id).map(|(name, _)| name);
+        let own = names.filter_map(|name| Some((name.clone(), self.own_tag(tables, name)?)));
+        tags.own.extend(own);
         tags.own.retain(|name, _| !references.contains(name));
         self.replace(tags);
     }
@@ -68,29 +70,51 @@ impl TagTimes {
         self.tags.copied.values().any(|image| image.id == id && !image.is_from_registry)
     }
 
-    /// Returns the tags that this node announces to the cluster: for each name its own or its copy, whichever is newer.
+    /// Returns the tags that this node announces to the cluster.
     pub(crate) fn announced(&self, tables: &Tables) -> Tags {
-        let mut announced = self.tags.copied.clone();
-        announced.retain(|_, image| tables.images.contains_key(&image.id));
-        for (name, image) in self.own(tables) {
-            if announced.get(&name).is_none_or(|copied| copied.tagged_at_ms <= image.tagged_at_ms) {
-                announced.insert(name, image);
-            }
-        }
-        announced
-    }
-
-    /// Returns the tags that are names on this node.
-    pub(crate) fn own(&self, tables: &Tables) -> impl Iterator<Item = (String, TaggedImage)> {
         let in_registries: BTreeSet<(&str, Digest)> =
             tables.references.iter().filter_map(|(name, id)| Some((name.split_once('@')?.0, *id))).collect();
-        references_with_tag(tables).filter_map(move |(name, id)| {
-            let recorded = self.tags.own.get(name).copied().filter(|image| image.id == id);
-            let is_from_registry = in_registries.contains(&(name.rsplit_once(':')?.0, id));
-            let derived =
-                TaggedImage { id, tagged_at_ms: tables.images.get(&id)?.tagged_ms, is_from_registry };
-            Some((name.clone(), recorded.unwrap_or(derived)))
+        let announced = tables.references.keys().chain(self.tags.copied.keys()).filter_map(|name| {
+            let own = self.describe(tables, name, |repository, id| in_registries.contains(&(repository, id)));
+            Some((name.clone(), self.or_newer_copy(tables, name, own)?))
+        });
+        announced.collect()
+    }
+
+    /// Returns what this node announces for a name: its own tag or its copy, whichever is newer.
+    pub(crate) fn announced_tag(&self, tables: &Tables, name: &str) -> Option<TaggedImage> {
+        self.or_newer_copy(tables, name, self.own_tag(tables, name))
+    }
+
+    /// Returns a tag that is a name on this node.
+    pub(crate) fn own_tag(&self, tables: &Tables, name: &str) -> Option<TaggedImage> {
+        self.describe(tables, name, |repository, id| {
+            let prefix = format!("{repository}@");
+            let following = tables.references.range(prefix.clone()..);
+            following.take_while(|(name, _)| name.starts_with(&prefix)).any(|(_, target)| *target == id)
         })
+    }
+
+    /// Describes a tag of this node. `has_digest` tells whether an image has a digest in a repository.
+    fn describe<'a>(
+        &self,
+        tables: &Tables,
+        name: &'a str,
+        has_digest: impl FnOnce(&'a str, Digest) -> bool,
+    ) -> Option<TaggedImage> {
+        let id = *tables.references.get(name).filter(|_| !name.contains('@'))?;
+        let (repository, tagged_at_ms) = (name.rsplit_once(':')?.0, tables.images.get(&id)?.tagged_ms);
+        let recorded = self.tags.own.get(name).copied().filter(|image| image.id == id);
+        Some(recorded.unwrap_or_else(|| TaggedImage {
+            id,
+            tagged_at_ms,
+            is_from_registry: has_digest(repository, id),
+        }))
+    }
+
+    fn or_newer_copy(&self, tables: &Tables, name: &str, own: Option<TaggedImage>) -> Option<TaggedImage> {
+        let copy = self.tags.copied.get(name).copied().filter(|image| tables.images.contains_key(&image.id));
+        copy.into_iter().chain(own).max_by_key(|image| image.tagged_at_ms)
     }
 
     /// Records that a tag of this node was pushed.
@@ -111,10 +135,6 @@ impl TagTimes {
         }
         self.tags = tags;
     }
-}
-
-fn references_with_tag(tables: &Tables) -> impl Iterator<Item = (&String, Digest)> {
-    tables.references.iter().filter(|(name, _)| !name.contains('@')).map(|(name, id)| (name, *id))
 }
 
 #[cfg(test)]
