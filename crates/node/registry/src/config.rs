@@ -28,6 +28,8 @@ pub struct Config {
     pub stall_timeout: Duration,
     /// Limit for the attempts of each request of a pull.
     pub download_attempts_max: u32,
+    /// The advice in the error for a registry that is not found on the network, if the likely cause is known.
+    pub unreachable_hint: Option<&'static str>,
 }
 
 impl Default for Config {
@@ -42,6 +44,7 @@ impl Default for Config {
             // Even slow registries send some data within this time.
             stall_timeout: Duration::from_secs(60),
             download_attempts_max: RetryPolicy::DEFAULT.attempts_max,
+            unreachable_hint: None,
         }
     }
 }

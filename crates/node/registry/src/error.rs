@@ -1,5 +1,6 @@
 //! The error type of the crate. Where Docker has a message for an error, it is the same.
 
+use std::io;
 use std::time::Duration;
 
 use http_client::{Proxies, ProxyUrl};
@@ -7,6 +8,7 @@ use reqwest::StatusCode;
 use rustls::AlertDescription;
 
 use crate::auth::Auth;
+use crate::config::Config;
 use crate::request_error::{ErrorResponse, RequestError};
 use crate::{Digest, Reference};
 
@@ -55,11 +57,12 @@ pub enum Error {
         reason: String,
         retry_after: Option<Duration>,
     },
-    #[error("cannot reach registry {registry}{}; check its name, the network and its certificate", format_proxy(.proxy.as_deref()))]
+    #[error("cannot reach registry {registry}{}; {advice}", format_proxy(.proxy.as_deref()))]
     Unreachable {
         registry: String,
         /// The proxy of the request, without its credentials.
         proxy: Option<String>,
+        advice: &'static str,
         source: reqwest::Error,
     },
     /// The registry accepted the connection, but sends no data.
@@ -117,7 +120,7 @@ pub enum Error {
     ReadContent {
         /// The repository.
         name: String,
-        source: std::io::Error,
+        source: io::Error,
     },
     /// Any other error response, or an invalid response.
     #[error("registry {registry} failed: {reason}")]
@@ -134,6 +137,16 @@ pub enum Error {
     /// A certificate file could not be read.
     #[error(transparent)]
     ReadCertificates(#[from] http_client::FileError),
+}
+
+/// Returns `true` if a connection failed without any answer of its host.
+fn is_host_missing(error: &reqwest::Error) -> bool {
+    let causes = std::iter::successors(std::error::Error::source(error), |cause| cause.source());
+    let mut kinds = causes.filter_map(|cause| Some(cause.downcast_ref::<io::Error>()?.kind()));
+    error.is_connect()
+        && http_client::tls_error(error).is_none()
+        && !kinds
+            .any(|kind| matches!(kind, io::ErrorKind::ConnectionRefused | io::ErrorKind::ConnectionReset))
 }
 
 fn format_wait(retry_after: Option<Duration>) -> String {
@@ -203,24 +216,26 @@ pub(crate) struct RequestContext {
     access: Access,
     is_anonymous: bool,
     proxies: Proxies,
+    unreachable_hint: Option<&'static str>,
     /// Whether `/v2/` was not found, so that the server may not be a registry.
     pub(crate) lacks_api_root: bool,
 }
 
 impl RequestContext {
-    pub(crate) fn image(name: &Reference, access: Access, auth: &Auth, proxies: &Proxies) -> Self {
+    pub(crate) fn image(name: &Reference, access: Access, auth: &Auth, config: &Config) -> Self {
         Self {
             registry: name.registry().to_owned(),
             repository: name.familiar_name(),
             image: name.familiar(),
             access,
             is_anonymous: auth.is_anonymous(),
-            proxies: proxies.clone(),
+            proxies: config.proxies.clone(),
+            unreachable_hint: config.unreachable_hint,
             lacks_api_root: false,
         }
     }
 
-    pub(crate) fn login(registry: &str, auth: &Auth, proxies: &Proxies) -> Self {
+    pub(crate) fn login(registry: &str, auth: &Auth, config: &Config) -> Self {
         let registry = registry.to_owned();
         Self {
             repository: registry.clone(),
@@ -228,7 +243,8 @@ impl RequestContext {
             registry,
             access: Access::Pull,
             is_anonymous: auth.is_anonymous(),
-            proxies: proxies.clone(),
+            proxies: config.proxies.clone(),
+            unreachable_hint: config.unreachable_hint,
             lacks_api_root: false,
         }
     }
@@ -260,7 +276,9 @@ impl RequestContext {
             )) => Error::ClientCertificateRequired { registry, reason: format!("{alert:?}") },
             Some(_) | None => {
                 let proxy = source.url().and_then(|url| self.proxies.select(url)).map(ProxyUrl::to_string);
-                Error::Unreachable { registry, proxy, source }
+                let hint = self.unreachable_hint.filter(|_| is_host_missing(&source));
+                let advice = hint.unwrap_or("check its name, the network and its certificate");
+                Error::Unreachable { registry, proxy, advice, source }
             }
         }
     }

@@ -29,7 +29,7 @@ impl std::fmt::Debug for Login {
 /// `server` is `host[:port]`, or a URL as Docker's configuration files contain it.
 pub async fn login(server: &str, auth: &Auth, config: &Config) -> Result<Login, Error> {
     let registry = registry_host(server);
-    let mut context = RequestContext::login(&registry, auth, &config.proxies);
+    let mut context = RequestContext::login(&registry, auth, config);
     let endpoint = Endpoint::of_registry(&registry, config).await;
     let mut connection = Connection::new(&endpoint, auth, RetryPolicy::DEFAULT, config)?;
     connection.open(&endpoint, &mut context).await?;

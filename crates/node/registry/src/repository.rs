@@ -47,7 +47,7 @@ impl Repository {
         let auth = auth.cloned().unwrap_or_default();
         let at = |endpoint: &Endpoint| {
             let connection = Connection::new(endpoint, &auth, retry_policy, config)?;
-            let context = RequestContext::image(name, access, &auth, &config.proxies);
+            let context = RequestContext::image(name, access, &auth, config);
             Ok::<_, Error>(Self::new(name, access, connection, context))
         };
         if let Some(local) = config.local_registry.as_ref().filter(|local| local.is_at(name.registry())) {
@@ -102,7 +102,7 @@ impl Repository {
         config: &Config,
     ) -> Result<Self, Error> {
         let auth = Auth::default();
-        let mut context = RequestContext::image(name, Access::Pull, &auth, &config.proxies);
+        let mut context = RequestContext::image(name, Access::Pull, &auth, config);
         context.registry.clone_from(&endpoint.registry);
         Ok(Self::new(name, Access::Pull, Connection::new(endpoint, &auth, retry_policy, config)?, context))
     }
