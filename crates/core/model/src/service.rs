@@ -1,7 +1,7 @@
 //! Services: task template, number of replicas and endpoint.
 
 use crate::{
-    ContainerSpec, Endpoint, EndpointSpec, Invalid, Labels, LogDriver, Meta, Mount, Placement,
+    ContainerSpec, Endpoint, EndpointSpec, Invalid, Labels, LogDriver, Meta, Mount, MountKind, Placement,
     PredefinedNetwork, Reservations, Resources, RestartPolicy, ServiceId, SpecId, SpecVersion, UpdateConfig,
     UpdateStatus, Version, check_name, dependency, drain_label, fencing_label, port_label, volume_label,
 };
@@ -33,6 +33,11 @@ pub struct Service {
 }
 
 impl Service {
+    /// Returns the images of the spec, and those of the previous one, to which a rollback returns.
+    pub fn images(&self) -> impl Iterator<Item = &str> {
+        self.spec.task.images().chain(self.previous.iter().flat_map(|previous| previous.0.task.images()))
+    }
+
     /// Returns the key of the current task template.
     pub fn spec_id(&self) -> SpecId {
         SpecId { service: self.id, version: self.spec_version }
@@ -180,6 +185,13 @@ pub struct TaskSpec {
 }
 
 impl TaskSpec {
+    /// Returns the images that a task needs: those of its mounts, and that of its container.
+    pub fn images(&self) -> impl Iterator<Item = &str> {
+        let mounts =
+            self.container.mounts.iter().filter(|mount| matches!(mount.kind, MountKind::Image { .. }));
+        mounts.map(|mount| mount.source.as_str()).chain([self.container.image.as_str()])
+    }
+
     /// Returns the resources to reserve for each task, if any.
     pub fn reservations(&self) -> Option<&Reservations> {
         self.resources.as_ref()?.reservations.as_ref().filter(|reservations| !reservations.is_empty())

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use model::{DaemonPorts, MountKind, PortSpec, Protocol, PublishMode, PublishedPort, Service, ServiceId};
+use model::{DaemonPorts, PortSpec, Protocol, PublishMode, PublishedPort, Service, ServiceId};
 use store::View;
 
 /// The port range for services that name no published port, as in Swarm.
@@ -103,12 +103,7 @@ impl PortTable {
 /// Returns the ports in the image names of services, and in the mirrors and proxies of nodes.
 fn registry_ports(view: &View) -> BTreeSet<u16> {
     let port = |address: &str| address.rsplit_once(':')?.1.parse::<u16>().ok();
-    let previous = view.services().filter_map(|service| Some(&service.previous.as_ref()?.0));
-    let images = view.services().map(|service| &service.spec).chain(previous).flat_map(|spec| {
-        let container = &spec.task.container;
-        let mounts = container.mounts.iter().filter(|mount| matches!(mount.kind, MountKind::Image { .. }));
-        mounts.map(|mount| &mount.source).chain([&container.image])
-    });
+    let images = view.services().flat_map(|service| service.images());
     let mirrors = view.nodes().flat_map(|node| DaemonPorts::of_node(node).mirrors);
     let of_images = images.filter_map(|image| port(image.split_once('/')?.0));
     of_images.chain(mirrors.filter_map(|mirror| port(&mirror))).collect()

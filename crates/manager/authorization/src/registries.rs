@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use image_reference::Reference;
-use model::{DaemonPorts, MountKind};
+use model::DaemonPorts;
 
 use crate::scope::Scope;
 
@@ -31,15 +31,8 @@ pub(crate) fn of_other_stacks(scope: Scope<'_>) -> Vec<Registry> {
         registries.extend(ports.into_iter().map(registry));
     };
     for service in scope.view.services().filter(|other| !scope.includes(&other.spec.labels)) {
-        // A rollback returns to the previous spec.
-        for spec in [&service.spec].into_iter().chain(service.previous.iter().map(|previous| &previous.0)) {
-            let container = &spec.task.container;
-            let mounts =
-                container.mounts.iter().filter(|mount| matches!(mount.kind, MountKind::Image { .. }));
-            let images = mounts.map(|mount| &mount.source).chain([&container.image]);
-            for image in images.filter_map(|image| Reference::parse_normalized(image).ok()) {
-                add(image.registry(), format!("an image of the service {}", spec.name));
-            }
+        for image in service.images().filter_map(|image| Reference::parse_normalized(image).ok()) {
+            add(image.registry(), format!("an image of the service {}", service.spec.name));
         }
     }
     if scope.is_restricted() {

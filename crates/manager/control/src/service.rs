@@ -6,8 +6,8 @@ use std::sync::Arc;
 use authorization::Operation;
 use image_reference::Reference;
 use model::{
-    Endpoint, Meta, Mode, MountKind, Service, ServiceId, ServiceSpec, Spec, SpecVersion, TaskSpec,
-    UpdateState, UpdateStatus, Version,
+    Endpoint, Meta, Mode, Service, ServiceId, ServiceSpec, Spec, SpecVersion, TaskSpec, UpdateState,
+    UpdateStatus, Version,
 };
 use route::LabelFormat;
 use store::{Change, Key, View};
@@ -249,9 +249,7 @@ pub(crate) fn has_same_tasks(a: &ServiceSpec, b: &ServiceSpec) -> bool {
 
 /// Returns the registries from which nodes pull for a task.
 fn registries(task: &TaskSpec) -> BTreeSet<Option<String>> {
-    let mounts = task.container.mounts.iter().filter(|mount| matches!(mount.kind, MountKind::Image { .. }));
-    let images = mounts.map(|mount| &mount.source).chain([&task.container.image]);
-    images.map(|image| registry_of(image)).collect()
+    task.images().map(registry_of).collect()
 }
 
 fn registry_of(image: &str) -> Option<String> {
