@@ -18,6 +18,22 @@ pub struct DiskUsage {
     /// The volumes, including their usage.
     pub volumes: Option<Vec<Volume>>,
     pub build_cache: Option<Vec<BuildCache>>,
+    /// An extension of Drover, requested with the images. Absent while the registry has nothing on this node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub registry: Option<RegistryUsage>,
+}
+
+/// The blobs of the registry on one node.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct RegistryUsage {
+    pub total_count: u64,
+    /// The number of blobs that pruning keeps.
+    pub active_count: u64,
+    /// The size in bytes, including uploads in progress.
+    pub total_size: u64,
+    /// The bytes that `image prune --all` frees.
+    pub reclaimable: u64,
 }
 
 /// A record of the build cache.

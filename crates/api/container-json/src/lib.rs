@@ -36,7 +36,7 @@ mod wait;
 pub use change::{ChangeKind, FilesystemChange};
 pub use config::Config;
 pub use create::{Committed, ContainerCreated, CreateBody};
-pub use disk_usage::{BuildCache, DiskUsage};
+pub use disk_usage::{BuildCache, DiskUsage, RegistryUsage};
 pub use endpoint::{
     Address, EndpointIpam, EndpointSettings, NetworkConnect, NetworkDisconnect, NetworkSettings,
     NetworkingConfig,

@@ -206,6 +206,9 @@ pub struct ImagesPruned {
     pub images_deleted: Vec<DeletedImage>,
     /// Freed bytes.
     pub space_reclaimed: u64,
+    /// An extension of Drover: what could not be pruned, and why.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// A step in the build history of an image.

@@ -309,6 +309,7 @@ components:
       description: The result of removing unused images.
       required: [ImagesDeleted, SpaceReclaimed]
       properties:
+        Warnings: {type: array, items: {type: string}, x-drover-extension: true, description: 'What could not be pruned, and why.'}
         ImagesDeleted: {type: array, items: {$ref: '#/components/schemas/DeletedImage'}}
         SpaceReclaimed: {type: integer, description: Freed bytes.}
 

@@ -288,6 +288,16 @@ components:
       required: [LayersSize, Images, Containers, Volumes, BuildCache]
       properties:
         LayersSize: {type: integer, description: 'The total size of all layers in bytes, shared layers counted once.'}
+        Registry:
+          type: object
+          x-drover-extension: true
+          description: The blobs of the registry on this node, requested with the images. Absent if there are none.
+          required: [TotalCount, ActiveCount, TotalSize, Reclaimable]
+          properties:
+            TotalCount: {type: integer}
+            ActiveCount: {type: integer, description: The number of blobs that pruning keeps.}
+            TotalSize: {type: integer, description: 'The size in bytes, including uploads in progress.'}
+            Reclaimable: {type: integer, description: The bytes that pruning all unused images frees.}
         Images:
           type: [array, 'null']
           items: {$ref: '#/components/schemas/ImageSummary'}

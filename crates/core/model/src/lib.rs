@@ -71,7 +71,7 @@ pub use id::{
     ServiceId, TaskId, VolumeBindingId, VolumeId,
 };
 pub use invalid::Invalid;
-pub use manifest_reference::{ManifestReference, ManifestReferenceKind};
+pub use manifest_reference::{ManifestHints, ManifestReference, ManifestReferenceKind};
 pub use meta::{Labels, Meta, Timestamp, Version};
 pub use mount::{BindOptions, Mount, MountKind, TmpfsOptions, VolumeOptions};
 pub use name::check_name;

@@ -28,8 +28,20 @@ pub enum ManifestReferenceKind {
         media_type: String,
         /// The manifest to which it refers, for example as its signature.
         subject: Option<Digest>,
+        hints: ManifestHints,
     },
     Tag(Tag),
+}
+
+/// Optional facts about a manifest. Managers of earlier releases drop them, which only keeps the manifest longer.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ManifestHints {
+    /// `true` if it has lost a tag since it was last pushed.
+    pub is_replaced: bool,
+    /// The digest of its configuration, which is the id of its image.
+    pub image: Option<Digest>,
+    /// The name of the node that received it last; empty if unknown.
+    pub pushed_to: String,
 }
 
 impl ManifestReference {

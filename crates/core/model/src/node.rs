@@ -62,6 +62,12 @@ impl Node {
         })
     }
 
+    /// Returns `true` if the node has reported that the disk of its data root is almost full.
+    pub fn has_disk_pressure(&self) -> bool {
+        let mut plugins = self.description.iter().flat_map(|description| &description.engine.plugins);
+        plugins.any(|plugin| (plugin.kind.as_str(), plugin.name.as_str()) == Plugin::DISK_PRESSURE)
+    }
+
     /// Returns the volume with this name that the node has reported.
     pub fn volume(&self, name: &str) -> Option<&NodeVolume> {
         self.description.as_ref()?.volumes.get(name)
@@ -246,13 +252,15 @@ pub struct EngineDescription {
 /// A plugin (driver) of an engine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plugin {
-    /// `Network`, `Volume`, `Log`, `Registry`, `Ingress`, `Format`, `DaemonPort`, `RegistryPort` or `RegistryMirror`.
+    /// `Network`, `Volume`, `Log`, `Registry`, `Ingress`, `Format`, `Condition`, `DaemonPort`, `RegistryPort` or
+    /// `RegistryMirror`.
     pub kind: String,
     pub name: String,
 }
 
 impl Plugin {
     const CLIENT_ADDRESS: (&str, &str) = ("Ingress", "client-address");
+    const DISK_PRESSURE: (&str, &str) = ("Condition", "disk-pressure");
     const FORMAT: &str = "Format";
 
     /// Returns the plugin by which a node announces the newest format version that it supports. It is not a field of
@@ -269,6 +277,11 @@ impl Plugin {
     /// Returns `true` for that plugin.
     pub fn is_client_address(&self) -> bool {
         (self.kind.as_str(), self.name.as_str()) == Self::CLIENT_ADDRESS
+    }
+
+    /// Returns the plugin of a node whose disk is almost full; see [`Plugin::format`] for why it is a plugin.
+    pub fn disk_pressure() -> Self {
+        Self { kind: Self::DISK_PRESSURE.0.to_owned(), name: Self::DISK_PRESSURE.1.to_owned() }
     }
 
     /// Returns the plugin without which managers of earlier releases refuse to store

@@ -138,7 +138,11 @@ pub(crate) fn manifest_reference(repository: &str, number: u8) -> ManifestRefere
     let repository: RepositoryName = repository.parse().expect("the name is valid");
     let digest = Digest::of(&[number]);
     let (id, kind) = if number.is_multiple_of(2) {
-        let kind = ManifestReferenceKind::Manifest { media_type: String::new(), subject: None };
+        let kind = ManifestReferenceKind::Manifest {
+            media_type: String::new(),
+            subject: None,
+            hints: model::ManifestHints::default(),
+        };
         (ManifestReferenceId::of_manifest(&repository, digest), kind)
     } else {
         let tag: Tag = number.to_string().parse().expect("a number is a valid tag");

@@ -244,12 +244,15 @@ fn digest() -> impl Strategy<Value = Digest> {
 }
 
 fn manifest_reference() -> impl Strategy<Value = ManifestReference> {
+    let hints = (any::<bool>(), maybe(digest()), text())
+        .prop_map(|(is_replaced, image, pushed_to)| model::ManifestHints { is_replaced, image, pushed_to });
     let repository = "[a-z]{1,3}(/[a-z]{1,3})?".prop_map(|name| name.parse::<RepositoryName>().unwrap());
     let kind = prop_oneof![
         "[a-zA-Z0-9_][a-zA-Z0-9_.-]{0,5}"
             .prop_map(|tag| ManifestReferenceKind::Tag(tag.parse::<Tag>().unwrap())),
-        (text(), maybe(digest()))
-            .prop_map(|(media_type, subject)| ManifestReferenceKind::Manifest { media_type, subject }),
+        (text(), maybe(digest()), hints).prop_map(|(media_type, subject, hints)| {
+            ManifestReferenceKind::Manifest { media_type, subject, hints }
+        }),
     ];
     let id = any::<u128>().prop_map(ManifestReferenceId::from_bits);
     (id, meta(), repository, digest(), kind).prop_map(|(id, meta, repository, digest, kind)| {

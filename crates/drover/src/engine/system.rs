@@ -133,6 +133,7 @@ impl System for Engine {
             Vec::new()
         };
         Ok(DiskUsage {
+            registry: None,
             layers_size: bytes(usage.layers_bytes),
             images: images.then(|| super::image::list_with_usage(&self.images, &usage, &all)),
             containers: containers.then_some(all),

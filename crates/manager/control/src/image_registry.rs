@@ -1,17 +1,18 @@
 //! The manifests and tags of the image registry, which all nodes read and change.
 
+use std::collections::BTreeSet;
 use std::pin::Pin;
 
 use consensus::Proposer;
 use image_reference::{Digest, RepositoryName, Tag};
-use model::{ManifestReference, ManifestReferenceId, ManifestReferenceKind, Meta};
+use model::{ManifestHints, ManifestReference, ManifestReferenceId, ManifestReferenceKind, Meta, Version};
 use store::{Change, Key, View};
 use tokio_stream::Stream;
 use tonic::{Request, Response, Status};
 use wire::pb;
 use wire::pb::image_registry_server::{self, ImageRegistryServer};
 
-use crate::{Error, ErrorKind};
+use crate::{Error, ErrorKind, used_images};
 
 /// The number of entries in a message of a stream.
 const ENTRIES_PER_MESSAGE: usize = 1000;
@@ -34,6 +35,12 @@ pub struct NewManifest {
     /// The manifest to which it refers, for example as its signature.
     pub subject: Option<Digest>,
     pub tag: Option<Tag>,
+    /// The digest of its configuration.
+    pub image: Option<Digest>,
+    /// The manifests of an index.
+    pub children: BTreeSet<Digest>,
+    /// The name of the node that has received it.
+    pub pushed_to: String,
 }
 
 /// A name of a manifest in a repository.
@@ -71,6 +78,20 @@ impl ImageRegistry {
         self.proposer.update(|view| delete_changes(view, repository, name)).await.map(|_| ())
     }
 
+    /// Deletes manifests that a node has found to be garbage in the repository at version `based_on`. Deletes none and
+    /// returns `false` if one of them has changed since, or is in use.
+    pub async fn delete_unused(
+        &self,
+        repository: &RepositoryName,
+        digests: &BTreeSet<Digest>,
+        based_on: Version,
+    ) -> Result<bool, Error> {
+        let decide =
+            |view: &View| Ok::<_, Error>(used_images::delete_unused(view, repository, digests, based_on));
+        let view = self.proposer.update(decide).await?;
+        Ok(view.references_of_repository(repository).all(|reference| !digests.contains(&reference.digest)))
+    }
+
     /// Returns a tag or manifest.
     pub async fn find_reference(
         &self,
@@ -106,14 +127,17 @@ fn find<'a>(
 }
 
 /// The manifest is written together with its tag even if it exists, so that one of two concurrent changes fails if the
-/// other one deletes the manifest.
+/// other one deletes the manifest. So are the manifests of an index.
 fn put_changes(view: &View, manifest: &NewManifest, count_max: usize) -> Result<Vec<Change>, Error> {
-    let NewManifest { repository, digest, media_type, subject, tag } = manifest;
-    let kind = ManifestReferenceKind::Manifest { media_type: media_type.clone(), subject: *subject };
+    let NewManifest { repository, digest, media_type, subject, tag, image, children, pushed_to } = manifest;
+    // No node may change which image a digest means.
+    let image = used_images::image_of_manifest(view, repository, *digest).or(*image);
+    let hints = ManifestHints { is_replaced: false, image, pushed_to: pushed_to.clone() };
+    let kind = ManifestReferenceKind::Manifest { media_type: media_type.clone(), subject: *subject, hints };
     let names = [(ReferenceName::Digest(*digest), kind)].into_iter();
     let tags =
         tag.iter().map(|tag| (ReferenceName::Tag(tag.clone()), ManifestReferenceKind::Tag(tag.clone())));
-    let references: Vec<ManifestReference> = names
+    let mut references: Vec<ManifestReference> = names
         .chain(tags)
         .map(|(name, kind)| {
             let id = name.id(repository);
@@ -124,7 +148,8 @@ fn put_changes(view: &View, manifest: &NewManifest, count_max: usize) -> Result<
     let is_stored = |reference: &ManifestReference| {
         view.manifest_reference(reference.id).is_some_and(|existing| **existing == *reference)
     };
-    if references.iter().all(is_stored) {
+    // The time of a push by digest protects the manifest until its index follows.
+    if tag.is_some() && references.iter().all(is_stored) {
         return Ok(Vec::new());
     }
     let added = references.iter().filter(|reference| view.manifest_reference(reference.id).is_none()).count();
@@ -132,7 +157,25 @@ fn put_changes(view: &View, manifest: &NewManifest, count_max: usize) -> Result<
         let text = format!("the registry may have {count_max} manifests and tags: delete some first");
         return Err(Error::new(ErrorKind::Invalid, text));
     }
+    let previous =
+        tag.as_ref().and_then(|tag| view.manifest_reference(ManifestReferenceId::of_tag(repository, tag)));
+    references
+        .extend(previous.filter(|tag| tag.digest != *digest).and_then(|tag| replaced_manifest(view, tag)));
+    let written: BTreeSet<Digest> = references.iter().map(|reference| reference.digest).collect();
+    for child in children.difference(&written) {
+        references.push(find(view, repository, &ReferenceName::Digest(*child))?.clone());
+    }
     Ok(references.into_iter().map(|reference| Change::Put(reference.into())).collect())
+}
+
+/// Returns the manifest of a tag as it is after losing the tag.
+fn replaced_manifest(view: &View, tag: &ManifestReference) -> Option<ManifestReference> {
+    let id = ManifestReferenceId::of_manifest(&tag.repository, tag.digest);
+    let mut manifest = ManifestReference::clone(view.manifest_reference(id)?);
+    if let ManifestReferenceKind::Manifest { hints, .. } = &mut manifest.kind {
+        hints.is_replaced = true;
+    }
+    Some(manifest)
 }
 
 fn delete_changes(
@@ -145,7 +188,8 @@ fn delete_changes(
         Change::Delete(Key::ManifestReference(reference.id), reference.meta.version)
     };
     if reference.tag().is_some() {
-        return Ok(vec![delete(reference)]);
+        let replaced = replaced_manifest(view, reference).map(|manifest| Change::Put(manifest.into()));
+        return Ok(replaced.into_iter().chain([delete(reference)]).collect());
     }
     let of_manifest =
         view.references_of_repository(repository).filter(|other| other.digest == reference.digest);
@@ -168,6 +212,32 @@ fn stream<T: Clone, M: Send + 'static>(
 impl image_registry_server::ImageRegistry for ImageRegistry {
     type ListRepositoriesStream = Messages<pb::RepositoryNames>;
     type ListReferencesStream = Messages<pb::ManifestReferences>;
+    type ListUsedImagesStream = Messages<pb::UsedImages>;
+
+    async fn list_used_images(
+        &self,
+        request: Request<pb::ListUsedImagesRequest>,
+    ) -> Result<Response<Self::ListUsedImagesStream>, Status> {
+        identity::require_node(&request)?;
+        let view = self.linearizable_view().await?;
+        let describe = |name: &str| {
+            let id = used_images::image_id(&view, name).map(|id| id.as_bytes().to_vec());
+            pb::UsedImage { name: name.to_owned(), id: id.unwrap_or_default().into() }
+        };
+        let images: Vec<_> = used_images::names(&view).into_iter().map(describe).collect();
+        Ok(stream(&images, |images| pb::UsedImages { images }))
+    }
+
+    async fn delete_unused_manifests(
+        &self,
+        request: Request<pb::UnusedManifests>,
+    ) -> Result<Response<pb::UnusedManifestsDeleted>, Status> {
+        identity::require_node(&request)?;
+        let pb::UnusedManifests { repository, digests, based_on } = request.into_inner();
+        let digests = digests.iter().map(|digest| parse_digest(digest)).collect::<Result<_, _>>()?;
+        let is_deleted = self.delete_unused(&parse_name(&repository)?, &digests, Version(based_on)).await?;
+        Ok(Response::new(pb::UnusedManifestsDeleted { is_deleted }))
+    }
 
     async fn list_repositories(
         &self,
@@ -205,8 +275,10 @@ impl image_registry_server::ImageRegistry for ImageRegistry {
         &self,
         request: Request<pb::NewManifest>,
     ) -> Result<Response<pb::ManifestStored>, Status> {
-        identity::require_node(&request)?;
-        let pb::NewManifest { repository, digest, media_type, subject, tag } = request.into_inner();
+        let node = identity::require_node(&request)?.node_id.parse().ok();
+        let pushed_to = node.and_then(|id| self.proposer.view().node(id).map(|node| node.name()));
+        let pb::NewManifest { repository, digest, media_type, subject, tag, image, children } =
+            request.into_inner();
         if media_type.len() > MEDIA_TYPE_BYTES_MAX {
             return Err(Status::invalid_argument("the media type of the manifest is too long"));
         }
@@ -216,6 +288,9 @@ impl image_registry_server::ImageRegistry for ImageRegistry {
             media_type,
             subject: if subject.is_empty() { None } else { Some(parse_digest(&subject)?) },
             tag: if tag.is_empty() { None } else { Some(parse_name(&tag)?) },
+            image: if image.is_empty() { None } else { Some(parse_digest(&image)?) },
+            children: children.iter().map(|child| parse_digest(child)).collect::<Result<_, _>>()?,
+            pushed_to: pushed_to.unwrap_or_default(),
         };
         self.put_manifest(&manifest).await?;
         Ok(Response::new(pb::ManifestStored {}))
@@ -262,6 +337,9 @@ mod tests {
             media_type: "type".into(),
             subject: None,
             tag: Some(tag.parse().unwrap()),
+            image: None,
+            children: BTreeSet::new(),
+            pushed_to: String::new(),
         };
         let mut view = View::default();
         for (index, (content, tag)) in (1..).zip([(b"a", "1"), (b"b", "2")]) {

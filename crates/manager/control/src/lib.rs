@@ -41,6 +41,7 @@ mod traefik;
 mod traefik_warning;
 mod unsupported;
 mod upgrade_lock;
+mod used_images;
 mod user;
 mod version_check;
 mod volume_binding;

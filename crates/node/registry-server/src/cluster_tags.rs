@@ -45,7 +45,7 @@ impl ClusterTags {
             let reference = convert(reference)?;
             match reference.kind {
                 ManifestReferenceKind::Tag(tag) => drop(references.tags.insert(tag)),
-                ManifestReferenceKind::Manifest { media_type, subject } => {
+                ManifestReferenceKind::Manifest { media_type, subject, hints: _ } => {
                     references.manifests.insert(reference.digest, ManifestRecord { media_type, subject });
                 }
             }
@@ -69,7 +69,7 @@ impl ClusterTags {
     ) -> Result<Option<ManifestRecord>, Status> {
         let found = self.find(repository, Name::Digest(bytes(digest))).await?;
         Ok(found.and_then(|reference| match reference.kind {
-            ManifestReferenceKind::Manifest { media_type, subject } => {
+            ManifestReferenceKind::Manifest { media_type, subject, hints: _ } => {
                 Some(ManifestRecord { media_type, subject })
             }
             ManifestReferenceKind::Tag(_) => None,
@@ -89,6 +89,7 @@ impl ClusterTags {
             media_type: record.media_type.clone(),
             subject: record.subject.map(bytes).unwrap_or_default(),
             tag: tag.map(ToString::to_string).unwrap_or_default(),
+            ..pb::NewManifest::default()
         };
         let put = async |channel| ImageRegistryClient::new(channel).put_manifest(request.clone()).await;
         self.0.request(put).await.map(|pb::ManifestStored {}| ())

@@ -3,7 +3,7 @@
 use std::str::FromStr;
 
 use image_reference::{Digest, InvalidName};
-use model::{ManifestReference, ManifestReferenceKind};
+use model::{ManifestHints, ManifestReference, ManifestReferenceKind};
 
 use crate::field::convert_required;
 use crate::{Error, pb};
@@ -12,12 +12,15 @@ impl From<&ManifestReference> for pb::ManifestReference {
     fn from(reference: &ManifestReference) -> Self {
         let ManifestReference { id, meta, repository, digest, kind } = reference;
         let bytes = |digest: &Digest| digest.as_bytes().to_vec().into();
-        let (tag, media_type, subject) = match kind {
-            ManifestReferenceKind::Tag(tag) => (tag.to_string(), String::new(), None),
-            ManifestReferenceKind::Manifest { media_type, subject } => {
-                (String::new(), media_type.clone(), subject.as_ref())
+        let (tag, media_type, subject, hints) = match kind {
+            ManifestReferenceKind::Tag(tag) => {
+                (tag.to_string(), String::new(), None, ManifestHints::default())
+            }
+            ManifestReferenceKind::Manifest { media_type, subject, hints } => {
+                (String::new(), media_type.clone(), subject.as_ref(), hints.clone())
             }
         };
+        let ManifestHints { is_replaced, image, pushed_to } = hints;
         Self {
             id: Some((*id).into()),
             meta: Some(meta.into()),
@@ -26,6 +29,9 @@ impl From<&ManifestReference> for pb::ManifestReference {
             tag,
             media_type,
             subject: subject.map(bytes).unwrap_or_default(),
+            is_replaced,
+            image: image.as_ref().map(bytes).unwrap_or_default(),
+            pushed_to,
         }
     }
 }
@@ -34,10 +40,23 @@ impl TryFrom<pb::ManifestReference> for ManifestReference {
     type Error = Error;
 
     fn try_from(reference: pb::ManifestReference) -> Result<Self, Error> {
-        let pb::ManifestReference { id, meta, repository, digest, tag, media_type, subject } = reference;
+        let pb::ManifestReference {
+            id,
+            meta,
+            repository,
+            digest,
+            tag,
+            media_type,
+            subject,
+            is_replaced,
+            image,
+            pushed_to,
+        } = reference;
         let kind = if tag.is_empty() {
             let subject = if subject.is_empty() { None } else { Some(convert_digest(&subject, "subject")?) };
-            ManifestReferenceKind::Manifest { media_type, subject }
+            let image = if image.is_empty() { None } else { Some(convert_digest(&image, "image")?) };
+            let hints = ManifestHints { is_replaced, image, pushed_to };
+            ManifestReferenceKind::Manifest { media_type, subject, hints }
         } else {
             ManifestReferenceKind::Tag(convert_name(&tag, "tag")?)
         };

@@ -102,7 +102,11 @@ impl Images for Engine {
         let reclaimed = [("reclaimed", pruned.reclaimed_bytes.to_string())];
         let images_deleted = self.report_removed(pruned.removed);
         self.engine.events().publish(EventSubject::pruned(PrunedObjects::Images), Action::Prune, reclaimed);
-        Ok(json::ImagesPruned { images_deleted, space_reclaimed: pruned.reclaimed_bytes })
+        Ok(json::ImagesPruned {
+            images_deleted,
+            space_reclaimed: pruned.reclaimed_bytes,
+            warnings: Vec::new(),
+        })
     }
 
     async fn distribution(

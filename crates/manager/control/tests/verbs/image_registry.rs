@@ -1,3 +1,4 @@
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use control::{ErrorKind, ImageRegistry, NewManifest, ReferenceName};
@@ -26,6 +27,9 @@ pub fn manifest(repository: &str, content: &str, tag: Option<&str>) -> NewManife
         media_type: "application/vnd.oci.image.manifest.v1+json".into(),
         subject: None,
         tag: tag.map(|tag| tag.parse().unwrap()),
+        image: None,
+        children: BTreeSet::new(),
+        pushed_to: "m1".into(),
     }
 }
 
@@ -69,4 +73,24 @@ async fn concurrent_pushes_of_a_tag_leave_one_complete_image() {
     let tagged = registry.find_reference(&repository("shop"), &tag("latest")).await.unwrap().digest;
     registry.find_reference(&repository("shop"), &ReferenceName::Digest(tagged)).await.unwrap();
     assert_eq!(cluster.view().references_of_repository(&repository("shop")).count(), 9);
+}
+
+#[tokio::test]
+async fn either_the_push_of_an_index_or_the_collection_of_its_manifest_fails() {
+    let (cluster, registry) = cluster_with_registry().await;
+    let (shop, child) = (repository("shop"), manifest("shop", "child", None));
+    let children = BTreeSet::from([child.digest]);
+    let index = |content| NewManifest { children: children.clone(), ..manifest("shop", content, Some("1")) };
+    let version = || model::Version(cluster.view().index());
+    registry.put_manifest(&child).await.unwrap();
+    let before_push = version();
+    registry.put_manifest(&index("first")).await.unwrap();
+
+    assert!(!registry.delete_unused(&shop, &children, before_push).await.unwrap());
+    let with_tagged = BTreeSet::from([child.digest, index("first").digest]);
+    assert!(!registry.delete_unused(&shop, &with_tagged, version()).await.unwrap());
+    assert_eq!(cluster.view().references_of_repository(&shop).count(), 3);
+
+    assert!(registry.delete_unused(&shop, &children, version()).await.unwrap());
+    assert_eq!(registry.put_manifest(&index("second")).await.unwrap_err().kind, ErrorKind::NotFound);
 }

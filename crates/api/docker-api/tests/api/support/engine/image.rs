@@ -116,7 +116,7 @@ impl Images for FakeEngine {
     async fn prune_images(&self, filters: json::Filters) -> Result<json::ImagesPruned, ApiError> {
         self.record(format!("prune images {}", filters.to_json()));
         let images_deleted = vec![json::DeletedImage { deleted: "sha256:1".into(), ..Default::default() }];
-        Ok(json::ImagesPruned { images_deleted, space_reclaimed: 2_000_000 })
+        Ok(json::ImagesPruned { images_deleted, space_reclaimed: 2_000_000, warnings: Vec::new() })
     }
 
     async fn distribution(

@@ -37,6 +37,7 @@ impl System for FakeEngine {
         };
         let usage_data = Some(VolumeUsage { ref_count: 1, size: 3_000_000 });
         Ok(DiskUsage {
+            registry: None,
             layers_size: 5_000_000,
             images: request.images.then(|| vec![image]),
             containers: request.containers.then(|| vec![Summary { size_rw: 7_000, ..Summary::default() }]),
