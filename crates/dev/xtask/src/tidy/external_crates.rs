@@ -25,6 +25,7 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
             "container",
             "path-resolution",
             "archive",
+            "file-sync",
             "volume",
             "netlink",
             "network",

@@ -84,6 +84,7 @@ const TABLE: &[(&str, &[&str])] = &[
     ("archive", &["path-resolution"]),
     ("image", &["format-version", "atomic-file", "registry", "path-resolution", "archive"]),
     ("content-exchange", &["wire", "identity", "image"]),
+    ("file-sync", &["buildkit-wire", "dockerfile", "path-resolution", "archive"]),
     ("cgroup", &[]),
     ("privilege", &[]),
     ("cdi", &[]),
