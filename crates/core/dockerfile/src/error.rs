@@ -34,6 +34,8 @@ pub enum ErrorKind {
     NotAPair { instruction: &'static str, word: String },
     #[error("unterminated heredoc: no line has {0} alone")]
     UnterminatedHereDocument(String),
+    #[error("{instruction} cannot accept a heredoc as a destination")]
+    HereDocumentDestination { instruction: &'static str },
     #[error("invalid {directive} directive: {value:?}")]
     InvalidDirective { directive: &'static str, value: String },
     #[error("only one {0} parser directive can be used")]

@@ -100,7 +100,7 @@ fn read_here_documents<'a>(
     if !WITH_HERE_DOCUMENTS.contains(&instruction.to_ascii_uppercase().as_str()) {
         return Ok(Vec::new());
     }
-    let announced = words::split(rest, escape).into_iter().filter_map(|word| parse_redirection(&word));
+    let announced = split_words(rest, escape).into_iter().filter_map(|(_, document)| document);
     announced.map(|document| read_here_document(document, source)).collect()
 }
 
@@ -119,9 +119,40 @@ fn read_here_document<'a>(
     Err(document.name)
 }
 
+/// Splits arguments into words, of which `<< NAME` is one, without its space. Each has the here-document that it
+/// announces.
+pub(crate) fn split_words(text: &str, escape: char) -> Vec<(String, Option<HereDocument>)> {
+    let mut joined = Vec::new();
+    let mut words = words::split(text, escape).into_iter();
+    // In `$((1 << 2))` and in a comment of the shell, `<<` is no redirection.
+    let (mut parentheses, mut is_in_comment) = (0, false);
+    while let Some(mut word) = words.next() {
+        is_in_comment |= word.starts_with('#');
+        let arithmetic = if parentheses > 0 {
+            Some(0)
+        } else {
+            word.find("((").filter(|start| !word[..*start].contains(['"', '\'']))
+        };
+        if let Some(part) = arithmetic.map(|start| &word[start..]) {
+            parentheses = (parentheses + part.matches('(').count()).saturating_sub(part.matches(')').count());
+        }
+        let can_redirect = arithmetic.is_none() && !is_in_comment;
+        if can_redirect && matches!(without_descriptor(&word), "<<" | "<<-") {
+            word.extend(words.next());
+        }
+        let document = parse_redirection(&word).filter(|_| can_redirect);
+        joined.push((word, document));
+    }
+    joined
+}
+
+fn without_descriptor(word: &str) -> &str {
+    word.trim_start_matches(|letter: char| letter.is_ascii_digit())
+}
+
 /// Parses `<<NAME`, `<<-NAME` and `<<"NAME"`. The document is still empty.
 pub(crate) fn parse_redirection(word: &str) -> Option<HereDocument> {
-    let name = word.strip_prefix("0<<").or_else(|| word.strip_prefix("<<"))?;
+    let name = without_descriptor(word).strip_prefix("<<")?;
     let (strips_tabs, quoted) = match name.strip_prefix('-') {
         Some(name) => (true, name),
         None => (false, name),

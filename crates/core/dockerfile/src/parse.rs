@@ -164,7 +164,7 @@ fn parse_instruction(line: LogicalLine, escape: char) -> Result<Instruction, Err
         "LABEL" => InstructionKind::Label(parse_pairs("LABEL", rest, escape)?),
         "MAINTAINER" => InstructionKind::Maintainer(exactly_one("MAINTAINER", rest)?),
         "ONBUILD" => InstructionKind::OnBuild(parse_on_build(rest, here_documents, escape)?),
-        "RUN" => InstructionKind::Run(parse_run(rest, here_documents)?),
+        "RUN" => InstructionKind::Run(parse_run(rest, here_documents, escape)?),
         "SHELL" => InstructionKind::Shell(parse_shell(rest)?),
         "STOPSIGNAL" => InstructionKind::StopSignal(exactly_one("STOPSIGNAL", rest)?),
         "USER" => InstructionKind::User(exactly_one("USER", rest)?),
@@ -256,8 +256,12 @@ fn parse_copy(
     let (flags, rest) = Flags::parse(rest, &[&SHARED, own].concat())?;
     // A layer of its own is what each instruction has here.
     flags.boolean("link")?;
-    let mut words = words::parse_json(rest)?.unwrap_or_else(|| words::split(rest, escape));
+    let split = || lines::split_words(rest, escape).into_iter().map(|(word, _)| word).collect();
+    let mut words = words::parse_json(rest)?.unwrap_or_else(split);
     let destination = words.pop().unwrap_or_default();
+    if lines::parse_redirection(&destination).is_some() {
+        return Err(ErrorKind::HereDocumentDestination { instruction });
+    }
     if words.is_empty() {
         return Err(ErrorKind::ArgumentCount { instruction, count: "at least two arguments" });
     }
@@ -279,7 +283,7 @@ fn parse_copy(
     })
 }
 
-fn parse_run(rest: &str, here_documents: Vec<HereDocument>) -> Result<Run, ErrorKind> {
+fn parse_run(rest: &str, here_documents: Vec<HereDocument>, escape: char) -> Result<Run, ErrorKind> {
     let (flags, rest) = Flags::parse(rest, &["mount", "network", "security"])?;
     if rest.is_empty() {
         return Err(ErrorKind::ArgumentCount { instruction: "RUN", count: "at least one argument" });
@@ -296,7 +300,11 @@ fn parse_run(rest: &str, here_documents: Vec<HereDocument>) -> Result<Run, Error
         return Err(invalid("security", &mode, "steps always run with the default isolation, sandbox"));
     }
     let mounts = flags.values("mount")?.iter().map(|text| parse_mount(text)).collect();
-    Ok(Run { command: parse_command(rest)?, here_documents, mounts, network })
+    let command = match lines::split_words(rest, escape).as_slice() {
+        [(word, Some(_))] => Command::Shell(word.clone()),
+        _ => parse_command(rest)?,
+    };
+    Ok(Run { command, here_documents, mounts, network })
 }
 
 fn parse_mount(text: &str) -> RunMount {

@@ -316,6 +316,20 @@ fn triggers_count_as_instructions() {
     assert_eq!(executed, 10_000);
 }
 
+#[test]
+fn here_documents_are_announced_as_in_a_shell() {
+    for start in ["cat << EOF", "cat <<-\t'EOF' >x", "cat 3<<EOF", "echo $(( (1) << 2 )) '((' << EOF"] {
+        let InstructionKind::Run(run) = instruction(&format!("RUN {start}\nhello\nEOF")) else { panic!() };
+        assert_eq!(run.here_documents[0].content, "hello\n", "{start}");
+    }
+    for command in ["echo $((1 << 2)) $(( 1<<2 ))", "echo '<< a'", "cat <<< a", "true # << a"] {
+        let InstructionKind::Run(run) = instruction(&format!("RUN {command}")) else { panic!() };
+        assert_eq!(run.here_documents, [], "{command}");
+    }
+    assert_eq!(instruction("RUN << EOF\na\nEOF"), instruction("RUN <<EOF\na\nEOF"));
+    assert_eq!(instruction("COPY << EOF /a\na\nEOF"), instruction("COPY <<EOF /a\na\nEOF"));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 500, ..ProptestConfig::default() })]
 
