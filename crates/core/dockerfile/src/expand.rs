@@ -162,6 +162,8 @@ enum Context {
     Braces,
     /// In the braces of `${name#pattern}`. Escapes stay, as they belong to the pattern.
     Pattern,
+    /// The pattern of `${name/pattern/word}`, which ends before the slash.
+    Search,
     /// A here-document, in which quotes are text.
     Document,
 }
@@ -187,25 +189,30 @@ impl<'a> Expander<'a> {
     fn run(&mut self, context: Context) -> Result<String, String> {
         let mut result = String::new();
         loop {
+            if context == Context::Search && matches!(self.letters.peek(), Some('/' | '}')) {
+                return Ok(result);
+            }
             let Some(letter) = self.letters.next() else {
                 return match context {
                     Context::Word | Context::Document => Ok(result),
                     Context::Quoted => {
                         Err("unexpected end of statement while looking for matching double-quote".to_owned())
                     }
-                    Context::Braces | Context::Pattern => Err("syntax error: missing '}'".to_owned()),
+                    Context::Braces | Context::Pattern | Context::Search => {
+                        Err("syntax error: missing '}'".to_owned())
+                    }
                 };
             };
             match (letter, context) {
                 ('"', Context::Quoted) | ('}', Context::Braces | Context::Pattern) => return Ok(result),
-                ('"', Context::Word | Context::Braces | Context::Pattern) => {
+                ('"', Context::Word | Context::Braces | Context::Pattern | Context::Search) => {
                     result.push_str(&self.run(Context::Quoted)?)
                 }
-                ('\'', Context::Word | Context::Braces | Context::Pattern) => {
+                ('\'', Context::Word | Context::Braces | Context::Pattern | Context::Search) => {
                     self.single_quoted(&mut result)?
                 }
                 ('$', _) => result.push_str(&self.variable()?),
-                (letter, Context::Pattern) if letter == self.escape => {
+                (letter, Context::Pattern | Context::Search) if letter == self.escape => {
                     result.push('\\');
                     result.extend(self.letters.next());
                 }
@@ -236,7 +243,7 @@ impl<'a> Expander<'a> {
             return;
         };
         let is_special = match context {
-            Context::Word | Context::Braces | Context::Pattern => true,
+            Context::Word | Context::Braces | Context::Pattern | Context::Search => true,
             Context::Quoted => letter == '"' || letter == '$' || letter == self.escape,
             Context::Document => letter == '$' || letter == self.escape,
         };
@@ -283,15 +290,19 @@ impl<'a> Expander<'a> {
     }
 
     /// Replaces the first match of a pattern, or all of them.
-    fn replace(&self, value: &str, argument: &str, is_global: bool) -> Result<String, String> {
-        let (pattern, replacement) = split_unescaped(argument);
+    fn replace(
+        &self,
+        value: &str,
+        (pattern, replacement): (&str, &str),
+        is_global: bool,
+    ) -> Result<String, String> {
         self.deduct_pattern(pattern, value)?;
         let Some(regex) = pattern::compile(&pattern::to_regex(pattern, Wildcard::Text, false)) else {
             return Ok(value.to_owned());
         };
         let count = if is_global { regex.find_iter(value).count() } else { 1 };
         self.deduct(Resource::VariableBytes, count.saturating_mul(replacement.len()))?;
-        Ok(regex.replacen(value, usize::from(!is_global), regex_lite::NoExpand(&replacement)).into_owned())
+        Ok(regex.replacen(value, usize::from(!is_global), regex_lite::NoExpand(replacement)).into_owned())
     }
 
     /// Expands `${name}`, optionally with an operator and a word, after the opening brace.
@@ -322,8 +333,10 @@ impl<'a> Expander<'a> {
             }
             '/' => {
                 let is_global = self.letters.next_if_eq(&'/').is_some();
-                let argument = self.run(Context::Pattern)?;
-                self.replace(&value.unwrap_or_default(), &argument, is_global)?
+                let pattern = self.run(Context::Search)?;
+                self.letters.next_if_eq(&'/');
+                let replacement = self.run(Context::Braces)?;
+                self.replace(&value.unwrap_or_default(), (&pattern, &replacement), is_global)?
             }
             other => return Err(format!("unsupported modifier ({other}) in substitution")),
         };
@@ -343,23 +356,6 @@ impl<'a> Expander<'a> {
             (other, _) => Err(format!("unsupported modifier (:{other}) in substitution")),
         }
     }
-}
-
-/// Splits `pattern/replacement`, and removes the escapes of the replacement.
-fn split_unescaped(argument: &str) -> (&str, String) {
-    let mut is_escaped = false;
-    let slash = argument.find(|letter| {
-        let is_found = letter == '/' && !is_escaped;
-        is_escaped = letter == '\\' && !is_escaped;
-        is_found
-    });
-    let (pattern, replacement) = slash.map_or((argument, ""), |at| (&argument[..at], &argument[at + 1..]));
-    let mut letters = replacement.chars();
-    let unescaped = std::iter::from_fn(|| match letters.next()? {
-        '\\' => letters.next(),
-        letter => Some(letter),
-    });
-    (pattern, unescaped.collect())
 }
 
 /// Removes the shortest or longest match of a pattern from the start (`#`) or the end (`%`) of a value.

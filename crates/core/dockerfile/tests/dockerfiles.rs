@@ -229,6 +229,7 @@ fn variables_are_expanded_as_in_a_shell() {
         ("${name:+x}${empty:+y}${empty+z}", "xz"),
         ("${name#*.} ${name##*.} ${name%.*} ${name%%.*}", "tar.gz gz a.tar a"),
         ("${path/lib/share} ${path//\\//_}", "/usr/share/x _usr_lib_x"),
+        ("${path/$path/y} ${path/x}", "y /usr/lib/"),
         ("${missing:?set it}", "failed to process \"${missing:?set it}\": missing: set it"),
         ("${name", "failed to process \"${name\": syntax error: missing '}'"),
     ] {
