@@ -82,6 +82,13 @@ fn parse_pattern(line: &str) -> Option<Pattern> {
     // `.` and `/` stand for the context itself, which is never ignored.
     let last = segments.pop()?;
     let mut regex = String::from("^");
+    // Docker reads `**.log` as a suffix of the whole path.
+    if text
+        .strip_prefix("**")
+        .is_some_and(|suffix| !suffix.starts_with('/') && !pattern::has_wildcard(suffix))
+    {
+        regex.push_str("(?:[^/]+/)*");
+    }
     for segment in segments {
         match segment {
             "**" => regex.push_str("(?:[^/]+/)*"),
@@ -122,6 +129,7 @@ mod tests {
         check("# comment\n\n  target  \r\n", &["target/x"], &["# comment"]);
         check("*\n!src/**", &["Makefile"], &["src/main.rs", "src/a/b"]);
         check("src/**/test?.[ch]", &["src/test1.c", "src/a/b/test2.h"], &["src/test10.c"]);
+        check("**.env", &[".env", "a/b/x.env"], &["a/env"]);
         check("../a/./b", &["a/b"], &["b"]);
         check(".\n/\n[z-a]", &[], &["a"]);
         check("\u{feff}a", &["a"], &[]);
