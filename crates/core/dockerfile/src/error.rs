@@ -38,6 +38,10 @@ pub enum ErrorKind {
     HereDocumentDestination { instruction: &'static str },
     #[error("invalid {directive} directive: {value:?}")]
     InvalidDirective { directive: &'static str, value: String },
+    #[error("the frontend {0:?} is not supported: use docker/dockerfile:1, or remove the syntax directive")]
+    OtherFrontend(String),
+    #[error("the check {name} failed: {remedy}, or add skip={name} to the check directive")]
+    Check { name: &'static str, remedy: &'static str },
     #[error("only one {0} parser directive can be used")]
     DuplicateDirective(&'static str),
     #[error("no build stage in current context: the first instruction must be FROM, or ARG before it")]

@@ -11,6 +11,8 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod budget;
+mod checks;
+mod directives;
 mod error;
 mod expand;
 mod flags;

@@ -1,5 +1,6 @@
-//! Logical lines: parser directives, comments, continued lines and here-documents.
+//! Logical lines: comments, continued lines and here-documents.
 
+use crate::directives::Directives;
 use crate::error::{Error, ErrorKind};
 use crate::instruction::HereDocument;
 use crate::words;
@@ -17,10 +18,11 @@ pub(crate) struct LogicalLine {
     pub(crate) here_documents: Vec<HereDocument>,
 }
 
-/// Splits a Dockerfile into its instructions. Returns them with the escape character.
-pub(crate) fn split(text: &str) -> Result<(Vec<LogicalLine>, char), Error> {
+/// Splits a Dockerfile into its instructions. Returns them with its directives.
+pub(crate) fn split(text: &str) -> Result<(Vec<LogicalLine>, Directives), Error> {
     let text = text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text);
-    let escape = parse_directives(text)?;
+    let directives = Directives::parse(text)?;
+    let escape = directives.escape;
     let mut source = text.lines().enumerate().map(|(index, line)| (index + 1, line));
     let mut lines = Vec::new();
     while let Some((number, first)) = source.next() {
@@ -43,34 +45,7 @@ pub(crate) fn split(text: &str) -> Result<(Vec<LogicalLine>, char), Error> {
             .map_err(|name| Error { line: number, kind: ErrorKind::UnterminatedHereDocument(name) })?;
         lines.push(LogicalLine { number, text: text.trim_end().to_owned(), here_documents });
     }
-    Ok((lines, escape))
-}
-
-/// Reads the directives at the top, and returns the escape character. `syntax` and `check` are accepted: there is only
-/// one syntax here, and no lint.
-fn parse_directives(text: &str) -> Result<char, Error> {
-    let mut escape = None;
-    for (index, line) in text.lines().enumerate() {
-        let Some((name, value)) = line.trim_start().strip_prefix('#').and_then(|text| text.split_once('='))
-        else {
-            break;
-        };
-        let located = |kind| Error { line: index + 1, kind };
-        match (name.trim().to_ascii_lowercase().as_str(), value.trim()) {
-            ("escape", _) if escape.is_some() => {
-                return Err(located(ErrorKind::DuplicateDirective("escape")));
-            }
-            ("escape", "\\") => escape = Some('\\'),
-            ("escape", "`") => escape = Some('`'),
-            ("escape", value) => {
-                let value = value.to_owned();
-                return Err(located(ErrorKind::InvalidDirective { directive: "escape", value }));
-            }
-            ("syntax" | "check", _) => {}
-            _ => break,
-        }
-    }
-    Ok(escape.unwrap_or('\\'))
+    Ok((lines, directives))
 }
 
 fn is_comment(line: &str) -> bool {

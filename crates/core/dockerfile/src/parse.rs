@@ -1,13 +1,14 @@
 //! Parsing of instructions and stages.
 
 use crate::budget::{INSTRUCTIONS_MAX, Resource};
+use crate::directives::Directives;
 use crate::error::{Error, ErrorKind, nearest};
 use crate::flags::{Flags, invalid};
 use crate::instruction::{
     Arg, Command, Copy, HealthCheck, HereDocument, Instruction, InstructionKind, Run, RunMount, Source,
 };
 use crate::lines::{self, LogicalLine};
-use crate::words;
+use crate::{checks, words};
 
 const NAMES: [&str; 18] = [
     "ADD",
@@ -58,7 +59,7 @@ pub struct Stage {
 
 impl Dockerfile {
     pub fn parse(text: &str) -> Result<Self, Error> {
-        let (lines, escape) = lines::split(text)?;
+        let (lines, Directives { escape, enforces_checks }) = lines::split(text)?;
         if let Some(line) = lines.get(INSTRUCTIONS_MAX) {
             return Err(Error { line: line.number, kind: ErrorKind::Limit(Resource::Instructions) });
         }
@@ -91,13 +92,17 @@ impl Dockerfile {
                 kind: if args.is_empty() { ErrorKind::Empty } else { ErrorKind::NoStage },
             });
         }
-        Ok(Self { args, stages, escape })
+        let file = Self { args, stages, escape };
+        if enforces_checks {
+            checks::enforce(&file, text)?;
+        }
+        Ok(file)
     }
 }
 
 /// Parses an `ONBUILD` instruction that a base image has stored.
 pub fn parse_trigger(text: &str) -> Result<Instruction, ErrorKind> {
-    let (lines, escape) = lines::split(text).map_err(|error| error.kind)?;
+    let (lines, Directives { escape, .. }) = lines::split(text).map_err(|error| error.kind)?;
     // Only here-documents have several lines.
     let line = lines.into_iter().next().ok_or(ErrorKind::Empty)?;
     parse_instruction(line, escape)

@@ -331,6 +331,49 @@ fn here_documents_are_announced_as_in_a_shell() {
     assert_eq!(instruction("COPY << EOF /a\na\nEOF"), instruction("COPY <<EOF /a\na\nEOF"));
 }
 
+#[test]
+fn other_frontends_are_refused() {
+    for image in [
+        "docker/dockerfile",
+        "mirror:5000/docker/dockerfile:1-labs@sha256:0",
+        "docker/dockerfile-upstream:master",
+    ] {
+        parse(&format!("# syntax = {image}\nFROM a"));
+    }
+    for image in ["example/frontend:1", "mydocker/dockerfile", "docker/dockerfile-x"] {
+        let error = Dockerfile::parse(&format!("#!/bin/x\n#syntax={image}\nname: a")).unwrap_err();
+        assert!(error.to_string().contains("line 2: the frontend"), "{error}");
+    }
+}
+
+#[test]
+fn checks_fail_a_build_on_request() {
+    let valid = "FROM a AS b\nENV PUBLIC_KEY=\"a b\"\nEXPOSE ${P:-80}/tcp\nCMD [\"a\"]";
+    for (line, name) in [
+        ("run a", "ConsistentInstructionCasing"),
+        ("FROM a AS C", "StageNameCasing"),
+        ("FROM a as c", "FromAsCasing"),
+        ("FROM a AS context", "ReservedStageName"),
+        ("FROM --platform=$TARGETPLATFORM a", "RedundantTargetPlatform"),
+        ("ENTRYPOINT a", "JSONArgsRecommended"),
+        ("MAINTAINER a", "MaintainerDeprecated"),
+        ("CMD []", "MultipleInstructionsDisallowed"),
+        ("ENV a b=c", "LegacyKeyValueFormat"),
+        ("ARG NPM_TOKEN", "SecretsUsedInArgOrEnv"),
+        ("EXPOSE 80/TCP", "ExposeProtoCasing"),
+        ("EXPOSE 80:80", "ExposeInvalidFormat"),
+    ] {
+        let with = |options: &str| Dockerfile::parse(&format!("# check={options}\n{valid}\n{line}"));
+
+        let error = with("error=true").unwrap_err().to_string();
+
+        assert!(error.contains(&format!("line 6: the check {name} failed")), "{error}");
+        for options in ["error=false", "skip=all;error=true", &format!("error=true; skip=X,{name}")] {
+            assert!(with(options).is_ok(), "{line} with {options}");
+        }
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 500, ..ProptestConfig::default() })]
 
