@@ -64,6 +64,8 @@ pub enum ErrorKind {
     EmptyVolume,
     #[error("invalid port {0:?}: it is written like 80, 53/udp or 8000-8010")]
     InvalidPort(String),
+    #[error("invalid signal {0:?}: it is written like SIGTERM or 15")]
+    InvalidSignal(String),
     #[error("failed to process {word:?}: {reason}")]
     Expansion { word: String, reason: String },
     #[error("a build may have {} {}", .0.limit(), .0.description())]

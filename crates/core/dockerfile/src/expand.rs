@@ -43,7 +43,7 @@ impl Instruction {
             InstructionKind::Label(values) => InstructionKind::Label(pairs(values)?),
             InstructionKind::Expose(ports) => InstructionKind::Expose(exposed_ports(&texts(ports)?, scope)?),
             InstructionKind::Run(run) => InstructionKind::Run(expand_mounts(run, scope, escape)?),
-            InstructionKind::StopSignal(signal) => InstructionKind::StopSignal(text(signal)?),
+            InstructionKind::StopSignal(signal) => InstructionKind::StopSignal(stop_signal(text(signal)?)?),
             InstructionKind::User(user) => InstructionKind::User(text(user)?),
             InstructionKind::Volume(paths) => InstructionKind::Volume(
                 texts(paths)?.iter().map(|path| volume_path(path)).collect::<Result<_, _>>()?,
@@ -63,6 +63,8 @@ impl Instruction {
 fn expand_copy(copy: &Copy, scope: &Scope, escape: char) -> Result<Copy, ErrorKind> {
     let text = |word: &str| expand(word, scope, Variables::Current, escape);
     let optional = |word: &Option<String>| word.as_deref().map(text).transpose();
+    // A flag whose variable is not set is absent.
+    let flag = |word| optional(word).map(|value| value.filter(|value| !value.is_empty()));
     let source = |source: &Source| match source {
         Source::Path(path) => text(path).map(Source::Path),
         Source::HereDocument(document) => expand_document(document, scope, escape).map(Source::HereDocument),
@@ -73,11 +75,13 @@ fn expand_copy(copy: &Copy, scope: &Scope, escape: char) -> Result<Copy, ErrorKi
         sources: copy.sources.iter().map(source).collect::<Result<_, _>>()?,
         destination: text(&copy.destination)?,
         from: optional(&copy.from)?,
-        chown: optional(&copy.chown)?,
-        chmod: optional(&copy.chmod)?,
+        chown: flag(&copy.chown)?,
+        chmod: flag(&copy.chmod)?,
         parents: copy.parents,
         exclude,
-        checksum: optional(&copy.checksum)?,
+        checksum: flag(&copy.checksum)?,
+        link: copy.link,
+        keep_git_dir: copy.keep_git_dir,
         unpack: copy.unpack,
     })
 }
@@ -98,6 +102,20 @@ fn exposed_ports(words: &[String], scope: &Scope) -> Result<Vec<String>, ErrorKi
 fn range_length(text: &str) -> Option<usize> {
     let (first, last) = text.split('/').next()?.split_once('-')?;
     Some((first.parse::<u16>().ok()?..=last.parse().ok()?).len())
+}
+
+/// Checks the name or number of a signal, without which no container of the image could be created.
+fn stop_signal(text: String) -> Result<String, ErrorKind> {
+    const NAMES: &str = "ABRT ALRM BUS CHLD CLD CONT FPE HUP ILL INT IO IOT KILL PIPE POLL PROF PWR QUIT RTMAX RTMIN \
+                         SEGV STKFLT STOP SYS TERM TRAP TSTP TTIN TTOU URG USR1 USR2 VTALRM WINCH XCPU XFSZ";
+    let upper = text.to_ascii_uppercase();
+    let name = upper.strip_prefix("SIG").unwrap_or(&upper);
+    let is_up_to = |digits: &str, max: u8| digits.parse().is_ok_and(|number| (1..=max).contains(&number));
+    let is_valid = match name.strip_prefix("RTMIN+").or_else(|| name.strip_prefix("RTMAX-")) {
+        Some(offset) => is_up_to(offset, 30),
+        None => is_up_to(&text, 64) || NAMES.split(' ').any(|known| known == name),
+    };
+    if is_valid { Ok(text) } else { Err(ErrorKind::InvalidSignal(text)) }
 }
 
 /// Returns the absolute path of a volume. The working directory does not matter.

@@ -65,8 +65,12 @@ pub struct Copy {
     pub parents: bool,
     /// Patterns of files that are not copied.
     pub exclude: Vec<String>,
-    /// The expected digest of a downloaded file; `ADD` only.
+    /// The expected digest of a downloaded file, or the commit of a repository; `ADD` only.
     pub checksum: Option<String>,
+    /// Whether the sources replace what is in their way, such as symbolic links in the destination.
+    pub link: bool,
+    /// Whether a repository is copied with `.git`; `ADD` only.
+    pub keep_git_dir: Option<bool>,
     /// Whether archives are extracted; `ADD` only. By default, local ones are, and downloaded ones are not.
     pub unpack: Option<bool>,
 }

@@ -157,6 +157,13 @@ fn parse_instruction(line: LogicalLine, escape: char) -> Result<Instruction, Err
     let LogicalLine { number, text, here_documents } = line;
     let (word, rest) = words::split_first(&text);
     let name = word.to_ascii_uppercase();
+    if matches!(
+        name.as_str(),
+        "ARG" | "ENV" | "EXPOSE" | "LABEL" | "STOPSIGNAL" | "USER" | "VOLUME" | "WORKDIR"
+    ) {
+        // They have no flags, and would take one for an argument.
+        Flags::parse(rest, &[])?;
+    }
     let kind = match name.as_str() {
         "ADD" => InstructionKind::Add(parse_copy("ADD", rest, here_documents, escape)?),
         "ARG" => InstructionKind::Arg(parse_args(rest, escape)?),
@@ -259,8 +266,6 @@ fn parse_copy(
         _ => &["from"],
     };
     let (flags, rest) = Flags::parse(rest, &[&SHARED, own].concat())?;
-    // A layer of its own is what each instruction has here.
-    flags.boolean("link")?;
     let split = || lines::split_words(rest, escape).into_iter().map(|(word, _)| word).collect();
     let mut words = words::parse_json(rest)?.unwrap_or_else(split);
     let destination = words.pop().unwrap_or_default();
@@ -278,18 +283,20 @@ fn parse_copy(
     Ok(Copy {
         sources: words.into_iter().map(source).collect(),
         destination,
-        from: flags.value("from")?,
+        from: flags.value("from")?.filter(|name| !name.is_empty()),
         chown: flags.value("chown")?,
         chmod: flags.value("chmod")?,
         parents: flags.boolean("parents")?.unwrap_or(false),
         exclude: flags.values("exclude")?,
         checksum: flags.value("checksum")?,
+        link: flags.boolean("link")?.unwrap_or(false),
+        keep_git_dir: flags.boolean("keep-git-dir")?,
         unpack: flags.boolean("unpack")?,
     })
 }
 
 fn parse_run(rest: &str, here_documents: Vec<HereDocument>, escape: char) -> Result<Run, ErrorKind> {
-    let (flags, rest) = Flags::parse(rest, &["mount", "network", "security"])?;
+    let (flags, rest) = Flags::parse(rest, &["mount", "network", "security", "device"])?;
     if rest.is_empty() {
         return Err(ErrorKind::ArgumentCount { instruction: "RUN", count: "at least one argument" });
     }
@@ -303,6 +310,9 @@ fn parse_run(rest: &str, here_documents: Vec<HereDocument>, escape: char) -> Res
         && mode != "sandbox"
     {
         return Err(invalid("security", &mode, "steps always run with the default isolation, sandbox"));
+    }
+    if let Some(device) = flags.values("device")?.first() {
+        return Err(invalid("device", device, "steps have no devices; use `run --device` and `commit`"));
     }
     let mounts = flags.values("mount")?.iter().map(|text| parse_mount(text)).collect();
     let command = match lines::split_words(rest, escape).as_slice() {

@@ -374,6 +374,29 @@ fn checks_fail_a_build_on_request() {
     }
 }
 
+#[test]
+fn options_without_an_effect_are_refused() {
+    for (text, expected) in [
+        ("FROM a\nRUN --device=a/gpu b", "line 2: invalid value \"a/gpu\" for flag --device"),
+        ("FROM a\nRUN --security=insecure b", "line 2: invalid value \"insecure\""),
+        ("FROM a\nWORKDIR --chown=1 /a", "line 2: unknown flag: --chown"),
+        ("FROM a\nADD --keep-git-dir=yes a b", "line 2: invalid value \"yes\""),
+        ("FROM a\nCOPY a <<E\nE", "line 2: COPY cannot accept a heredoc"),
+        ("FROM a\nSTOPSIGNAL SIGRTMIN+3\nSTOPSIGNAL 9\nSTOPSIGNAL TREM", "invalid signal \"TREM\""),
+        ("# check=eror=true\nFROM a", "line 1: invalid check directive"),
+    ] {
+        let error = expand_all(text).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn empty_flags_are_absent() {
+    let add = parse_trigger("ADD --chown=$A --chmod=$A --checksum=$A a b").unwrap();
+
+    assert_eq!(add.expand(&scope(&[]), '\\').unwrap().kind, instruction("ADD a b"));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 500, ..ProptestConfig::default() })]
 
