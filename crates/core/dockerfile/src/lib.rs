@@ -19,6 +19,7 @@ mod flags;
 mod ignore;
 mod instruction;
 mod lines;
+mod mode;
 mod parse;
 mod pattern;
 mod scope;
@@ -30,6 +31,7 @@ pub use ignore::IgnorePatterns;
 pub use instruction::{
     Arg, Command, Copy, HealthCheck, HereDocument, Instruction, InstructionKind, Run, RunMount, Source,
 };
+pub use mode::ModeChange;
 pub use parse::{Dockerfile, Stage, parse_change, parse_trigger};
 pub use pattern::{has_wildcard, matches_name};
 pub use scope::Scope;

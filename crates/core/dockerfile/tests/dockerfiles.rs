@@ -4,7 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use dockerfile::{Arg, Command, Dockerfile, InstructionKind, Scope, Source, parse_change, parse_trigger};
+use dockerfile::{
+    Arg, Command, Dockerfile, InstructionKind, ModeChange, Scope, Source, parse_change, parse_trigger,
+};
 use proptest::prelude::*;
 
 fn parse(text: &str) -> Dockerfile {
@@ -397,8 +399,37 @@ fn empty_flags_are_absent() {
     assert_eq!(add.expand(&scope(&[]), '\\').unwrap().kind, instruction("ADD a b"));
 }
 
+#[test]
+fn modes_are_octal_or_symbolic() {
+    for (text, before, file, directory) in [
+        ("0750", 0o4644, 0o750, 0o750),
+        ("+x", 0o640, 0o751, 0o751),
+        ("u=rwX,go=rX", 0o600, 0o644, 0o755),
+        ("u=rwX,go=rX", 0o700, 0o755, 0o755),
+        ("g=u,o=", 0o604, 0o660, 0o660),
+        ("a+r-w,u+s,+t", 0o722, 0o5544, 0o5544),
+    ] {
+        let change: ModeChange = text.parse().unwrap();
+        assert_eq!((change.of_file(before), change.of_directory(before)), (file, directory), "{text}");
+    }
+    for text in ["99", "17777", "u", "+x,", "z+x", "g=ur", "+755", &"+x".repeat(129)] {
+        assert!(text.parse::<ModeChange>().is_err(), "{text}");
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 500, ..ProptestConfig::default() })]
+
+    #[test]
+    fn modes_change_only_their_classes(text in "g([-+=]([rwxXst]{0,3}|[ugo])){1,3}", mode in 0..0o10000u32) {
+        let changed = text.parse::<ModeChange>().unwrap().of_file(mode);
+        prop_assert_eq!(changed & !0o2070, mode & !0o2070);
+    }
+
+    #[test]
+    fn any_mode_is_parsed_or_refused(text in "[-+=,ugoarwxXst0-9é]{0,8}") {
+        prop_assert!(text.parse::<ModeChange>().map_or(0, |change| change.of_directory(0o755)) <= 0o7777);
+    }
 
     #[test]
     fn any_text_is_parsed_or_refused(lines in prop::collection::vec("(FROM a|RUN|COPY|ENV|#|ARG)?[ -~\\\\\n\"'<=$\\{\\}:]{0,30}", 0..12)) {
