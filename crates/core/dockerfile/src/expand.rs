@@ -8,6 +8,7 @@ use std::str::Chars;
 use crate::budget::Resource;
 use crate::error::ErrorKind;
 use crate::instruction::{Arg, Copy, HereDocument, Instruction, InstructionKind, Run, RunMount, Source};
+use crate::mask_credentials;
 use crate::pattern::{self, Wildcard};
 use crate::scope::Scope;
 
@@ -159,7 +160,7 @@ pub(crate) fn expand(
 }
 
 fn failed(word: &str, reason: String) -> ErrorKind {
-    ErrorKind::Expansion { word: format::ellipsize(word, SHOWN_CHARACTERS_MAX), reason }
+    ErrorKind::Expansion { word: format::ellipsize(&mask_credentials(word), SHOWN_CHARACTERS_MAX), reason }
 }
 
 /// The variables of a scope that a word can use.

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 pub struct Instruction {
     /// The number of its first line, counted from 1.
     pub line: usize,
-    /// The instruction as clients show it, with continued lines joined.
+    /// The instruction as clients show it, with continued lines joined and the credentials of sources masked.
     pub text: String,
     pub kind: InstructionKind,
 }

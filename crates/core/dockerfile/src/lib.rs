@@ -12,6 +12,7 @@
 
 mod budget;
 mod checks;
+mod credentials;
 mod directives;
 mod error;
 mod expand;
@@ -26,6 +27,7 @@ mod scope;
 mod words;
 
 pub use budget::Resource;
+pub use credentials::mask_credentials;
 pub use error::{Error, ErrorKind};
 pub use ignore::IgnorePatterns;
 pub use instruction::{

@@ -8,7 +8,7 @@ use crate::instruction::{
     Arg, Command, Copy, HealthCheck, HereDocument, Instruction, InstructionKind, Run, RunMount, Source,
 };
 use crate::lines::{self, LogicalLine};
-use crate::{checks, words};
+use crate::{checks, mask_credentials, words};
 
 const NAMES: [&str; 18] = [
     "ADD",
@@ -187,6 +187,7 @@ fn parse_instruction(line: LogicalLine, escape: char) -> Result<Instruction, Err
         "WORKDIR" => InstructionKind::WorkDir(exactly_one("WORKDIR", rest)?),
         _ => return Err(ErrorKind::UnknownInstruction { nearest: nearest(&name, &NAMES), name }),
     };
+    let text = if matches!(name.as_str(), "ADD" | "COPY") { mask_credentials(&text) } else { text };
     Ok(Instruction { line: number, kind, text })
 }
 

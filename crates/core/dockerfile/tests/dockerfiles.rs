@@ -417,6 +417,14 @@ fn modes_are_octal_or_symbolic() {
     }
 }
 
+#[test]
+fn credentials_of_sources_are_not_shown() {
+    let add = parse_trigger("ADD https://a:b@c@h/x http://token@h ssh://git@h/x http://h/@y /a@b").unwrap();
+
+    assert_eq!(add.text, "ADD https://xxxxx@h/x http://xxxxx@h ssh://git@h/x http://h/@y /a@b");
+    assert!(!expand_all("FROM a\nADD http://token@h/${A /").unwrap_err().contains("token"));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 500, ..ProptestConfig::default() })]
 
