@@ -35,5 +35,5 @@ pub use instruction::{
 };
 pub use mode::ModeChange;
 pub use parse::{Dockerfile, Stage, parse_change, parse_trigger};
-pub use pattern::{has_wildcard, matches_name};
+pub use pattern::{NamePattern, has_wildcard};
 pub use scope::Scope;

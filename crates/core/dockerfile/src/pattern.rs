@@ -43,11 +43,20 @@ pub fn has_wildcard(text: &str) -> bool {
     text.contains(['*', '?', '['])
 }
 
-/// Compares a complete name with a pattern.
-pub fn matches_name(pattern: &str, name: &str) -> bool {
-    pattern.len() <= PATH_BYTES_MAX
-        && compile(&format!("^{}$", to_regex(pattern, Wildcard::Name, false)))
-            .is_some_and(|regex| regex.is_match(name))
+/// A compiled pattern for one name of a path.
+#[derive(Debug)]
+pub struct NamePattern(Option<Regex>);
+
+impl NamePattern {
+    pub fn new(pattern: &str) -> Self {
+        let pattern = Some(pattern).filter(|pattern| pattern.len() <= PATH_BYTES_MAX);
+        Self(pattern.and_then(|pattern| compile(&format!("^{}$", to_regex(pattern, Wildcard::Name, false)))))
+    }
+
+    /// Returns `true` if the pattern matches a complete name.
+    pub fn matches(&self, name: &str) -> bool {
+        self.0.as_ref().is_some_and(|regex| regex.is_match(name))
+    }
 }
 
 /// Compiles an expression built from [`to_regex`]. Returns `None` for a class such as `[z-a]`, which matches nothing.

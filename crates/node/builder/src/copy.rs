@@ -1,15 +1,17 @@
 //! Execution of `COPY` and `ADD`, which change files without a process.
 
-use std::io::{self, Read};
+use std::collections::BTreeMap;
+use std::io::Read;
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use archive::{CopyOptions, Owner, Replace, Root, TopMetadata, UnpackOptions};
-use dockerfile::{Copy, IgnorePatterns, Source};
-use image::{Digest, join_path};
+use archive::{CopyOptions, Entry, EntryKind, Owner, Replace, Root};
+use dockerfile::{Copy, HereDocument, IgnorePatterns, ModeChange, Source};
+use image::join_path;
 use serde_json::{Value, json};
 
 use crate::download::{DownloadedFile, Location, git_refused};
-use crate::sources::{self, Owners, SourceFile};
+use crate::sources::{self, Owners, Parents, SourceFile};
 use crate::{message, owner, tar_header};
 
 /// The instruction that copies.
@@ -19,30 +21,32 @@ pub(crate) enum CopyKind {
     Add,
 }
 
-/// Whether archives are extracted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Archives {
-    Copy,
-    Extract,
+/// A source that was found.
+#[derive(Debug)]
+enum Item {
+    Local(SourceFile),
+    Remote(DownloadedFile),
+    Document(HereDocument),
 }
 
 /// A `COPY` or `ADD` whose sources were found.
 #[derive(Debug)]
 pub(crate) struct CopyStep {
-    files: Vec<SourceFile>,
-    downloads: Vec<DownloadedFile>,
-    /// Names and contents of here-documents.
-    documents: Vec<(String, String)>,
+    /// In the order of the instruction: later ones replace earlier ones.
+    items: Vec<Item>,
+    /// The directories above the sources that `--parents` creates, relative to the destination.
+    directories: BTreeMap<PathBuf, Entry>,
     /// An absolute path. It is a directory if it ends in a slash.
     destination: String,
     chown: Option<String>,
     owners: Owners,
-    mode: Option<u32>,
-    keeps_parents: bool,
+    mode: Option<ModeChange>,
+    parents: Parents,
+    replace: Replace,
     excluded: IgnorePatterns,
-    archives: Archives,
-    downloaded_archives: Archives,
-    /// What the result depends on.
+    extracts_local: bool,
+    extracts_remote: bool,
+    /// What the result depends on, apart from the files of the stage. As in BuildKit, times are no part of it.
     pub(crate) inputs: Value,
     /// The latest modification time of the sources, in seconds since 1970.
     pub(crate) newest: i64,
@@ -57,71 +61,130 @@ impl CopyStep {
         downloads: Vec<DownloadedFile>,
         working_dir: &str,
     ) -> Result<Self, String> {
-        let extract_if = |condition| if condition { Archives::Extract } else { Archives::Copy };
+        // Downloads have used the other two.
+        let Copy {
+            sources,
+            destination: path,
+            from,
+            chown,
+            chmod,
+            parents,
+            exclude,
+            link,
+            unpack,
+            checksum: _,
+            keep_git_dir: _,
+        } = copy;
         let mut step = Self {
-            files: Vec::new(),
-            downloads,
-            documents: Vec::new(),
-            destination: destination(working_dir, &copy.destination),
-            chown: copy.chown.clone(),
+            items: Vec::new(),
+            directories: BTreeMap::new(),
+            destination: destination(working_dir, path),
+            chown: chown.clone(),
             // Users of the client's host mean nothing in an image, but those of a stage do.
-            owners: if copy.from.is_some() && copy.chown.is_none() { Owners::Kept } else { Owners::Replaced },
-            mode: copy.chmod.as_deref().map(parse_mode).transpose()?,
-            keeps_parents: copy.parents,
-            excluded: IgnorePatterns::new(copy.exclude.iter().map(String::as_str)),
-            archives: extract_if(kind == CopyKind::Add && copy.unpack != Some(false)),
-            downloaded_archives: extract_if(copy.unpack == Some(true)),
+            owners: if from.is_some() && chown.is_none() { Owners::Kept } else { Owners::Replaced },
+            mode: chmod
+                .as_deref()
+                .map(str::parse::<ModeChange>)
+                .transpose()
+                .map_err(|error| message(&error))?,
+            parents: if *parents { Parents::Kept } else { Parents::Dropped },
+            // With `--chmod`, BuildKit follows links in the destination, on which Dockerfiles rely.
+            replace: if *link && chmod.is_none() { Replace::Anything } else { Replace::SameKind },
+            excluded: IgnorePatterns::new(exclude.iter().map(String::as_str)),
+            extracts_local: kind == CopyKind::Add && *unpack != Some(false),
+            extracts_remote: *unpack == Some(true),
             inputs: Value::Null,
             newest: 0,
         };
-        if copy.sources.len() > 1 && !step.destination.ends_with('/') {
-            return Err(NOT_A_DIRECTORY.to_owned());
-        }
-        for source in &copy.sources {
+        let mut downloads = downloads.into_iter();
+        for source in sources {
             match source {
-                Source::Path(pattern) => match Location::of(pattern) {
-                    Location::Path => step.files.extend(sources::find(root, pattern)?),
-                    Location::File if kind == CopyKind::Add => {}
-                    Location::GitRepository if kind == CopyKind::Add => return Err(git_refused(pattern)),
-                    Location::File | Location::GitRepository => {
-                        return Err("source can't be a URL for COPY".to_owned());
-                    }
-                },
-                Source::HereDocument(document) => {
-                    step.documents.push((document.name.clone(), document.content.clone()));
+                Source::Path(pattern) if Location::of(pattern) == Location::Path => {
+                    step.find(root, pattern)?
                 }
+                Source::Path(_) if kind == CopyKind::Copy => {
+                    return Err("source can't be a URL for COPY".to_owned());
+                }
+                Source::Path(url) if Location::of(url) == Location::GitRepository => {
+                    return Err(git_refused(url));
+                }
+                Source::Path(_) => step.items.extend(downloads.next().map(Item::Remote)),
+                Source::HereDocument(document) => step.items.push(Item::Document(document.clone())),
             }
         }
-        let excluded = &step.excluded;
-        step.files.retain(|file| file.is_directory || !excluded.is_ignored(&file.name().to_string_lossy()));
-        let mut digests: Vec<(String, Digest)> = Vec::new();
-        for file in &step.files {
-            let summary = sources::summarize(root, file, step.owners, &|path| step.is_excluded(path));
-            let summary = summary.map_err(|error| message(&error))?;
-            step.newest = step.newest.max(summary.newest);
-            digests.push((file.path.display().to_string(), summary.digest));
-        }
-        step.newest = step.downloads.iter().map(|file| file.modified).fold(step.newest, i64::max);
+        step.items.retain(|item| !item.is_excluded(&step.excluded, step.parents));
+        step.directories = step.read_parents(root).map_err(|error| message(&error))?;
+        let mut newest = 0;
         step.inputs = json!({
-            "copy": digests,
-            "documents": step.documents,
+            "copy": step.describe_sources(root, &mut newest).map_err(|error| message(&error))?,
             "destination": step.destination,
-            "chown": step.chown,
-            "mode": step.mode,
-            "parents": step.files.iter().map(|file| file.parents(step.keeps_parents)).collect::<Vec<_>>(),
-            "extract": step.archives == Archives::Extract,
+            "flags": [chown, chmod, parents, exclude, link, step.extracts_local, step.extracts_remote],
         });
-        if !step.downloads.is_empty() {
-            let files: Vec<_> = step.downloads.iter().map(|file| (&file.name, file.digest)).collect();
-            step.inputs["downloads"] =
-                json!({ "files": files, "extract": step.downloaded_archives == Archives::Extract });
-        }
+        step.newest = newest;
         Ok(step)
     }
 
-    /// Returns `true` for files below a source that are left out.
-    fn is_excluded(&self, path: &Path) -> bool {
-        !path.as_os_str().is_empty() && self.excluded.is_ignored(&path.to_string_lossy())
+    fn find(&mut self, root: &Root, pattern: &str) -> Result<(), String> {
+        self.items.extend(sources::find(root, pattern, self.parents)?.into_iter().map(Item::Local));
+        Ok(())
+    }
+
+    /// Reads the directories that `--parents` keeps.
+    fn read_parents(&self, root: &Root) -> Result<BTreeMap<PathBuf, Entry>, archive::Error> {
+        let mut directories = BTreeMap::new();
+        for item in &self.items {
+            let (Item::Local(file), Parents::Kept) = (item, self.parents) else { continue };
+            let kept = file.below_pivot();
+            for (kept, path) in
+                kept.ancestors().zip(file.path.ancestors()).skip(usize::from(!file.is_directory))
+            {
+                if !kept.as_os_str().is_empty() && !directories.contains_key(kept) {
+                    directories.insert(kept.to_owned(), root.directory_entry(path)?);
+                }
+            }
+        }
+        Ok(directories)
+    }
+
+    /// Returns the names and digests of the sources, for the key of the cache.
+    fn describe_sources(&self, root: &Root, newest: &mut i64) -> Result<Vec<Value>, archive::Error> {
+        let text = |path: &Path| path.as_os_str().as_bytes().escape_ascii().to_string();
+        let mut inputs = Vec::new();
+        for item in &self.items {
+            inputs.push(match item {
+                Item::Local(file) => {
+                    let path = self.source_path(root, file)?;
+                    let summary = sources::summarize_path(root, &path, self.owners, &self.exclusion(file))?;
+                    *newest = summary.newest.max(*newest);
+                    json!(["local", text(&file.path), file.pivot, summary.digest])
+                }
+                Item::Remote(download) => {
+                    *newest = download.modified.max(*newest);
+                    json!(["remote", text(&download.file.path), download.digest])
+                }
+                Item::Document(document) => json!(["document", document.name, document.content]),
+            });
+        }
+        for (path, entry) in &self.directories {
+            let owner = (self.owners == Owners::Kept).then_some((entry.uid, entry.gid));
+            inputs.push(json!(["parent", text(path), entry.mode, owner]));
+        }
+        Ok(inputs)
+    }
+
+    /// Returns the path that is read for a source.
+    fn source_path(&self, root: &Root, file: &SourceFile) -> Result<PathBuf, archive::Error> {
+        if self.parents == Parents::Kept && !file.is_directory {
+            Ok(file.path.clone())
+        } else {
+            root.canonicalize(&file.path)
+        }
+    }
+
+    /// Returns the test for paths below a source. Patterns are relative to the destination.
+    fn exclusion(&self, file: &SourceFile) -> impl Fn(&Path) -> bool {
+        let base = if self.parents == Parents::Kept { file.below_pivot() } else { PathBuf::new() };
+        move |path| self.excluded.is_ignored(&base.join(path).to_string_lossy())
     }
 
     /// Copies the sources into the root file system of a container. Blocks.
@@ -132,58 +195,103 @@ impl CopyStep {
             (None, Owners::Replaced) => Owner::Fixed { uid: 0, gid: 0 },
         };
         let failed = |error| message(&error);
-        // Links are followed here alone: a file that is copied into a directory replaces a link there.
-        let destination = target.canonicalize(Path::new(&self.destination)).map_err(failed)?;
-        let is_directory = self.destination.ends_with('/')
-            || target.stat(&destination).is_ok_and(|stat| stat.is_directory());
-        if !is_directory && self.files.len() + self.downloads.len() + self.documents.len() > 1 {
-            return Err(NOT_A_DIRECTORY.to_owned());
+        let path = self.resolve_destination(target).map_err(failed)?;
+        let is_missing = |(kept, _): &(&PathBuf, &Entry)| target.stat(&path.join(kept)).is_err();
+        let created: Vec<_> = self.directories.iter().filter(is_missing).collect();
+        for (index, item) in self.items.iter().enumerate() {
+            // The first source may have created the directory.
+            let is_directory =
+                self.destination.ends_with('/') || target.stat(&path).is_ok_and(|stat| stat.is_directory());
+            if index > 0 && !is_directory {
+                return Err(NOT_A_DIRECTORY.to_owned());
+            }
+            self.copy_item(item, source, &Destination { root: target, path: &path, is_directory, owner })
+                .map_err(failed)?;
         }
-        for file in &self.files {
-            let path = self.path_of(file, &destination, is_directory);
-            self.copy_file(file, &path, owner, (source, self.archives), target).map_err(failed)?;
-        }
-        for download in &self.downloads {
-            let file = SourceFile { path: download.name.clone().into(), is_directory: false, pivot: 0 };
-            let path = if is_directory { destination.join(&file.path) } else { destination.clone() };
-            let source = (&download.root, self.downloaded_archives);
-            self.copy_file(&file, &path, owner, source, target).map_err(failed)?;
-        }
-        for (name, content) in &self.documents {
-            let path = if is_directory { destination.join(name) } else { destination.clone() };
-            let mode = self.mode.unwrap_or(0o644);
-            target.write_file(&path, content.as_bytes(), mode, owner).map_err(failed)?;
+        for (kept, entry) in created {
+            let entry = Entry { mode: self.mode_of(entry), ..entry.clone() };
+            target.set_directory_metadata(&path.join(kept), &entry, owner).map_err(failed)?;
         }
         Ok(())
     }
 
-    /// Returns where a source is copied to. Of a directory, only the content is copied.
-    fn path_of(&self, file: &SourceFile, destination: &Path, is_directory: bool) -> PathBuf {
-        let directory = destination.join(file.parents(self.keeps_parents));
-        if !file.is_directory && (is_directory || self.keeps_parents) {
-            directory.join(file.name())
-        } else {
-            directory
+    /// Follows the symbolic links of the destination; `--link` removes them instead.
+    fn resolve_destination(&self, target: &Root) -> Result<PathBuf, archive::Error> {
+        let path = Path::new(&self.destination);
+        if self.replace == Replace::Anything && !self.items.is_empty() {
+            target.remove_non_directory(path)?;
+            self.directories.keys().try_for_each(|kept| target.remove_non_directory(&path.join(kept)))?;
         }
+        target.canonicalize(path)
     }
 
-    fn copy_file(
-        &self,
-        file: &SourceFile,
-        path: &Path,
-        owner: Owner,
-        (source, archives): (&Root, Archives),
-        target: &Root,
-    ) -> Result<(), archive::Error> {
-        if archives == Archives::Extract && !file.is_directory && is_archive(source, &file.path) {
-            return extract(source, &file.path, target, Path::new(&self.destination));
+    fn copy_item(&self, item: &Item, source: &Root, to: &Destination<'_>) -> Result<(), archive::Error> {
+        let (source, file, extracts) = match item {
+            Item::Local(file) => (source, file, self.extracts_local),
+            Item::Remote(download) => (&download.root, &download.file, self.extracts_remote),
+            Item::Document(HereDocument { name, content, .. }) => {
+                let mode = self.mode.as_ref().map_or(DOCUMENT_MODE, |change| change.of_file(DOCUMENT_MODE));
+                return to.root.write_file(&to.of_file(name), content.as_bytes(), mode, to.owner);
+            }
+        };
+        let (mode, is_excluded) = (&|entry: &Entry| self.mode_of(entry), &self.exclusion(file));
+        let options = CopyOptions { owner: to.owner, replace: self.replace, mode, is_excluded };
+        if extracts && is_archive(source, &file.path) {
+            let content = image::decompress(source.open_file(&file.path)?).map_err(archive::Error::Read)?;
+            let owner = if self.chown.is_some() { to.owner } else { Owner::FromArchive };
+            let options = CopyOptions { owner, replace: Replace::Anything, ..options };
+            return to.root.copy_from_archive(content, to.path, &options);
         }
-        let is_excluded = |path: &Path| self.is_excluded(path);
-        let options = CopyOptions { owner, mode: self.mode, is_excluded: &is_excluded };
-        source.copy_to(&file.path, target, path, &options)
+        let path = match self.parents {
+            Parents::Kept => to.path.join(file.below_pivot()),
+            // Of a directory, only the content is copied.
+            Parents::Dropped if file.is_directory => to.path.to_owned(),
+            Parents::Dropped => to.of_file(file.name()),
+        };
+        source.copy_to(&self.source_path(source, file)?, to.root, &path, &options)
+    }
+
+    fn mode_of(&self, entry: &Entry) -> u32 {
+        match &self.mode {
+            Some(change) if entry.kind == EntryKind::Directory => change.of_directory(entry.mode),
+            Some(change) => change.of_file(entry.mode),
+            None => entry.mode,
+        }
     }
 }
 
+impl Item {
+    /// Returns `true` if patterns exclude the whole source.
+    fn is_excluded(&self, patterns: &IgnorePatterns, parents: Parents) -> bool {
+        let Self::Local(file) = self else { return false };
+        let kept = file.below_pivot();
+        match (parents, file.is_directory) {
+            (Parents::Kept, true) => {
+                !kept.as_os_str().is_empty() && patterns.is_pruned(&kept.to_string_lossy())
+            }
+            (Parents::Kept, false) => patterns.is_ignored(&kept.to_string_lossy()),
+            (Parents::Dropped, true) => false,
+            (Parents::Dropped, false) => patterns.is_ignored(&file.name().to_string_lossy()),
+        }
+    }
+}
+
+/// Where a source is copied to.
+struct Destination<'a> {
+    root: &'a Root,
+    path: &'a Path,
+    is_directory: bool,
+    owner: Owner,
+}
+
+impl Destination<'_> {
+    fn of_file(&self, name: impl AsRef<Path>) -> PathBuf {
+        if self.is_directory { self.path.join(name) } else { self.path.to_owned() }
+    }
+}
+
+/// The permissions of a here-document.
+const DOCUMENT_MODE: u32 = 0o644;
 /// Docker's message.
 const NOT_A_DIRECTORY: &str =
     "with more than one source file, the destination must be a directory and end with a /";
@@ -191,15 +299,11 @@ const NOT_A_DIRECTORY: &str =
 /// Returns the absolute destination. It ends in a slash if it must be a directory.
 fn destination(working_dir: &str, path: &str) -> String {
     let joined = join_path(working_dir, path);
-    let names_directory =
-        path.ends_with('/') || path.ends_with("/.") || path.ends_with("/..") || matches!(path, "." | "..");
+    let names_directory = path.ends_with('/')
+        || path.ends_with("/.")
+        || path.ends_with("/..")
+        || matches!(path, "" | "." | "..");
     if names_directory && joined != "/" { joined + "/" } else { joined }
-}
-
-/// Parses permissions such as `755`.
-fn parse_mode(text: &str) -> Result<u32, String> {
-    let mode = u32::from_str_radix(text, 8).ok().filter(|mode| *mode <= 0o7777);
-    mode.ok_or_else(|| format!("invalid chmod parameter {text:?}: it is an octal number such as 755"))
 }
 
 /// Returns `true` for tar archives, also compressed ones.
@@ -214,14 +318,6 @@ fn is_archive(root: &Root, path: &Path) -> bool {
     // What cannot be decompressed is an ordinary file.
     let _invalid = content.take(tar_header::LENGTH as u64).read_to_end(&mut start);
     tar_header::is_valid(&start)
-}
-
-fn extract(source: &Root, path: &Path, target: &Root, destination: &Path) -> Result<(), archive::Error> {
-    let content = image::decompress(source.open_file(path)?).map_err(archive::Error::Read)?;
-    target.create_directories(destination, Owner::Fixed { uid: 0, gid: 0 })?;
-    let options =
-        UnpackOptions { owner: Owner::FromArchive, replace: Replace::Anything, top: TopMetadata::Keep };
-    target.unpack(destination, io::BufReader::new(content), options)
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use tempfile::TempDir;
 use tokio::io::AsyncWriteExt;
 
 use crate::message;
+use crate::sources::SourceFile;
 
 /// The name of a file whose URL has no path, as in BuildKit.
 const UNNAMED: &str = "__unnamed__";
@@ -52,8 +53,8 @@ pub(crate) fn git_refused(url: &str) -> String {
 /// A downloaded file, which is removed on drop.
 #[derive(Debug)]
 pub(crate) struct DownloadedFile {
-    /// The last name of the URL.
-    pub(crate) name: String,
+    /// It has the last name of the URL.
+    pub(crate) file: SourceFile,
     /// The directory that has the file.
     pub(crate) root: Root,
     /// The digest of its content.
@@ -130,7 +131,8 @@ impl DownloadedFile {
         let root = Root::open(directory.path()).map_err(|error| failed(io::Error::other(error)))?;
         let digest = Digest::from_hasher(hasher);
         let modified = i64::try_from(modified).unwrap_or(i64::MAX);
-        Ok(Self { name, root, digest, modified, _directory: directory })
+        let file = SourceFile { path: name.into(), is_directory: false, pivot: 0 };
+        Ok(Self { file, root, digest, modified, _directory: directory })
     }
 }
 

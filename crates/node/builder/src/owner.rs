@@ -12,6 +12,7 @@ const FILE_BYTES_MAX: u64 = 16 << 20;
 pub(crate) fn resolve(text: &str, root: &Root) -> Result<Owner, String> {
     let (user, group) = text.split_once(':').unwrap_or((text, ""));
     let (uid, primary_gid) = match user.parse::<u32>() {
+        _ if user.is_empty() => (0, 0),
         Ok(uid) => (uid, uid),
         Err(_name) => {
             let entry = find(root, "/etc/passwd", user)?;
@@ -63,6 +64,7 @@ mod tests {
             ("7:8", owner(7, 8)),
             ("web", owner(33, 34)),
             ("web:staff", owner(33, 50)),
+            (":staff", owner(0, 50)),
             ("0:staff", owner(0, 50)),
             ("nobody", Err("unable to find nobody in /etc/passwd of the image".to_owned())),
             ("bad", Err("/etc/passwd of the image has an invalid line for bad".to_owned())),

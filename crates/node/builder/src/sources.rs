@@ -1,15 +1,26 @@
 //! The sources of `COPY` and `ADD`: patterns, and digests of their content.
 
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::io::Read;
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use archive::{Entry, EntryKind, Root};
-use image::Digest;
+use dockerfile::{NamePattern, has_wildcard};
+use image::{Digest, join_path};
 use sha2::{Digest as _, Sha256};
 
 const READ_BYTES: usize = 128 << 10;
+/// The maximum length of all paths that a pattern is compared with. Links to `.` multiply them at each wildcard.
+const SEARCHED_BYTES_MAX: usize = 256 << 20;
+
+/// Whether sources keep their directories (`--parents`). Only then is `**` any number of them, and a symbolic link is
+/// copied instead of its target, as in BuildKit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Parents {
+    Kept,
+    Dropped,
+}
 
 /// What happens to the owners of files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,10 +45,9 @@ impl SourceFile {
         self.path.file_name().unwrap_or_default()
     }
 
-    /// Returns the directories that are created in the destination: none unless parents are kept.
-    pub(crate) fn parents(&self, are_kept: bool) -> PathBuf {
-        let directory = if self.is_directory { Some(&*self.path) } else { self.path.parent() };
-        directory.filter(|_| are_kept).into_iter().flat_map(|path| path.iter().skip(self.pivot)).collect()
+    /// Returns the path that `--parents` creates in the destination.
+    pub(crate) fn below_pivot(&self) -> PathBuf {
+        self.path.iter().skip(self.pivot).collect()
     }
 }
 
@@ -50,67 +60,136 @@ pub(crate) struct ContentSummary {
     pub(crate) newest: i64,
 }
 
-/// Returns the files that a pattern matches, sorted by name.
-pub(crate) fn find(root: &Root, pattern: &str) -> Result<Vec<SourceFile>, String> {
-    let mut found = vec![PathBuf::new()];
-    let mut pivot = 0;
-    for segment in pattern.split('/') {
-        match segment {
-            "" => continue,
-            "." => {
-                pivot = found.first().map_or(0, |path| path.iter().count());
-                continue;
-            }
-            ".." => {
-                found.iter_mut().for_each(|path| {
-                    path.pop();
-                });
-                continue;
-            }
-            _ => {}
-        }
-        if !dockerfile::has_wildcard(segment) {
-            found.iter_mut().for_each(|path| path.push(segment));
+/// Returns the files that a pattern matches, sorted by name. Only a path without wildcards must exist.
+pub(crate) fn find(root: &Root, pattern: &str, parents: Parents) -> Result<Vec<SourceFile>, String> {
+    let (base, rest) =
+        pattern.split_once("/./").filter(|_| parents == Parents::Kept).unwrap_or(("", pattern));
+    let mut search = Search { root, remaining_bytes: SEARCHED_BYTES_MAX };
+    let bases = search.expand(BTreeSet::from([PathBuf::new()]), base, Parents::Dropped)?;
+    let pivot = bases.first().map_or(0, |path| path.iter().count());
+    let mut files: Vec<SourceFile> = Vec::new();
+    for path in search.expand(bases, rest, parents)? {
+        // It is copied with its directory.
+        if files.last().is_some_and(|last| path.starts_with(&last.path)) {
             continue;
         }
-        let mut matches = Vec::new();
-        for directory in found {
-            let names = root.names(&directory).unwrap_or_default();
-            let names =
-                names.into_iter().filter(|name| dockerfile::matches_name(segment, &name.to_string_lossy()));
-            matches.extend(names.map(|name| directory.join(name)));
-        }
-        found = matches;
-    }
-    let mut files = Vec::new();
-    for path in found {
-        // A link stands for its target.
         let stat = root.stat(&path).and_then(|stat| {
-            if stat.link_target.as_os_str().is_empty() { Ok(stat) } else { root.stat(&stat.link_target) }
+            let is_followed = parents == Parents::Dropped || path.iter().count() == pivot;
+            if is_followed && !stat.link_target.as_os_str().is_empty() {
+                root.stat(&stat.link_target)
+            } else {
+                Ok(stat)
+            }
         });
-        let Ok(stat) = stat else { continue };
-        files.push(SourceFile { is_directory: stat.is_directory(), path, pivot });
+        if let Some(stat) = unless_missing(stat)? {
+            files.push(SourceFile { is_directory: stat.is_directory(), path, pivot });
+        }
     }
-    if files.is_empty() {
+    if files.is_empty() && !has_wildcard(pattern) {
         return Err(format!("file not found in build context or excluded by .dockerignore: {pattern}"));
     }
     Ok(files)
 }
 
-/// Reads a source. `is_excluded` gets paths relative to it.
+/// The expansion of one pattern.
+struct Search<'a> {
+    root: &'a Root,
+    remaining_bytes: usize,
+}
+
+impl Search<'_> {
+    /// Returns the paths that a pattern names below directories. Those that end without a wildcard need not exist.
+    fn expand(
+        &mut self,
+        mut paths: BTreeSet<PathBuf>,
+        pattern: &str,
+        parents: Parents,
+    ) -> Result<BTreeSet<PathBuf>, String> {
+        for segment in join_path("/", pattern).split('/').filter(|segment| !segment.is_empty()) {
+            paths = if segment == "**" && parents == Parents::Kept {
+                self.with_subdirectories(paths)?
+            } else if has_wildcard(segment) {
+                self.matching(&paths, &NamePattern::new(segment))?
+            } else {
+                paths.iter().map(|path| self.join(path, segment.as_ref())).collect::<Result<_, _>>()?
+            };
+        }
+        Ok(paths)
+    }
+
+    fn matching(
+        &mut self,
+        directories: &BTreeSet<PathBuf>,
+        pattern: &NamePattern,
+    ) -> Result<BTreeSet<PathBuf>, String> {
+        let is_match =
+            |path: &PathBuf| pattern.matches(&path.file_name().unwrap_or_default().to_string_lossy());
+        let mut found = BTreeSet::new();
+        for directory in directories {
+            found.extend(self.list(directory)?.into_iter().filter(is_match));
+        }
+        Ok(found)
+    }
+
+    /// Returns the directories among paths, and all below them that are reached without a symbolic link.
+    fn with_subdirectories(&mut self, paths: BTreeSet<PathBuf>) -> Result<BTreeSet<PathBuf>, String> {
+        let root = self.root;
+        let is_directory = |path: &PathBuf| root.stat(path).is_ok_and(|stat| stat.is_directory());
+        let mut pending: Vec<_> = paths.into_iter().filter(|path| is_directory(&path.join("."))).collect();
+        let mut found = BTreeSet::new();
+        while let Some(directory) = pending.pop() {
+            if !found.contains(&directory) {
+                pending.extend(self.list(&directory)?.into_iter().filter(is_directory));
+                found.insert(directory);
+            }
+        }
+        Ok(found)
+    }
+
+    fn list(&mut self, directory: &Path) -> Result<Vec<PathBuf>, String> {
+        let names = unless_missing(self.root.names(directory))?.unwrap_or_default();
+        names.iter().map(|name| self.join(directory, name)).collect()
+    }
+
+    fn join(&mut self, directory: &Path, name: &OsStr) -> Result<PathBuf, String> {
+        let size_bytes = size_of::<PathBuf>() + directory.as_os_str().len() + name.len();
+        self.remaining_bytes = self.remaining_bytes.checked_sub(size_bytes).ok_or_else(|| {
+            format!("a pattern may search {} MiB of paths; use fewer wildcards", SEARCHED_BYTES_MAX >> 20)
+        })?;
+        Ok(directory.join(name))
+    }
+}
+
+/// Tells a path that does not exist from one that cannot be read, which must not pass for a pattern without a match.
+fn unless_missing<T>(result: Result<T, archive::Error>) -> Result<Option<T>, String> {
+    match result {
+        Ok(value) => Ok(Some(value)),
+        Err(archive::Error::NotFound { .. } | archive::Error::NotADirectory { .. }) => Ok(None),
+        Err(error) => Err(crate::message(&error)),
+    }
+}
+
+/// Reads a source, or its target if it is a symbolic link. `is_excluded` gets paths relative to it.
 pub(crate) fn summarize(
     root: &Root,
     source: &SourceFile,
     owners: Owners,
     is_excluded: &dyn Fn(&Path) -> bool,
 ) -> Result<ContentSummary, archive::Error> {
+    summarize_path(root, &root.canonicalize(&source.path)?, owners, is_excluded)
+}
+
+/// Reads exactly what [`Root::copy_to`] copies.
+pub(crate) fn summarize_path(
+    root: &Root,
+    path: &Path,
+    owners: Owners,
+    is_excluded: &dyn Fn(&Path) -> bool,
+) -> Result<ContentSummary, archive::Error> {
     let mut hasher = Sha256::new();
     let mut newest = 0;
     let mut buffer = vec![0; READ_BYTES];
-    root.visit(&source.path, &mut |entry, file| {
-        if is_excluded(Path::new(OsStr::from_bytes(&entry.path))) {
-            return Ok(());
-        }
+    root.visit_except(path, is_excluded, &mut |entry, file| {
         hash_metadata(&mut hasher, &entry, owners);
         // The time of a directory says when a name in it was last changed, for example by unpacking it.
         if entry.kind != EntryKind::Directory {
@@ -166,7 +245,7 @@ mod tests {
         let dir = tree(&["a.txt", "b.txt", "src/c.rs", "src/d.rs"]);
         std::os::unix::fs::symlink("/etc/passwd", dir.path().join("link")).unwrap();
         let root = Root::open(dir.path()).unwrap();
-        let names = |pattern: &str| match find(&root, pattern) {
+        let names = |pattern: &str| match find(&root, pattern, Parents::Dropped) {
             Ok(files) => {
                 files.iter().map(|file| file.path.display().to_string()).collect::<Vec<_>>().join(" ")
             }
@@ -178,9 +257,24 @@ mod tests {
         assert_eq!(names("*/c.rs"), "src/c.rs");
         assert_eq!(names("../../a.txt"), "a.txt");
         assert_eq!(names("."), "");
-        for missing in ["link", "nothing", "*.md"] {
+        for missing in ["link", "nothing"] {
             assert_eq!(names(missing), "none", "{missing}");
         }
+    }
+
+    #[test]
+    fn links_cannot_multiply_a_search_without_limit() {
+        let dir = tree(&[]);
+        for name in ["a", "b"] {
+            std::os::unix::fs::symlink(".", dir.path().join(name)).unwrap();
+        }
+        let mut search = Search { root: &Root::open(dir.path()).unwrap(), remaining_bytes: 10_000 };
+        let mut count = |pattern: &str| {
+            search.expand([PathBuf::new()].into(), pattern, Parents::Kept).map(|paths| paths.len())
+        };
+
+        assert_eq!(count("**/**/*"), Ok(2));
+        assert!(count(&"*/".repeat(30)).unwrap_err().contains("use fewer wildcards"));
     }
 
     #[test]

@@ -42,9 +42,29 @@ impl Trees {
         self.prepare(instruction)?.execute(&source.unwrap(), &target.unwrap())
     }
 
+    /// Changes the sources.
+    fn sh(&self, script: &str) {
+        shell(self.source.path(), script);
+    }
+
+    /// Returns everything but directories below a directory of the target.
+    fn files(&self, path: &str) -> String {
+        shell(&self.target.path().join(path), r"find . ! -type d -printf '%P\n' | LC_ALL=C sort")
+    }
+
+    fn stat(&self, format: &str, paths: &str) -> String {
+        shell(self.target.path(), &format!("stat -c {format} {paths}"))
+    }
+
     fn read(&self, path: &str) -> String {
         fs::read_to_string(self.target.path().join(path)).unwrap_or_else(|error| error.kind().to_string())
     }
+}
+
+fn shell(directory: &Path, script: &str) -> String {
+    let output = Command::new("sh").args(["-ec", script]).current_dir(directory).output().unwrap();
+    assert!(output.status.success(), "{script}: {output:?}");
+    String::from_utf8(output.stdout).unwrap().trim().replace('\n', " ")
 }
 
 #[test]
@@ -61,12 +81,6 @@ fn destinations_are_absolute() {
     ] {
         assert_eq!(destination(working_dir, path), expected, "{working_dir} {path}");
     }
-}
-
-#[test]
-fn modes_are_octal() {
-    assert_eq!(parse_mode("0755"), Ok(0o755));
-    assert!(parse_mode("u+x").is_err() && parse_mode("99").is_err());
 }
 
 #[test]
@@ -122,12 +136,15 @@ fn excluded_files_are_left_out() {
 
 #[test]
 fn several_files_need_a_directory() {
-    let trees = Trees::new(&["a.txt", "b.txt"], &["old/x"]);
+    let trees = Trees::new(&["a.txt", "b.txt", "dir/c"], &["old/x", "app/x"]);
 
     trees.run("COPY *.txt /old").unwrap();
+    trees.run("COPY a.txt b.txt /app").unwrap();
+    trees.run("COPY dir a.txt /created").unwrap();
 
     assert_eq!(trees.read("old/b.txt"), "b.txt");
-    for refused in ["COPY *.txt /new", "COPY a.txt b.txt /old"] {
+    assert_eq!([trees.files("app"), trees.files("created")], ["a.txt b.txt x", "a.txt c"]);
+    for refused in ["COPY *.txt /new", "COPY a.txt b.txt /old/x"] {
         assert_eq!(trees.run(refused), Err(NOT_A_DIRECTORY.to_owned()), "{refused}");
     }
 }
@@ -207,4 +224,116 @@ fn permissions_are_kept_or_set() {
     trees.run("COPY --chmod=711 run.sh /set").unwrap();
 
     assert_eq!((mode("kept"), mode("set")), (0o750, 0o711));
+}
+
+#[test]
+fn wildcards_need_no_match() {
+    let trees = Trees::new(&["package.json"], &[]);
+
+    trees.run("COPY package.json yarn.lock* missing/*.js ./").unwrap();
+    trees.run("COPY nothing* /none/").unwrap();
+
+    assert_eq!(trees.files(""), "srv/package.json");
+    assert!(trees.run("COPY package.json yarn.lock ./").unwrap_err().ends_with("yarn.lock"));
+}
+
+#[test]
+fn two_stars_are_any_number_of_parents() {
+    for (arguments, expected) in [
+        ("--parents **/p", "a/b/p a/p p"),
+        ("--parents a/./**/p", "b/p p"),
+        ("--parents a/**", "a/b/p a/b/q a/p"),
+        ("--parents --exclude=a/b **/p", "a/p p"),
+        ("--parents --exclude=a/*/q a", "a/b/p a/p"),
+        ("a/**", "p q"),
+    ] {
+        let trees = Trees::new(&["p", "a/p", "a/b/p", "a/b/q"], &[]);
+
+        trees.run(&format!("COPY {arguments} /")).unwrap();
+
+        assert_eq!(trees.files(""), expected, "{arguments}");
+    }
+}
+
+#[test]
+fn parents_keep_their_metadata_and_links() {
+    let trees = Trees::new(&["home/app/lib.1"], &["home/x"]);
+    trees.sh("chown -R 7 home; chmod 700 home/app; ln -s lib.1 home/app/lib");
+
+    trees.run("COPY --from=b --parents /home/app/lib* /").unwrap();
+
+    assert_eq!(trees.stat("%u", "home home/app"), "0 7");
+    assert_eq!(trees.stat("%A", "home/app home/app/lib"), "drwx------ lrwxrwxrwx");
+}
+
+#[test]
+fn symbolic_modes_depend_on_each_file() {
+    let trees = Trees::new(&["d/text", "d/tool"], &[]);
+    trees.sh("chmod 700 d d/tool; chmod 600 d/text");
+
+    trees.run("COPY --chmod=u=rwX,g=rX,o= . /x").unwrap();
+    trees.run("COPY --chmod=+x <<E /script\nE").unwrap();
+
+    assert_eq!(trees.stat("%a", "x x/d x/d/text x/d/tool script"), "750 750 640 750 755");
+}
+
+#[test]
+fn flags_apply_to_the_content_of_archives() {
+    let trees = Trees::new(&["d/a", "d/b"], &[]);
+    trees.sh("chmod 644 d/a; tar --owner=5 --group=6 -cf files.tar d");
+
+    trees.run("ADD files.tar /kept/").unwrap();
+    trees.run("ADD --chown=100:200 --chmod=g+w --exclude=*/b files.tar /app/").unwrap();
+
+    assert_eq!(trees.stat("%u:%g:%a", "kept/d/a app app/d/a"), "5:6:644 100:200:755 100:200:664");
+    assert_eq!(trees.files("app"), "d/a");
+}
+
+#[test]
+fn link_replaces_symbolic_links_of_the_destination() {
+    let trees = Trees::new(&["a", "b"], &["real/x"]);
+    symlink("real", trees.target.path().join("link")).unwrap();
+
+    for instruction in ["COPY --link none* /link/", "COPY a /link/", "COPY --link b /link/"] {
+        trees.run(instruction).unwrap();
+    }
+
+    assert_eq!(trees.files(""), "link/b real/a real/x");
+}
+
+#[test]
+fn copies_keep_their_times() {
+    let trees = Trees::new(&["d/e/a"], &[]);
+    trees.sh("ln -s a d/e/l; touch -hd @1000.5 d/e/* d/e d");
+    let started = std::time::SystemTime::now();
+
+    for instruction in ["COPY d /x", "COPY --parents d/e/a /", "COPY <<E /new\nE"] {
+        trees.run(instruction).unwrap();
+    }
+
+    assert_eq!(trees.stat("%.1Y", "x x/e x/e/a x/e/l d d/e/a"), ["1000.5"; 6].join(" "));
+    assert!(fs::metadata(trees.target.path().join("new")).unwrap().modified().unwrap() >= started);
+}
+
+#[test]
+fn inputs_change_with_everything_that_changes_the_result() {
+    let trees = Trees::new(&["d/a", "f"], &[]);
+    trees.sh(r"ln d/a d/b; ln -s d/a l; touch $(printf 'n\351')");
+    let inputs = |arguments: &str| trees.prepare(&format!("COPY {arguments} /x")).unwrap().inputs;
+
+    for (arguments, edit) in [
+        ("--exclude=a d", "echo new > d/a"),
+        ("--parents d/a", "chmod 700 d"),
+        ("--parents --from=b d/a", "chown 7 d"),
+        ("--parents l", "ln -sf d/b l"),
+        ("n*", r"mv n* $(printf 'n\352')"),
+        ("optional*", "touch optional"),
+    ] {
+        let before = inputs(arguments);
+        trees.sh(edit);
+        assert_ne!(inputs(arguments), before, "{arguments} after {edit}");
+    }
+    for flag in ["--parents", "--link", "--chmod=+x", "--chown=1", "--exclude=f"] {
+        assert_ne!(inputs(&format!("{flag} f")), inputs("f"), "{flag}");
+    }
 }
