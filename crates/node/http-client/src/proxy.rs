@@ -27,6 +27,21 @@ impl Proxies {
         }
         if url.scheme() == "https" { self.https.as_ref() } else { self.http.as_ref() }
     }
+
+    /// Returns the environment for a program that requests a URL with libcurl, and possibly others.
+    pub fn variables(&self, url: &str) -> Vec<(&'static str, String)> {
+        // libcurl knows neither ports nor `*.` in the list, and would send loopback to the proxy.
+        let direct = Url::parse(url).ok().filter(|url| self.select(url).is_none());
+        let host = direct.as_ref().and_then(Url::host_str).map_or("", |host| split_port(host).0);
+        let no_proxy = match self.no_proxy.to_string().replace("*.", ".") {
+            all if all.trim() == "*" => "*".to_owned(),
+            list => format!("localhost,127.0.0.0/8,::1,{host},{list}"),
+        };
+        let proxies = [("http_proxy", &self.http), ("https_proxy", &self.https)].into_iter();
+        let proxies =
+            proxies.filter_map(|(name, proxy)| Some((name, proxy.as_ref()?.with_credentials().into())));
+        proxies.chain([("no_proxy", no_proxy)]).collect()
+    }
 }
 
 /// The URL of a proxy. It is formatted with masked credentials.

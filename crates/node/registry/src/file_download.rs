@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use bytes::Bytes;
 use http_client::Tls;
 use percent_encoding::percent_decode_str;
-use reqwest::header::LAST_MODIFIED;
+use reqwest::header::{AUTHORIZATION, LAST_MODIFIED};
 use reqwest::{Response, StatusCode, Url};
 
 use crate::certificates;
@@ -42,13 +42,27 @@ pub enum FileDownloadError {
 impl FileDownload {
     /// Requests a file, and waits for the response headers.
     pub async fn start(url: &str, config: &Config) -> Result<Self, FileDownloadError> {
-        let invalid = |reason: String| FileDownloadError::InvalidUrl { url: url.to_owned(), reason };
+        Self::start_authorized(url, None, config).await
+    }
+
+    /// Like [`FileDownload::start`], with the value of an `Authorization` header. It follows no redirect to another host.
+    pub async fn start_authorized(
+        url: &str,
+        authorization: Option<&str>,
+        config: &Config,
+    ) -> Result<Self, FileDownloadError> {
+        let invalid =
+            |reason: String| FileDownloadError::InvalidUrl { url: dockerfile::mask_credentials(url), reason };
         let parsed = Url::parse(url).map_err(|error| invalid(error.to_string()))?;
         let http = client(&host_and_port(&parsed), config)?;
-        // Errors and logs need not have the password.
+        // Errors and logs must not have the credentials. The user name may be a token, too.
         let mut shown = parsed.clone();
-        let _no_host = shown.set_password(None);
-        let response = tokio::time::timeout(config.stall_timeout, http.get(parsed).send()).await;
+        let _no_host = shown.set_password(None).and(shown.set_username(""));
+        let request = match authorization {
+            Some(value) => http.get(shown.clone()).header(AUTHORIZATION, value),
+            None => http.get(parsed),
+        };
+        let response = tokio::time::timeout(config.stall_timeout, request.send()).await;
         let response = match response {
             Ok(response) => response.map_err(|error| request_error(&shown, error))?,
             Err(_elapsed) => return Err(stalled(&shown, config.stall_timeout)),
