@@ -56,7 +56,7 @@ async fn errors_have_the_url_and_no_password() {
     for (url, expected) in [
         (
             format!("http://user:secret@{address}/missing"),
-            format!("failed to GET http://user@{address}/missing with status 404 Not Found"),
+            format!("failed to GET http://{address}/missing with status 404 Not Found"),
         ),
         (
             format!("http://{address}/silent"),
