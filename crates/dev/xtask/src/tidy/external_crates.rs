@@ -32,6 +32,7 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
             "ingress",
             "dataplane",
             "image",
+            "git-checkout",
             "lab",
             "task-runtime",
             "node",
