@@ -257,13 +257,13 @@ fn two_stars_are_any_number_of_parents() {
 
 #[test]
 fn parents_keep_their_metadata_and_links() {
-    let trees = Trees::new(&["home/app/lib.1"], &["home/x"]);
-    trees.sh("chown -R 7 home; chmod 700 home/app; ln -s lib.1 home/app/lib");
+    let trees = Trees::new(&["data/app/lib.1"], &["data/x"]);
+    trees.sh("chown -R 7 data; chmod 700 data/app; ln -s lib.1 data/app/lib");
 
-    trees.run("COPY --from=b --parents /home/app/lib* /").unwrap();
+    trees.run("COPY --from=b --parents /data/app/lib* /").unwrap();
 
-    assert_eq!(trees.stat("%u", "home home/app"), "0 7");
-    assert_eq!(trees.stat("%A", "home/app home/app/lib"), "drwx------ lrwxrwxrwx");
+    assert_eq!(trees.stat("%u", "data data/app"), "0 7");
+    assert_eq!(trees.stat("%A", "data/app data/app/lib"), "drwx------ lrwxrwxrwx");
 }
 
 #[test]
