@@ -8,6 +8,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail};
 use lab::{DaemonCommand, Direction, Host, KillTarget, Lab, LabSpec, Role};
 
+/// The environment variable of daemons in a lab without egress, and their advice when a pull fails.
+pub const CLOSED_LAB_VARIABLE: &str = "DROVER_CLOSED_LAB";
+pub const CLOSED_LAB_HINT: &str =
+    "this lab reaches no other network, unless it is created with `drover lab up --egress`";
+
 /// Timeout for a daemon to accept connections after its start.
 const READY_DEADLINE: Duration = Duration::from_secs(20);
 /// Timeout for all nodes to register with a manager after they have joined.
@@ -28,6 +33,9 @@ pub enum Command {
         /// Only start the daemons, and do not initialize a cluster.
         #[arg(long)]
         no_init: bool,
+        /// Let the hosts reach what this machine reaches, such as public registries (TCP and DNS).
+        #[arg(long)]
+        egress: bool,
         /// The log level of the daemons.
         #[arg(long, default_value = "info")]
         log_level: String,
@@ -103,6 +111,12 @@ pub enum Command {
         #[arg(required = true)]
         hosts: Vec<String>,
     },
+    /// Relay the egress of a lab; `up --egress` starts it
+    #[command(hide = true)]
+    Relay {
+        #[command(flatten)]
+        which: LabOptions,
+    },
     /// Remove all partitions
     Heal {
         #[command(flatten)]
@@ -123,6 +137,12 @@ impl LabOptions {
         lab::default_directory(&self.name)
     }
 
+    fn relay_command(&self) -> anyhow::Result<DaemonCommand> {
+        let program = std::env::current_exe().context("find this program")?;
+        let args = ["lab", "relay", "--name", &self.name].map(str::to_owned).to_vec();
+        Ok(DaemonCommand { program, args, env: Vec::new() })
+    }
+
     fn open(&self) -> anyhow::Result<Lab> {
         Ok(Lab::open(&self.directory())?)
     }
@@ -131,13 +151,15 @@ impl LabOptions {
 /// Runs a lab command.
 pub fn run(command: Command) -> anyhow::Result<()> {
     match command {
-        Command::Up { managers, workers, no_init, log_level, insecure_registries, binary, which } => {
+        Command::Up { managers, workers, no_init, egress, log_level, insecure_registries, binary, which } => {
             let mut flags = vec!["--log-level".to_owned(), log_level];
             for registry in insecure_registries {
                 flags.extend(["--insecure-registry".to_owned(), registry]);
             }
             let binary = binary.map_or_else(std::env::current_exe, Ok).context("find this program")?;
-            up(&which, managers, workers, no_init, &binary, &flags)
+            let relay = egress.then(|| which.relay_command()).transpose()?;
+            let spec = LabSpec { directory: which.directory(), name: which.name, managers, workers, relay };
+            up(&spec, no_init, &binary, &flags)
         }
         Command::Down { which } => {
             Ok(lab::down(&which.name, &which.directory(), &mut |progress| println!("{progress}"))?)
@@ -166,6 +188,7 @@ pub fn run(command: Command) -> anyhow::Result<()> {
                 .collect();
             Ok(lab.partition(&isolated, &others, Direction::Both)?)
         }
+        Command::Relay { which } => match lab::run_relay(&which.directory())? {},
         Command::Heal { which } => Ok(which.open()?.heal()?),
     }
 }
@@ -179,14 +202,7 @@ fn for_each_host(
     hosts.iter().try_for_each(|host| action(&lab, host)).map_err(Into::into)
 }
 
-fn up(
-    options: &LabOptions,
-    managers: u8,
-    workers: u8,
-    no_init: bool,
-    binary: &Path,
-    flags: &[String],
-) -> anyhow::Result<()> {
+fn up(spec: &LabSpec, no_init: bool, binary: &Path, flags: &[String]) -> anyhow::Result<()> {
     if !nix::unistd::geteuid().is_root() {
         bail!("a lab creates network namespaces, which needs root privileges: run it as root");
     }
@@ -199,8 +215,7 @@ fn up(
     if !help.contains("--data-root") {
         bail!("{} is not a binary of Drover", binary.display());
     }
-    let spec = LabSpec { name: options.name.clone(), managers, workers, directory: options.directory() };
-    let lab = Lab::create(&spec, &mut |progress| println!("{progress}"))?;
+    let lab = Lab::create(spec, &mut |progress| println!("{progress}"))?;
     for host in lab.hosts() {
         // The daemons of a lab must not read the configuration of this machine.
         std::fs::write(host.config_file(), "{}\n")
@@ -222,7 +237,9 @@ fn up(
         args.extend_from_slice(flags);
         let program = host.binary();
         install(&binary, &program).with_context(|| format!("write {}", program.display()))?;
-        lab.spawn(&host.name, &DaemonCommand { program, args, env: Vec::new() })?;
+        let env =
+            Vec::from_iter(host.gateway.is_none().then(|| (CLOSED_LAB_VARIABLE.to_owned(), "1".to_owned())));
+        lab.spawn(&host.name, &DaemonCommand { program, args, env })?;
     }
     for host in lab.hosts() {
         wait_until_ready(host)?;

@@ -69,6 +69,8 @@ pub enum Error {
     },
     #[error("start {program} on host {host}")]
     Start { program: String, host: String, source: io::Error },
+    #[error("start the relay for egress")]
+    Relay(#[source] io::Error),
     #[error("open a netlink socket")]
     NetlinkSocket(#[source] io::Error),
     #[error(transparent)]

@@ -18,6 +18,9 @@ pub struct Host {
     pub name: String,
     pub role: Role,
     pub address: Ipv4Addr,
+    /// The default gateway and name server, in a lab with egress.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gateway: Option<Ipv4Addr>,
     pub folder: PathBuf,
     /// The cgroup of all processes of the host, relative to the root of each hierarchy.
     pub cgroup: String,

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Output, Stdio};
 
 use crate::cgroup::{self, HostCgroups};
+use crate::egress;
 use crate::error::{Error, Result};
 use crate::host::{self, Host, HostState, HostStatus};
 use crate::links;
@@ -287,7 +288,7 @@ fn create_host(spawner: &HostSpawner, host: &Host) -> Result<()> {
 }
 
 fn create_from_spec(spec: &LabSpec, progress: &mut dyn FnMut(Progress)) -> Result<Lab> {
-    let LabSpec { name, managers: _, workers: _, directory: dir } = spec;
+    let LabSpec { name, managers: _, workers: _, directory: dir, relay } = spec;
     let spawner = HostSpawner { namespaces: PinnedNamespaces::of(dir) };
     let mut state = State {
         name: name.clone(),
@@ -302,6 +303,9 @@ fn create_from_spec(spec: &LabSpec, progress: &mut dyn FnMut(Progress)) -> Resul
     links::create_bridge(&spawner.namespaces)?;
     let subnet = claim_subnet(&spawner.namespaces, dir, &mut state)?;
     progress(Progress::Subnet(links::address(subnet, 0)));
+    if let Some(relay) = relay {
+        egress::start(&spawner.namespaces, links::gateway(subnet), relay)?;
+    }
     let hosts = hosts(spec, subnet);
     // Checked before the hosts are saved, because the removal of a lab kills the processes of all saved hosts.
     hosts.iter().try_for_each(|host| HostCgroups::find(&host.cgroup)?.check_unused())?;
@@ -337,14 +341,24 @@ pub(crate) fn link_alias(dir: &Path) -> String {
 }
 
 fn hosts(spec: &LabSpec, subnet: u8) -> Vec<Host> {
-    let create =
-        |(name, role, byte)| host(&spec.name, &spec.directory, name, role, links::address(subnet, byte));
+    let gateway = spec.relay.is_some().then(|| links::gateway(subnet));
+    let create = |(name, role, byte)| Host {
+        gateway,
+        ..host(&spec.name, &spec.directory, name, role, links::address(subnet, byte))
+    };
     spec.hosts().into_iter().map(create).collect()
 }
 
 /// Creates the description of a host. Paths and cgroup are derived from its name.
 pub(crate) fn host(lab: &str, dir: &Path, name: String, role: Role, address: Ipv4Addr) -> Host {
-    Host { folder: host::host_dir(dir, &name), cgroup: format!("drover-{lab}-{name}"), address, name, role }
+    Host {
+        folder: host::host_dir(dir, &name),
+        cgroup: format!("drover-{lab}-{name}"),
+        address,
+        gateway: None,
+        name,
+        role,
+    }
 }
 
 fn create_directories(host: &Host, names: &str) -> Result<()> {

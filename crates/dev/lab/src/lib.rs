@@ -6,6 +6,7 @@
 //! * A [`Host`] has an address, a name, a data directory, and the socket and log of a daemon. The caller passes the
 //!   daemon's command as a [`DaemonCommand`].
 //! * Hosts can be killed, started, paused, resumed and partitioned.
+//! * Hosts reach only each other and the machine, unless the lab has a relay for egress ([`run_relay`]).
 //!
 //! Processes are tracked by cgroup: each process of a host starts in `drover-LAB-HOST/host` of the unified hierarchy,
 //! and its children inherit that. Containers have sibling cgroups below `drover-LAB-HOST`. Processes that left these
@@ -17,6 +18,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod cgroup;
+mod egress;
 mod error;
 mod host;
 mod lab;
@@ -29,6 +31,7 @@ mod spec;
 mod state;
 mod teardown;
 
+pub use egress::run_relay;
 pub use error::{Error, Result};
 pub use host::{Host, HostState, HostStatus};
 pub use lab::{KillTarget, Lab};

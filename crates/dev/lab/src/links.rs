@@ -27,6 +27,7 @@ const MTU: u32 = 1500;
 const PREFIX_LENGTH: u8 = 24;
 /// The last byte of the machine's address in a lab's subnet.
 const MACHINE_ADDRESS_BYTE: u8 = 254;
+const GATEWAY_ADDRESS_BYTE: u8 = 253;
 
 /// Returns the name of the machine's link to a lab, which is unique per subnet.
 pub(crate) fn machine_link(subnet: u8) -> String {
@@ -35,6 +36,10 @@ pub(crate) fn machine_link(subnet: u8) -> String {
 
 pub(crate) fn address(subnet: u8, host: u8) -> Ipv4Addr {
     Ipv4Addr::new(10, 99, subnet, host)
+}
+
+pub(crate) fn gateway(subnet: u8) -> Ipv4Addr {
+    address(subnet, GATEWAY_ADDRESS_BYTE)
 }
 
 /// Returns the subnets that do not overlap with an address or route of the machine.
@@ -52,6 +57,14 @@ pub(crate) fn create_bridge(namespaces: &PinnedNamespaces) -> Result<()> {
     batch.set_link("bring up the loopback", link::up(LOOPBACK_INDEX));
     batch.add_link("create the bridge", link::bridge(BRIDGE, MTU, BRIDGE_MAC));
     Ok(batch.send(&socket_in(namespaces, SWITCH_NAMESPACE, Protocol::Route)?, "the lab")?)
+}
+
+/// Gives the bridge the address of the gateway.
+pub(crate) fn add_gateway(namespaces: &PinnedNamespaces, gateway: Ipv4Addr) -> Result<()> {
+    let socket = socket_in(namespaces, SWITCH_NAMESPACE, Protocol::Route)?;
+    let mut batch = Batch::default();
+    batch.add_address(link_index(&socket, BRIDGE)?, in_subnet(gateway));
+    Ok(batch.send(&socket, "the lab")?)
 }
 
 /// Connects the machine to the bridge. Returns `false` if a link of that name exists already.
@@ -99,6 +112,9 @@ pub(crate) fn connect_host(namespaces: &PinnedNamespaces, host: &Host) -> Result
     batch.set_link("bring up the loopback", link::up(LOOPBACK_INDEX));
     batch.set_link("bring up the link", link::up(index));
     batch.add_address(index, in_subnet(*address));
+    if let Some(gateway) = host.gateway {
+        batch.add_default_route(index, gateway);
+    }
     Ok(batch.send(&socket, &format!("host {name}"))?)
 }
 

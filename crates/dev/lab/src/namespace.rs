@@ -15,6 +15,7 @@ use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, setns, unshare};
 use nix::unistd::{gettid, sethostname};
 
+use crate::egress::resolv_conf;
 use crate::error::{Error, Result};
 use crate::host::Host;
 
@@ -172,6 +173,13 @@ impl PinnedNamespaces {
         self.run_in(host, &[NamespaceKind::Net, NamespaceKind::Uts, NamespaceKind::Mount], work)
     }
 
+    /// Moves the calling thread to a namespace.
+    pub(crate) fn enter(&self, owner: &str, kind: NamespaceKind) -> Result<()> {
+        let path = self.path(owner, kind);
+        let file = File::open(&path).map_err(Error::file("open", &path))?;
+        setns(file.as_fd(), kind.flag()).map_err(Error::system(format!("enter {}", path.display())))
+    }
+
     fn run_in<T: Send>(
         &self,
         owner: &str,
@@ -183,12 +191,7 @@ impl PinnedNamespaces {
                 // Threads share their root directory, and the kernel refuses to change the mount namespace of a
                 // thread that shares it.
                 unshare(CloneFlags::CLONE_FS).map_err(Error::system("unshare a thread's root directory"))?;
-                for kind in kinds {
-                    let path = self.path(owner, *kind);
-                    let file = File::open(&path).map_err(Error::file("open", &path))?;
-                    setns(file.as_fd(), kind.flag())
-                        .map_err(Error::system(format!("enter {}", path.display())))?;
-                }
+                kinds.iter().try_for_each(|kind| self.enter(owner, *kind))?;
                 work()
             });
             thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
@@ -216,10 +219,12 @@ fn unpin(path: &Path) -> Result<()> {
     }
 }
 
-/// Configures the new namespaces of the calling thread: mount propagation, a `/run` of its own, `/etc/hosts` and the
+/// Configures the new namespaces of the calling thread: mount propagation, a `/run` of its own, name resolution and the
 /// hostname.
 fn configure_host(host: &Host) -> Result<()> {
     let none = None::<&str>;
+    // Read while the machine's `/run` is visible.
+    let resolver = host.gateway.map(resolv_conf::for_host);
     // Slave and not private propagation: an unmount outside has to apply here too, or the mount would stay alive.
     mount(none, "/", none, MsFlags::MS_SLAVE | MsFlags::MS_REC, none)
         .map_err(Error::system("detach the host's mounts from the machine's"))?;
@@ -238,6 +243,7 @@ fn configure_host(host: &Host) -> Result<()> {
     let names = host.folder.join("hosts");
     mount(Some(&names), "/etc/hosts", none, MsFlags::MS_BIND, none)
         .map_err(Error::system(format!("bind {} to /etc/hosts", names.display())))?;
+    resolver.as_deref().map_or(Ok(()), resolv_conf::install)?;
     sethostname(&host.name).map_err(Error::system(format!("set the hostname {}", host.name)))
 }
 

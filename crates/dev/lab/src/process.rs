@@ -20,7 +20,7 @@ use crate::namespace::{NamespaceKind, PinnedNamespaces};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// The command line of a host's daemon.
+/// The command line of a host's daemon, or of the relay.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DaemonCommand {

@@ -7,13 +7,14 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
+use crate::process::DaemonCommand;
 use crate::state;
 
 /// The directory of all labs. It is on disk and not on a tmpfs, since images and logs must survive a restart.
 pub(crate) const LABS_DIR: &str = "/var/lib/drover-lab";
 /// Leaves enough bytes for `drover-NAME-HOST` as the name of a cgroup, and for the path of a socket in the directory.
 const NAME_BYTES_MAX: usize = 30;
-/// The last byte of addresses: managers start at 11, workers at 101, and the machine itself has 254.
+/// The last byte of addresses: managers start at 11, workers at 101, the gateway has 253 and the machine 254.
 const MANAGERS_MAX: u8 = 80;
 const WORKERS_MAX: u8 = 150;
 const MANAGER_BASE: u8 = 10;
@@ -32,6 +33,8 @@ pub struct LabSpec {
     pub workers: u8,
     /// The directory for all files of the lab; see [`default_directory`].
     pub directory: PathBuf,
+    /// For a lab with egress, a command that calls [`run_relay`](crate::run_relay).
+    pub relay: Option<DaemonCommand>,
 }
 
 /// The intended role of a host. The lab treats both alike.
@@ -91,7 +94,7 @@ pub fn list() -> Result<Vec<String>> {
 impl LabSpec {
     /// Returns an error if the specification is invalid.
     pub(crate) fn validate(&self) -> Result<()> {
-        let Self { name, managers, workers, directory: dir } = self;
+        let Self { name, managers, workers, directory: dir, relay: _ } = self;
         check_name(name)?;
         let fail = |text: String| Err(Error::Spec(text));
         if *managers == 0 && *workers == 0 {
@@ -144,7 +147,7 @@ mod tests {
     use super::*;
 
     fn spec(name: &str, managers: u8, workers: u8, dir: &str) -> LabSpec {
-        LabSpec { name: name.to_owned(), managers, workers, directory: PathBuf::from(dir) }
+        LabSpec { name: name.to_owned(), managers, workers, directory: PathBuf::from(dir), relay: None }
     }
 
     #[test]

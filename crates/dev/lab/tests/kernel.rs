@@ -31,7 +31,7 @@ impl TestLab {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         let name = format!("t{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
         let dir = std::env::temp_dir().join(format!("lab-{name}"));
-        let spec = LabSpec { name: name.clone(), managers, workers, directory: dir.clone() };
+        let spec = LabSpec { name: name.clone(), managers, workers, directory: dir.clone(), relay: None };
         let lab = Lab::create(&spec, &mut |_| {}).unwrap_or_else(|error| panic!("create a lab: {error:?}"));
         Self { name, dir, lab }
     }
@@ -275,8 +275,13 @@ fn wrong_input_is_refused_by_name() {
     assert!(test_lab.lab.partition(&["m1"], &["m1"], Direction::Both).is_err());
     test_lab.lab.spawn("m1", &sleeper()).unwrap();
     assert!(matches!(test_lab.lab.spawn("m1", &sleeper()), Err(Error::DaemonRunning { .. })));
-    let spec =
-        LabSpec { name: test_lab.name.clone(), managers: 1, workers: 0, directory: test_lab.dir.clone() };
+    let spec = LabSpec {
+        name: test_lab.name.clone(),
+        managers: 1,
+        workers: 0,
+        directory: test_lab.dir.clone(),
+        relay: None,
+    };
     assert!(matches!(Lab::create(&spec, &mut |_| {}), Err(Error::Exists { .. })));
     assert_eq!(test_lab.state("m1"), HostState::Running);
 }
@@ -487,7 +492,7 @@ fn failed_creation_leaves_nothing_and_says_why() {
     let existing_cgroup = Path::new(root.split(' ').nth(1).unwrap()).join(format!("drover-{name}-m2"));
     fs::create_dir(&existing_cgroup).unwrap();
 
-    let spec = LabSpec { name: name.clone(), managers: 2, workers: 0, directory: dir.clone() };
+    let spec = LabSpec { name: name.clone(), managers: 2, workers: 0, directory: dir.clone(), relay: None };
     let error = Lab::create(&spec, &mut |_| {}).unwrap_err().to_string();
 
     assert!(error.contains(existing_cgroup.to_str().unwrap()), "{error}");

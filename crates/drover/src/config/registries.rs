@@ -7,6 +7,7 @@ use serde::Deserialize;
 use std::collections::BTreeSet;
 
 use super::ConfigFile;
+use crate::lab_command::{CLOSED_LAB_HINT, CLOSED_LAB_VARIABLE};
 
 /// Limit for the numbers of parallel transfers and of attempts; higher ones make no difference.
 const COUNT_MAX: u32 = 1 << 16;
@@ -91,6 +92,7 @@ impl RegistryConfig {
             mirrors: file.parse_list("registry-mirrors", args.registry_mirrors, parse_entry)?,
             proxies: read_proxies(ProxyKeys { http_proxy, https_proxy, no_proxy }, file, environment)?,
             download_attempts_max: attempts.unwrap_or(default.registry.download_attempts_max),
+            unreachable_hint: environment(CLOSED_LAB_VARIABLE).map(|_| CLOSED_LAB_HINT),
             ..default.registry
         };
         Ok(Self {
