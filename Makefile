@@ -17,8 +17,8 @@ build: ## Build the static release binary and print its path
 package: packages-package ## Build the Debian package and the container image, and print their paths
 	@$(CARGO) xtask package
 
-demo: root packages-demo ## Show a cluster of five hosts on this machine, and leave it up
-	@$(CARGO) xtask demo --name $(NAME)
+demo: root packages-demo ## Show a cluster of five hosts on this machine, and leave it up; with EGRESS=1 it can pull public images
+	@$(CARGO) xtask demo --name $(NAME) $(if $(filter-out 0,$(EGRESS)),--egress)
 
 clean-lab: root ## Take down what `make demo` left up
 	@"$$($(CARGO) xtask dist --quick)" lab down --name $(NAME)

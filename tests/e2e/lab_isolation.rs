@@ -64,7 +64,7 @@ fn pids() -> Vec<u32> {
 
 /// Returns everything on the machine that belongs to a lab: mounts, cgroups, links, nftables tables, directories and
 /// processes.
-fn leftovers(lab: &str) -> Vec<String> {
+pub fn leftovers(lab: &str) -> Vec<String> {
     let mut all = Vec::new();
     let mut add = |kind: &str, text: &str| {
         all.extend(text.lines().filter(|line| line.contains(lab)).map(|line| format!("{kind} {line}")));

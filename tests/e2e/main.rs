@@ -28,6 +28,7 @@ mod invalid_input;
 mod isolation;
 mod jobs;
 mod join_and_leave;
+mod lab_egress;
 mod lab_isolation;
 mod leader_failure;
 mod limits_and_stop;

@@ -19,6 +19,8 @@ pub struct Cluster {
     pub hosts: BTreeMap<String, Ipv4Addr>,
     /// Hosts that were killed and not started again.
     pub killed_hosts: BTreeSet<String>,
+    /// Set if the hosts reach the networks of this machine.
+    pub has_egress: bool,
 }
 
 /// A running task whose desired state is `running`.
@@ -31,7 +33,7 @@ pub struct Replica {
 impl Cluster {
     /// Returns a handle on a lab that does not exist yet.
     pub fn new(drover: PathBuf, name: String) -> Self {
-        Self { drover, name, hosts: BTreeMap::new(), killed_hosts: BTreeSet::new() }
+        Self { drover, name, hosts: BTreeMap::new(), killed_hosts: BTreeSet::new(), has_egress: false }
     }
 
     pub fn drover(&self) -> &Path {

@@ -24,6 +24,9 @@ pub struct Arguments {
     /// A drover binary to use; by default an unoptimized one is built, which takes a third of the time
     #[arg(long, value_name = "FILE")]
     drover: Option<PathBuf>,
+    /// Let the hosts pull from public registries
+    #[arg(long)]
+    egress: bool,
 }
 
 /// A step of the demo.
@@ -79,6 +82,7 @@ pub fn run(arguments: Arguments) -> Result<()> {
         }
     };
     let mut cluster = Cluster::new(drover, arguments.name);
+    cluster.has_egress = arguments.egress;
     let started = Instant::now();
     for (index, step) in STEPS.iter().enumerate() {
         println!("\n=== {}. {}", index + 1, step.title);

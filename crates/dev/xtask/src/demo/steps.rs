@@ -24,7 +24,12 @@ pub fn bring_up(cluster: &mut Cluster) -> Result<()> {
         program::output(&mut cluster.lab_command("down"))?;
     }
     let started = Instant::now();
-    program::run(cluster.lab_command("up").args(["--managers", "3", "--workers", "2"]))?;
+    program::run(
+        cluster
+            .lab_command("up")
+            .args(["--managers", "3", "--workers", "2"])
+            .args(cluster.has_egress.then_some("--egress")),
+    )?;
     cluster.find_hosts()?;
     let count = cluster.hosts.len();
     wait_for(&format!("{count} nodes ready"), TIMEOUT, || {
@@ -185,6 +190,11 @@ pub fn print_next_steps(cluster: &mut Cluster) -> Result<()> {
     ));
     for (command, description) in lines {
         println!("{command:<56}  # {description}");
+    }
+    if !cluster.has_egress {
+        println!(
+            "\nThis lab cannot pull public images; one of `make demo EGRESS=1` or `drover lab up --egress` can."
+        );
     }
     Ok(())
 }
