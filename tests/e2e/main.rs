@@ -62,6 +62,7 @@ mod service_flags;
 mod service_logs;
 mod ssh;
 mod stacks;
+mod stale_images;
 mod start_order;
 mod stored_data;
 mod support;
