@@ -40,9 +40,9 @@ class Images(TestCase):
 
         self.assertEqual(first, second)
         self.assertIn({"Deleted": first}, manager.images.prune()["ImagesDeleted"])
-        self.assertTrue(manager.df()["BuildCache"])
+        self.assertTrue(manager.df()["BuildCacheUsage"]["TotalCount"])
         manager.api.prune_builds()
-        self.assertEqual(manager.df()["BuildCache"], [])
+        self.assertEqual(manager.df()["BuildCacheUsage"]["TotalCount"], 0)
 
     def test_failed_build_names_the_step(self) -> None:
         with self.assertRaisesRegex(BuildError, "exit 7.*7"):

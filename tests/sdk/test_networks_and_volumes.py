@@ -47,7 +47,8 @@ class Volumes(TestCase):
 
         self.assertEqual(output, b"kept\n")
         self.assertEqual(manager.volumes.list(filters={"label": "a=b"}), [manager.volumes.get("data")])
-        [usage] = [entry["UsageData"] for entry in manager.df()["Volumes"] if entry["Name"] == "data"]
+        volumes = send(manager, "GET", "/system/df?verbose=1").json()["VolumeUsage"]["Items"]
+        [usage] = [entry["UsageData"] for entry in volumes if entry["Name"] == "data"]
         self.assertEqual(usage["RefCount"], 1)
         with self.assertRaisesRegex(APIError, "409.*in use"):
             volume.remove()

@@ -37,6 +37,11 @@ components:
       in: query
       schema: {type: string}
       description: The platform of the image, as `OS/ARCHITECTURE[/VARIANT]` or as an `OciPlatform` in JSON.
+    platformList:
+      name: platform
+      in: query
+      schema: {type: array, items: {type: string}}
+      description: The platforms of the images, each as `OS/ARCHITECTURE[/VARIANT]` or as an `OciPlatform` in JSON.
     registryAuth: {name: X-Registry-Auth, in: header, schema: {type: string}, description: A `RegistryAuth` in base64.}
     size: {name: size, in: query, schema: {type: boolean}, description: Computes `SizeRw` and `SizeRootFs`.}
     path: {name: path, in: query, required: true, schema: {type: string}, description: The path in the container.}

@@ -35,6 +35,7 @@ components:
       properties:
         name: {type: string, description: The name with a leading slash.}
         id: {type: string}
+        os_type: {type: string, description: 'The operating system, since API 1.52.'}
         read: {type: string, format: date-time, description: The time of this sample.}
         preread: {type: string, format: date-time, description: 'The time of the previous sample, `precpu_stats`.'}
         pids_stats: {$ref: '#/components/schemas/PidsStats'}

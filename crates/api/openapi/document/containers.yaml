@@ -181,10 +181,8 @@ components:
 
     NetworkSettings:
       type: object
-      description: The network settings of a container.
-      required: [Bridge, SandboxID, SandboxKey, Ports, HairpinMode, LinkLocalIPv6Address, LinkLocalIPv6PrefixLen,
-        SecondaryIPAddresses, SecondaryIPv6Addresses, EndpointID, Gateway, GlobalIPv6Address, GlobalIPv6PrefixLen,
-        IPAddress, IPPrefixLen, IPv6Gateway, MacAddress, Networks]
+      description: The network settings of a container. Since API 1.52, it has only the required fields.
+      required: [SandboxID, SandboxKey, Ports, Networks]
       properties:
         Bridge: {type: string, description: 'Unused, always empty.'}
         SandboxID: {type: string, description: The ID of the network namespace.}
@@ -349,6 +347,13 @@ components:
         Command: {type: string}
         Created: {type: integer, description: The creation time in seconds since the Unix epoch.}
         Ports: {type: array, items: {$ref: '#/components/schemas/ContainerPort'}}
+        Health:
+          type: object
+          description: Since API 1.52.
+          required: [Status, FailingStreak]
+          properties:
+            Status: {type: string, description: '`none`, `starting`, `healthy` or `unhealthy`.'}
+            FailingStreak: {type: integer, description: The number of consecutive failed checks.}
         SizeRw: {type: integer, description: 'The size of the writable layer in bytes, only if requested.'}
         SizeRootFs:
           type: integer

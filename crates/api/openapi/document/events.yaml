@@ -14,8 +14,12 @@ paths:
             `service`, `node`, `secret`, `config`.
       responses:
         '200':
-          description: Events of this host and of the cluster, one per line.
-          content: {application/json: {schema: {$ref: '#/components/schemas/Event'}}}
+          description: Events of this host and of the cluster, one per line. Since API 1.52, `Accept` selects the type.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/Event'}}
+            application/jsonl: {schema: {$ref: '#/components/schemas/Event'}}
+            application/x-ndjson: {schema: {$ref: '#/components/schemas/Event'}}
+            application/json-seq: {schema: {$ref: '#/components/schemas/Event'}}
 
   /drover/audit:
     get:

@@ -6,6 +6,7 @@ paths:
       parameters:
         - {name: shared-size, in: query, schema: {type: boolean}, description: Computes `SharedSize`.}
         - {name: manifests, in: query, schema: {type: boolean}, description: Includes `Manifests`.}
+        - {name: identity, in: query, schema: {type: boolean}, description: The same; no image has a verified identity.}
         - {name: filter, in: query, schema: {type: string}, description: The former form of the filter `reference`.}
         - name: filters
           in: query
@@ -44,7 +45,7 @@ paths:
       summary: Load images from an archive
       parameters:
         - {name: quiet, in: query, schema: {type: boolean}, description: Leaves out the progress.}
-        - {$ref: '#/components/parameters/platform'}
+        - {$ref: '#/components/parameters/platformList'}
       requestBody: {required: true, content: {application/x-tar: {}}}
       responses:
         '200':
@@ -61,7 +62,7 @@ paths:
           required: true
           schema: {type: array, items: {type: string}}
           description: Names or ids.
-        - {$ref: '#/components/parameters/platform'}
+        - {$ref: '#/components/parameters/platformList'}
       responses:
         '200': {description: The archive., content: {application/x-tar: {}}}
 
@@ -125,7 +126,7 @@ paths:
       operationId: saveImage
       summary: Save an image as an archive
       parameters:
-        - {$ref: '#/components/parameters/platform'}
+        - {$ref: '#/components/parameters/platformList'}
       responses:
         '200': {description: The archive., content: {application/x-tar: {}}}
 
@@ -177,7 +178,7 @@ components:
           type: [object, 'null']
           additionalProperties: {type: string}
           description: Labels of its configuration.
-        ParentId: {type: string, description: Always empty.}
+        ParentId: {type: string, description: 'The image of this host to which it adds one step, as a commit does.'}
         RepoDigests: {type: array, items: {type: string}, description: Names with digests.}
         RepoTags: {type: array, items: {type: string}, description: Names with tags.}
         SharedSize: {type: integer, description: Bytes that it shares with other images; -1 if they were not computed.}
@@ -191,13 +192,12 @@ components:
     ImageInspect:
       type: object
       description: The details of an image.
-      required: [Id, RepoTags, RepoDigests, Parent, Comment, DockerVersion, Author, Config, Architecture, Os, Size,
-        GraphDriver, RootFS, Metadata]
+      required: [Id, RepoTags, RepoDigests, Config, Architecture, Os, Size, GraphDriver, RootFS, Metadata]
       properties:
         Id: {type: string, description: 'The id, a digest.'}
         RepoTags: {type: array, items: {type: string}, description: Names with tags.}
         RepoDigests: {type: array, items: {type: string}, description: Names with digests.}
-        Parent: {type: string, description: Always empty.}
+        Parent: {type: string, description: 'The image of this host to which it adds one step, as a commit does.'}
         Comment: {type: string, description: The comment of its build.}
         Created: {type: string, description: The build time in its configuration.}
         DockerVersion: {type: string, description: 'The version of Docker that built it, if recorded.'}
@@ -246,7 +246,7 @@ components:
       description: The disk usage of a manifest's content, in bytes.
       required: [Content, Total]
       properties:
-        Content: {type: integer, description: What is stored as it was transferred. Layers are only stored unpacked.}
+        Content: {type: integer, description: 'The manifest, the configuration and the packed layers.'}
         Total: {type: integer}
 
     ManifestImage:
@@ -268,7 +268,6 @@ components:
     ImageConfig:
       type: object
       description: The default configuration of an image's containers.
-      required: [Env, Entrypoint, Cmd, WorkingDir, Labels]
       properties:
         User: {type: string}
         ExposedPorts:

@@ -89,6 +89,14 @@ paths:
 
 components:
   schemas:
+    SubnetStatus:
+      type: object
+      description: The numbers of addresses in a subnet.
+      required: [IPsInUse, DynamicIPsAvailable]
+      properties:
+        IPsInUse: {type: integer, description: Includes the reserved addresses.}
+        DynamicIPsAvailable: {type: integer, description: The free addresses in the range for allocation.}
+
     NetworkInspect:
       type: object
       description: A network in the routes for networks.
@@ -110,6 +118,14 @@ components:
           $ref: '#/components/schemas/ConfigFrom'
           description: A network from which the configuration is taken.
         ConfigOnly: {type: boolean, description: The network only holds configuration for others.}
+        Status:
+          type: object
+          description: Since API 1.52, and not in lists. Only managers report it for networks of the cluster.
+          properties:
+            IPAM:
+              type: object
+              properties:
+                Subnets: {type: object, additionalProperties: {$ref: '#/components/schemas/SubnetStatus'}}
         Containers:
           type: object
           additionalProperties: {$ref: '#/components/schemas/NetworkContainer'}

@@ -48,6 +48,7 @@ paths:
           in: query
           schema: {type: array, items: {type: string}}
           description: '`container`, `image`, `volume` or `build-cache`; by default all.'
+        - {name: verbose, in: query, schema: {type: boolean}, description: Includes `Items`.}
       responses:
         '200':
           description: The usage.
@@ -282,11 +283,34 @@ components:
         NodeID: {type: string}
         Addr: {type: string}
 
+    UsageSummary:
+      type: object
+      description: The number and the size of the objects of one kind.
+      required: [ActiveCount, TotalCount, Reclaimable, TotalSize]
+      properties:
+        ActiveCount: {type: integer, description: The number of objects in use.}
+        TotalCount: {type: integer}
+        Reclaimable: {type: integer, description: The bytes that the removal of unused objects would free.}
+        TotalSize: {type: integer, description: Bytes.}
+        Items:
+          type: array
+          items:
+            anyOf:
+              - {$ref: '#/components/schemas/ImageSummary'}
+              - {$ref: '#/components/schemas/ContainerSummary'}
+              - {$ref: '#/components/schemas/Volume'}
+              - {$ref: '#/components/schemas/BuildCache'}
+
     DiskUsage:
       type: object
-      description: The disk usage by kind of object; kinds that were not requested are null.
-      required: [LayersSize, Images, Containers, Volumes, BuildCache]
+      description: >-
+        The disk usage of the requested kinds of objects: as totals since API 1.52, and as lists with `LayersSize` up to
+        that version.
       properties:
+        ImageUsage: {$ref: '#/components/schemas/UsageSummary'}
+        ContainerUsage: {$ref: '#/components/schemas/UsageSummary'}
+        VolumeUsage: {$ref: '#/components/schemas/UsageSummary'}
+        BuildCacheUsage: {$ref: '#/components/schemas/UsageSummary'}
         LayersSize: {type: integer, description: 'The total size of all layers in bytes, shared layers counted once.'}
         Registry:
           type: object
