@@ -25,15 +25,17 @@ fn engine_api_details_match_dockers() {
         other_platforms_are_refused(client);
     }
     all_tags_are_pulled(&lab);
+    several_platforms_are_saved_and_loaded(&lab);
     filters_are_patterns(&lab);
     images_are_described(&lab);
+    objects_are_read_as_they_were_created(&lab);
     start_request_selects_the_framing(&lab);
     health_tests_of_no_kind_are_refused(&lab);
     websocket_reaches_a_task_of_another_node(&lab);
 }
 
 /// Sends a request to the manager, and returns the status and the body of the response.
-fn request(lab: &Lab, method: &str, path: &str, body: &Value) -> (u16, Vec<u8>) {
+pub fn request(lab: &Lab, method: &str, path: &str, body: &Value) -> (u16, Vec<u8>) {
     let body = if body.is_null() { String::new() } else { body.to_string() };
     let headers = format!("Content-Type: application/json\r\nContent-Length: {}", body.len());
     let mut stream = connect(lab);
@@ -44,7 +46,7 @@ fn request(lab: &Lab, method: &str, path: &str, body: &Value) -> (u16, Vec<u8>) 
     (head.split(' ').nth(1).unwrap().parse().unwrap(), body)
 }
 
-fn get(lab: &Lab, path: &str) -> Value {
+pub fn get(lab: &Lab, path: &str) -> Value {
     serde_json::from_slice(&request(lab, "GET", path, &Value::Null).1).unwrap()
 }
 
@@ -124,12 +126,53 @@ fn images_are_described(lab: &Lab) {
     assert_eq!(manifest["Descriptor"], get(lab, "/containers/json")[0]["ImageManifestDescriptor"]);
     assert!(image["Descriptor"]["digest"].as_str().unwrap().starts_with("sha256:"));
     assert_eq!(image["GraphDriver"], container["GraphDriver"]);
+    let packed_share = manifest["Size"]["Content"].as_f64().unwrap() / image["Size"].as_f64().unwrap();
+    assert!((0.2..1.0).contains(&packed_share), "{manifest}");
     let sizes = history.as_array().unwrap().iter().map(|step| step["Size"].as_i64().unwrap());
     assert_eq!(image["Size"], sizes.sum::<i64>());
     assert_eq!(get(lab, "/images/json")[0]["SharedSize"], -1);
     assert_eq!(get(lab, "/images/json?shared-size=1")[0]["SharedSize"], 0);
     assert!(get(lab, "/images/json?filter=drover/whoami")[0]["Created"].as_i64().unwrap() > 0);
     lab.docker("m1", "image ls --tree").prints(&["busybox", "linux/"]);
+}
+
+fn objects_are_read_as_they_were_created(lab: &Lab) {
+    let (_, volume) = request(lab, "POST", "/volumes/create", &json!({"Name": "new"}));
+    let volume: Value = serde_json::from_slice(&volume).unwrap();
+    assert!(get(lab, "/volumes")["Volumes"].as_array().unwrap().contains(&volume));
+
+    for change in ["true", "touch /file"] {
+        lab.docker("m1", &format!("exec db {change}")).success();
+        lab.docker("m1", "commit db child").success();
+        assert_eq!(get(lab, "/images/child/json")["Parent"], get(lab, "/images/busybox/json")["Id"]);
+    }
+
+    for (name, policy) in [
+        ("zero", json!({"Condition": "any", "MaxAttempts": 1, "Window": 0})),
+        ("absent", json!({"Condition": "any", "MaxAttempts": 1})),
+    ] {
+        let task = json!({"ContainerSpec": {"Image": "busybox"}, "RestartPolicy": policy});
+        let spec = json!({"Name": name, "TaskTemplate": task, "Mode": {"Replicated": {"Replicas": 0}}});
+        request(lab, "POST", "/services/create", &spec);
+        assert_eq!(get(lab, &format!("/services/{name}"))["Spec"]["TaskTemplate"]["RestartPolicy"], policy);
+    }
+
+    lab.docker("m1", "rm --link db/alias").fails_with(&["removing a link is not supported"]);
+}
+
+fn several_platforms_are_saved_and_loaded(lab: &Lab) {
+    let curl = format!("curl -sS --unix-socket {}", lab.socket("m1").display());
+    let both = format!("platform=linux&platform={OTHER}");
+    lab.sh("m1", &format!("tar -c /etc/hosts | docker import --platform {OTHER} - foreign")).success();
+
+    let save = format!("{curl} 'localhost/images/get?names=busybox&names=foreign&{both}'");
+    let load = format!(
+        "{curl} -H 'Content-Type: application/x-tar' --data-binary @- 'localhost/images/load?{both}'"
+    );
+
+    lab.sh("m1", &format!("{save} | {load}")).prints(&["Loaded image: busybox", "Loaded image: foreign"]);
+    assert_eq!(request(lab, "GET", &format!("/images/busybox/get?{both}"), &Value::Null).0, 404);
+    lab.docker("m1", "rmi foreign").success();
 }
 
 fn start_request_selects_the_framing(lab: &Lab) {

@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod api_versions;
 mod attached_containers;
 mod backup;
 mod backup_schedule;
