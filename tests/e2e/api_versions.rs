@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::engine_api::get;
+use crate::engine_api::{get, request};
 use crate::support::{Client, Lab, Service};
 
 #[test]
@@ -20,6 +20,7 @@ fn responses_have_the_fields_of_their_version() {
     fields_are_omitted(&lab);
     events_have_the_accepted_type(&lab);
     swap_of_a_service_takes_effect(drover);
+    update_of_docker_29_is_accepted(&lab);
 }
 
 /// Returns a field in the version before `1.minor` and in that one, and checks requests without a version.
@@ -84,4 +85,11 @@ fn swap_of_a_service_takes_effect(client: Client<'_>) {
 
     assert_eq!(shown.success(), "100663296 7");
     assert!(["33554432", "100663296\n7"].contains(&limits.as_str()), "{limits}");
+}
+
+fn update_of_docker_29_is_accepted(lab: &Lab) {
+    let service = get(lab, "/services/web");
+    let path = format!("/v1.54/services/web/update?rollback=none&version={}", service["Version"]["Index"]);
+
+    assert_eq!(request(lab, "POST", &path, &service["Spec"]).0, 200);
 }

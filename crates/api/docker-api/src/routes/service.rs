@@ -148,7 +148,7 @@ async fn update(
     let service = find::service(&view, &id)?;
     let id = service.id;
     let mut warnings = match query.text("rollback") {
-        "" => {
+        "" | "none" => {
             let mut spec: model::ServiceSpec = check_spec(spec, version)?.try_into()?;
             resolve_networks(&app, &mut spec).await?;
             let warnings = control::volume_warnings(&view, &spec);
