@@ -3,7 +3,6 @@
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use client::{Context, Route, parse_filters};
-use container_cli::build;
 use container_cli::prune::print_reclaimed;
 use container_json::BuildCachePruned;
 
@@ -11,7 +10,7 @@ use container_json::BuildCachePruned;
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Build an image from a Dockerfile
-    Build(Box<build::Arguments>),
+    Build(Box<build_cli::Arguments>),
     /// Remove the build cache
     Prune(Prune),
 }
@@ -36,7 +35,7 @@ pub struct Prune {
 impl Command {
     pub(crate) async fn run(self, context: &mut Context) -> Result<()> {
         match self {
-            Self::Build(arguments) => build::run(context, *arguments).await,
+            Self::Build(arguments) => build_cli::run(context, *arguments).await,
             Self::Prune(arguments) => prune(context, arguments).await,
         }
     }

@@ -69,7 +69,7 @@ pub enum Command {
     #[command(subcommand, arg_required_else_help = true)]
     System(system::Command),
     /// Build an image from a Dockerfile
-    Build(Box<container_cli::build::Arguments>),
+    Build(Box<build_cli::Arguments>),
     /// Build images, and manage the build cache
     #[command(subcommand, arg_required_else_help = true)]
     Builder(builder::Command),
@@ -134,7 +134,7 @@ impl Command {
             Self::Login(arguments) => login::login(context, arguments).await,
             Self::Logout(arguments) => login::logout(context, arguments),
             Self::System(command) => command.run(context).await,
-            Self::Build(arguments) => container_cli::build::run(context, *arguments).await,
+            Self::Build(arguments) => build_cli::run(context, *arguments).await,
             Self::Builder(command) => command.run(context).await,
             Self::Images(arguments) => image::ls::run(context, arguments).await,
             Self::Pull(arguments) => image::pull::run(context, arguments).await,

@@ -6,7 +6,6 @@
 //!
 //! It uses only the daemon's API, and the files that a user names.
 
-pub mod build;
 pub mod export;
 pub mod ls;
 pub mod progress;

@@ -46,7 +46,7 @@ pub async fn show_progress(
 }
 
 /// The state of the progress display.
-pub(crate) struct ProgressDisplay {
+pub struct ProgressDisplay {
     /// The ids whose lines are above the cursor, in order.
     ids: Vec<String>,
     show: ProgressOutput,
@@ -54,11 +54,11 @@ pub(crate) struct ProgressDisplay {
 }
 
 impl ProgressDisplay {
-    pub(crate) fn new(show: ProgressOutput) -> Self {
+    pub fn new(show: ProgressOutput) -> Self {
         Self { ids: Vec::new(), show, width: terminal::size().map_or(0, |size| size.columns) }
     }
 
-    pub(crate) fn update(&mut self, console: &mut Console, progress: &Progress) -> std::io::Result<()> {
+    pub fn update(&mut self, console: &mut Console, progress: &Progress) -> std::io::Result<()> {
         if !progress.stream.is_empty() {
             return self.write(console, &progress.stream);
         }

@@ -20,7 +20,7 @@ use client::Context;
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Build an image from a Dockerfile
-    Build(Box<container_cli::build::Arguments>),
+    Build(Box<build_cli::Arguments>),
     /// Show the history of an image
     History(history::Arguments),
     /// Create an image from a tar archive of a file system
@@ -50,7 +50,7 @@ pub enum Command {
 impl Command {
     pub(crate) async fn run(self, context: &mut Context) -> Result<()> {
         match self {
-            Self::Build(arguments) => container_cli::build::run(context, *arguments).await,
+            Self::Build(arguments) => build_cli::run(context, *arguments).await,
             Self::History(arguments) => history::run(context, arguments).await,
             Self::Import(arguments) => import::run(context, arguments).await,
             Self::Prune(arguments) => prune::run(context, arguments).await,

@@ -52,8 +52,8 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
     (&["x509-parser"], &["identity", "server-certificate", "http-client"]),
     (&["axum"], &["docker-api", "registry-server"]),
     (&["imbl"], &["store", "wire"]),
-    (&["clap"], &["flags", "container-cli", "cli", "drover", "xtask", "simulation"]),
-    (&["anyhow"], &["cli", "node", "drover", "client", "container-cli", "xtask", "simulation"]),
+    (&["clap"], &["flags", "build-cli", "container-cli", "cli", "drover", "xtask", "simulation"]),
+    (&["anyhow"], &["cli", "node", "drover", "client", "build-cli", "container-cli", "xtask", "simulation"]),
 ];
 
 fn check(repository: &Repository) -> Vec<Violation> {

@@ -25,7 +25,7 @@ const URL_SCHEMES: [&str; 2] = ["http://", "https://"];
 const REPOSITORY_PREFIXES: [&str; 4] = ["git://", "ssh://", "git@", "github.com/"];
 
 /// Where the files of a build come from.
-pub(super) enum Source {
+pub(crate) enum Source {
     Directory {
         path: PathBuf,
         dockerfile: Option<String>,
@@ -37,7 +37,7 @@ pub(super) enum Source {
 }
 
 impl Source {
-    pub(super) fn find(path: &str, dockerfile: Option<&str>) -> Result<Self> {
+    pub(crate) fn find(path: &str, dockerfile: Option<&str>) -> Result<Self> {
         let is_url = URL_SCHEMES.iter().any(|scheme| path.starts_with(scheme));
         let repository = path.split('#').next().unwrap_or(path);
         if (is_url && repository.ends_with(".git"))
@@ -64,7 +64,7 @@ impl Source {
 }
 
 /// A build context that is ready to be sent.
-pub(super) struct BuildContext {
+pub(crate) struct BuildContext {
     files: Files,
     /// The name of the Dockerfile in the archive.
     name: String,
@@ -79,7 +79,7 @@ enum Files {
 
 impl BuildContext {
     /// Reads the Dockerfile and the ignored patterns of a directory. `input` is a Dockerfile from standard input.
-    pub(super) fn read(path: PathBuf, dockerfile: Option<String>, input: Option<Vec<u8>>) -> Result<Self> {
+    pub(crate) fn read(path: PathBuf, dockerfile: Option<String>, input: Option<Vec<u8>>) -> Result<Self> {
         let file = match dockerfile.as_deref() {
             None | Some("-") => path.join(DEFAULT_DOCKERFILE),
             // As in docker, it is relative to the working directory, or else to the context.
@@ -128,7 +128,7 @@ impl BuildContext {
     }
 
     /// Returns the context for what standard input has. An archive is sent while it is read.
-    pub(super) async fn from_input(
+    pub(crate) async fn from_input(
         mut input: impl AsyncRead + Send + Unpin + 'static,
         dockerfile: Option<String>,
     ) -> io::Result<Self> {
@@ -150,21 +150,21 @@ impl BuildContext {
     }
 
     /// Returns the context for a URL, which the daemon reads.
-    pub(super) fn remote(dockerfile: Option<String>) -> Self {
+    pub(crate) fn remote(dockerfile: Option<String>) -> Self {
         let name = dockerfile.unwrap_or_else(|| DEFAULT_DOCKERFILE.to_owned());
         Self { files: Files::Archive(Box::new(tokio::io::empty())), name, text: String::new() }
     }
 
-    pub(super) fn dockerfile_name(&self) -> &str {
+    pub(crate) fn dockerfile_name(&self) -> &str {
         &self.name
     }
 
-    pub(super) fn dockerfile_text(&self) -> &str {
+    pub(crate) fn dockerfile_text(&self) -> &str {
         &self.text
     }
 
     /// Returns the files as a tar archive, which is written while it is read.
-    pub(super) fn into_archive(self) -> Box<dyn AsyncRead + Send + Unpin> {
+    pub(crate) fn into_archive(self) -> Box<dyn AsyncRead + Send + Unpin> {
         match self.files {
             Files::Archive(archive) => archive,
             Files::Directory(directory) => Box::new(directory.into_archive()),

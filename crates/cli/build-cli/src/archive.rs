@@ -15,19 +15,19 @@ use tokio_util::io::SyncIoBridge;
 const BUFFER_BYTES: usize = 1 << 20;
 
 /// A directory to build from.
-pub(super) struct ContextDirectory {
-    pub(super) path: PathBuf,
-    pub(super) ignored: IgnorePatterns,
+pub(crate) struct ContextDirectory {
+    pub(crate) path: PathBuf,
+    pub(crate) ignored: IgnorePatterns,
     /// The names of files that are sent although they are ignored.
-    pub(super) always_sent: Vec<String>,
+    pub(crate) always_sent: Vec<String>,
     /// Names and contents of further files.
-    pub(super) added: Vec<(String, Vec<u8>)>,
+    pub(crate) added: Vec<(String, Vec<u8>)>,
 }
 
 impl ContextDirectory {
     /// Returns the files as a tar archive, which is written while it is read. If a file cannot be read, the archive has
     /// no end, and reading it fails.
-    pub(super) fn into_archive(self) -> impl AsyncRead + Send + Unpin {
+    pub(crate) fn into_archive(self) -> impl AsyncRead + Send + Unpin {
         let (reader, writer) = tokio::io::duplex(BUFFER_BYTES);
         let packing = tokio::task::spawn_blocking(move || {
             let mut builder = tar::Builder::new(ArchiveWriter(Some(SyncIoBridge::new(writer))));
@@ -98,7 +98,7 @@ fn append<W: Write>(
 }
 
 /// Appends a file that is not on disk.
-pub(super) fn append_text<W: Write>(
+pub(crate) fn append_text<W: Write>(
     builder: &mut tar::Builder<W>,
     name: &str,
     bytes: &[u8],

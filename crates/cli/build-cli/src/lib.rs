@@ -13,7 +13,7 @@ use dockerfile::{Dockerfile, InstructionKind};
 use engine_json::{Aux, Progress, RegistryAuth};
 use serde_json::json;
 
-use crate::progress::{ProgressDisplay, ProgressOutput};
+use container_cli::progress::{ProgressDisplay, ProgressOutput};
 use context::{BuildContext, Source};
 
 /// Arguments of `build`.
