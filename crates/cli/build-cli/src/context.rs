@@ -1,15 +1,16 @@
 //! The build context: which files are sent, and how.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Cursor};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
+use client::Console;
 use dockerfile::IgnorePatterns;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
-use super::archive::{self, ContextDirectory};
-use super::relative_name;
+use crate::archive::{self, ContextDirectory};
 
 const DEFAULT_DOCKERFILE: &str = "Dockerfile";
 /// The name of a Dockerfile that is not in the directory.
@@ -25,30 +26,21 @@ const URL_SCHEMES: [&str; 2] = ["http://", "https://"];
 const REPOSITORY_PREFIXES: [&str; 4] = ["git://", "ssh://", "git@", "github.com/"];
 
 /// Where the files of a build come from.
-pub(crate) enum Source {
+enum Source {
     Directory {
         path: PathBuf,
         dockerfile: Option<String>,
     },
     /// Standard input has a Dockerfile, or a tar archive.
     Input,
-    /// The daemon downloads a Dockerfile, or a tar archive.
+    /// The daemon downloads a repository, a Dockerfile, or a tar archive.
     Url(String),
 }
 
 impl Source {
-    pub(crate) fn find(path: &str, dockerfile: Option<&str>) -> Result<Self> {
-        let is_url = URL_SCHEMES.iter().any(|scheme| path.starts_with(scheme));
-        let repository = path.split('#').next().unwrap_or(path);
-        if (is_url && repository.ends_with(".git"))
-            || (REPOSITORY_PREFIXES.iter().any(|prefix| path.starts_with(prefix))
-                && !Path::new(path).exists())
-        {
-            bail!("git repositories are not supported: clone {repository}, and build from its directory");
-        }
+    fn find(path: &str, dockerfile: Option<&str>) -> Result<Self> {
         match (path, dockerfile) {
-            (_, Some("-")) if is_url => bail!("invalid argument: a Dockerfile from stdin needs a directory"),
-            (url, _) if is_url => Ok(Self::Url(url.to_owned())),
+            (url, _) if is_url(url) => Ok(Self::Url(url.to_owned())),
             ("-", Some("-")) => {
                 bail!("invalid argument: can't use stdin for both build context and dockerfile")
             }
@@ -68,16 +60,38 @@ pub(crate) struct BuildContext {
     files: Files,
     /// The name of the Dockerfile in the archive.
     name: String,
-    /// The text of the Dockerfile; empty if it is in an archive.
-    text: String,
+    /// The text of the Dockerfile; `None` if it is in an archive or at a URL.
+    text: Option<Vec<u8>>,
 }
 
 enum Files {
-    Directory(ContextDirectory),
+    /// With the text of its ignored patterns.
+    Directory(ContextDirectory, String),
+    Url(String),
     Archive(Box<dyn AsyncRead + Send + Unpin>),
 }
 
 impl BuildContext {
+    /// Returns the context that the command line names.
+    pub(crate) async fn from_arguments(
+        console: &mut Console,
+        path: &str,
+        dockerfile: Option<String>,
+    ) -> Result<Self> {
+        let source = Source::find(path, dockerfile.as_deref())?;
+        let mut text = None;
+        if dockerfile.as_deref() == Some("-") {
+            console.reader().read_to_end(text.insert(Vec::new())).await.context("read standard input")?;
+        }
+        match source {
+            Source::Directory { path, dockerfile } => Self::read(path, dockerfile, text),
+            Source::Input => {
+                Self::from_input(console.reader(), dockerfile).await.context("read standard input")
+            }
+            Source::Url(url) => Ok(Self::remote(url, dockerfile, text)),
+        }
+    }
+
     /// Reads the Dockerfile and the ignored patterns of a directory. `input` is a Dockerfile from standard input.
     pub(crate) fn read(path: PathBuf, dockerfile: Option<String>, input: Option<Vec<u8>>) -> Result<Self> {
         let file = match dockerfile.as_deref() {
@@ -98,8 +112,8 @@ impl BuildContext {
             },
         };
         let text = match &added {
-            Some(bytes) => String::from_utf8_lossy(bytes).into_owned(),
-            None => String::from_utf8_lossy(&fs::read(path.join(&name)).unwrap_or_default()).into_owned(),
+            Some(bytes) => bytes.clone(),
+            None => fs::read(&file).with_context(|| format!("read the Dockerfile {}", file.display()))?,
         };
         // A Dockerfile can have patterns of its own, beside it.
         let own_patterns = match dockerfile.as_deref() {
@@ -121,14 +135,14 @@ impl BuildContext {
         // The daemon needs them, and removes them if they are ignored.
         let always_sent = vec![name.clone(), own_name, IGNORE_FILE.to_owned()];
         Ok(Self {
-            files: Files::Directory(ContextDirectory { path, ignored, always_sent, added }),
+            files: Files::Directory(ContextDirectory { path, ignored, always_sent, added }, patterns),
             name,
-            text,
+            text: Some(text),
         })
     }
 
     /// Returns the context for what standard input has. An archive is sent while it is read.
-    pub(crate) async fn from_input(
+    async fn from_input(
         mut input: impl AsyncRead + Send + Unpin + 'static,
         dockerfile: Option<String>,
     ) -> io::Result<Self> {
@@ -137,7 +151,7 @@ impl BuildContext {
         if is_archive(&start) {
             let name = dockerfile.unwrap_or_else(|| DEFAULT_DOCKERFILE.to_owned());
             let archive = Box::new(Cursor::new(start).chain(input));
-            return Ok(Self { files: Files::Archive(archive), name, text: String::new() });
+            return Ok(Self { files: Files::Archive(archive), name, text: None });
         }
         input.read_to_end(&mut start).await?;
         let mut builder = tar::Builder::new(Vec::new());
@@ -145,31 +159,71 @@ impl BuildContext {
         Ok(Self {
             files: Files::Archive(Box::new(Cursor::new(builder.into_inner()?))),
             name: DEFAULT_DOCKERFILE.to_owned(),
-            text: String::from_utf8_lossy(&start).into_owned(),
+            text: Some(start),
         })
     }
 
-    /// Returns the context for a URL, which the daemon reads.
-    pub(crate) fn remote(dockerfile: Option<String>) -> Self {
-        let name = dockerfile.unwrap_or_else(|| DEFAULT_DOCKERFILE.to_owned());
-        Self { files: Files::Archive(Box::new(tokio::io::empty())), name, text: String::new() }
+    /// Returns the context for a URL, which the daemon reads. `text` replaces the Dockerfile in it.
+    pub(crate) fn remote(url: String, dockerfile: Option<String>, text: Option<Vec<u8>>) -> Self {
+        let name = dockerfile.filter(|_| text.is_none()).unwrap_or_else(|| DEFAULT_DOCKERFILE.to_owned());
+        Self { files: Files::Url(url), name, text }
+    }
+
+    pub(crate) fn directory(&self) -> Option<&Path> {
+        if let Files::Directory(directory, _) = &self.files { Some(&directory.path) } else { None }
+    }
+
+    pub(crate) fn url(&self) -> Option<&str> {
+        if let Files::Url(url) = &self.files { Some(url) } else { None }
     }
 
     pub(crate) fn dockerfile_name(&self) -> &str {
         &self.name
     }
 
-    pub(crate) fn dockerfile_text(&self) -> &str {
-        &self.text
+    pub(crate) fn dockerfile(&self) -> Option<&[u8]> {
+        self.text.as_deref()
+    }
+
+    /// Returns the name of the Dockerfile among the [`BuildContext::dockerfile_directory`].
+    pub(crate) fn session_dockerfile_name(&self) -> String {
+        if self.name == EXTERNAL_DOCKERFILE {
+            DEFAULT_DOCKERFILE.to_owned()
+        } else {
+            file_name(Path::new(&self.name))
+        }
+    }
+
+    /// Returns the Dockerfile and its ignored patterns, as a session offers them. The files beside them stay private.
+    pub(crate) fn dockerfile_directory(&self) -> BTreeMap<PathBuf, Vec<u8>> {
+        let name = self.session_dockerfile_name();
+        let mut files = BTreeMap::from_iter(self.text.clone().map(|text| (PathBuf::from(&name), text)));
+        if let Files::Directory(_, patterns) = &self.files {
+            files.insert((name + IGNORE_FILE).into(), patterns.clone().into_bytes());
+        }
+        files
     }
 
     /// Returns the files as a tar archive, which is written while it is read.
     pub(crate) fn into_archive(self) -> Box<dyn AsyncRead + Send + Unpin> {
         match self.files {
             Files::Archive(archive) => archive,
-            Files::Directory(directory) => Box::new(directory.into_archive()),
+            Files::Url(_) => Box::new(tokio::io::empty()),
+            Files::Directory(directory, _) => Box::new(directory.into_archive()),
         }
     }
+}
+
+/// Returns `true` if a context is a download or a Git repository.
+pub(crate) fn is_url(path: &str) -> bool {
+    URL_SCHEMES.iter().any(|scheme| path.starts_with(scheme))
+        || (REPOSITORY_PREFIXES.iter().any(|prefix| path.starts_with(prefix)) && !Path::new(path).exists())
+}
+
+/// Returns the name of a file below a directory, or `None` if it is elsewhere.
+fn relative_name(path: &Path, directory: &Path) -> Option<String> {
+    let (path, directory) = (path.canonicalize().ok()?, directory.canonicalize().ok()?);
+    Some(path.strip_prefix(directory).ok()?.to_str()?.to_owned())
 }
 
 fn is_archive(start: &[u8]) -> bool {
@@ -214,7 +268,7 @@ mod tests {
             "github.com/a/b",
             "https://example.com/a.git#main",
         ] {
-            assert!(find(repository, None).starts_with("git repositories are not supported"), "{repository}");
+            assert_eq!(find(repository, None), repository);
         }
         assert!(find("-", Some("-")).contains("both build context and dockerfile"));
     }

@@ -38,13 +38,14 @@ pub struct EngineClient {
 pub struct Route {
     path: String,
     headers: Vec<(&'static str, String)>,
-    is_hijack: bool,
+    /// The protocol to which the connection is upgraded.
+    upgrade: Option<&'static str>,
 }
 
 impl Route {
     /// Returns a route for a path, whose segments must be percent-encoded.
     pub fn new(path: impl Into<String>) -> Self {
-        Self { path: path.into(), headers: Vec::new(), is_hijack: false }
+        Self { path: path.into(), headers: Vec::new(), upgrade: None }
     }
 
     /// Sets a header.
@@ -188,7 +189,7 @@ impl EngineClient {
     /// Sends a POST request, and hijacks the connection for the streams of a process.
     pub async fn hijack(&self, route: Route, body: Option<&impl Serialize>) -> Result<Hijacked, Error> {
         let body = body.map_or(RequestBody::Empty, RequestBody::json);
-        let response = self.request(Method::POST, &Route { is_hijack: true, ..route }, body).await?;
+        let response = self.request(Method::POST, &Route { upgrade: Some("tcp"), ..route }, body).await?;
         let kind = response.headers().get(header::CONTENT_TYPE).map(HeaderValue::as_bytes);
         let is_framed = kind != Some(b"application/vnd.docker.raw-stream");
         Ok(Hijacked::new(hyper::upgrade::on(response).await?, is_framed))
@@ -196,9 +197,19 @@ impl EngineClient {
 
     /// Sends a POST request, and returns the connection as a byte stream in both directions.
     pub async fn connect(&self, route: Route) -> Result<impl AsyncRead + AsyncWrite + Send + use<>, Error> {
-        let route = Route { is_hijack: true, ..route };
+        let route = Route { upgrade: Some("tcp"), ..route };
         let response = self.request(Method::POST, &route, RequestBody::Empty).await?;
         Ok(TokioIo::new(hyper::upgrade::on(response).await?))
+    }
+
+    /// Sends a POST request, and returns the headers of the response and the connection, on which HTTP/2 follows.
+    pub async fn upgrade_to_http2(
+        &self,
+        route: Route,
+    ) -> Result<(HeaderMap, hyper::upgrade::Upgraded), Error> {
+        let response =
+            self.request(Method::POST, &Route { upgrade: Some("h2c"), ..route }, RequestBody::Empty).await?;
+        Ok((response.headers().clone(), hyper::upgrade::on(response).await?))
     }
 
     async fn response_body(
@@ -222,7 +233,7 @@ impl EngineClient {
         let status = response.status();
         // 304 Not Modified: the object is already in the requested state.
         let is_done = status.is_success() || status == StatusCode::NOT_MODIFIED;
-        if is_done && !route.is_hijack || status == StatusCode::SWITCHING_PROTOCOLS {
+        if is_done && route.upgrade.is_none() || status == StatusCode::SWITCHING_PROTOCOLS {
             return Ok(response);
         }
         Err(response_error(status, &collect(response.into_body()).await?))
@@ -262,8 +273,8 @@ fn request(method: Method, route: &Route, body: RequestBody) -> Result<Request<B
     for (name, value) in &route.headers {
         request = request.header(*name, value);
     }
-    if route.is_hijack {
-        request = request.header(header::CONNECTION, "Upgrade").header(header::UPGRADE, "tcp");
+    if let Some(protocol) = route.upgrade {
+        request = request.header(header::CONNECTION, "Upgrade").header(header::UPGRADE, protocol);
     }
     let full_body = |bytes: Bytes| BodyExt::boxed_unsync(Full::new(bytes).map_err(|never| match never {}));
     let (content_type, body) = match body {

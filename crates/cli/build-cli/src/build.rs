@@ -1,0 +1,54 @@
+//! One build: its session, its request and its response.
+
+use anyhow::{Result, bail};
+use client::Context;
+use client::credentials;
+use dockerfile::{Dockerfile, InstructionKind};
+use engine_json::RegistryAuth;
+
+use crate::context::BuildContext;
+use crate::display::{self, Style};
+use crate::request::Request;
+use crate::session::Session;
+
+/// Executes a build, and returns the ID of its image, if it has one. The daemon cancels it when this process ends.
+pub(crate) async fn run(
+    context: &mut Context,
+    request: &Request,
+    files: BuildContext,
+    style: Style,
+) -> Result<Option<String>> {
+    let session = Session::open(&context.engine, request, &files).await?;
+    let route = match (&session, request.option_needing_session(&files)) {
+        (Some(session), _) => request.route_with_session(&files, &session.id),
+        (None, None) => request.route(&files),
+        (None, Some(option)) => {
+            bail!("this daemon does not support {option}: upgrade it to the version of this client")
+        }
+    };
+    let text = files.dockerfile().map(String::from_utf8_lossy).unwrap_or_default();
+    let route = route.with_registry_config(registry_config(&text));
+    let lines = if session.is_some() && files.directory().is_some() {
+        context.engine.post_lines(route).await?
+    } else {
+        context.engine.post_stream(route, "application/x-tar", files.into_archive()).await?
+    };
+    display::show(&mut context.console, lines, style).await
+}
+
+/// Returns the credentials for the registries that the Dockerfile names.
+fn registry_config(dockerfile: &str) -> String {
+    // The daemon reports errors of the Dockerfile.
+    let Ok(file) = Dockerfile::parse(dockerfile) else { return String::new() };
+    let mut images: Vec<&str> = file.stages.iter().map(|stage| stage.base.as_str()).collect();
+    for instruction in file.stages.iter().flat_map(|stage| &stage.instructions) {
+        if let InstructionKind::Copy(copy) = &instruction.kind {
+            images.extend(copy.from.as_deref());
+        }
+    }
+    let entry = |image: &str| {
+        let auth = credentials::for_image(image);
+        (!auth.is_anonymous()).then(|| (auth.serveraddress.clone(), auth))
+    };
+    RegistryAuth::to_header_by_registry(&images.into_iter().filter_map(entry).collect())
+}
