@@ -1,10 +1,9 @@
 //! One build: its session, its request and its response.
 
 use anyhow::{Result, bail};
-use client::Context;
-use client::credentials;
-use dockerfile::{Dockerfile, InstructionKind};
+use client::{Context, credentials};
 use engine_json::RegistryAuth;
+use image_reference::Reference;
 
 use crate::context::BuildContext;
 use crate::display::{self, Style};
@@ -26,8 +25,7 @@ pub(crate) async fn run(
             bail!("this daemon does not support {option}: upgrade it to the version of this client")
         }
     };
-    let text = files.dockerfile().map(String::from_utf8_lossy).unwrap_or_default();
-    let route = route.with_registry_config(registry_config(&text));
+    let route = route.with_registry_config(registry_config(&files));
     let lines = if session.is_some() && files.directory().is_some() {
         context.engine.post_lines(route).await?
     } else {
@@ -37,18 +35,10 @@ pub(crate) async fn run(
 }
 
 /// Returns the credentials for the registries that the Dockerfile names.
-fn registry_config(dockerfile: &str) -> String {
-    // The daemon reports errors of the Dockerfile.
-    let Ok(file) = Dockerfile::parse(dockerfile) else { return String::new() };
-    let mut images: Vec<&str> = file.stages.iter().map(|stage| stage.base.as_str()).collect();
-    for instruction in file.stages.iter().flat_map(|stage| &stage.instructions) {
-        if let InstructionKind::Copy(copy) = &instruction.kind {
-            images.extend(copy.from.as_deref());
-        }
-    }
-    let entry = |image: &str| {
-        let auth = credentials::for_image(image);
+fn registry_config(files: &BuildContext) -> String {
+    let entry = |image: Reference| {
+        let auth = credentials::for_registry(image.registry());
         (!auth.is_anonymous()).then(|| (auth.serveraddress.clone(), auth))
     };
-    RegistryAuth::to_header_by_registry(&images.into_iter().filter_map(entry).collect())
+    RegistryAuth::to_header_by_registry(&files.images().into_iter().filter_map(entry).collect())
 }

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
 use client::Console;
-use dockerfile::IgnorePatterns;
+use dockerfile::{Dockerfile, IgnorePatterns, InstructionKind};
+use image_reference::Reference;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use crate::archive::{self, ContextDirectory};
@@ -183,6 +184,20 @@ impl BuildContext {
 
     pub(crate) fn dockerfile(&self) -> Option<&[u8]> {
         self.text.as_deref()
+    }
+
+    /// Returns the images that `FROM` and `COPY --from` name without variables.
+    pub(crate) fn images(&self) -> Vec<Reference> {
+        let text = String::from_utf8_lossy(self.dockerfile().unwrap_or_default());
+        // The daemon reports errors of the Dockerfile.
+        let Ok(file) = Dockerfile::parse(&text) else { return Vec::new() };
+        let mut images: Vec<&str> = file.stages.iter().map(|stage| stage.base.as_str()).collect();
+        for instruction in file.stages.iter().flat_map(|stage| &stage.instructions) {
+            if let InstructionKind::Copy(copy) = &instruction.kind {
+                images.extend(copy.from.as_deref());
+            }
+        }
+        images.into_iter().filter_map(|image| image.parse().ok()).collect()
     }
 
     /// Returns the name of the Dockerfile among the [`BuildContext::dockerfile_directory`].

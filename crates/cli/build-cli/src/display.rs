@@ -49,6 +49,10 @@ pub(crate) async fn show(
         }
         match style {
             Style::Stdout | Style::Stderr => display.update(console, &progress)?,
+            // A pull that has fallen back to an older image is never silent.
+            Style::QuietStdout | Style::QuietStderr if progress.status.starts_with("Warning:") => {
+                console.write_error_line(&progress.status)
+            }
             Style::QuietStdout | Style::QuietStderr => withheld.push_back(progress),
             Style::Json => {}
         }
