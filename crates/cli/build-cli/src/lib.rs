@@ -1,4 +1,4 @@
-//! The client of builds: the command `build` ([`Arguments`], [`run`]).
+//! The client of builds: the command `build` ([`Arguments`], [`run`]), and the builds of a stack ([`build_stack`]).
 //!
 //! A build is a `POST /build` with the classic output, which scripts read. Beside it runs a session of BuildKit's
 //! protocol, on which the daemon asks for changed files, secrets, SSH agents and credentials, and delivers exported
@@ -14,6 +14,8 @@ mod display;
 mod output;
 mod request;
 mod session;
+mod stack;
 mod values;
 
 pub use command::{Arguments, run};
+pub use stack::{BuiltImage, build_stack};

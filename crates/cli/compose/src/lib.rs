@@ -9,6 +9,7 @@
 //! It opens no file and reads no environment variable: a [`HostEnvironment`] does that. It never connects to a daemon.
 
 mod base_directory;
+mod build;
 mod canonical;
 mod convert;
 mod extends;
@@ -28,6 +29,7 @@ mod tests;
 
 use compose_syntax::{budget, env_file, interpolation, location, yaml};
 
+pub use build::{Build, BuildMode};
 pub use load::{HostEnvironment, LoadRequest, load};
 pub use location::{Location, Problem, Problems};
 pub use project::Project;

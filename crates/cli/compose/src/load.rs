@@ -9,6 +9,7 @@ use flags::PortBudget;
 
 use crate::base_directory::{BaseDirectory, normalize_path};
 use crate::budget::{Budget, FILE_BYTES_MAX};
+use crate::build::{self, BuildMode};
 use crate::env_file::{self, Assignments, Format};
 use crate::extends::Bases;
 use crate::interpolation::Interpolation;
@@ -57,6 +58,7 @@ pub struct LoadRequest {
     pub root: Option<PathBuf>,
     /// `true` if variables are not interpolated.
     pub keeps_variables: bool,
+    pub builds: BuildMode,
 }
 
 /// Loads a project.
@@ -188,13 +190,17 @@ impl Loader<'_> {
         let base_dir = BaseDirectory { path: scope.dir.clone(), home: self.home.as_deref() };
         let mut merged: Option<Node> = None;
         for mut node in yaml::parse(&name, &text, &self.budget)? {
+            if self.request.builds == BuildMode::Skip {
+                build::sections(&mut node).for_each(|build| build.value = Value::Map(yaml::Map::new()));
+            }
             if !self.request.keeps_variables {
                 let lookup = |name: &str| scope.variable(name, self.request, self.host);
                 let variables = Interpolation::new(&lookup, &self.budget);
                 interpolate(&mut node, ValueSyntax::Mapping(&FILE), &variables, &mut self.diagnostics);
             }
             port_ranges::deduct(&node, &mut self.ports)?;
-            let node = normalize(node, ValueSyntax::Mapping(&FILE), &base_dir, &mut self.diagnostics);
+            let mut node = normalize(node, ValueSyntax::Mapping(&FILE), &base_dir, &mut self.diagnostics);
+            build::sections(&mut node).for_each(|build| build::resolve_paths(build, &base_dir));
             merged = Some(match merged {
                 Some(base) => merge(base, node, ValueSyntax::Mapping(&FILE)),
                 None => node,
@@ -331,17 +337,25 @@ impl Loader<'_> {
                 );
             }
             add_missing(service, "labels", labels);
-            let Some(Value::Map(variables)) = field(service, "environment").map(|node| &mut node.value)
-            else {
-                continue;
-            };
-            for (name, entry) in variables.iter_mut().filter(|(_, entry)| entry.node.value == Value::Null) {
-                if let Some(value) = scope.variable(name, self.request, self.host) {
-                    entry.node = Node::text(value, &entry.at);
-                }
+            self.complete_variables(field(service, "environment"), scope);
+        }
+        for build in build::sections(node) {
+            self.complete_variables(field(build, "args"), scope);
+            if build.get("context").is_none() {
+                build.set("context", Node::text(scope.dir.to_string_lossy(), &build.at));
             }
         }
         Ok(())
+    }
+
+    /// Gives variables without a value that of the environment.
+    fn complete_variables(&self, variables: Option<&mut Node>, scope: &Scope) {
+        let Some(Value::Map(variables)) = variables.map(|node| &mut node.value) else { return };
+        for (name, entry) in variables.iter_mut().filter(|(_, entry)| entry.node.value == Value::Null) {
+            if let Some(value) = scope.variable(name, self.request, self.host) {
+                entry.node = Node::text(value, &entry.at);
+            }
+        }
     }
 }
 
@@ -363,7 +377,7 @@ pub(crate) fn read(
 
 /// Returns an error if a path is outside of the project: somebody else's compose file must not include private files
 /// of the user who deploys it.
-fn check_inside(path: &Path, root: &Path, at: &Location) -> Result<(), Problem> {
+pub(crate) fn check_inside(path: &Path, root: &Path, at: &Location) -> Result<(), Problem> {
     if path.to_string_lossy().contains("://") {
         return Err(at.problem(format!("{} is not on this machine: fetch it first", path.display())));
     }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use crate::build::BuildMode;
 use crate::canonical::canonical;
 use crate::convert;
 use crate::load::{HostEnvironment, LoadRequest, Scope, field};
@@ -57,7 +58,7 @@ impl Project {
                 remove_missing_dependencies(services, &mut diagnostics);
             }
         }
-        check_support(&node, &FILE, &mut diagnostics);
+        check_support(&node, &FILE, request.builds, &mut diagnostics);
         remove_duplicates(&mut node, &FILE, &mut diagnostics);
         diagnostics.finish()?;
         diagnostics.warnings.sort();
@@ -154,34 +155,36 @@ fn remove_duplicates(node: &mut Node, table: &'static Table, diagnostics: &mut D
 }
 
 /// Records a warning for each ignored key, and an error for each unsupported one.
-fn check_support(node: &Node, table: &'static Table, diagnostics: &mut Diagnostics) {
+fn check_support(node: &Node, table: &'static Table, builds: BuildMode, diagnostics: &mut Diagnostics) {
     let Value::Map(map) = &node.value else { return };
     for (name, entry) in map {
         let Some(key) = table.find(name) else { continue };
+        match (name.as_str(), builds) {
+            ("build", BuildMode::Skip) => report_skipped_build(map, &entry.at, diagnostics),
+            ("build", BuildMode::Show) => continue,
+            _ => {}
+        }
         let support_problem =
             |status: &str, reason: &str| entry.at.problem(format!("`{name}` {status}: {reason}"));
         match key.support {
             KeySupport::Supported(_) => {}
-            KeySupport::Ignored(_) if name == "build" => {
-                report_build(map, &entry.at, &entry.node, diagnostics)
-            }
             KeySupport::Ignored(reason) => diagnostics.warn(support_problem("has no effect", reason)),
             KeySupport::Unsupported(reason) => {
                 diagnostics.errors.push(support_problem("is not supported", reason))
             }
         }
         match key.syntax {
-            ValueSyntax::Mapping(table) => check_support(&entry.node, table, diagnostics),
+            ValueSyntax::Mapping(table) => check_support(&entry.node, table, builds, diagnostics),
             ValueSyntax::NamedMappings(table) => {
                 entry
                     .node
                     .fields()
                     .into_iter()
                     .flatten()
-                    .for_each(|(_, entry)| check_support(&entry.node, table, diagnostics));
+                    .for_each(|(_, entry)| check_support(&entry.node, table, builds, diagnostics));
             }
             ValueSyntax::MappingList(table) => {
-                entry.node.items().iter().for_each(|item| check_support(item, table, diagnostics))
+                entry.node.items().iter().for_each(|item| check_support(item, table, builds, diagnostics))
             }
             ValueSyntax::Scalar
             | ValueSyntax::Number
@@ -200,25 +203,13 @@ fn check_support(node: &Node, table: &'static Table, diagnostics: &mut Diagnosti
     }
 }
 
-/// Reports how to provide the image of a service that the file would build.
-fn report_build(service: &Map, at: &Location, build: &Node, diagnostics: &mut Diagnostics) {
-    let context = build.as_text().map(str::to_owned).unwrap_or_else(|| build.text_of("context"));
-    let context = if context.is_empty() { "." } else { context.as_str() };
-    let file = match build.text_of("dockerfile") {
-        file if file.is_empty() => String::new(),
-        file => format!(" -f {file}"),
-    };
-    let image = service.get("image").and_then(|entry| entry.node.as_text());
-    let build_command =
-        |image: &str| format!("docker build -t {image}{file} {context} && docker push {image}");
-    match image {
-        Some(image) => diagnostics.warn(at.problem(format!(
-            "images are not built here; if this one is not up to date: {}",
-            build_command(image)
-        ))),
-        None => diagnostics.errors.push(at.problem(format!(
-            "images are not built here: name one with `image: REGISTRY/NAME`, and push it with {}",
-            build_command("REGISTRY/NAME")
-        ))),
+/// Reports that the image of a service is not built.
+fn report_skipped_build(service: &Map, at: &Location, diagnostics: &mut Diagnostics) {
+    match service.get("image").and_then(|entry| entry.node.as_text()) {
+        Some(image) => diagnostics
+            .warn(at.problem(format!("the existing image {image} is used: to build it, add --build"))),
+        None => {
+            diagnostics.errors.push(at.problem("the service has no image: add --build, or `image: NAME`"))
+        }
     }
 }

@@ -19,6 +19,11 @@ pub(crate) fn path(text: &str, at: &Location, _: &mut Diagnostics) -> LongSyntax
     Ok(vec![Node::map([("path", Node::text(text, at))], at)])
 }
 
+/// `CONTEXT`
+pub(crate) fn build(text: &str, at: &Location, _: &mut Diagnostics) -> LongSyntax {
+    Ok(vec![Node::map([("context", Node::text(text, at))], at)])
+}
+
 /// `SERVICE`
 pub(crate) fn extended(text: &str, at: &Location, _: &mut Diagnostics) -> LongSyntax {
     Ok(vec![Node::map([("service", Node::text(text, at))], at)])

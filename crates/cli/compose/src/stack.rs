@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use engine_json::{Driver, Labels, NetworkCreate, SecretData, SecretKind, SecretSpec, ServiceSpec};
 
+use crate::build::Build;
 use crate::location::{Location, Problem};
 
 /// The label with the name of the stack that an object belongs to.
@@ -23,6 +24,8 @@ pub struct Stack {
     pub configs: Vec<Secret>,
     /// The services, sorted by name.
     pub services: Vec<Service>,
+    /// The images to build, each after those that it needs.
+    pub builds: Vec<Build>,
     /// The location of each object that the files define, used or not, by its name in the cluster.
     pub definitions: BTreeMap<(ObjectKind, String), Location>,
     /// The warnings of the conversion, in addition to those of the project.

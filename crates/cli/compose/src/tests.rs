@@ -173,7 +173,7 @@ fn mistakes_are_told_with_place_and_advice() {
         ),
         (
             "services: {a: {build: ./a}}",
-            "compose.yaml:1:16: images are not built here: name one with `image: REGISTRY/NAME`, and push it with docker build -t REGISTRY/NAME ./a && docker push REGISTRY/NAME",
+            "compose.yaml:1:16: the service has no image: add --build, or `image: NAME`",
         ),
         (
             "services: {a: {image: '${X:?set X}'}}",
@@ -565,6 +565,8 @@ proptest! {
     fn any_project_reads_as_the_same_when_written(choice in proptest::collection::vec(0..1_000_usize, 1..20), value in "(\\PC|\n){0,20}") {
         let value = value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n").replace('$', "$$");
         let text = format!("{}    labels: {{l: \"{value}\"}}\n", sampled(&choice).replace("    labels: [tier=web]\n", ""));
+        let shown = LoadRequest { builds: crate::BuildMode::Show, ..request(&["compose.yaml"]) };
+        let project = |files: &[(&str, &str)]| load(&shown, &InMemoryHost::with(files));
         let first = project(&[("compose.yaml", &text)]).map_err(|problems| TestCaseError::fail(format!("{problems}: {text}")))?;
 
         let reparsed = project(&[("compose.yaml", &first.to_yaml())]).map_err(|problems| TestCaseError::fail(problems.to_string()))?;

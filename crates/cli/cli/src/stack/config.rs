@@ -3,6 +3,7 @@
 use anyhow::Result;
 use clap::Args;
 use client::Context;
+use compose::BuildMode;
 
 use super::files::{ComposeFileOptions, convert};
 
@@ -20,7 +21,8 @@ pub struct Arguments {
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
-    let (project, host) = arguments.files.project(context, None, arguments.skip_interpolation).await?;
+    let (project, host) =
+        arguments.files.project(context, None, arguments.skip_interpolation, BuildMode::Show).await?;
     if !arguments.skip_interpolation {
         convert(context, &project, STACK_NAME, &host)?;
     }

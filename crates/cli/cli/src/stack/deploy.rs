@@ -40,7 +40,7 @@ pub struct Arguments {
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
-    let plan = arguments.options.plan(context).await?;
+    let plan = arguments.options.plan(context, arguments.quiet).await?;
     if arguments.check_index.as_ref().is_some_and(|index| *index != plan.fingerprint) {
         bail!(
             "stack {} has changed since it was planned: look at `stack plan` again",

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, bail};
 use clap::Args;
 use client::Context;
-use compose::{HostEnvironment, LoadRequest, Problem, Project, Stack, load};
+use compose::{BuildMode, HostEnvironment, LoadRequest, Problem, Project, Stack, load};
 use tokio::io::AsyncReadExt as _;
 
 /// The file name that stands for standard input.
@@ -38,6 +38,7 @@ impl ComposeFileOptions {
         context: &mut Context,
         name: Option<&str>,
         keeps_variables: bool,
+        builds: BuildMode,
     ) -> Result<(Project, LocalHost)> {
         if self.files.is_empty() {
             bail!("Specify a Compose file (with --compose-file)");
@@ -62,6 +63,7 @@ impl ComposeFileOptions {
             name: name.map(str::to_owned),
             root: self.project_root.clone(),
             keeps_variables,
+            builds,
         };
         let project = load(&request, &host)?;
         warn(context, project.warnings());
@@ -69,8 +71,8 @@ impl ComposeFileOptions {
     }
 
     /// Loads the project as the stack `name`.
-    pub(super) async fn stack(&self, context: &mut Context, name: &str) -> Result<Stack> {
-        let (project, host) = self.project(context, Some(name), false).await?;
+    pub(super) async fn stack(&self, context: &mut Context, name: &str, builds: BuildMode) -> Result<Stack> {
+        let (project, host) = self.project(context, Some(name), false, builds).await?;
         convert(context, &project, name, &host)
     }
 }

@@ -27,7 +27,7 @@ pub struct Arguments {
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
-    let plan = arguments.options.plan(context).await?;
+    let plan = arguments.options.plan(context, arguments.json).await?;
     let mut filters = stack_filter(&arguments.options.stack);
     filters.add("desired-state", "running");
     let tasks: Vec<Task> = context.engine.get(Route::new("/tasks").with_filters(&filters)).await?;

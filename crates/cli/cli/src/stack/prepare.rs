@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Result, bail};
+use build_cli::BuiltImage;
 use clap::{Args, ValueEnum};
 use client::{Context, Route, percent_encode_path};
-use compose::{FileReference, IMAGE_LABEL, Network, ObjectKind, Stack};
+use compose::{BuildMode, FileReference, IMAGE_LABEL, Network, ObjectKind, Stack};
 use engine_json::{
     ConfigReference, FileTarget, Info, NetworkCreate, NetworkInspect, PortConfig, SecretKind,
     SecretReference, Service, ServiceSpec,
 };
+use image_reference::Reference;
 use serde_json::Value;
 
 use super::files::ComposeFileOptions;
@@ -26,6 +28,9 @@ pub(super) struct DeployOptions {
     pub stack: String,
     #[command(flatten)]
     files: ComposeFileOptions,
+    /// Build the images of the services that have `build`
+    #[arg(long)]
+    build: bool,
     /// Remove services, networks, secrets and configs that are no longer in the files
     #[arg(long)]
     prune: bool,
@@ -94,8 +99,9 @@ impl DeploymentPlan {
 
 impl DeployOptions {
     /// Computes the difference between the compose files and the cluster, and checks that the manager would accept it.
-    pub(super) async fn plan(&self, context: &mut Context) -> Result<DeploymentPlan> {
-        let stack = self.files.stack(context, &self.stack).await?;
+    pub(super) async fn plan(&self, context: &mut Context, is_quiet: bool) -> Result<DeploymentPlan> {
+        let builds = if self.build { BuildMode::Execute } else { BuildMode::Skip };
+        let stack = self.files.stack(context, &self.stack, builds).await?;
         let info: Info = context.engine.get(Route::new("/info")).await?;
         if !info.swarm.control_available {
             bail!(
@@ -103,10 +109,11 @@ impl DeployOptions {
                  node to swarm and try again"
             );
         }
+        let built = build_cli::build_stack(context, &stack.builds, is_quiet).await?;
         let current_state = StackState::fetch(context, &self.stack).await?;
         let networks = networks(context, &stack, &current_state).await?;
         let versions = SecretVersions::resolve(context, &stack, &current_state).await?;
-        let images = self.images(context, &stack, &current_state).await?;
+        let images = self.images(context, &stack, &current_state, &built).await?;
         let mut services = Vec::new();
         for desired in &stack.services {
             let current = current_state.service(&desired.spec.name);
@@ -145,6 +152,7 @@ impl DeployOptions {
         context: &mut Context,
         stack: &Stack,
         current_state: &StackState,
+        built: &BTreeMap<String, BuiltImage>,
     ) -> Result<BTreeMap<String, Option<PinnedImage>>> {
         let mut images = BTreeMap::new();
         for service in &stack.services {
@@ -157,7 +165,12 @@ impl DeployOptions {
                 ResolveImage::Never => false,
             };
             let image = image_of(&service.spec);
-            if should_resolve && !images.contains_key(image) {
+            if let Some(built) = image.parse::<Reference>().ok().and_then(|name| built.get(&name.familiar()))
+            {
+                let pinned =
+                    PinnedImage { image: built.reference.clone(), platforms: vec![built.platform.clone()] };
+                images.insert(image.to_owned(), Some(pinned));
+            } else if should_resolve && !images.contains_key(image) {
                 let resolved = query_registry(context, image).await?;
                 images.insert(image.to_owned(), resolved.map_err(|unresolved| unresolved.warn(context)).ok());
             }

@@ -119,7 +119,7 @@ fn healthcheck(node: &Node) -> Result<Healthcheck, Problem> {
     })
 }
 
-fn ulimits(node: &Node) -> Result<Vec<Ulimit>, Problem> {
+pub(super) fn ulimits(node: &Node) -> Result<Vec<Ulimit>, Problem> {
     let limits = node.get("ulimits").and_then(Node::fields);
     let parse_ulimit = |(name, limit): (&String, &Node)| {
         limits_of(limit).map(|(soft, hard)| Ulimit { name: name.clone(), soft, hard })

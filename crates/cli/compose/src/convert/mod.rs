@@ -1,5 +1,6 @@
 //! Conversion of a project to the objects of a stack, as the docker CLI does it.
 
+mod build;
 mod container;
 mod dependency;
 mod deploy;
@@ -19,6 +20,7 @@ use engine_json::{DEPENDS_ON_LABEL, Labels, SecretKind, ServiceSpec, TaskSpec};
 use image_reference::Reference;
 
 use self::validation::Validator;
+use crate::build::BuildMode;
 use crate::load::HostEnvironment;
 use crate::location::{Diagnostics, Location, Problem, Problems};
 use crate::project::Project;
@@ -49,6 +51,7 @@ pub(crate) fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -
     let namespace = Namespace {
         name,
         project: &project.node,
+        builds: project.request.builds,
         awaited_completions: dependency::awaited_completions(service_nodes),
     };
     let validator = Validator::default();
@@ -64,6 +67,12 @@ pub(crate) fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -
             .map(|(kind, names)| secret::all(kind, &names, &namespace, project, host, &mut diagnostics));
     let networks = network::all(&services, &namespace, &validator, &mut diagnostics);
     diagnostics.finish()?;
+    let mut builds = Vec::new();
+    if project.request.builds == BuildMode::Execute {
+        builds = build::BuildConverter { namespace: &namespace, project, host }
+            .all(service_nodes, &mut diagnostics);
+        diagnostics.finish()?;
+    }
     let definitions = definitions(&namespace, &networks);
     Ok(Stack {
         name: name.to_owned(),
@@ -71,6 +80,7 @@ pub(crate) fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -
         secrets,
         configs,
         services,
+        builds,
         definitions,
         warnings: diagnostics.warnings,
     })
@@ -166,6 +176,7 @@ fn check_ports<'k>(
 pub(crate) struct Namespace<'a> {
     name: &'a str,
     project: &'a Node,
+    builds: BuildMode,
     /// The services whose completion other services wait for.
     awaited_completions: BTreeSet<&'a str>,
 }
@@ -204,20 +215,23 @@ fn is_external(object: &Node) -> bool {
     object.get("external").is_some()
 }
 
-/// Returns the image of a service.
-fn image<'n>(key: &str, node: &'n Node) -> Result<&'n str, Problem> {
+/// Returns the image of a service. A built one is named as in Compose by default.
+fn image(key: &str, node: &Node, namespace: &Namespace<'_>) -> Result<String, Problem> {
     let image = node.get("image").and_then(|image| Some((image, image.as_text()?)));
     let Some((image, name)) = image.filter(|(_, name)| !name.is_empty()) else {
+        if node.get("build").is_some() && namespace.builds != BuildMode::Skip {
+            return Ok(format!("{}-{key}", namespace.name).to_ascii_lowercase());
+        }
         return Err(node.problem(format!("service `{key}` has no image: add `image: NAME`")));
     };
     match name.parse::<Reference>() {
-        Ok(_) => Ok(name),
+        Ok(_) => Ok(name.to_owned()),
         Err(error) => Err(image.problem(format!("{name:?} cannot name an image: {error}"))),
     }
 }
 
 fn service(key: &str, node: &Node, namespace: &Namespace<'_>) -> Result<Service, Problem> {
-    let image = image(key, node)?;
+    let image = &image(key, node, namespace)?;
     let none = Node::map([], &node.at);
     let deploy = node.get("deploy").unwrap_or(&none);
     let (endpoint, port_labels) = endpoint::endpoint(node, deploy)?;

@@ -82,7 +82,7 @@ pub(super) fn all(
     secrets
 }
 
-fn data(
+pub(super) fn data(
     kind: &str,
     key: &str,
     node: &Node,

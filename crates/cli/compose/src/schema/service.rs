@@ -10,7 +10,12 @@ const ADDRESSES: &str = "tasks get free addresses of the network's subnet: reach
 pub(super) static SERVICE: Table = table(SERVICE_KEYS);
 const SERVICE_KEYS: &[Key] = &[
     supported("image", ValueSyntax::Scalar, "nginx:1.27", "the image"),
-    ignored("build", "images are built and pushed before a stack is deployed"),
+    supported(
+        "build",
+        ValueSyntax::Mapping(&super::build::BUILD),
+        "./web",
+        "how `--build` [builds the image](#building-images)",
+    ),
     supported("command", ValueSyntax::Command, "[serve, --all]", "overrides the command of the image"),
     supported("entrypoint", ValueSyntax::Command, "/start.sh", "overrides the entry point of the image"),
     supported(
@@ -379,7 +384,8 @@ const LOGGING_KEYS: &[Key] = &[
     supported("options", ValueSyntax::KeyValues, "{max-size: 1m}", "such as `max-size` and `max-file`"),
 ];
 
-static ULIMIT: Table = Table { keys: ULIMIT_KEYS, parse_short: Some(short_syntax::ulimit), identity: &[] };
+pub(super) static ULIMIT: Table =
+    Table { keys: ULIMIT_KEYS, parse_short: Some(short_syntax::ulimit), identity: &[] };
 const ULIMIT_KEYS: &[Key] = &[
     supported("soft", ValueSyntax::Number, "1024", "the soft limit; by default, the hard one"),
     supported("hard", ValueSyntax::Number, "2048", "the hard limit; by default, the soft one"),

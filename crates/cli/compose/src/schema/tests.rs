@@ -1,7 +1,7 @@
 use std::path::Path;
 
 use super::*;
-use crate::{Stack, fixture};
+use crate::{BuildMode, LoadRequest, Stack, fixture};
 
 type Fields = &'static [(&'static str, &'static str)];
 
@@ -18,11 +18,13 @@ fn required_siblings(path: &str, key: &str) -> (Fields, Fields) {
         ("services.web.volumes.volume", _) => (&[], &[("source", "site")]),
         ("services.web.volumes.tmpfs", _) => (&[], &[("type", "tmpfs")]),
         ("services.web.volumes.image", _) => (&[], &[("type", "image"), ("source", "x")]),
-        ("services.web.secrets", _) => (&[("source", "other")], &[]),
+        ("services.web.secrets" | "services.web.build.secrets", _) => (&[("source", "other")], &[]),
         ("services.web.configs", _) => (&[("source", "other")], &[]),
         ("services.web.extends", "file") => (&[("service", "extended")], &[]),
         ("services.web.extends", _) => (&[("file", "base.yaml"), ("service", "extended")], &[]),
-        ("services.web.ulimits.web", _) => (&[("soft", "5"), ("hard", "6")], &[]),
+        ("services.web.ulimits.web" | "services.web.build.ulimits.web", _) => {
+            (&[("soft", "5"), ("hard", "6")], &[])
+        }
         ("services.web.devices", _) => (&[("source", "/dev/a")], &[]),
         ("services.web.deploy.resources.reservations.devices" | "services.web.gpus", "driver") => {
             (&[("capabilities", "[gpu]"), ("count", "all")], &[])
@@ -90,7 +92,9 @@ fn read(fragment: &str) -> (Option<String>, Result<Stack, String>, Vec<String>) 
     files.extend(FILES);
     let mut host = fixture::InMemoryHost::with(&files);
     host.variables.extend(["KEY", "SITE"].map(|name| (name.to_owned(), name.to_owned())));
-    let project = match crate::load(&fixture::request(&["compose.yaml", "compose2.yaml"]), &host) {
+    let request =
+        LoadRequest { builds: BuildMode::Execute, ..fixture::request(&["compose.yaml", "compose2.yaml"]) };
+    let project = match crate::load(&request, &host) {
         Ok(project) => project,
         Err(problems) => return (None, Err(problems.to_string()), Vec::new()),
     };
@@ -173,9 +177,7 @@ fn try_key(key: &Key, file: &dyn Fn(Option<&str>) -> String) -> Result<(), Strin
             }
         }
         KeySupport::Ignored(_) => match read(&file(Some("x"))) {
-            (_, Ok(_), warnings) if warnings.iter().any(|text| is_reported(text)) || key.name == "build" => {
-                Ok(())
-            }
+            (_, Ok(_), warnings) if warnings.iter().any(|text| is_reported(text)) => Ok(()),
             (_, stack, warnings) => Err(format!("{stack:?} {warnings:?}")),
         },
         KeySupport::Unsupported(_) => match read(&file(Some("x"))).1 {

@@ -1,0 +1,132 @@
+//! The builds of a stack.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use anyhow::{Context as _, Result, bail};
+use client::{Context, Route};
+use compose::Build;
+use engine_json::{ImageInspect, Platform};
+use image_reference::Reference;
+
+use crate::context::BuildContext;
+use crate::display::Style;
+use crate::output::Outputs;
+use crate::request::{NamedContext, Request};
+use crate::{build, values};
+
+/// The result of a build.
+#[derive(Debug, Clone)]
+pub struct BuiltImage {
+    /// The name with the ID as its digest, by which other nodes copy the image.
+    pub reference: String,
+    pub platform: Platform,
+}
+
+/// Executes builds one after the other, with output on standard error. Returns the images by all their names.
+pub async fn build_stack(
+    context: &mut Context,
+    builds: &[Build],
+    is_quiet: bool,
+) -> Result<BTreeMap<String, BuiltImage>> {
+    let style = if is_quiet { Style::QuietStderr } else { Style::Stderr };
+    let mut images = BTreeMap::new();
+    for build in order(builds)? {
+        let name = &build.names[0];
+        if !is_quiet {
+            context.console.write_error_line(&format!("Building {name}"));
+        }
+        let image = build_image(context, build, &images, style).await;
+        // The exit status is that of the deployment, not that of a step.
+        let image = image.or_else(|error| bail!("failed to build {name}: {error:#}"))?;
+        // `arm` without a variant is too unspecific to be matched against nodes.
+        let architecture = if image.architecture == "arm" { String::new() } else { image.architecture };
+        let platform = Platform { architecture, os: image.os };
+        for tag in &build.names {
+            // The image of a service takes precedence over the further tags of another.
+            if tag == name || !images.contains_key(tag) {
+                images.insert(
+                    tag.clone(),
+                    BuiltImage { reference: format!("{tag}@{}", image.id), platform: platform.clone() },
+                );
+            }
+        }
+    }
+    Ok(images)
+}
+
+async fn build_image(
+    context: &mut Context,
+    build: &Build,
+    images: &BTreeMap<String, BuiltImage>,
+    style: Style,
+) -> Result<ImageInspect> {
+    let id = build::run(context, &request(build.clone(), images)?, read_context(build)?, style).await?;
+    let id = id.context("the daemon has reported no image")?;
+    Ok(context.engine.get(Route::new(format!("/images/{id}/json"))).await?)
+}
+
+fn read_context(build: &Build) -> Result<BuildContext> {
+    let text = build.dockerfile_inline.clone().map(String::into_bytes);
+    let dockerfile = Some(if text.is_some() { "-".to_owned() } else { build.dockerfile.clone() });
+    let files = match source(&build.context) {
+        NamedContext::Directory(path) => BuildContext::read(path, dockerfile, text)?,
+        NamedContext::Url(url) => BuildContext::remote(url, dockerfile, text),
+    };
+    Ok(files)
+}
+
+/// Moves builds behind those whose images their Dockerfiles name: they would get those of the previous deployment.
+fn order(builds: &[Build]) -> Result<Vec<&Build>> {
+    let mut pending = Vec::new();
+    for build in builds {
+        let mut needed: Vec<String> = read_context(build)?.images().iter().map(Reference::familiar).collect();
+        needed.retain(|name| !build.names.contains(name));
+        needed.extend(build.built_contexts.values().cloned());
+        pending.push((build, needed));
+    }
+    let mut ordered = Vec::new();
+    while !pending.is_empty() {
+        let unbuilt: BTreeSet<&String> = pending.iter().flat_map(|(build, _)| &build.names).collect();
+        let ready = pending.iter().position(|(_, needed)| !needed.iter().any(|name| unbuilt.contains(name)));
+        // In a cycle, the given order still provides the `built_contexts`.
+        ordered.push(pending.remove(ready.unwrap_or(0)).0);
+    }
+    Ok(ordered)
+}
+
+fn source(text: &str) -> NamedContext {
+    if Path::new(text).is_absolute() {
+        NamedContext::Directory(text.into())
+    } else {
+        NamedContext::Url(text.into())
+    }
+}
+
+fn request(build: Build, images: &BTreeMap<String, BuiltImage>) -> Result<Request> {
+    let built =
+        |(name, image): (String, String)| (name, format!("docker-image://{}", images[&image].reference));
+    let contexts = build.contexts.into_iter().chain(build.built_contexts.into_iter().map(built));
+    let cache_from: Result<Vec<_>> = build.cache_from.iter().map(|text| values::cache_images(text)).collect();
+    Ok(Request {
+        outputs: Outputs { names: build.names, is_pushed: false, exporters: Vec::new() },
+        build_args: build.args,
+        labels: build.labels,
+        target: build.target,
+        platform: build.platform,
+        no_cache: build.no_cache,
+        no_cache_stages: build.no_cache_stages,
+        cache_from: cache_from.context("`cache_from`")?.concat(),
+        pull: build.pull,
+        network: build.network,
+        allows_host_network: build.allows_host_network,
+        extra_hosts: build.extra_hosts,
+        shm_size_bytes: build.shm_size_bytes,
+        memory_bytes: None,
+        ulimits: build.ulimits,
+        cgroup_parent: None,
+        secrets: build.secrets.into_iter().map(|(id, content)| (id, content.data)).collect(),
+        ssh: build.ssh,
+        contexts: contexts.map(|(name, text)| (name, source(&text))).collect(),
+    })
+}
