@@ -1,0 +1,83 @@
+//! `stack deploy --build`
+
+use std::fs;
+
+use crate::support::{Client, Lab, Site};
+
+const COMPOSE_FILE: &str = r#"
+services:
+  base:
+    image: localhost:1/base:1
+    build:
+      context: base
+      dockerfile_inline: |
+        FROM busybox
+        COPY version /www/
+    deploy: {replicas: 0}
+  alias:
+    image: localhost:1/alias:1
+    build: {dockerfile_inline: "FROM localhost:1/base:1"}
+    deploy: {replicas: 0}
+  web:
+    build:
+      args: {GREETING: hello}
+      additional_contexts: {"localhost:1/parent": "service:alias"}
+      secrets: [{source: token, target: key}]
+      pull: true
+    ports: [{target: 80, published: 8080, mode: host}]
+    stop_signal: SIGKILL
+    deploy: {mode: global, update_config: {parallelism: 0, monitor: 100ms}}
+secrets:
+  token: {content: "12345"}
+"#;
+const DOCKERFILE: &str = r#"FROM localhost:1/parent
+ARG GREETING
+RUN ! grep broken /www/version
+RUN --mount=type=secret,id=key echo $GREETING $(wc -c < /run/secrets/key) $(cat /www/version) > /www/index.html
+CMD ["httpd", "-f", "-h", "/www"]
+"#;
+
+#[test]
+fn stack_is_built_and_runs_on_all_nodes() {
+    let lab = Lab::start("stack-build", 1, 1);
+    let [drover, _] = Client::both(&lab, "m1");
+    drover.load("busybox");
+    let dir = tempfile::tempdir().unwrap();
+    fs::create_dir(dir.path().join("base")).unwrap();
+    let write = |name: &str, text: &str| fs::write(dir.path().join(name), text).unwrap();
+    write("compose.yaml", COMPOSE_FILE);
+    write("Dockerfile", DOCKERFILE);
+    let stack =
+        |command: &str| drover.run(&format!("stack {command} -c {}/compose.yaml", dir.path().display()));
+    let deploy = |version: &str| {
+        write("base/version", version);
+        stack("deploy --build --detach=false shop")
+    };
+    let serves =
+        |text: &str| ["m1", "w1"].map(|host| Site::at(lab.address(host), 8080).wait_for_page("/", &[text]));
+    let state = || {
+        ["service inspect -f '{{json .Spec}}' shop_base shop_web", "stack ps -q shop"]
+            .map(|command| drover.run(command).success())
+    };
+
+    stack("config").prints(&["service:alias"]);
+    stack("deploy shop").fails_with(&["add --build"]);
+    deploy("one").success();
+    serves("hello 5 one");
+    let first = state();
+    assert!(first[0].contains("shop-web:latest@sha256:"), "{first:?}");
+    assert_eq!(drover.run("secret ls -q").success(), "");
+
+    deploy("broken").fails_with(&["failed to build shop-web"]);
+    assert_eq!(state(), first);
+    deploy("one").prints(&["Keeping service shop_base", "Keeping service shop_web"]);
+    assert_eq!(state(), first);
+
+    deploy("two").prints(&["Updating service shop_web"]);
+    serves("hello 5 two");
+
+    let outside = tempfile::tempdir().unwrap();
+    fs::remove_dir_all(dir.path().join("base")).unwrap();
+    std::os::unix::fs::symlink(outside.path(), dir.path().join("base")).unwrap();
+    deploy("three").fails_with(&["outside of the project"]);
+}
