@@ -178,6 +178,7 @@ pub fn build(input: &SpecInput<'_>) -> Result<Spec, Error> {
         stdin_once: config.stdin_once,
         console: settings.console,
         stop_signal: command::stop_signal(config)?,
+        secret_env_file: None,
         stop_timeout_seconds: config.stop_timeout,
         log: settings.log.options.clone(),
         discard_log: settings.log.discard,

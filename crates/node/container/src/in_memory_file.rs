@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
-use shim::{Mount, MountKind};
+use shim::{Mount, MountKind, Spec, Started};
 use tokio::task::spawn_blocking;
 
 use crate::{Containers, Error};
@@ -37,7 +37,36 @@ impl fmt::Debug for InMemoryFile {
     }
 }
 
+/// Files and variables for one run of a container, which are in no stored specification.
+#[derive(Default)]
+pub struct Secrets {
+    pub files: Vec<InMemoryFile>,
+    /// `NAME=value` pairs without null bytes.
+    pub env: Vec<String>,
+}
+
 impl Containers {
+    /// Replaces the spec of a stopped container, and starts it with secrets.
+    pub async fn start_with_secrets(&self, mut spec: Spec, secrets: Secrets) -> Result<Started, Error> {
+        let Secrets { mut files, env } = secrets;
+        let mounted = files.len();
+        if !env.is_empty() {
+            spec.secret_env_file = Some(self.in_memory_dir(&spec.id).join(mounted.to_string()));
+            let content = env.join("\0").into_bytes();
+            files.push(InMemoryFile { target: PathBuf::new(), content, uid: 0, gid: 0, mode: 0o400 });
+        }
+        let has_files = !files.is_empty();
+        spec.mounts.extend(self.create_in_memory_files(&spec.id, files).await?.into_iter().take(mounted));
+        let started = match self.redefine(&spec).await {
+            Ok(()) => self.start(&spec.id).await,
+            Err(error) => Err(error),
+        };
+        if has_files {
+            self.remove_in_memory_files(&spec.id).await;
+        }
+        started
+    }
+
     /// Writes files to a tmpfs for a container that is about to be created, and returns the mounts for its spec.
     pub async fn create_in_memory_files(
         &self,

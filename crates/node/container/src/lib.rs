@@ -38,13 +38,14 @@ pub use cgroup::{Driver as CgroupDriver, enable_favordynmods as favor_cgroup_mov
 pub use changes::{Change, ChangeKind};
 pub use containers::{Config, Containers, Removal};
 pub use error::Error;
-pub use in_memory_file::InMemoryFile;
+pub use in_memory_file::{InMemoryFile, Secrets};
 pub use log::LogQuery;
 pub use options::{RuntimeOptions, has_only_cgroup_v2};
 pub use shim::{
     BlockDeviceLimit, BlockLimitKind, CgroupNamespace, Device, ExecStatus, Exit, InlineFile, IpcNamespace,
     LogLine, LogOptions, LogStream, MASKED_PATHS, Mount, MountKind, MountRestriction, ParseSignalError,
     Phase, PidNamespace, Process, Propagation, READ_ONLY_PATHS, Resources, Seccomp, Signal, Spec, Started,
-    Status, Streams, Submounts, TerminalSize, Ulimit, UtsNamespace, init_main, is_init, shim_main,
+    Status, Streams, Submounts, TerminalSize, Ulimit, UtsNamespace, init_main, is_init, open_layers,
+    shim_main,
 };
 pub use stats::{BlockEntry, BlockIo, Cpu, Memory, Network, Pids, Stats, Traffic};

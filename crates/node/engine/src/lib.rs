@@ -54,7 +54,10 @@ mod wait;
 
 pub use attach::AttachOptions;
 pub use commit::CommitOptions;
-pub use container::{Cpu as CpuStats, Memory as MemoryStats, Network as NetworkStats, Stats, TerminalSize};
+pub use container::{
+    Cpu as CpuStats, InMemoryFile, Memory as MemoryStats, Network as NetworkStats, Secrets, Stats,
+    TerminalSize, open_layers,
+};
 pub use container_config::health::{Health, ProbeResult, Status as HealthStatus};
 pub use container_config::spec::DnsDefaults;
 pub use engine::{Config, Dependencies, Engine};

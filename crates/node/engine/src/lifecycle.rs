@@ -157,7 +157,7 @@ impl Engine {
     async fn restart_now(&self, entry: &Arc<ContainerEntry>, backoff: Duration) {
         // Earlier user actions do not affect the restart decision after the new run.
         entry.set_user_action(UserAction::Untouched);
-        if let Err(error) = self.start_run(entry, Some(backoff)).await {
+        if let Err(error) = self.start_run(entry, Some(backoff), container::Secrets::default()).await {
             tracing::warn!(container = entry.id, %error, "failed to restart a container");
             if matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::NoSpace) {
                 return self

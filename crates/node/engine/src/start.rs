@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use container::{Phase, Started};
+use container::{Phase, Secrets, Started};
 use container_config::check::{NetworkMode, peer_container};
 use container_config::mounts::MountSource;
 use container_config::ports;
@@ -30,11 +30,20 @@ const EXIT_CODE_NOT_STARTED: i32 = 128;
 impl Engine {
     /// Starts a container.
     pub async fn start(&self, name: &str) -> Result<(), Error> {
-        let entry = self.entry(name)?;
-        self.run_to_completion(|engine| async move { engine.start_inner(&entry).await }).await
+        self.start_with_secrets(name, Secrets::default()).await
     }
 
-    pub(crate) async fn start_inner(&self, entry: &Arc<ContainerEntry>) -> Result<(), Error> {
+    /// Starts a container with files and variables that only this run has.
+    pub async fn start_with_secrets(&self, name: &str, secrets: Secrets) -> Result<(), Error> {
+        let entry = self.entry(name)?;
+        self.run_to_completion(|engine| async move { engine.start_inner(&entry, secrets).await }).await
+    }
+
+    pub(crate) async fn start_inner(
+        &self,
+        entry: &Arc<ContainerEntry>,
+        secrets: Secrets,
+    ) -> Result<(), Error> {
         // Without the lock, so that the container can be removed meanwhile.
         self.wait_for_stopping_writers(entry).await;
         let _guard = entry.operation_lock.lock().await;
@@ -56,7 +65,7 @@ impl Engine {
         }
         check_not_task(entry)?;
         entry.set_user_action(UserAction::Untouched);
-        let result = self.start_run(entry, None).await;
+        let result = self.start_run(entry, None, secrets).await;
         match &result {
             Ok(()) => self.update_record(entry, |record| {
                 record.is_stopped_by_user = false;
@@ -76,10 +85,11 @@ impl Engine {
         &self,
         entry: &Arc<ContainerEntry>,
         backoff: Option<std::time::Duration>,
+        secrets: Secrets,
     ) -> Result<(), Error> {
         self.wait_for_stopping_writers(entry).await;
         let record = entry.record().clone();
-        match self.start_process(&record).await {
+        match self.start_process(&record, secrets).await {
             Ok(started) => {
                 self.update_record(entry, |record| {
                     record.failure = None;
@@ -102,13 +112,9 @@ impl Engine {
     }
 
     /// Acquires the resources of the run and starts the process. Errors include the exit code to report.
-    async fn start_process(&self, record: &Record) -> Result<Started, (Error, i32)> {
+    async fn start_process(&self, record: &Record, secrets: Secrets) -> Result<Started, (Error, i32)> {
         let spec = self.build_spec(record).await.map_err(|error| (error, EXIT_CODE_NOT_STARTED))?;
-        let containers = self.containers();
-        let started = match containers.redefine(&spec).await {
-            Ok(()) => containers.start(&record.id).await,
-            Err(error) => Err(error),
-        };
+        let started = self.containers().start_with_secrets(spec, secrets).await;
         started.map_err(|error| match error {
             container::Error::Command { message, code } => {
                 let text = format!("failed to create task for container: {message}");

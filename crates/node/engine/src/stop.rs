@@ -112,7 +112,7 @@ impl Engine {
             };
             entry.is_auto_remove_suspended.store(false, Ordering::Relaxed);
             result?;
-            engine.start_inner(&entry).await?;
+            engine.start_inner(&entry, container::Secrets::default()).await?;
             engine.publish_event(&entry, Action::Restart, []);
             Ok(())
         })

@@ -58,6 +58,12 @@ impl ProcessPlan<'_> {
             user,
         })
     }
+
+    /// Adds or replaces a variable, given as `NAME=value`.
+    pub(crate) fn set_variable(&mut self, pair: &str) {
+        self.env.retain(|other| other.split('=').next() != pair.split('=').next());
+        self.env.push(pair.to_owned());
+    }
 }
 
 impl ContainerPlan<'_> {

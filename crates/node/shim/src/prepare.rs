@@ -64,7 +64,12 @@ pub(crate) fn prepare(launch: &LaunchConfig, binary: &Path) -> Result<PreparedCo
     prepared_mount::sort(&mut prepared_mounts);
     let (late, early): (Vec<_>, Vec<_>) =
         prepared_mounts.into_iter().partition(|p| mounts::is_late(&p.target));
-    let process = ProcessPlan::new(spec, user).map_err(setup_failure)?;
+    let mut process = ProcessPlan::new(spec, user).map_err(setup_failure)?;
+    if let Some(path) = &spec.secret_env_file {
+        let pairs = std::fs::read_to_string(path);
+        let pairs = pairs.map_err(|error| setup_failure(format!("read the secret variables: {error}")))?;
+        pairs.split('\0').for_each(|pair| process.set_variable(pair));
+    }
     let cgroups =
         Cgroups::find(&launch.cgroup).map_err(|error| setup_failure(format!("find the cgroups: {error}")))?;
     mounts::mount_defaults(&rootfs, spec, &cgroups, shm.as_ref()).map_err(setup_failure)?;

@@ -41,6 +41,9 @@ pub struct Spec {
     pub args: Vec<String>,
     /// `NAME=value` pairs; `PATH`, `HOSTNAME` and `HOME` are added if missing.
     pub env: Vec<String>,
+    /// An in-memory file of the host with further pairs for the first process, separated by null bytes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub secret_env_file: Option<PathBuf>,
     /// The working directory, created if missing; empty means `/`.
     pub cwd: String,
     /// `uid[:gid]` or `name[:group]`, looked up in the container's `/etc/passwd` and `/etc/group`; empty means root.
