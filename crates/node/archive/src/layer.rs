@@ -27,8 +27,7 @@ pub trait LayerSink {
 impl Root {
     /// Packs an upper directory of overlayfs: its whiteouts and opaque directories become those of an image.
     ///
-    /// Files that were modified after `mtime_max`, in seconds since 1970, get that time, in the directory too. Equal
-    /// trees then produce equal archives. Blocks.
+    /// Files that were modified after `mtime_max`, in seconds since 1970, get that time in the archive. Blocks.
     pub fn pack_layer(&self, mtime_max: Option<i64>, sink: &mut dyn LayerSink) -> Result<(), Error> {
         let top = self.locate(Path::new("/."))?;
         walk(&top, Path::new("/"), false, &mut |visited| {
@@ -53,7 +52,6 @@ fn pack_one(
         && entry.mtime > (seconds, 0)
     {
         entry.mtime = (seconds, 0);
-        visited.set_mtime(entry.mtime).map_err(Error::from_errno("set the time of", path))?;
     }
     let is_directory = entry.kind == EntryKind::Directory;
     if is_directory {

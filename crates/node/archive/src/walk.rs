@@ -10,8 +10,7 @@ use std::path::Path;
 use nix::dir::Dir;
 use nix::errno::Errno;
 use nix::fcntl::{AtFlags, OFlag, OpenHow, ResolveFlag, openat, openat2, readlinkat};
-use nix::sys::stat::{FileStat, Mode, SFlag, UtimensatFlags, fstat, fstatat, utimensat};
-use nix::sys::time::TimeSpec;
+use nix::sys::stat::{FileStat, Mode, SFlag, fstat, fstatat};
 
 use crate::entry::{Entry, EntryKind, file_type, is_directory, is_same_file};
 use crate::root::DirectoryEntry;
@@ -214,12 +213,6 @@ impl VisitedFile<'_> {
     /// Returns `true` for a directory that hides those of lower layers.
     pub(crate) fn is_opaque(&self) -> bool {
         self.directory.is_some_and(xattrs::is_opaque)
-    }
-
-    /// Sets the modification time of the file itself, not of the target of a link.
-    pub(crate) fn set_mtime(&self, (seconds, nanoseconds): (i64, u32)) -> nix::Result<()> {
-        let mtime = TimeSpec::new(seconds, nanoseconds.into());
-        utimensat(self.parent, self.name, &TimeSpec::UTIME_OMIT, &mtime, UtimensatFlags::NoFollowSymlink)
     }
 
     /// Opens the file. Fails with `ESTALE` if it was replaced, without opening what has replaced it.

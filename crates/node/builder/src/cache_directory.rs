@@ -1,22 +1,36 @@
 //! The directories of `RUN --mount=type=cache`, which outlive builds.
 
 use std::collections::{BTreeMap, HashMap};
-use std::fs::{self, File, Permissions};
+use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use archive::Root;
 use image::Digest;
 use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
 
+use crate::Error;
+use crate::build::run_blocking;
+
+/// The disk usage of a cache mount.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CacheMountUsage {
+    pub id: String,
+    pub size_bytes: u64,
+    /// The time of the last use, in milliseconds since 1970.
+    pub used_ms: u64,
+    pub is_in_use: bool,
+}
+
 /// The directories of one host.
 #[derive(Debug)]
 pub(crate) struct CacheDirectories {
     root: PathBuf,
     locks: Mutex<HashMap<PathBuf, Arc<RwLock<()>>>>,
+    /// The keys of the last step that used a directory, and of the steps before it in its stage.
+    writers: Mutex<HashMap<PathBuf, Vec<Digest>>>,
 }
 
 /// A directory that a step uses.
@@ -24,10 +38,6 @@ pub(crate) struct CacheDirectories {
 pub(crate) struct CacheDirectory {
     pub(crate) path: PathBuf,
     pub(crate) sharing: Sharing,
-    /// Mode and owner of a new directory.
-    pub(crate) mode: u32,
-    pub(crate) uid: Option<u32>,
-    pub(crate) gid: Option<u32>,
 }
 
 /// Whether several steps can use a directory at the same time.
@@ -46,7 +56,7 @@ pub(crate) enum CacheLock {
 
 impl CacheDirectories {
     pub(crate) fn new(root: PathBuf) -> Self {
-        Self { root, locks: Mutex::default() }
+        Self { root, locks: Mutex::default(), writers: Mutex::default() }
     }
 
     /// Returns the path of the directory with an ID.
@@ -54,11 +64,8 @@ impl CacheDirectories {
         self.root.join(Digest::of(id.as_bytes()).hex())
     }
 
-    /// Waits for the directories of a step, and creates missing ones.
-    pub(crate) async fn lock(
-        &self,
-        directories: impl Iterator<Item = &CacheDirectory>,
-    ) -> io::Result<Vec<CacheLock>> {
+    /// Waits for the directories of a step.
+    pub(crate) async fn lock(&self, directories: &[CacheDirectory]) -> Vec<CacheLock> {
         // Steps lock in the same order, and each directory once: none waits for another that waits for it.
         let mut ordered: BTreeMap<&Path, CacheDirectory> = BTreeMap::new();
         for directory in directories {
@@ -74,15 +81,35 @@ impl CacheDirectories {
                 Sharing::Shared => CacheLock::Shared { _guard: lock.read_owned().await },
                 Sharing::Exclusive => CacheLock::Exclusive { _guard: lock.write_owned().await },
             });
-            if !path.exists() {
-                fs::create_dir_all(path)?;
-                chown(path, directory.uid, directory.gid)?;
-                fs::set_permissions(path, Permissions::from_mode(directory.mode))?;
-            }
-            // The time of the last use, for the removal.
-            File::open(path)?.set_modified(SystemTime::now())?;
         }
-        Ok(locks)
+        locks
+    }
+
+    /// Moves a complete directory to the path of a locked one, unless another step was faster.
+    pub(crate) fn install(&self, content: &Path, path: &Path) -> io::Result<()> {
+        if !content.is_dir() {
+            return Err(io::ErrorKind::NotADirectory.into());
+        }
+        fs::create_dir_all(&self.root)?;
+        // A rename would replace an empty directory that another step has mounted.
+        let _exclusive = self.writers();
+        if path.exists() { Ok(()) } else { fs::rename(content, path) }
+    }
+
+    /// Returns `true` if only the step with this key and those after it have used the directories since it ran.
+    pub(crate) fn has_writer(&self, directories: &[CacheDirectory], key: Digest) -> bool {
+        let writers = self.writers();
+        directories
+            .iter()
+            .all(|directory| writers.get(&directory.path).is_some_and(|keys| keys.contains(&key)))
+    }
+
+    pub(crate) fn set_writers(&self, directories: &[CacheDirectory], keys: &[Digest]) {
+        self.writers().extend(directories.iter().map(|directory| (directory.path.clone(), keys.to_vec())));
+    }
+
+    fn writers(&self) -> MutexGuard<'_, HashMap<PathBuf, Vec<Digest>>> {
+        self.writers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn lock_of(&self, path: &Path) -> Arc<RwLock<()>> {
@@ -97,19 +124,54 @@ impl CacheDirectories {
         entries.filter_map(|entry| self.remove_unused(&entry.path(), used_ms_min)).sum()
     }
 
+    /// Lists the directories. Blocks.
+    pub(crate) fn usage(&self) -> Vec<CacheMountUsage> {
+        let usage = |entry: fs::DirEntry| {
+            let path = entry.path();
+            let is_in_use = self.lock_of(&path).try_write().is_err();
+            let id = entry.file_name().to_string_lossy().into_owned();
+            Some(CacheMountUsage { id, used_ms: used_ms(&path)?, size_bytes: size_bytes(&path), is_in_use })
+        };
+        fs::read_dir(&self.root).into_iter().flatten().flatten().filter_map(usage).collect()
+    }
+
+    /// Removes a directory as soon as no step uses it.
+    pub(crate) async fn remove(self: Arc<Self>, path: PathBuf) -> Result<(), Error> {
+        let lock = self.lock_of(&path).write_owned().await;
+        run_blocking(move || self.remove_locked(&path, lock)).await?.map_err(Error::CacheMount)
+    }
+
     fn remove_unused(&self, path: &Path, used_ms_min: u64) -> Option<u64> {
-        let _lock = self.lock_of(path).try_write_owned().ok()?;
-        let used = fs::metadata(path).ok()?.modified().ok()?.duration_since(UNIX_EPOCH).unwrap_or_default();
-        if used.as_millis() >= u128::from(used_ms_min) {
+        let lock = self.lock_of(path).try_write_owned().ok()?;
+        if used_ms(path)? >= used_ms_min {
             return None;
         }
-        let size = Root::open(path).and_then(|root| root.size_bytes(Path::new("/"))).unwrap_or(0);
-        if let Err(error) = fs::remove_dir_all(path) {
+        let size = size_bytes(path);
+        if let Err(error) = self.remove_locked(path, lock) {
             tracing::warn!(path = %path.display(), %error, "cannot remove a cache directory of builds");
             return None;
         }
         Some(size)
     }
+
+    fn remove_locked(&self, path: &Path, _lock: OwnedRwLockWriteGuard<()>) -> io::Result<()> {
+        self.writers().remove(path);
+        if path.exists() { fs::remove_dir_all(path) } else { Ok(()) }
+    }
+}
+
+/// Sets the time by which a directory is pruned.
+pub(crate) fn record_use(path: &Path) -> io::Result<()> {
+    File::open(path)?.set_modified(SystemTime::now())
+}
+
+fn used_ms(path: &Path) -> Option<u64> {
+    let used = fs::metadata(path).ok()?.modified().ok()?.duration_since(UNIX_EPOCH).unwrap_or_default();
+    used.as_millis().try_into().ok()
+}
+
+fn size_bytes(path: &Path) -> u64 {
+    Root::open(path).and_then(|root| root.size_bytes(Path::new("/"))).unwrap_or(0)
 }
 
 #[cfg(test)]
@@ -119,7 +181,7 @@ mod tests {
     use super::*;
 
     fn directory(caches: &CacheDirectories, id: &str, sharing: Sharing) -> CacheDirectory {
-        CacheDirectory { path: caches.path(id), sharing, mode: 0o700, uid: None, gid: None }
+        CacheDirectory { path: caches.path(id), sharing }
     }
 
     #[tokio::test]
@@ -127,7 +189,8 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let caches = CacheDirectories::new(root.path().join("caches"));
         let used = directory(&caches, "a", Sharing::Shared);
-        let locks = caches.lock([&used, &used].into_iter()).await.unwrap();
+        let locks = caches.lock(&[used.clone(), used.clone()]).await;
+        fs::create_dir_all(&used.path).unwrap();
         fs::write(used.path.join("file"), "12345").unwrap();
 
         assert_eq!((caches.prune(u64::MAX), used.path.exists()), (0, true));
@@ -146,7 +209,7 @@ mod tests {
             let caches = Arc::clone(&caches);
             tokio::spawn(async move {
                 for _ in 0..100 {
-                    let _locks = caches.lock(order.iter()).await.unwrap();
+                    let _locks = caches.lock(&order).await;
                     tokio::task::yield_now().await;
                 }
             })

@@ -5,16 +5,26 @@ use serde_json::{Value, json};
 
 use crate::stage::StageState;
 
-/// Changes whenever steps produce other layers from equal inputs.
-const VERSION: u32 = 3;
+/// Changes whenever steps produce other layers from equal inputs, so that earlier entries are not used.
+const VERSION: u32 = 4;
 
 /// Returns the key of a step that executes on the files of `stage`.
+///
+/// Neither the previous key nor the layers would do alone: a step may change only a cache mount, and one that is
+/// repeated may write other files.
 pub(crate) fn step(stage: &StageState, inputs: &Value) -> Digest {
     let key = json!({
         "version": VERSION,
         "platform": stage.platform.to_string(),
+        "previous": stage.key,
         "layers": stage.diff_ids(),
         "inputs": inputs,
     });
     Digest::of(key.to_string().as_bytes())
+}
+
+/// Returns the key of an instruction that has changed only the configuration of `stage`. The cache has its time. Later
+/// steps depend on the part of the configuration that they see, and not on this key.
+pub(crate) fn config_step(stage: &StageState, text: &str) -> Digest {
+    step(stage, &json!({ "instruction": text, "config": stage.config.config }))
 }

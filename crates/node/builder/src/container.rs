@@ -1,16 +1,18 @@
 //! The containers in which steps execute.
 
+use std::any::Any;
 use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use container_json::{Config, CreateBody, HostConfig};
 use engine::{DiskUsageQuery, Engine, RemoveOptions};
-use image::{ImageStore, StagedImage};
+use image::{Digest, ImageStore};
 use tokio::sync::{RwLock, oneshot};
 use tokio_util::task::TaskTracker;
 
 use crate::Error;
+use crate::build::join;
 use crate::stage::StageState;
 
 /// Marks the containers of builds, so that those of an interrupted one are found.
@@ -28,30 +30,33 @@ impl<'a> StepContainers<'a> {
         Self { engine, images, removals: TaskTracker::new() }
     }
 
-    /// Creates a container. The image and the labels of `config` are replaced.
+    /// Creates a container. The image and the labels of `config` are replaced. `guard` keeps what the container uses
+    /// until it is removed.
     pub(crate) async fn create(
         &self,
-        stage: &StageState,
+        image: Digest,
         config: Config,
         host_config: HostConfig,
+        guard: Arc<dyn Any + Send + Sync>,
     ) -> Result<StepContainer, Error> {
-        let image = self.images.stage(&stage.files(), stage.layers.clone())?;
-        let config = Config {
-            image: image.id.to_string(),
-            labels: [(LABEL.to_owned(), String::new())].into(),
-            ..config
-        };
+        let config =
+            Config { image: image.to_string(), labels: [(LABEL.to_owned(), String::new())].into(), ..config };
         let body = CreateBody { config, host_config, ..CreateBody::default() };
-        let id = self.engine.create(None, body).await?.id;
         let (engine, removals) = (self.engine.clone(), self.removals.clone());
-        Ok(StepContainer { id, engine, removals, mount_lock: Arc::default(), _image: image })
+        // In a task, so that the container is also removed if the build is canceled meanwhile.
+        let creation = self.removals.spawn(async move {
+            let id = engine.create(None, body).await?.id;
+            Ok(StepContainer { id, engine, removals, mount_lock: Arc::default(), guard })
+        });
+        join(creation).await?
     }
 
     /// Creates a container whose files are changed from outside, and that is never started.
     pub(crate) async fn create_for_files(&self, stage: &StageState) -> Result<StepContainer, Error> {
         let config = Config { cmd: Some(vec!["/never-started".to_owned()]), ..Config::default() };
         let host_config = HostConfig { network_mode: "none".to_owned(), ..HostConfig::default() };
-        self.create(stage, config, host_config).await
+        let image = stage.stage_files(self.images)?;
+        self.create(image.id, config, host_config, Arc::new(image)).await
     }
 
     /// Waits until the dropped containers are removed.
@@ -68,7 +73,7 @@ pub(crate) struct StepContainer {
     removals: TaskTracker,
     /// Locked as long as the root file system is mounted.
     mount_lock: Arc<RwLock<()>>,
-    _image: StagedImage,
+    guard: Arc<dyn Any + Send + Sync>,
 }
 
 impl StepContainer {
@@ -119,11 +124,13 @@ impl StepContainer {
 impl Drop for StepContainer {
     fn drop(&mut self) {
         let (engine, id, mount_lock) = (self.engine.clone(), self.id.clone(), self.mount_lock.clone());
+        let guard = self.guard.clone();
         // Removing takes longer than the next step can wait.
         self.removals.spawn(async move {
             // Files that a canceled build is still copying would be left over.
             let _unmounted = mount_lock.write().await;
             remove(&engine, &id).await;
+            drop(guard);
         });
     }
 }

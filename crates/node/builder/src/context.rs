@@ -1,211 +1,206 @@
-//! The build context: the files that a client sends.
+//! Build contexts that arrive as archives, with their Dockerfiles and `.dockerignore` files.
 
-use std::fs::Permissions;
-use std::io::{self, Cursor, Read, Write};
-use std::os::unix::fs::PermissionsExt;
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::fs;
+use std::io::{self, Cursor, Read};
+use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 
-use archive::{Owner, Replace, Root, TopMetadata, UnpackOptions};
+use archive::{Owner, Replace, TopMetadata, UnpackOptions};
 use dockerfile::IgnorePatterns;
 use image::join_path;
-use tempfile::TempDir;
-use tokio::runtime::Handle;
 
-use crate::{Error, tar_header};
+use crate::files::BuildContext;
+use crate::{Error, message, tar_header};
 
-/// The directory of the files, next to which scripts of here-documents are written.
-const FILES: &str = "files";
-const IGNORE_FILE: &str = ".dockerignore";
-const DEFAULT_DOCKERFILE: &str = "Dockerfile";
+pub(crate) const IGNORE_FILE: &str = ".dockerignore";
+pub(crate) const DEFAULT_DOCKERFILE: &str = "Dockerfile";
 /// Limit for a Dockerfile, which is read into memory.
 const DOCKERFILE_BYTES_MAX: u64 = 4 << 20;
+/// Limit for patterns that are compared with every file.
+const PATTERNS_BYTES_MAX: usize = 256 << 10;
 
-/// Where a build context comes from.
+/// What the stream of a context may be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Origin {
-    Request,
-    Url,
-}
-
-/// An unpacked build context, which is removed on drop.
-#[derive(Debug)]
-pub(crate) struct BuildContext {
-    pub(crate) root: Root,
-    directory: PathBuf,
-    /// Removes the directory. `None` while this value is dropped.
-    removal: Option<TempDir>,
+pub(crate) enum StreamFormat {
+    Archive,
+    ArchiveOrDockerfile,
 }
 
 impl BuildContext {
-    /// Reads a context and its Dockerfile. The stream is a tar archive, which may be compressed. That of a URL can also
-    /// be a Dockerfile alone. Blocks.
+    /// Unpacks a tar archive, which may be compressed. A Dockerfile alone gives an empty context and its text. Blocks.
     pub(crate) fn read(
         stream: impl Read + Send,
-        origin: Origin,
+        format: StreamFormat,
         below: &Path,
-        dockerfile: &str,
-    ) -> Result<(Self, String), Error> {
+    ) -> Result<(Self, Option<String>), Error> {
         let failed = |error| Error::Context(archive::Error::Read(error));
         let mut stream = image::decompress(stream).map_err(failed)?;
         let mut start = Vec::new();
-        if origin == Origin::Url {
-            stream.by_ref().take(tar_header::LENGTH as u64).read_to_end(&mut start).map_err(failed)?;
+        stream.by_ref().take(tar_header::LENGTH as u64).read_to_end(&mut start).map_err(failed)?;
+        // An archive without files has only zeros.
+        let is_archive = tar_header::is_valid(&start) || start.iter().all(|byte| *byte == 0);
+        let (context, stream) = (Self::create(below)?, Cursor::new(start).chain(stream));
+        if format == StreamFormat::ArchiveOrDockerfile && !is_archive {
+            return Ok((context, Some(read_dockerfile(DEFAULT_DOCKERFILE, stream)?)));
         }
-        let is_text = origin == Origin::Url && !tar_header::is_valid(&start);
-        let stream = Cursor::new(start).chain(stream);
-        if is_text {
-            let text = read_text(stream)
-                .map_err(|reason| Error::NoDockerfile { name: DEFAULT_DOCKERFILE.to_owned(), reason })?;
-            return Ok((Self::create(below)?, text));
-        }
-        let context = Self::create(below)?;
         let options =
             UnpackOptions { owner: Owner::FromArchive, replace: Replace::Anything, top: TopMetadata::Keep };
         context.root.unpack(Path::new("/"), stream, options).map_err(Error::Context)?;
-        let text = context.take_dockerfile(dockerfile)?;
-        Ok((context, text))
+        Ok((context, None))
     }
 
-    /// Creates an empty context.
-    fn create(below: &Path) -> Result<Self, Error> {
-        let failed = |source| Error::TemporaryDirectory { path: below.to_owned(), source };
-        std::fs::create_dir_all(below).map_err(failed)?;
-        let directory = tempfile::Builder::new().prefix("context-").tempdir_in(below).map_err(failed)?;
-        let files = directory.path().join(FILES);
-        std::fs::create_dir(&files).map_err(failed)?;
-        let root = Root::open(&files).map_err(Error::Context)?;
-        Ok(Self { root, directory: directory.path().to_owned(), removal: Some(directory) })
-    }
-
-    /// Returns the directory for further files of the build, which are removed with the context.
-    pub(crate) fn directory(&self) -> &Path {
-        &self.directory
-    }
-
-    /// Returns the path of a file on this host.
-    pub(crate) fn host_path(&self, path: &str) -> Result<PathBuf, archive::Error> {
-        let path = self.root.canonicalize(Path::new(path))?;
-        Ok(self.directory.join(FILES).join(path.strip_prefix("/").unwrap_or(&path)))
-    }
-
-    /// Returns the text of the Dockerfile. Blocks.
+    /// Returns the text of the Dockerfile, and removes the files that `COPY` must not find. Blocks.
     ///
-    /// Clients leave out what is ignored, except for the Dockerfile and the patterns themselves, which they always
-    /// send. These are removed here, so that `COPY` does not find them.
-    fn take_dockerfile(&self, name: &str) -> Result<String, Error> {
-        let name = if name.is_empty() { DEFAULT_DOCKERFILE } else { name };
-        let text = read_file(&self.root, name);
-        let text = text.map_err(|reason| Error::NoDockerfile { name: name.to_owned(), reason })?;
+    /// Clients apply `.dockerignore`, but always send the Dockerfile and the patterns themselves. The docker client
+    /// does not know the patterns of a single Dockerfile.
+    pub(crate) fn take_dockerfile(&self, name: &str) -> Result<String, Error> {
+        let file = self.root.open_file(Path::new(name));
+        let file =
+            file.map_err(|error| Error::NoDockerfile { name: name.to_owned(), reason: message(&error) })?;
+        let text = read_dockerfile(name, file)?;
         let name = join_path("/", name).trim_start_matches('/').to_owned();
-        let own_patterns = format!("{name}{IGNORE_FILE}");
-        let patterns =
-            read_file(&self.root, &own_patterns).or_else(|_missing| read_file(&self.root, IGNORE_FILE));
-        let paths = [&*name, &own_patterns, IGNORE_FILE];
-        for path in IgnorePatterns::select_ignored(&patterns.unwrap_or_default(), &paths) {
-            self.remove_file(Path::new(path)).map_err(Error::Context)?;
+        let own_name = format!("{name}{IGNORE_FILE}");
+        if let Ok(file) = self.root.open_file(Path::new(&own_name)) {
+            self.remove_ignored(&read_patterns(&own_name, file)?, &self.paths()?)?;
+        } else if let Ok(file) = self.root.open_file(Path::new(IGNORE_FILE)) {
+            // The client has read the file, in whatever encoding.
+            let patterns = read_dockerfile(IGNORE_FILE, file).unwrap_or_default();
+            self.remove_ignored(&patterns, &[name.into(), IGNORE_FILE.into()])?;
         }
         Ok(text)
     }
 
-    /// Removes a file or a symbolic link, if it exists.
-    fn remove_file(&self, path: &Path) -> Result<(), archive::Error> {
-        let parent = path.parent().unwrap_or(Path::new("")).to_string_lossy();
-        let path = self.host_path(&parent)?.join(path.file_name().unwrap_or_default());
-        match std::fs::remove_file(path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(archive::Error::Read(error)),
+    /// Returns the paths of all files, directories before their entries.
+    fn paths(&self) -> Result<Vec<PathBuf>, Error> {
+        let mut paths = Vec::new();
+        let visited = self.root.visit(Path::new("/"), &mut |entry, _file| {
+            paths.extend((!entry.path.is_empty()).then(|| PathBuf::from(OsString::from_vec(entry.path))));
+            Ok(())
+        });
+        visited.map(|()| paths).map_err(Error::Context)
+    }
+
+    fn remove_ignored(&self, patterns: &str, paths: &[PathBuf]) -> Result<(), Error> {
+        let names: Vec<_> = paths.iter().map(|path| path.to_string_lossy()).collect();
+        let names: Vec<&str> = names.iter().map(AsRef::as_ref).collect();
+        let ignored = BTreeSet::from_iter(IgnorePatterns::select_ignored(patterns, &names));
+        let mut removed = paths.iter().zip(&names).rev().filter(|(_, name)| ignored.contains(**name));
+        removed.try_for_each(|(path, _)| self.remove(path)).map_err(Error::Context)
+    }
+
+    /// Removes a file, a symbolic link or an empty directory, if it exists.
+    fn remove(&self, path: &Path) -> Result<(), archive::Error> {
+        let parent = self.host_path(path.parent().unwrap_or(Path::new("")))?;
+        let path = parent.join(path.file_name().unwrap_or_default());
+        let is_directory = fs::symlink_metadata(&path).is_ok_and(|metadata| metadata.is_dir());
+        match if is_directory { fs::remove_dir(path) } else { fs::remove_file(path) } {
+            Err(error)
+                if !matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::DirectoryNotEmpty) =>
+            {
+                Err(archive::Error::Read(error))
+            }
             Ok(()) | Err(_) => Ok(()),
         }
     }
-
-    /// Writes an executable file beside the context, and returns its path.
-    pub(crate) fn write_script(&self, content: &str) -> Result<String, Error> {
-        let failed = |source| Error::TemporaryDirectory { path: self.directory.clone(), source };
-        let builder = &mut tempfile::Builder::new();
-        let mut file = builder.prefix("script-").tempfile_in(&self.directory).map_err(failed)?;
-        file.write_all(content.as_bytes()).map_err(failed)?;
-        file.as_file().set_permissions(Permissions::from_mode(0o755)).map_err(failed)?;
-        // It is removed with the context.
-        let (_file, path) = file.keep().map_err(|error| failed(error.error))?;
-        Ok(path.display().to_string())
-    }
 }
 
-impl Drop for BuildContext {
-    /// Removes the files in the background, as there may be many.
-    fn drop(&mut self) {
-        if let (Some(directory), Ok(runtime)) = (self.removal.take(), Handle::try_current()) {
-            runtime.spawn_blocking(move || drop(directory));
-        }
-    }
+/// A Dockerfile or `.dockerignore` that cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub enum TextError {
+    #[error(transparent)]
+    Read(#[from] io::Error),
+    #[error("it has more than {0} bytes")]
+    TooLarge(u64),
+    #[error("it is encoded in UTF-16: save it in UTF-8")]
+    Utf16,
+    #[error("line {0} is not UTF-8: save the file in UTF-8")]
+    NotUtf8(usize),
 }
 
-fn read_file(root: &Root, name: &str) -> Result<String, String> {
-    read_text(root.open_file(Path::new(name)).map_err(|error| error.to_string())?)
+pub(crate) fn read_dockerfile(name: &str, file: impl Read) -> Result<String, Error> {
+    let text = read_bytes(file, DOCKERFILE_BYTES_MAX).and_then(decode);
+    text.map_err(|source| Error::Text { name: name.to_owned(), source })
 }
 
-fn read_text(file: impl Read) -> Result<String, String> {
+/// Reads a `.dockerignore`. Its comments may have any encoding.
+pub(crate) fn read_patterns(name: &str, file: impl Read) -> Result<String, Error> {
+    let text = read_bytes(file, PATTERNS_BYTES_MAX as u64).and_then(|bytes| {
+        let lines =
+            bytes.split(|byte| *byte == b'\n').map(|line| if line.starts_with(b"#") { &[] } else { line });
+        decode(lines.collect::<Vec<_>>().join(&b'\n'))
+    });
+    text.map_err(|source| Error::Text { name: name.to_owned(), source })
+}
+
+fn read_bytes(file: impl Read, bytes_max: u64) -> Result<Vec<u8>, TextError> {
     let mut bytes = Vec::new();
-    file.take(DOCKERFILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(|error| error.to_string())?;
-    if bytes.len() as u64 > DOCKERFILE_BYTES_MAX {
-        return Err(format!("it has more than {DOCKERFILE_BYTES_MAX} bytes"));
-    }
+    file.take(bytes_max + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > bytes_max { Err(TextError::TooLarge(bytes_max)) } else { Ok(bytes) }
+}
+
+fn decode(bytes: Vec<u8>) -> Result<String, TextError> {
     if bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]) {
-        return Err("it is encoded in UTF-16: save it in UTF-8".to_owned());
+        return Err(TextError::Utf16);
     }
     String::from_utf8(bytes).map_err(|error| {
-        let line = error.as_bytes()[..error.utf8_error().valid_up_to()].split(|byte| *byte == b'\n').count();
-        format!("line {line} is not UTF-8: save the file in UTF-8")
+        let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
+        TextError::NotUtf8(valid.split(|byte| *byte == b'\n').count())
     })
 }
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-
     use super::*;
 
-    /// Returns the names that are left in a context after its Dockerfile was read.
-    fn remaining(files: &[(&str, &str)], dockerfile: &str) -> String {
+    /// Returns the paths that are left in a context after its Dockerfile was read.
+    fn remaining(files: &[(&str, &str)]) -> String {
         let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join(FILES);
-        for (name, text) in files {
-            fs::create_dir_all(path.join(name).parent().unwrap()).unwrap();
-            fs::write(path.join(name), text).unwrap();
+        for (name, text) in files.iter().chain(&[("Dockerfile", "FROM a")]) {
+            let path = directory.path().join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, text).unwrap();
         }
-        let root = Root::open(&path).unwrap();
-        let context = BuildContext { root, directory: directory.path().to_owned(), removal: Some(directory) };
+        let context = BuildContext::open(directory.path().to_owned(), Box::new(())).unwrap();
 
-        assert_eq!(context.take_dockerfile(dockerfile).unwrap(), "FROM a");
-        let names = context.root.names(Path::new("/")).unwrap();
-        names.iter().map(|name| name.to_string_lossy()).collect::<Vec<_>>().join(" ")
+        assert_eq!(context.take_dockerfile("./Dockerfile").unwrap(), "FROM a");
+        context.paths().unwrap().iter().map(|path| path.to_string_lossy()).collect::<Vec<_>>().join(" ")
     }
 
     #[test]
     fn only_files_that_clients_always_send_are_removed() {
-        let file = ("Dockerfile", "FROM a");
+        assert_eq!(remaining(&[("x", "")]), "Dockerfile x");
+        assert_eq!(remaining(&[("x", ""), (".dockerignore", "*")]), "x");
+    }
 
-        assert_eq!(remaining(&[file, ("x", "")], ""), "Dockerfile x");
-        assert_eq!(remaining(&[file, ("x", ""), (".dockerignore", "*")], "./Dockerfile"), "x");
-        let own = ("Dockerfile.dockerignore", ".dockerignore");
-        assert_eq!(
-            remaining(&[file, own, (".dockerignore", "*")], ""),
-            "Dockerfile Dockerfile.dockerignore",
-            "a Dockerfile's own patterns take precedence"
-        );
+    #[test]
+    fn patterns_of_a_dockerfile_take_precedence_and_apply_to_all_files() {
+        let own = ("Dockerfile.dockerignore", "**/.env\n*ignore\na\nb\n!b/kept");
+        let files = [own, (".dockerignore", "*"), ("a/x", ""), ("b/kept", ""), ("b/x", ""), ("c/.env", "")];
+
+        assert_eq!(remaining(&files), "Dockerfile b b/kept c");
+    }
+
+    #[test]
+    fn patterns_that_cannot_be_read_fail_the_build() {
+        let error = |bytes: &[u8]| read_patterns(IGNORE_FILE, bytes).unwrap_err().message();
+
+        assert!(error(&vec![b'a'; PATTERNS_BYTES_MAX + 1]).contains("more than 262144 bytes"));
+        assert!(error(b"\xff\xfe.\0").contains("UTF-16"));
+        assert!(error(b"# \xfc\n\xfc").contains("line 2 is not UTF-8"));
     }
 
     #[test]
     fn links_do_not_lead_out_of_the_context() {
         let directory = tempfile::tempdir().unwrap();
-        let outside = directory.path().join(".dockerignore");
+        let (outside, files) = (directory.path().join(".dockerignore"), directory.path().join("files"));
         fs::write(&outside, "*").unwrap();
-        fs::create_dir(directory.path().join(FILES)).unwrap();
-        std::os::unix::fs::symlink("..", directory.path().join("files/up")).unwrap();
-        fs::write(directory.path().join("files/Dockerfile"), "FROM a").unwrap();
-        let root = Root::open(&directory.path().join(FILES)).unwrap();
-        let context = BuildContext { root, directory: directory.path().to_owned(), removal: None };
+        fs::create_dir(&files).unwrap();
+        std::os::unix::fs::symlink("..", files.join("up")).unwrap();
+        let context = BuildContext::open(files, Box::new(())).unwrap();
 
-        context.remove_file(Path::new("up/.dockerignore")).unwrap();
+        context.remove(Path::new("up/.dockerignore")).unwrap();
 
         assert!(outside.exists());
     }

@@ -30,8 +30,30 @@ pub enum Error {
     ConfigTooLarge { mebibytes: usize },
     #[error("the configurations of all stages exceed {mebibytes} MiB; use fewer stages or shorter values")]
     StagesTooLarge { mebibytes: usize },
-    #[error("more than {0} stages wait for each other through ONBUILD; use COPY --from without ONBUILD")]
-    NestedTriggers(usize),
+    #[error("read {name}")]
+    Text { name: String, source: crate::TextError },
+    #[error("invalid SOURCE_DATE_EPOCH {0:?}: use the number of seconds since 1970")]
+    InvalidEpoch(String),
+    #[error(
+        "the network of the host is not allowed: build with --allow network.host, or with --network host"
+    )]
+    HostNetwork,
+    #[error("the secret {0} is missing: build with --secret id={0},src=FILE")]
+    NoSuchSecret(String),
+    #[error("the secret {0} is no text, which env needs: mount it as a file")]
+    BinarySecret(String),
+    #[error("the SSH agent {0} is missing: build with --ssh {0}")]
+    NoSuchAgent(String),
+    #[error("a mount cannot replace /: give it a target, or set a WORKDIR")]
+    MountOnRoot,
+    #[error("read the source of a mount")]
+    MountSource(#[source] archive::Error),
+    #[error("prepare the directory of a cache mount")]
+    CacheMount(#[source] std::io::Error),
+    #[error("the build needs files of the client, which has opened no session")]
+    NoSession,
+    #[error(transparent)]
+    Session(#[from] crate::SessionError),
     #[error(transparent)]
     Engine(#[from] engine::Error),
     #[error(transparent)]
@@ -53,6 +75,15 @@ impl Error {
     pub fn message(&self) -> String {
         message(self)
     }
+}
+
+/// Adds an instruction and its line to an error.
+pub(crate) fn instruction_error(
+    instruction: &dockerfile::Instruction,
+    error: impl Into<Box<dyn std::error::Error>>,
+) -> Error {
+    let (line, reason) = (instruction.line, message(&*error.into()));
+    Error::Instruction { instruction: instruction.text.clone(), line, reason }
 }
 
 /// Returns the message of an error with its causes.

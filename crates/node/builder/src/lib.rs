@@ -1,37 +1,62 @@
 //! Builds images from Dockerfiles, in containers of this host.
 //!
-//! [`Builder::build`] takes a build context and reports its progress as [`Output`]. Each instruction that can change
-//! files runs in a container with the default isolation, whose writable layer becomes a layer of the image.
+//! [`Builder::solve`] plans the stages, fetches the files that they read from the client's [`Session`], executes them
+//! concurrently, and reports each step as an [`Event`]. Its [`BuildResult`] is exported as an image or as files.
+//! A [`TextPrinter`] turns the events into the output of Docker's classic builder. Each instruction that can change files
+//! runs in a container with the default isolation, whose writable layer becomes a layer of the image.
 //!
-//! Layers are cached by a digest over everything that a step depends on: the files below it, the command with its
-//! environment, and the content of copied files, but not their times. Equal inputs produce equal images: files that a
-//! step modifies get the time of the newest input at most, and the image has that time too.
+//! Layers are cached by a digest over everything that a step depends on: the steps and files before it, the command with
+//! its environment, and the content of copied files, but not their times. Steps see the real times of files.
 //!
-//! The syntax of Dockerfiles is that of the crate `dockerfile`. BuildKit's protocol is not implemented.
+//! The syntax of Dockerfiles is that of the crate `dockerfile`. This crate knows no network protocol.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod base_image;
 mod build;
+mod build_args;
 mod cache_directory;
 mod cache_key;
+mod classic;
 mod container;
 mod context;
 mod copy;
+mod copy_instruction;
 mod download;
 mod error;
+mod execution;
+mod export;
+mod file_filter;
+mod files;
 mod limits;
 mod mount;
+mod mount_options;
+mod mount_setup;
 mod owner;
 mod plan;
+mod progress;
 mod remote_context;
 mod request;
 mod run;
+mod run_instruction;
+mod session;
 mod sources;
+mod ssh_agent;
 mod stage;
+mod stage_order;
+mod step_cache;
 mod tar_header;
+mod transfer;
 
 pub use ::image::{Auth, Platform, Reference};
 pub use build::Builder;
+pub use cache_directory::CacheMountUsage;
+pub use classic::{Output, TextPrinter};
+pub use context::TextError;
 pub use error::Error;
 use error::message;
-pub use request::{BuildRequest, Output};
+pub use export::{BuildResult, ExportTimes};
+pub use files::ResultFiles;
+pub use progress::{ClassicEvent, Event, Outcome, StepId};
+pub use request::{BuildRequest, ContextSource, NamedContext, NoCache, Protocol};
+pub use session::{ClientDirectory, FileFilter, Session, SessionError};

@@ -4,6 +4,7 @@
 //! the arguments. A short Dockerfile can therefore multiply a long value.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::Error;
 use crate::stage::StageState;
@@ -12,38 +13,25 @@ use crate::stage::StageState;
 const CONFIG_BYTES_MAX: usize = 8 << 20;
 /// The maximum size of the configurations and arguments of all stages.
 const STAGES_BYTES_MAX: usize = 128 << 20;
-/// The maximum number of stages that wait for each other because of `ONBUILD` triggers. Each takes space on the stack.
-const NESTED_STAGES_MAX: usize = 16;
 
-/// The finished stages of a build, by their index.
-#[derive(Default)]
-pub(crate) struct Stages {
-    pub(crate) states: BTreeMap<usize, StageState>,
-    size_bytes: usize,
-    /// The number of stages that wait for another one.
-    waiting: usize,
-}
+/// The bytes that the stages of a build keep.
+#[derive(Debug, Default)]
+pub(crate) struct StageBudget(AtomicUsize);
 
-impl Stages {
-    /// Adds a finished stage.
-    pub(crate) fn insert(&mut self, index: usize, state: StageState) -> Result<(), Error> {
-        let args = state.args.iter().map(|(name, value)| 2 * size_of::<String>() + name.len() + value.len());
-        self.size_bytes += encode_config(&state)?.len() + args.sum::<usize>();
-        if self.size_bytes > STAGES_BYTES_MAX {
+impl StageBudget {
+    pub(crate) fn deduct(&self, bytes: usize) -> Result<(), Error> {
+        if self.0.fetch_add(bytes, Ordering::Relaxed) + bytes > STAGES_BYTES_MAX {
             return Err(Error::StagesTooLarge { mebibytes: STAGES_BYTES_MAX >> 20 });
         }
-        self.states.insert(index, state);
         Ok(())
     }
 
-    /// Notes that a stage waits for one that its trigger needs.
-    pub(crate) fn begin_wait(&mut self) -> Result<(), Error> {
-        self.waiting += 1;
-        if self.waiting > NESTED_STAGES_MAX { Err(Error::NestedTriggers(NESTED_STAGES_MAX)) } else { Ok(()) }
+    pub(crate) fn deduct_texts<'a>(&self, texts: impl IntoIterator<Item = &'a String>) -> Result<(), Error> {
+        self.deduct(texts.into_iter().map(|text| size_of::<String>() + text.len()).sum())
     }
 
-    pub(crate) fn end_wait(&mut self) {
-        self.waiting -= 1;
+    pub(crate) fn deduct_args(&self, args: &BTreeMap<String, String>) -> Result<(), Error> {
+        self.deduct_texts(args.keys().chain(args.values()))
     }
 }
 
@@ -58,7 +46,7 @@ pub(crate) fn encode_config(state: &StageState) -> Result<Vec<u8>, Error> {
 
 #[cfg(test)]
 mod tests {
-    use image::Platform;
+    use image::{Digest, Platform};
 
     use super::*;
 
@@ -67,23 +55,11 @@ mod tests {
         let mut state = StageState::scratch(Platform::host());
         state.set_author(&"x".repeat(3 << 20));
 
-        state.add_config_step("USER a");
+        state.add_config_step("USER a", Digest::of(b"a"), 0);
         let first = encode_config(&state).map(drop);
-        state.add_config_step("USER b");
+        state.add_config_step("USER b", Digest::of(b"b"), 0);
         let second = encode_config(&state).map(drop);
 
         assert!(first.is_ok() && matches!(second, Err(Error::ConfigTooLarge { mebibytes: 8 })));
-    }
-
-    #[test]
-    fn stages_are_limited_in_size_and_nesting() {
-        let mut state = StageState::scratch(Platform::host());
-        state.args.insert("A".into(), "x".repeat(8 << 20));
-        let mut stages = Stages::default();
-
-        let inserted = (0..20).take_while(|index| stages.insert(*index, state.derive()).is_ok()).count();
-        let nested = (0..20).take_while(|_| stages.begin_wait().is_ok()).count();
-
-        assert_eq!((inserted, nested), (15, NESTED_STAGES_MAX));
     }
 }

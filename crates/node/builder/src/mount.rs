@@ -1,143 +1,116 @@
-//! Mounts that exist only while `RUN` executes.
+//! The mounts of `RUN` as a part of its cache key.
 
-use dockerfile::RunMount;
-use engine_json::{ImageOptions, Mount, TmpfsOptions};
-use image::{StagedImage, join_path};
+use std::path::Path;
+
+use image::join_path;
 use serde_json::{Value, json};
 
-use crate::cache_directory::{CacheDirectories, CacheDirectory, Sharing};
-use crate::context::BuildContext;
-use crate::sources::{self, Owners, SourceFile};
+use crate::build::run_blocking;
+use crate::cache_directory::CacheDirectory;
+use crate::execution::StageExecution;
+use crate::files::InputFiles;
+use crate::mount_options::{Access, CacheSpec, MountSpec};
+use crate::plan::Input;
+use crate::sources::{self, Owners};
+use crate::{Error, build_args};
 
-/// A mount for one step.
+/// A mount with absolute paths, whose source is known.
 #[derive(Debug)]
 pub(crate) struct StepMount {
-    pub(crate) mount: Mount,
-    /// What the result of the step depends on, for the cache key.
-    pub(crate) input: Value,
-    /// Keeps the files of another stage.
-    _image: Option<StagedImage>,
-    /// The directory that has to be locked while the step executes.
+    pub(crate) spec: MountSpec,
+    pub(crate) files: Option<InputFiles>,
+    /// What the result of the step depends on. The value of a secret is no part of it.
+    pub(crate) key_input: Value,
     pub(crate) cache: Option<CacheDirectory>,
 }
 
-/// The options of a mount, with their aliases resolved.
-struct Options<'a> {
-    options: &'a RunMount,
-    working_dir: &'a str,
-}
-
-impl Options<'_> {
-    fn get(&self, names: &[&str]) -> Option<&str> {
-        names.iter().find_map(|name| self.options.options.get(*name)).map(String::as_str)
-    }
-
-    fn target(&self) -> Result<String, String> {
-        let target = self.get(&["target", "dst", "destination"]).filter(|target| !target.is_empty());
-        target
-            .map(|target| join_path(self.working_dir, target))
-            .ok_or_else(|| "the mount has no target".to_owned())
-    }
-
-    fn number(&self, name: &str, radix: u32) -> Result<Option<u32>, String> {
-        let parse = |text| {
-            u32::from_str_radix(text, radix)
-                .map_err(|_invalid| format!("{name} of the mount is no number: {text}"))
+impl StageExecution<'_> {
+    /// Resolves a mount. An optional secret or agent that the client lacks is `None`, so that a step which ran without
+    /// it runs again once it is given.
+    pub(crate) async fn resolve_mount(
+        &self,
+        spec: &MountSpec,
+        input: Option<&Input>,
+    ) -> Result<Option<StepMount>, Error> {
+        if self.is_omitted(spec).await? {
+            return Ok(None);
+        }
+        let spec = with_absolute_target(spec.clone(), &self.state.config.config.working_dir)?;
+        let (files, content) = match input.zip(spec.source()) {
+            Some((input, source)) => {
+                let files = self.execution.input(input).await;
+                (Some(files.clone()), content_key(files, source.path.clone()).await?)
+            }
+            None => (None, Value::Null),
         };
-        self.get(&[name]).map(parse).transpose()
+        let numbers = |access: &Access| [access.mode, access.uid, access.gid];
+        let mut cache = None;
+        let key_input = match &spec {
+            MountSpec::Bind { target, source: _, is_read_only } => {
+                json!(["bind", target, content, is_read_only])
+            }
+            MountSpec::Cache(CacheSpec { target, id, sharing, source: _, access, is_read_only }) => {
+                let namespace = self.build.request.build_args.get(build_args::CACHE_MOUNT_NAMESPACE);
+                let id = json!([namespace, id.as_ref().unwrap_or(target), numbers(access), content]);
+                let path = self.build.builder.caches.path(&id.to_string());
+                cache = Some(CacheDirectory { path, sharing: *sharing });
+                json!(["cache", target, id, is_read_only])
+            }
+            MountSpec::Tmpfs { target, size_bytes, is_read_only } => {
+                json!(["tmpfs", target, size_bytes, is_read_only])
+            }
+            MountSpec::Secret { id, target, env, is_required: _, access } => {
+                json!(["secret", id, target, env, numbers(access)])
+            }
+            MountSpec::Ssh { id, target, is_required: _, access } => {
+                json!(["ssh", id, target, numbers(access)])
+            }
+        };
+        Ok(Some(StepMount { spec, files, key_input, cache }))
+    }
+
+    async fn is_omitted(&self, spec: &MountSpec) -> Result<bool, Error> {
+        Ok(match spec {
+            MountSpec::Secret { id, is_required, .. } => {
+                !is_required && self.build.secret(id).await?.is_none()
+            }
+            MountSpec::Ssh { id, is_required, .. } => {
+                !is_required && self.build.ssh_session(id).await?.is_none()
+            }
+            MountSpec::Bind { .. } | MountSpec::Cache(_) | MountSpec::Tmpfs { .. } => false,
+        })
     }
 }
 
-/// Returns the stage or image that a mount reads from, instead of the build context.
-pub(crate) fn source_stage(mount: &RunMount) -> Option<&str> {
-    mount.options.get("from").map(String::as_str).filter(|name| !name.is_empty())
-}
-
-/// Prepares a mount. `image` has the files of [`source_stage`]. Blocks.
-pub(crate) fn prepare(
-    options: &RunMount,
-    working_dir: &str,
-    context: &BuildContext,
-    image: Option<StagedImage>,
-    caches: &CacheDirectories,
-) -> Result<StepMount, String> {
-    let options = Options { options, working_dir };
-    let kind = options.get(&["type"]).unwrap_or("bind");
-    match kind {
-        "bind" => bind(&options, context, image),
-        "cache" => cache(&options, caches),
-        "tmpfs" => {
-            let size = options.get(&["size"]).map(str::parse::<i64>).transpose();
-            let size_bytes =
-                size.map_err(|_invalid| "the size of a tmpfs is a number of bytes".to_owned())?;
-            let tmpfs_options =
-                Some(TmpfsOptions { size_bytes: size_bytes.unwrap_or(0), ..TmpfsOptions::default() });
-            let target = options.target()?;
-            let input = json!({ "tmpfs": target });
-            let mount = Mount { kind: "tmpfs".to_owned(), target, tmpfs_options, ..Mount::default() };
-            Ok(StepMount { mount, input, _image: None, cache: None })
+fn with_absolute_target(mut spec: MountSpec, working_dir: &str) -> Result<MountSpec, Error> {
+    let target = match &mut spec {
+        MountSpec::Bind { target, .. }
+        | MountSpec::Cache(CacheSpec { target, .. })
+        | MountSpec::Tmpfs { target, .. } => Some(target),
+        MountSpec::Secret { target, .. } | MountSpec::Ssh { target, .. } => target.as_mut(),
+    };
+    if let Some(target) = target {
+        *target = join_path(working_dir, target);
+        if target == "/" {
+            return Err(Error::MountOnRoot);
         }
-        "secret" | "ssh" => Err(format!(
-            "mounts of type {kind} are not supported: they need BuildKit's protocol; use a build argument, or copy \
-             what is secret in a stage of its own"
-        )),
-        other => Err(format!("unknown mount type {other:?}: use bind, cache or tmpfs")),
     }
+    Ok(spec)
 }
 
-fn bind(
-    options: &Options<'_>,
-    context: &BuildContext,
-    image: Option<StagedImage>,
-) -> Result<StepMount, String> {
-    if options.get(&["rw", "readwrite"]).is_some_and(|value| value != "false") {
-        return Err("bind mounts of a build are read-only: copy the files instead".to_owned());
-    }
-    let (target, source) = (options.target()?, options.get(&["source", "src"]).unwrap_or("/"));
-    let (mount, input) = match &image {
-        Some(image) => {
-            let subpath = join_path("/", source).trim_start_matches('/').to_owned();
-            let mount = Mount {
-                kind: "image".to_owned(),
-                source: image.id.to_string(),
-                image_options: Some(ImageOptions { subpath }),
-                ..Mount::default()
-            };
-            (mount, json!({ "layers": image.diff_ids(), "source": source }))
-        }
-        None => {
-            let path = context.host_path(source).map_err(|error| error.to_string())?;
-            let file = SourceFile { path: source.into(), is_directory: path.is_dir(), pivot: 0 };
-            let summary = sources::summarize(&context.root, &file, Owners::Replaced, &|_| false);
-            let summary = summary.map_err(|error| error.to_string())?;
-            let mount =
-                Mount { kind: "bind".to_owned(), source: path.display().to_string(), ..Mount::default() };
-            (mount, json!({ "context": summary.digest }))
-        }
+/// Returns what identifies the files at a path.
+async fn content_key(files: InputFiles, path: String) -> Result<Value, Error> {
+    let context = match files {
+        InputFiles::Stage(stage) => return Ok(json!({ "layers": stage.diff_ids(), "source": path })),
+        InputFiles::Context(context) => context,
     };
-    let input = json!({ "bind": target, "from": input });
-    Ok(StepMount { mount: Mount { target, read_only: true, ..mount }, input, _image: image, cache: None })
-}
-
-fn cache(options: &Options<'_>, caches: &CacheDirectories) -> Result<StepMount, String> {
-    let target = options.target()?;
-    let id = options.get(&["id"]).unwrap_or(&target);
-    let sharing = match options.get(&["sharing"]).unwrap_or("shared") {
-        "shared" => Sharing::Shared,
-        "private" | "locked" => Sharing::Exclusive,
-        other => {
-            return Err(format!("unknown sharing {other:?} of a cache mount: use shared, private or locked"));
-        }
+    let summarize = move || {
+        sources::summarize_path(
+            &context.root,
+            &context.root.canonicalize(Path::new(&path))?,
+            Owners::Kept,
+            &|_| false,
+        )
     };
-    let directory = CacheDirectory {
-        path: caches.path(id),
-        sharing,
-        mode: options.number("mode", 8)?.unwrap_or(0o755),
-        uid: options.number("uid", 10)?,
-        gid: options.number("gid", 10)?,
-    };
-    let input = json!({ "cache": id, "target": target });
-    let source = directory.path.display().to_string();
-    let mount = Mount { kind: "bind".to_owned(), source, target, ..Mount::default() };
-    Ok(StepMount { mount, input, _image: None, cache: Some(directory) })
+    Ok(json!({ "context": run_blocking(summarize).await?.map_err(Error::Context)?.digest }))
 }

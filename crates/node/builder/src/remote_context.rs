@@ -1,25 +1,23 @@
 //! Build contexts that the daemon downloads.
 
-use std::path::PathBuf;
-
-use image::{FileDownloadError, ImageStore};
+use image::FileDownloadError;
 use tokio::io::AsyncWriteExt;
 use tokio_util::io::SyncIoBridge;
 
 use crate::Error;
-use crate::build::run_blocking;
-use crate::context::{BuildContext, Origin};
+use crate::build::{Build, run_blocking};
+use crate::context::StreamFormat;
 use crate::download::{Location, git_refused};
+use crate::files::BuildContext;
 
 const BUFFER_BYTES: usize = 1 << 20;
 
 /// Downloads a tar archive or a Dockerfile, and unpacks it meanwhile. Ends if the returned future is dropped.
 pub(crate) async fn read(
-    images: &ImageStore,
+    build: &Build<'_>,
     url: &str,
-    directory: PathBuf,
-    dockerfile: String,
-) -> Result<(BuildContext, String), Error> {
+    format: StreamFormat,
+) -> Result<(BuildContext, Option<String>), Error> {
     match Location::of(url) {
         Location::File => {}
         Location::GitRepository => return Err(Error::RemoteContext(git_refused(url))),
@@ -27,7 +25,7 @@ pub(crate) async fn read(
             return Err(Error::RemoteContext(format!("the build context {url:?} has no http or https URL")));
         }
     }
-    let mut download = images.download_file(url).await?;
+    let mut download = build.builder.images.download_file(url).await?;
     let (mut writer, reader) = tokio::io::duplex(BUFFER_BYTES);
     let forward = async move {
         while let Some(chunk) = download.next().await? {
@@ -38,8 +36,8 @@ pub(crate) async fn read(
         }
         Ok::<_, FileDownloadError>(())
     };
-    let reader = SyncIoBridge::new(reader);
-    let read = run_blocking(move || BuildContext::read(reader, Origin::Url, &directory, &dockerfile));
+    let (reader, below) = (SyncIoBridge::new(reader), build.builder.directory.clone());
+    let read = run_blocking(move || BuildContext::read(reader, format, &below));
     let (forwarded, read) = tokio::join!(forward, read);
     forwarded?;
     read?

@@ -1,42 +1,38 @@
-//! Execution of `RUN`.
+//! Execution of the command of `RUN` in a container.
 
-use std::path::PathBuf;
+use std::sync::Arc;
 
 use container_json::{Config, HostConfig, LogConfig};
 use dockerfile::{Command, HereDocument, Run, Scope};
-use engine::{AttachOptions, Engine, WaitCondition};
-use engine_json::{Channel, Frame, Mount};
-use image::{CachedStep, Digest, shell_command};
+use engine::{AttachOptions, Secrets, WaitCondition};
+use engine_json::Frame;
+use image::{Digest, PinnedLayer, StagedImage, shell_command};
 use serde_json::json;
-use tokio::io::AsyncReadExt;
-use tokio::sync::mpsc;
+use tokio::io::{AsyncReadExt, DuplexStream};
 
-use crate::cache_directory::{CacheDirectories, CacheLock};
-use crate::container::StepContainers;
-use crate::context::BuildContext;
+use crate::build::Build;
+use crate::cache_directory::{CacheDirectory, CacheLock};
+use crate::execution::StageExecution;
 use crate::mount::StepMount;
-use crate::request::{BuildRequest, Output};
+use crate::mount_setup::MountSetup;
+use crate::progress::{ClassicEvent, Event, Reporter, StepId};
 use crate::stage::StageState;
-use crate::{Error, cache_key};
+use crate::{Error, build_args, cache_key};
 
-/// The lines of output that an error repeats.
-const EXCERPT_LINES: usize = 10;
-/// Limit for their length, as a line can be endless.
-const EXCERPT_BYTES: usize = 4 << 10;
 const OUTPUT_BYTES: usize = 64 << 10;
 
 /// A `RUN` that is ready to be executed.
 #[derive(Debug)]
 pub(crate) struct RunStep {
-    words: Vec<String>,
+    /// Its key in the build cache.
+    pub(crate) key: Digest,
+    /// The directories of its cache mounts.
+    pub(crate) caches: Vec<CacheDirectory>,
+    /// The files that it starts with.
+    image: Arc<StagedImage>,
+    config: Config,
     /// The here-document that is executed as a program, because it names its interpreter.
     script: Option<HereDocument>,
-    /// The environment that belongs to the cache key.
-    env: Vec<String>,
-    /// Further variables, such as those for proxies.
-    hidden_env: Vec<String>,
-    user: String,
-    working_dir: String,
     network: String,
     mounts: Vec<StepMount>,
 }
@@ -47,122 +43,95 @@ impl RunStep {
         run: &Run,
         stage: &StageState,
         scope: &Scope,
-        request: &BuildRequest,
+        build: &Build<'_>,
         mounts: Vec<StepMount>,
-    ) -> Self {
-        let config = &stage.config.config;
-        let mut env = config.env.clone();
-        env.extend(scope.run_args());
-        let mut hidden_env = scope.predefined_args();
-        // Tools that respect it, such as Python, produce equal files.
-        if scope.get("SOURCE_DATE_EPOCH").is_none() {
-            hidden_env.push(format!("SOURCE_DATE_EPOCH={}", stage.created));
-        }
-        let script = script(run).cloned();
-        let words = match &script {
-            Some(script) => vec![script_path(script)],
-            None => words(run, &config.shell),
+    ) -> Result<Self, Error> {
+        let (image_config, request) = (&stage.config.config, build.request);
+        let mut config = Config {
+            cmd: Some(words(run, &image_config.shell)),
+            env: [image_config.env.clone(), scope.run_args()].concat(),
+            user: image_config.user.clone(),
+            working_dir: image_config.working_dir.clone(),
+            hostname: request.build_args.get(build_args::HOSTNAME).cloned().unwrap_or_default(),
+            ..Config::default()
         };
-        Self {
-            words,
-            script,
-            env,
-            hidden_env,
-            user: config.user.clone(),
-            working_dir: config.working_dir.clone(),
-            network: run
-                .network
-                .clone()
-                .filter(|name| name != "default")
-                .unwrap_or_else(|| request.network.clone()),
-            mounts,
-        }
-    }
-
-    /// Returns the key of the build cache.
-    pub(crate) fn key(&self, stage: &StageState) -> Digest {
+        let (script, network) = (script(run).cloned(), request.network_of(run).to_owned());
         let inputs = json!({
-            "run": self.words,
-            "script": self.script.as_ref().map(|script| &script.content),
-            "env": self.env,
-            "user": self.user,
-            "working_dir": self.working_dir,
-            "network": self.network,
-            "mounts": self.mounts.iter().map(|mount| &mount.input).collect::<Vec<_>>(),
+            "run": config.cmd,
+            "script": script.as_ref().map(|script| &script.content),
+            "env": config.env,
+            "user": config.user,
+            "working_dir": config.working_dir,
+            "hostname": config.hostname,
+            "network": network,
+            "hosts": request.extra_hosts,
+            "mounts": mounts.iter().map(|mount| &mount.key_input).collect::<Vec<_>>(),
         });
-        cache_key::step(stage, &inputs)
+        // The variables for proxies are no part of the key.
+        config.env.extend(scope.predefined_args());
+        let caches = mounts.iter().filter_map(|mount| mount.cache.clone()).collect();
+        let image = Arc::new(stage.stage_files(&build.builder.images)?);
+        Ok(Self { key: cache_key::step(stage, &inputs), caches, image, config, script, network, mounts })
     }
 
-    /// Waits for the cache directories of the step.
-    pub(crate) async fn lock_caches(&self, caches: &CacheDirectories) -> std::io::Result<Vec<CacheLock>> {
-        caches.lock(self.mounts.iter().filter_map(|mount| mount.cache.as_ref())).await
+    pub(crate) fn command(&self) -> String {
+        self.config.cmd.as_deref().unwrap_or_default().join(" ")
     }
 
-    /// Returns the command for the history, preceded by the arguments that it had.
-    pub(crate) fn created_by(&self, scope: &Scope) -> String {
-        let args = scope.run_args();
-        let words = self.words.join(" ");
-        if args.is_empty() { words } else { format!("|{} {} {words}", args.len(), args.join(" ")) }
+    pub(crate) fn shares_cache_with(&self, other: &Self) -> bool {
+        self.caches.iter().any(|own| other.caches.iter().any(|other| own.path == other.path))
     }
 
     /// Runs the command, and returns the layer with its changes.
     pub(crate) async fn execute(
-        self,
-        containers: &StepContainers<'_>,
-        stage: &StageState,
-        request: &BuildRequest,
-        context: &BuildContext,
-        output: &mpsc::Sender<Output>,
-    ) -> Result<CachedStep, Error> {
-        let command = self.words.join(" ");
-        let mut mounts: Vec<Mount> = self.mounts.iter().map(|mount| mount.mount.clone()).collect();
-        let targets: Vec<PathBuf> = mounts.iter().map(|mount| PathBuf::from(&mount.target)).collect();
-        if let Some(script) = &self.script {
-            let source = context.write_script(&script.content)?;
-            let (kind, target) = ("bind".to_owned(), script_path(script));
-            mounts.push(Mount { kind, source, target, read_only: true, ..Mount::default() });
+        &self,
+        stage: &StageExecution<'_>,
+        step: StepId,
+        locks: Arc<Vec<CacheLock>>,
+    ) -> Result<Option<PinnedLayer>, Error> {
+        let build = stage.build;
+        let mut setup = MountSetup::default();
+        for mount in &self.mounts {
+            build.set_up_mount(mount, &mut setup).await?;
         }
-        let config = Config {
-            cmd: Some(self.words),
-            env: self.env.into_iter().chain(self.hidden_env).collect(),
-            user: self.user,
-            working_dir: self.working_dir,
-            ..Config::default()
-        };
+        let targets = setup.targets();
+        if let Some(script) = &self.script {
+            setup.add_script(&script_path(script), &script.content, &build.builder.directory)?;
+        }
+        let MountSetup { mounts, secrets, agents, guards } = setup;
+        let mut config = self.config.clone();
+        // First, so that an `ENV` takes precedence.
+        config.env.splice(..0, agents.first().map(|path| format!("SSH_AUTH_SOCK={path}")));
         let host_config = HostConfig {
-            network_mode: self.network,
-            extra_hosts: request.extra_hosts.clone(),
-            shm_size: request.shm_size,
-            resources: request.resources.clone(),
+            network_mode: self.network.clone(),
+            extra_hosts: build.request.extra_hosts.clone(),
+            shm_size: build.request.shm_size,
+            resources: build.request.resources.clone(),
             mounts,
             log_config: LogConfig { kind: "none".to_owned(), ..LogConfig::default() },
             ..HostConfig::default()
         };
-        let container = containers.create(stage, config, host_config).await?;
-        let short_id = container.id.get(..12).unwrap_or(&container.id);
-        send(output, Output::Text(format!(" ---> Running in {short_id}\n"))).await?;
-        let (code, excerpt) = run_container(containers.engine, &container.id, output).await?;
+        let guard = Arc::new((self.image.clone(), guards, locks));
+        let container = build.containers.create(self.image.id, config, host_config, guard).await?;
+        stage.report(ClassicEvent::Container(container.id.clone())).await?;
+        let code = run_container(build, &container.id, secrets, step).await?;
         if code != 0 {
-            return Err(Error::CommandFailed { command, code, output: excerpt });
+            return Err(Error::CommandFailed { command: self.command(), code, output: String::new() });
         }
         if !targets.is_empty() {
             container.remove_mountpoints(targets).await?;
         }
-        let layer = containers.engine.take_layer(&container.id, stage.created).await?;
-        Ok(CachedStep { layer, created: stage.created })
+        Ok(build.containers.engine.take_layer(&container.id).await?)
     }
 }
 
-/// Starts a container and forwards its output. Returns its exit code, and the last lines.
-async fn run_container(
-    engine: &Engine,
-    id: &str,
-    output: &mpsc::Sender<Output>,
-) -> Result<(i32, String), Error> {
+/// Starts a container and forwards its output. Returns its exit code.
+async fn run_container(build: &Build<'_>, id: &str, secrets: Secrets, step: StepId) -> Result<i32, Error> {
+    let engine = build.containers.engine;
     let options = AttachOptions { stream: true, stdout: true, stderr: true, ..AttachOptions::default() };
     let session = engine.attach(id, &options).await?;
     let exit = engine.wait(id, WaitCondition::NextExit)?;
-    engine.start(id).await?;
+    engine.start_with_secrets(id, secrets).await?;
     let (ours, theirs) = tokio::io::duplex(OUTPUT_BYTES);
     let relay = async {
         // The session ends with the output of the container.
@@ -170,64 +139,27 @@ async fn run_container(
             tracing::debug!(container = id, %error, "the output of a build step ended early");
         }
     };
-    let (excerpt, ()) = tokio::join!(forward(ours, output), relay);
-    Ok((exit.await, excerpt?))
+    tokio::join!(forward(ours, &build.progress, step), relay).0?;
+    Ok(exit.await)
 }
 
-/// Forwards the frames of an attached container as text.
-async fn forward(
-    mut stream: tokio::io::DuplexStream,
-    output: &mpsc::Sender<Output>,
-) -> Result<String, Error> {
-    let (mut buffer, mut last) = (Vec::new(), String::new());
-    let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
-    loop {
+/// Forwards the frames of an attached container.
+async fn forward(mut stream: DuplexStream, progress: &Reporter, step: StepId) -> Result<(), Error> {
+    let mut buffer = Vec::new();
+    while stream.read_buf(&mut buffer).await.unwrap_or(0) > 0 {
         while let Ok(Some((frame, length))) = Frame::decode(&buffer) {
-            let unfinished = if frame.channel == Channel::Stderr { &mut stderr } else { &mut stdout };
-            let text = decode_text(unfinished, frame.payload);
-            last.push_str(&text);
-            keep_last_lines(&mut last);
-            send(output, Output::Text(text)).await?;
+            progress.send(Event::Log { step, channel: frame.channel, bytes: frame.payload.to_vec() }).await?;
             buffer.drain(..length);
         }
-        if stream.read_buf(&mut buffer).await.unwrap_or(0) == 0 {
-            return Ok(last.trim_end().to_owned());
-        }
     }
-}
-
-/// Decodes a part of a stream. A character that continues in the next part is kept in `unfinished`.
-fn decode_text(unfinished: &mut Vec<u8>, part: &[u8]) -> String {
-    unfinished.extend_from_slice(part);
-    let start = unfinished.iter().rposition(|byte| !(0x80..0xc0).contains(byte)).unwrap_or(0);
-    let length = match unfinished.get(start) {
-        Some(0xf0..=0xf7) => 4,
-        Some(0xe0..=0xef) => 3,
-        Some(0xc0..=0xdf) => 2,
-        Some(_) | None => 1,
-    };
-    let end = if unfinished.len() - start < length { start } else { unfinished.len() };
-    let text = String::from_utf8_lossy(&unfinished[..end]).into_owned();
-    unfinished.drain(..end);
-    text
-}
-
-fn keep_last_lines(text: &mut String) {
-    let start = text.trim_end().rmatch_indices('\n').nth(EXCERPT_LINES - 1).map_or(0, |(at, _)| at + 1);
-    let mut start = start.max(text.len().saturating_sub(EXCERPT_BYTES));
-    while !text.is_char_boundary(start) {
-        start += 1;
-    }
-    text.drain(..start);
-}
-
-/// Sends output to the client. Fails if it has gone, which cancels the build.
-pub(crate) async fn send(output: &mpsc::Sender<Output>, part: Output) -> Result<(), Error> {
-    output.send(part).await.map_err(|_closed| Error::Canceled)
+    Ok(())
 }
 
 /// Returns the words to execute. A here-document alone is the text for the shell; with a command, the shell reads it.
-fn words(run: &Run, shell: &[String]) -> Vec<String> {
+pub(crate) fn words(run: &Run, shell: &[String]) -> Vec<String> {
+    if let Some(script) = script(run) {
+        return vec![script_path(script)];
+    }
     let Command::Shell(text) = &run.command else { return shell_command(&run.command, shell) };
     let command = match run.here_documents.as_slice() {
         [] => text.clone(),
@@ -253,7 +185,8 @@ fn script(run: &Run) -> Option<&HereDocument> {
 }
 
 fn is_here_document(text: &str) -> bool {
-    text.starts_with("<<") && !text.contains(char::is_whitespace)
+    let name = text.strip_prefix("<<").map(|rest| rest.trim_start_matches('-').trim_start());
+    name.is_some_and(|name| !name.contains(char::is_whitespace))
 }
 
 fn script_path(script: &HereDocument) -> String {
@@ -281,29 +214,5 @@ mod tests {
         assert_eq!(last("RUN cat <<EOF > /x\na\nEOF"), "cat <<EOF > /x\na\nEOF");
         assert_eq!(script(&run("RUN <<X\n#!/bin/python\nX")).unwrap().content, "#!/bin/python\n");
         assert!(script(&run("RUN cat <<X\n#!/bin/python\nX")).is_none());
-    }
-
-    #[test]
-    fn characters_can_be_split_between_frames() {
-        let text = "a€é😀\n".as_bytes();
-
-        for size in 1..text.len() {
-            let mut unfinished = Vec::new();
-            let parts = text.chunks(size).map(|part| decode_text(&mut unfinished, part));
-            assert_eq!(parts.collect::<String>(), "a€é😀\n", "{size}");
-        }
-        assert_eq!(decode_text(&mut Vec::new(), b"\x80\xff\xffa"), "\u{fffd}\u{fffd}\u{fffd}a");
-    }
-
-    #[test]
-    fn excerpts_have_the_last_lines() {
-        let mut text = (0..30).map(|number| format!("{number}\n")).collect::<String>();
-
-        keep_last_lines(&mut text);
-
-        assert!(text.starts_with("20\n") && text.ends_with("29\n"), "{text}");
-        let mut endless = "é".repeat(EXCERPT_BYTES) + "!";
-        keep_last_lines(&mut endless);
-        assert!(endless.len() <= EXCERPT_BYTES && endless.ends_with("é!"));
     }
 }

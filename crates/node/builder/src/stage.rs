@@ -1,12 +1,16 @@
 //! The state of a build stage between two instructions.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use image::{
-    CachedStep, ConfigBuilder, Digest, HistoryEntry, Image, ImageConfig, ImageContent, PinnedLayer, Platform,
+    CachedStep, ConfigBuilder, Digest, HistoryEntry, Image, ImageConfig, ImageContent, ImageStore,
+    PinnedLayer, Platform, StagedImage,
 };
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
+
+use crate::run::RunStep;
 
 /// Precedes the key of the build cache in the comment of a history entry.
 const CACHE_KEY: &str = "cache-key ";
@@ -24,8 +28,15 @@ pub(crate) struct StageState {
     pub(crate) args: BTreeMap<String, String>,
     history: Vec<HistoryEntry>,
     author: String,
-    /// The time of the newest input so far, in seconds since 1970. It is the time of the image.
-    pub(crate) created: i64,
+    /// The time of the latest step, in seconds since 1970. It is the time of the image.
+    created: i64,
+    /// The cache key of the last step that could change files.
+    pub(crate) key: Option<Digest>,
+    /// The steps whose results are in cache mounts.
+    pub(crate) cache_writers: Vec<Arc<RunStep>>,
+    /// The numbers of layers and of history entries that come from the base image.
+    base_layers: usize,
+    base_history: usize,
 }
 
 impl StageState {
@@ -39,6 +50,10 @@ impl StageState {
             history: Vec::new(),
             author: String::new(),
             created: 0,
+            key: None,
+            cache_writers: Vec::new(),
+            base_layers: 0,
+            base_history: 0,
         }
     }
 
@@ -52,6 +67,10 @@ impl StageState {
             history: image.history.clone(),
             author: image.author.clone(),
             created: parse_time(&image.created),
+            key: None,
+            cache_writers: Vec::new(),
+            base_layers: image.diff_ids.len(),
+            base_history: image.history.len(),
         }
     }
 
@@ -66,25 +85,44 @@ impl StageState {
 
     /// Adds the result of a step that can change files.
     pub(crate) fn add_step(&mut self, created_by: &str, key: Digest, step: CachedStep) {
-        self.created = step.created;
-        // Other hosts can use the layers of the image for their builds (`--cache-from`).
-        self.add_history(created_by, format!("{CACHE_KEY}{key}"), step.layer.is_none());
+        self.add_history(created_by, key, &step);
+        self.key = Some(key);
         self.layers.extend(step.layer);
     }
 
     /// Adds a step that changed only the configuration.
-    pub(crate) fn add_config_step(&mut self, created_by: &str) {
-        self.add_history(created_by, String::new(), true);
+    pub(crate) fn add_config_step(&mut self, created_by: &str, key: Digest, created: i64) {
+        self.add_history(created_by, key, &CachedStep { layer: None, created });
     }
 
-    fn add_history(&mut self, created_by: &str, comment: String, empty_layer: bool) {
+    fn add_history(&mut self, created_by: &str, key: Digest, step: &CachedStep) {
+        let is_first = self.history.len() == self.base_history;
+        self.created = if is_first { step.created } else { self.created.max(step.created) };
         self.history.push(HistoryEntry {
-            created: format_time(self.created),
+            created: format_time(step.created),
             created_by: created_by.to_owned(),
             author: self.author.clone(),
-            comment,
-            empty_layer,
+            // Other hosts can use the layers of the image for their builds (`--cache-from`).
+            comment: format!("{CACHE_KEY}{key}"),
+            empty_layer: step.layer.is_none(),
         });
+    }
+
+    /// Limits the times of the image and of its own steps, in seconds since 1970.
+    pub(crate) fn clamp_history(&mut self, seconds: i64) {
+        self.created = self.created.min(seconds);
+        for entry in &mut self.history[self.base_history..] {
+            entry.created = format_time(parse_time(&entry.created).min(seconds));
+        }
+    }
+
+    pub(crate) fn remove_cache_keys(&mut self) {
+        self.history[self.base_history..].iter_mut().for_each(|entry| entry.comment.clear());
+    }
+
+    /// Returns the layers that are not those of the base image.
+    pub(crate) fn own_layers(&mut self) -> &mut [PinnedLayer] {
+        &mut self.layers[self.base_layers..]
     }
 
     pub(crate) fn diff_ids(&self) -> Vec<Digest> {
@@ -105,8 +143,10 @@ impl StageState {
     }
 
     /// Returns an image with the same files and no configuration, for the containers of steps.
-    pub(crate) fn files(&self) -> ImageContent {
-        ImageContent { config: ImageConfig::default(), history: Vec::new(), ..self.content() }
+    pub(crate) fn stage_files(&self, images: &ImageStore) -> Result<StagedImage, image::Error> {
+        let empty = Self::scratch(self.platform.clone()).content();
+        let content = ImageContent { config: ImageConfig::default(), diff_ids: self.diff_ids(), ..empty };
+        images.stage(&content, self.layers.clone())
     }
 }
 

@@ -94,12 +94,9 @@ impl Engine {
     }
 
     /// Moves the files that an exited container has changed into a layer. The container can only be removed afterwards.
-    ///
-    /// Files that were modified after `mtime_max`, in seconds since 1970, get that time.
-    pub async fn take_layer(&self, id: &str, mtime_max: i64) -> Result<Option<PinnedLayer>, Error> {
+    pub async fn take_layer(&self, id: &str) -> Result<Option<PinnedLayer>, Error> {
         let upper = self.containers().writable_layer(id).await?;
-        let transfer = LayerTransfer::Move { mtime_max: Some(mtime_max) };
-        self.images().add_layer(&upper, transfer).await.map_err(|error| Error::internal(&error))
+        self.images().add_layer(&upper, LayerTransfer::Move).await.map_err(|error| Error::internal(&error))
     }
 }
 

@@ -35,8 +35,8 @@ pub struct PinnedLayer {
 /// What becomes of the files that [`ImageStore::add_layer`] takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LayerTransfer {
-    /// The directory is moved. Files that were modified after `mtime_max`, in seconds since 1970, get that time.
-    Move { mtime_max: Option<i64> },
+    /// The directory is moved.
+    Move,
     /// The files stay, as for a container that goes on using them.
     Copy,
 }
@@ -98,13 +98,7 @@ fn encode_history(entry: &HistoryEntry) -> serde_json::Value {
 pub struct StagedImage {
     pub id: Digest,
     images: ImageStore,
-    layers: Vec<PinnedLayer>,
-}
-
-impl StagedImage {
-    pub fn diff_ids(&self) -> Vec<Digest> {
-        self.layers.iter().map(|layer| layer.diff_id).collect()
-    }
+    _layers: Vec<PinnedLayer>,
 }
 
 impl Drop for StagedImage {
@@ -125,24 +119,45 @@ impl ImageStore {
             if fs::read_dir(&upper).map_err(disk_error("read", &upper))?.next().is_none() {
                 return Ok(None);
             }
-            let staging = images.inner.layers.create_staging()?;
-            let files = staging.path().join(layers::FS_DIRECTORY);
-            let skeleton = staging.path().join(layers::SKELETON_FILE);
-            let unpacked = match transfer {
-                LayerTransfer::Move { mtime_max } => match fs::rename(&upper, &files) {
-                    Ok(()) => pack(&files, &skeleton, mtime_max)?,
+            let layer = images.create_layer(&|files, skeleton| match transfer {
+                LayerTransfer::Move => match fs::rename(&upper, files) {
+                    Ok(()) => pack(files, skeleton),
                     Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
-                        images.copy_layer(&upper, &files, &skeleton, mtime_max)?
+                        images.copy_layer(&upper, files, skeleton, None)
                     }
-                    Err(error) => return Err(disk_error("move", &upper)(error).into()),
+                    Err(error) => Err(disk_error("move", &upper)(error).into()),
                 },
-                LayerTransfer::Copy => images.copy_layer(&upper, &files, &skeleton, None)?,
-            };
-            let (layer, pin) = images.inner.layers.commit(staging, unpacked, None)?;
-            let (diff_id, size_bytes) = (layer.diff_id, layer.size_bytes);
-            Ok(Some(PinnedLayer { diff_id, size_bytes, _pin: Arc::new(pin) }))
+                LayerTransfer::Copy => images.copy_layer(&upper, files, skeleton, None),
+            });
+            layer.map(Some)
         })
         .await
+    }
+
+    /// Returns a copy of a layer in which no file is newer than a time in seconds since 1970.
+    pub async fn clamp_file_times(&self, layer: PinnedLayer, mtime_max: i64) -> Result<PinnedLayer, Error> {
+        let images = self.clone();
+        run_blocking(move || {
+            let PinnedLayer { diff_id, _pin, .. } = layer;
+            let source =
+                images.inner.layers.get(diff_id).ok_or_else(|| no_such_image(&diff_id.to_string()))?;
+            images.create_layer(&|files, skeleton| {
+                images.copy_layer(&source.files(), files, skeleton, Some(mtime_max))
+            })
+        })
+        .await
+    }
+
+    /// Adds a layer whose directory and skeleton `write` creates at the given paths. Blocks.
+    fn create_layer(
+        &self,
+        write: &dyn Fn(&Path, &Path) -> Result<UnpackedLayer, Error>,
+    ) -> Result<PinnedLayer, Error> {
+        let staging = self.inner.layers.create_staging()?;
+        let unpacked =
+            write(&staging.path().join(layers::FS_DIRECTORY), &staging.path().join(layers::SKELETON_FILE))?;
+        let (layer, pin) = self.inner.layers.commit(staging, unpacked, None)?;
+        Ok(PinnedLayer { diff_id: layer.diff_id, size_bytes: layer.size_bytes, _pin: Arc::new(pin) })
     }
 
     /// Packs a layer, and unpacks it into another directory.
@@ -191,7 +206,7 @@ impl ImageStore {
         let id = Digest::of(&config);
         let parsed: ConfigFile = parse_json("image configuration", &config)?;
         self.inner.lock_state().staged.insert(id, Arc::new(parsed));
-        Ok(StagedImage { id, images: self.clone(), layers })
+        Ok(StagedImage { id, images: self.clone(), _layers: layers })
     }
 
     /// Adds an image whose layers are pinned, and assigns the references to it.
@@ -220,7 +235,7 @@ impl ImageStore {
 }
 
 /// Computes the digest of a layer from its files, and writes its skeleton.
-fn pack(files: &Path, skeleton_path: &Path, mtime_max: Option<i64>) -> Result<UnpackedLayer, Error> {
+fn pack(files: &Path, skeleton_path: &Path) -> Result<UnpackedLayer, Error> {
     let failed = |source| Error::Unpack { what: "the files of a container".to_owned(), source };
     let skeleton = NamedFile::create(skeleton_path).map_err(unpack::Error::from_io).map_err(failed)?;
     let mut sink = LayerHasher {
@@ -231,7 +246,7 @@ fn pack(files: &Path, skeleton_path: &Path, mtime_max: Option<i64>) -> Result<Un
         buffer: vec![0; COPY_BYTES],
     };
     let root = Root::open(files).map_err(Error::PackLayer)?;
-    root.pack_layer(mtime_max, &mut sink).map_err(Error::PackLayer)?;
+    root.pack_layer(None, &mut sink).map_err(Error::PackLayer)?;
     let LayerHasher { skeleton, hasher, tar_bytes, size_bytes, buffer: _ } = sink;
     skeleton.finish().map_err(unpack::Error::from_io).map_err(failed)?;
     Ok(UnpackedLayer { diff_id: Digest::from_hasher(hasher), tar_bytes, size_bytes })

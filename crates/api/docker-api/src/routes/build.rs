@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use axum::body::Body;
-use builder::{Auth, BuildRequest, Reference};
+use builder::{Auth, BuildRequest, NoCache, Reference};
 use container_json::{BuildCachePruned, Committed, Resources};
 use engine::CommitOptions;
 use engine_json::{RegistryAuth, Ulimit};
@@ -74,7 +74,7 @@ fn build_request(query: &Query, headers: &HeaderMap) -> Result<BuildRequest, Api
         labels: query.json::<Option<_>>("labels")?.unwrap_or_default(),
         target: query.text("target").to_owned(),
         platform: query.platform()?,
-        no_cache: query.flag("nocache"),
+        no_cache: if query.flag("nocache") { NoCache::All } else { NoCache::None },
         cache_from: references(&cache_from.unwrap_or_default())?,
         credentials: credentials(headers),
         pull: query.flag("pull"),
@@ -93,6 +93,7 @@ fn build_request(query: &Query, headers: &HeaderMap) -> Result<BuildRequest, Api
             ulimits: ulimits.unwrap_or_default(),
             ..Resources::default()
         },
+        ..BuildRequest::default()
     })
 }
 

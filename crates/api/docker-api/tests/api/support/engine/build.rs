@@ -22,6 +22,7 @@ impl Builds for FakeEngine {
         let size = drain(context).await?.len();
         let names: Vec<String> = request.names.iter().map(ToString::to_string).collect();
         let BuildRequest { dockerfile, build_args, target, no_cache, extra_hosts, credentials, .. } = request;
+        let no_cache = no_cache == builder::NoCache::All;
         let users: Vec<_> =
             credentials.into_iter().map(|(registry, auth)| (registry, auth.username)).collect();
         self.record(format!(
