@@ -19,7 +19,9 @@ pub(crate) fn check(
 ) -> Result<(), Denied> {
     let ports = tcp_ports(endpoint);
     if let Some(port) = ports.iter().find(|port| scope.view.is_registry_port(**port)) {
-        return refuse(format!("publishes port {port}, which is that of the cluster's registry"));
+        return refuse(format!(
+            "publishes port {port}, which is that of the cluster's registry; choose another port"
+        ));
     }
     let present = current.map_or(0, |current| current.ports.len());
     if scope.is_restricted() && endpoint.ports.len() > present {
@@ -37,7 +39,7 @@ pub(crate) fn check(
     let mut registries = registries::of_other_stacks(scope).into_iter();
     match registries.find(|registry| registry.is_on_nodes && added.contains(&registry.port)) {
         Some(Registry { port, images, .. }) => {
-            refuse(format!("publishes port {port}, from which nodes pull {images}"))
+            refuse(format!("publishes port {port}, from which nodes pull {images}; choose another port"))
         }
         None => Ok(()),
     }

@@ -57,7 +57,9 @@ fn check_registries(scope: Scope<'_>, routes: &[&Route]) -> Result<(), Denied> {
         };
         if let Some(route) = routes.iter().find(answers) {
             let images = &registry.images;
-            return refuse(format!("has the route {route}, from whose host nodes pull {images}"));
+            return refuse(format!(
+                "has the route {route}, from whose host nodes pull {images}; choose another host"
+            ));
         }
     }
     Ok(())
