@@ -6,6 +6,7 @@ use model::{AcmeSettings, CertificateId, Protocol, Service, TaskState, Timestamp
 use route::{Host, Route, Scheme};
 use store::View;
 
+use crate::route_warning::missing_password;
 use crate::routes::{describe_conflict, read_certificate};
 use crate::traefik_warning::ServiceRoute;
 
@@ -54,7 +55,8 @@ pub fn route_statuses(view: &View, now: Timestamp) -> Vec<RouteStatus<'_>> {
     routes.into_iter().zip(conflicts).zip(warnings).map(status).collect()
 }
 
-/// Returns for each route its conflict with another service, which two managers can accept at the same moment.
+/// Returns for each route its conflict with another service, which two managers can accept at the same moment, or
+/// the password that it lacks.
 fn conflicts(routes: &[(&Service, Route)]) -> Vec<Option<String>> {
     let mut by_url: BTreeMap<(&Host, &str), Vec<&(&Service, Route)>> = BTreeMap::new();
     for entry @ (_, route) in routes {
@@ -65,7 +67,10 @@ fn conflicts(routes: &[(&Service, Route)]) -> Vec<Option<String>> {
         let paths = [route.path.path.as_str(), ""].into_iter();
         let candidates = paths.filter_map(|path| by_url.get(&(&route.host, path))).flatten();
         let mut others = candidates.filter(|(other, _)| other.id != service.id);
-        others.find_map(|(other, existing)| describe_conflict(route, existing, &other.spec.name))
+        others.find_map(|(other, existing)| {
+            describe_conflict(route, existing, &other.spec.name)
+                .or_else(|| missing_password((route, &service.spec.name), (existing, &other.spec.name)))
+        })
     };
     routes.iter().map(conflict).collect()
 }

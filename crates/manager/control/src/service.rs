@@ -21,6 +21,11 @@ use crate::{
 /// Without a limit, a typing error could create a plan that exceeds the memory of every manager.
 const REPLICAS_MAX: u64 = 1_000_000;
 
+/// Returns the warnings about a spec that is about to be stored.
+pub fn spec_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
+    [crate::volume_warnings(view, spec), crate::route_warning::route_warnings(view, spec)].concat()
+}
+
 impl Control {
     /// Creates a service and returns its id.
     pub async fn create_service(&self, spec: ServiceSpec) -> Result<ServiceId, Error> {

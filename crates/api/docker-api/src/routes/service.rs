@@ -126,7 +126,7 @@ async fn create(
     let mut spec: model::ServiceSpec = spec.try_into()?;
     resolve_networks(&app, &mut spec).await?;
     let mode = spec.mode.clone();
-    let mut warnings = control::volume_warnings(&control.view(), &spec);
+    let mut warnings = control::spec_warnings(&control.view(), &spec);
     let id = control.create_service(spec).await?;
     warnings.extend(placement_warning(&control, id, &mode).await);
     let created =
@@ -151,17 +151,13 @@ async fn update(
         "" | "none" => {
             let mut spec: model::ServiceSpec = check_spec(spec, version)?.try_into()?;
             resolve_networks(&app, &mut spec).await?;
-            let warnings = control::volume_warnings(&view, &spec);
+            let warnings = control::spec_warnings(&view, &spec);
             control.update_service(id, based_on, spec).await?;
             warnings
         }
         "previous" => {
             control.rollback_service(id, based_on).await?;
-            service
-                .previous
-                .iter()
-                .flat_map(|previous| control::volume_warnings(&view, &previous.0))
-                .collect()
+            service.previous.iter().flat_map(|previous| control::spec_warnings(&view, &previous.0)).collect()
         }
         other => return Err(ApiError::bad_request(format!("unrecognized rollback option {other}"))),
     };

@@ -343,3 +343,33 @@ async fn rollback_does_not_take_https_from_a_service_that_has_become_strict() {
 
     assert_eq!(warnings(&cluster), [("https://a".to_owned(), String::new())].into());
 }
+
+#[tokio::test]
+async fn share_of_a_url_without_its_password_is_reported() {
+    let open = "route=https://x.test route.weight=1";
+    let protected = format!("{open} route.basic_auth=u:{{SHA}}{}=", "A".repeat(27));
+    for specs in
+        [[labeled("a", &protected), labeled("b", open)], [labeled("b", open), labeled("a", &protected)]]
+    {
+        let cluster = Cluster::new().await;
+        let problems = || {
+            route_statuses(&cluster.view(), clock())
+                .into_iter()
+                .flat_map(|it| it.problems)
+                .collect::<String>()
+        };
+        let mut warnings = Vec::new();
+
+        for spec in specs {
+            warnings.extend(control::spec_warnings(&cluster.view(), &spec));
+            cluster.control.create_service(spec).await.unwrap();
+        }
+
+        assert!(
+            matches!(&warnings[..], [only] if only.contains("'b' serves https://x.test without the password of 'a'"))
+        );
+        assert!(problems().contains(&warnings[0]));
+        update(&cluster, labeled("b", &protected)).await.unwrap();
+        assert!(!problems().contains("unsafe"));
+    }
+}
