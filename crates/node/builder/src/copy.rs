@@ -48,8 +48,6 @@ pub(crate) struct CopyStep {
     extracts_remote: bool,
     /// What the result depends on, apart from the files of the stage. As in BuildKit, times are no part of it.
     pub(crate) inputs: Value,
-    /// The latest modification time of the sources, in seconds since 1970.
-    pub(crate) newest: i64,
 }
 
 impl CopyStep {
@@ -94,7 +92,6 @@ impl CopyStep {
             extracts_local: kind == CopyKind::Add && *unpack != Some(false),
             extracts_remote: *unpack == Some(true),
             inputs: Value::Null,
-            newest: 0,
         };
         let mut downloads = downloads.into_iter();
         for source in sources {
@@ -114,13 +111,11 @@ impl CopyStep {
         }
         step.items.retain(|item| !item.is_excluded(&step.excluded, step.parents));
         step.directories = step.read_parents(root).map_err(|error| message(&error))?;
-        let mut newest = 0;
         step.inputs = json!({
-            "copy": step.describe_sources(root, &mut newest).map_err(|error| message(&error))?,
+            "copy": step.describe_sources(root).map_err(|error| message(&error))?,
             "destination": step.destination,
             "flags": [chown, chmod, parents, exclude, link, step.extracts_local, step.extracts_remote],
         });
-        step.newest = newest;
         Ok(step)
     }
 
@@ -147,19 +142,17 @@ impl CopyStep {
     }
 
     /// Returns the names and digests of the sources, for the key of the cache.
-    fn describe_sources(&self, root: &Root, newest: &mut i64) -> Result<Vec<Value>, archive::Error> {
+    fn describe_sources(&self, root: &Root) -> Result<Vec<Value>, archive::Error> {
         let text = |path: &Path| path.as_os_str().as_bytes().escape_ascii().to_string();
         let mut inputs = Vec::new();
         for item in &self.items {
             inputs.push(match item {
                 Item::Local(file) => {
                     let path = self.source_path(root, file)?;
-                    let summary = sources::summarize_path(root, &path, self.owners, &self.exclusion(file))?;
-                    *newest = summary.newest.max(*newest);
-                    json!(["local", text(&file.path), file.pivot, summary.digest])
+                    let digest = sources::digest(root, &path, self.owners, &self.exclusion(file))?;
+                    json!(["local", text(&file.path), file.pivot, digest])
                 }
                 Item::Remote(download) => {
-                    *newest = download.modified.max(*newest);
                     json!(["remote", text(&download.file.path), download.digest])
                 }
                 Item::Document(document) => json!(["document", document.name, document.content]),

@@ -59,8 +59,6 @@ pub(crate) struct DownloadedFile {
     pub(crate) root: Root,
     /// The digest of its content.
     pub(crate) digest: Digest,
-    /// The time that the server names, in seconds since 1970; otherwise 0.
-    pub(crate) modified: i64,
     _directory: TempDir,
 }
 
@@ -130,9 +128,8 @@ impl DownloadedFile {
         set_metadata(&file.into_std().await, modified).map_err(failed)?;
         let root = Root::open(directory.path()).map_err(|error| failed(io::Error::other(error)))?;
         let digest = Digest::from_hasher(hasher);
-        let modified = i64::try_from(modified).unwrap_or(i64::MAX);
         let file = SourceFile { path: name.into(), is_directory: false, pivot: 0 };
-        Ok(Self { file, root, digest, modified, _directory: directory })
+        Ok(Self { file, root, digest, _directory: directory })
     }
 }
 

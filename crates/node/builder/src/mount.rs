@@ -105,12 +105,9 @@ async fn content_key(files: InputFiles, path: String) -> Result<Value, Error> {
         InputFiles::Context(context) => context,
     };
     let summarize = move || {
-        sources::summarize_path(
-            &context.root,
-            &context.root.canonicalize(Path::new(&path))?,
-            Owners::Kept,
-            &|_| false,
-        )
+        sources::digest(&context.root, &context.root.canonicalize(Path::new(&path))?, Owners::Kept, &|_| {
+            false
+        })
     };
-    Ok(json!({ "context": run_blocking(summarize).await?.map_err(Error::Context)?.digest }))
+    Ok(json!({ "context": run_blocking(summarize).await?.map_err(Error::Context)? }))
 }

@@ -5,7 +5,7 @@ use std::ffi::OsStr;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use archive::{Entry, EntryKind, Root};
+use archive::{Entry, Root};
 use dockerfile::{NamePattern, has_wildcard};
 use image::{Digest, join_path};
 use sha2::{Digest as _, Sha256};
@@ -49,15 +49,6 @@ impl SourceFile {
     pub(crate) fn below_pivot(&self) -> PathBuf {
         self.path.iter().skip(self.pivot).collect()
     }
-}
-
-/// What a source contains.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct ContentSummary {
-    /// A digest over names, permissions and content, without times, and without owners that are replaced.
-    pub(crate) digest: Digest,
-    /// The latest modification time, in seconds since 1970.
-    pub(crate) newest: i64,
 }
 
 /// Returns the files that a pattern matches, sorted by name. Only a path without wildcards must exist.
@@ -169,32 +160,18 @@ fn unless_missing<T>(result: Result<T, archive::Error>) -> Result<Option<T>, Str
     }
 }
 
-/// Reads a source, or its target if it is a symbolic link. `is_excluded` gets paths relative to it.
-pub(crate) fn summarize(
-    root: &Root,
-    source: &SourceFile,
-    owners: Owners,
-    is_excluded: &dyn Fn(&Path) -> bool,
-) -> Result<ContentSummary, archive::Error> {
-    summarize_path(root, &root.canonicalize(&source.path)?, owners, is_excluded)
-}
-
-/// Reads exactly what [`Root::copy_to`] copies.
-pub(crate) fn summarize_path(
+/// Returns a digest of exactly what [`Root::copy_to`] copies: names, permissions and content, without times, and without
+/// owners that are replaced. `is_excluded` gets paths relative to the source.
+pub(crate) fn digest(
     root: &Root,
     path: &Path,
     owners: Owners,
     is_excluded: &dyn Fn(&Path) -> bool,
-) -> Result<ContentSummary, archive::Error> {
+) -> Result<Digest, archive::Error> {
     let mut hasher = Sha256::new();
-    let mut newest = 0;
     let mut buffer = vec![0; READ_BYTES];
     root.visit_except(path, is_excluded, &mut |entry, file| {
         hash_metadata(&mut hasher, &entry, owners);
-        // The time of a directory says when a name in it was last changed, for example by unpacking it.
-        if entry.kind != EntryKind::Directory {
-            newest = newest.max(entry.mtime.0);
-        }
         if let Some(mut file) = file {
             loop {
                 match file.read(&mut buffer).map_err(archive::Error::Read)? {
@@ -205,7 +182,7 @@ pub(crate) fn summarize_path(
         }
         Ok(())
     })?;
-    Ok(ContentSummary { digest: Digest::from_hasher(hasher), newest })
+    Ok(Digest::from_hasher(hasher))
 }
 
 /// Hashes what distinguishes two files apart from their content. Each field has its length, so that they cannot run
@@ -281,16 +258,15 @@ mod tests {
     fn digests_depend_on_content_and_not_on_times() {
         let (one, other) = (tree(&["a/x", "a/y"]), tree(&["a/x", "a/y"]));
         let summary = |dir: &tempfile::TempDir| {
-            let source = SourceFile { path: "a".into(), is_directory: true, pivot: 0 };
-            summarize(&Root::open(dir.path()).unwrap(), &source, Owners::Replaced, &|_| false).unwrap()
+            digest(&Root::open(dir.path()).unwrap(), Path::new("a"), Owners::Replaced, &|_| false).unwrap()
         };
         fs::File::open(other.path().join("a/x"))
             .unwrap()
             .set_modified(std::time::SystemTime::UNIX_EPOCH)
             .unwrap();
 
-        assert_eq!(summary(&one).digest, summary(&other).digest);
+        assert_eq!(summary(&one), summary(&other));
         fs::write(other.path().join("a/x"), "z").unwrap();
-        assert_ne!(summary(&one).digest, summary(&other).digest);
+        assert_ne!(summary(&one), summary(&other));
     }
 }
