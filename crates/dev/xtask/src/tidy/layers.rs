@@ -137,7 +137,7 @@ const TABLE: &[(&str, &[&str])] = &[
             "container-config",
         ],
     ),
-    ("builder", &["format", "dockerfile", "engine-json", "container-json", "image", "archive", "engine"]),
+    ("builder", &["format", "dockerfile", "engine-json", "container-json", "git-checkout", "image", "archive", "engine"]),
     (
         "task-runtime",
         &[
