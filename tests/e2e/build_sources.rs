@@ -99,7 +99,7 @@ fn errors_of_downloads_name_their_url(client: Client<'_>, dir: &Path) {
             "failed to GET http://127.0.0.1:8000/missing with status 404 Not Found",
         ),
         ("ADD http://127.0.0.1:8000/ /dir/", "cannot determine filename from url: http://127.0.0.1:8000/"),
-        ("ADD http://127.0.0.1:8000/a.git /", "git repositories are not supported"),
+        ("ADD http://127.0.0.1:8000/a.git /", "a.git/' not found"),
         ("COPY http://127.0.0.1:8000/tool.txt /", "source can't be a URL for COPY"),
         (
             "ADD --checksum=sha256:0000000000000000000000000000000000000000000000000000000000000000 \
@@ -134,6 +134,6 @@ fn contexts(client: Client<'_>, dir: &Path) {
     }
     // The docker client runs git itself.
     if program == "drover" {
-        client.run("build https://127.0.0.1/a.git").fails_with(&["git repositories are not supported"]);
+        client.run("build https://127.0.0.1/a.git").fails_with(&["git ls-remote failed"]);
     }
 }

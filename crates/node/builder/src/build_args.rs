@@ -10,8 +10,10 @@ pub(crate) const SOURCE_DATE_EPOCH: &str = "SOURCE_DATE_EPOCH";
 /// Separates the cache mounts of projects.
 pub(crate) const CACHE_MOUNT_NAMESPACE: &str = "BUILDKIT_CACHE_MOUNT_NS";
 pub(crate) const HOSTNAME: &str = "BUILDKIT_SANDBOX_HOSTNAME";
+pub(crate) const KEEP_GIT_DIR: &str = "BUILDKIT_CONTEXT_KEEP_GIT_DIR";
 /// Arguments that take effect without an `ARG`. Every image has an inline cache.
-const BUILT_IN: &[&str] = &[SOURCE_DATE_EPOCH, CACHE_MOUNT_NAMESPACE, HOSTNAME, "BUILDKIT_INLINE_CACHE"];
+const BUILT_IN: &[&str] =
+    &[SOURCE_DATE_EPOCH, CACHE_MOUNT_NAMESPACE, HOSTNAME, KEEP_GIT_DIR, "BUILDKIT_INLINE_CACHE"];
 /// The end of the year 9999, the last that RFC 3339 has.
 const SECONDS_MAX: i64 = 253_402_300_799;
 

@@ -10,7 +10,7 @@ use dockerfile::{Copy, HereDocument, IgnorePatterns, ModeChange, Source};
 use image::join_path;
 use serde_json::{Value, json};
 
-use crate::download::{DownloadedFile, Location, git_refused};
+use crate::download::{Download, Location};
 use crate::sources::{self, Owners, Parents, SourceFile};
 use crate::{message, owner, tar_header};
 
@@ -25,7 +25,7 @@ pub(crate) enum CopyKind {
 #[derive(Debug)]
 enum Item {
     Local(SourceFile),
-    Remote(DownloadedFile),
+    Remote(Download),
     Document(HereDocument),
 }
 
@@ -56,7 +56,7 @@ impl CopyStep {
         copy: &Copy,
         kind: CopyKind,
         root: &Root,
-        downloads: Vec<DownloadedFile>,
+        downloads: Vec<Download>,
         working_dir: &str,
     ) -> Result<Self, String> {
         // Downloads have used the other two.
@@ -101,9 +101,6 @@ impl CopyStep {
                 }
                 Source::Path(_) if kind == CopyKind::Copy => {
                     return Err("source can't be a URL for COPY".to_owned());
-                }
-                Source::Path(url) if Location::of(url) == Location::GitRepository => {
-                    return Err(git_refused(url));
                 }
                 Source::Path(_) => step.items.extend(downloads.next().map(Item::Remote)),
                 Source::HereDocument(document) => step.items.push(Item::Document(document.clone())),

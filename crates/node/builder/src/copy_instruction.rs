@@ -7,7 +7,6 @@ use serde_json::json;
 
 use crate::build::run_blocking;
 use crate::copy::{CopyKind, CopyStep};
-use crate::download::download_sources;
 use crate::error::instruction_error;
 use crate::execution::{StageExecution, StepResult};
 use crate::files::InputFiles;
@@ -32,12 +31,15 @@ impl StageExecution<'_> {
         }
         let downloads = match kind {
             CopyKind::Copy => Vec::new(),
-            CopyKind::Add => download_sources(copy, &builder.images, self.build.workspace.path())
+            CopyKind::Add => Box::pin(self.build.download_sources(copy))
                 .await
                 .map_err(|error| instruction_error(instruction, error))?,
         };
         let source = builder.open_input(&input).await?;
-        let (arguments, working_dir) = (copy.clone(), self.state.config.config.working_dir.clone());
+        // A named context is copied like the main one: its files belong to root.
+        let from = copy.from.clone().filter(|_| matches!(input, InputFiles::Stage(_)));
+        let (arguments, working_dir) =
+            (Copy { from, ..copy.clone() }, self.state.config.config.working_dir.clone());
         let files = source.clone();
         let step =
             run_blocking(move || CopyStep::prepare(&arguments, kind, files.root(), downloads, &working_dir));

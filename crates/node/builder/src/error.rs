@@ -12,6 +12,10 @@ pub enum Error {
     RemoteContext(String),
     #[error(transparent)]
     Download(#[from] image::FileDownloadError),
+    #[error(transparent)]
+    Git(#[from] git_checkout::Error),
+    #[error("the secret {0} is sent in an HTTP header, and must be one line of text")]
+    InvalidHeaderSecret(String),
     #[error("create a directory for the build in {}", .path.display())]
     TemporaryDirectory { path: PathBuf, source: std::io::Error },
     #[error("the Dockerfile {name} is not in the build context: {reason}")]

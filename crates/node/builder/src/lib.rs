@@ -28,6 +28,7 @@ mod execution;
 mod export;
 mod file_filter;
 mod files;
+mod git;
 mod limits;
 mod mount;
 mod mount_options;

@@ -205,12 +205,8 @@ fn add_extracts_archives_alone() {
 fn addresses_are_no_files() {
     let trees = Trees::new(&["a"], &[]);
 
-    for (instruction, expected) in [
-        ("COPY https://127.0.0.1/a /", "source can't be a URL for COPY"),
-        ("ADD https://127.0.0.1/a.git#main /", "git repositories are not supported"),
-    ] {
-        let error = trees.run(instruction).unwrap_err();
-        assert!(error.contains(expected), "{instruction}: {error}");
+    for instruction in ["COPY https://127.0.0.1/a /", "COPY git@127.0.0.1:a /"] {
+        assert_eq!(trees.run(instruction).unwrap_err(), "source can't be a URL for COPY");
     }
 }
 
