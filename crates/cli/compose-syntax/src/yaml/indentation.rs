@@ -3,7 +3,7 @@
 //! Docker's parser ignores indentation there, and many files have a `]` in the column of its key. Leading spaces have no
 //! meaning in these places, so that adding them changes no value.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use saphyr_parser::{Event, Parser, ScanError};
@@ -49,30 +49,27 @@ pub(super) fn repair(original: &str) -> Repaired {
 
 /// Returns the numbers of the lines that start within brackets, up to the first error.
 fn lines_in_brackets(text: &str) -> BTreeSet<usize> {
-    let mut brackets = BTreeSet::new();
+    let mut delimiters = BTreeMap::new();
     for (number, line) in (1..).zip(text.lines()) {
-        let columns = line.chars().enumerate().filter(|(_, c)| matches!(c, '[' | '{'));
-        brackets.extend(columns.map(|(column, _)| (number, column)));
+        let columns = line.chars().enumerate().filter(|(_, c)| matches!(c, ']' | '}' | ','));
+        delimiters.extend(columns.map(|(column, c)| ((number, column), c)));
     }
-    let (mut lines, mut depth, mut first_line) = (BTreeSet::new(), 0_usize, 0);
+    let (mut first_lines, mut outermost) = (Vec::new(), Vec::<Range<usize>>::new());
     for (event, span) in Parser::new_from_str(text).map_while(Result::ok) {
-        let line = span.start.line();
-        match event {
-            Event::SequenceStart(..) | Event::MappingStart(..) if depth > 0 => depth += 1,
-            Event::SequenceStart(..) | Event::MappingStart(..)
-                if brackets.contains(&(line, span.start.col())) =>
-            {
-                (depth, first_line) = (1, line);
-            }
-            Event::SequenceEnd | Event::MappingEnd if depth > 0 => {
-                depth -= 1;
-                lines.extend(first_line + 1..=span.end.line());
-                first_line = span.end.line();
-            }
-            _ => {}
+        let position = (span.start.line(), span.start.col());
+        if matches!(event, Event::SequenceStart(..) | Event::MappingStart(..)) {
+            first_lines.push(position.0);
+        } else if matches!(event, Event::SequenceEnd | Event::MappingEnd)
+            && let Some(first) = first_lines.pop()
+            && delimiters.contains_key(&position)
+            // The end of a mapping is reported at its trailing comma.
+            && let Some(((last, _), _)) = delimiters.range(position..).take(2).find(|(_, c)| **c != ',')
+        {
+            while outermost.pop_if(|inner| inner.start > first).is_some() {}
+            outermost.push(first + 1..last + 1);
         }
     }
-    lines
+    outermost.into_iter().flatten().collect()
 }
 
 fn pad_until_valid(original: &str, initial_lines: BTreeSet<usize>) -> Repaired {

@@ -110,7 +110,7 @@ fn tabs_indent_lines_in_brackets_only() {
 
         assert_eq!(to_yaml(&file(list)), to_yaml(&file("[x, z]")), "{list:?}");
     }
-    assert_eq!(to_yaml("a:\n  b: {\n\tc: [\n\t1],\n\td: 2}"), to_yaml("a: {b: {c: [1], d: 2}}"));
+    assert_eq!(to_yaml("a:\n  b: {\n\tc: [\n\t1],\n\td: 2,\n\t}"), to_yaml("a: {b: {c: [1], d: 2}}"));
     let error = read("a:\n  b: [\n\tx]\n  c:\n\td: 1").unwrap_err();
     assert!(error.starts_with("f:5:") && error.contains("tab"), "{error}");
 }
