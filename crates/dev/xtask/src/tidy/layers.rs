@@ -137,7 +137,19 @@ const TABLE: &[(&str, &[&str])] = &[
             "container-config",
         ],
     ),
-    ("builder", &["format", "dockerfile", "engine-json", "container-json", "git-checkout", "image", "archive", "engine"]),
+    (
+        "builder",
+        &[
+            "format",
+            "dockerfile",
+            "engine-json",
+            "container-json",
+            "git-checkout",
+            "image",
+            "archive",
+            "engine",
+        ],
+    ),
     (
         "task-runtime",
         &[
@@ -175,6 +187,7 @@ const TABLE: &[(&str, &[&str])] = &[
     ("terminal-screen", &[]),
     ("web-ui", &[]),
     ("openapi", &[]),
+    ("buildkit-server", &["buildkit-wire", "engine-json", "archive", "image", "builder", "file-sync"]),
     (
         "docker-api",
         &[
@@ -200,6 +213,7 @@ const TABLE: &[(&str, &[&str])] = &[
             "leader",
             "engine",
             "builder",
+            "buildkit-server",
         ],
     ),
     (
@@ -343,6 +357,7 @@ const ALL: &[&str] = &[
     "dataplane",
     "engine",
     "builder",
+    "buildkit-server",
     "task-runtime",
     "docker-api",
     "node",
