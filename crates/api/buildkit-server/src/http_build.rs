@@ -1,0 +1,199 @@
+//! `POST /build` with a session, with outputs, or with BuildKit's progress.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use builder::{BuildRequest, BuildResult, ContextSource, Output, Protocol, TextPrinter};
+use buildkit_wire::Encoded;
+use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::stream::BoxStream;
+use image::Digest;
+use tokio::sync::mpsc;
+use tokio_util::io::StreamReader;
+use tokio_util::sync::CancellationToken;
+
+use crate::export::Export;
+use crate::exporter::{Exporter, IMAGE_EXPORTER};
+use crate::options::{Component, Options};
+use crate::progress::Progress;
+use crate::solve::Solving;
+use crate::{Error, Owner, Server};
+
+/// The values of `remote` for a context in the session, and for one in the body of a second request.
+const FROM_SESSION: &str = "client-session";
+const FROM_UPLOAD: &str = "upload-request";
+const RECORDS_MAX: usize = 64;
+
+/// The body of a request.
+pub(crate) type Body = BoxStream<'static, std::io::Result<Bytes>>;
+
+/// The parameters of `POST /build`.
+pub struct HttpBuild {
+    pub owner: Owner,
+    pub request: BuildRequest,
+    /// Names the build in further requests; may be empty.
+    pub build_id: String,
+    /// Empty for none.
+    pub session_id: String,
+    /// Empty for an image.
+    pub outputs: Vec<Component>,
+    pub frontend_options: BTreeMap<String, String>,
+    pub entitlements: Vec<String>,
+}
+
+/// A line of the response.
+#[derive(Debug)]
+pub enum BuildRecord {
+    Classic(Output),
+    /// A `StatusResponse` in base64.
+    Trace(String),
+    /// The id of the image, after traces.
+    Image(Digest),
+    Failed(Error),
+}
+
+impl Server {
+    /// Starts a build. Dropping the receiver cancels it.
+    pub async fn build(
+        self: &Arc<Self>,
+        build: HttpBuild,
+        body: Body,
+    ) -> Result<mpsc::Receiver<BuildRecord>, Error> {
+        let HttpBuild { owner, request, build_id, session_id, mut outputs, frontend_options, entitlements } =
+            build;
+        let (records, receiver) = mpsc::channel(RECORDS_MAX);
+        if let Some((FROM_UPLOAD, build_id)) = build_id.split_once(':') {
+            return self.upload(&owner, build_id, body).await.map(|()| receiver);
+        }
+        let mut options = Options { request, ..Options::default() };
+        let protocol = options.request.protocol;
+        // Docker's clients have no parameter for entitlements.
+        options.request.allows_host_network = options.request.network == "host";
+        options.allow(&entitlements)?;
+        options.apply(&frontend_options)?;
+        if outputs.is_empty() {
+            outputs.push(Component { kind: IMAGE_EXPORTER.to_owned(), attributes: None });
+        }
+        let exporters = Exporter::parse_all(outputs, &mut options)?;
+        let canceled = CancellationToken::new();
+        let registration = (!build_id.is_empty())
+            .then(|| self.cancellations.register(&owner, &build_id, canceled.clone()))
+            .transpose()?;
+        let task =
+            BuildTask { server: self.clone(), owner, build_id, session_id, exporters, protocol, records };
+        tokio::spawn(async move {
+            let result = tokio::select! {
+                result = task.run(options, body) => result,
+                () = canceled.cancelled() => Err(Error::Canceled),
+                () = task.records.closed() => Ok(()),
+            };
+            drop(registration);
+            if let Err(error) = result {
+                task.send(BuildRecord::Failed(error)).await;
+            }
+        });
+        Ok(receiver)
+    }
+
+    /// Cancels a build of [`Server::build`], unless it has ended.
+    pub fn cancel(&self, owner: &Owner, build_id: &str) {
+        if let Ok(build) = self.cancellations.get(owner, build_id) {
+            build.cancel();
+        }
+    }
+
+    /// Hands a context to its build, and waits until that has read it.
+    async fn upload(&self, owner: &Owner, build_id: &str, body: Body) -> Result<(), Error> {
+        let released = CancellationToken::new();
+        let guard = released.clone().drop_guard();
+        let body = body.inspect(move |_| {
+            let _dropped_with_the_body = &guard;
+        });
+        self.uploads.offer(owner, build_id, body.boxed())?;
+        released.cancelled().await;
+        Ok(())
+    }
+}
+
+struct BuildTask {
+    server: Arc<Server>,
+    owner: Owner,
+    build_id: String,
+    session_id: String,
+    exporters: Vec<Exporter>,
+    protocol: Protocol,
+    records: mpsc::Sender<BuildRecord>,
+}
+
+impl BuildTask {
+    async fn run(&self, options: Options, body: Body) -> Result<(), Error> {
+        let names = options.request.names.clone();
+        let (progress, mut statuses) = Progress::new(&self.build_id);
+        let traces = async move {
+            while self.protocol == Protocol::BuildKit
+                && let Some(status) = statuses.recv().await
+            {
+                self.send(BuildRecord::Trace(BASE64_STANDARD.encode(Encoded::of(&status).0))).await;
+            }
+        };
+        let (image, ()) = tokio::join!(self.solve_and_export(options, body, progress), traces);
+        match (image?, self.protocol) {
+            (Some(id), Protocol::Classic) => self.send_text(Output::of_image(id, &names)).await,
+            (Some(id), Protocol::BuildKit) => self.send(BuildRecord::Image(id)).await,
+            (None, _) => {}
+        }
+        Ok(())
+    }
+
+    async fn solve_and_export(
+        &self,
+        mut options: Options,
+        body: Body,
+        progress: Progress,
+    ) -> Result<Option<Digest>, Error> {
+        let context = self.take_context(&mut options.request.remote, body).await?;
+        let session = self.server.find_session(&self.owner, &self.session_id).await?;
+        let solving = self.server.solve(&self.owner, session.clone(), options, context).await?;
+        let result = match self.protocol {
+            Protocol::Classic => self.print(solving).await?,
+            Protocol::BuildKit => solving.report(&progress).await?,
+        };
+        Export { server: &self.server, result: &result, session: session.as_ref(), progress: &progress }
+            .run(&self.exporters)
+            .await
+    }
+
+    /// Returns the context, and clears `remote` unless it is a URL.
+    async fn take_context(&self, remote: &mut String, body: Body) -> Result<ContextSource, Error> {
+        let archive = |body| ContextSource::Archive(Box::new(StreamReader::new(body)));
+        let context = match remote.as_str() {
+            FROM_SESSION => ContextSource::Session,
+            FROM_UPLOAD => archive(self.server.uploads.take(&self.owner, &self.build_id).await?),
+            _ => return Ok(archive(body)),
+        };
+        remote.clear();
+        Ok(context)
+    }
+
+    async fn print(&self, Solving { mut events, task }: Solving) -> Result<BuildResult, Error> {
+        let mut printer = TextPrinter::default();
+        while let Some(event) = events.recv().await {
+            self.send_text(printer.push(event)).await;
+        }
+        self.send_text(printer.finish()).await;
+        Ok(task.await?.map_err(|error| printer.add_excerpt(error))?)
+    }
+
+    async fn send_text(&self, parts: Vec<Output>) {
+        for part in parts {
+            self.send(BuildRecord::Classic(part)).await;
+        }
+    }
+
+    async fn send(&self, record: BuildRecord) {
+        let _disconnected = self.records.send(record).await;
+    }
+}

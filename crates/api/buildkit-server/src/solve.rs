@@ -1,0 +1,167 @@
+//! Runs the builder with the sessions of a client.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use builder::{Auth, BuildResult, ClientDirectory, ContextSource, Event, FileFilter, SessionError};
+use tokio::net::UnixStream;
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+
+use crate::context_cache::{ContextCache, ContextKey};
+use crate::options::Options;
+use crate::progress::Progress;
+use crate::session::{Session, UPLOAD_HOST};
+use crate::{Error, Owner, Server};
+
+const EVENTS_MAX: usize = 64;
+/// Limit for a Dockerfile or `.dockerignore` in memory. The builder has lower ones.
+const FILE_BYTES_MAX: u64 = 16 << 20;
+
+/// A running build. Dropping `events` cancels it; the task then removes its containers.
+pub(crate) struct Solving {
+    pub events: mpsc::Receiver<Event>,
+    pub task: JoinHandle<Result<BuildResult, builder::Error>>,
+}
+
+impl Solving {
+    /// Reports the steps, and returns the result.
+    pub async fn report(self, progress: &Progress) -> Result<BuildResult, Error> {
+        progress.relay(self.events).await;
+        Ok(self.task.await??)
+    }
+}
+
+impl Server {
+    /// Starts a build. `context` applies unless the options have a URL.
+    pub(crate) async fn solve(
+        self: &Arc<Self>,
+        owner: &Owner,
+        session: Option<Session>,
+        mut options: Options,
+        context: ContextSource,
+    ) -> Result<Solving, Error> {
+        options.deduplicate();
+        let context = choose_context(&options.request.remote, context, session.as_ref())?;
+        let project = options.project();
+        let Options { request, sessions, aliases, warnings, inputs: _, locations: _ } = options;
+        let mut shared = BTreeMap::new();
+        for (directory, id) in sessions {
+            shared.insert(directory, self.sessions.wait_for(owner, &id).await?);
+        }
+        let client = session.map(|session| -> Arc<dyn builder::Session> {
+            Arc::new(Client {
+                owner: owner.clone(),
+                session,
+                shared,
+                aliases,
+                project,
+                contexts: self.contexts.clone(),
+            })
+        });
+        let (server, (sender, events)) = (self.clone(), mpsc::channel(EVENTS_MAX));
+        let task = tokio::spawn(async move {
+            for warning in warnings {
+                let _canceled = sender.send(Event::Warning(warning)).await;
+            }
+            let result = server.builder.solve(&request, context, client, sender).await;
+            server.host.collect_garbage();
+            result
+        });
+        Ok(Solving { events, task })
+    }
+}
+
+fn choose_context(
+    url: &str,
+    default: ContextSource,
+    session: Option<&Session>,
+) -> Result<ContextSource, Error> {
+    let session = session.ok_or(Error::NoSession("a context of the client"));
+    match url.strip_prefix("http://").and_then(|rest| rest.strip_prefix(UPLOAD_HOST)) {
+        Some(path) if path.starts_with('/') => {
+            Ok(ContextSource::Archive(Box::new(session?.read_upload(path))))
+        }
+        _ if !url.is_empty() => Ok(ContextSource::Url(url.to_owned())),
+        _ if matches!(default, ContextSource::Session) => session.map(|_| default),
+        _ => Ok(default),
+    }
+}
+
+/// The client of one build.
+struct Client {
+    owner: Owner,
+    session: Session,
+    /// The sessions of directories that several targets of bake use.
+    shared: BTreeMap<String, Session>,
+    aliases: BTreeMap<String, String>,
+    project: Vec<String>,
+    contexts: Arc<ContextCache>,
+}
+
+impl Client {
+    /// Returns the session of a directory, and its name there.
+    fn locate<'a>(&'a self, directory: &'a str) -> (&'a Session, &'a str) {
+        let name = self.aliases.get(directory).map_or(directory, String::as_str);
+        (self.shared.get(name).unwrap_or(&self.session), name)
+    }
+}
+
+#[async_trait]
+impl builder::Session for Client {
+    async fn directory(&self, name: &str, filter: &FileFilter) -> Result<ClientDirectory, SessionError> {
+        let (session, name) = self.locate(name);
+        let mut lease = self.contexts.lease(ContextKey {
+            owner: self.owner.clone(),
+            shared_key: session.shared_key.clone(),
+            project: self.project.clone(),
+            directory: name.to_owned(),
+        });
+        let abort = CancellationToken::new();
+        let connection = session.read_directory(name, filter, abort.clone());
+        let _abort = abort.drop_guard();
+        // In a task, so that the copy of a canceled build is removed after the last write to it.
+        let transfer = tokio::spawn(async move {
+            let copy = file_sync::mirror(&lease.path(), file_sync::Limits::default(), connection).await?;
+            lease.complete(copy.size_bytes);
+            Ok::<_, Error>(ClientDirectory {
+                path: copy.path,
+                transferred_bytes: copy.transferred_bytes,
+                guard: Box::new(lease),
+            })
+        });
+        Ok(transfer.await.map_err(Error::from)??)
+    }
+
+    async fn read_files(
+        &self,
+        directory: &str,
+        paths: &[&str],
+    ) -> Result<Vec<Option<Vec<u8>>>, SessionError> {
+        let (session, name) = self.locate(directory);
+        let filter = FileFilter {
+            exclude_patterns: Vec::new(),
+            follow_paths: paths.iter().map(ToString::to_string).collect(),
+        };
+        let connection = session.read_directory(name, &filter, CancellationToken::new());
+        Ok(file_sync::read_files(paths, FILE_BYTES_MAX, connection).await.map_err(Error::from)?)
+    }
+
+    async fn secret(&self, id: &str) -> Result<Option<Vec<u8>>, SessionError> {
+        Ok(self.session.secret(id).await?)
+    }
+
+    async fn has_ssh_agent(&self, id: &str) -> Result<bool, SessionError> {
+        Ok(self.session.has_ssh_agent(id).await?)
+    }
+
+    async fn forward_ssh_agent(&self, id: &str, connection: UnixStream) -> Result<(), SessionError> {
+        self.session.forward_ssh_agent(id, connection).await.map_err(|error| SessionError(error.into()))
+    }
+
+    async fn credentials(&self, registry: &str) -> Result<Option<Auth>, SessionError> {
+        Ok(self.session.credentials(registry).await?)
+    }
+}
