@@ -24,6 +24,8 @@ fn restricted_listeners_serve_no_changes_no_files_and_no_keys() {
         ("GET", "/images/drover/whoami/get"),
         ("GET", "/drover/volumes/data/export"),
         ("GET", "/swarm/unlockkey"),
+        ("POST", "/grpc"),
+        ("POST", "/session"),
     ] {
         assert_eq!(status(&read_only, method, path), "403", "{method} {path}");
         assert_eq!(status(&metrics, method, path), "404", "{method} {path}");

@@ -1,8 +1,12 @@
 """Images: builds, archives and the registry of the cluster."""
 
+import base64
 import io
+import json
 import tempfile
+from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 from docker.errors import BuildError, ImageNotFound
 
@@ -43,6 +47,29 @@ class Images(TestCase):
         self.assertTrue(manager.df()["BuildCacheUsage"]["TotalCount"])
         manager.api.prune_builds()
         self.assertEqual(manager.df()["BuildCacheUsage"]["TotalCount"], 0)
+
+    def test_build_of_version_2_has_traces_and_can_be_canceled(self) -> None:
+        def build(command: str) -> Iterator[dict[str, Any]]:
+            context = pack({"Dockerfile": f"FROM {IMAGE}\nRUN {command}\n".encode()})
+            url = f"{manager.api.base_url}/build?version=2&buildid=b1&t=traced:1"
+            return map(json.loads, filter(None, manager.api.post(url, data=context, stream=True).iter_lines()))
+
+        *traces, last = build("echo answer $((6 * 7))")
+        self.addCleanup(manager.images.remove, "traced:1")
+        self.assertEqual({trace["id"] for trace in traces}, {"moby.buildkit.trace"})
+        self.assertIn(b"answer 42", b"".join(base64.b64decode(trace["aux"]) for trace in traces))
+        self.assertEqual(last, {"id": "moby.image.id", "aux": {"ID": manager.images.get("traced:1").id}})
+
+        running = build("sleep 1000")
+        manager.api.post(f"{manager.api.base_url}/build/cancel?id=b1").raise_for_status()
+        self.assertEqual(list(running)[-1]["error"], "the build was canceled")
+
+    def test_connections_of_buildkit_are_upgraded(self) -> None:
+        headers = {"Connection": "Upgrade", "Upgrade": "h2c", "X-Docker-Expose-Session-Uuid": "s1"}
+        for url in (f"{manager.api.base_url}/grpc", f"{manager.api.base_url}/session"):
+            self.assertEqual(manager.api.post(url).status_code, 400)
+            with manager.api.post(url, headers=headers, stream=True) as response:
+                self.assertEqual((response.status_code, response.headers["Upgrade"]), (101, "h2c"))
 
     def test_failed_build_names_the_step(self) -> None:
         with self.assertRaisesRegex(BuildError, "exit 7.*7"):

@@ -37,7 +37,7 @@ use volume::Volumes;
 use crate::audit::AuditLog;
 use crate::backup_schedule::BackupSchedule;
 use crate::config::{Config, LOCK_FILE, Listen};
-use crate::engine::Engine;
+use crate::engine::{BuildHost, Engine};
 use crate::listeners::{Listeners, SocketStore};
 use crate::reexec::{self, InheritedState, Reexec};
 use crate::registry::{self, NodeRegistry};
@@ -313,6 +313,11 @@ async fn assemble(
     let collector = Arc::new(collector.context("open the record of services' images")?);
     names.resume().await;
     let builder = Builder::new(engine.clone(), images.clone(), config.data_root.join("build")).await;
+    let gateway = config.dns.defaults.host_gateway.first().copied();
+    let build_host =
+        BuildHost { id: id.clone(), network: network.clone(), gateway, image_gc: collector.clone() };
+    let copies = config.data_root.join("build/context-cache");
+    let buildkit = buildkit_server::Server::new(builder, images.clone(), Box::new(build_host), copies);
     let managers = watch::Sender::default();
     let registry = NodeRegistry::open(config, &id, managers.subscribe(), content_exchange.clone()).await;
     let mut content_providers: Vec<Box<dyn ContentProvider>> = vec![Box::new(images.clone())];
@@ -344,7 +349,7 @@ async fn assemble(
         missing_addresses: MissingAddresses::default(),
         network_settings: config.networks.settings.clone(),
         images,
-        builder,
+        buildkit,
         engine,
         image_gc: collector,
         updater: reexec::updater(config)?,

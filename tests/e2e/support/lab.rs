@@ -94,6 +94,8 @@ impl Lab {
 
     pub fn command_on(&self, host: &str, argv: &[&str]) -> Command {
         let mut command = self.lab_command("exec");
+        // The default builder depends on the version and the plugins of the machine's docker; see `clients`.
+        command.env("DOCKER_BUILDKIT", "0");
         command.args([host, "--"]).args(argv);
         command
     }

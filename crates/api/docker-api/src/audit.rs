@@ -7,6 +7,7 @@ use authorization::Principal;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
+use buildkit_server::{AuditEnd, Owner};
 use engine_json::{AuditRecord, ErrorBody, Time};
 use futures_util::{StreamExt, stream};
 use http::{Method, StatusCode, Uri};
@@ -58,6 +59,15 @@ impl Client {
         if let Self::User(user) = self { Some(&user.principal) } else { None }
     }
 
+    /// Returns the owner of the client's builds.
+    pub fn owner(&self) -> Owner {
+        match self {
+            Self::Process(credentials, _) => Owner::Local(credentials.uid()),
+            Self::User(user) => Owner::Certificate(user.principal.certificate_digest.clone()),
+            Self::Remote(_) | Self::Unknown => Owner::Anonymous,
+        }
+    }
+
     /// Returns the name of the user, and the process or the address.
     fn describe(&self) -> (String, String) {
         match self {
@@ -68,6 +78,32 @@ impl Client {
             Self::User(user) => (user.principal.name.clone(), user.address.to_string()),
             Self::Unknown => (String::new(), String::new()),
         }
+    }
+}
+
+/// Records the gRPC calls of a client.
+pub(crate) struct CallLog {
+    pub backend: Arc<dyn Backend>,
+    pub client: Arc<Client>,
+}
+
+impl buildkit_server::AuditLog for CallLog {
+    fn record_start(&self, action: &'static str, object: String) -> AuditEnd {
+        let (user, source) = self.client.describe();
+        let record = AuditRecord {
+            time: Time::now(),
+            user,
+            source,
+            action: action.to_owned(),
+            object,
+            ..AuditRecord::default()
+        };
+        let (id, backend) = (self.backend.record_start(&record), self.backend.clone());
+        Box::new(move |error| {
+            let error = error.map(buildkit_server::Error::message).unwrap_or_default();
+            // As for `POST /build`, whose error follows its status.
+            backend.record_end(id, &AuditRecord { status: StatusCode::OK.as_u16(), error, ..record });
+        })
     }
 }
 
@@ -98,6 +134,7 @@ fn describe(method: &Method, route: Option<&MatchedRoute<'_>>, uri: &Uri) -> (St
     let last = segments.pop_if(|last| !last.starts_with('{'));
     let (kind, verb) = match (first, last) {
         ("build", None) => ("image", "build"),
+        ("grpc" | "session", None) => ("build", "connect"),
         ("commit", None) => ("container", "commit"),
         _ if method == Method::DELETE => (first, "remove"),
         // `docker cp` transfers an archive.
@@ -126,6 +163,7 @@ fn object_in_query(pattern: &str, uri: &Uri) -> String {
         "/images/create" => &["fromImage", "repo", "tag"],
         "/images/get" => &["names"],
         "/build" => &["t"],
+        "/build/cancel" => &["id"],
         "/commit" => &["container"],
         _ => return String::new(),
     };

@@ -91,6 +91,29 @@ impl Hijack {
         Ok(upgraded_response(RAW_STREAM))
     }
 
+    /// Responds, and hands the connection to a client or server of HTTP/2.
+    pub fn into_http2<F, E>(self, serve: impl FnOnce(Connection) -> F + Send + 'static) -> RouteResult
+    where
+        F: Future<Output = Result<(), E>> + Send,
+        E: std::fmt::Debug,
+    {
+        let Some((upgrade, upgrade_task)) = self.upgrade else {
+            return Err(ApiError::bad_request(
+                "the request needs the headers `Connection: Upgrade` and `Upgrade: h2c`",
+            ));
+        };
+        upgrade_task.set(Box::pin(async move {
+            let Ok(connection) = upgrade.await else { return };
+            if let Err(error) = serve(Box::new(TokioIo::new(connection))).await {
+                tracing::debug!(?error, "an upgraded HTTP/2 connection was aborted");
+            }
+        }));
+        let mut response = respond::bare(StatusCode::SWITCHING_PROTOCOLS);
+        response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("Upgrade"));
+        response.headers_mut().insert(header::UPGRADE, HeaderValue::from_static("h2c"));
+        Ok(response)
+    }
+
     /// Responds, and connects the client to a process: in both directions after an upgrade. Without one, the client
     /// only gets the output, as the body of a plain response.
     pub fn into_response(self, session: Session) -> Response {

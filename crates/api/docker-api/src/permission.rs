@@ -23,6 +23,8 @@ pub(crate) enum Permission {
     Administer,
     /// Reads what only administrators need, without files and keys.
     Inspect,
+    /// Opens a connection of BuildKit's protocol. Its builds and prunings are recorded, instead of the request.
+    ConnectBuilder,
 }
 
 /// The type of a response that every role gets.
@@ -55,7 +57,7 @@ impl Permission {
             | Self::QueryTask
             | Self::CreateExec
             | Self::AccessExec => UserRole::Deploy,
-            Self::Administer | Self::Inspect => UserRole::Admin,
+            Self::Administer | Self::Inspect | Self::ConnectBuilder => UserRole::Admin,
         }
     }
 
@@ -63,7 +65,12 @@ impl Permission {
     pub fn is_recorded(self) -> bool {
         match self {
             Self::Write | Self::AccessTask | Self::CreateExec | Self::Administer => true,
-            Self::Read(_) | Self::Validate | Self::QueryTask | Self::AccessExec | Self::Inspect => false,
+            Self::Read(_)
+            | Self::Validate
+            | Self::QueryTask
+            | Self::AccessExec
+            | Self::Inspect
+            | Self::ConnectBuilder => false,
         }
     }
 }

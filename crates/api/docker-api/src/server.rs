@@ -242,6 +242,7 @@ async fn serve_requests(Accepted { stream, client, disconnect }: Accepted, api: 
     let service = hyper::service::service_fn(move |mut request: http::Request<hyper::body::Incoming>| {
         let (api, client) = (api.clone(), client.clone());
         request.extensions_mut().insert(handler_upgrade_task.clone());
+        request.extensions_mut().insert(client.clone());
         async move {
             let (parts, body) = request.into_parts();
             let body = SharedBody::new(body);

@@ -6,7 +6,10 @@ paths:
       parameters:
         - {name: t, in: query, schema: {type: array, items: {type: string}}, description: Names of the image.}
         - {name: dockerfile, in: query, schema: {type: string}, description: The path of the Dockerfile in the context.}
-        - {name: remote, in: query, schema: {type: string}, description: 'The URL of the context, instead of the body.'}
+        - name: remote
+          in: query
+          schema: {type: string}
+          description: The context instead of the body. A URL, `client-session` or `upload-request`.
         - {name: target, in: query, schema: {type: string}, description: The stage to build.}
         - {name: buildargs, in: query, schema: {type: string}, description: 'Values of `ARG`, as a JSON object.'}
         - {name: labels, in: query, schema: {type: string}, description: 'Labels, as a JSON object.'}
@@ -36,7 +39,26 @@ paths:
           in: query
           schema: {type: string}
           description: Resource limits, as a JSON array of `Ulimit`.
-        - {name: version, in: query, schema: {type: string}, description: '`2`, the protocol of BuildKit, is refused.'}
+        - {name: version, in: query, schema: {type: string}, description: '`2` selects the progress records of BuildKit.'}
+        - {name: session, in: query, schema: {type: string}, description: 'The id of a session, for files and secrets.'}
+        - name: buildid
+          in: query
+          schema: {type: string}
+          description: An id for `POST /build/cancel`. With `upload-request:ID`, the body is the context of that build.
+        - name: outputs
+          in: query
+          schema: {type: string}
+          description: A JSON array of `Type` (`moby`, `local`, `tar`, `cacheonly`) and `Attrs`. Files go to the session.
+        - name: frontendattrs
+          in: query
+          x-drover-extension: true
+          schema: {type: string}
+          description: Options of BuildKit's frontend `dockerfile.v0`, such as `context:NAME`, as a JSON object.
+        - name: allow
+          in: query
+          x-drover-extension: true
+          schema: {type: array, items: {type: string}}
+          description: The entitlement `network.host`, for `RUN --network=host`.
         - name: X-Registry-Config
           in: header
           schema: {type: string}
@@ -46,6 +68,39 @@ paths:
         '200':
           description: Progress records, one per line. A record with `error` means that the operation failed.
           content: {application/json: {schema: {$ref: '#/components/schemas/Progress'}}}
+
+  /build/cancel:
+    post:
+      operationId: cancelBuild
+      summary: Cancel a build of the same user
+      parameters:
+        - {name: id, in: query, required: true, schema: {type: string}, description: Its `buildid`.}
+      responses:
+        '200': {description: 'The build is canceled, or had ended.'}
+
+  /grpc:
+    post:
+      operationId: connectBuilder
+      summary: Open a connection to the gRPC services of BuildKit
+      responses:
+        '101': {description: 'With `Upgrade: h2c`, the connection carries HTTP/2, with the daemon as the server.'}
+
+  /session:
+    post:
+      operationId: openSession
+      summary: Offer files, secrets, SSH agents and credentials to the builds of the same user
+      parameters:
+        - name: X-Docker-Expose-Session-Uuid
+          in: header
+          required: true
+          schema: {type: string}
+          description: A random id, by which builds name the session.
+        - name: X-Docker-Expose-Session-Sharedkey
+          in: header
+          schema: {type: string}
+          description: The key under which the daemon keeps the files, to transfer only changes the next time.
+      responses:
+        '101': {description: 'With `Upgrade: h2c`, the connection carries HTTP/2, with the daemon as the client.'}
 
   /build/prune:
     post:
@@ -99,8 +154,8 @@ components:
         errorDetail: {$ref: '#/components/schemas/ErrorDetail', description: The error; only in the last record.}
         error: {type: string, description: The message of the error.}
         aux:
-          anyOf: [{$ref: '#/components/schemas/Built'}, {$ref: '#/components/schemas/Pushed'}]
-          description: Data for programs, such as the result of a push; it is not shown to users.
+          anyOf: [{$ref: '#/components/schemas/Built'}, {$ref: '#/components/schemas/Pushed'}, {type: string}]
+          description: Data for programs, such as the result of a push, or BuildKit's `StatusResponse` in base64.
 
     Built:
       type: object

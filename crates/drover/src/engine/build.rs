@@ -1,58 +1,73 @@
 //! Builds for the Engine API.
 
 use std::collections::VecDeque;
+use std::net::IpAddr;
+use std::sync::Arc;
 
 use async_trait::async_trait;
-use builder::{BuildRequest, Output};
-use container_json::BuildCachePruned;
+use builder::{Output, Protocol};
+use buildkit_server::{BuildRecord, CacheKind, CacheRecord, HttpBuild, PruneOptions, Server};
+use container_json::{BuildCache, BuildCachePruned};
 use docker_api::ApiError;
 use docker_api::backend::{Builds, ByteStream, ProgressStream};
 use engine::CommitOptions;
 use engine_json as json;
 use futures_util::{StreamExt, stream};
-use tokio::sync::mpsc;
+use network::{Bridge, Network};
+use task_runtime::image_gc::ImageGc;
 use tokio_stream::wrappers::ReceiverStream;
-use tokio_util::io::StreamReader;
 
 use super::Engine;
-use super::image::{image_error, progress};
+use super::image::progress;
 
-/// Capacity of the channel of output.
-const OUTPUT_CHANNEL_CAPACITY: usize = 64;
 /// Limit for the output that a quiet build keeps until it has failed.
 const QUIET_RECORDS_MAX: usize = 10_000;
+
+/// The parts of the daemon that the BuildKit server uses.
+pub struct BuildHost {
+    pub id: String,
+    pub network: Network,
+    /// The setting `host-gateway-ip`.
+    pub gateway: Option<IpAddr>,
+    pub image_gc: Arc<ImageGc>,
+}
+
+impl buildkit_server::Host for BuildHost {
+    fn id(&self) -> String {
+        self.id.clone()
+    }
+
+    fn gateway(&self) -> IpAddr {
+        self.gateway.unwrap_or_else(|| self.network.address_on(Bridge::Open).address().into())
+    }
+
+    fn collect_garbage(&self) {
+        self.image_gc.trigger();
+    }
+}
 
 #[async_trait]
 impl Builds for Engine {
     async fn build_image(
         &self,
-        request: BuildRequest,
+        build: HttpBuild,
         context: ByteStream,
         is_quiet: bool,
     ) -> Result<ProgressStream, ApiError> {
-        let (sender, output) = mpsc::channel(OUTPUT_CHANNEL_CAPACITY);
-        let (failed, failure) = mpsc::channel(1);
-        let (builder, image_gc) = (self.builder.clone(), self.image_gc.clone());
-        // Ends with the build, or when the client is gone.
-        tokio::spawn(async move {
-            if let Err(error) = builder.build(request, StreamReader::new(context), sender).await {
-                let _gone = failed.send(error).await;
-            }
-            image_gc.trigger();
-        });
-        let mut output = ReceiverStream::new(output).map(to_progress);
-        let last = ReceiverStream::new(failure).map(|error| failure_record(&error));
+        let protocol = build.request.protocol;
+        let mut records = ReceiverStream::new(self.buildkit.build(build, context).await?);
         if is_quiet {
-            return Ok(quiet(output.chain(last).boxed()));
+            return Ok(quiet(records.map(to_progress).boxed(), protocol));
         }
         // A request that fails before it begins has an error response.
-        match output.next().await {
-            Some(first) => Ok(stream::iter([first]).chain(output).chain(last).boxed()),
-            None => match last.boxed().next().await {
-                Some(record) => Err(ApiError::bad_request(record.error)),
-                None => Ok(stream::empty().boxed()),
-            },
+        match records.next().await {
+            Some(BuildRecord::Failed(error)) => Err(ApiError::bad_request(error.message())),
+            first => Ok(stream::iter(first).chain(records).map(to_progress).boxed()),
         }
+    }
+
+    fn buildkit(&self) -> Result<Arc<Server>, ApiError> {
+        Ok(self.buildkit.clone())
     }
 
     async fn commit(&self, container: &str, options: CommitOptions) -> Result<String, ApiError> {
@@ -68,28 +83,50 @@ impl Builds for Engine {
         // Without a filter, nothing was used recently enough to be kept.
         let used_ms_min =
             until.map_or(u64::MAX, |until| u64::try_from(until.nanoseconds() / 1_000_000).unwrap_or(0));
-        let cutoff = if kept_bytes > 0 { self.images.build_cache_cutoff(kept_bytes) } else { u64::MAX };
-        let used_ms_min = used_ms_min.min(cutoff);
-        let reclaimed =
-            self.images.prune_build_cache(used_ms_min).await.map_err(|error| image_error(&error))?;
-        let mounts = self.builder.prune_cache_mounts(used_ms_min).await;
-        let mounts = mounts.map_err(|error| ApiError::internal(error.message()))?;
-        Ok(BuildCachePruned { caches_deleted: Vec::new(), space_reclaimed: reclaimed + mounts })
+        let removed = self
+            .buildkit
+            .prune(PruneOptions { kinds: CacheKind::ALL.to_vec(), used_ms_min, kept_bytes })
+            .await?;
+        let space_reclaimed = removed.iter().map(|record| record.size_bytes).sum();
+        Ok(BuildCachePruned { caches_deleted: Vec::new(), space_reclaimed })
     }
 }
 
-fn to_progress(output: Output) -> json::Progress {
-    match output {
-        Output::Text(text) => json::Progress::stream(text),
-        Output::Pull(line) => progress(line),
-        Output::Image(id) => {
-            let built = json::Built { id: id.to_string() };
-            json::Progress { aux: Some(json::Aux::Built(built)), ..json::Progress::default() }
-        }
+impl Engine {
+    /// Returns the build cache for `system df`.
+    pub(super) async fn build_cache_usage(&self) -> Result<Vec<BuildCache>, ApiError> {
+        let convert =
+            |CacheRecord { id, kind, description, size_bytes, used_ms, usage_count, is_in_use }| BuildCache {
+                id,
+                kind: kind.as_str().to_owned(),
+                description,
+                in_use: is_in_use,
+                size: size_bytes.cast_signed(),
+                created_at: used_ms
+                    .map(|ms| json::Time::from_nanoseconds(ms.cast_signed().saturating_mul(1_000_000)))
+                    .unwrap_or_default(),
+                usage_count: usage_count.cast_signed(),
+                shared: false,
+            };
+        Ok(self.buildkit.cache_records().await?.into_iter().map(convert).collect())
     }
 }
 
-fn failure_record(error: &builder::Error) -> json::Progress {
+fn to_progress(record: BuildRecord) -> json::Progress {
+    let aux =
+        |id: &str, aux| json::Progress { id: id.to_owned(), aux: Some(aux), ..json::Progress::default() };
+    let built = |id: ::image::Digest| json::Aux::Built(json::Built { id: id.to_string() });
+    match record {
+        BuildRecord::Classic(Output::Text(text)) => json::Progress::stream(text),
+        BuildRecord::Classic(Output::Pull(line)) => progress(line),
+        BuildRecord::Classic(Output::Image(id)) => aux("", built(id)),
+        BuildRecord::Trace(status) => aux("moby.buildkit.trace", json::Aux::Trace(status)),
+        BuildRecord::Image(id) => aux("moby.image.id", built(id)),
+        BuildRecord::Failed(error) => failure_record(&error),
+    }
+}
+
+fn failure_record(error: &buildkit_server::Error) -> json::Progress {
     let mut record = json::Progress::error(error.message());
     if let Some(detail) = &mut record.error_detail {
         detail.code = error.exit_code().map_or(0, i64::from);
@@ -98,7 +135,7 @@ fn failure_record(error: &builder::Error) -> json::Progress {
 }
 
 /// Replaces the output of a build with the ID of the image. A failed build has its latest output.
-fn quiet(mut records: ProgressStream) -> ProgressStream {
+fn quiet(mut records: ProgressStream, protocol: Protocol) -> ProgressStream {
     let result = async move {
         let mut output = VecDeque::new();
         while let Some(record) = records.next().await {
@@ -106,14 +143,15 @@ fn quiet(mut records: ProgressStream) -> ProgressStream {
                 let id = json::Progress::stream(format!("{}\n", built.id));
                 // The rest has to be read, as the build ends with its reader.
                 while records.next().await.is_some() {}
-                return VecDeque::from([id]);
+                return (protocol == Protocol::BuildKit).then_some(record).into_iter().chain([id]).collect();
             }
             if output.len() == QUIET_RECORDS_MAX {
                 output.pop_front();
             }
             output.push_back(record);
         }
-        output
+        // A build that only exports files has no ID.
+        if output.back().is_some_and(|last| last.error_detail.is_some()) { output } else { VecDeque::new() }
     };
     stream::once(result).flat_map(stream::iter).boxed()
 }

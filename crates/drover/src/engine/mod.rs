@@ -17,7 +17,6 @@ mod volume;
 use std::sync::Arc;
 
 use ::image::ImageStore;
-use builder::Builder;
 use cluster_monitoring::StateHistory;
 use docker_api::backend::ContainerEngine;
 use docker_api::{ApiError, Backend, Status};
@@ -30,6 +29,7 @@ use task_runtime::image_gc::ImageGc;
 use crate::audit::AuditLog;
 use crate::backup_schedule::BackupSchedule;
 use crate::tcp_endpoint::MissingAddresses;
+pub use build::BuildHost;
 
 /// The operations of this host, for the Engine API.
 pub struct Engine {
@@ -42,7 +42,7 @@ pub struct Engine {
     pub missing_addresses: MissingAddresses,
     pub network_settings: ::network::Settings,
     pub images: ImageStore,
-    pub builder: Builder,
+    pub buildkit: Arc<buildkit_server::Server>,
     /// Containers with their networks and volumes.
     pub engine: engine::Engine,
     pub image_gc: Arc<ImageGc>,

@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use container_config::spec::LOG_DRIVERS;
-use container_json::{BuildCache, DiskUsage};
+use container_json::DiskUsage;
 use docker_api::ApiError;
 use docker_api::backend::{DiskUsageRequest, System};
 use engine::DiskUsageQuery;
@@ -141,7 +141,7 @@ impl System for Engine {
                 true => Some(self.engine.volumes_list(DiskUsageQuery::Compute).await?),
                 false => None,
             },
-            build_cache: build_cache.then(|| build_cache_usage(self.images.build_cache_usage())),
+            build_cache: if build_cache { Some(self.build_cache_usage().await?) } else { None },
         })
     }
 
@@ -174,16 +174,4 @@ fn architecture() -> &'static str {
         "aarch64" => "arm64",
         other => other,
     }
-}
-
-/// Returns the cache as one record, because its steps share layers.
-fn build_cache_usage(usage: ::image::BuildCacheUsage) -> Vec<BuildCache> {
-    if usage.steps == 0 {
-        return Vec::new();
-    }
-    let size = i64::try_from(usage.size_bytes).unwrap_or(i64::MAX);
-    let usage_count = i64::try_from(usage.steps).unwrap_or(i64::MAX);
-    let (id, kind, description) =
-        ("build-cache".to_owned(), "regular".to_owned(), "all build steps".to_owned());
-    vec![BuildCache { id, kind, description, size, usage_count, ..BuildCache::default() }]
 }

@@ -74,7 +74,6 @@ const DISK_QUOTA: &str = "the root file system of a container has no size limit"
 const OUTPUT: &str = "the daemon sets it; choose addresses in IPAMConfig";
 const FIXED: &str = "it cannot be changed after a container was created";
 const NOT_OF_IMAGES: &str = "images do not have it";
-const BUILDKIT: &str = "it belongs to the protocol of BuildKit";
 const STEP_CONTAINERS: &str = "the containers of steps are always removed";
 const NO_INTERMEDIATE_IMAGES: &str = "builds leave no intermediate images";
 const CLUSTER_VOLUMES: &str = "a volume belongs to its host";
@@ -242,8 +241,6 @@ impl RequestBody for UserCreate {}
 const PARAMETERS: &[(&str, &str, &str)] = &[
     ("/build", "rm", STEP_CONTAINERS),
     ("/build", "forcerm", STEP_CONTAINERS),
-    ("/build", "session", BUILDKIT),
-    ("/build", "buildid", BUILDKIT),
     ("/build/prune", "all", "every unused step is removed"),
     ("/images/json", "all", NO_INTERMEDIATE_IMAGES),
     ("/images/json", "digests", "digests are always listed"),

@@ -2,16 +2,20 @@
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
+use std::sync::Arc;
 
+use axum::Extension;
 use axum::body::Body;
-use builder::{Auth, BuildRequest, NoCache, Reference};
+use builder::{Auth, BuildRequest, NoCache, Protocol, Reference};
+use buildkit_server::HttpBuild;
 use container_json::{BuildCachePruned, Committed, Resources};
 use engine::CommitOptions;
 use engine_json::{RegistryAuth, Ulimit};
 use http::{HeaderMap, StatusCode};
-use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::de::DeserializeOwned;
 
 use super::route_table::Routes;
+use crate::audit::Client;
 use crate::error::ApiError;
 use crate::permission::Permission;
 use crate::request::{App, OptionalJson, Query, RouteResult, body_stream};
@@ -28,22 +32,34 @@ pub(super) fn routes() -> Routes {
         .post(Permission::Administer, "/commit", commit)
 }
 
-async fn build(app: App, query: Query, headers: HeaderMap, body: Body) -> RouteResult {
+async fn build(
+    app: App,
+    Extension(client): Extension<Arc<Client>>,
+    query: Query,
+    headers: HeaderMap,
+    body: Body,
+) -> RouteResult {
     refuse_unsupported(&query)?;
-    let request = build_request(&query, &headers)?;
-    let progress = app.backend.build_image(request, body_stream(body), query.flag("q")).await?;
+    let build = HttpBuild {
+        owner: client.owner(),
+        request: build_request(&query, &headers)?,
+        build_id: query.text("buildid").to_owned(),
+        session_id: query.text("session").to_owned(),
+        outputs: query.json::<Option<_>>("outputs")?.unwrap_or_default(),
+        frontend_options: query.json::<Option<_>>("frontendattrs")?.unwrap_or_default(),
+        entitlements: query.all("allow").to_vec(),
+    };
+    let progress = app.backend.build_image(build, body_stream(body), query.flag("q")).await?;
     Ok(respond::progress(progress))
 }
 
 fn refuse_unsupported(query: &Query) -> Result<(), ApiError> {
-    let has_outputs = query.json::<Option<Vec<IgnoredAny>>>("outputs")?.is_some_and(|list| !list.is_empty());
     let refusals = [
         (
-            !matches!(query.text("version"), "" | "1"),
-            "BuildKit's protocol is not supported: set DOCKER_BUILDKIT=0 to build without it",
+            !matches!(query.text("version"), "" | "1" | "2"),
+            "this version of the builder is not supported: use 1 or 2",
         ),
         (query.flag("squash"), "squash is not supported: copy the files into a last stage FROM scratch"),
-        (has_outputs, "outputs is not supported: build an image, and use save or export"),
         (!query.text("securityopt").is_empty(), "securityopt is not supported in builds"),
         (
             !matches!(query.text("isolation"), "" | "default"),
@@ -63,6 +79,7 @@ fn build_request(query: &Query, headers: &HeaderMap) -> Result<BuildRequest, Api
     let build_args: Option<BTreeMap<String, Option<String>>> = query.json("buildargs")?;
     let ulimits: Option<Vec<Ulimit>> = query.json("ulimits")?;
     Ok(BuildRequest {
+        protocol: if query.text("version") == "2" { Protocol::BuildKit } else { Protocol::Classic },
         remote: query.text("remote").to_owned(),
         dockerfile: query.text("dockerfile").to_owned(),
         names: references(query.all("t"))?,

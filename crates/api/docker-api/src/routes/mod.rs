@@ -5,6 +5,7 @@ mod attach;
 mod backup;
 mod binary;
 mod build;
+mod buildkit;
 mod cluster_events;
 mod cluster_volumes;
 mod container;
@@ -92,6 +93,7 @@ fn all() -> Routes {
         .merge(image_list::routes())
         .merge(image::routes())
         .merge(build::routes())
+        .merge(buildkit::routes())
         .merge(container_list::routes())
         .merge(container::routes())
         .merge(container_logs::routes())

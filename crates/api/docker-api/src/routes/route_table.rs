@@ -202,7 +202,8 @@ mod tests {
                 | Permission::Validate
                 | Permission::Write
                 | Permission::Administer
-                | Permission::Inspect => "/",
+                | Permission::Inspect
+                | Permission::ConnectBuilder => "/",
             };
 
             assert!(pattern.starts_with(prefix), "{pattern}");

@@ -13,16 +13,12 @@ const CHECKPOINTS: &str = "checkpoints are not supported";
 const CLUSTER_VOLUMES: &str = "cluster volumes are not supported: a volume belongs to its host";
 const PLUGINS: &str = "plugins are not supported";
 const SEARCH: &str = "searching registries is not supported";
-const BUILDKIT: &str = "BuildKit's protocol is not supported: set DOCKER_BUILDKIT=0 to build without it";
 
 /// Rejected requests: method, path with `*` for one segment, reason.
 pub(super) const REFUSED: &[(Method, &str, &str)] = &[
     (Method::GET, "/containers/*/checkpoints", CHECKPOINTS),
     (Method::POST, "/containers/*/checkpoints", CHECKPOINTS),
     (Method::DELETE, "/containers/*/checkpoints/*", CHECKPOINTS),
-    (Method::POST, "/build/cancel", BUILDKIT),
-    (Method::POST, "/session", BUILDKIT),
-    (Method::POST, "/grpc", BUILDKIT),
     (Method::GET, "/images/search", SEARCH),
     (Method::PUT, "/volumes/*", CLUSTER_VOLUMES),
     (Method::GET, "/plugins/*", PLUGINS),
@@ -87,7 +83,7 @@ mod tests {
         let status = |method: Method, path: &str| no_route_error(&method, path).status;
 
         assert_eq!(status(Method::GET, "/containers/abc/checkpoints"), Status::NotImplemented);
-        assert_eq!(status(Method::POST, "/session"), Status::NotImplemented);
+        assert_eq!(status(Method::GET, "/images/search"), Status::NotImplemented);
         assert_eq!(status(Method::PUT, "/volumes/abc"), Status::NotImplemented);
         assert_eq!(status(Method::PUT, "/session"), Status::NotFound);
         assert_eq!(status(Method::PUT, "/volumes/"), Status::NotFound);

@@ -91,7 +91,7 @@ impl Api {
                 }
                 Ok(request)
             }
-            Permission::Administer | Permission::Inspect => {
+            Permission::Administer | Permission::Inspect | Permission::ConnectBuilder => {
                 Ok(authorize(view, user, Operation::Administer("needs the role admin")).map(|()| request)?)
             }
         }

@@ -213,11 +213,10 @@ async fn managers_alone_answer_for_the_cluster() {
 async fn what_is_not_supported_is_refused_by_name_or_empty() {
     let host = Host::manager().await;
 
-    let session = host.post("/v1.54/session", &json!({})).await.error();
-    let build = host.post("/v1.54/build?version=2", &json!({})).await.error();
+    let (status, message) = host.post("/build?version=3", &json!({})).await.error();
 
-    assert_eq!((session.0, build.0), (501, 501));
-    assert!(session.1.contains("DOCKER_BUILDKIT=0") && build.1.contains("DOCKER_BUILDKIT=0"), "{}", build.1);
+    assert_eq!(status, 501);
+    assert!(message.contains("use 1 or 2"), "{message}");
     assert_eq!(host.get("/plugins").await.json(), json!([]));
     assert_eq!(host.get("/secrets").await.json(), json!([]));
     assert_eq!(host.get("/configs").await.json(), json!([]));

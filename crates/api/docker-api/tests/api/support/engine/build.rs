@@ -1,7 +1,10 @@
 //! Fake builds.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use builder::BuildRequest;
+use buildkit_server::{HttpBuild, Server};
 use container_json::BuildCachePruned;
 use docker_api::ApiError;
 use docker_api::backend::{Builds, ByteStream, ProgressStream};
@@ -15,7 +18,7 @@ use super::{FakeEngine, drain};
 impl Builds for FakeEngine {
     async fn build_image(
         &self,
-        request: BuildRequest,
+        HttpBuild { request, .. }: HttpBuild,
         context: ByteStream,
         is_quiet: bool,
     ) -> Result<ProgressStream, ApiError> {
@@ -31,6 +34,10 @@ impl Builds for FakeEngine {
         let built = json::Built { id: "sha256:ab".to_owned() };
         let last = json::Progress { aux: Some(json::Aux::Built(built)), ..json::Progress::default() };
         Ok(stream::iter([json::Progress::stream("Step 1/1 : FROM a\n"), last]).boxed())
+    }
+
+    fn buildkit(&self) -> Result<Arc<Server>, ApiError> {
+        Err(ApiError::not_supported("the fake engine has no builder"))
     }
 
     async fn commit(&self, container: &str, options: CommitOptions) -> Result<String, ApiError> {

@@ -1,0 +1,68 @@
+//! The connections of BuildKit's protocol. Like `POST /build`, they concern the host that receives them.
+
+use std::sync::Arc;
+
+use axum::Extension;
+use buildkit_server::{Error, SessionHeaders};
+use http::HeaderMap;
+
+use super::route_table::Routes;
+use crate::audit::{CallLog, Client};
+use crate::error::{ApiError, Status};
+use crate::hijack::Hijack;
+use crate::permission::Permission;
+use crate::request::{App, Query, RouteResult};
+use crate::respond;
+
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .post(Permission::ConnectBuilder, "/grpc", control)
+        .post(Permission::ConnectBuilder, "/session", session)
+        .post(Permission::Administer, "/build/cancel", cancel)
+}
+
+async fn control(app: App, Extension(client): Extension<Arc<Client>>, hijack: Hijack) -> RouteResult {
+    let (server, owner) = (app.backend.buildkit()?, client.owner());
+    let audit_log = Arc::new(CallLog { backend: app.backend, client });
+    hijack.into_http2(|connection| server.serve_control(connection, owner, audit_log))
+}
+
+async fn session(
+    app: App,
+    Extension(client): Extension<Arc<Client>>,
+    headers: HeaderMap,
+    hijack: Hijack,
+) -> RouteResult {
+    let (headers, server) = (SessionHeaders::parse(&headers)?, app.backend.buildkit()?);
+    hijack.into_http2(move |connection| server.serve_session(connection, client.owner(), headers))
+}
+
+async fn cancel(app: App, Extension(client): Extension<Arc<Client>>, query: Query) -> RouteResult {
+    match query.text("id") {
+        "" => {
+            return Err(ApiError::bad_request("the parameter id is missing: pass the buildid of the build"));
+        }
+        id => app.backend.buildkit()?.cancel(&client.owner(), id),
+    }
+    Ok(respond::empty())
+}
+
+impl From<Error> for ApiError {
+    fn from(error: Error) -> Self {
+        let message = error.message();
+        match error {
+            Error::Invalid { .. } | Error::HostNetwork | Error::NoSession(_) => Self::bad_request(message),
+            Error::Unsupported { .. } => Self::not_supported(message),
+            Error::NotFound { .. } => Self::not_found(message),
+            Error::Duplicate { .. } => Self::new(Status::Conflict, message),
+            Error::Client { .. }
+            | Error::Connection(_)
+            | Error::Transfer(_)
+            | Error::Archive(_)
+            | Error::Build(_)
+            | Error::Image(_)
+            | Error::Task(_)
+            | Error::Canceled => Self::internal(message),
+        }
+    }
+}
