@@ -6,7 +6,7 @@ NAME ?= lab
 
 .NOTPARALLEL:
 
-.PHONY: help build package demo test test-vm test-arm64 test-affected test-pure check fmt clippy tidy deny bench clean-lab root packages-package packages-demo packages-test packages-vm packages-arm64 packages-bench
+.PHONY: help build package demo test test-clients test-vm test-arm64 test-affected test-pure check fmt clippy tidy deny bench clean-lab root packages-package packages-demo packages-test packages-vm packages-arm64 packages-bench
 
 help: ## Show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
@@ -27,6 +27,9 @@ check: fmt clippy tidy test-pure ## What to run before a commit; no root
 
 test: root packages-test ## Run every check and test; needs root
 	@$(CARGO) xtask test
+
+test-clients: root packages-test ## Test with current docker, buildx and compose, from the PATH or conda-forge; needs root
+	@./tests/with-clients.sh $(CARGO) xtask test --clients
 
 test-vm: root packages-vm ## Test the package in an emulated machine with systemd and cgroup v2; needs root
 	@$(CARGO) xtask vm

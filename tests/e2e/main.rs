@@ -11,6 +11,7 @@ mod build_options;
 mod build_sources;
 mod buildx_driver;
 mod client_address;
+mod clients;
 mod cluster_registry;
 mod container_commands;
 mod container_endpoints;

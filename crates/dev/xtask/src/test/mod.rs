@@ -25,6 +25,8 @@ use summary::{Counts, Outcome, Stage};
 
 /// The crate of the end-to-end tests, each of which is a job of its own.
 const END_TO_END: &str = "tests";
+/// The start of the names of the jobs that need current releases of docker, buildx and compose.
+const CLIENT_TESTS: &str = "tests/clients::";
 const SIMULATION: &str = "simulation";
 /// More than one, because most tests wait for processes, elections and timeouts.
 const JOBS_PER_CPU: usize = 2;
@@ -40,6 +42,9 @@ pub struct Arguments {
     /// Run only the test programs and end-to-end tests whose names contain one of these words
     #[arg(long, value_name = "WORD", num_args = 1.., conflicts_with = "affected_by")]
     only: Vec<String>,
+    /// Run the tests with current docker, buildx and compose instead of the others; `make test-clients` installs these
+    #[arg(long, conflicts_with = "affected_by")]
+    clients: bool,
     /// Number of parallel jobs; by default two per CPU
     #[arg(long, value_name = "COUNT")]
     jobs: Option<usize>,
@@ -58,9 +63,9 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     if let Some(affected) = &affected {
         built.programs.retain(|program| program.package != END_TO_END && affected.contains(&program.package));
     }
-    let mut jobs = test_jobs(&built, &arguments.only)?;
+    let mut jobs = test_jobs(&built, arguments)?;
     sort_by_duration(&mut jobs, &logs);
-    if affected.is_none() && arguments.only.is_empty() {
+    if affected.is_none() && arguments.only.is_empty() && !arguments.clients {
         jobs.splice(..0, lints());
     }
     let cpus = thread::available_parallelism().map_or(1, usize::from);
@@ -123,7 +128,7 @@ fn lints() -> Vec<Job> {
 }
 
 /// Returns a job for each test program, and one for each end-to-end test.
-fn test_jobs(built: &BuildResult, filters: &[String]) -> Result<Vec<Job>> {
+fn test_jobs(built: &BuildResult, arguments: &Arguments) -> Result<Vec<Job>> {
     let root = workspace::root();
     let limit_tests = LimitTests::read(&root)?;
     let mut jobs = Vec::new();
@@ -150,6 +155,8 @@ fn test_jobs(built: &BuildResult, filters: &[String]) -> Result<Vec<Job>> {
             jobs.push(Job { memory_limit_bytes, ..Job::new(format!("{END_TO_END}/{test}"), command) });
         }
     }
+    jobs.retain(|job| job.name.starts_with(CLIENT_TESTS) == arguments.clients);
+    let filters = &arguments.only;
     if !filters.is_empty() {
         jobs.retain(|job| filters.iter().any(|filter| job.name.contains(filter)));
         if jobs.is_empty() && built.failure.is_none() {

@@ -1,0 +1,9 @@
+//! Builds with current releases of docker, buildx and compose, in their default settings. `make test-clients` runs these.
+
+mod access;
+mod bake;
+mod build;
+mod compose;
+mod contexts;
+mod project;
+mod secrets;
