@@ -12,7 +12,6 @@ use tokio::sync::mpsc;
 use crate::cache_directory::{CacheDirectories, CacheMountUsage};
 use crate::container::{self, StepContainers};
 use crate::execution::Execution;
-use crate::files::Workspace;
 use crate::plan::{Plan, Planner};
 use crate::progress::{Event, Reporter};
 use crate::step_cache::StepCache;
@@ -52,9 +51,8 @@ impl Builder {
         events: mpsc::Sender<Event>,
     ) -> Result<BuildResult, Error> {
         let progress = Reporter::new(events);
-        let workspace = Arc::new(Workspace::create(&self.directory)?);
         let containers = StepContainers::new(&self.engine, &self.images);
-        let build = Build { builder: self, request, session, progress, containers, workspace };
+        let build = Build { builder: self, request, session, progress, containers };
         let result = tokio::select! {
             result = Box::pin(build.run(context)) => result,
             () = build.progress.closed() => Err(Error::Canceled),
@@ -91,7 +89,6 @@ pub(crate) struct Build<'a> {
     pub(crate) session: Option<Arc<dyn Session>>,
     pub(crate) progress: Reporter,
     pub(crate) containers: StepContainers<'a>,
-    pub(crate) workspace: Arc<Workspace>,
 }
 
 impl Build<'_> {
