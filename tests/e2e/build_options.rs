@@ -5,7 +5,7 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
 
-use crate::support::{Client, CommandOutput, Lab, eventually};
+use crate::support::{BackgroundProcess, Client, CommandOutput, Lab, eventually};
 
 #[test]
 fn builds_use_the_files_secrets_and_agents_of_the_client() {
@@ -17,6 +17,7 @@ fn builds_use_the_files_secrets_and_agents_of_the_client() {
         secrets_leave_no_trace,
         agents_sign_and_stay_unchanged,
         contexts_replace_names,
+        repositories_are_contexts,
         results_are_exported,
         options_reach_the_steps,
         daemon_without_sessions_gets_an_archive,
@@ -116,6 +117,23 @@ fn contexts_replace_names(project: &Project<'_>) {
     project.sh(&format!("{build} context=missing")).fails_with(&["missing: no such file"]);
 }
 
+fn repositories_are_contexts(project: &Project<'_>) {
+    project.write("a.git/sub/Dockerfile", "FROM scratch\nCOPY Dockerfile /own");
+    project
+        .sh("cd a.git; git init -qb main; git add .; git -c user.name=a -c user.email=a@a.test commit -qm a")
+        .success();
+    let base = format!("--base-path={}", project.dir.display());
+    let _server = BackgroundProcess::start(
+        project.lab.command_on("m1", &["git", "daemon", "--listen=127.0.0.1", "--export-all", &base]),
+    );
+    eventually(10, "git listens", || project.sh("git ls-remote git://127.0.0.1/a.git").into_result());
+    let build = "drover build -o out git://127.0.0.1/a.git#main:sub";
+
+    project.sh(&format!("{build}; printf 'FROM scratch\\nCOPY Dockerfile /other' | {build} -f -")).success();
+
+    assert_eq!(project.sh("ls out").success(), "other\nown");
+}
+
 fn results_are_exported(project: &Project<'_>) {
     project.write("app/Dockerfile", "FROM scratch\nCOPY tree /");
     for name in ["app/tree/a/x", "app/tree/a.b", "out/own"] {
@@ -154,8 +172,8 @@ fn options_reach_the_steps(project: &Project<'_>) {
     assert_eq!(project.sh(&format!("{build} --progress none 2>&1")).success(), "");
     project.sh(&format!("{build} --progress rawjson 2>&1")).prints(&[r#"{"stream":"Step 1/"#]);
     project
-        .sh("printf 'FROM busybox\\nRUN expr 40 + 2; exit 7' | drover build -q -f - . || echo status $?")
-        .prints(&["42\n", "status 7"]);
+        .sh("printf 'FROM busybox\\nRUN expr 40 + 2 >&2; exit 7' | drover build -q -f - . || echo status $?")
+        .prints(&["\n42\n", "status 7"]);
 }
 
 fn daemon_without_sessions_gets_an_archive(project: &Project<'_>) {

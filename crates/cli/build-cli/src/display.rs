@@ -32,9 +32,15 @@ pub(crate) async fn show(
         Style::Stderr | Style::QuietStderr | Style::Json => ProgressOutput::Stderr,
     });
     let (mut digest, mut withheld) = (None, VecDeque::new());
-    while let Some(progress) = lines.next_json::<Progress>().await? {
+    while let Some(mut progress) = lines.next_json::<Progress>().await? {
         if style == Style::Json {
             console.write_error_line(&serde_json::to_string(&progress)?);
+        }
+        // The daemon colors the standard error of commands, which scripts do not expect.
+        if let Some(text) =
+            progress.stream.strip_prefix("\x1b[91m").and_then(|text| text.strip_suffix("\x1b[0m"))
+        {
+            progress.stream = text.to_owned();
         }
         if let Some(error) = progress.error_detail {
             withheld.iter().try_for_each(|progress| display.update(console, progress))?;
