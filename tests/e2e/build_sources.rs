@@ -17,6 +17,23 @@ CMD stat -c '%n %a %u:%g %Y' /srv/tool.txt /other/*; ls /unpacked; [ ! -e /new ]
 const DOWNLOADS_OUTPUT: &str = "/srv/tool.txt 600 7:8 1234567890\n/other/files.tar.xz 755 0:0 1234567890\n\
                                 /other/tool.txt 755 0:0 1234567890\npacked";
 
+const FORMS: &str = "# syntax=docker/dockerfile:1
+FROM busybox AS files
+WORKDIR /app
+COPY --chmod=u=rwx,go= packed yarn.lock* site/tool.txt /app
+COPY --parents **/Dockerfile ./
+ADD --chown=100:200 site/files.tar.xz unpacked/
+RUN cat << END > document
+hello
+END
+COPY packed /etc/hosts
+COPY packed /etc/resolv.conf
+COPY packed /dev/x
+FROM files
+COPY --from=files /etc/hosts /etc/resolv.conf /dev/x special/
+CMD stat -c %a:%Y tool.txt; stat -c %u:%g unpacked/*; ls Dockerfile site/*; cat document special/*
+";
+
 #[test]
 fn files_come_from_urls_and_standard_input() {
     let lab = Lab::start("build-sources", 1, 0);
@@ -35,6 +52,7 @@ fn files_come_from_urls_and_standard_input() {
         downloads(client, dir.path());
         errors_of_downloads_name_their_url(client, dir.path());
         contexts(client, dir.path());
+        forms_of_the_reference(client, dir.path());
     }
 }
 
@@ -90,6 +108,15 @@ fn downloads(client: Client<'_>, dir: &Path) {
         |image: &str| client.run(&format!("inspect --format '{{{{len .RootFS.Layers}}}}' {image}")).success();
     let count = |image: &str| layers(image).parse::<usize>().unwrap();
     assert_eq!(count("downloads"), count("busybox") + 3, "mounts leave no layer");
+}
+
+fn forms_of_the_reference(client: Client<'_>, dir: &Path) {
+    fs::write(dir.join("Dockerfile"), FORMS).unwrap();
+
+    client.run(&format!("build --network none -t forms {}", dir.display())).success();
+
+    let expected = "700:1234567890\n100:200\nDockerfile\nsite/Dockerfile\nhello\ntexttexttext";
+    assert_eq!(client.run("run --rm forms").success(), expected);
 }
 
 fn errors_of_downloads_name_their_url(client: Client<'_>, dir: &Path) {
