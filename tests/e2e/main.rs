@@ -7,6 +7,7 @@ mod api_versions;
 mod attached_containers;
 mod backup;
 mod backup_schedule;
+mod build_cache_property;
 mod build_git;
 mod build_options;
 mod build_sources;
