@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use builder::{BuildRequest, BuildResult, ContextSource, Output, Protocol, TextPrinter};
+use builder::{BuildRequest, BuildResult, ContextSource, Protocol};
 use buildkit_wire::Encoded;
 use bytes::Bytes;
 use futures_util::StreamExt;
@@ -15,6 +15,7 @@ use tokio::sync::mpsc;
 use tokio_util::io::StreamReader;
 use tokio_util::sync::CancellationToken;
 
+use crate::classic::{Output, TextPrinter};
 use crate::export::Export;
 use crate::exporter::{Exporter, IMAGE_EXPORTER};
 use crate::options::{Component, Options};

@@ -11,6 +11,7 @@
 
 mod cache;
 mod caller;
+mod classic;
 mod clock;
 mod context_cache;
 mod control;
@@ -27,10 +28,12 @@ mod rendezvous;
 mod server;
 mod session;
 mod solve;
+mod stage_order;
 mod transport;
 
 pub use cache::{CacheKind, CacheRecord, PruneOptions};
 pub use caller::{AuditEnd, AuditLog, Owner};
+pub use classic::Output;
 pub use error::Error;
 pub use http_build::{BuildRecord, HttpBuild};
 pub use options::Component;

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use builder::{Output, Protocol};
-use buildkit_server::{BuildRecord, CacheKind, CacheRecord, HttpBuild, PruneOptions, Server};
+use builder::Protocol;
+use buildkit_server::{BuildRecord, CacheKind, CacheRecord, HttpBuild, Output, PruneOptions, Server};
 use container_json::{BuildCache, BuildCachePruned};
 use docker_api::ApiError;
 use docker_api::backend::{Builds, ByteStream, ProgressStream};

@@ -2,7 +2,7 @@
 //!
 //! [`Builder::solve`] plans the stages, fetches the files that they read from the client's [`Session`], executes them
 //! concurrently, and reports each step as an [`Event`]. Its [`BuildResult`] is exported as an image or as files.
-//! A [`TextPrinter`] turns the events into the output of Docker's classic builder. Each instruction that can change files
+//! Each instruction that can change files
 //! runs in a container with the default isolation, whose writable layer becomes a layer of the image.
 //!
 //! Layers are cached by a digest over everything that a step depends on: the steps and files before it, the command with
@@ -17,7 +17,6 @@ mod build;
 mod build_args;
 mod cache_directory;
 mod cache_key;
-mod classic;
 mod container;
 mod context;
 mod copy;
@@ -44,7 +43,6 @@ mod session;
 mod sources;
 mod ssh_agent;
 mod stage;
-mod stage_order;
 mod step_cache;
 mod tar_header;
 mod transfer;
@@ -52,7 +50,6 @@ mod transfer;
 pub use ::image::{Auth, Platform, Reference};
 pub use build::Builder;
 pub use cache_directory::CacheMountUsage;
-pub use classic::{Output, TextPrinter};
 pub use context::TextError;
 pub use error::Error;
 use error::message;

@@ -1,15 +1,11 @@
-//! Builds with the text output of Docker's classic builder (`POST /build`).
+//! The text output of Docker's classic builder (`POST /build`).
 
+use builder::{ClassicEvent, Error, Event};
 use engine_json::Channel;
-use image::{Digest, Image, Progress, Reference};
-use tokio::io::AsyncRead;
-use tokio::sync::mpsc;
+use image::{Digest, Progress, Reference};
 
-use crate::progress::{ClassicEvent, Event};
 use crate::stage_order::StageOrder;
-use crate::{BuildRequest, Builder, ContextSource, Error, ExportTimes, Protocol};
 
-const EVENTS_MAX: usize = 64;
 /// The lines of output that an error repeats.
 const EXCERPT_LINES: usize = 10;
 /// Limit for their length, as a line can be endless.
@@ -36,60 +32,9 @@ impl Output {
     }
 }
 
-impl Builder {
-    /// Builds an image from a tar archive of the build context. The build is canceled if the
-    /// receiver of the output is dropped.
-    pub async fn build(
-        &self,
-        mut request: BuildRequest,
-        context: impl AsyncRead + Send + Unpin + 'static,
-        output: mpsc::Sender<Output>,
-    ) -> Result<Image, Error> {
-        request.protocol = Protocol::Classic;
-        // This protocol has no entitlements.
-        request.allows_host_network |= request.network == "host";
-        let context = match request.remote.as_str() {
-            "" => ContextSource::Archive(Box::new(context)),
-            url => ContextSource::Url(url.to_owned()),
-        };
-        let (sender, events) = mpsc::channel(EVENTS_MAX);
-        let (result, printer) =
-            tokio::join!(self.solve(&request, context, None, sender), print(events, &output));
-        let result = result.map_err(|error| printer.add_excerpt(error))?;
-        let times = ExportTimes { source_date_epoch: result.source_date_epoch(), rewrites_files: false };
-        let image = self.export_image(&result, request.names.clone(), times).await?;
-        for part in Output::of_image(image.id, &request.names) {
-            output.send(part).await.map_err(|_closed| Error::Canceled)?;
-        }
-        Ok(image)
-    }
-}
-
-/// Prints events until the build has ended or the client has gone.
-async fn print(mut events: mpsc::Receiver<Event>, output: &mpsc::Sender<Output>) -> TextPrinter {
-    let mut printer = TextPrinter::default();
-    loop {
-        let event = tokio::select! {
-            event = events.recv() => event,
-            () = output.closed() => None,
-        };
-        let has_ended = event.is_none();
-        let parts = match event {
-            Some(event) => printer.push(event),
-            None => printer.finish(),
-        };
-        for part in parts {
-            let _gone = output.send(part).await;
-        }
-        if has_ended {
-            return printer;
-        }
-    }
-}
-
 /// Converts events to text, one stage after the other.
 #[derive(Debug, Default)]
-pub struct TextPrinter {
+pub(crate) struct TextPrinter {
     order: StageOrder,
     is_parsed: bool,
     has_printed: bool,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use crate::progress::{ClassicEvent, Event, Outcome, StepId};
+use builder::{ClassicEvent, Event, Outcome, StepId};
 
 /// A stage with more waiting output is printed before its turn.
 const WAITING_BYTES_MAX: usize = 8 << 20;
