@@ -64,6 +64,10 @@ fn options_take_effect_or_are_reported() {
     project.sh("docker build --check .").fails_with(&["--check or --call is not supported"]);
     project.sh("docker build --allow security.insecure .").fails_with(&["is not supported"]);
     project.sh("docker build -f Missing .").fails_with(&["Missing"]);
+    project.sh("docker buildx history ls").fails_with(&["is not supported"]);
+    project.write("Dockerfile.rego", "package docker\ndecision := {\"allow\": false}\n");
+    project.sh("docker build .").fails_with(&["source policy is not supported"]);
+    project.sh("tar c . | docker build --target host --network host - 2>&1").prints(&["is not enforced"]);
 }
 
 #[test]

@@ -23,6 +23,10 @@ fn contexts_come_from_directories_images_and_standard_input() {
     assert_eq!(files("docker build -f ../Other ."), "a");
     assert_eq!(files("docker build -f - . < ../Other"), "Dockerfile a");
     assert_eq!(files("tar cz Dockerfile a | docker build -"), "Dockerfile a");
+    project.sh("git init -q -b main && git add Dockerfile ü && git -c user.name=a -c user.email=a@example.com commit -qm a").success();
+    let _server = project.spawn("git daemon --listen=127.0.0.1 --export-all --base-path=$HOME");
+    project.wait_until("git ls-remote git://127.0.0.1/app");
+    assert!(files("docker build git://127.0.0.1/app#main").starts_with("Dockerfile "));
     assert_eq!(files("tar c a | docker build -f ../Other -"), "a");
     assert_eq!(
         files(

@@ -23,7 +23,7 @@ const FRONTEND_CAPABILITIES: &[&str] = &[
     "frontend.inputs",
     "importcaches",
 ];
-const LLB_CAPABILITIES: &[&str] = &["exporter.multiple", "exporter.sourcedateepoch"];
+const LLB_CAPABILITIES: &[&str] = &["exporter.multiple", "exporter.sourcedateepoch", "gc.freespacefilter"];
 
 pub(crate) struct GatewayService {
     pub server: Arc<Server>,

@@ -29,6 +29,8 @@ pub(crate) struct Job {
     caller: Caller,
     id: String,
     session_id: String,
+    /// Whether the client offers to evaluate a source policy.
+    offers_policy: bool,
     /// What `Control.Solve` has said, for each run of the frontend.
     options: Options,
     exporters: Vec<Exporter>,
@@ -59,6 +61,7 @@ impl Job {
             caller,
             id: request.build_id,
             session_id: request.session_id,
+            offers_policy: !request.source_policy_session.is_empty(),
             options,
             exporters,
             progress,
@@ -127,6 +130,9 @@ impl Job {
         }
         let mut options = self.options.clone();
         options.apply(&frontend_options)?;
+        if self.offers_policy {
+            options.decline_policy()?;
+        }
         options.import_cache(cache_imports.into_iter().map(Component::from))?;
         for (name, key) in std::mem::take(&mut options.inputs) {
             let id = frontend_inputs.get(&key).and_then(definition::result_id);
@@ -181,7 +187,7 @@ impl Job {
 
 /// Reads the parts of a request that do not belong to the frontend.
 fn parse_request(request: &SolveRequest) -> Result<(Options, Vec<Exporter>), Error> {
-    if request.source_policy.is_some() || !request.source_policy_session.is_empty() {
+    if request.source_policy.is_some() {
         return Err(Error::needs_buildkit("a source policy"));
     }
     let mut options = Options::default();

@@ -73,6 +73,16 @@ impl Options {
         Ok(())
     }
 
+    /// Refuses the source policy of a local context. buildx offers one for every other context, in case that has a file
+    /// `Dockerfile.rego`; with `--policy strict=true`, it refuses this daemon by itself.
+    pub fn decline_policy(&mut self) -> Result<(), Error> {
+        if self.request.remote.is_empty() {
+            return Err(Error::needs_buildkit("a source policy"));
+        }
+        self.warnings.push("a source policy of this context, if it has one, is not enforced; --policy disabled=true hides this warning".to_owned());
+        Ok(())
+    }
+
     /// Removes repetitions: clients name the sources of the cache in several places.
     pub fn deduplicate(&mut self) {
         let mut seen = std::collections::BTreeSet::new();

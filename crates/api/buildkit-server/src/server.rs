@@ -9,6 +9,7 @@ use buildkit_wire::control::StatusResponse;
 use buildkit_wire::control::control_server::ControlServer;
 use buildkit_wire::gateway::llb_bridge_server::{self, LlbBridgeServer};
 use buildkit_wire::{Platform, Version, Worker};
+use futures_util::TryFutureExt;
 use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper_util::rt::TokioIo;
@@ -16,6 +17,8 @@ use image::ImageStore;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
+use tonic::Status;
+use tonic::body::Body as GrpcBody;
 use tower::Service;
 
 use crate::caller::Caller;
@@ -89,11 +92,13 @@ impl Server {
             ControlServer::new(ControlService { server: self, caller: Caller { owner, audit_log } });
         // Both answer unknown calls with UNIMPLEMENTED, from which clients conclude that there is no history and no tracing.
         let service = hyper::service::service_fn(move |request: http::Request<Incoming>| {
-            if request.uri().path().split('/').nth(1) == Some(llb_bridge_server::SERVICE_NAME) {
+            let path = request.uri().path().to_owned();
+            let response = if path.split('/').nth(1) == Some(llb_bridge_server::SERVICE_NAME) {
                 gateway.clone().call(request)
             } else {
                 control.clone().call(request)
-            }
+            };
+            response.map_ok(move |response| explain_unimplemented(response, &path))
         });
         let closed = CancellationToken::new();
         let _close = closed.clone().drop_guard();
@@ -136,6 +141,16 @@ impl Server {
             platforms: vec![Platform { architecture, os, variant: variant.unwrap_or_default() }],
             version: Some(version()),
         }
+    }
+}
+
+/// Adds a message to the status of an unknown call, which `buildx history` and `buildx debug` print.
+fn explain_unimplemented(response: http::Response<GrpcBody>, path: &str) -> http::Response<GrpcBody> {
+    match Status::from_header_map(response.headers()) {
+        Some(status) if status.code() == tonic::Code::Unimplemented => {
+            Status::unimplemented(Error::needs_buildkit(format!("the call {path}")).message()).into_http()
+        }
+        Some(_) | None => response,
     }
 }
 
