@@ -27,7 +27,13 @@ fn contexts_come_from_directories_images_and_standard_input() {
     let _server = project.spawn("git daemon --listen=127.0.0.1 --export-all --base-path=$HOME");
     project.wait_until("git ls-remote git://127.0.0.1/app");
     assert!(files("docker build git://127.0.0.1/app#main").starts_with("Dockerfile "));
-    assert_eq!(files("tar c a | docker build -f ../Other -"), "a");
+    let _web = project.spawn("busybox httpd -f -p 127.0.0.1:8080 -h ..");
+    project.wait_until(
+        "tar cf ../context.tar Dockerfile a && curl -fI --noproxy '*' 127.0.0.1:8080/context.tar",
+    );
+    assert_eq!(files("docker build http://127.0.0.1:8080/context.tar"), "Dockerfile a");
+    project.sh("docker build -f http://127.0.0.1:8080/Other .").fails_with(&["is not supported"]);
+    assert_eq!(files("docker build -f - http://127.0.0.1:8080/context.tar < ../Other"), "Dockerfile a");
     assert_eq!(
         files(
             "docker build --build-context other=../other --build-context base=docker-image://busybox - < ../Named"

@@ -16,9 +16,17 @@ pub(crate) fn of_result(id: &str) -> Definition {
 
 /// Returns the id of the result, or `None` for any other graph.
 pub(crate) fn result_id(definition: &Definition) -> Option<String> {
-    let [source, _terminal] = definition.ops.as_slice() else { return None };
-    let source = Encoded(source.clone()).parse::<Op>().ok()?.source?;
-    source.identifier.strip_prefix(SCHEME).map(str::to_owned)
+    first_source(definition).filter(|_| definition.ops.len() == 2)?.strip_prefix(SCHEME).map(str::to_owned)
+}
+
+/// Returns `true` if the graph starts from a git repository or a download.
+pub(crate) fn is_remote_source(definition: &Definition) -> bool {
+    first_source(definition)
+        .is_some_and(|source| matches!(source.split_once("://"), Some(("git" | "http" | "https", _))))
+}
+
+fn first_source(definition: &Definition) -> Option<String> {
+    Some(Encoded(definition.ops.first()?.clone()).parse::<Op>().ok()?.source?.identifier)
 }
 
 #[cfg(test)]

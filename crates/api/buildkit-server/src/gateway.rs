@@ -13,7 +13,7 @@ use tonic::{Request, Response, Result};
 use crate::job::Job;
 use crate::{Error, Owner, Server, definition};
 
-/// The first three select the current form of results. Targets that depend on others need the rest.
+/// The first three select the current form of results. Dependent targets and remote contexts need the rest.
 const FRONTEND_CAPABILITIES: &[&str] = &[
     "return",
     "returnmap",
@@ -22,8 +22,28 @@ const FRONTEND_CAPABILITIES: &[&str] = &[
     "gateway.evaluate",
     "frontend.inputs",
     "importcaches",
+    "statfile",
+    "readfile",
+    "gateway.solve.evaluate",
 ];
-const LLB_CAPABILITIES: &[&str] = &["exporter.multiple", "exporter.sourcedateepoch", "gc.freespacefilter"];
+/// The sources let buildx look for a policy in a remote context, without which it builds none.
+const LLB_CAPABILITIES: &[&str] = &[
+    "exporter.multiple",
+    "exporter.sourcedateepoch",
+    "gc.freespacefilter",
+    "constraints",
+    "platform",
+    "meta.description",
+    "source.git",
+    "source.git.fullurl",
+    "source.git.httpauth",
+    "source.git.keepgitdir",
+    "source.git.knownsshhosts",
+    "source.git.mountsshsock",
+    "source.git.subdir",
+    "source.http",
+    "file.base",
+];
 
 pub(crate) struct GatewayService {
     pub server: Arc<Server>,

@@ -94,6 +94,13 @@ impl Job {
 
     /// Runs the frontend for `LLBBridge.Solve`, and returns the id of the result.
     pub async fn solve(&self, request: gateway::SolveRequest) -> Result<String, Error> {
+        // buildx looks for a policy in each context with a URL. It gets a reference without files, which cannot be exported.
+        if request.definition.as_ref().is_some_and(definition::is_remote_source) {
+            self.progress
+                .warn("source policies and bake files in a remote context are not read".to_owned())
+                .await;
+            return Ok("remote source".to_owned());
+        }
         let result =
             self.ended.run_until_cancelled(self.run_frontend(request)).await.ok_or(Error::Canceled)??;
         let mut results = self.results.lock().unwrap_or_else(PoisonError::into_inner);

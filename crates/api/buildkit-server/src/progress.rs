@@ -73,7 +73,7 @@ impl Progress {
     }
 
     /// Clients only show warnings that belong to a vertex.
-    async fn warn(&self, text: String) {
+    pub async fn warn(&self, text: String) {
         let step = self.start("[internal] warning").await;
         let warning =
             VertexWarning { vertex: step.vertex.digest.clone(), level: 1, text: abbreviate(text).into() };

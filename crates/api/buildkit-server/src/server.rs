@@ -146,12 +146,17 @@ impl Server {
 
 /// Adds a message to the status of an unknown call, which `buildx history` and `buildx debug` print.
 fn explain_unimplemented(response: http::Response<GrpcBody>, path: &str) -> http::Response<GrpcBody> {
-    match Status::from_header_map(response.headers()) {
-        Some(status) if status.code() == tonic::Code::Unimplemented => {
-            Status::unimplemented(Error::needs_buildkit(format!("the call {path}")).message()).into_http()
-        }
-        Some(_) | None => response,
+    if Status::from_header_map(response.headers())
+        .is_none_or(|status| status.code() != tonic::Code::Unimplemented)
+    {
+        return response;
     }
+    let message = Error::needs_buildkit(format!("the call {path}")).message();
+    // Only after this text does buildx continue without the optional policy of a remote context.
+    if path.ends_with("/StatFile") {
+        return Status::not_found(format!("no such file or directory: {message}")).into_http();
+    }
+    Status::unimplemented(message).into_http()
 }
 
 pub(crate) fn version() -> Version {
