@@ -20,6 +20,7 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
         &[
             "cgroup",
             "node-metrics",
+            "disk-space",
             "privilege",
             "shim",
             "container",
