@@ -272,6 +272,10 @@ impl Containers {
             let _ = fs::remove_file(&paths.socket);
             match fs::rename(&paths.dir, &trash) {
                 Ok(()) => delete(trash),
+                // The new name may need another block of the directory.
+                Err(error)
+                    if error.kind() == io::ErrorKind::StorageFull
+                        && fs::remove_dir_all(&paths.dir).is_ok() => {}
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => tracing::warn!(%error, "remove {}", paths.dir.display()),
             }

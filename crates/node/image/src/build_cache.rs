@@ -67,7 +67,11 @@ impl BuildCache {
         let is_synced = |entry: &CacheEntry| entry.diff_id.is_none_or(|diff_id| synced.contains(&diff_id));
         let entries: BTreeMap<_, _> = self.entries.iter().filter(|(_, entry)| is_synced(entry)).collect();
         let json = serde_json::to_vec(&entries).expect("entries of digests and numbers are always JSON");
-        disk::write_atomically(&self.path, &json)
+        match disk::write_atomically(&self.path, &json) {
+            // Pruning has to work on a full disk. The entries remain in memory, and the next build writes them.
+            Err(error) if disk_space::is_full(&error.source) => disk::remove_if_present(&self.path),
+            result => result,
+        }
     }
 
     /// Returns the earliest time of last use from which the entries have at most `bytes_max`.

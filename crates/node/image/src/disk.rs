@@ -47,6 +47,13 @@ pub(crate) fn read_if_present(path: &Path) -> Result<Option<Vec<u8>>, Error> {
     }
 }
 
+pub(crate) fn remove_if_present(path: &Path) -> Result<(), Error> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        result => result.map_err(disk_error("remove", path)),
+    }
+}
+
 /// A temporary directory, which is removed on drop unless it was persisted.
 #[derive(Debug)]
 pub(crate) struct StagingDirectory {
@@ -60,6 +67,11 @@ impl StagingDirectory {
         let path = below.join(format!("{}-{number}", std::process::id()));
         fs::create_dir(&path).map_err(disk_error("create directory", &path))?;
         Ok(Self { path })
+    }
+
+    /// Makes an existing directory a temporary one.
+    pub(crate) fn from_existing(path: PathBuf) -> Self {
+        Self { path }
     }
 
     pub(crate) fn path(&self) -> &Path {

@@ -81,6 +81,8 @@ impl Index {
                     .map_err(|error| Error::Damaged { path: path.to_owned(), reason: error.to_string() })?
             }
         };
+        // After an error, the next change creates it.
+        let _ = disk_space::reserve_spare(path);
         Ok(Self { path: path.to_owned(), tables, changes })
     }
 
@@ -88,12 +90,13 @@ impl Index {
         &self.tables
     }
 
-    /// Modifies the tables and writes the file. If writing fails, the tables are unchanged.
+    /// Modifies the tables and writes the file. If writing fails, the tables are unchanged. Removals need no free space.
     pub(crate) fn update<T>(&mut self, change: impl FnOnce(&mut Tables) -> T) -> Result<T, disk::Error> {
         let mut tables = self.tables.clone();
         let result = change(&mut tables);
         let bytes = serde_json::to_vec_pretty(&tables).expect("tables of texts and numbers are always JSON");
-        disk::write_atomically(&self.path, &bytes)?;
+        disk_space::replace_with_spare(&self.path, &bytes)
+            .map_err(|error| disk::disk_error("write", &self.path)(error.source))?;
         self.tables = tables;
         self.changes.send_replace(());
         Ok(result)

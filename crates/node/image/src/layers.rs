@@ -293,9 +293,9 @@ impl Layers {
             state.layers.values().filter(|layer| is_unused(&layer.diff_id)).cloned().collect();
         let mut removed = Vec::new();
         for layer in unused {
-            let trash = StagingDirectory::create(&self.staging)?;
-            let target = trash.path().join("layer");
-            fs::rename(&layer.directory, &target).map_err(disk_error("remove", &layer.directory))?;
+            // Unlike a move, this needs no free space. After a crash, the next start removes the rest.
+            disk::remove_if_present(&layer.directory.join(RECORD_FILE))?;
+            let trash = StagingDirectory::from_existing(layer.directory.clone());
             state.layers.remove(&layer.diff_id);
             state.unsynced.remove(&layer.diff_id);
             removed.push((layer, trash));

@@ -272,7 +272,8 @@ impl Disk {
         }
     }
 
-    /// Atomically renames a volume's directory to a temporary name, and returns that path for removal.
+    /// Atomically renames a volume's directory to a temporary name, and returns that path for removal. If the disk has no
+    /// room for that name, the directory is removed in place, and the path does not exist.
     pub(crate) fn move_to_trash(&self, name: &str) -> Result<Option<PathBuf>, Error> {
         let dir = self.root.join(name);
         if let Some(path) = find_mount(&dir) {
@@ -281,6 +282,7 @@ impl Disk {
         let trash = self.root.join(format!("{TRASH_PREFIX}{}", name::random_name()));
         match fs::rename(&dir, &trash) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(error) if error.kind() == io::ErrorKind::StorageFull => remove_directory(&dir)?,
             result => result.map_err(Error::file("remove", &dir))?,
         }
         sync(&self.root)?;

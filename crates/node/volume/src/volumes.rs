@@ -200,7 +200,7 @@ impl Volumes {
     /// the content makes room.
     fn empty_trash(&self, trash: &Path) -> Result<(), Error> {
         let removed = disk::remove_content(trash);
-        if trash.join(identity::FILE).exists()
+        if (trash.join(identity::FILE).exists() || !trash.exists())
             && let Err(error) = self.lock().tombstones.write()
         {
             tracing::warn!(%error, "failed to record the removal of a volume; the next start does it");
@@ -328,8 +328,10 @@ impl State {
             }
         };
         let trash = self.disk.move_to_trash(name)?;
-        if let Some(id) =
-            trash.as_ref().and_then(|trash| identity::read(trash).map_or(known_id, |stored| Some(stored?.id)))
+        let stored_id = |trash: &PathBuf| {
+            identity::read(trash).ok().filter(|_| trash.exists()).map_or(known_id, |stored| Some(stored?.id))
+        };
+        if let Some(id) = trash.as_ref().and_then(stored_id)
             // A directory that was copied by hand has the id of its original.
             && !self.volumes.iter().any(|(other, entry)| other != name && entry.volume.id == Some(id))
         {
