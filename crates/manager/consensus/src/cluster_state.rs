@@ -1,6 +1,7 @@
 //! The cluster's state as the replicated state machine.
 
-use store::View;
+use model::TaskState;
+use store::{Change, Object, View};
 
 use crate::log_clock::LogClock;
 use crate::state_machine::{SnapshotPolicy, StateMachine};
@@ -28,6 +29,15 @@ impl StateMachine for ClusterState {
 
     fn check(&self, entry: &[u8]) -> Result<(), String> {
         wire::entry::check_format(entry).map_err(|newer| newer.to_string())
+    }
+
+    /// The leader plans all services in one entry, so that one such change is enough.
+    fn is_removal(entry: &[u8]) -> bool {
+        let is_removal = |change: &Change| {
+            matches!(change, Change::Delete(..))
+                || matches!(change, Change::Put(Object::Task(task)) if task.desired_state == TaskState::Remove)
+        };
+        wire::entry::decode(entry).is_ok_and(|entry| entry.changes.iter().any(is_removal))
     }
 
     fn apply(&mut self, index: u64, entry: &[u8]) -> Vec<u8> {

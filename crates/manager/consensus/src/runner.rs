@@ -299,10 +299,12 @@ impl<S: StateMachine> Runner<S> {
         }
         if self.replica.is_leader() && !self.store.has_room() {
             self.shared.disk_full.store(true, Ordering::Relaxed);
-            return Err(match self.replica.transfer_leadership_if_possible() {
-                true => ProposeError::NotLeader { leader: None },
-                false => ProposeError::DiskFull,
-            });
+            if self.replica.transfer_leadership_if_possible() {
+                return Err(ProposeError::NotLeader { leader: None });
+            }
+            if !self.store.has_reserve_for(entry.len()) || !S::is_removal(&entry) {
+                return Err(ProposeError::DiskFull);
+            }
         }
         self.replica.propose(token, entry).map_err(|refusal| match refusal {
             Refusal::NotLeader => ProposeError::NotLeader { leader: self.leader() },

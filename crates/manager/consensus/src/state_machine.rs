@@ -11,6 +11,11 @@ pub trait StateMachine: Send + 'static {
         Ok(())
     }
 
+    /// Returns `true` if an entry is part of a removal, which may free disk space. It may use the reserve of a full log.
+    fn is_removal(_entry: &[u8]) -> bool {
+        false
+    }
+
     /// Applies one entry and returns the outcome for its proposer. The same entries in the same order must
     /// give the same state and outcomes on every manager.
     fn apply(&mut self, index: u64, entry: &[u8]) -> Vec<u8>;

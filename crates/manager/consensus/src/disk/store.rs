@@ -117,6 +117,11 @@ impl Store {
         self.snapshots.clone()
     }
 
+    /// Returns `true` if an entry can be written although the log cannot grow.
+    pub fn has_reserve_for(&self, entry_bytes: usize) -> bool {
+        self.wal.has_reserve_for(entry_bytes)
+    }
+
     /// Returns `true` if the log can grow.
     pub fn has_room(&mut self) -> bool {
         self.wal.has_room()

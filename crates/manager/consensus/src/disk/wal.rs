@@ -187,6 +187,12 @@ impl Wal {
         self.spare.has_space()
     }
 
+    /// Returns `true` if an entry fits into the current segment, and leaves a quarter of it for elections and for entries
+    /// that are not written yet.
+    pub fn has_reserve_for(&self, entry_bytes: usize) -> bool {
+        self.current.offset + Segment::frame_bytes(entry_bytes) <= self.segment_bytes as u64 / 4 * 3
+    }
+
     fn roll(&mut self, reset: bool, last: Position) -> Result<(), Error> {
         self.current.finish()?;
         let file = self.spare.take()?;
