@@ -61,6 +61,7 @@ fn can_keep(node: &Node, holder: &Node) -> bool {
         |node: &Node| node.description.as_ref().map(|description| description.platform.architecture.clone());
     node.status.state == NodeState::Ready
         && node.spec.availability == Availability::Active
+        && !node.has_disk_pressure()
         && architecture(node) == architecture(holder)
 }
 
@@ -115,6 +116,7 @@ mod tests {
 
     #[test]
     fn copies_are_on_nodes_that_can_use_them() {
+        check("node a | node b plugin=Condition:disk-pressure | web image=shop:1", &["a"], &["a"]);
         check("node a | node b drain | node c arch=aarch64 | node d down | web image=shop:1", &["a"], &["a"]);
     }
 }

@@ -4,10 +4,12 @@
 //! * [`no_eligible_node_warning`]: says why a global service gets no task.
 //! * [`waiting_services`]: returns the dependencies that services wait for before their first start.
 //! * [`duplicate_volumes`]: returns the volumes of services that exist on several nodes by accident.
+//! * [`disk_pressure_warning`]: names the nodes whose disks are almost full.
 //! * [`Finding`]: a reason, with all tasks to which it applies.
 //!
 //! It changes nothing, and uses only the cluster state.
 
+mod disk_space;
 mod finding;
 mod global;
 mod port;
@@ -22,6 +24,7 @@ use std::sync::Arc;
 use model::{Mode, NodeId, Service, Task, TaskState, Timestamp};
 use store::View;
 
+pub use disk_space::disk_pressure_warning;
 pub use finding::{Finding, NodeFinding};
 pub use global::no_eligible_node_warning;
 pub use volume::{DuplicateVolume, duplicate_volumes};

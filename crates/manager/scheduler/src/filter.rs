@@ -1,6 +1,7 @@
 //! Filters, which determine the nodes that can run a task.
 
 mod constraint;
+mod disk_space;
 mod fencing;
 mod host_port;
 mod max_replicas;
@@ -66,6 +67,8 @@ pub(crate) const FILTERS: &[&dyn Filter] = &[
     &host_port::HostPorts,
     &max_replicas::MaxReplicas,
     &volume::Volumes,
+    // Last, so that users are told to free space only on nodes that would then accept the task.
+    &disk_space::DiskSpace,
 ];
 
 /// Writes a number of nodes.

@@ -117,6 +117,7 @@ fn swarm_info(membership: &Membership) -> json::SwarmInfo {
         info.managers = members.iter().filter(|member| is_listed(&member.node_id)).count() as u64;
         super::node::report_former_nodes(&mut info, &view);
         info.warnings.extend(explanation::duplicate_volumes(&view).iter().map(|volume| volume.warning()));
+        info.warnings.extend(explanation::disk_pressure_warning(&view));
         info.cluster =
             view.cluster().map(|cluster| json::ClusterInfo::new(cluster, super::swarm::tls_info(cluster)));
         if info.managers == 2 {

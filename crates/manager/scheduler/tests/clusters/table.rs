@@ -317,6 +317,11 @@ mod filtering {
     }
 
     #[test]
+    fn node_with_disk_pressure_gets_no_task() {
+        refuses("plugin=Condition:disk-pressure", "", "", "insufficient disk space on 1 node");
+    }
+
+    #[test]
     fn drivers() {
         refuses("", "plugin=Log:loki", "log=loki", "missing plugin on 1 node");
         places("node a | web log=json-file : 1 pending", "web.1→a");
