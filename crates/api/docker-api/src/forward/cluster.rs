@@ -126,7 +126,7 @@ impl Forwarder {
     }
 
     /// Sends a request without a body to a node, which may be this one.
-    async fn ask(&self, node: NodeId, request: Request) -> Result<Response, ApiError> {
+    pub(super) async fn ask(&self, node: NodeId, request: Request) -> Result<Response, ApiError> {
         if self.backend.membership().node == Some(node) {
             return Ok(self.router.clone().oneshot(request).await.unwrap_or_else(|never| match never {}));
         }

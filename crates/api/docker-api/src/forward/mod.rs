@@ -7,6 +7,7 @@
 mod client;
 mod cluster;
 mod container_list;
+mod image_prune;
 mod lists;
 mod location;
 
@@ -95,6 +96,12 @@ impl Forwarder {
             && let Some(response) = Box::pin(self.ask_all_nodes(&for_all_nodes)).await
         {
             return Ok(response);
+        }
+        if self.access == Access::Cluster
+            && (request.method(), request.uri().path()) == (&Method::POST, "/images/prune")
+            && let Some(control) = self.backend.membership().control
+        {
+            return Ok(Box::pin(self.prune_images(control.view(), request.into_parts().0)).await);
         }
         match self.target(request.method(), request.uri().path()).await {
             Target::Refused(error) => Ok(error.into_response()),
