@@ -45,5 +45,8 @@ pub(crate) async fn prune(context: &mut Context, mut filters: Filters, all: bool
     };
     let lines: Vec<String> = pruned.images_deleted.iter().map(line).collect();
     print_removed(context, "Deleted Images:", &lines)?;
+    for warning in &pruned.warnings {
+        context.console.write_error_line(&format!("WARNING: {warning}"));
+    }
     Ok(pruned.space_reclaimed)
 }

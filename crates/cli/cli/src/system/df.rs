@@ -80,7 +80,7 @@ fn summary(usage: &DiskUsage) -> Vec<Value> {
     let stored: i64 = volumes.iter().map(bytes_of).sum();
     let mounted: i64 = volumes.iter().filter(is_used).map(bytes_of).sum();
     let cache_bytes: i64 = caches.iter().map(|cache| cache.size).sum();
-    vec![
+    let mut rows = vec![
         UsageSummary {
             total: images.len(),
             active: images.iter().filter(|image| image.containers > 0).count(),
@@ -104,7 +104,20 @@ fn summary(usage: &DiskUsage) -> Vec<Value> {
         .row("Local Volumes"),
         UsageSummary { total: caches.len(), active: 0, bytes: cache_bytes, reclaimable: cache_bytes }
             .row("Build Cache"),
-    ]
+    ];
+    rows.extend(registry_row(usage));
+    rows
+}
+
+fn registry_row(usage: &DiskUsage) -> Option<Value> {
+    let registry = usage.registry.as_ref()?;
+    let summary = UsageSummary {
+        total: registry.total_count.try_into().ok()?,
+        active: registry.active_count.try_into().ok()?,
+        bytes: registry.total_size.try_into().ok()?,
+        reclaimable: registry.reclaimable.try_into().ok()?,
+    };
+    Some(summary.row("Registry"))
 }
 
 fn verbose(usage: &DiskUsage, now: Time) -> Result<String> {
@@ -124,8 +137,10 @@ fn verbose(usage: &DiskUsage, now: Time) -> Result<String> {
         })
     });
     let cache_bytes: i64 = usage.build_cache.iter().flatten().map(|cache| cache.size).sum();
+    let registry = registry_row(usage).map(|row| table(SUMMARY, vec![row])).transpose()?;
+    let registry = registry.map(|table| format!("Registry space usage:\n\n{table}\n")).unwrap_or_default();
     Ok(format!(
-        "Images space usage:\n\n{}\nContainers space usage:\n\n{}\nLocal Volumes space usage:\n\n{}\nBuild cache usage: {}\n\n{}\n",
+        "Images space usage:\n\n{}\nContainers space usage:\n\n{}\nLocal Volumes space usage:\n\n{}\nBuild cache usage: {}\n\n{}\n{registry}",
         table(IMAGES, images)?,
         table(CONTAINERS, containers)?,
         table(VOLUMES, volumes)?,
