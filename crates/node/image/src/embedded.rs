@@ -43,6 +43,12 @@ impl ImageStore {
         state.index.tables().embedded.values().find(|source| source.id == id).map(|source| source.modified_ns)
     }
 
+    /// Returns the image with a name if it is an embedded one.
+    pub(crate) fn find_embedded(&self, name: &Reference) -> Option<Image> {
+        let id = self.inner.lock_state().index.tables().embedded.get(&name.to_string())?.id;
+        self.find(&name.to_string()).filter(|image| image.id == id)
+    }
+
     fn install_blocking(&self, name: &Reference, file: &Path) -> Result<Image, Error> {
         let mut program = File::open(file).map_err(disk_error("open", file))?;
         let metadata = program.metadata().map_err(disk_error("read", file))?;

@@ -32,6 +32,15 @@ impl ImageStore {
         platform: Option<&Platform>,
         reporter: &ProgressReporter,
     ) -> Result<Image, Error> {
+        if let Some(image) = self
+            .find_embedded(name)
+            .filter(|image| platform.is_none_or(|wanted| wanted.can_run(&image.platform)))
+        {
+            reporter
+                .report_status(None, format!("Status: Image is up to date for {}", name.familiar()))
+                .await;
+            return Ok(image);
+        }
         let source = self.resolve_source(name, auth, platform).await?;
         let source = ImageSource { is_manifest_trusted: name.digest().is_none(), ..source };
         let shown_tag = name.tag().map_or_else(|| source.digest.to_string(), str::to_owned);

@@ -50,7 +50,7 @@ pub use login::{Login, login};
 pub use manifest_search::ManifestSearch;
 pub use mirror::Mirror;
 pub use platform::Platform;
-pub use pull_source::PullSource;
+pub use pull_source::{EMBEDDED_REPOSITORY, PullSource};
 pub use repository::Repository;
 pub use upload::{Blob, BlobSource};
 

@@ -19,6 +19,9 @@ use crate::{Digest, Reference};
 /// Limit for the URLs of a descriptor that are tried.
 const URLS_MAX: usize = 8;
 
+/// The repository of the image that is part of Drover. Anybody could publish another one under this name.
+pub const EMBEDDED_REPOSITORY: &str = "drover/whoami";
+
 /// The repository of an image, on the mirrors of its registry and on the registry itself.
 ///
 /// Each server is contacted only when it is needed, so that a mirror works while the registry is out of reach.
@@ -35,7 +38,10 @@ pub struct PullSource {
 impl PullSource {
     pub fn new(name: &Reference, auth: Option<&Auth>, config: &Config) -> Self {
         // As in Docker, only Docker Hub has mirrors.
-        let mirrors = config.mirrors.iter().filter(|_| name.registry() == "docker.io");
+        let mirrors = config
+            .mirrors
+            .iter()
+            .filter(|_| name.registry() == "docker.io" && name.familiar_name() != EMBEDDED_REPOSITORY);
         Self {
             name: name.clone(),
             auth: auth.cloned(),
@@ -123,6 +129,14 @@ impl PullSource {
 
     /// Returns the repository on the registry itself. Mirrors may know only the tags that were pulled through them.
     pub async fn origin(&self) -> Result<&Repository, Error> {
+        if self.name.familiar_name() == EMBEDDED_REPOSITORY {
+            let reason =
+                "it is part of Drover, and never pulled: the daemon installs its tag latest at each start";
+            return Err(Error::NameUnknown {
+                name: EMBEDDED_REPOSITORY.to_owned(),
+                reason: reason.to_owned(),
+            });
+        }
         let connect = || Repository::connect(&self.name, Access::Pull, self.auth.as_ref(), &self.config);
         self.origin.get_or_try_init(connect).await
     }
