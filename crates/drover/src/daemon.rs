@@ -26,7 +26,7 @@ use node::{Member, NodeParts};
 use node_metrics::NodeMetrics;
 use task_runtime::host::Host;
 use task_runtime::image_gc::ImageGc;
-use task_runtime::{DnsServer, Overlays, embedded_image};
+use task_runtime::{DnsServer, Overlays, PressureMonitor, embedded_image};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -40,7 +40,7 @@ use crate::config::{Config, LOCK_FILE, Listen};
 use crate::engine::{BuildHost, Engine};
 use crate::listeners::{Listeners, SocketStore};
 use crate::reexec::{self, InheritedState, Reexec};
-use crate::registry::{self, NodeRegistry};
+use crate::registry::{self, ClusterLink, NodeRegistry};
 use crate::tcp_endpoint::{MissingAddresses, TcpEndpoint, TcpService};
 use crate::{data_root_format, engine_id, service_manager, unauthenticated_api};
 
@@ -287,9 +287,6 @@ async fn assemble(
     );
     let content_exchange = ContentExchange::default();
     let images = open_images(config, &id, content_exchange.clone()).await?;
-    let own_binary = std::env::current_exe().context("find this program")?;
-    let name = embedded_image::NAME.parse().context("name the embedded image")?;
-    images.install_embedded(&name, &own_binary).await.context("install the embedded image")?;
     let containers = open_containers(config).await?;
     let (network, volumes) = open_network_and_volumes(config).await?;
     let locals = LocalNetworks::open(config.data_root.join("networks"), network.clone());
@@ -308,9 +305,9 @@ async fn assemble(
     let records =
         engine::Config { root: config.data_root.join("engine"), defaults: config.container_defaults.clone() };
     let engine = engine::Engine::open(records, dependencies).await.context("restore the containers")?;
-    let services = config.data_root.join("images-of-services.json");
-    let collector = ImageGc::open(images.clone(), engine.clone(), services, config.watermark);
-    let collector = Arc::new(collector.context("open the record of services' images")?);
+    let (managers, cluster) = ClusterLink::new();
+    let collector = open_image_gc(config, &images, &engine, &cluster)?;
+    let disk = Arc::new(PressureMonitor::new(config.data_root.clone()));
     names.resume().await;
     let builder = Builder::new(engine.clone(), images.clone(), config.data_root.join("build")).await;
     let gateway = config.dns.defaults.host_gateway.first().copied();
@@ -318,14 +315,14 @@ async fn assemble(
         BuildHost { id: id.clone(), network: network.clone(), gateway, image_gc: collector.clone() };
     let copies = config.data_root.join("build/context-cache");
     let buildkit = buildkit_server::Server::new(builder, images.clone(), Box::new(build_host), copies);
-    let managers = watch::Sender::default();
-    let registry = NodeRegistry::open(config, &id, managers.subscribe(), content_exchange.clone()).await;
+    let registry = NodeRegistry::open(config, &id, &cluster, &content_exchange, &images).await;
     let mut content_providers: Vec<Box<dyn ContentProvider>> = vec![Box::new(images.clone())];
     content_providers.extend(registry.as_ref().map(NodeRegistry::content));
     let node_metrics = Arc::new(NodeMetrics::new(engine.clone(), dataplane.clone()));
     let parts = NodeParts {
         host: host.clone(),
         image_gc: collector.clone(),
+        disk: disk.clone(),
         images: images.clone(),
         content_exchange,
         content_providers: content_providers.into(),
@@ -338,13 +335,13 @@ async fn assemble(
         dataplane,
     };
     let member = Member::open(Arc::new(parts), file_system::real(), &config.data_root).await;
+    cluster.set_member(&member);
     overlays.set_inactive_if_unknown();
-    let data_root = config.data_root.display().to_string();
     let audit_log = Arc::new(AuditLog::new(config.data_root.join("audit.log")));
     let engine = Engine {
         id,
         host,
-        data_root,
+        data_root: config.data_root.display().to_string(),
         warnings: config.warnings.clone(),
         missing_addresses: MissingAddresses::default(),
         network_settings: config.networks.settings.clone(),
@@ -352,6 +349,8 @@ async fn assemble(
         buildkit,
         engine,
         image_gc: collector,
+        disk,
+        registry: registry.as_ref().map(NodeRegistry::handle),
         updater: reexec::updater(config)?,
         audit_log,
         node_metrics,
@@ -363,11 +362,26 @@ async fn assemble(
     Ok((engine, network, registry))
 }
 
+fn open_image_gc(
+    config: &Config,
+    images: &ImageStore,
+    engine: &engine::Engine,
+    cluster: &ClusterLink,
+) -> anyhow::Result<Arc<ImageGc>> {
+    let (file, cluster) = (config.data_root.join("images-of-services.json"), Box::new(cluster.clone()));
+    let collector = ImageGc::open(images.clone(), engine.clone(), file, config.watermark, cluster);
+    Ok(Arc::new(collector.context("open the record of services' images")?))
+}
+
 async fn open_images(config: &Config, engine_id: &str, peers: ContentExchange) -> anyhow::Result<ImageStore> {
     let mut images = config.registries.image_config();
     images.registry.local_registry = registry::local_registry(config, engine_id);
     let images = image::Config { root: config.data_root.join("images"), peers: Arc::new(peers), ..images };
-    ImageStore::open(images).await.context("open the images")
+    let images = ImageStore::open(images).await.context("open the images")?;
+    let own_binary = std::env::current_exe().context("find this program")?;
+    let name = embedded_image::NAME.parse().context("name the embedded image")?;
+    images.install_embedded(&name, &own_binary).await.context("install the embedded image")?;
+    Ok(images)
 }
 
 pub async fn open_containers(config: &Config) -> anyhow::Result<Containers> {

@@ -1,6 +1,6 @@
 //! The image registry of this host, at a port of localhost, and on a Unix socket for the daemon itself.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::net::Ipv4Addr;
 use std::os::unix::fs::PermissionsExt;
@@ -11,13 +11,15 @@ use std::time::{Duration, SystemTime};
 use anyhow::Context;
 use async_trait::async_trait;
 use content_exchange::{ContentExchange, ContentProvider};
-use docker_api::backend::AuditLog;
+use docker_api::backend::{AuditLog, LocalState};
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use identity::AnyManager;
-use image::{Content, ContentSource, Digest, Fallback, LocalRegistry, Peers as _};
+use image::{Content, ContentSource, Digest, Fallback, ImageStore, LocalRegistry, Peers as _};
 use network::Network;
-use registry_server::{BlobContent, BlobStore, FileTags, Limits, Listener, NodeTags, Registry};
+use node::Member;
+use registry_server::{BlobContent, BlobStore, FileTags, Limits, Listener, Managers, NodeTags, Registry};
+use task_runtime::image_gc::ClusterServices;
 use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::watch;
 
@@ -45,6 +47,35 @@ pub struct RegistryServer {
     network: Network,
 }
 
+/// The access of the registry and of the garbage collection of images to the managers.
+#[derive(Clone)]
+pub struct ClusterLink(Managers);
+
+impl ClusterLink {
+    /// Returns the link, after the sender by which the node names its managers.
+    pub fn new() -> (watch::Sender<Option<AnyManager>>, Self) {
+        let (sender, receiver) = watch::channel(None);
+        (sender, Self(Managers::new(receiver)))
+    }
+
+    /// Sets the membership, which is opened after the components that it uses.
+    pub fn set_member(&self, member: &Arc<Member>) {
+        let member = Arc::downgrade(member);
+        self.0.set_standalone_check(move || {
+            member.upgrade().is_some_and(|member| member.membership().state == LocalState::Inactive)
+        });
+    }
+}
+
+#[async_trait]
+impl ClusterServices for ClusterLink {
+    async fn images(
+        &self,
+    ) -> Result<BTreeMap<String, Option<Digest>>, Box<dyn std::error::Error + Send + Sync>> {
+        Ok(self.0.used_images().await?)
+    }
+}
+
 /// Returns where the daemon reaches its own registry, unless that is disabled.
 pub fn local_registry(config: &Config, engine_id: &str) -> Option<LocalRegistry> {
     // Daemons may share the run directory, and the path of a socket has to be short.
@@ -54,14 +85,15 @@ pub fn local_registry(config: &Config, engine_id: &str) -> Option<LocalRegistry>
 }
 
 impl NodeRegistry {
-    /// Opens the registry. `managers` has the managers of the cluster while the host is part of one.
+    /// Opens the registry.
     ///
     /// After an error, which is logged, there is none: the host can do everything else without it.
     pub async fn open(
         config: &Config,
         engine_id: &str,
-        managers: watch::Receiver<Option<AnyManager>>,
-        exchange: ContentExchange,
+        cluster: &ClusterLink,
+        exchange: &ContentExchange,
+        images: &ImageStore,
     ) -> Option<Self> {
         let root = config.data_root.join("registry");
         let layer_bytes_max = config.registries.image_config().limits.layer_bytes_max;
@@ -69,9 +101,10 @@ impl NodeRegistry {
         let limits = Limits { blob_bytes_max: limits.blob_bytes_max.max(layer_bytes_max), ..limits };
         let opened = async {
             let own_tags = FileTags::open(&root.join("tags.json")).await.context("open its tags")?;
-            let tags = Arc::new(NodeTags::new(own_tags, managers));
+            let tags = Arc::new(NodeTags::new(own_tags, cluster.0.clone()));
             let blobs = BlobStore::open(&root).await.context("open its blobs")?;
-            let registry = Registry::new(blobs.clone(), tags.clone(), Arc::new(OtherNodes(exchange)));
+            let peers = OtherNodes { exchange: exchange.clone(), images: images.clone() };
+            let registry = Registry::new(blobs.clone(), tags.clone(), Arc::new(peers));
             let served = local_registry(config, engine_id).map(open_socket).transpose()?;
             anyhow::Ok(Self { blobs, tags, registry: registry.with_limits(limits), served })
         };
@@ -79,6 +112,10 @@ impl NodeRegistry {
             tracing::error!(error = format!("{error:#}"), "the registry of this host is not available");
         };
         opened.await.inspect_err(log).ok()
+    }
+
+    pub fn handle(&self) -> Registry {
+        self.registry.clone()
     }
 
     /// Returns the content that other nodes can read.
@@ -125,7 +162,7 @@ impl RegistryServer {
         );
         let maintenance = async {
             tokio::select! {
-                never = collect_garbage_forever(&registry) => match never {},
+                never = collect_garbage_forever(&registry, &tags) => match never {},
                 never = tags.publish_forever() => match never {},
                 _ = stop.wait_for(|stop| *stop) => {}
             }
@@ -170,10 +207,16 @@ async fn listen_on_port(port: u16, network: &Network) -> anyhow::Result<TcpListe
     }
 }
 
-async fn collect_garbage_forever(registry: &Registry) -> Infallible {
+async fn collect_garbage_forever(registry: &Registry, tags: &NodeTags) -> Infallible {
     let mut interval = tokio::time::interval(GARBAGE_COLLECTION_INTERVAL);
+    let mut was_standalone = false;
     loop {
         interval.tick().await;
+        // A host may be without its cluster only until a backup is restored, whose tags need the blobs.
+        let is_standalone = tags.is_standalone();
+        if !std::mem::replace(&mut was_standalone, is_standalone) && is_standalone {
+            continue;
+        }
         match registry.collect_garbage(SystemTime::now()).await {
             Ok(removed) if removed.count == 0 => {}
             Ok(removed) => {
@@ -211,12 +254,15 @@ impl ContentProvider for RegistryContent {
 }
 
 /// The content of other nodes, for the registry.
-struct OtherNodes(ContentExchange);
+struct OtherNodes {
+    exchange: ContentExchange,
+    images: ImageStore,
+}
 
 #[async_trait]
 impl registry_server::Peers for OtherNodes {
     async fn fetch(&self, digest: Digest) -> Option<BlobContent> {
-        let mut request = self.0.request(digest, Fallback::None);
+        let mut request = self.exchange.request(digest, Fallback::None);
         match request.next_source().await {
             ContentSource::Node(Content { size_bytes, stream }) => {
                 // The request counts as a reader of the other node until the stream is dropped.
@@ -227,7 +273,12 @@ impl registry_server::Peers for OtherNodes {
         }
     }
 
+    async fn pulled_manifest(&self, digest: Digest) -> Option<BlobContent> {
+        let Content { size_bytes, stream } = self.images.read_content(digest).await?;
+        Some(BlobContent { size_bytes, stream })
+    }
+
     async fn announce(&self) {
-        self.0.announce().await;
+        self.exchange.announce().await;
     }
 }

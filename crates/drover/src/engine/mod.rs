@@ -5,6 +5,7 @@ mod binary;
 mod build;
 mod certificates;
 mod connection;
+mod disk_space;
 mod image;
 mod log;
 mod monitoring;
@@ -46,6 +47,9 @@ pub struct Engine {
     /// Containers with their networks and volumes.
     pub engine: engine::Engine,
     pub image_gc: Arc<ImageGc>,
+    pub disk: Arc<task_runtime::PressureMonitor>,
+    /// `None` if it could not be opened.
+    pub registry: Option<registry_server::Registry>,
     pub updater: self_update::Updater,
     pub audit_log: Arc<AuditLog>,
     pub node_metrics: Arc<NodeMetrics>,

@@ -61,10 +61,7 @@ impl System for Engine {
         let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>();
         let cdi = self.engine.cdi_registry().await;
         let discovered = |id: &str| json::DiscoveredDevice { source: "cdi".into(), id: id.into() };
-        let backups = self.backups.as_ref().and_then(|backups| backups.warning());
-        let missing_addresses = self.missing_addresses.warnings();
-        let warnings = self.warnings.iter().chain(&missing_addresses).chain(cdi.problems()).chain(&backups);
-        let warnings: Vec<_> = warnings.map(|warning| format!("WARNING: {warning}")).collect();
+        let warnings = self.current_warnings(cdi.problems());
         let runtime = self.engine.containers().options();
         json::Info {
             id: self.id.clone(),
@@ -133,7 +130,7 @@ impl System for Engine {
             Vec::new()
         };
         Ok(DiskUsage {
-            registry: None,
+            registry: if images { self.registry_usage().await? } else { None },
             layers_size: bytes(usage.layers_bytes),
             images: images.then(|| super::image::list_with_usage(&self.images, &usage, &all)),
             containers: containers.then_some(all),
@@ -147,6 +144,16 @@ impl System for Engine {
 
     async fn login(&self, auth: json::RegistryAuth) -> Result<json::LoginResponse, ApiError> {
         self.log_in(&auth).await
+    }
+}
+
+impl Engine {
+    fn current_warnings(&self, of_devices: &[String]) -> Vec<String> {
+        let backups = self.backups.as_ref().and_then(|backups| backups.warning());
+        let (missing_addresses, disk) = (self.missing_addresses.warnings(), self.disk_warning());
+        let warnings =
+            self.warnings.iter().chain(&missing_addresses).chain(of_devices).chain(&backups).chain(&disk);
+        warnings.map(|warning| format!("WARNING: {warning}")).collect()
     }
 }
 

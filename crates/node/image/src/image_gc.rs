@@ -81,6 +81,11 @@ impl ImageStore {
         .await
     }
 
+    /// Returns `true` if the disk usage is above the high watermark.
+    pub fn is_above(&self, watermark: Watermark) -> Result<bool, Error> {
+        self.disk_usage().map(|disk| disk.used_bytes > disk.bytes_at(watermark.high_percent))
+    }
+
     fn disk_usage(&self) -> Result<DiskUsage, Error> {
         let root = &self.inner.config.root;
         let figures =

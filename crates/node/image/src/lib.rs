@@ -40,6 +40,7 @@ mod pull;
 mod push;
 mod remove;
 mod save;
+mod service_images;
 mod shared_libraries;
 mod store;
 mod tag_source;
@@ -67,8 +68,8 @@ pub use registry::LocalRegistry;
 pub use registry::image_config::{Healthcheck, HistoryEntry, ImageConfig};
 pub use registry::manifest::Descriptor;
 pub use registry::{
-    Auth, ConfigBuilder, Digest, FileDownload, FileDownloadError, InsecureRegistry, Login, Mirror, Platform,
-    Reference, join_path, shell_command,
+    Auth, ConfigBuilder, Digest, EMBEDDED_REPOSITORY, FileDownload, FileDownloadError, InsecureRegistry,
+    Login, Mirror, Platform, Reference, join_path, shell_command,
 };
 pub use remove::{Force, ImageUse, LabelFilter, PruneFilter, PruneResult, PruneScope, Removed};
 pub use store::ImageStore;

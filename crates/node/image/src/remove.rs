@@ -1,6 +1,6 @@
 //! Removal of images and references (`docker rmi`, `docker image prune`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use registry::{Digest, Reference};
 use time::OffsetDateTime;
@@ -42,6 +42,8 @@ pub struct PruneFilter {
     /// Matches images that were built before this time.
     pub created_before: Option<OffsetDateTime>,
     pub labels: Vec<LabelFilter>,
+    /// The images that never match, such as those of services.
+    pub except: BTreeSet<Digest>,
 }
 
 /// Which unused images are pruned.
@@ -77,7 +79,10 @@ impl PruneFilter {
         let is_old = self.created_before.is_none_or(|limit| {
             OffsetDateTime::parse(&image.created, &Rfc3339).is_ok_and(|created| created < limit)
         });
-        is_in_scope && is_old && self.labels.iter().all(|filter| filter.matches(&image.config.labels))
+        is_in_scope
+            && is_old
+            && !self.except.contains(&image.id)
+            && self.labels.iter().all(|filter| filter.matches(&image.config.labels))
     }
 }
 
@@ -124,14 +129,17 @@ impl ImageStore {
         .await
     }
 
-    /// Removes images that no container uses.
+    /// Removes images that no container uses, except for the embedded one.
     pub async fn prune(&self, filter: &PruneFilter, mut in_use: Vec<ImageUse>) -> Result<PruneResult, Error> {
         let (images, filter) = (self.clone(), filter.clone());
         run_blocking(move || {
             let mut state = images.inner.lock_state();
             in_use.extend(state.pinned_uses());
             // The copy of an image that has a tag on another node may be the only other one.
-            let is_spared = |id| filter.scope == PruneScope::Dangling && state.tag_times.is_copy(id);
+            let is_spared = |id| {
+                (filter.scope == PruneScope::Dangling && state.tag_times.is_copy(id))
+                    || state.index.tables().embedded.values().any(|embedded| embedded.id == id)
+            };
             let is_free =
                 |image: &Image| !in_use.iter().any(|user| user.image == image.id) && !is_spared(image.id);
             let all = state.index.tables().images.keys().filter_map(|id| images.build_image(&state, *id));

@@ -15,7 +15,7 @@ use image::ImageStore;
 use model::{NodeDescription, NodeId};
 use network::Network;
 use task_runtime::image_gc::ImageGc;
-use task_runtime::{Cluster, ClusterAccess, DnsServer, Networks, Overlays, Runtime};
+use task_runtime::{Cluster, ClusterAccess, DnsServer, Networks, Overlays, PressureMonitor, Runtime};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
@@ -35,6 +35,7 @@ pub struct NodeParts {
     pub host: task_runtime::host::Host,
     pub images: ImageStore,
     pub image_gc: Arc<ImageGc>,
+    pub disk: Arc<PressureMonitor>,
     /// The images of other nodes.
     pub content_exchange: ContentExchange,
     /// The content that other nodes can read from this one.
@@ -88,6 +89,7 @@ impl Host for NodeParts {
             host,
             images: self.images.clone(),
             image_gc: self.image_gc.clone(),
+            disk: self.disk.clone(),
             engine: self.engine.clone(),
             networks,
         });

@@ -1,6 +1,6 @@
 //! Blobs as files, named by their digests.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ use crate::upload::{UploadId, UploadSession};
 /// A store of blobs in a directory: complete ones in `blobs/sha256/HEX`, uploads in progress in `uploads/ID`.
 ///
 /// Clones share the same store; no other may use the directory at the same time. The time of modification of a blob is
-/// that of its last use by a client.
+/// the start of its lease, or 1970 if it has none.
 #[derive(Debug, Clone)]
 pub struct BlobStore {
     inner: Arc<Inner>,
@@ -33,8 +33,17 @@ struct Inner {
     sessions: Mutex<HashMap<UploadId, Arc<UploadSession>>>,
     digests: Mutex<BTreeSet<Digest>>,
     changes: watch::Sender<()>,
-    /// Held while a blob is removed, added or opened, so that none is removed just after a client has found it.
-    removal: Mutex<()>,
+    /// Held while a blob is removed, added or opened, so that none is removed just after a client has found it. It has the
+    /// blobs of the manifests that were stored since the last collection began, which that may not have seen.
+    removal: Mutex<BTreeSet<Digest>>,
+}
+
+/// Whether an access protects a blob from garbage collection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Lease {
+    /// It does, as a client may refer to the blob in a manifest.
+    Renew,
+    None,
 }
 
 /// An error of the blob store.
@@ -123,30 +132,29 @@ impl BlobStore {
         self.inner.sessions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn lock_removal(&self) -> MutexGuard<'_, ()> {
+    fn lock_removal(&self) -> MutexGuard<'_, BTreeSet<Digest>> {
         self.inner.removal.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Opens a blob of this node for reading. Returns it with its size, or `None` if it is missing.
-    ///
-    /// The blob is protected from garbage collection for as long as if it had just been written, as the client may refer
-    /// to it in a manifest.
-    pub async fn read(&self, digest: Digest) -> Result<Option<(File, u64)>, BlobError> {
+    pub(crate) async fn read(&self, digest: Digest, lease: Lease) -> Result<Option<(File, u64)>, BlobError> {
         let store = self.clone();
-        run_blocking(move || store.read_blocking(digest)).await
+        run_blocking(move || store.read_blocking(digest, lease)).await
     }
 
     /// Returns the content of a blob of this node, or `None` if it is missing.
     pub async fn stream(&self, digest: Digest) -> Result<Option<BlobContent>, BlobError> {
-        let opened = self.read(digest).await?;
+        let opened = self.read(digest, Lease::None).await?;
         Ok(opened.map(|(file, size_bytes)| BlobContent { size_bytes, stream: stream_file(file, size_bytes) }))
     }
 
-    fn read_blocking(&self, digest: Digest) -> Result<Option<(File, u64)>, BlobError> {
+    fn read_blocking(&self, digest: Digest, lease: Lease) -> Result<Option<(File, u64)>, BlobError> {
         let path = self.blob_path(digest);
         let _removal = self.lock_removal();
         let opened = File::open(&path).and_then(|file| {
-            file.set_modified(SystemTime::now())?;
+            if lease == Lease::Renew {
+                file.set_modified(SystemTime::now())?;
+            }
             let size_bytes = file.metadata()?.len();
             Ok((file, size_bytes))
         });
@@ -154,25 +162,33 @@ impl BlobStore {
     }
 
     /// Stores a small blob.
-    pub(crate) async fn write(&self, content: Bytes) -> Result<Digest, BlobError> {
+    pub(crate) async fn write(&self, content: Bytes, lease: Lease) -> Result<Digest, BlobError> {
         let digest = Digest::of(&content);
-        if self.read(digest).await?.is_none() {
+        if self.read(digest, lease).await?.is_none() {
             let upload = self.start_upload().await?;
-            upload.append(content).await?.commit(digest).await?;
+            upload.append(content).await?.commit(digest, lease).await?;
         }
         Ok(digest)
     }
 
     /// Makes a complete and verified upload a blob.
-    pub(crate) fn publish(&self, file: &File, path: &Path, digest: Digest) -> Result<(), BlobError> {
-        if self.read_blocking(digest)?.is_some() {
+    pub(crate) fn publish(
+        &self,
+        file: &File,
+        path: &Path,
+        digest: Digest,
+        lease: Lease,
+    ) -> Result<(), BlobError> {
+        if self.read_blocking(digest, lease)?.is_some() {
             return Ok(());
         }
         file.sync_all().map_err(file_error("write", path))?;
         let target = self.blob_path(digest);
         let removal = self.lock_removal();
-        file.set_modified(SystemTime::now()).map_err(file_error("write", path))?;
-        // Another upload may have been faster. Its content is the same.
+        // Another upload may have been faster. Its content is the same, and its lease has to remain.
+        let is_leased = lease == Lease::Renew || self.lock_digests().contains(&digest);
+        let leased_at = if is_leased { SystemTime::now() } else { SystemTime::UNIX_EPOCH };
+        file.set_modified(leased_at).map_err(file_error("write", path))?;
         fs::rename(path, &target).map_err(file_error("write", &target))?;
         self.record_added(digest);
         drop(removal);
@@ -192,7 +208,54 @@ impl BlobStore {
         .await
     }
 
-    /// Removes the blobs that are neither reachable nor were written since a time.
+    /// Ends the leases of blobs, after a manifest that needs them was added to its repository.
+    pub(crate) async fn release(&self, digests: Vec<Digest>) {
+        let store = self.clone();
+        run_blocking(move || {
+            let mut referenced = store.lock_removal();
+            for digest in digests {
+                referenced.insert(digest);
+                // After an error, the lease expires by itself.
+                let _ = File::open(store.blob_path(digest))
+                    .and_then(|file| file.set_modified(SystemTime::UNIX_EPOCH));
+            }
+        })
+        .await;
+    }
+
+    /// Must be called before a collection lists the manifests.
+    pub(crate) fn begin_collection(&self) {
+        self.lock_removal().clear();
+    }
+
+    pub(crate) async fn leased_since(&self, since: SystemTime) -> Result<BTreeSet<Digest>, BlobError> {
+        let times = self.read_metadata(|metadata| metadata.modified()).await?;
+        Ok(times.into_iter().filter(|(_, time)| *time >= since).map(|(digest, _)| digest).collect())
+    }
+
+    pub(crate) async fn sizes(&self) -> Result<BTreeMap<Digest, u64>, BlobError> {
+        self.read_metadata(|metadata| Ok(metadata.len())).await
+    }
+
+    async fn read_metadata<T: Send + 'static>(
+        &self,
+        field: fn(fs::Metadata) -> io::Result<T>,
+    ) -> Result<BTreeMap<Digest, T>, BlobError> {
+        let store = self.clone();
+        run_blocking(move || {
+            let mut values = BTreeMap::new();
+            for digest in store.digests() {
+                let path = store.blob_path(digest);
+                let value =
+                    if_present(fs::metadata(&path).and_then(field)).map_err(file_error("read", &path))?;
+                values.extend(value.map(|value| (digest, value)));
+            }
+            Ok(values)
+        })
+        .await
+    }
+
+    /// Removes the blobs that are neither reachable nor were leased since a time.
     pub(crate) async fn remove_unreachable(
         &self,
         reachable: BTreeSet<Digest>,
@@ -212,12 +275,12 @@ impl BlobStore {
         .await
     }
 
-    /// Removes a blob unless it was written since a time. Returns its size if it was removed.
+    /// Removes a blob unless it was leased since a time. Returns its size if it was removed.
     fn remove_older(&self, digest: Digest, since: SystemTime) -> Result<Option<u64>, BlobError> {
         let path = self.blob_path(digest);
-        let _removal = self.lock_removal();
+        let referenced = self.lock_removal();
         let removed = fs::metadata(&path).and_then(|metadata| {
-            if metadata.modified()? >= since {
+            if metadata.modified()? >= since || referenced.contains(&digest) {
                 return Ok(None);
             }
             fs::remove_file(&path)?;

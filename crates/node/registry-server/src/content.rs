@@ -6,12 +6,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use image_reference::Digest;
+use image_reference::{Digest, RepositoryName};
 use tokio::sync::{Mutex, RwLock};
 use tokio_util::io::ReaderStream;
 
 use crate::audit::Audit;
-use crate::blob_store::{BlobError, BlobStore};
+use crate::blob_links::BlobLinks;
+use crate::blob_store::{BlobError, BlobStore, Lease};
 use crate::limits::Limits;
 use crate::manifest::MANIFEST_BYTES_MAX;
 use crate::peers::{BlobContent, ByteStream, Peers};
@@ -29,6 +30,9 @@ pub struct Registry {
     /// Manifests are added with read access, and blobs deleted with write access. Otherwise, a blob could disappear
     /// after the manifest was checked.
     pub(crate) blob_deletion: Arc<RwLock<()>>,
+    /// Held during a garbage collection.
+    pub(crate) collection: Arc<Mutex<()>>,
+    pub(crate) links: Arc<BlobLinks>,
     pub(crate) limits: Limits,
     /// Held from counting the uploads until a new one has started.
     pub(crate) upload_admission: Arc<Mutex<()>>,
@@ -45,7 +49,17 @@ impl Registry {
     /// Creates a registry from its parts.
     pub fn new(blobs: BlobStore, tags: Arc<dyn Tags>, peers: Arc<dyn Peers>) -> Self {
         let (blob_deletion, upload_admission) = (Arc::default(), Arc::default());
-        Self { blobs, tags, peers, blob_deletion, limits: Limits::default(), upload_admission, audit: None }
+        Self {
+            blobs,
+            tags,
+            peers,
+            blob_deletion,
+            collection: Arc::default(),
+            links: Arc::default(),
+            limits: Limits::default(),
+            upload_admission,
+            audit: None,
+        }
     }
 
     /// Replaces the default limits.
@@ -58,17 +72,17 @@ impl Registry {
         Self { audit: Some(audit), ..self }
     }
 
-    /// Returns the size of a blob, on this node or another.
+    /// Returns the size of a blob, on this node or another, and renews its lease on this one.
     pub(crate) async fn find(&self, digest: Digest) -> Result<Option<u64>, BlobError> {
-        Ok(self.open(digest).await?.map(|content| match content {
+        Ok(self.open(digest, Lease::Renew).await?.map(|content| match content {
             Content::Local { file: _, size_bytes } => size_bytes,
             Content::Peer(content) => content.size_bytes,
         }))
     }
 
     /// Opens a blob on this node or another.
-    pub(crate) async fn open(&self, digest: Digest) -> Result<Option<Content>, BlobError> {
-        match self.blobs.read(digest).await? {
+    pub(crate) async fn open(&self, digest: Digest, lease: Lease) -> Result<Option<Content>, BlobError> {
+        match self.blobs.read(digest, lease).await? {
             Some((file, size_bytes)) => Ok(Some(Content::Local { file, size_bytes })),
             None => Ok(self.peers.fetch(digest).await.map(Content::Peer)),
         }
@@ -76,32 +90,46 @@ impl Registry {
 
     /// Copies a blob from another node unless this one has it. Returns `false` if no node has it.
     pub(crate) async fn copy_from_peers(&self, digest: Digest) -> Result<bool, BlobError> {
-        let stream = match self.open(digest).await? {
+        let stream = match self.open(digest, Lease::Renew).await? {
             None => return Ok(false),
             Some(Content::Local { .. }) => return Ok(true),
             Some(Content::Peer(content)) => content.stream,
         };
-        let mut chunks = self.store_while_reading(digest, stream).await?;
+        let mut chunks = self.store_while_reading(digest, stream, Lease::Renew).await?;
         while chunks.try_next().await.map_err(|source| BlobError::Copy { digest, source })?.is_some() {}
         Ok(true)
     }
 
     /// Reads a manifest. Returns `None` if no node has it.
     pub(crate) async fn read_manifest(&self, digest: Digest) -> Result<Option<Bytes>, BlobError> {
-        let mut chunks = match self.open(digest).await? {
-            None => return Ok(None),
-            Some(Content::Local { file, size_bytes }) => stream_file(file, size_bytes),
-            Some(Content::Peer(content)) => self.store_while_reading(digest, content.stream).await?,
-        };
-        let failed = |source| BlobError::ReadManifest { digest, source };
-        let mut bytes = Vec::new();
-        while let Some(chunk) = chunks.try_next().await.map_err(failed)? {
-            bytes.extend_from_slice(&chunk);
-            if bytes.len() > MANIFEST_BYTES_MAX {
-                return Err(failed(io::Error::other("it is longer than 4 MiB")));
-            }
+        if let Some(content) = self.blobs.stream(digest).await? {
+            let read = collect_manifest(content.stream).await;
+            return read.map(Some).map_err(|source| BlobError::ReadManifest { digest, source });
         }
-        Ok(Some(bytes.into()))
+        let content = match self.peers.pulled_manifest(digest).await {
+            Some(content) => Some(content),
+            None => self.peers.fetch(digest).await,
+        };
+        let Some(content) = content else { return Ok(None) };
+        let received = collect_manifest(content.stream).await.ok();
+        let Some(manifest) = received.filter(|manifest| Digest::of(manifest) == digest) else {
+            tracing::warn!(%digest, "cannot read a manifest from another node");
+            return Ok(None);
+        };
+        // The copy is optional, so that garbage is collected on a full disk.
+        if let Err(error) = self.blobs.write(manifest.clone(), Lease::None).await {
+            tracing::debug!(%digest, %error, "cannot store the manifest of another node");
+        }
+        Ok(Some(manifest))
+    }
+
+    /// Returns the message for content that is in a repository, but on no reachable node.
+    pub(crate) async fn describe_missing(&self, repository: &RepositoryName, digest: Digest) -> String {
+        let nodes = Vec::from_iter(self.tags.receivers(repository, digest).await).join(" or ");
+        let node = if nodes.is_empty() { "the node".to_owned() } else { format!("node {nodes},") };
+        format!(
+            "no reachable node has {digest}: start {node} to which {repository} was pushed, or push the image again"
+        )
     }
 
     /// Stores the content of another node while it is read.
@@ -112,11 +140,23 @@ impl Registry {
         &self,
         digest: Digest,
         source: ByteStream,
+        lease: Lease,
     ) -> Result<ByteStream, BlobError> {
         let upload = self.blobs.start_upload().await?;
-        let state = PeerDownload { digest, source, upload: Some(upload), held_back: None };
+        let state = PeerDownload { digest, source, lease, upload: Some(upload), held_back: None };
         Ok(stream::try_unfold(state, PeerDownload::next).boxed())
     }
+}
+
+async fn collect_manifest(mut chunks: ByteStream) -> io::Result<Bytes> {
+    let mut bytes = Vec::new();
+    while let Some(chunk) = chunks.try_next().await? {
+        bytes.extend_from_slice(&chunk);
+        if bytes.len() > MANIFEST_BYTES_MAX {
+            return Err(io::Error::other("it is longer than 4 MiB"));
+        }
+    }
+    Ok(bytes.into())
 }
 
 /// Streams the next `size_bytes` of a file.
@@ -130,6 +170,7 @@ pub(crate) fn stream_file(file: File, size_bytes: u64) -> ByteStream {
 struct PeerDownload {
     digest: Digest,
     source: ByteStream,
+    lease: Lease,
     /// `None` after the content was verified.
     upload: Option<Upload>,
     held_back: Option<Bytes>,
@@ -139,7 +180,7 @@ impl PeerDownload {
     async fn next(mut self) -> io::Result<Option<(Bytes, Self)>> {
         while let Some(upload) = self.upload.take() {
             let Some(chunk) = self.source.try_next().await? else {
-                upload.commit(self.digest).await.map_err(io::Error::other)?;
+                upload.commit(self.digest, self.lease).await.map_err(io::Error::other)?;
                 break;
             };
             self.upload = Some(upload.append(chunk.clone()).await.map_err(io::Error::other)?);

@@ -1,7 +1,6 @@
 //! Error responses of the distribution specification.
 
 use std::error::Error;
-use std::io::ErrorKind;
 
 use axum::body::Body;
 use http::{HeaderName, HeaderValue, Response, StatusCode};
@@ -128,9 +127,7 @@ impl From<BlobError> for ApiError {
         match error {
             BlobError::UnknownUpload(_) => Self::new(ErrorCode::BlobUploadUnknown, message),
             BlobError::DigestMismatch { .. } => Self::new(ErrorCode::DigestInvalid, message),
-            BlobError::File { source, .. }
-                if matches!(source.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) =>
-            {
+            BlobError::File { source, .. } if disk_space::is_full(&source) => {
                 Self::new(ErrorCode::Unknown, message).with_status(StatusCode::INSUFFICIENT_STORAGE)
             }
             BlobError::File { .. } | BlobError::Copy { .. } | BlobError::ReadManifest { .. } => {
@@ -152,9 +149,6 @@ impl From<GarbageCollectionError> for ApiError {
         match error {
             GarbageCollectionError::Blob(error) => error.into(),
             GarbageCollectionError::Tags(error) => error.into(),
-            GarbageCollectionError::MissingManifest { .. } => {
-                Self::new(ErrorCode::Unavailable, describe(&error))
-            }
         }
     }
 }

@@ -48,6 +48,31 @@ impl References {
     }
 }
 
+/// The content without which a manifest of a known type is incomplete. Unknown fields do not count.
+#[derive(Debug, Default)]
+pub(crate) struct Requirements {
+    pub(crate) config: Option<Digest>,
+    /// The configuration, and the layers that clients cannot download from elsewhere.
+    pub(crate) blobs: BTreeSet<Digest>,
+    pub(crate) manifests: BTreeSet<Digest>,
+}
+
+impl Requirements {
+    pub(crate) fn of(media_type: &str, manifest: &[u8]) -> Self {
+        match Document::parse("the manifest", manifest).ok().filter(|_| has_known_type(media_type)) {
+            Some(Document::Index(entries)) => {
+                Self { manifests: entries.iter().map(|entry| entry.digest).collect(), ..Self::default() }
+            }
+            Some(Document::Manifest(image)) => {
+                let descriptors = image.layers.iter().chain([&*image.config]);
+                let blobs = descriptors.filter(|blob| blob.urls.is_empty()).map(|blob| blob.digest).collect();
+                Self { config: Some(image.config.digest), blobs, manifests: BTreeSet::new() }
+            }
+            None => Self::default(),
+        }
+    }
+}
+
 /// Calls a function for each digest in a document, with the descriptor that contains it.
 fn visit_digests(value: &Value, visit: &mut dyn FnMut(Digest, &Map<String, Value>)) {
     match value {
@@ -120,7 +145,7 @@ impl ReferrerDescriptor {
 }
 
 /// Returns `true` for the manifests and indexes of OCI and Docker. Others are stored without a check of their content.
-pub(crate) fn has_known_type(media_type: &str) -> bool {
+fn has_known_type(media_type: &str) -> bool {
     matches!(media_type, OCI_MANIFEST | DOCKER_MANIFEST | OCI_INDEX | DOCKER_LIST)
 }
 

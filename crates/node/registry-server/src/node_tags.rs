@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use identity::AnyManager;
-use image_reference::{Digest, RepositoryName, Tag};
-use tokio::sync::watch;
+use image_reference::{Digest, Reference, RepositoryName, Tag};
 use tonic::{Code, Status};
 
 use crate::cluster_tags::ClusterTags;
 use crate::file_tags::FileTags;
-use crate::tags::{ManifestRecord, Tags, TagsError};
+use crate::managers::Managers;
+use crate::retention::{Catalog, RepositoryState};
+use crate::tags::{ManifestRecord, NewManifest, Tags, TagsError};
 
 /// The interval in which the node tries to move its own tags to the cluster.
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(30);
@@ -22,18 +22,23 @@ const PUBLISH_INTERVAL: Duration = Duration::from_secs(30);
 /// [`publish_forever`](Self::publish_forever) moves them to the cluster.
 pub struct NodeTags {
     own: FileTags,
-    managers: watch::Receiver<Option<AnyManager>>,
+    managers: Managers,
 }
 
 impl NodeTags {
-    /// Creates the tags from those of the node, and the managers of its cluster, which are `None` while it has none.
-    pub fn new(own: FileTags, managers: watch::Receiver<Option<AnyManager>>) -> Self {
+    /// Creates the tags from those of the node, and the managers of its cluster.
+    pub fn new(own: FileTags, managers: Managers) -> Self {
         Self { own, managers }
+    }
+
+    /// Returns `true` if the host is not part of a cluster.
+    pub fn is_standalone(&self) -> bool {
+        matches!(self.managers.cluster(), Ok(None))
     }
 
     /// Moves the node's own tags to the cluster as soon as that is possible.
     pub async fn publish_forever(&self) -> std::convert::Infallible {
-        let mut managers = self.managers.clone();
+        let mut managers = self.managers.current.clone();
         loop {
             if let Err(error) = self.publish().await {
                 let error = &error as &dyn std::error::Error;
@@ -64,10 +69,11 @@ impl NodeTags {
             }
             for (digest, record) in self.own.manifests(&repository).await? {
                 let tags = tags.remove(&digest).unwrap_or_default();
+                let manifest = NewManifest { digest, record, image: None, children: BTreeSet::new() };
                 let names = tags.iter().map(Some).chain(tags.is_empty().then_some(None));
                 for tag in names {
                     let put = self.ask("share a tag", async |cluster| {
-                        cluster.put_manifest(&repository, digest, &record, tag).await
+                        cluster.put_manifest(&repository, &manifest, tag).await
                     });
                     if put.await?.is_none() {
                         return Ok(());
@@ -86,7 +92,7 @@ impl NodeTags {
         operation: &str,
         request: impl AsyncFnOnce(&ClusterTags) -> Result<T, Status>,
     ) -> Result<Option<T>, TagsError> {
-        let managers = self.managers.borrow().clone();
+        let managers = self.managers.current.borrow().clone();
         let Some(managers) = managers else { return Ok(None) };
         match request(&ClusterTags(managers)).await {
             Ok(answer) => Ok(Some(answer)),
@@ -156,15 +162,47 @@ impl Tags for NodeTags {
     async fn put_manifest(
         &self,
         repository: &RepositoryName,
-        digest: Digest,
-        record: ManifestRecord,
+        manifest: &NewManifest,
         tag: Option<&Tag>,
     ) -> Result<(), TagsError> {
-        let put = async |cluster: &ClusterTags| cluster.put_manifest(repository, digest, &record, tag).await;
+        let put = async |cluster: &ClusterTags| cluster.put_manifest(repository, manifest, tag).await;
         match self.ask("save a tag", put).await? {
             Some(()) => Ok(()),
-            None => self.own.put_manifest(repository, digest, record, tag).await,
+            None => self.own.put_manifest(repository, manifest, tag).await,
         }
+    }
+
+    async fn catalog(&self) -> Result<Catalog, TagsError> {
+        // The own manifests come first, so that those which move to the cluster meanwhile are not missed.
+        let mut catalog = self.own.catalog().await?;
+        let Some(cluster) = self.managers.cluster()? else { return Ok(catalog) };
+        catalog.pinned.extend(catalog.digests());
+        let failed = |status: Status| TagsError::new("list the manifests", status.message());
+        for name in cluster.repositories().await.map_err(failed)? {
+            catalog.repositories.push(cluster.state(name).await.map_err(failed)?);
+        }
+        let used = self.managers.used_images().await?;
+        catalog
+            .pinned
+            .extend(used.keys().filter_map(|name| Reference::parse_normalized(name).ok()?.digest()));
+        Ok(catalog)
+    }
+
+    async fn delete_unused(
+        &self,
+        repository: &RepositoryState,
+        digests: &[Digest],
+    ) -> Result<bool, TagsError> {
+        let Some(cluster) = self.managers.cluster()? else {
+            return self.own.delete_unused(repository, digests).await;
+        };
+        let deleted = cluster.delete_unused(repository, digests).await;
+        deleted.map_err(|status| TagsError::new("delete replaced manifests", status.message()))
+    }
+
+    async fn receivers(&self, repository: &RepositoryName, digest: Digest) -> BTreeSet<String> {
+        let Ok(Some(cluster)) = self.managers.cluster() else { return BTreeSet::new() };
+        cluster.receivers(repository, digest).await.unwrap_or_default()
     }
 
     async fn delete_tag(&self, repository: &RepositoryName, tag: &Tag) -> Result<bool, TagsError> {

@@ -25,6 +25,11 @@ pub trait Peers: Send + Sync {
     /// If the registry only needs to know that the content exists, it drops the stream without reading it.
     async fn fetch(&self, digest: Digest) -> Option<BlobContent>;
 
+    /// Returns a manifest that this node has outside of its registry, as it has pulled the image.
+    async fn pulled_manifest(&self, _digest: Digest) -> Option<BlobContent> {
+        None
+    }
+
     /// Waits until other nodes can fetch the content that this node has now.
     async fn announce(&self);
 }

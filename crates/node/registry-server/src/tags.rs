@@ -1,11 +1,13 @@
 //! The state that all nodes of a cluster share.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 
 use async_trait::async_trait;
 use image_reference::{Digest, RepositoryName, Tag};
 use serde::{Deserialize, Serialize};
+
+use crate::retention::{Catalog, RepositoryState};
 
 /// What a repository records of a manifest. Its content is a blob.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,6 +18,17 @@ pub struct ManifestRecord {
     /// The manifest to which this one refers, for example as its signature.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<Digest>,
+}
+
+/// A manifest that is added to a repository.
+#[derive(Debug, Clone)]
+pub struct NewManifest {
+    pub digest: Digest,
+    pub record: ManifestRecord,
+    /// The digest of its configuration.
+    pub image: Option<Digest>,
+    /// The manifests of an index. It is added only if the repository still has them.
+    pub children: BTreeSet<Digest>,
 }
 
 /// The tags and manifests of all repositories.
@@ -51,10 +64,25 @@ pub trait Tags: Send + Sync {
     async fn put_manifest(
         &self,
         repository: &RepositoryName,
-        digest: Digest,
-        record: ManifestRecord,
+        manifest: &NewManifest,
         tag: Option<&Tag>,
     ) -> Result<(), TagsError>;
+
+    /// Returns all manifests, for the garbage collection. Fails rather than omitting any.
+    async fn catalog(&self) -> Result<Catalog, TagsError>;
+
+    /// Deletes manifests in this order. Returns `false` if some remain, as they may be needed again since the repository
+    /// was in this state.
+    async fn delete_unused(
+        &self,
+        repository: &RepositoryState,
+        digests: &[Digest],
+    ) -> Result<bool, TagsError>;
+
+    /// Returns the names of the nodes that may have received a manifest or blob, as far as they are known.
+    async fn receivers(&self, _repository: &RepositoryName, _digest: Digest) -> BTreeSet<String> {
+        BTreeSet::new()
+    }
 
     /// Deletes a tag, but not its manifest. Returns `false` if there is no such tag.
     async fn delete_tag(&self, repository: &RepositoryName, tag: &Tag) -> Result<bool, TagsError>;

@@ -14,7 +14,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::sync::OwnedMutexGuard;
 use tokio_util::sync::CancellationToken;
 
-use crate::blob_store::{BlobError, BlobStore, file_error, if_present};
+use crate::blob_store::{BlobError, BlobStore, Lease, file_error, if_present};
 use crate::blocking::run_blocking;
 
 const HASH_BUFFER_BYTES: usize = 256 << 10;
@@ -133,6 +133,16 @@ impl BlobStore {
         .await
     }
 
+    /// Returns the size of the uploads in progress.
+    pub(crate) async fn upload_bytes(&self) -> Result<u64, BlobError> {
+        let directory = self.uploads().to_owned();
+        run_blocking(move || {
+            let entries = fs::read_dir(&directory).map_err(file_error("read", &directory))?;
+            Ok(entries.filter_map(|entry| entry.ok()?.metadata().ok()).map(|metadata| metadata.len()).sum())
+        })
+        .await
+    }
+
     /// Removes uploads that no request has continued since a time.
     pub(crate) async fn remove_abandoned_uploads(&self, since: SystemTime) -> Result<(), BlobError> {
         let store = self.clone();
@@ -235,14 +245,14 @@ impl Upload {
     }
 
     /// Completes the upload. If its content has another digest, it is removed.
-    pub(crate) async fn commit(mut self, expected: Digest) -> Result<(), BlobError> {
+    pub(crate) async fn commit(mut self, expected: Digest, lease: Lease) -> Result<(), BlobError> {
         run_blocking(move || {
             self.is_temporary = true;
             let actual = Digest::from_hasher(self.progress.hasher.clone());
             if actual != expected {
                 return Err(BlobError::DigestMismatch { expected: expected.into(), actual: actual.into() });
             }
-            self.store.publish(&self.file, &self.path, expected)
+            self.store.publish(&self.file, &self.path, expected, lease)
         })
         .await
     }

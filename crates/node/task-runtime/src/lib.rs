@@ -44,6 +44,7 @@ use tokio::sync::watch;
 use host::Host;
 use image_gc::ImageGc;
 
+pub use disk_space::PressureMonitor;
 pub use dns_server::DnsServer;
 pub use networks::Networks;
 pub use overlays::{Cluster, ClusterAccess, Overlays};
@@ -57,6 +58,7 @@ pub struct Runtime {
     pub host: Host,
     pub images: ImageStore,
     pub image_gc: Arc<ImageGc>,
+    pub disk: Arc<PressureMonitor>,
     pub engine: Engine,
     pub networks: Networks,
 }
@@ -251,7 +253,9 @@ impl agent::Runtime for Runtime {
     }
 
     fn description(&self) -> NodeDescription {
-        self.host.description_with_networks(&self.engine.network().host_networks())
+        let mut description = self.host.description_with_networks(&self.engine.network().host_networks());
+        description.engine.plugins.extend(self.disk.has_pressure().then(model::Plugin::disk_pressure));
+        description
     }
 
     fn volumes(&self) -> watch::Receiver<model::VolumeInventory> {
@@ -325,6 +329,11 @@ impl Runtime {
             None => self.images.pull_for_task(&reference, auth.as_ref()).await,
         };
         self.image_gc.trigger();
+        if pulled.is_err()
+            && let Some(image) = self.loaded_image(name, &reference).await
+        {
+            return Ok(image);
+        }
         pulled.map_err(|error| {
             let message = format!("No such image: {name}: {}", error.error_chain());
             let tagged = format!("{}:{}", reference.familiar_name(), reference.tag().unwrap_or("latest"));
@@ -335,6 +344,13 @@ impl Runtime {
                 None => message,
             })
         })
+    }
+
+    /// Finds an image of the cluster's registry by its id. `load` brings an image back without its manifest.
+    async fn loaded_image(&self, name: &str, reference: &Reference) -> Option<image::Image> {
+        reference.digest()?;
+        let id = self.image_gc.id_of_pushed_image(name).await?;
+        self.images.pull(&reference.by_digest(id), None, None, &ProgressReporter::none()).await.ok()
     }
 
     /// Attaches a container to its networks, after these were applied on this node.

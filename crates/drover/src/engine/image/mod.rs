@@ -96,16 +96,14 @@ impl Images for Engine {
     }
 
     async fn prune_images(&self, filters: json::Filters) -> Result<json::ImagesPruned, ApiError> {
-        let filter = prune_options(&filters)?;
-        let pruned = self.images.prune(&filter, self.engine.images_in_use()).await;
-        let pruned = pruned.map_err(|error| image_error(&error))?;
+        let (pruned, warning) = self.prune_store_and_registry(prune_options(&filters)?).await?;
         let reclaimed = [("reclaimed", pruned.reclaimed_bytes.to_string())];
         let images_deleted = self.report_removed(pruned.removed);
         self.engine.events().publish(EventSubject::pruned(PrunedObjects::Images), Action::Prune, reclaimed);
         Ok(json::ImagesPruned {
             images_deleted,
             space_reclaimed: pruned.reclaimed_bytes,
-            warnings: Vec::new(),
+            warnings: Vec::from_iter(warning),
         })
     }
 
@@ -176,6 +174,7 @@ fn prune_options(filters: &json::Filters) -> Result<PruneFilter, ApiError> {
         scope: if is_all { PruneScope::Unused } else { PruneScope::Dangling },
         created_before,
         labels: with.chain(without).collect(),
+        ..PruneFilter::default()
     })
 }
 

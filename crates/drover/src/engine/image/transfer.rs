@@ -174,7 +174,11 @@ impl Transfer {
     pub fn save(self, names: Vec<String>, platforms: &[Platform]) -> Result<ByteStream, ApiError> {
         self.check_platforms(&names, platforms)?;
         for name in &names {
-            let image = self.images.inspect(name).map_err(|error| image_error(&error))?;
+            let image = self
+                .images
+                .inspect(name)
+                .map_err(|error| self.images.suggest_untagged(error))
+                .map_err(|error| image_error(&error))?;
             let subject = EventSubject::image(&image.id.to_string(), name, &image.config.labels);
             self.events.publish(subject, Action::Save, []);
         }

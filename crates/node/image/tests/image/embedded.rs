@@ -110,3 +110,14 @@ async fn missing_program_is_named() {
     assert!(error.error_chain().contains("/no/such/program"), "{}", error.error_chain());
     store.assert_clean(0);
 }
+
+#[tokio::test]
+async fn embedded_image_is_not_pruned() {
+    let store = TestStore::open().await;
+    let installed = store.images.install_embedded(&name(), &write_program(&store, b"program")).await.unwrap();
+    let all = image::PruneFilter { scope: image::PruneScope::Unused, ..image::PruneFilter::default() };
+
+    store.images.prune(&all, Vec::new()).await.unwrap();
+
+    assert!(store.images.find(&name().to_string()).is_some_and(|image| image.id == installed.id));
+}

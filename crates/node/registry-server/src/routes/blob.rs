@@ -6,9 +6,10 @@ use axum::body::Body;
 use http::header::{ACCEPT_RANGES, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, RANGE};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode};
-use image_reference::Digest;
+use image_reference::{Digest, RepositoryName};
 
-use crate::blob_store::BlobError;
+use crate::blob_links::Link;
+use crate::blob_store::{BlobError, Lease};
 use crate::content::{Content, Registry, stream_file};
 use crate::error::{ApiError, ErrorCode};
 use crate::respond::{self, CONTENT_DIGEST, header_value};
@@ -16,26 +17,35 @@ use crate::routes::unsupported;
 
 pub(super) async fn handle(
     registry: &Registry,
+    repository: &RepositoryName,
     digest: Digest,
     parts: &Parts,
 ) -> Result<Response<Body>, ApiError> {
+    if registry.links.is_deleted(repository, digest) {
+        return Err(unknown(digest));
+    }
     match parts.method {
         Method::HEAD => {
             let size_bytes = registry.find(digest).await?.ok_or_else(|| unknown(digest))?;
+            registry.links.set(repository, digest, Link::Pushed);
             Ok(with_headers(Body::empty(), digest, size_bytes))
         }
-        Method::GET => match registry.open(digest).await?.ok_or_else(|| unknown(digest))? {
-            Content::Local { file, size_bytes } => {
+        Method::GET => match registry.open(digest, Lease::None).await? {
+            None => Err(ApiError::new(
+                ErrorCode::BlobUnknown,
+                registry.describe_missing(repository, digest).await,
+            )),
+            Some(Content::Local { file, size_bytes }) => {
                 let range = ByteRange::requested(&parts.headers, size_bytes);
                 read_range(file, digest, size_bytes, range)
             }
             // The range is ignored, which HTTP allows: the blob is stored from its start.
-            Content::Peer(content) => {
-                let stream = registry.store_while_reading(digest, content.stream).await?;
+            Some(Content::Peer(content)) => {
+                let stream = registry.store_while_reading(digest, content.stream, Lease::None).await?;
                 Ok(with_headers(Body::from_stream(stream), digest, content.size_bytes))
             }
         },
-        Method::DELETE => delete(registry, digest).await,
+        Method::DELETE => delete(registry, repository, digest).await,
         _ => Err(unsupported(parts)),
     }
 }
@@ -84,12 +94,20 @@ fn read_range(
     Ok(response)
 }
 
-/// Deletes a blob unless a manifest needs it. All repositories share it.
-async fn delete(registry: &Registry, digest: Digest) -> Result<Response<Body>, ApiError> {
+/// Deletes a blob unless a manifest needs it. Its file remains for pushes to other repositories.
+async fn delete(
+    registry: &Registry,
+    repository: &RepositoryName,
+    digest: Digest,
+) -> Result<Response<Body>, ApiError> {
     let _no_new_manifests = registry.blob_deletion.write().await;
     if registry.reachable_blobs().await?.contains(&digest) {
         let message = format!("a manifest needs the blob {digest}; delete that manifest first");
         return Err(ApiError::new(ErrorCode::Unsupported, message));
+    }
+    if !registry.links.remove(repository, digest) {
+        registry.links.set(repository, digest, Link::Deleted);
+        return Ok(respond::empty(StatusCode::ACCEPTED));
     }
     if registry.blobs.remove(digest).await? {
         Ok(respond::empty(StatusCode::ACCEPTED))
@@ -111,7 +129,7 @@ enum ByteRange {
 }
 
 impl ByteRange {
-    /// Parses the `Range` header. An invalid one, or one with several ranges, is ignored, as HTTP demands or allows.
+    /// Parses the `Range` header. A malformed one, or one with several ranges, is ignored, as HTTP demands or allows.
     fn requested(headers: &HeaderMap, size_bytes: u64) -> Self {
         let text = headers.get(RANGE).and_then(|value| value.to_str().ok());
         text.and_then(|text| Self::parse(text, size_bytes)).unwrap_or(Self::Full)
@@ -124,9 +142,6 @@ impl ByteRange {
             (first, "") => (parse_number(first)?, size_bytes),
             (first, last) => {
                 let (first, last) = (parse_number(first)?, parse_number(last)?);
-                if last < first {
-                    return None;
-                }
                 (first, last.saturating_add(1).min(size_bytes))
             }
         };
@@ -156,7 +171,7 @@ mod tests {
             ("bytes=-99", part(0, 10)),
             ("bytes=10-", Some(ByteRange::Unsatisfiable)),
             ("bytes=-0", Some(ByteRange::Unsatisfiable)),
-            ("bytes=5-2", None),
+            ("bytes=5-2", Some(ByteRange::Unsatisfiable)),
             ("bytes=0-1,3-4", None),
             ("bytes=+1-2", None),
             ("bytes=-", None),

@@ -12,7 +12,7 @@ use http::header::ORIGIN;
 use http::request::Parts;
 use http::{Method, Response, StatusCode, Uri};
 use hyper::body::Incoming;
-use image_reference::{Digest, RepositoryName};
+use image_reference::Digest;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
@@ -81,8 +81,7 @@ pub(crate) async fn handle(
             manifest::handle(registry, &name.parse()?, reference, parts, body).await
         }
         Route::Blob(name, digest) => {
-            let _repository: RepositoryName = name.parse()?;
-            blob::handle(registry, parse_digest(digest)?, parts).await
+            blob::handle(registry, &name.parse()?, parse_digest(digest)?, parts).await
         }
         Route::Uploads(name) => upload::start(registry, &name.parse()?, parts, body).await,
         Route::Upload(name, id) => upload::handle(registry, &name.parse()?, id, parts, body).await,

@@ -6,9 +6,11 @@ use http::request::Parts;
 use http::{HeaderName, HeaderValue, Method, Response, StatusCode};
 use http_body_util::BodyExt;
 use hyper::body::{Body as _, Incoming};
-use image_reference::RepositoryName;
+use image_reference::{Digest, RepositoryName};
 use serde::Deserialize;
 
+use crate::blob_links::Link;
+use crate::blob_store::Lease;
 use crate::content::Registry;
 use crate::error::{ApiError, ErrorCode};
 use crate::limits::Limits;
@@ -40,7 +42,7 @@ pub(super) async fn start(
     if let Some(digest) = mount.and_then(|text| parse_digest(&text).ok())
         && registry.find(digest).await?.is_some()
     {
-        return Ok(respond::created(repository, "blobs", digest));
+        return Ok(link(registry, repository, digest));
     }
     let Some(digest) = digest else {
         let upload = registry.admit_upload().await?.keep();
@@ -48,8 +50,8 @@ pub(super) async fn start(
     };
     let digest = parse_digest(&digest)?;
     let upload = registry.admit_upload().await?;
-    receive(registry.limits, upload, body, None).await?.commit(digest).await?;
-    Ok(respond::created(repository, "blobs", digest))
+    receive(registry.limits, upload, body, None).await?.commit(digest, Lease::Renew).await?;
+    Ok(link(registry, repository, digest))
 }
 
 /// Handles the requests of an upload that was started.
@@ -77,8 +79,8 @@ pub(super) async fn handle(
             let digest = parse_digest(&digest.ok_or_else(missing)?)?;
             let upload = registry.blobs.resume_upload(&id).await?;
             let upload = receive_chunk(registry.limits, upload, repository, parts, body).await?;
-            upload.commit(digest).await?;
-            Ok(respond::created(repository, "blobs", digest))
+            upload.commit(digest, Lease::Renew).await?;
+            Ok(link(registry, repository, digest))
         }
         Method::DELETE => {
             registry.blobs.resume_upload(&id).await?.remove().await;
@@ -86,6 +88,12 @@ pub(super) async fn handle(
         }
         _ => Err(unsupported(parts)),
     }
+}
+
+/// Records that a repository has a blob, and responds with its location.
+fn link(registry: &Registry, repository: &RepositoryName, digest: Digest) -> Response<Body> {
+    registry.links.set(repository, digest, Link::Pushed);
+    respond::created(repository, "blobs", digest)
 }
 
 /// Responds with the progress of an upload.

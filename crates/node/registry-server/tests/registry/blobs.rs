@@ -86,3 +86,21 @@ async fn blob_is_deleted_unless_a_manifest_needs_it() {
     assert_eq!(registry.send("DELETE", &layer, &[], "").await.status, 202);
     assert_eq!(registry.get(&layer).await.status, 404);
 }
+
+#[tokio::test]
+async fn deletion_in_one_repository_leaves_the_blob_in_another() {
+    let registry = TestRegistry::start().await;
+    let digest = registry.push_blob("a", b"layer").await;
+    registry.send("POST", &format!("/v2/b/blobs/uploads/?mount={digest}&from=a"), &[], "").await;
+    let status = async |method, name| {
+        registry.send(method, &format!("/v2/{name}/blobs/{digest}"), &[], "").await.status
+    };
+
+    assert_eq!(
+        [status("DELETE", "a").await, status("HEAD", "a").await, status("GET", "b").await],
+        [202, 404, 200]
+    );
+    assert_eq!((status("DELETE", "b").await, registry.blobs().len()), (202, 0));
+    registry.push_blob("a", b"layer").await;
+    assert_eq!(status("GET", "a").await, 200);
+}

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use image_reference::Digest;
 use registry::manifest::OCI_INDEX;
-use registry_server::{GarbageCollectionError, RemovedBlobs};
+use registry_server::{RemovedBlobs, Retention, Tags};
 use serde_json::json;
 
 use crate::support::{DEADLINE, TestRegistry, image_of, send_part, wait_until};
@@ -124,16 +124,82 @@ async fn abandoned_upload_of_a_silent_client_is_removed() {
 }
 
 #[tokio::test]
-async fn missing_manifest_prevents_removal() {
+async fn lost_manifest_does_not_stop_the_collection() {
     let registry = TestRegistry::start().await;
-    let digest = registry.push_image("shop", "1", b"layer").await;
-    std::fs::remove_file(registry.blob_path(digest)).unwrap();
-    let blobs = registry.blobs();
+    let lost = registry.push_image("shop", "1", b"lost").await;
+    std::fs::remove_file(registry.blob_path(lost)).unwrap();
+    registry.push_image("shop", "latest", b"old").await;
+    registry.push_image("shop", "latest", b"new").await;
 
-    let error = registry.registry.collect_garbage(SystemTime::now() + 2 * HOUR).await.unwrap_err();
+    registry.registry.collect_garbage(SystemTime::now() + 2 * HOUR).await.unwrap();
 
-    assert!(
-        matches!(error, GarbageCollectionError::MissingManifest { digest: missing, .. } if missing == digest)
-    );
-    assert_eq!(registry.blobs(), blobs);
+    assert_eq!([b"old", b"new"].map(|layer| has_blob(&registry, layer)), [false, true]);
+    assert!(registry.get("/v2/shop/manifests/1").await.json().to_string().contains("push the image again"));
+}
+
+fn has_blob(registry: &TestRegistry, content: &[u8]) -> bool {
+    registry.blob_path(Digest::of(content)).exists()
+}
+
+async fn push_by_digest(registry: &TestRegistry, layer: &[u8]) -> Digest {
+    let digest = Digest::of(image_of(layer).to_string().as_bytes());
+    registry.push_image("shop", &digest.to_string(), layer).await
+}
+
+async fn push_index(registry: &TestRegistry, children: &[Digest]) {
+    let manifests: Vec<_> = children.iter().map(|digest| json!({ "digest": digest })).collect();
+    let index = json!({ "schemaVersion": 2, "mediaType": OCI_INDEX, "manifests": manifests });
+    registry.put_manifest("shop", "latest", &index).await;
+}
+
+#[tokio::test]
+async fn replaced_image_expires_after_an_hour_and_one_pushed_by_digest_only_on_request() {
+    let registry = TestRegistry::start().await;
+    let old = registry.push_image("shop", "latest", b"old").await;
+    registry.push_image("shop", "latest", b"new").await;
+    push_by_digest(&registry, b"pin").await;
+    let registry = registry.restart().await;
+    let (now, layers) =
+        (SystemTime::now(), || [b"old", b"new", b"pin"].map(|layer| has_blob(&registry, layer)));
+    let usage = registry.registry.usage(now).await.unwrap();
+
+    assert_eq!(registry.registry.collect_garbage(now).await.unwrap().count, 0);
+    assert_eq!(registry.registry.collect_garbage(now + 999 * HOUR).await.unwrap(), usage.reclaimable);
+    assert_eq!((usage.blobs, usage.reclaimable.count, layers()), (7, 2, [false, true, true]));
+    assert_eq!(registry.get(&format!("/v2/shop/manifests/{old}")).await.status, 404);
+
+    registry.registry.prune(Retention::PRUNE_ALL, now + 25 * HOUR).await.unwrap();
+    assert_eq!(layers(), [false, true, false]);
+}
+
+#[tokio::test]
+async fn prune_keeps_the_parts_of_a_replaced_index_that_a_push_in_progress_needs() {
+    let registry = TestRegistry::start().await;
+    let layers = [&b"found"[..], b"pushed again", b"layer found", b"unused"];
+    let mut children = Vec::new();
+    for layer in layers {
+        children.push(push_by_digest(&registry, layer).await);
+    }
+    push_index(&registry, &children).await;
+    registry.send("DELETE", "/v2/shop/manifests/latest", &[], "").await;
+    registry.send("HEAD", &format!("/v2/shop/manifests/{}", children[0]), &[], "").await;
+    push_by_digest(&registry, layers[1]).await;
+    registry.send("HEAD", &format!("/v2/shop/blobs/{}", Digest::of(layers[2])), &[], "").await;
+
+    registry.registry.prune(Retention::PRUNE_ALL, SystemTime::now()).await.unwrap();
+
+    assert_eq!(layers.map(|layer| has_blob(&registry, layer)), [true, true, true, false]);
+    push_index(&registry, &children[..2]).await;
+}
+
+#[tokio::test]
+async fn manifest_that_is_tagged_again_during_a_collection_is_not_deleted() {
+    let registry = TestRegistry::start().await;
+    let old = registry.push_image("shop", "latest", b"old").await;
+    registry.push_image("shop", "latest", b"new").await;
+    let catalog = registry.tags.catalog().await.unwrap();
+    registry.push_image("shop", "latest", b"old").await;
+
+    assert!(!registry.tags.delete_unused(&catalog.repositories[0], &[old]).await.unwrap());
+    assert_eq!(registry.get("/v2/shop/manifests/latest").await.status, 200);
 }

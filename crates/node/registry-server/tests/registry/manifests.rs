@@ -145,3 +145,31 @@ async fn tag_is_deleted_alone_and_manifest_with_its_tags() {
     assert_eq!(registry.get("/v2/shop/manifests/2").await.error(), (404, "MANIFEST_UNKNOWN".to_owned()));
     assert_eq!(registry.get("/v2/shop/tags/list").await.error(), (404, "NAME_UNKNOWN".to_owned()));
 }
+
+#[tokio::test]
+async fn unknown_field_named_digest_is_no_missing_blob() {
+    let registry = TestRegistry::start().await;
+    registry.push_image("shop", "1", b"layer").await;
+    let mut manifest = image_of(b"layer");
+    manifest["future"] = json!({ "digest": Digest::of(b"elsewhere") });
+
+    registry.put_manifest("shop", "2", &manifest).await;
+
+    assert_eq!(registry.get("/v2/shop/manifests/2").await.json(), manifest);
+}
+
+#[tokio::test]
+async fn push_by_digest_assigns_up_to_100_tags_of_its_query() {
+    let registry = TestRegistry::start().await;
+    let digest = registry.push_image("shop", "1", b"layer").await;
+    let put = async |query: &str| {
+        registry
+            .send("PUT", &format!("/v2/shop/manifests/{digest}?{query}"), &[], image_of(b"layer").to_string())
+            .await
+    };
+    let too_many: Vec<_> = (0..=100).map(|number| format!("tag={number}")).collect();
+
+    assert_eq!(Vec::from_iter(put("tag=a&tag=b").await.headers.get_all("oci-tag")), ["a", "b"]);
+    assert_eq!((put("tag=c&tag=-").await.status, put(&too_many.join("&")).await.status), (400, 414));
+    assert_eq!(registry.get("/v2/shop/tags/list").await.json()["tags"], json!(["1", "a", "b"]));
+}

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use image_reference::Digest;
-use registry_server::{BlobContent, ManifestRecord, Peers, Tags};
+use registry_server::{BlobContent, ManifestRecord, NewManifest, Peers, Tags};
 use tokio::sync::Notify;
 
 use crate::support::{DEADLINE, TestRegistry, content, image_of};
@@ -73,7 +73,8 @@ async fn image_of_another_node_is_fetched_and_kept() {
     let record =
         ManifestRecord { media_type: manifest["mediaType"].as_str().unwrap().to_owned(), subject: None };
     let tag = "1".parse().unwrap();
-    registry.tags.put_manifest(&"shop".parse().unwrap(), digest, record, Some(&tag)).await.unwrap();
+    let new = NewManifest { digest, record, image: None, children: [].into() };
+    registry.tags.put_manifest(&"shop".parse().unwrap(), &new, Some(&tag)).await.unwrap();
     let path = format!("/v2/shop/blobs/{layer_digest}");
 
     assert_eq!(registry.get("/v2/shop/manifests/1").await.body, blobs[1]);

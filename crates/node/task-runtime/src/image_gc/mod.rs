@@ -1,23 +1,24 @@
 //! Garbage collection of images, before they fill the disk.
 //!
 //! It runs periodically, and after images were added. The crate `image` selects which unused images are removed. The
-//! images in use are determined here: those of all containers, and the last two of each service that this node runs
-//! or ran.
+//! images in use are determined here: those of all containers, those that the managers name for services, and the last two
+//! of each service that this node runs or ran.
 
 mod services;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use engine::{Action, EventSubject, Events};
 use image::{Digest, ImageStore, Removed, Watermark};
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
 
-use crate::clock;
+use crate::{clock, error_chain};
 use services::ServiceImages;
 
 /// Interval between checks of the disk usage, which also grows without new images. A check is one system call.
@@ -25,12 +26,30 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(300);
 /// The label with the service id of a task's container.
 const SERVICE_LABEL: &str = "com.docker.swarm.service.id";
 
+/// The services of the cluster.
+#[async_trait]
+pub trait ClusterServices: Send + Sync {
+    /// Returns the images that services need, by their names in the specs, with their ids if the registry of the cluster
+    /// knows them. A host without a cluster has none.
+    async fn images(
+        &self,
+    ) -> Result<BTreeMap<String, Option<Digest>>, Box<dyn std::error::Error + Send + Sync>>;
+}
+
+/// The images that pruning has to keep for services.
+pub struct ProtectedImages {
+    pub ids: BTreeSet<Digest>,
+    /// Why the managers could not be asked. `ids` then has every image that may be a last copy.
+    pub error: Option<String>,
+}
+
 /// The garbage collector of images.
 pub struct ImageGc {
     images: ImageStore,
     engine: engine::Engine,
     services: Arc<ServiceImages>,
     watermark: Watermark,
+    cluster: Box<dyn ClusterServices>,
     wake: Notify,
 }
 
@@ -41,9 +60,10 @@ impl ImageGc {
         engine: engine::Engine,
         file: PathBuf,
         watermark: Watermark,
+        cluster: Box<dyn ClusterServices>,
     ) -> io::Result<Self> {
         let services = Arc::new(ServiceImages::open(file)?);
-        Ok(Self { images, engine, services, watermark, wake: Notify::new() })
+        Ok(Self { images, engine, services, watermark, cluster, wake: Notify::new() })
     }
 
     /// Records that a container is about to be created from an image, which protects the image for some time.
@@ -73,21 +93,52 @@ impl ImageGc {
 
     /// Checks the disk usage periodically, until `stopped` is true.
     pub async fn run(&self, mut stopped: watch::Receiver<bool>) {
-        loop {
-            self.collect().await;
-            tokio::select! {
-                () = tokio::time::sleep(CHECK_INTERVAL) => {}
-                () = self.wake.notified() => {}
-                // A dropped sender also means stop.
-                _ = stopped.wait_for(|stop| *stop) => return,
+        let collections = async {
+            loop {
+                self.collect().await;
+                let _triggered = tokio::time::timeout(CHECK_INTERVAL, self.wake.notified()).await;
+            }
+        };
+        tokio::select! {
+            () = collections => {}
+            // A dropped sender also means stop.
+            _ = stopped.wait_for(|stop| *stop) => {}
+        }
+    }
+
+    /// Returns the images of services. Every node keeps its copy, so that concurrent prunes need no coordination.
+    pub async fn protected_images(&self) -> ProtectedImages {
+        match self.cluster.images().await {
+            Ok(used) => {
+                let mut ids = self.images.images_for_tasks(used.keys().map(String::as_str));
+                ids.extend(used.into_values().flatten());
+                ProtectedImages { ids, error: None }
+            }
+            Err(error) => {
+                let mut ids = self.recorded_images().await;
+                ids.extend(self.images.images_without_registry());
+                ProtectedImages { ids, error: Some(error_chain::format(&*error)) }
             }
         }
     }
 
-    async fn collect(&self) {
+    /// Returns the id of a service's image whose manifest was pushed to the registry of the cluster.
+    pub(crate) async fn id_of_pushed_image(&self, name: &str) -> Option<Digest> {
+        self.cluster.images().await.ok()?.remove(name)?
+    }
+
+    async fn recorded_images(&self) -> BTreeSet<Digest> {
         let (services, present) = (self.services.clone(), self.services_with_containers());
         let task = spawn_blocking(move || services.images_in_use(&present, seconds_now()));
-        let service_images = task.await.expect("listing images does not panic");
+        task.await.expect("listing images does not panic")
+    }
+
+    async fn collect(&self) {
+        let mut service_images = self.recorded_images().await;
+        if matches!(self.images.is_above(self.watermark), Ok(false)) {
+            return;
+        }
+        service_images.extend(self.protected_images().await.ids);
         let container_images = self.engine.images_in_use().into_iter().map(|used| used.image);
         let in_use: Vec<Digest> = service_images.into_iter().chain(container_images).collect();
         match self.images.collect_garbage(&in_use, self.watermark).await {

@@ -1,0 +1,67 @@
+//! Which images of the store services may need.
+
+use std::collections::BTreeSet;
+
+use registry::{Digest, Reference};
+
+use crate::error::Error;
+use crate::store::{ImageStore, resolve_image};
+
+impl ImageStore {
+    /// Returns every image that a task may get for one of these names. A digest counts in any repository, as nodes
+    /// exchange content by digests alone.
+    pub fn images_for_tasks<'a>(&self, names: impl Iterator<Item = &'a str>) -> BTreeSet<Digest> {
+        let state = self.inner.lock_state();
+        let tables = state.index.tables();
+        let announced = state.tag_times.announced(tables);
+        let (mut ids, mut digests) = (BTreeSet::new(), BTreeSet::new());
+        for name in names {
+            ids.extend(resolve_image(tables, name).ok());
+            if let Ok(name) = name.parse::<Reference>() {
+                digests.extend(name.digest());
+                ids.extend(announced.get(&name.to_string()).map(|image| image.id));
+            }
+        }
+        let is_pinned = |digest: Option<Digest>| digest.is_some_and(|digest| digests.contains(&digest));
+        let by_record =
+            tables.images.iter().filter(|(id, record)| digests.contains(id) || is_pinned(record.manifest));
+        let by_reference = tables
+            .references
+            .iter()
+            .filter(|(name, _)| is_pinned(name.split_once('@').and_then(|(_, digest)| digest.parse().ok())));
+        ids.extend(by_record.map(|(id, _)| id).chain(by_reference.map(|(_, id)| id)));
+        ids
+    }
+
+    /// Returns the images that were neither pulled from a registry outside of the cluster nor pushed to one.
+    pub fn images_without_registry(&self) -> BTreeSet<Digest> {
+        let is_external = |name: Reference| {
+            let host = name.registry().rsplit_once(':').map_or(name.registry(), |(host, _port)| host);
+            name.digest().is_some() && !matches!(host, "localhost" | "127.0.0.1" | "[::1]")
+        };
+        let state = self.inner.lock_state();
+        let tables = state.index.tables();
+        let mut ids: BTreeSet<Digest> = tables.images.keys().copied().collect();
+        for (_, id) in tables.references.iter().filter(|(name, _)| name.parse().is_ok_and(is_external)) {
+            ids.remove(id);
+        }
+        ids
+    }
+
+    /// Adds to the error of a missing tag that the repository has an image without one, as tasks pull them.
+    pub fn suggest_untagged(&self, error: Error) -> Error {
+        let Error::NoSuchImage(text) = &error else { return error };
+        let Ok(name) = text.parse::<Reference>() else { return error };
+        let repository = name.familiar_name();
+        let untagged = self.list().into_iter().filter(|image| image.repo_tags.is_empty());
+        if !untagged
+            .flat_map(|image| image.repo_digests)
+            .any(|other| other.split('@').next() == Some(&repository))
+        {
+            return error;
+        }
+        Error::NoSuchImage(format!(
+            "{text}; this node has {repository} without a tag: pull the tag, or use a digest of `drover images --digests`"
+        ))
+    }
+}
