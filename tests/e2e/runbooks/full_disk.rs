@@ -20,8 +20,9 @@ fn a_manager_recovers_from_a_full_disk() {
     web.wait_until_running(1);
     eventually(20, "the service answers", || fetch(lab.address("m1"), 8080));
     let containers = lab.containers("m1");
+    Service::create(&lab, "m1", "old", "drover/whoami").wait_until_running(1);
     lab.drover("m1", "create --name stopped drover/whoami").success();
-    lab.sh("m1", "head -c 32M /dev/urandom > /run/large && drover cp /run/large stopped:/").success();
+    lab.sh("m1", "head -c 48M /dev/urandom > /run/large && drover cp /run/large stopped:/").success();
 
     lab.sh(
         "m1",
@@ -29,13 +30,21 @@ fn a_manager_recovers_from_a_full_disk() {
     )
     .success();
     lab.sh("m1", &format!("head -c 8M /dev/zero > {data}/filler")).fails_with(&["No space left on device"]);
+    eventually(30, "the node reports its disk", || {
+        lab.sh("m1", "drover info 2>&1 | grep 'no new tasks'").into_result()
+    });
     lab.drover("m1", "service scale --detach web=2").success();
-    web.wait_for_error("No space left on device");
+    web.wait_for_error("insufficient disk space");
     let acknowledged = fill_log(&lab);
     let configs = || lab.drover("m1", "config ls -q").success().lines().count();
     page.follow("Symptom");
     assert_eq!(configs(), acknowledged);
     fetch(lab.address("m1"), 8080).unwrap();
+
+    lab.drover("m1", "service rm old").success();
+    eventually(30, "the task of the removed service is gone", || {
+        lab.sh("m1", "! drover ps --all | grep -F old.1").into_result()
+    });
 
     page.follow("Command");
     page.follow("Result");
