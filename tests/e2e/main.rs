@@ -21,6 +21,7 @@ mod daemon_config;
 mod daemon_crashes;
 mod daemon_restart;
 mod devices;
+mod disk_space;
 mod dns;
 mod docker_client;
 mod engine_api;
