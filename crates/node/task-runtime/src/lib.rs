@@ -67,21 +67,15 @@ pub struct Runtime {
 impl agent::Runtime for Runtime {
     async fn prepare(&self, assignment: &TaskAssignment) -> Result<(), RuntimeError> {
         let id = container_id(assignment.task.id);
-        let (assignment, files) = expansion::expand(assignment, self.node, &self.host.description())?;
-        let assignment = &assignment;
+        let (mut assignment, files) = expansion::expand(assignment, self.node, &self.host.description())?;
         // Checked again when the volumes are acquired; until then, one could still be removed.
-        let bound = self.engine.check_bound_volumes(container_spec::volume_ids(assignment)).await;
+        let bound = self.engine.check_bound_volumes(container_spec::volume_ids(&assignment)).await;
         bound.map_err(|error| runtime_error(&error))?;
         let container = &assignment.spec.task.container;
         let image = self.image(&container.image, assignment.spec.registry_auth.as_ref()).await?;
         self.image_gc.record_service(&assignment.task.service.to_string(), image.id).await;
-        for mount in container.mounts.iter().filter(|mount| matches!(mount.kind, MountKind::Image { .. })) {
-            // The credentials are those for the registry of the container's image.
-            let auth = assignment.spec.registry_auth.as_ref();
-            let auth = auth.filter(|_| is_same_registry(&container.image, &mount.source));
-            let mounted = self.image(&mount.source, auth).await?;
-            self.image_gc.record_use(mounted.id).await;
-        }
+        self.pull_mounted_images(Arc::make_mut(&mut assignment.spec)).await?;
+        let assignment = &assignment;
         let attached = if container_spec::uses_host_network(assignment) {
             None
         } else {
@@ -344,6 +338,24 @@ impl Runtime {
                 None => message,
             })
         })
+    }
+
+    /// Pulls the images of mounts. Where the name means another image on this node or none, as tasks move no tags, the
+    /// mount gets the id instead.
+    async fn pull_mounted_images(&self, spec: &mut model::Spec) -> Result<(), RuntimeError> {
+        let container = &mut spec.task.container;
+        for mount in container.mounts.iter_mut().filter(|mount| matches!(mount.kind, MountKind::Image { .. }))
+        {
+            // The credentials are those for the registry of the container's image.
+            let auth =
+                spec.registry_auth.as_ref().filter(|_| is_same_registry(&container.image, &mount.source));
+            let mounted = self.image(&mount.source, auth).await?;
+            self.image_gc.record_use(mounted.id).await;
+            if self.images.find(&mount.source).is_none_or(|named| named.id != mounted.id) {
+                mount.source = mounted.id.to_string();
+            }
+        }
+        Ok(())
     }
 
     /// Finds an image of the cluster's registry by its id. `load` brings an image back without its manifest.
