@@ -40,7 +40,8 @@ fn pruning_all_nodes_keeps_what_services_need() {
     Client { lab: &lab, host: "w1", program: "drover" }.load("busybox");
     let [built, mounted, unused] =
         ["built", "mounted", "unused"].map(|name| build(&lab, "w1", &format!("localhost:5999/{name}")));
-    let flags = "--replicas 0 --mount type=image,source=localhost:5999/mounted,target=/m localhost:5999/built sleep 999";
+    let flags = "--replicas 0 --constraint node.role==manager \
+                 --mount type=image,source=localhost:5999/mounted,target=/m localhost:5999/built sleep 999";
     let idle = Service::create(&lab, "m1", "idle", flags);
     let previous = push(&lab, "w1");
     let shop = Service::create(&lab, "m1", "shop", &format!("--replicas 0 {SHOP} sleep 999"));
@@ -49,6 +50,11 @@ fn pruning_all_nodes_keeps_what_services_need() {
     let [replaced, tagged] = [push(&lab, "w1"), push(&lab, "w1")];
     lab.drover("w1", "system df").prints(&["Registry"]);
     assert_eq!(registry_megabytes(&lab, "w1")[1], 1);
+
+    // The leader asks for a second copy, so that both nodes could rely on the other one.
+    eventually(60, "the image is copied", || {
+        lab.drover("m1", &format!("image inspect {built}")).into_result()
+    });
 
     lab.sh("m1", "DOCKER_HOST=${DOCKER_HOST%.sock}-cluster.sock docker image prune -af").prints(&[&unused]);
 

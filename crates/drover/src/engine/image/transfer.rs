@@ -104,7 +104,8 @@ impl Transfer {
     fn check_platforms(&self, names: &[String], requested: &[Platform]) -> Result<(), ApiError> {
         let mut missing: Vec<&Platform> = requested.iter().collect();
         for name in names {
-            let actual = self.images.inspect(name).map_err(|error| image_error(&error))?.platform;
+            let image = self.images.inspect(name).map_err(|error| self.images.suggest_untagged(error));
+            let actual = image.map_err(|error| image_error(&error))?.platform;
             let matching = requested.iter().find(|platform| platform.can_run(&actual));
             self.check_platform(name, matching.or(requested.first()))?;
             missing.retain(|platform| !platform.can_run(&actual));
@@ -174,11 +175,7 @@ impl Transfer {
     pub fn save(self, names: Vec<String>, platforms: &[Platform]) -> Result<ByteStream, ApiError> {
         self.check_platforms(&names, platforms)?;
         for name in &names {
-            let image = self
-                .images
-                .inspect(name)
-                .map_err(|error| self.images.suggest_untagged(error))
-                .map_err(|error| image_error(&error))?;
+            let image = self.images.inspect(name).map_err(|error| image_error(&error))?;
             let subject = EventSubject::image(&image.id.to_string(), name, &image.config.labels);
             self.events.publish(subject, Action::Save, []);
         }
