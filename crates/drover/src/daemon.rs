@@ -287,24 +287,9 @@ async fn assemble(
     );
     let content_exchange = ContentExchange::default();
     let images = open_images(config, &id, content_exchange.clone()).await?;
-    let containers = open_containers(config).await?;
-    let (network, volumes) = open_network_and_volumes(config).await?;
-    let locals = LocalNetworks::open(config.data_root.join("networks"), network.clone());
     let dataplane = dataplane_handle(config, DATAPLANE_SOCKET, host.cpus as usize)?;
-    let names = DnsServer::new(network.clone(), dataplane.clone(), config.dns.defaults.clone());
-    let overlays = Overlays::new(network.clone());
-    let dependencies = engine::Dependencies {
-        containers,
-        images: images.clone(),
-        volumes,
-        network: network.clone(),
-        local_networks: locals.await.context("restore the networks of this host")?,
-        dns: Arc::new(names.clone()),
-        cluster_networks: Arc::new(overlays.clone()),
-    };
-    let records =
-        engine::Config { root: config.data_root.join("engine"), defaults: config.container_defaults.clone() };
-    let engine = engine::Engine::open(records, dependencies).await.context("restore the containers")?;
+    let (engine, names, overlays) = open_engine(config, &images, &dataplane).await?;
+    let network = engine.network().clone();
     let (managers, cluster) = ClusterLink::new();
     let collector = open_image_gc(config, &images, &engine, &cluster)?;
     let disk = Arc::new(PressureMonitor::new(config.data_root.clone()));
@@ -360,6 +345,31 @@ async fn assemble(
         overlays,
     };
     Ok((engine, network, registry))
+}
+
+async fn open_engine(
+    config: &Config,
+    images: &ImageStore,
+    dataplane: &Dataplane,
+) -> anyhow::Result<(engine::Engine, DnsServer, Overlays)> {
+    let containers = open_containers(config).await?;
+    let (network, volumes) = open_network_and_volumes(config).await?;
+    let locals = LocalNetworks::open(config.data_root.join("networks"), network.clone());
+    let names = DnsServer::new(network.clone(), dataplane.clone(), config.dns.defaults.clone());
+    let overlays = Overlays::new(network.clone());
+    let dependencies = engine::Dependencies {
+        containers,
+        images: images.clone(),
+        volumes,
+        network,
+        local_networks: locals.await.context("restore the networks of this host")?,
+        dns: Arc::new(names.clone()),
+        cluster_networks: Arc::new(overlays.clone()),
+    };
+    let records =
+        engine::Config { root: config.data_root.join("engine"), defaults: config.container_defaults.clone() };
+    let engine = engine::Engine::open(records, dependencies).await.context("restore the containers")?;
+    Ok((engine, names, overlays))
 }
 
 fn open_image_gc(
