@@ -80,8 +80,6 @@ fn images_are_built_cached_and_committed() {
     for client in clients {
         client.run(&build).prints(&["Using cache"]);
         assert_eq!(client.run(&build.replacen("build", "build -q", 1)).success(), id);
-        // Without the cache, the same steps produce the same files.
-        assert_eq!(client.run(&build.replacen("build", "build -q --no-cache", 1)).success(), id);
         errors_name_their_cause(client, dir.path());
         containers_are_committed(client);
         stages_use_each_other(client, dir.path());

@@ -11,6 +11,7 @@ mod build_cache_property;
 mod build_git;
 mod build_options;
 mod build_sources;
+mod build_steps;
 mod buildx_driver;
 mod client_address;
 mod clients;
