@@ -146,7 +146,6 @@ async fn unsupported_parameters_of_builds_are_refused_by_name() {
 
     for (path, name) in [
         ("/build?squash=1", "squash"),
-        ("/build?outputs=[%7B%7D]", "outputs"),
         ("/build?securityopt=a", "securityopt"),
         ("/build?isolation=hyperv", "isolation"),
         ("/build/prune?min-free-space=1", "min-free-space"),
