@@ -17,7 +17,7 @@ const KILL_POINTS: &[KillPoint] = &[
     ("something is being made", |root| any(root, "tmp", |_| true)),
     ("a layer is being unpacked", |root| any(root, "tmp", |path| any(&path, "fs", |_| true))),
     ("an archive is being read", |root| any(root, "tmp", |path| path.join("2").is_file())),
-    ("a layer is deleted", |root| any(root, "tmp", |path| path.join("layer").exists())),
+    ("a layer is deleted", |root| any(root, "layers", |path| !path.join("layer.json").exists())),
     ("one layer is there", |root| any(root, "layers", |_| true)),
     ("two layers are there", |root| entries(root, "layers").len() == 2),
     ("a document is there", |root| any(root, "blobs", |_| true)),
