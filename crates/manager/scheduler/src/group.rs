@@ -36,6 +36,11 @@ impl TaskGroup {
         Self { request, filters, history }
     }
 
+    pub(crate) fn tolerating_disk_pressure(mut self) -> Self {
+        self.request.tolerates_disk_pressure = true;
+        self
+    }
+
     pub(crate) fn volumes(&self) -> &[VolumeRequirement] {
         &self.request.volumes
     }

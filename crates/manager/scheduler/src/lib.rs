@@ -11,6 +11,7 @@
 //! nodes. It shuts a task down only if that task is in the way of its own replacement.
 
 mod candidate;
+mod disk_pressure;
 mod fencing;
 mod filter;
 mod group;

@@ -1,10 +1,13 @@
 //! One pass over the pending tasks.
 
+use std::cell::OnceCell;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::{GenericResource, Mount, NodeId, Spec, StatusText, Task, TaskState, TaskVolume, Timestamp};
 use store::{Draft, Feature, TaskKey, Touched, View};
 
+use crate::disk_pressure::Replacements;
 use crate::fencing;
 use crate::group::{TaskGroup, group_by_volumes};
 use crate::named_resources::NamedResources;
@@ -91,6 +94,7 @@ struct Pass<'a> {
     view: &'a View,
     now: Timestamp,
     node_set: NodeSet<'a>,
+    nodes_with_disk_pressure: OnceCell<BTreeSet<NodeId>>,
     named_resources: NamedResources,
     bindings: Bindings<'a>,
     decisions: Vec<(TaskKey, Decision)>,
@@ -105,6 +109,7 @@ impl<'a> Pass<'a> {
             view,
             now,
             node_set: NodeSet::new(view),
+            nodes_with_disk_pressure: OnceCell::new(),
             named_resources: NamedResources::default(),
             bindings: Bindings::new(view),
             decisions: Vec::with_capacity(task_count),
@@ -128,22 +133,55 @@ impl<'a> Pass<'a> {
         }
     }
 
-    fn schedule_group(&mut self, group: TaskGroup, spec: &Spec, tasks: &[&'a Arc<Task>]) {
-        let (preassigned, tasks): (Vec<_>, Vec<_>) = tasks.iter().partition(|task| task.node.is_some());
+    fn schedule_group(&mut self, group: TaskGroup, spec: &Arc<Spec>, tasks: &[&'a Arc<Task>]) {
+        let (mut preassigned, tasks): (Vec<_>, Vec<_>) = tasks.iter().partition(|task| task.node.is_some());
+        if let Some((tolerant, replacements)) = self.take_replacements(&group, spec, &mut preassigned) {
+            self.confirm(&tolerant, spec, &replacements);
+        }
         self.confirm(&group, spec, &preassigned);
+        let mut unassigned = self.assign(&group, spec, tasks);
+        if let Some((tolerant, replacements)) = self.take_replacements(&group, spec, &mut unassigned) {
+            unassigned.extend(self.assign(&tolerant, spec, replacements));
+        }
+        if !unassigned.is_empty() {
+            self.unassigned.push((group, unassigned));
+        }
+    }
+
+    /// Takes the tasks that replace one on a node with disk pressure, and returns them with a group that accepts such nodes.
+    fn take_replacements(
+        &self,
+        group: &TaskGroup,
+        spec: &Arc<Spec>,
+        tasks: &mut Vec<&'a Arc<Task>>,
+    ) -> Option<(TaskGroup, Vec<&'a Arc<Task>>)> {
+        if tasks.is_empty() {
+            return None;
+        }
+        let nodes = self.nodes_with_disk_pressure.get_or_init(|| {
+            self.view.nodes().filter(|node| node.has_disk_pressure()).map(|node| node.id).collect()
+        });
+        let replacements = Replacements::find(self.view, spec.id.service, nodes)?;
+        let group = TaskGroup::new(self.view, spec, group.volumes().to_vec(), self.now);
+        Some((
+            group.tolerating_disk_pressure(),
+            tasks.extract_if(.., |task| replacements.contains(task)).collect(),
+        ))
+    }
+
+    /// Assigns nodes to as many tasks as possible, and returns the others.
+    fn assign(&mut self, group: &TaskGroup, spec: &Spec, tasks: Vec<&'a Arc<Task>>) -> Vec<&'a Arc<Task>> {
         let nodes = group.assign_nodes(&mut self.node_set, tasks.len());
         let unassigned = tasks[nodes.len()..].to_vec();
         let has_volumes = spec.task.container.mounts.iter().any(Mount::is_local_volume);
         for (task, node) in tasks.into_iter().zip(nodes) {
-            let volumes = if has_volumes { self.bind(&group, spec, task, node) } else { Vec::new() };
+            let volumes = if has_volumes { self.bind(group, spec, task, node) } else { Vec::new() };
             let generic = self.named_resources.assign(self.view, node, spec);
             self.node_set.add_names(node, &generic);
             let message = self.assigned_message.clone();
             self.decisions.push((TaskKey::of(task), Decision::Assign { node, generic, volumes, message }));
         }
-        if !unassigned.is_empty() {
-            self.unassigned.push((group, unassigned));
-        }
+        unassigned
     }
 
     /// Checks whether the preassigned nodes of global services accept their tasks.

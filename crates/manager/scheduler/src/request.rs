@@ -36,6 +36,7 @@ pub(crate) struct SchedulingRequest {
     /// Set if the node must stop the task when it has lost the managers.
     pub(crate) is_fenced: bool,
     pub(crate) configures_swap: bool,
+    pub(crate) tolerates_disk_pressure: bool,
     /// The placement preferences, outermost first.
     pub(crate) spread: Vec<String>,
 }
@@ -54,6 +55,7 @@ impl SchedulingRequest {
             volumes,
             is_fenced: model::fencing_timeout(&spec.service_labels).is_some(),
             configures_swap: spec.task.resources.as_ref().is_some_and(model::Resources::configures_swap),
+            tolerates_disk_pressure: false,
             spread: placement.spread,
         }
     }

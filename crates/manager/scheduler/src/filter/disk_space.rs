@@ -14,8 +14,8 @@ impl Filter for DiskSpace {
         true
     }
 
-    fn check(&self, _: &SchedulingRequest, node: &Candidate) -> bool {
-        !node.node.has_disk_pressure()
+    fn check(&self, request: &SchedulingRequest, node: &Candidate) -> bool {
+        request.tolerates_disk_pressure || !node.node.has_disk_pressure()
     }
 
     fn depends_on_tasks(&self) -> bool {

@@ -322,6 +322,16 @@ mod filtering {
     }
 
     #[test]
+    fn node_with_disk_pressure_is_the_last_resort_for_its_own_replicas() {
+        let (node, replica) =
+            ("node a plugin=Condition:disk-pressure", "web : 1→a running to-shutdown, 1 pending");
+
+        places(&format!("{node} | node b | {replica}"), "web.1→b");
+        places(&format!("{node} | {replica}"), "web.1→a");
+        places(&format!("{node} | web global : 0→a running to-shutdown, 0→a pending"), "web.0→a assigned");
+    }
+
+    #[test]
     fn drivers() {
         refuses("", "plugin=Log:loki", "log=loki", "missing plugin on 1 node");
         places("node a | web log=json-file : 1 pending", "web.1→a");
