@@ -50,9 +50,9 @@ fn local_digest(tracker: &Tracker, image: &Reference) -> Option<Digest> {
     match (image.digest(), tagged) {
         (Some(digest), _) if is_in_cluster => Some(digest),
         // Images that were never in a registry are pinned to their ids.
-        (Some(digest), Some(name)) => tracker.has_tagged_image(&name, digest).then_some(digest),
+        (Some(digest), _) => tracker.is_image_id(digest).then_some(digest),
         (None, Some(name)) => tracker.find_image(&name).map(|tagged| tagged.image),
-        (_, None) => None,
+        (None, None) => None,
     }
 }
 
@@ -100,6 +100,7 @@ mod tests {
 
         check(&format!("node a | node b | {pinned}"), &["a"], &["a", "b"]);
         check(&format!("node a | node b | node c | {pinned}"), &["a", "c"], &["a", "c"]);
+        check(&format!("node a | node b | web image=shop:moved@{digest}"), &["a"], &["a", "b"]);
         check(&format!("node a | {pinned}"), &["a"], &["a"]);
         check(&format!("node a | node b | {pinned}"), &[], &[]);
         check("node a | node b | web image=shop:1", &["b"], &["a", "b"]);

@@ -80,6 +80,8 @@ struct Inventory {
 #[derive(Debug, Default)]
 struct Content {
     holders: BTreeSet<NodeId>,
+    /// The digest has had a tag, and is thus the id of an image.
+    is_image_id: bool,
     /// In the order of their arrival.
     requests: Vec<OpenRequest>,
     /// A node could not download the content. The others try it at the same time, not one after the other.
@@ -136,6 +138,11 @@ impl Tracker {
     /// Applies a difference to the content of a node.
     pub fn update(&mut self, node: NodeId, change: InventoryChange) -> Vec<Answer> {
         let Some(inventory) = self.nodes.get_mut(&node) else { return Vec::new() };
+        for (_, tagged) in &change.tagged {
+            if change.added.contains(&tagged.image) || inventory.digests.contains(&tagged.image) {
+                self.contents.entry(tagged.image).or_default().is_image_id = true;
+            }
+        }
         for digest in &change.added {
             inventory.digests.insert(*digest);
             self.contents.entry(*digest).or_default().holders.insert(node);
@@ -192,9 +199,9 @@ impl Tracker {
         self.images.get(name)?.values().max().copied()
     }
 
-    /// Returns `true` if the name belongs to this image on a node.
-    pub fn has_tagged_image(&self, name: &str, image: Digest) -> bool {
-        self.images.get(name).is_some_and(|images| images.values().any(|tagged| tagged.image == image))
+    /// Returns `true` if a digest is known as the id of an image, also after its tag has moved.
+    pub fn is_image_id(&self, digest: Digest) -> bool {
+        self.contents.get(&digest).is_some_and(|content| content.is_image_id)
     }
 
     /// Returns the nodes that have this content.
