@@ -9,7 +9,7 @@ use registry::{Auth, Digest, Platform, PullSource, Reference};
 use crate::error::Error;
 use crate::image_source::is_image_config;
 use crate::store::{ImageStore, no_such_image};
-use crate::tag_source::{KnownTag, TagSource};
+use crate::tag_source::{KnownTag, TagSource, lacks_tag};
 
 /// Limit for the entries of an index that are downloaded because they name no platform.
 const READS_MAX: usize = 16;
@@ -51,7 +51,10 @@ impl ImageStore {
             };
         let id = match (name.digest(), fallback) {
             (Some(digest), _) => self.find(&name.to_string()).map_or(digest, |image| image.id),
-            (None, Some(image)) => image.id,
+            (None, Some(image)) if lacks_tag(name, &error) => image.id,
+            (None, Some(image)) => {
+                return Err(Error::UnresolvedTag { fallback: image.id, source: Box::new(error) });
+            }
             (None, None) => return Err(error),
         };
         self.describe_on_nodes(id).await?.ok_or(error)

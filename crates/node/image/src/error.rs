@@ -9,6 +9,8 @@ use crate::{disk, image_archive, index, unpack};
 /// An error of an operation on images.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
+    #[error("tasks get the image {} of a node until the registry answers", .fallback.short())]
+    UnresolvedTag { fallback: registry::Digest, source: Box<Error> },
     #[error("No such image: {0}")]
     NoSuchImage(String),
     /// The image's configuration or layers cannot be read. It counts as not found, so that clients pull it again.
@@ -117,6 +119,7 @@ impl Error {
             | Self::NoSuchTag(_)
             | Self::NoMatchingPlatform { .. }
             | Self::PlatformMismatch { .. } => ErrorKind::NotFound,
+            Self::UnresolvedTag { source, .. } => source.kind(),
             Self::Conflict(_) => ErrorKind::Conflict,
             Self::AmbiguousId(_)
             | Self::TagWithDigest

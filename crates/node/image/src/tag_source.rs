@@ -1,7 +1,8 @@
 //! The choice between the registry of a tag and the images that nodes have under that name.
 
-use registry::Digest;
+use registry::{Digest, Reference};
 
+use crate::error::{Error, ErrorKind};
 use crate::inventory::TaggedImage;
 
 /// What the nodes know about a tag.
@@ -48,6 +49,17 @@ impl KnownTag {
     /// node has asks whether the tag has moved, which no earlier pull can answer; quiet clients would hide a warning.
     pub(crate) fn fallback_for_pull(self) -> Option<TaggedImage> {
         self.newest.filter(|newest| self.own.is_none() || !newest.is_from_registry)
+    }
+}
+
+/// Returns `true` if the error of a registry means that a tag is only a local name. Names without a registry belong to Docker Hub,
+/// which denies access to repositories that do not exist, and which many hosts cannot reach.
+pub(crate) fn lacks_tag(name: &Reference, error: &Error) -> bool {
+    match error {
+        Error::Registry(registry::Error::Unreachable { .. } | registry::Error::AccessDenied { .. }) => {
+            name.registry() == "docker.io"
+        }
+        error => error.kind() == ErrorKind::NotFound,
     }
 }
 

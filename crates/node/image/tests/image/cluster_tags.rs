@@ -40,9 +40,11 @@ fn version(image: &Image) -> String {
     std::fs::read_to_string(image.layers[0].join("version")).unwrap()
 }
 
-/// Returns a name in a registry on which no program listens.
-fn unpublished_name() -> String {
-    format!("{}/shop:1", Registry::start(RegistryMode::Plain).address)
+/// Returns a registry, and a name that it lacks.
+fn unpublished_name() -> (Registry, String) {
+    let registry = Registry::start(RegistryMode::Plain);
+    let name = format!("{}/shop:1", registry.address);
+    (registry, name)
 }
 
 async fn task(store: &TestStore, name: &str) -> Image {
@@ -55,7 +57,7 @@ async fn pinned(store: &TestStore, name: &str) -> Result<Digest, image::Error> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn task_leaves_no_tag_that_hides_a_later_build() {
-    let (name, worker) = (unpublished_name(), TestStore::open().await);
+    let ((_registry, name), worker) = (unpublished_name(), TestStore::open().await);
     let manager = store_beside(&worker, Corruption::None).await;
     worker.load(archive(&name, "old")).await.unwrap();
     let first = task(&manager, &name).await;
@@ -69,7 +71,7 @@ async fn task_leaves_no_tag_that_hides_a_later_build() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn service_gets_the_image_that_was_tagged_last_on_any_node() {
-    let (name, worker) = (unpublished_name(), TestStore::open().await);
+    let ((_registry, name), worker) = (unpublished_name(), TestStore::open().await);
     let manager = store_beside(&worker, Corruption::None).await;
     manager.load(archive(&name, "old")).await.unwrap();
     let of_worker = worker.load(archive(&name, "new")).await.unwrap()[0].id;
@@ -83,7 +85,7 @@ async fn service_gets_the_image_that_was_tagged_last_on_any_node() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn new_tag_outranks_that_of_a_node_whose_clock_is_ahead() {
-    let name = unpublished_name();
+    let (_registry, name) = unpublished_name();
     let store = TestStore::open_with(|config| config.peers = Arc::new(ClockSkew)).await;
 
     let id = store.load(archive(&name, "new")).await.unwrap()[0].id;
@@ -94,7 +96,7 @@ async fn new_tag_outranks_that_of_a_node_whose_clock_is_ahead() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tag_that_is_pulled_from_a_node_keeps_its_time() {
-    let (name, worker) = (unpublished_name(), TestStore::open().await);
+    let ((_registry, name), worker) = (unpublished_name(), TestStore::open().await);
     let manager = store_beside(&worker, Corruption::None).await;
     worker.load(archive(&name, "old")).await.unwrap();
 
@@ -211,7 +213,7 @@ async fn manifest_of_a_task_with_false_blobs_does_not_reach_a_later_push() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn pull_that_moves_a_tag_to_the_image_of_a_task_says_that_it_is_newer() {
-    let (name, worker) = (unpublished_name(), TestStore::open().await);
+    let ((_registry, name), worker) = (unpublished_name(), TestStore::open().await);
     let manager = store_beside(&worker, Corruption::None).await;
     worker.load(archive(&name, "new")).await.unwrap();
     task(&manager, &name).await;
@@ -227,4 +229,17 @@ async fn pull_that_moves_a_tag_to_the_image_of_a_task_says_that_it_is_newer() {
         let printed = format!("{:?}", std::iter::from_fn(|| messages.try_recv().ok()).collect::<Vec<_>>());
         assert!(printed.contains(expected), "{printed}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn service_is_not_pinned_to_the_build_of_another_node_if_the_registry_fails() {
+    let ((registry, name), worker) = (unpublished_name(), TestStore::open().await);
+    let manager = store_beside(&worker, Corruption::None).await;
+    let built = worker.load(archive(&name, "old")).await.unwrap()[0].id;
+    registry.push(&archive("shop:1", "new"), "shop:1", &[]);
+
+    drop(registry);
+
+    let error = pinned(&manager, &name).await.unwrap_err().error_chain();
+    assert!(error.contains(&format!("tasks get the image {}", built.short())), "{error}");
 }

@@ -112,9 +112,8 @@ async fn loaded_image_is_pulled_from_another_node() {
     let first = TestStore::open().await;
     first.load(sample()).await.unwrap();
     let second = store_beside(&first, Corruption::None).await;
-    // No program listens on this port.
-    let address = Registry::start(RegistryMode::Plain).address.clone();
-    let local = format!("{address}/shop:1");
+    let empty = Registry::start(RegistryMode::Plain);
+    let local = format!("{}/shop:1", empty.address);
     first.images.tag("shop:1", &local.parse().unwrap()).await.unwrap();
     let expected = first.images.inspect(&local).unwrap();
 
