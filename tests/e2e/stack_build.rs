@@ -7,7 +7,7 @@ use crate::support::{Client, Lab, Site};
 const COMPOSE_FILE: &str = r#"
 services:
   base:
-    image: localhost:1/base:1
+    image: localhost:5000/base:1
     build:
       context: base
       dockerfile_inline: |
@@ -16,7 +16,7 @@ services:
     deploy: {replicas: 0}
   alias:
     image: localhost:1/alias:1
-    build: {dockerfile_inline: "FROM localhost:1/base:1"}
+    build: {dockerfile_inline: "ARG BASE=localhost:5000/base:1\nFROM $$BASE", pull: true}
     deploy: {replicas: 0}
   web:
     build:
@@ -73,6 +73,7 @@ fn stack_is_built_and_runs_on_all_nodes() {
     deploy("one").prints(&["Keeping service shop_base", "Keeping service shop_web"]);
     assert_eq!(state(), first);
 
+    drover.run("push localhost:5000/base:1").success();
     deploy("two").prints(&["Updating service shop_web"]);
     serves("hello 5 two");
 

@@ -7,6 +7,7 @@ use image_reference::Reference;
 
 use crate::context::BuildContext;
 use crate::display::{self, Style};
+use crate::image_names;
 use crate::request::Request;
 use crate::session::Session;
 
@@ -25,7 +26,7 @@ pub(crate) async fn run(
             bail!("this daemon does not support {option}: upgrade it to the version of this client")
         }
     };
-    let route = route.with_registry_config(registry_config(&files));
+    let route = route.with_registry_config(registry_config(&files, request));
     let lines = if session.is_some() && files.directory().is_some() {
         context.engine.post_lines(route).await?
     } else {
@@ -35,10 +36,12 @@ pub(crate) async fn run(
 }
 
 /// Returns the credentials for the registries that the Dockerfile names.
-fn registry_config(files: &BuildContext) -> String {
-    let entry = |image: Reference| {
+fn registry_config(files: &BuildContext, request: &Request) -> String {
+    let entry = |name: String| {
+        let image: Reference = name.parse().ok()?;
         let auth = credentials::for_registry(image.registry());
         (!auth.is_anonymous()).then(|| (auth.serveraddress.clone(), auth))
     };
-    RegistryAuth::to_header_by_registry(&files.images().into_iter().filter_map(entry).collect())
+    let names = files.parse().into_iter().flat_map(|file| image_names::find(&file, &request.build_args));
+    RegistryAuth::to_header_by_registry(&names.filter_map(entry).collect())
 }

@@ -186,7 +186,7 @@ impl Arguments {
         let cache_from: Vec<Vec<String>> = parse_all("cache-from", &self.cache_from, values::cache_images)?;
         Ok(Request {
             outputs,
-            build_args: self.build_arg.iter().filter_map(build_arg).collect(),
+            build_args: values::default_args().chain(self.build_arg.iter().filter_map(build_arg)).collect(),
             labels: flags::text::pairs(&self.label),
             target: self.target.clone(),
             platform: self.platform.clone(),

@@ -7,8 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
 use client::Console;
-use dockerfile::{Dockerfile, IgnorePatterns, InstructionKind};
-use image_reference::Reference;
+use dockerfile::{Dockerfile, IgnorePatterns};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use crate::archive::{self, ContextDirectory};
@@ -96,6 +95,9 @@ impl BuildContext {
     /// Reads the Dockerfile and the ignored patterns of a directory. `input` is a Dockerfile from standard input.
     pub(crate) fn read(path: PathBuf, dockerfile: Option<String>, input: Option<Vec<u8>>) -> Result<Self> {
         let file = match dockerfile.as_deref() {
+            None if !path.join(DEFAULT_DOCKERFILE).exists() && path.join("dockerfile").exists() => {
+                path.join("dockerfile")
+            }
             None | Some("-") => path.join(DEFAULT_DOCKERFILE),
             // As in docker, it is relative to the working directory, or else to the context.
             Some(name) if Path::new(name).exists() => PathBuf::from(name),
@@ -186,18 +188,9 @@ impl BuildContext {
         self.text.as_deref()
     }
 
-    /// Returns the images that `FROM` and `COPY --from` name without variables.
-    pub(crate) fn images(&self) -> Vec<Reference> {
-        let text = String::from_utf8_lossy(self.dockerfile().unwrap_or_default());
-        // The daemon reports errors of the Dockerfile.
-        let Ok(file) = Dockerfile::parse(&text) else { return Vec::new() };
-        let mut images: Vec<&str> = file.stages.iter().map(|stage| stage.base.as_str()).collect();
-        for instruction in file.stages.iter().flat_map(|stage| &stage.instructions) {
-            if let InstructionKind::Copy(copy) = &instruction.kind {
-                images.extend(copy.from.as_deref());
-            }
-        }
-        images.into_iter().filter_map(|image| image.parse().ok()).collect()
+    /// Returns the Dockerfile if the client has it and it is valid. The daemon reports its errors.
+    pub(crate) fn parse(&self) -> Option<Dockerfile> {
+        Dockerfile::parse(&String::from_utf8_lossy(self.dockerfile()?)).ok()
     }
 
     /// Returns the name of the Dockerfile among the [`BuildContext::dockerfile_directory`].

@@ -11,6 +11,7 @@ mod build;
 mod command;
 mod context;
 mod display;
+mod image_names;
 mod output;
 mod request;
 mod session;

@@ -13,7 +13,7 @@ use crate::context::BuildContext;
 use crate::display::Style;
 use crate::output::Outputs;
 use crate::request::{NamedContext, Request};
-use crate::{build, values};
+use crate::{build, image_names, values};
 
 /// The result of a build.
 #[derive(Debug, Clone)]
@@ -76,12 +76,38 @@ fn read_context(build: &Build) -> Result<BuildContext> {
     Ok(files)
 }
 
+/// An image that a build reads.
+struct UsedImage {
+    /// The name of the context that would replace it; `None` if that would also replace a stage.
+    context: Option<String>,
+    image: String,
+}
+
+fn used_images(build: &Build) -> Result<Vec<UsedImage>> {
+    let mut named = Vec::new();
+    if let Some(file) = read_context(build)?.parse() {
+        for name in image_names::find(&file, &build.args) {
+            let is_free = !image_names::has_stage(&file.stages, name.trim_end_matches(":latest"))
+                && !build.contexts.contains_key(&name);
+            named.push((is_free.then(|| name.clone()), name));
+        }
+    }
+    for (name, source) in &build.contexts {
+        named.extend(
+            source.strip_prefix("docker-image://").map(|image| (Some(name.clone()), image.to_owned())),
+        );
+    }
+    let parse = |(context, name): (_, String)| {
+        Some(UsedImage { context, image: name.parse::<Reference>().ok()?.familiar() })
+    };
+    Ok(named.into_iter().filter_map(parse).filter(|used| !build.names.contains(&used.image)).collect())
+}
+
 /// Moves builds behind those whose images their Dockerfiles name: they would get those of the previous deployment.
 fn order(builds: &[Build]) -> Result<Vec<&Build>> {
     let mut pending = Vec::new();
     for build in builds {
-        let mut needed: Vec<String> = read_context(build)?.images().iter().map(Reference::familiar).collect();
-        needed.retain(|name| !build.names.contains(name));
+        let mut needed: Vec<String> = used_images(build)?.into_iter().map(|used| used.image).collect();
         needed.extend(build.built_contexts.values().cloned());
         pending.push((build, needed));
     }
@@ -103,14 +129,22 @@ fn source(text: &str) -> NamedContext {
     }
 }
 
-fn request(build: Build, images: &BTreeMap<String, BuiltImage>) -> Result<Request> {
+fn request(mut build: Build, images: &BTreeMap<String, BuiltImage>) -> Result<Request> {
+    // A pull by name would replace an image that was just built with the one in its registry.
+    if build.pull {
+        for UsedImage { context, image } in used_images(&build)? {
+            if let Some(name) = context.filter(|_| images.contains_key(&image)) {
+                build.built_contexts.entry(name).or_insert(image);
+            }
+        }
+    }
     let built =
         |(name, image): (String, String)| (name, format!("docker-image://{}", images[&image].reference));
     let contexts = build.contexts.into_iter().chain(build.built_contexts.into_iter().map(built));
     let cache_from: Result<Vec<_>> = build.cache_from.iter().map(|text| values::cache_images(text)).collect();
     Ok(Request {
         outputs: Outputs { names: build.names, is_pushed: false, exporters: Vec::new() },
-        build_args: build.args,
+        build_args: values::default_args().chain(build.args).collect(),
         labels: build.labels,
         target: build.target,
         platform: build.platform,

@@ -12,6 +12,12 @@ use anyhow::{Context as _, Result, bail};
 use crate::context::is_url;
 use crate::request::NamedContext;
 
+/// Returns the build arguments that come from the environment without being named, as in buildx.
+pub(crate) fn default_args() -> impl Iterator<Item = (String, String)> {
+    let name = "SOURCE_DATE_EPOCH";
+    std::env::var(name).ok().map(|value| (name.to_owned(), value)).into_iter()
+}
+
 /// Limit for a secret, as in BuildKit.
 pub(crate) const SECRET_BYTES_MAX: usize = 500 << 10;
 
