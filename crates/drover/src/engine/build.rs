@@ -104,7 +104,7 @@ impl Engine {
                 size: size_bytes.cast_signed(),
                 created_at: used_ms
                     .map(|ms| json::Time::from_nanoseconds(ms.cast_signed().saturating_mul(1_000_000)))
-                    .unwrap_or_default(),
+                    .unwrap_or_else(json::Time::now),
                 usage_count: usage_count.cast_signed(),
                 shared: false,
             };

@@ -4,7 +4,7 @@ use anyhow::Result;
 use clap::Args;
 use client::{Context, Route};
 use container_cli::{ls, volume};
-use container_json::{DiskUsage, Summary, Volume};
+use container_json::{DiskUsage, UsageSummary};
 use engine_json::{ImageSummary, Time};
 use format::{Listing, duration, short_id, size};
 use image_reference::Reference;
@@ -40,84 +40,42 @@ const SUMMARY: &[(&str, &str)] = &[
     ("Reclaimable", "RECLAIMABLE"),
 ];
 
-/// The disk usage of one kind of object.
-struct UsageSummary {
-    total: usize,
-    active: usize,
-    bytes: i64,
-    reclaimable: i64,
-}
-
-impl UsageSummary {
-    fn row(&self, kind: &str) -> Value {
-        let Self { total, active, bytes, reclaimable } = self;
-        let reclaimable_size = size::decimal_with_digits(*reclaimable, 4);
-        let percentage = reclaimable * 100;
-        json!({
-            "Type": kind,
-            "TotalCount": total.to_string(),
-            "Active": active.to_string(),
-            "Size": size::decimal_with_digits(*bytes, 4),
-            "Reclaimable": if *bytes > 0 { format!("{reclaimable_size} ({}%)", percentage / bytes) } else { reclaimable_size },
-        })
-    }
+fn summary_row(kind: &str, summary: UsageSummary) -> Value {
+    let UsageSummary { active_count, total_count, reclaimable, total_size } = summary;
+    let share =
+        if total_size > 0 { format!(" ({}%)", reclaimable * 100 / total_size) } else { String::new() };
+    json!({
+        "Type": kind,
+        "TotalCount": total_count.to_string(),
+        "Active": active_count.to_string(),
+        "Size": size::decimal_with_digits(total_size, 4),
+        "Reclaimable": size::decimal_with_digits(reclaimable, 4) + &share,
+    })
 }
 
 fn summary(usage: &DiskUsage) -> Vec<Value> {
-    let images = usage.images.as_deref().unwrap_or_default();
-    let containers = usage.containers.as_deref().unwrap_or_default();
-    let volumes = usage.volumes.as_deref().unwrap_or_default();
-    let caches = usage.build_cache.as_deref().unwrap_or_default();
-    let used_images =
-        images.iter().filter(|image| image.containers != 0 && image.size >= 0 && image.shared_size >= 0);
-    let used_bytes: i64 = used_images.map(|image| image.size - image.shared_size).sum();
-    let is_active =
-        |container: &&Summary| ["running", "paused", "restarting"].contains(&container.state.as_str());
-    let writable_bytes: i64 = containers.iter().map(|container| container.size_rw).sum();
-    let active_bytes: i64 = containers.iter().filter(is_active).map(|container| container.size_rw).sum();
-    let bytes_of = |volume: &Volume| volume.usage_data.as_ref().map_or(0, |usage| usage.size.max(0));
-    let is_used = |volume: &&Volume| volume.usage_data.as_ref().is_some_and(|usage| usage.ref_count > 0);
-    let stored: i64 = volumes.iter().map(bytes_of).sum();
-    let mounted: i64 = volumes.iter().filter(is_used).map(bytes_of).sum();
-    let cache_bytes: i64 = caches.iter().map(|cache| cache.size).sum();
-    let mut rows = vec![
-        UsageSummary {
-            total: images.len(),
-            active: images.iter().filter(|image| image.containers > 0).count(),
-            bytes: usage.layers_size,
-            reclaimable: usage.layers_size - used_bytes,
-        }
-        .row("Images"),
-        UsageSummary {
-            total: containers.len(),
-            active: containers.iter().filter(is_active).count(),
-            bytes: writable_bytes,
-            reclaimable: writable_bytes - active_bytes,
-        }
-        .row("Containers"),
-        UsageSummary {
-            total: volumes.len(),
-            active: volumes.iter().filter(is_used).count(),
-            bytes: stored,
-            reclaimable: stored - mounted,
-        }
-        .row("Local Volumes"),
-        UsageSummary { total: caches.len(), active: 0, bytes: cache_bytes, reclaimable: cache_bytes }
-            .row("Build Cache"),
+    let summaries = [
+        ("Images", usage.image_summary()),
+        ("Containers", usage.container_summary()),
+        ("Local Volumes", usage.volume_summary()),
+        ("Build Cache", usage.build_cache_summary()),
     ];
-    rows.extend(registry_row(usage));
-    rows
+    summaries
+        .into_iter()
+        .map(|(kind, summary)| summary_row(kind, summary))
+        .chain(registry_row(usage))
+        .collect()
 }
 
 fn registry_row(usage: &DiskUsage) -> Option<Value> {
     let registry = usage.registry.as_ref()?;
     let summary = UsageSummary {
-        total: registry.total_count.try_into().ok()?,
-        active: registry.active_count.try_into().ok()?,
-        bytes: registry.total_size.try_into().ok()?,
+        total_count: registry.total_count.try_into().ok()?,
+        active_count: registry.active_count.try_into().ok()?,
+        total_size: registry.total_size.try_into().ok()?,
         reclaimable: registry.reclaimable.try_into().ok()?,
     };
-    Some(summary.row("Registry"))
+    Some(summary_row("Registry", summary))
 }
 
 fn verbose(usage: &DiskUsage, now: Time) -> Result<String> {
