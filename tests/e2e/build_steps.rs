@@ -1,7 +1,7 @@
 //! What the steps of a build see: the results of earlier steps, file times, mounts and networks.
 
 use std::fs;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tempfile::TempDir;
 
@@ -47,6 +47,7 @@ fn steps_never_see_outdated_results() {
     let project = Project::new("build-cache");
 
     results_in_cache_mounts_are_current(&project);
+    reverted_source_is_newer_than_cache_mounts(&project);
     no_cache_empties_cache_mounts_once(&project);
     steps_see_real_times(&project);
     imported_cache_has_all_steps(&project);
@@ -63,9 +64,22 @@ fn results_in_cache_mounts_are_current(project: &Project) {
         assert_eq!(project.result(&format!("--build-arg LATER={later}"), steps), source);
     }
     let output = project.build("--build-arg LATER=c", steps).success();
-    assert!(output.contains("repeating a step"), "{output}");
+    assert!(output.contains("Repeating earlier"), "{output}");
     let output = project.build("--build-arg LATER=d", steps).success();
-    assert!(!output.contains("repeating a step"), "{output}");
+    assert!(!output.contains("Repeating earlier"), "{output}");
+}
+
+fn reverted_source_is_newer_than_cache_mounts(project: &Project) {
+    // As make does, with the time of the source on its result.
+    let steps = "COPY source /\nFROM base\nARG COMMIT\nRUN --mount=type=cache,target=/o \
+                 [ /o/app -nt source ] || cp -p source /o/app; cp /o/app /result";
+    for (commit, source) in [(1, "5"), (2, "6"), (3, "5")] {
+        project.write("source", source);
+        let file = fs::File::open(project.dir.path().join("source")).unwrap();
+        file.set_modified(UNIX_EPOCH + Duration::from_secs(commit)).unwrap();
+
+        assert_eq!(project.result(&format!("--build-arg COMMIT={commit}"), steps), source);
+    }
 }
 
 fn no_cache_empties_cache_mounts_once(project: &Project) {

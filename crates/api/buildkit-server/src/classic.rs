@@ -91,6 +91,9 @@ impl TextPrinter {
                 Some(format!("Step {}/{} : {text}\n", self.begun, self.instructions))
             }
             ClassicEvent::Triggers(count) => Some(format!("# Executing {count} build triggers\n")),
+            ClassicEvent::Repetition => {
+                Some("# Repeating earlier steps, as a cache mount has changed\n".to_owned())
+            }
             ClassicEvent::CacheHit => Some(" ---> Using cache\n".to_owned()),
             ClassicEvent::Container(id) => {
                 self.excerpt.clear();

@@ -13,6 +13,7 @@ use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
 
 use crate::Error;
 use crate::build::run_blocking;
+use crate::mount_history::MountHistory;
 
 /// The disk usage of a cache mount.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,8 +30,7 @@ pub struct CacheMountUsage {
 pub(crate) struct CacheDirectories {
     root: PathBuf,
     locks: Mutex<HashMap<PathBuf, Arc<RwLock<()>>>>,
-    /// The keys of the last step that used a directory, and of the steps before it in its stage.
-    writers: Mutex<HashMap<PathBuf, Vec<Digest>>>,
+    history: Mutex<MountHistory>,
 }
 
 /// A directory that a step uses.
@@ -56,7 +56,7 @@ pub(crate) enum CacheLock {
 
 impl CacheDirectories {
     pub(crate) fn new(root: PathBuf) -> Self {
-        Self { root, locks: Mutex::default(), writers: Mutex::default() }
+        Self { root, locks: Mutex::default(), history: Mutex::default() }
     }
 
     /// Returns the path of the directory with an ID.
@@ -92,24 +92,12 @@ impl CacheDirectories {
         }
         fs::create_dir_all(&self.root)?;
         // A rename would replace an empty directory that another step has mounted.
-        let _exclusive = self.writers();
+        let _exclusive = self.history();
         if path.exists() { Ok(()) } else { fs::rename(content, path) }
     }
 
-    /// Returns `true` if only the step with this key and those after it have used the directories since it ran.
-    pub(crate) fn has_writer(&self, directories: &[CacheDirectory], key: Digest) -> bool {
-        let writers = self.writers();
-        directories
-            .iter()
-            .all(|directory| writers.get(&directory.path).is_some_and(|keys| keys.contains(&key)))
-    }
-
-    pub(crate) fn set_writers(&self, directories: &[CacheDirectory], keys: &[Digest]) {
-        self.writers().extend(directories.iter().map(|directory| (directory.path.clone(), keys.to_vec())));
-    }
-
-    fn writers(&self) -> MutexGuard<'_, HashMap<PathBuf, Vec<Digest>>> {
-        self.writers.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn history(&self) -> MutexGuard<'_, MountHistory> {
+        self.history.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn lock_of(&self, path: &Path) -> Arc<RwLock<()>> {
@@ -155,7 +143,7 @@ impl CacheDirectories {
     }
 
     fn remove_locked(&self, path: &Path, _lock: OwnedRwLockWriteGuard<()>) -> io::Result<()> {
-        self.writers().remove(path);
+        self.history().forget(path);
         if path.exists() { fs::remove_dir_all(path) } else { Ok(()) }
     }
 }

@@ -16,7 +16,7 @@ pub(crate) fn step(stage: &StageState, inputs: &Value) -> Digest {
     let key = json!({
         "version": VERSION,
         "platform": stage.platform.to_string(),
-        "previous": stage.key,
+        "previous": stage.steps.last().map(|step| step.key),
         "layers": stage.diff_ids(),
         "inputs": inputs,
     });

@@ -8,9 +8,10 @@ use serde_json::json;
 use crate::build::run_blocking;
 use crate::copy::{CopyKind, CopyStep};
 use crate::error::instruction_error;
-use crate::execution::{StageExecution, StepResult};
+use crate::execution::StageExecution;
 use crate::files::InputFiles;
 use crate::plan::Input;
+use crate::stage::StepResult;
 use crate::{Error, cache_key};
 
 impl StageExecution<'_> {
@@ -55,10 +56,13 @@ impl StageExecution<'_> {
         self.cached_or(key, Box::pin(self.change_files(change))).await
     }
 
-    /// Returns a key that is known without reading the files, for a source that cannot change. It is not stored.
+    /// Returns a key that is known without reading the files, if their source has an identity. It is not stored.
     fn source_key(&self, copy: &Copy, input: &InputFiles) -> Option<Digest> {
-        let InputFiles::Stage(source) = input else { return None };
+        let source = match input {
+            InputFiles::Stage(stage) => json!(stage.diff_ids()),
+            InputFiles::Context(context) => json!(context.version?),
+        };
         let working_dir = &self.state.config.config.working_dir;
-        Some(cache_key::step(&self.state, &json!([source.diff_ids(), format!("{copy:?}"), working_dir])))
+        Some(cache_key::step(&self.state, &json!([source, format!("{copy:?}"), working_dir])))
     }
 }

@@ -21,7 +21,7 @@ use crate::files::{BuildContext, InputFiles};
 use crate::limits::{StageBudget, encode_config};
 use crate::plan::{Directory, Input, Plan, PlannedStage, Rootfs, Step, define_variables};
 use crate::progress::{ClassicEvent, Event, Outcome, StepId};
-use crate::stage::StageState;
+use crate::stage::{StageState, StepResult};
 use crate::{Error, cache_key, owner};
 
 const CONCURRENT_STAGES_MAX: usize = 16;
@@ -66,23 +66,8 @@ impl<'a> Execution<'a> {
     }
 
     async fn run_stage(&self, index: usize, planned: &PlannedStage) -> Result<(), Error> {
-        let mut state = self.rootfs(&planned.base).await.derive();
-        state.config.config.on_build.clear();
-        let mut scope = Scope::new(self.build.request.build_args.clone(), BTreeMap::new());
-        scope.enter_stage(&state.config.config.env);
-        scope.inherit_args(&state.args);
-        let steps = 1 + planned.steps.iter().filter(|step| changes_files(&step.instruction)).count();
-        let stage = StageExecution {
-            execution: self,
-            build: self.build,
-            index,
-            planned,
-            state,
-            scope,
-            steps,
-            begun: 0,
-        };
-        let state = stage.run().await?;
+        let state =
+            StageExecution::new(self, index, planned, &*self.rootfs(&planned.base).await).run().await?;
         self.budget.deduct(encode_config(&state)?.len())?;
         self.budget.deduct_args(&state.args)?;
         let _is_first = self.results[&index].set(Arc::new(state));
@@ -117,37 +102,71 @@ pub(crate) struct StageExecution<'a> {
     /// The number of steps in the progress, and of those that have begun.
     steps: usize,
     begun: usize,
+    /// The position among the steps of the state from which the cache is not used.
+    first_uncached: usize,
 }
 
-/// A step that has succeeded.
-pub(crate) struct StepResult {
-    pub(crate) key: Digest,
-    pub(crate) step: CachedStep,
-    pub(crate) is_cached: bool,
-}
+impl<'a> StageExecution<'a> {
+    fn new(execution: &'a Execution<'a>, index: usize, planned: &'a PlannedStage, base: &StageState) -> Self {
+        let (build, mut state) = (execution.build, base.derive());
+        state.config.config.on_build.clear();
+        let mut scope = Scope::new(build.request.build_args.clone(), BTreeMap::new());
+        scope.enter_stage(&state.config.config.env);
+        scope.inherit_args(&state.args);
+        let steps = 1 + planned.steps.iter().filter(|step| changes_files(&step.instruction)).count();
+        let first_uncached = if planned.ignores_cache { 0 } else { usize::MAX };
+        Self { execution, build, index, planned, state, scope, steps, begun: 0, first_uncached }
+    }
 
-impl StageExecution<'_> {
     async fn run(mut self) -> Result<StageState, Error> {
         let (planned, progress) = (self.planned, &self.build.progress);
         self.report(ClassicEvent::Instruction(planned.text.clone())).await?;
         progress.finish(self.start(&planned.text).await?, Ok(())).await?;
         self.report_image().await?;
-        let (triggers, own) = planned.steps.split_at(planned.triggers);
-        if !triggers.is_empty() {
-            self.report(ClassicEvent::Triggers(triggers.len())).await?;
+        if planned.triggers > 0 {
+            self.report(ClassicEvent::Triggers(planned.triggers)).await?;
         }
-        for step in triggers {
+        for (position, step) in planned.steps.iter().enumerate() {
+            let is_trigger = position < planned.triggers;
+            if !is_trigger {
+                self.report(ClassicEvent::Instruction(step.instruction.text.clone())).await?;
+            }
+            if let Some(first) = self.prepare_caches(step).await? {
+                self = Box::pin(self.repeat(position, first)).await?;
+            }
             self.execute(step).await?;
-            encode_config(&self.state)?;
-        }
-        for step in own {
-            self.report(ClassicEvent::Instruction(step.instruction.text.clone())).await?;
-            self.execute(step).await?;
-            self.report_image().await?;
+            if is_trigger {
+                encode_config(&self.state)?;
+            } else {
+                self.report_image().await?;
+            }
         }
         self.state.args = self.scope.stage_args().clone();
         self.report(ClassicEvent::StageFinished).await?;
         Ok(self.state)
+    }
+
+    /// Returns this stage after its first `count` steps. They are executed again with those of its bases, and without the cache
+    /// from a position on.
+    async fn repeat(&self, count: usize, first_uncached: usize) -> Result<Self, Error> {
+        self.report(ClassicEvent::Repetition).await?;
+        let (execution, mut planned) = (self.execution, self.planned);
+        let mut derived = Vec::new();
+        while let Rootfs::Stage(index) = &planned.base {
+            derived.push(planned);
+            planned = &execution.plan.stages[index];
+        }
+        let mut base = execution.rootfs(&planned.base).await;
+        loop {
+            let mut stage =
+                Self { begun: 1, first_uncached, ..Self::new(execution, self.index, planned, &base) };
+            for step in if derived.is_empty() { &planned.steps[..count] } else { &planned.steps } {
+                stage.execute(step).await?;
+            }
+            let Some(next) = derived.pop() else { return Ok(stage) };
+            stage.state.args = stage.scope.stage_args().clone();
+            (planned, base) = (next, Arc::new(stage.state));
+        }
     }
 
     pub(crate) async fn report(&self, event: ClassicEvent) -> Result<(), Error> {
@@ -191,11 +210,13 @@ impl StageExecution<'_> {
 
     async fn execute_file_step(&mut self, id: StepId, step: &Step) -> Result<Outcome, Error> {
         let instruction = &step.instruction;
-        let mut created_by = instruction.text.clone();
+        let (mut created_by, mut caches) = (instruction.text.clone(), Vec::new());
         let result = match (&instruction.kind, &step.input) {
             (InstructionKind::Run(run), _) => {
                 created_by = self.run_history(run);
-                self.run_command(id, step, run).await?
+                let (result, used) = self.run_command(id, step, run).await?;
+                caches = used;
+                result
             }
             (InstructionKind::Copy(copy), Some(input)) => {
                 self.copy(instruction, copy, CopyKind::Copy, input).await?
@@ -208,8 +229,13 @@ impl StageExecution<'_> {
                 self.create_working_dir(instruction).await?
             }
         };
-        self.state.add_step(&created_by, result.key, result.step);
-        Ok(if result.is_cached { Outcome::Cached } else { Outcome::Executed })
+        let is_cached = result.is_cached;
+        self.state.add_step(&instruction.text, &created_by, result, caches.clone());
+        if is_cached {
+            return Ok(Outcome::Cached);
+        }
+        self.build.builder.caches.history().record(&caches, &self.state.steps);
+        Ok(Outcome::Executed)
     }
 
     fn configure(&mut self, instruction: &Instruction) -> Result<(), Error> {
@@ -220,16 +246,21 @@ impl StageExecution<'_> {
         self.state.config.apply(&instruction.kind).map_err(|error| instruction_error(instruction, error))
     }
 
-    /// Returns the result of an equal step before.
-    pub(crate) async fn cached(&self, key: Digest) -> Result<Option<StepResult>, Error> {
-        if self.planned.ignores_cache {
-            return Ok(None);
+    fn uses_cache(&self) -> bool {
+        self.state.steps.len() < self.first_uncached
+    }
+
+    pub(crate) fn find_cached(&self, key: Digest) -> Option<CachedStep> {
+        if !self.uses_cache() {
+            return None;
         }
         // Imported steps come first: the keys of those that follow depend on their layers.
-        let imported = self.execution.imported.get(&key).cloned();
-        let Some(step) = imported.or_else(|| self.build.builder.images.cached_step(key)) else {
-            return Ok(None);
-        };
+        self.execution.imported.get(&key).cloned().or_else(|| self.build.builder.images.cached_step(key))
+    }
+
+    /// Returns the result of an equal step before, and reports that.
+    pub(crate) async fn cached(&self, key: Digest) -> Result<Option<StepResult>, Error> {
+        let Some(step) = self.find_cached(key) else { return Ok(None) };
         self.report(ClassicEvent::CacheHit).await?;
         Ok(Some(StepResult { key, step, is_cached: true }))
     }
@@ -241,7 +272,7 @@ impl StageExecution<'_> {
         execute: BoxFuture<'_, Result<Option<PinnedLayer>, Error>>,
     ) -> Result<StepResult, Error> {
         let builder = self.build.builder;
-        let _lock = if self.planned.ignores_cache { None } else { Some(builder.steps.lock(key).await) };
+        let _lock = if self.uses_cache() { Some(builder.steps.lock(key).await) } else { None };
         if let Some(result) = self.cached(key).await? {
             return Ok(result);
         }

@@ -16,9 +16,9 @@ pub struct BuildResult {
 
 impl BuildResult {
     pub(crate) fn new(mut state: StageState, source_date_epoch: Option<i64>) -> Self {
-        // Other builds see it as an image, and it must not keep the contexts.
+        // Other builds see it as an image, whose steps they cannot repeat.
         state.args.clear();
-        state.cache_writers.clear();
+        state.steps.iter_mut().for_each(|step| Arc::make_mut(step).is_cached = false);
         Self { state: Arc::new(state), source_date_epoch }
     }
 

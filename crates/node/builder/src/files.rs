@@ -53,6 +53,8 @@ pub(crate) fn temporary_file_error(path: &Path) -> impl Fn(io::Error) -> Error {
 #[derive(Debug)]
 pub(crate) struct BuildContext {
     pub(crate) root: Root,
+    /// Identifies the content of a copy that several builds read.
+    pub(crate) version: Option<u64>,
     path: PathBuf,
     /// Keeps the directory.
     _guard: Box<dyn Any + Send + Sync>,
@@ -60,7 +62,7 @@ pub(crate) struct BuildContext {
 
 impl BuildContext {
     pub(crate) fn open(path: PathBuf, guard: Box<dyn Any + Send + Sync>) -> Result<Self, Error> {
-        Ok(Self { root: Root::open(&path).map_err(Error::Context)?, path, _guard: guard })
+        Ok(Self { root: Root::open(&path).map_err(Error::Context)?, version: None, path, _guard: guard })
     }
 
     /// Creates an empty context, which is removed on drop.

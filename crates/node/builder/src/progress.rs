@@ -72,6 +72,8 @@ pub enum ClassicEvent {
     Instruction(String),
     /// This number of `ONBUILD` triggers follows.
     Triggers(usize),
+    /// Earlier steps are executed again, for the cache mounts of the instruction.
+    Repetition,
     /// The result of the instruction is in the cache.
     CacheHit,
     /// The command runs in the container with this ID.

@@ -74,12 +74,8 @@ impl RunStep {
         Ok(Self { key: cache_key::step(stage, &inputs), caches, image, config, script, network, mounts })
     }
 
-    pub(crate) fn command(&self) -> String {
+    fn command(&self) -> String {
         self.config.cmd.as_deref().unwrap_or_default().join(" ")
-    }
-
-    pub(crate) fn shares_cache_with(&self, other: &Self) -> bool {
-        self.caches.iter().any(|own| other.caches.iter().any(|other| own.path == other.path))
     }
 
     /// Runs the command, and returns the layer with its changes.
@@ -87,7 +83,7 @@ impl RunStep {
         &self,
         stage: &StageExecution<'_>,
         step: StepId,
-        locks: Arc<Vec<CacheLock>>,
+        locks: Vec<CacheLock>,
     ) -> Result<Option<PinnedLayer>, Error> {
         let build = stage.build;
         let mut setup = MountSetup::default();

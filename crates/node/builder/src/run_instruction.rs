@@ -1,24 +1,18 @@
-//! `RUN` as a step of a stage, and the consistency of its cache mounts.
-//!
-//! A step that leaves no files can only have written to its cache mounts, such as a compiler whose program the next step
-//! copies out. The build cache does not have that result. Before a later step uses such a mount, the step is therefore
-//! repeated if something else has written to the mount since, or has removed it.
+//! `RUN` as a step of a stage, and its use of cache mounts.
 
-use std::sync::Arc;
+use std::path::PathBuf;
 
-use dockerfile::Run;
-use engine_json::Channel;
-use image::PinnedLayer;
+use dockerfile::{InstructionKind, Run};
 
 use crate::Error;
 use crate::error::instruction_error;
-use crate::execution::{StageExecution, StepResult};
+use crate::execution::StageExecution;
+use crate::mount::StepMount;
+use crate::mount_options::MountSpec;
 use crate::plan::Step;
-use crate::progress::{Event, StepId};
+use crate::progress::StepId;
 use crate::run::{self, RunStep};
-
-/// The number of steps that a stage can repeat. Each keeps its environment in memory.
-const CACHE_WRITERS_MAX: usize = 16;
+use crate::stage::StepResult;
 
 impl StageExecution<'_> {
     /// Returns the command for the history, preceded by the arguments that it has.
@@ -28,80 +22,71 @@ impl StageExecution<'_> {
         if args.is_empty() { words } else { format!("|{} {} {words}", args.len(), args.join(" ")) }
     }
 
+    /// Returns the result of a `RUN`, and the directories of its cache mounts.
     pub(crate) async fn run_command(
-        &mut self,
+        &self,
         id: StepId,
         step: &Step,
         run: &Run,
-    ) -> Result<StepResult, Error> {
-        let with_line = |error| match error {
-            Error::CommandFailed { .. } | Error::Canceled => error,
-            error => instruction_error(&step.instruction, error),
+    ) -> Result<(StepResult, Vec<PathBuf>), Error> {
+        let (run, caches) = (self.prepare_run(step, run).await?, &self.build.builder.caches);
+        let paths: Vec<PathBuf> = run.caches.iter().map(|directory| directory.path.clone()).collect();
+        let execute = async {
+            let locks = caches.lock(&run.caches).await;
+            // Before the step, since one that fails has written too.
+            caches.history().record(&paths, &self.state.steps);
+            run.execute(self, id, locks).await
         };
+        match self.cached_or(run.key, Box::pin(execute)).await {
+            Ok(result) => Ok((result, paths)),
+            Err(error @ (Error::CommandFailed { .. } | Error::Canceled)) => Err(error),
+            Err(error) => Err(instruction_error(&step.instruction, error)),
+        }
+    }
+
+    async fn prepare_run(&self, step: &Step, run: &Run) -> Result<RunStep, Error> {
+        let mounts = self.resolve_mounts(step, |_| true).await?;
+        RunStep::new(run, &self.state, &self.scope, self.build, mounts)
+    }
+
+    async fn resolve_mounts(
+        &self,
+        step: &Step,
+        is_selected: fn(&MountSpec) -> bool,
+    ) -> Result<Vec<StepMount>, Error> {
         let mut mounts = Vec::new();
         for (spec, input) in &step.mounts {
-            mounts.extend(self.resolve_mount(spec, input.as_ref()).await.map_err(with_line)?);
-        }
-        let run = Arc::new(RunStep::new(run, &self.state, &self.scope, self.build, mounts)?);
-        let result = self.cached_or(run.key, Box::pin(self.execute_with_caches(id, &run))).await;
-        let result = result.map_err(with_line)?;
-
-        let has_files = result.step.layer.as_ref().is_some_and(|layer| layer.size_bytes > 0);
-        // Repeating an earlier step may undo what this one has written.
-        let follows_writer = !self.writers_before(&run).is_empty();
-        if !run.caches.is_empty() && (!has_files || follows_writer) {
-            let writers = &mut self.state.cache_writers;
-            writers.push(run);
-            writers.drain(..writers.len().saturating_sub(CACHE_WRITERS_MAX));
-        }
-        Ok(result)
-    }
-
-    /// Returns the earlier steps whose results a step may read from cache mounts, also indirectly, in their order.
-    fn writers_before<'a>(&'a self, step: &RunStep) -> Vec<&'a RunStep> {
-        let mut writers: Vec<&RunStep> = Vec::new();
-        for writer in self.state.cache_writers.iter().rev() {
-            if writer.shares_cache_with(step) || writers.iter().any(|later| writer.shares_cache_with(later)) {
-                writers.insert(0, writer);
+            if is_selected(spec) {
+                let mount = self.resolve_mount(spec, input.as_ref()).await;
+                mounts.extend(mount.map_err(|error| instruction_error(&step.instruction, error))?);
             }
         }
-        writers
+        Ok(mounts)
     }
 
-    async fn execute_with_caches(&self, id: StepId, step: &RunStep) -> Result<Option<PinnedLayer>, Error> {
-        let caches = &self.build.builder.caches;
+    /// Empties the cache mounts of a step if the request says so. Returns the position of the first earlier step that has to
+    /// be repeated for them.
+    pub(crate) async fn prepare_caches(&self, step: &Step) -> Result<Option<usize>, Error> {
+        let InstructionKind::Run(run) = &step.instruction.kind else { return Ok(None) };
+        let mounts = self.resolve_mounts(step, |spec| matches!(spec, MountSpec::Cache(_))).await?;
+        let paths: Vec<PathBuf> = mounts.into_iter().filter_map(|mount| Some(mount.cache?.path)).collect();
         if self.planned.ignores_cache {
-            self.empty_caches(step).await?;
+            self.empty_caches(&paths).await?;
         }
-        let mut steps = self.writers_before(step);
-        steps.push(step);
-        let directories: Vec<_> = steps.iter().flat_map(|step| step.caches.clone()).collect();
-        let locks = Arc::new(caches.lock(&directories).await);
-        let keys: Vec<_> = steps.iter().map(|step| step.key).collect();
-        let last = steps.len() - 1;
-        let first = steps[..last].iter().position(|writer| !caches.has_writer(&writer.caches, writer.key));
-        let mut layer = None;
-        for (position, step) in steps.into_iter().enumerate().skip(first.unwrap_or(last)) {
-            if position < last {
-                let bytes =
-                    format!("repeating a step whose cache mount has changed: {}\n", step.command()).into();
-                self.build.progress.send(Event::Log { step: id, channel: Channel::Stdout, bytes }).await?;
-            }
-            // A step that fails has written too.
-            caches.set_writers(&step.caches, &keys[..position]);
-            layer = step.execute(self, id, locks.clone()).await?;
-            caches.set_writers(&step.caches, &keys[..=position]);
+        let first = self.build.builder.caches.history().first_outdated(&paths, &self.state.steps);
+        if first.is_some() && self.find_cached(self.prepare_run(step, run).await?.key).is_some() {
+            return Ok(None);
         }
-        Ok(layer)
+        Ok(first)
     }
 
-    /// Empties the cache mounts of a step, once in a build.
-    async fn empty_caches(&self, step: &RunStep) -> Result<(), Error> {
-        for directory in &step.caches {
+    /// Empties cache mounts, each once in a build.
+    async fn empty_caches(&self, paths: &[PathBuf]) -> Result<(), Error> {
+        for path in paths {
             // Other stages wait, so that nothing that they write is removed.
             let mut emptied = self.execution.emptied_caches.lock().await;
-            if emptied.insert(directory.path.clone()) {
-                self.build.builder.caches.clone().remove(directory.path.clone()).await?;
+            if emptied.insert(path.clone()) {
+                self.build.builder.caches.clone().remove(path.clone()).await?;
             }
         }
         Ok(())

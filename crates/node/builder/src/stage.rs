@@ -1,21 +1,30 @@
 //! The state of a build stage between two instructions.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use image::{
     CachedStep, ConfigBuilder, Digest, HistoryEntry, Image, ImageConfig, ImageContent, ImageStore,
     PinnedLayer, Platform, StagedImage,
 };
+use serde_json::json;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-use crate::run::RunStep;
+use crate::mount_history::PastStep;
 
 /// Precedes the key of the build cache in the comment of a history entry.
-const CACHE_KEY: &str = "cache-key ";
+pub const CACHE_KEY_PREFIX: &str = "cache-key ";
 /// Docker's default, which images get explicitly. Instructions such as `ENV PATH=/x:$PATH` then extend it.
 const DEFAULT_PATH: &str = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+/// A step that has succeeded.
+pub(crate) struct StepResult {
+    pub(crate) key: Digest,
+    pub(crate) step: CachedStep,
+    pub(crate) is_cached: bool,
+}
 
 /// The files and the configuration of a stage.
 #[derive(Debug, Clone)]
@@ -30,10 +39,8 @@ pub(crate) struct StageState {
     author: String,
     /// The time of the latest step, in seconds since 1970. It is the time of the image.
     created: i64,
-    /// The cache key of the last step that could change files.
-    pub(crate) key: Option<Digest>,
-    /// The steps whose results are in cache mounts.
-    pub(crate) cache_writers: Vec<Arc<RunStep>>,
+    /// The steps that could change files, also those of the stages that this one is based on.
+    pub(crate) steps: Vec<Arc<PastStep>>,
     /// The numbers of layers and of history entries that come from the base image.
     base_layers: usize,
     base_history: usize,
@@ -50,8 +57,7 @@ impl StageState {
             history: Vec::new(),
             author: String::new(),
             created: 0,
-            key: None,
-            cache_writers: Vec::new(),
+            steps: Vec::new(),
             base_layers: 0,
             base_history: 0,
         }
@@ -67,8 +73,7 @@ impl StageState {
             history: image.history.clone(),
             author: image.author.clone(),
             created: parse_time(&image.created),
-            key: None,
-            cache_writers: Vec::new(),
+            steps: Vec::new(),
             base_layers: image.diff_ids.len(),
             base_history: image.history.len(),
         }
@@ -84,9 +89,20 @@ impl StageState {
     }
 
     /// Adds the result of a step that can change files.
-    pub(crate) fn add_step(&mut self, created_by: &str, key: Digest, step: CachedStep) {
+    pub(crate) fn add_step(
+        &mut self,
+        text: &str,
+        created_by: &str,
+        result: StepResult,
+        caches: Vec<PathBuf>,
+    ) {
+        let StepResult { key, step, is_cached } = result;
         self.add_history(created_by, key, &step);
-        self.key = Some(key);
+        let previous =
+            self.steps.last().map(|step| step.instruction).or(self.layers.last().map(|layer| layer.diff_id));
+        let instruction = Digest::of(json!([previous, text]).to_string().as_bytes());
+        let layer = step.layer.as_ref().filter(|layer| layer.size_bytes > 0).map(|layer| layer.diff_id);
+        self.steps.push(Arc::new(PastStep { instruction, key, layer, caches, is_cached }));
         self.layers.extend(step.layer);
     }
 
@@ -103,7 +119,7 @@ impl StageState {
             created_by: created_by.to_owned(),
             author: self.author.clone(),
             // Other hosts can use the layers of the image for their builds (`--cache-from`).
-            comment: format!("{CACHE_KEY}{key}"),
+            comment: format!("{CACHE_KEY_PREFIX}{key}"),
             empty_layer: step.layer.is_none(),
         });
     }
@@ -156,7 +172,7 @@ pub(crate) fn cached_steps(image: &Image) -> Vec<(Digest, Option<Digest>, i64)> 
     let mut steps = Vec::new();
     for entry in &image.history {
         let diff_id = if entry.empty_layer { None } else { diff_ids.next() };
-        let key = entry.comment.strip_prefix(CACHE_KEY).and_then(|key| key.parse().ok());
+        let key = entry.comment.strip_prefix(CACHE_KEY_PREFIX).and_then(|key| key.parse().ok());
         steps.extend(key.map(|key| (key, diff_id, parse_time(&entry.created))));
     }
     steps
