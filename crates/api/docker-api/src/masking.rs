@@ -57,10 +57,7 @@ pub(crate) async fn mask_response(
             })
             .await
         }
-        Content::History => {
-            map_objects(response, |step| step.get_mut("CreatedBy").into_iter().for_each(mask_instruction))
-                .await
-        }
+        Content::History => map_objects(response, mask_history_entry).await,
         Content::Events => {
             Ok(response.map(|body| Body::from_stream(body.into_data_stream().map(mask_event))))
         }
@@ -85,6 +82,14 @@ async fn map_objects(
     }
     parts.headers.remove(header::CONTENT_LENGTH);
     Ok(Response::from_parts(parts, Body::from(value.to_string())))
+}
+
+fn mask_history_entry(entry: &mut Value) {
+    entry.get_mut("CreatedBy").into_iter().for_each(mask_instruction);
+    // The key is a hash over the masked values, and would confirm a guess.
+    if entry["Comment"].as_str().is_some_and(|comment| comment.starts_with(builder::CACHE_KEY_PREFIX)) {
+        entry["Comment"] = "".into();
+    }
 }
 
 /// Masks a chunk of a stream, which has one event.
@@ -237,6 +242,16 @@ mod tests {
         let response = respond::typed(http::StatusCode::OK, "text/plain", Body::from("A=b"));
 
         assert!(mask_response(Some(&route(Content::Shared)), response, None).await.is_err());
+    }
+
+    #[test]
+    fn history_has_no_cache_keys() {
+        let mut entries =
+            ["cache-key sha256:1", "saved"].map(|comment| serde_json::json!({ "Comment": comment }));
+
+        entries.iter_mut().for_each(mask_history_entry);
+
+        assert_eq!(entries.map(|entry| entry["Comment"].clone()), ["", "saved"]);
     }
 
     #[test]
