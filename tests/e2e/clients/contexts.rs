@@ -78,9 +78,22 @@ fn projects_with_equal_names_sizes_and_times_get_their_own_files() {
     }
     project.sh("touch -d @1700000000.123456789 */app/*").success();
 
-    project.sh("docker build -t a a/app && docker build -t b b/app").success();
+    project.sh("docker build -t i:a a/app && docker build -t i:b b/app").success();
 
-    assert_eq!(project.sh("docker run --rm a cat word && docker run --rm b cat word").success(), "ab");
+    assert_eq!(project.sh("docker run --rm i:a cat word && docker run --rm i:b cat word").success(), "ab");
+    project.build("--no-cache -t i:a b/app");
+    assert_eq!(project.sh("docker run --rm i:a cat word").success(), "b");
+}
+
+#[test]
+fn all_sources_behind_a_symbolic_link_arrive() {
+    let project = Project::start("linked-sources");
+    project.sh("mkdir real && touch real/a.conf real/b.txt && ln -s real link").success();
+    project.write("Dockerfile", "FROM scratch\nCOPY link/*.conf /\nCOPY link/*.txt /\n");
+
+    project.build("-o ../out .");
+
+    assert_eq!(project.sh("ls ../out").success(), "a.conf\nb.txt");
 }
 
 #[test]

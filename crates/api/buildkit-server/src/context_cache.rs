@@ -29,6 +29,7 @@ struct Entry {
     size_bytes: u64,
     used_ms: u64,
     usage_count: u64,
+    version: u64,
     is_in_use: bool,
 }
 
@@ -96,11 +97,26 @@ impl ContextCache {
         let number =
             idle.max_by_key(|(_, entry)| entry.used_ms).map_or(table.last_number + 1, |(number, _)| *number);
         table.last_number = table.last_number.max(number);
-        let new = Entry { key, size_bytes: 0, used_ms: clock::now_ms(), usage_count: 0, is_in_use: true };
+        let new = Entry {
+            key,
+            size_bytes: 0,
+            used_ms: clock::now_ms(),
+            usage_count: 0,
+            version: 0,
+            is_in_use: true,
+        };
         let entry = table.entries.entry(number).or_insert(new);
         entry.is_in_use = true;
         entry.usage_count += 1;
         Lease { cache: self.clone(), number, is_complete: false }
+    }
+
+    /// Removes the copies with a key that no build uses.
+    pub fn discard(&self, key: &ContextKey) {
+        let is_idle = |_: &u64, entry: &mut Entry| !entry.is_in_use && entry.key == *key;
+        let numbers: Vec<u64> =
+            self.lock().entries.extract_if(.., is_idle).map(|(number, _)| number).collect();
+        self.remove_directories(&numbers);
     }
 
     pub fn records(&self) -> Vec<CacheRecord> {
@@ -155,6 +171,18 @@ pub(crate) struct Lease {
 impl Lease {
     pub fn path(&self) -> PathBuf {
         self.cache.path(self.number)
+    }
+
+    /// Returns the number that identifies the content of the copy.
+    pub fn version(&self) -> u64 {
+        self.cache.lock().entries[&self.number].version
+    }
+
+    pub fn record_change(&self) {
+        let mut table = self.cache.lock();
+        table.last_number += 1;
+        let version = table.last_number;
+        table.entries.entry(self.number).and_modify(|entry| entry.version = version);
     }
 
     pub fn complete(&mut self, size_bytes: u64) {

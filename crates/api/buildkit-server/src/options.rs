@@ -94,8 +94,11 @@ impl Options {
     /// that need other files of the same directory.
     pub fn project(&self) -> Vec<String> {
         let BuildRequest { dockerfile, target, names, .. } = &self.request;
-        let repository = names.first().map(|name| name.repository().to_owned());
-        [dockerfile, target].into_iter().chain(&self.locations).cloned().chain(repository).collect()
+        // The tag is left out where it may be that of a commit.
+        let image = names.first().map(|name| {
+            if self.locations.is_empty() { name.to_string() } else { name.repository().to_owned() }
+        });
+        [dockerfile, target].into_iter().chain(&self.locations).cloned().chain(image).collect()
     }
 
     fn apply_single(&mut self, key: &str, value: &str) -> Result<(), Error> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use builder::{Auth, BuildResult, ClientDirectory, ContextSource, Event, FileFilter, SessionError};
+use builder::{Auth, BuildResult, ClientDirectory, ContextSource, Event, FileFilter, NoCache, SessionError};
 use tokio::net::UnixStream;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -58,6 +58,7 @@ impl Server {
                 shared,
                 aliases,
                 project,
+                ignores_cache: request.no_cache == NoCache::All,
                 contexts: self.contexts.clone(),
             })
         });
@@ -98,6 +99,7 @@ struct Client {
     shared: BTreeMap<String, Session>,
     aliases: BTreeMap<String, String>,
     project: Vec<String>,
+    ignores_cache: bool,
     contexts: Arc<ContextCache>,
 }
 
@@ -113,12 +115,15 @@ impl Client {
 impl builder::Session for Client {
     async fn directory(&self, name: &str, filter: &FileFilter) -> Result<ClientDirectory, SessionError> {
         let (session, name) = self.locate(name);
-        let mut lease = self.contexts.lease(ContextKey {
-            owner: self.owner.clone(),
-            shared_key: session.shared_key.clone(),
-            project: self.project.clone(),
-            directory: name.to_owned(),
-        });
+        let mut project = self.project.clone();
+        // A build may ask for a part of a directory, and then for all of it.
+        project.extend(filter.follow_paths.is_empty().then(String::new));
+        let (owner, shared_key) = (self.owner.clone(), session.shared_key.clone());
+        let key = ContextKey { owner, shared_key, project, directory: name.to_owned() };
+        if self.ignores_cache {
+            self.contexts.discard(&key);
+        }
+        let mut lease = self.contexts.lease(key);
         let abort = CancellationToken::new();
         let connection = session.read_directory(name, filter, abort.clone());
         let _abort = abort.drop_guard();
@@ -126,8 +131,12 @@ impl builder::Session for Client {
         let transfer = tokio::spawn(async move {
             let copy = file_sync::mirror(&lease.path(), file_sync::Limits::default(), connection).await?;
             lease.complete(copy.size_bytes);
+            if copy.is_changed {
+                lease.record_change();
+            }
             Ok::<_, Error>(ClientDirectory {
                 path: copy.path,
+                version: lease.version(),
                 transferred_bytes: copy.transferred_bytes,
                 guard: Box::new(lease),
             })

@@ -15,7 +15,7 @@ pub(crate) const DOCKERFILE: &str = "dockerfile";
 /// The client of a build, as a session of BuildKit's protocol gives access to it.
 #[async_trait]
 pub trait Session: Send + Sync {
-    /// Transfers a directory. A build asks for each at most once, and only reads it.
+    /// Transfers a directory. A build only reads it.
     async fn directory(&self, name: &str, filter: &FileFilter) -> Result<ClientDirectory, SessionError>;
 
     /// Reads small files of a directory, following symbolic links. A missing file is `None`.
@@ -55,6 +55,8 @@ pub struct ClientDirectory {
     pub path: PathBuf,
     /// The size of the files that the copy lacked.
     pub transferred_bytes: u64,
+    /// Differs from that of every other content since the start of the daemon.
+    pub version: u64,
     /// Keeps the copy unchanged until it is dropped.
     pub guard: Box<dyn Any + Send + Sync>,
 }

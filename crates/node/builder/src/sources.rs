@@ -151,6 +151,21 @@ impl Search<'_> {
     }
 }
 
+/// Returns `true` if a pattern without `**` leads through a symbolic link, or to one that is not resolved to a file.
+pub(crate) fn passes_link(root: &Root, pattern: &str) -> bool {
+    let is_link = |path: &PathBuf| {
+        let target = root.stat(path).map(|stat| stat.link_target).unwrap_or_default();
+        !target.as_os_str().is_empty() && !root.stat(&target).is_ok_and(|stat| !stat.is_directory())
+    };
+    let mut search = Search { root, remaining_bytes: SEARCHED_BYTES_MAX };
+    let mut paths = BTreeSet::from([PathBuf::new()]);
+    pattern.split('/').any(|segment| {
+        // The step reports errors.
+        paths = search.expand(std::mem::take(&mut paths), segment, Parents::Kept).unwrap_or_default();
+        paths.iter().any(is_link)
+    })
+}
+
 /// Tells a path that does not exist from one that cannot be read, which must not pass for a pattern without a match.
 fn unless_missing<T>(result: Result<T, archive::Error>) -> Result<Option<T>, String> {
     match result {

@@ -9,8 +9,10 @@ use crate::build::{Build, run_blocking};
 use crate::context::{DEFAULT_DOCKERFILE, IGNORE_FILE, StreamFormat, read_dockerfile, read_patterns};
 use crate::files::BuildContext;
 use crate::plan::{Directory, Plan};
-use crate::progress::Event;
-use crate::{ContextSource, Error, FileFilter, Protocol, Session, file_filter, remote_context, session};
+use crate::progress::{Event, StepId};
+use crate::{
+    ContextSource, Error, FileFilter, Protocol, Session, file_filter, remote_context, session, sources,
+};
 
 /// The main context once the Dockerfile has been read.
 pub(crate) enum MainContext {
@@ -129,10 +131,32 @@ impl Build<'_> {
                     read_patterns(IGNORE_FILE, &*file.unwrap_or_default())?
                 }
             };
-            let copy = session.directory(name, &FileFilter::new(paths, &patterns)).await?;
-            self.progress.send(Event::Transferred { step, bytes: copy.transferred_bytes }).await?;
-            BuildContext::open(copy.path, copy.guard).map(Arc::new)
+            let filter = FileFilter::new(paths, &patterns);
+            let context = self.copy_directory(step, name, &filter).await?;
+            let (copy, followed) = (context.clone(), filter.follow_paths.clone());
+            // buildx resolves each symbolic link for only one of the paths, and omits the files of the others.
+            if run_blocking(move || followed.iter().any(|path| sources::passes_link(&copy.root, path)))
+                .await?
+            {
+                return self
+                    .copy_directory(step, name, &FileFilter { follow_paths: Vec::new(), ..filter })
+                    .await;
+            }
+            Ok(context)
         };
         self.progress.finish(step, result.await).await
+    }
+
+    async fn copy_directory(
+        &self,
+        step: StepId,
+        name: &str,
+        filter: &FileFilter,
+    ) -> Result<Arc<BuildContext>, Error> {
+        let copy = self.session()?.directory(name, filter).await?;
+        self.progress.send(Event::Transferred { step, bytes: copy.transferred_bytes }).await?;
+        let mut context = BuildContext::open(copy.path, copy.guard)?;
+        context.version = Some(copy.version);
+        Ok(Arc::new(context))
     }
 }

@@ -23,6 +23,7 @@ pub struct Mirrored {
     /// The files, which the caller must not change.
     pub path: PathBuf,
     pub size_bytes: u64,
+    pub is_changed: bool,
     pub transferred_files: u64,
     pub transferred_bytes: u64,
 }
@@ -98,7 +99,8 @@ fn update_mirror(directory: &Path, peer: &mut Peer, listing: &Listing) -> Result
     let records = index::decode(&header, &old_index).filter(|_| files.is_dir());
     let is_trusted = records.is_some();
     let difference = index::difference(records.unwrap_or_default(), listing);
-    if !is_trusted || old_index != new_index || !difference.created.is_empty() {
+    let is_changed = !is_trusted || old_index != new_index || !difference.created.is_empty();
+    if is_changed {
         ignore_missing(fs::remove_file(&index_path)).map_err(&failed)?;
         if !is_trusted {
             ignore_missing(fs::remove_dir_all(&files)).map_err(&failed)?;
@@ -112,6 +114,7 @@ fn update_mirror(directory: &Path, peer: &mut Peer, listing: &Listing) -> Result
     let sizes = || difference.created.iter().map(|position| listing.entries[*position].size_bytes());
     Ok(Mirrored {
         path: files,
+        is_changed,
         size_bytes: listing.entries.iter().map(Entry::size_bytes).sum(),
         transferred_files: sizes().filter(|size| *size > 0).count() as u64,
         transferred_bytes: sizes().sum(),
