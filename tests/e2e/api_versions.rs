@@ -92,4 +92,13 @@ fn update_of_docker_29_is_accepted(lab: &Lab) {
     let path = format!("/v1.54/services/web/update?rollback=none&version={}", service["Version"]["Index"]);
 
     assert_eq!(request(lab, "POST", &path, &service["Spec"]).0, 200);
+
+    lab.drover("m1", "service create -d --name unpinned --replicas 0 --no-resolve-image drover/whoami")
+        .success();
+    let service = get(lab, "/services/unpinned");
+    let path =
+        format!("/v1.54/services/unpinned/update?rollback=none&version={}", service["Version"]["Index"]);
+    let response = format!("{:?}", request(lab, "POST", &path, &service["Spec"]).1);
+    assert!(response.contains("add --force"), "{response}");
+    lab.drover("m1", "service rm unpinned").success();
 }

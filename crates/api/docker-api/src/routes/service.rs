@@ -148,10 +148,14 @@ async fn update(
     let service = find::service(&view, &id)?;
     let id = service.id;
     let mut warnings = match query.text("rollback") {
-        "" | "none" => {
+        rollback @ ("" | "none") => {
             let mut spec: model::ServiceSpec = check_spec(spec, version)?.try_into()?;
             resolve_networks(&app, &mut spec).await?;
-            let warnings = control::spec_warnings(&view, &spec);
+            let mut warnings = control::spec_warnings(&view, &spec);
+            // Only `service update` of docker 29 sends this value, and it does not resolve the tag of `--image`.
+            if rollback == "none" {
+                warnings.extend(unresolved_tag_warning(&service.spec, &spec));
+            }
             control.update_service(id, based_on, spec).await?;
             warnings
         }
@@ -163,6 +167,14 @@ async fn update(
     };
     warnings.extend(placement_warning(&control, id, &service.spec.mode).await);
     Ok(respond::ok(&json::ServiceUpdated { warnings: (!warnings.is_empty()).then_some(warnings) }))
+}
+
+/// Returns a warning if an update with a tag alone replaces no task, so that a new image of that tag does not run.
+fn unresolved_tag_warning(current: &model::ServiceSpec, new: &model::ServiceSpec) -> Option<String> {
+    let image = &new.task.container.image;
+    (!image.contains('@') && (&current.task, &current.mode) == (&new.task, &new.mode)).then(|| {
+        format!("tasks keep their image even if {image} has changed, since the client sent no digest: add --force, or use drover service update --image")
+    })
 }
 
 /// Returns a warning if a global service gets no task, since there is then no task either that could show the reason.
