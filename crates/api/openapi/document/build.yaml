@@ -113,7 +113,7 @@ paths:
         - name: filters
           in: query
           content: {application/json: {schema: {$ref: '#/components/schemas/Filters'}}}
-          description: Keys are `until`, `label`, `label!`.
+          description: Keys are `until`, `type`, `label`, `label!`.
       responses:
         '200':
           description: What was removed.

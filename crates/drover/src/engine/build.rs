@@ -83,10 +83,9 @@ impl Builds for Engine {
         // Without a filter, nothing was used recently enough to be kept.
         let used_ms_min =
             until.map_or(u64::MAX, |until| u64::try_from(until.nanoseconds() / 1_000_000).unwrap_or(0));
-        let removed = self
-            .buildkit
-            .prune(PruneOptions { kinds: CacheKind::ALL.to_vec(), used_ms_min, kept_bytes })
-            .await?;
+        let (mut kinds, types) = (CacheKind::ALL.to_vec(), filters.values("type"));
+        kinds.retain(|kind| types.is_empty() || types.iter().any(|name| name == kind.as_str()));
+        let removed = self.buildkit.prune(PruneOptions { kinds, used_ms_min, kept_bytes }).await?;
         let space_reclaimed = removed.iter().map(|record| record.size_bytes).sum();
         Ok(BuildCachePruned { caches_deleted: Vec::new(), space_reclaimed })
     }

@@ -149,7 +149,7 @@ fn credentials(headers: &HeaderMap) -> BTreeMap<String, Auth> {
 }
 
 async fn prune(app: App, query: Query) -> RouteResult {
-    let filters = query.filters(&["until", "label", "label!"])?;
+    let filters = query.filters(&["until", "type", "label", "label!"])?;
     if query.number::<i64>("min-free-space")?.is_some_and(|bytes| bytes > 0) {
         return Err(ApiError::not_supported("min-free-space is not supported: use max-used-space"));
     }
