@@ -1,12 +1,25 @@
 //! The images that a Dockerfile reads, as far as a client can know them. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dockerfile::{Dockerfile, Instruction, InstructionKind, Scope};
 
 /// Returns the names after `FROM` and `from=` that are no earlier stages. The daemon reports the errors of the file.
 pub(crate) fn find(file: &Dockerfile, args: &BTreeMap<String, String>) -> Vec<String> {
-    let mut scope = Scope::new(args.clone(), BTreeMap::new());
+    // The architecture of the daemon is not known.
+    let names = ["amd64", "arm64"].into_iter().flat_map(|architecture| find_for(architecture, file, args));
+    BTreeSet::from_iter(names).into_iter().collect()
+}
+
+fn find_for(architecture: &str, file: &Dockerfile, args: &BTreeMap<String, String>) -> Vec<String> {
+    let platform = [
+        ("TARGETOS", "linux"),
+        ("BUILDOS", "linux"),
+        ("TARGETARCH", architecture),
+        ("BUILDARCH", architecture),
+    ];
+    let mut scope =
+        Scope::new(args.clone(), platform.map(|(name, value)| (name.into(), value.into())).into());
     let mut images = sources(&file.args, &mut scope, file.escape);
     for (index, stage) in file.stages.iter().enumerate() {
         scope.enter_stage(&[]);
@@ -45,9 +58,9 @@ mod tests {
 
     #[test]
     fn names_are_found_behind_variables_and_in_mounts() {
-        let text = "ARG A=x B=b\nFROM $A AS one\nFROM $B\nCOPY --from=one / /\nCOPY --from=c / /\nRUN --mount=from=d x";
+        let text = "ARG A=x B=b\nFROM $A AS one\nFROM $B:$TARGETARCH\nCOPY --from=one / /\nCOPY --from=c / /\nRUN --mount=from=d x";
         let args = [("A".to_owned(), "a".to_owned())].into();
 
-        assert_eq!(find(&Dockerfile::parse(text).unwrap(), &args), ["a", "b", "c", "d"]);
+        assert_eq!(find(&Dockerfile::parse(text).unwrap(), &args), ["a", "b:amd64", "b:arm64", "c", "d"]);
     }
 }
