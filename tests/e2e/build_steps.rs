@@ -67,18 +67,22 @@ fn results_in_cache_mounts_are_current(project: &Project) {
     assert!(output.contains("Repeating earlier"), "{output}");
     let output = project.build("--build-arg LATER=d", steps).success();
     assert!(!output.contains("Repeating earlier"), "{output}");
+    project.drover("builder prune -f --filter type=exec.cachemount");
+    project.build("--build-arg LATER=e", steps).prints(&["Repeating earlier"]);
 }
 
 fn reverted_source_is_newer_than_cache_mounts(project: &Project) {
     // As make does, with the time of the source on its result.
-    let steps = "COPY source /\nFROM base\nARG COMMIT\nRUN --mount=type=cache,target=/o \
-                 [ /o/app -nt source ] || cp -p source /o/app; cp /o/app /result";
+    let steps = "COPY source /\nRUN cp /proc/sys/kernel/random/uuid /\nFROM base\nARG COMMIT\n\
+                 RUN --mount=type=cache,target=/o [ /o/app -nt source ] || cp -p source /o/app; cp /o/app /result\n\
+                 RUN --mount=from=base,target=/base cmp /uuid /base/uuid";
     for (commit, source) in [(1, "5"), (2, "6"), (3, "5")] {
         project.write("source", source);
         let file = fs::File::open(project.dir.path().join("source")).unwrap();
         file.set_modified(UNIX_EPOCH + Duration::from_secs(commit)).unwrap();
 
-        assert_eq!(project.result(&format!("--build-arg COMMIT={commit}"), steps), source);
+        let steps = format!("RUN echo {source}\n{steps}");
+        assert_eq!(project.result(&format!("--build-arg COMMIT={commit}"), &steps), source);
     }
 }
 

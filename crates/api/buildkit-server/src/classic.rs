@@ -71,9 +71,13 @@ impl TextPrinter {
             }
             Event::Planned { args, stages: _, instructions } => {
                 self.instructions = instructions;
+                let note = (std::mem::take(&mut self.begun) > 0)
+                    .then(|| "# Repeating earlier steps, as a cache mount has changed\n".to_owned());
                 let lines =
                     args.into_iter().filter_map(|text| self.format_classic(ClassicEvent::Instruction(text)));
-                Some(lines.collect::<String>()).filter(|text| !text.is_empty()).map(Output::Text)
+                Some(note.into_iter().chain(lines).collect::<String>())
+                    .filter(|text| !text.is_empty())
+                    .map(Output::Text)
             }
             Event::Classic { event, .. } => self.format_classic(event).map(Output::Text),
             Event::Log { channel, bytes, .. } => Some(Output::Text(self.format_log(channel, &bytes))),
@@ -91,9 +95,6 @@ impl TextPrinter {
                 Some(format!("Step {}/{} : {text}\n", self.begun, self.instructions))
             }
             ClassicEvent::Triggers(count) => Some(format!("# Executing {count} build triggers\n")),
-            ClassicEvent::Repetition => {
-                Some("# Repeating earlier steps, as a cache mount has changed\n".to_owned())
-            }
             ClassicEvent::CacheHit => Some(" ---> Using cache\n".to_owned()),
             ClassicEvent::Container(id) => {
                 self.excerpt.clear();

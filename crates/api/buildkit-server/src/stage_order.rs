@@ -21,6 +21,7 @@ impl StageOrder {
         let stage = match &event {
             Event::Planned { stages, .. } => {
                 self.waiting = stages.iter().map(|stage| (*stage, Vec::new())).collect();
+                self.waiting_bytes = 0;
                 None
             }
             Event::Classic { stage, event: ClassicEvent::Step(step) } => {

@@ -104,10 +104,14 @@ impl Build<'_> {
         let own = plan.stages.values().map(|stage| 1 + stage.steps.len() - stage.triggers);
         let instructions = file.args.len() + own.sum::<usize>();
         let args = file.args.iter().map(|arg| arg.text.clone()).collect();
-        self.progress
-            .send(Event::Planned { args, stages: plan.stages.keys().copied().collect(), instructions })
-            .await?;
-        let mut state = Execution::new(self, &plan, directories, imported).run().await?;
+        let planned = Event::Planned { args, stages: plan.stages.keys().copied().collect(), instructions };
+        let mut execution = Execution::new(self, &plan, directories, imported);
+        let mut state = loop {
+            self.progress.send(planned.clone()).await?;
+            if let Some(state) = execution.run().await? {
+                break state;
+            }
+        };
 
         state.config.config.labels.extend(self.request.labels.clone());
         if let Some(warning) = build_args::unused_warning(&plan.unused_args, self.request.protocol) {

@@ -1,6 +1,9 @@
 //! Execution of a plan. Stages run concurrently, and a step waits for the stages that it reads.
+//!
+//! If cached steps do not fit a cache mount, all stages start again, so that each has one result in a build.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -21,10 +24,13 @@ use crate::files::{BuildContext, InputFiles};
 use crate::limits::{StageBudget, encode_config};
 use crate::plan::{Directory, Input, Plan, PlannedStage, Rootfs, Step, define_variables};
 use crate::progress::{ClassicEvent, Event, Outcome, StepId};
-use crate::stage::{StageState, StepResult};
+use crate::stage::{Origin, StageState, StepResult};
 use crate::{Error, cache_key, owner};
 
 const CONCURRENT_STAGES_MAX: usize = 16;
+
+/// The keys of steps whose results must not be used.
+type OutdatedKeys = Vec<Digest>;
 
 /// The execution of all stages.
 pub(crate) struct Execution<'a> {
@@ -35,6 +41,8 @@ pub(crate) struct Execution<'a> {
     imported: HashMap<Digest, CachedStep>,
     results: BTreeMap<usize, SetOnce<Arc<StageState>>>,
     budget: StageBudget,
+    /// The results of the steps that this build has executed; `None` for those that it has to execute again.
+    own_steps: Mutex<HashMap<Digest, Option<CachedStep>>>,
     /// The cache mounts that `--no-cache` has emptied.
     pub(crate) emptied_caches: Mutex<BTreeSet<PathBuf>>,
 }
@@ -46,32 +54,51 @@ impl<'a> Execution<'a> {
         directories: BTreeMap<Directory, Arc<BuildContext>>,
         imported: HashMap<Digest, CachedStep>,
     ) -> Self {
-        let results = plan.stages.keys().map(|index| (*index, SetOnce::new())).collect();
-        let (budget, emptied_caches) = Default::default();
-        Self { build, plan, directories, imported, results, budget, emptied_caches }
+        let (results, budget, own_steps, emptied_caches) = Default::default();
+        Self { build, plan, directories, imported, results, budget, own_steps, emptied_caches }
     }
 
-    /// Returns the result of the target stage. The first error cancels all stages.
-    pub(crate) async fn run(&self) -> Result<StageState, Error> {
-        let mut running = FuturesUnordered::new();
-        // Stages start in their order, so the first that is running waits for no other.
-        for (index, stage) in &self.plan.stages {
-            if running.len() == CONCURRENT_STAGES_MAX {
-                running.next().await.transpose()?;
-            }
-            running.push(self.run_stage(*index, stage));
+    /// Returns the result of the target stage, or `None` if it has to be called again. The first error cancels all stages.
+    pub(crate) async fn run(&mut self) -> Result<Option<StageState>, Error> {
+        self.results = self.plan.stages.keys().map(|index| (*index, SetOnce::new())).collect();
+        self.budget = StageBudget::default();
+        if let ControlFlow::Break(outdated) = self.run_stages().await? {
+            self.own_steps.get_mut().extend(outdated.into_iter().map(|key| (key, None)));
+            return Ok(None);
         }
-        while running.next().await.transpose()?.is_some() {}
-        Ok(StageState::clone(self.results[&self.plan.target].wait().await))
+        Ok(Some(StageState::clone(self.results[&self.plan.target].wait().await)))
     }
 
-    async fn run_stage(&self, index: usize, planned: &PlannedStage) -> Result<(), Error> {
-        let state =
-            StageExecution::new(self, index, planned, &*self.rootfs(&planned.base).await).run().await?;
+    async fn run_stages(&self) -> Result<ControlFlow<OutdatedKeys>, Error> {
+        let (mut pending, mut running) = (self.plan.stages.iter(), FuturesUnordered::new());
+        loop {
+            // Stages start in their order, so the first that is running waits for no other.
+            while running.len() < CONCURRENT_STAGES_MAX
+                && let Some((index, stage)) = pending.next()
+            {
+                running.push(self.run_stage(*index, stage));
+            }
+            match running.next().await.transpose()? {
+                Some(ControlFlow::Continue(())) => {}
+                end => return Ok(end.unwrap_or(ControlFlow::Continue(()))),
+            }
+        }
+    }
+
+    async fn run_stage(
+        &self,
+        index: usize,
+        planned: &PlannedStage,
+    ) -> Result<ControlFlow<OutdatedKeys>, Error> {
+        let stage = StageExecution::new(self, index, planned, &*self.rootfs(&planned.base).await);
+        let state = match stage.run().await? {
+            ControlFlow::Continue(state) => state,
+            ControlFlow::Break(outdated) => return Ok(ControlFlow::Break(outdated)),
+        };
         self.budget.deduct(encode_config(&state)?.len())?;
         self.budget.deduct_args(&state.args)?;
         let _is_first = self.results[&index].set(Arc::new(state));
-        Ok(())
+        Ok(ControlFlow::Continue(()))
     }
 
     async fn rootfs(&self, rootfs: &Rootfs) -> Arc<StageState> {
@@ -102,8 +129,6 @@ pub(crate) struct StageExecution<'a> {
     /// The number of steps in the progress, and of those that have begun.
     steps: usize,
     begun: usize,
-    /// The position among the steps of the state from which the cache is not used.
-    first_uncached: usize,
 }
 
 impl<'a> StageExecution<'a> {
@@ -114,11 +139,10 @@ impl<'a> StageExecution<'a> {
         scope.enter_stage(&state.config.config.env);
         scope.inherit_args(&state.args);
         let steps = 1 + planned.steps.iter().filter(|step| changes_files(&step.instruction)).count();
-        let first_uncached = if planned.ignores_cache { 0 } else { usize::MAX };
-        Self { execution, build, index, planned, state, scope, steps, begun: 0, first_uncached }
+        Self { execution, build, index, planned, state, scope, steps, begun: 0 }
     }
 
-    async fn run(mut self) -> Result<StageState, Error> {
+    async fn run(mut self) -> Result<ControlFlow<OutdatedKeys, StageState>, Error> {
         let (planned, progress) = (self.planned, &self.build.progress);
         self.report(ClassicEvent::Instruction(planned.text.clone())).await?;
         progress.finish(self.start(&planned.text).await?, Ok(())).await?;
@@ -132,7 +156,9 @@ impl<'a> StageExecution<'a> {
                 self.report(ClassicEvent::Instruction(step.instruction.text.clone())).await?;
             }
             if let Some(first) = self.prepare_caches(step).await? {
-                self = Box::pin(self.repeat(position, first)).await?;
+                return Ok(ControlFlow::Break(
+                    self.state.steps[first..].iter().map(|step| step.key).collect(),
+                ));
             }
             self.execute(step).await?;
             if is_trigger {
@@ -143,30 +169,7 @@ impl<'a> StageExecution<'a> {
         }
         self.state.args = self.scope.stage_args().clone();
         self.report(ClassicEvent::StageFinished).await?;
-        Ok(self.state)
-    }
-
-    /// Returns this stage after its first `count` steps. They are executed again with those of its bases, and without the cache
-    /// from a position on.
-    async fn repeat(&self, count: usize, first_uncached: usize) -> Result<Self, Error> {
-        self.report(ClassicEvent::Repetition).await?;
-        let (execution, mut planned) = (self.execution, self.planned);
-        let mut derived = Vec::new();
-        while let Rootfs::Stage(index) = &planned.base {
-            derived.push(planned);
-            planned = &execution.plan.stages[index];
-        }
-        let mut base = execution.rootfs(&planned.base).await;
-        loop {
-            let mut stage =
-                Self { begun: 1, first_uncached, ..Self::new(execution, self.index, planned, &base) };
-            for step in if derived.is_empty() { &planned.steps[..count] } else { &planned.steps } {
-                stage.execute(step).await?;
-            }
-            let Some(next) = derived.pop() else { return Ok(stage) };
-            stage.state.args = stage.scope.stage_args().clone();
-            (planned, base) = (next, Arc::new(stage.state));
-        }
+        Ok(ControlFlow::Continue(self.state))
     }
 
     pub(crate) async fn report(&self, event: ClassicEvent) -> Result<(), Error> {
@@ -229,7 +232,7 @@ impl<'a> StageExecution<'a> {
                 self.create_working_dir(instruction).await?
             }
         };
-        let is_cached = result.is_cached;
+        let is_cached = result.origin != Origin::Execution;
         self.state.add_step(&instruction.text, &created_by, result, caches.clone());
         if is_cached {
             return Ok(Outcome::Cached);
@@ -246,23 +249,30 @@ impl<'a> StageExecution<'a> {
         self.state.config.apply(&instruction.kind).map_err(|error| instruction_error(instruction, error))
     }
 
-    fn uses_cache(&self) -> bool {
-        self.state.steps.len() < self.first_uncached
-    }
-
-    pub(crate) fn find_cached(&self, key: Digest) -> Option<CachedStep> {
-        if !self.uses_cache() {
+    pub(crate) async fn find_cached(&self, key: Digest) -> Option<StepResult> {
+        if let Some(own) = self.execution.own_steps.lock().await.get(&key) {
+            return own.clone().map(|step| StepResult { key, step, origin: Origin::ThisBuild });
+        }
+        if self.planned.ignores_cache {
             return None;
         }
         // Imported steps come first: the keys of those that follow depend on their layers.
-        self.execution.imported.get(&key).cloned().or_else(|| self.build.builder.images.cached_step(key))
+        let step = self
+            .execution
+            .imported
+            .get(&key)
+            .cloned()
+            .or_else(|| self.build.builder.images.cached_step(key))?;
+        Some(StepResult { key, step, origin: Origin::Cache })
     }
 
     /// Returns the result of an equal step before, and reports that.
     pub(crate) async fn cached(&self, key: Digest) -> Result<Option<StepResult>, Error> {
-        let Some(step) = self.find_cached(key) else { return Ok(None) };
-        self.report(ClassicEvent::CacheHit).await?;
-        Ok(Some(StepResult { key, step, is_cached: true }))
+        let result = self.find_cached(key).await;
+        if result.is_some() {
+            self.report(ClassicEvent::CacheHit).await?;
+        }
+        Ok(result)
     }
 
     /// Returns the result of an equal step before, or executes the step and caches its layer.
@@ -272,13 +282,15 @@ impl<'a> StageExecution<'a> {
         execute: BoxFuture<'_, Result<Option<PinnedLayer>, Error>>,
     ) -> Result<StepResult, Error> {
         let builder = self.build.builder;
-        let _lock = if self.uses_cache() { Some(builder.steps.lock(key).await) } else { None };
+        let _lock = if self.planned.ignores_cache { None } else { Some(builder.steps.lock(key).await) };
         if let Some(result) = self.cached(key).await? {
             return Ok(result);
         }
         let step = CachedStep { layer: execute.await?, created: OffsetDateTime::now_utc().unix_timestamp() };
         builder.images.cache_step(key, &step);
-        Ok(StepResult { key, step, is_cached: false })
+        builder.caches.history().record_execution(key);
+        self.execution.own_steps.lock().await.insert(key, Some(step.clone()));
+        Ok(StepResult { key, step, origin: Origin::Execution })
     }
 
     /// Creates the directory of a `WORKDIR` if the image lacks it.

@@ -11,14 +11,16 @@ use std::path::{Path, PathBuf};
 
 use image::Digest;
 
-/// Limit for the layers that are remembered for a mount.
-const LAYERS_MAX: usize = 10_000;
+/// Limit for the steps that are remembered, in all and for each mount.
+const STEPS_MAX: usize = 10_000;
+
+/// A digest of the text of an instruction and of its base image, and the number of equal ones before it.
+type InstructionId = (Digest, usize);
 
 /// A step that has led to the state of a stage.
 #[derive(Debug, Clone)]
 pub(crate) struct PastStep {
-    /// Identifies the instruction and those before it, whatever their variables and sources were.
-    pub(crate) instruction: Digest,
+    pub(crate) instruction: InstructionId,
     pub(crate) key: Digest,
     /// `None` if the step has written no content.
     pub(crate) layer: Option<Digest>,
@@ -28,14 +30,19 @@ pub(crate) struct PastStep {
 
 /// The uses of all cache mounts since the start of the daemon.
 #[derive(Debug, Default)]
-pub(crate) struct MountHistory(HashMap<PathBuf, LastUse>);
+pub(crate) struct MountHistory {
+    mounts: HashMap<PathBuf, LastUse>,
+    /// A logical clock, and its value at the execution of each step.
+    clock: u64,
+    executions: HashMap<Digest, u64>,
+}
 
 #[derive(Debug, Default)]
 struct LastUse {
     /// The keys of the steps up to the last one that used the mount.
     keys: Vec<Digest>,
-    /// The layer of each instruction that users of the mount saw last.
-    layers: HashMap<Digest, Option<Digest>>,
+    /// The layer of each instruction that users of the mount saw last, and the time of that.
+    layers: HashMap<InstructionId, (Option<Digest>, u64)>,
 }
 
 impl MountHistory {
@@ -43,40 +50,41 @@ impl MountHistory {
     pub(crate) fn record(&mut self, caches: &[PathBuf], steps: &[impl AsRef<PastStep>]) {
         let steps = || steps.iter().map(AsRef::as_ref);
         for path in caches {
-            let last = self.0.entry(path.clone()).or_default();
+            let last = self.mounts.entry(path.clone()).or_default();
             last.keys = steps().map(|step| step.key).collect();
-            if last.layers.len() > LAYERS_MAX {
+            if last.layers.len() > STEPS_MAX {
                 last.layers.clear();
             }
-            last.layers.extend(steps().map(|step| (step.instruction, step.layer)));
+            last.layers.extend(steps().map(|step| (step.instruction, (step.layer, self.clock))));
         }
     }
 
+    pub(crate) fn record_execution(&mut self, key: Digest) {
+        if self.executions.len() > STEPS_MAX {
+            self.executions.clear();
+        }
+        self.clock += 1;
+        self.executions.insert(key, self.clock);
+    }
+
     pub(crate) fn forget(&mut self, path: &Path) {
-        self.0.remove(path);
+        self.mounts.remove(path);
     }
 
     /// Returns the position from which steps have to be repeated before these mounts are used.
     pub(crate) fn first_outdated(&self, caches: &[PathBuf], steps: &[impl AsRef<PastStep>]) -> Option<usize> {
-        let (mut caches, mut first) = (caches.to_vec(), steps.len());
-        loop {
-            let is_outdated = |step: &PastStep| caches.iter().any(|path| self.is_outdated(step, path));
-            let Some(earlier) = steps[..first].iter().map(AsRef::as_ref).position(is_outdated) else {
-                return (first < steps.len()).then_some(first);
-            };
-            // The repeated steps use their own mounts.
-            caches = steps[earlier..first].iter().flat_map(|step| step.as_ref().caches.clone()).collect();
-            first = earlier;
-        }
+        steps.iter().position(|step| caches.iter().any(|path| self.is_outdated(step.as_ref(), path)))
     }
 
     fn is_outdated(&self, step: &PastStep, path: &PathBuf) -> bool {
-        let last = self.0.get(path);
+        let last = self.mounts.get(path);
         let is_overwritten = step.layer.is_none()
             && step.caches.contains(path)
             && !last.is_some_and(|last| last.keys.contains(&step.key));
         let seen = last.and_then(|last| last.layers.get(&step.instruction));
-        step.is_cached && (is_overwritten || seen.is_some_and(|layer| *layer != step.layer))
+        let executed = self.executions.get(&step.key).copied().unwrap_or(0);
+        let is_older = seen.is_some_and(|(layer, time)| *layer != step.layer && executed <= *time);
+        step.is_cached && (is_overwritten || is_older)
     }
 }
 
@@ -91,7 +99,7 @@ mod tests {
         let step = |text: &str| {
             let key = Digest::of(text.as_bytes());
             let caches: Vec<PathBuf> = text.split('@').skip(1).map(PathBuf::from).collect();
-            let instruction = Digest::of(text.split('=').next().unwrap().as_bytes());
+            let instruction = (Digest::of(text.split('=').next().unwrap().as_bytes()), 0);
             Arc::new(PastStep {
                 instruction,
                 key,
@@ -104,6 +112,16 @@ mod tests {
     }
 
     #[test]
+    fn step_that_another_target_has_just_executed_is_current() {
+        let (mut history, mounts) = (MountHistory::default(), [PathBuf::from("a")]);
+        history.record(&mounts, &steps("copy=1"));
+
+        history.record_execution(steps("copy=2")[0].key);
+
+        assert_eq!(history.first_outdated(&mounts, &steps("copy=2")), None);
+    }
+
+    #[test]
     fn steps_are_repeated_only_after_another_version_has_used_the_mount() {
         for (last, current, expected) in [
             ("apt=1 copy=1 make=1@a", "apt=1 copy=1 make=1@a", None),
@@ -112,7 +130,6 @@ mod tests {
             ("other=1", "apt=1 copy=1", None),
             ("", "apt=1 make=1@a", Some(1)),
             ("", "fetch=1@b", None),
-            ("", "fetch=1@b make=1@a@b", Some(0)),
         ] {
             let (mut history, mounts) = (MountHistory::default(), [PathBuf::from("a")]);
             history.record(&mounts, &steps(last));

@@ -52,6 +52,7 @@ pub enum Event {
     /// The Dockerfile is valid.
     Parsed,
     /// The stages with these positions follow. `args` are the instructions before them, and count among `instructions`.
+    /// It is sent again if all stages start again.
     Planned {
         args: Vec<String>,
         stages: Vec<usize>,
@@ -72,8 +73,6 @@ pub enum ClassicEvent {
     Instruction(String),
     /// This number of `ONBUILD` triggers follows.
     Triggers(usize),
-    /// Earlier steps are executed again, for the cache mounts of the instruction.
-    Repetition,
     /// The result of the instruction is in the cache.
     CacheHit,
     /// The command runs in the container with this ID.

@@ -74,7 +74,7 @@ impl StageExecution<'_> {
             self.empty_caches(&paths).await?;
         }
         let first = self.build.builder.caches.history().first_outdated(&paths, &self.state.steps);
-        if first.is_some() && self.find_cached(self.prepare_run(step, run).await?.key).is_some() {
+        if first.is_some() && self.find_cached(self.prepare_run(step, run).await?.key).await.is_some() {
             return Ok(None);
         }
         Ok(first)

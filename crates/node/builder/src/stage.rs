@@ -23,7 +23,16 @@ const DEFAULT_PATH: &str = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/b
 pub(crate) struct StepResult {
     pub(crate) key: Digest,
     pub(crate) step: CachedStep,
-    pub(crate) is_cached: bool,
+    pub(crate) origin: Origin,
+}
+
+/// Where the result of a step comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Origin {
+    Execution,
+    /// An equal step that this build has executed before.
+    ThisBuild,
+    Cache,
 }
 
 /// The files and the configuration of a stage.
@@ -96,13 +105,20 @@ impl StageState {
         result: StepResult,
         caches: Vec<PathBuf>,
     ) {
-        let StepResult { key, step, is_cached } = result;
+        let StepResult { key, step, origin } = result;
         self.add_history(created_by, key, &step);
-        let previous =
-            self.steps.last().map(|step| step.instruction).or(self.layers.last().map(|layer| layer.diff_id));
-        let instruction = Digest::of(json!([previous, text]).to_string().as_bytes());
+        let base = self.layers[..self.base_layers].last().map(|layer| layer.diff_id);
+        let text = Digest::of(json!([base, text]).to_string().as_bytes());
+        let previous = self.steps.iter().rfind(|step| step.instruction.0 == text);
+        let instruction = (text, previous.map_or(0, |step| step.instruction.1 + 1));
         let layer = step.layer.as_ref().filter(|layer| layer.size_bytes > 0).map(|layer| layer.diff_id);
-        self.steps.push(Arc::new(PastStep { instruction, key, layer, caches, is_cached }));
+        self.steps.push(Arc::new(PastStep {
+            instruction,
+            key,
+            layer,
+            caches,
+            is_cached: origin == Origin::Cache,
+        }));
         self.layers.extend(step.layer);
     }
 
