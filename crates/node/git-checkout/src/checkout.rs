@@ -54,7 +54,9 @@ pub async fn checkout(source: &Source, access: &Access, directory: &Path) -> Res
     git.run("checkout", &["--quiet", "--force", "--detach", &commit]).await?;
     let has_submodules = source.has_submodules != Some(false) && git.directory.join(".gitmodules").exists();
     if has_submodules {
-        run_shallow(&git, "submodule", &["--quiet", "update", "--init", "--recursive"], &[]).await?;
+        // Without `--force`, a second attempt leaves those empty that the first one has cloned.
+        run_shallow(&git, "submodule", &["--quiet", "update", "--force", "--init", "--recursive"], &[])
+            .await?;
     }
     let keeps_git_dir = source.keeps_git_dir == Some(true);
     let git_dir =

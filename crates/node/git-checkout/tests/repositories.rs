@@ -159,3 +159,21 @@ async fn silent_server_and_missing_git_are_errors() {
     assert!(matches!(inspect(&url, &impatient, "").await, Err(Error::Timeout { .. })));
     assert!(matches!(inspect(&url, &without_git, "").await, Err(Error::NotInstalled)));
 }
+
+#[tokio::test]
+async fn submodule_has_its_files_if_another_one_needs_a_second_attempt() {
+    let ((directory, address), (other, static_address)) =
+        (serve(GIT_DAEMON).await, serve("busybox httpd -i").await);
+    sh(other.path(), "git -C lib.git update-server-info");
+    let add = format!(
+        "cd app.git; git -c protocol.file.allow=always submodule -q add {}/lib.git static
+         git config -f .gitmodules submodule.static.url http://{static_address}/lib.git/.git; git commit -qam 3",
+        other.path().display()
+    );
+    sh(directory.path(), &add);
+
+    let files =
+        inspect(&format!("git://{address}/app.git"), &Access::default(), "cat lib/file static/file").await;
+
+    assert_eq!(files.unwrap(), "lib lib");
+}
