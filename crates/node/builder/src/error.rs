@@ -48,6 +48,8 @@ pub enum Error {
     BinarySecret(String),
     #[error("the SSH agent {0} is missing: build with --ssh {0}")]
     NoSuchAgent(String),
+    #[error("the stage {0} is defined later: move it before this one, or write {0}:latest for an image")]
+    LaterStage(String),
     #[error("a mount cannot replace /: give it a target, or set a WORKDIR")]
     MountOnRoot,
     #[error("read the source of a mount")]

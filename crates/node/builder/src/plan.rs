@@ -268,7 +268,7 @@ impl<'a> Planner<'a> {
             None if self.file.stages.len() == 1 => String::new(),
             None => format!("stage-{index}"),
         };
-        let ignores_cache = self.ignores_cache(&label, &base);
+        let ignores_cache = self.ignores_cache(if label.is_empty() { "stage-0" } else { &label }, &base);
         let planned = PlannedStage { label, text: stage.text.clone(), base, steps, triggers, ignores_cache };
         self.plan.stages.insert(index, planned);
         Ok(())
@@ -315,6 +315,13 @@ impl<'a> Planner<'a> {
             }
         }
         let step = Step { instruction, input, mounts };
+        for input in step.inputs() {
+            if let Input::Rootfs(Rootfs::Image(ImageName { name, .. })) = input
+                && find_stage(&self.file.stages, name).is_some_and(|index| index > stage)
+            {
+                return Err(instruction_error(&step.instruction, Error::LaterStage(name.clone())));
+            }
+        }
         step.inputs().try_for_each(|input| self.require(input))?;
         Ok(step)
     }

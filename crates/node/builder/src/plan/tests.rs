@@ -73,3 +73,13 @@ fn stages_that_inherit_a_long_value_are_limited() {
 
     assert!(matches!(plan(&text, &BuildRequest::default()), Err(Error::StagesTooLarge { mebibytes: 128 })));
 }
+
+#[test]
+fn later_stage_is_not_taken_for_an_image() {
+    for step in ["COPY --from=late a b", "RUN --mount=from=late x"] {
+        let result =
+            plan(&format!("FROM a AS one\n{step}\nFROM b AS late\nFROM one"), &BuildRequest::default());
+
+        assert!(result.unwrap_err().message().contains("(line 2): the stage late is defined later"));
+    }
+}
