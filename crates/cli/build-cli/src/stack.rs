@@ -111,10 +111,13 @@ fn order(builds: &[Build]) -> Result<Vec<&Build>> {
         needed.extend(build.built_contexts.values().cloned());
         pending.push((build, needed));
     }
-    let mut ordered = Vec::new();
+    let mut ordered: Vec<&Build> = Vec::new();
     while !pending.is_empty() {
         let unbuilt: BTreeSet<&String> = pending.iter().flat_map(|(build, _)| &build.names).collect();
-        let ready = pending.iter().position(|(_, needed)| !needed.iter().any(|name| unbuilt.contains(name)));
+        let ready = (0..pending.len()).filter(|at| !pending[*at].1.iter().any(|name| unbuilt.contains(name)));
+        // Builds that share steps follow each other, so that no other changes their cache mounts in between.
+        let ready =
+            ready.min_by_key(|at| ordered.last().map(|last| &last.context) != Some(&pending[*at].0.context));
         // In a cycle, the given order still provides the `built_contexts`.
         ordered.push(pending.remove(ready.unwrap_or(0)).0);
     }
