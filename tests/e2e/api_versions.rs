@@ -98,7 +98,7 @@ fn update_of_docker_29_is_accepted(lab: &Lab) {
     let service = get(lab, "/services/unpinned");
     let path =
         format!("/v1.54/services/unpinned/update?rollback=none&version={}", service["Version"]["Index"]);
-    let response = format!("{:?}", request(lab, "POST", &path, &service["Spec"]).1);
-    assert!(response.contains("add --force"), "{response}");
+    let response = String::from_utf8(request(lab, "POST", &path, &service["Spec"]).1).unwrap();
+    assert!(response.contains("has no digest"), "{response}");
     lab.drover("m1", "service rm unpinned").success();
 }

@@ -7,3 +7,4 @@ mod compose;
 mod contexts;
 mod project;
 mod secrets;
+mod service;

@@ -9,7 +9,7 @@ use crate::{disk, image_archive, index, unpack};
 /// An error of an operation on images.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("tasks get the image {} of a node until the registry answers", .fallback.short())]
+    #[error("a node has the image {} with this tag, but the registry may have another", .fallback.short())]
     UnresolvedTag { fallback: registry::Digest, source: Box<Error> },
     #[error("No such image: {0}")]
     NoSuchImage(String),

@@ -32,6 +32,7 @@ mod route_table;
 mod route_table_tests;
 mod secret;
 mod service;
+mod service_image;
 mod service_logs;
 mod service_routes;
 mod stats;

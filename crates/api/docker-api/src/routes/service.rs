@@ -10,9 +10,10 @@ use store::View;
 
 use super::network_lookup::{self, FoundNetwork, is_predefined};
 use super::route_table::Routes;
+use super::service_image;
 use crate::error::{ApiError, Status};
 use crate::permission::{Content, Permission};
-use crate::request::{App, EncodedAuth, Json, Name, Query, RouteResult, Version};
+use crate::request::{App, Auth, EncodedAuth, Json, Name, Query, RouteResult, Version};
 use crate::respond;
 
 pub(super) fn routes() -> Routes {
@@ -139,6 +140,7 @@ async fn update(
     Name(id): Name,
     query: Query,
     Version(version): Version,
+    Auth(credentials): Auth,
     EncodedAuth(auth): EncodedAuth,
     Json(spec): Json<json::ServiceSpec>,
 ) -> RouteResult {
@@ -152,9 +154,9 @@ async fn update(
             let mut spec: model::ServiceSpec = check_spec(spec, version)?.try_into()?;
             resolve_networks(&app, &mut spec).await?;
             let mut warnings = control::spec_warnings(&view, &spec);
-            // Only `service update` of docker 29 sends this value, and it does not resolve the tag of `--image`.
+            // Only `service update` of docker 29 sends this value.
             if rollback == "none" {
-                warnings.extend(unresolved_tag_warning(&service.spec, &spec));
+                warnings.extend(service_image::pin(&app, &view, service, &mut spec, credentials).await);
             }
             control.update_service(id, based_on, spec).await?;
             warnings
@@ -167,14 +169,6 @@ async fn update(
     };
     warnings.extend(placement_warning(&control, id, &service.spec.mode).await);
     Ok(respond::ok(&json::ServiceUpdated { warnings: (!warnings.is_empty()).then_some(warnings) }))
-}
-
-/// Returns a warning if an update with a tag alone replaces no task, so that a new image of that tag does not run.
-fn unresolved_tag_warning(current: &model::ServiceSpec, new: &model::ServiceSpec) -> Option<String> {
-    let image = &new.task.container.image;
-    (!image.contains('@') && (&current.task, &current.mode) == (&new.task, &new.mode)).then(|| {
-        format!("tasks keep their image even if {image} has changed, since the client sent no digest: add --force, or use drover service update --image")
-    })
 }
 
 /// Returns a warning if a global service gets no task, since there is then no task either that could show the reason.

@@ -19,6 +19,21 @@ pub(crate) struct UnresolvedImage {
 }
 
 impl UnresolvedImage {
+    /// Returns `true` if a spec has this tag with a digest.
+    pub(crate) fn is_pinned_in(&self, spec: &ServiceSpec) -> bool {
+        image_of(spec).starts_with(&format!("{}@", self.image))
+    }
+
+    /// Warns that a service keeps its digest if it has one for this tag, and otherwise that it gets none.
+    pub(crate) fn warn_of_update(&self, context: &mut Context, current: Option<&ServiceSpec>) {
+        let Some(current) = current.filter(|spec| self.is_pinned_in(spec)) else { return self.warn(context) };
+        let Self { image, cause } = self;
+        context.console.write_error_line(&format!(
+            "image {image} could not be accessed on a registry: the service keeps {}\nCause: {cause}\n",
+            image_of(current)
+        ));
+    }
+
     pub(crate) fn warn(&self, context: &mut Context) {
         let Self { image, cause } = self;
         context.console.write_error_line(&format!(

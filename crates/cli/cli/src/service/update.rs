@@ -44,10 +44,15 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     if arguments.change.has_image() && !arguments.registry.no_resolve_image {
         unresolved_image = image::pin_digest(context, &mut spec).await?;
     }
+    // Otherwise the update would stop tasks whose replacements cannot pull the tag.
+    if unresolved_image.as_ref().is_some_and(|unresolved| unresolved.is_pinned_in(&service.spec)) {
+        spec.task_template.container_spec.get_or_insert_default().image =
+            image::image_of(&service.spec).to_owned();
+    }
     let kind =
         if arguments.registry.with_registry_auth { UpdateKind::ChangeWithAuth } else { UpdateKind::Change };
     submit_update(context, &service, &spec, kind).await?;
-    unresolved_image.iter().for_each(|unresolved| unresolved.warn(context));
+    unresolved_image.iter().for_each(|unresolved| unresolved.warn_of_update(context, Some(&service.spec)));
     context.console.write_line(&arguments.service)?;
     if arguments.waiting.is_detached() {
         return Ok(());

@@ -172,7 +172,14 @@ impl DeployOptions {
                 images.insert(image.to_owned(), Some(pinned));
             } else if should_resolve && !images.contains_key(image) {
                 let resolved = query_registry(context, image).await?;
-                images.insert(image.to_owned(), resolved.map_err(|unresolved| unresolved.warn(context)).ok());
+                images.insert(
+                    image.to_owned(),
+                    resolved
+                        .map_err(|unresolved| {
+                            unresolved.warn_of_update(context, current.map(|current| &current.spec))
+                        })
+                        .ok(),
+                );
             }
         }
         Ok(images)

@@ -241,5 +241,5 @@ async fn service_is_not_pinned_to_the_build_of_another_node_if_the_registry_fail
     drop(registry);
 
     let error = pinned(&manager, &name).await.unwrap_err().error_chain();
-    assert!(error.contains(&format!("tasks get the image {}", built.short())), "{error}");
+    assert!(error.contains(&format!("a node has the image {}", built.short())), "{error}");
 }

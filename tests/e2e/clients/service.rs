@@ -1,0 +1,29 @@
+//! Updates of services to a tag.
+
+use super::project::Project;
+
+#[test]
+fn update_pins_its_image_or_names_the_one_that_it_keeps() {
+    let project = Project::start("service-image");
+    let image =
+        || project.sh("docker service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} web").success();
+    project.sh("docker service create -d --name web --replicas 0 busybox").success();
+    // No registry listens on this port.
+    let update = "service update -d --image localhost:1/shop web";
+
+    for release in [1, 2] {
+        project.write("Dockerfile", &format!("FROM busybox\nLABEL release={release}"));
+        let id = project.sh("docker build -q -t localhost:1/shop .").success();
+
+        project.sh(&format!("docker {update}")).success();
+
+        assert_eq!(image(), format!("localhost:1/shop:latest@{id}"));
+    }
+    let pinned = image();
+    project.sh("docker rmi -f localhost:1/shop").success();
+    for client in ["docker", "drover"] {
+        project.sh(&format!("{client} {update} 2>&1")).prints(&[&format!("keeps {pinned}")]);
+
+        assert_eq!(image(), pinned);
+    }
+}
