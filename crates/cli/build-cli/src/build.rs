@@ -42,6 +42,9 @@ fn registry_config(files: &BuildContext, request: &Request) -> String {
         let auth = credentials::for_registry(image.registry());
         (!auth.is_anonymous()).then(|| (auth.serveraddress.clone(), auth))
     };
-    let names = files.parse().into_iter().flat_map(|file| image_names::find(&file, &request.build_args));
+    let names = files
+        .parse()
+        .into_iter()
+        .flat_map(|file| image_names::find(&file, request.target.as_deref(), &request.build_args));
     RegistryAuth::to_header_by_registry(&names.filter_map(entry).collect())
 }

@@ -2,36 +2,63 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dockerfile::{Dockerfile, Instruction, InstructionKind, Scope};
+use dockerfile::{Dockerfile, Instruction, InstructionKind, Scope, Stage};
 
-/// Returns the names after `FROM` and `from=` that are no earlier stages. The daemon reports the errors of the file.
-pub(crate) fn find(file: &Dockerfile, args: &BTreeMap<String, String>) -> Vec<String> {
+/// Returns the images after `FROM` and `from=` in the stages that a target needs. The daemon reports the errors of the file.
+pub(crate) fn find(file: &Dockerfile, target: Option<&str>, args: &BTreeMap<String, String>) -> Vec<String> {
+    let target = target.and_then(|name| find_stage(&file.stages, name)).unwrap_or(file.stages.len() - 1);
+    let mut images = BTreeSet::new();
     // The architecture of the daemon is not known.
-    let names = ["amd64", "arm64"].into_iter().flat_map(|architecture| find_for(architecture, file, args));
-    BTreeSet::from_iter(names).into_iter().collect()
-}
-
-fn find_for(architecture: &str, file: &Dockerfile, args: &BTreeMap<String, String>) -> Vec<String> {
-    let platform = [
-        ("TARGETOS", "linux"),
-        ("BUILDOS", "linux"),
-        ("TARGETARCH", architecture),
-        ("BUILDARCH", architecture),
-    ];
-    let mut scope =
-        Scope::new(args.clone(), platform.map(|(name, value)| (name.into(), value.into())).into());
-    let mut images = sources(&file.args, &mut scope, file.escape);
-    for (index, stage) in file.stages.iter().enumerate() {
-        scope.enter_stage(&[]);
-        let base = scope.expand_global(&stage.base, file.escape);
-        let names = base.into_iter().chain(sources(&stage.instructions, &mut scope, file.escape));
-        images.extend(names.filter(|name| !has_stage(&file.stages[..index], name)));
+    for architecture in ["amd64", "arm64"] {
+        let platform = [
+            ("TARGETOS", "linux"),
+            ("BUILDOS", "linux"),
+            ("TARGETARCH", architecture),
+            ("BUILDARCH", architecture),
+        ];
+        let mut scope =
+            Scope::new(args.clone(), platform.map(|(name, value)| (name.into(), value.into())).into());
+        sources(&file.args, &mut scope, file.escape);
+        let mut pending = BTreeSet::from([target]);
+        while let Some(index) = pending.pop_last() {
+            for (name, before) in names_of_stage(file, index, &mut scope) {
+                match find_stage(&file.stages[..before], &name) {
+                    Some(stage) => pending.insert(stage),
+                    None => images.insert(name),
+                };
+            }
+        }
     }
-    images
+    images.into_iter().collect()
 }
 
-pub(crate) fn has_stage(stages: &[dockerfile::Stage], name: &str) -> bool {
-    stages.iter().flat_map(|stage| &stage.name).any(|own| own.eq_ignore_ascii_case(name))
+/// Returns a stage by its name or number.
+pub(crate) fn find_stage(stages: &[Stage], name: &str) -> Option<usize> {
+    let has_name = |stage: &Stage| stage.name.as_deref().is_some_and(|own| own.eq_ignore_ascii_case(name));
+    stages.iter().position(has_name).or_else(|| name.parse().ok().filter(|index| *index < stages.len()))
+}
+
+/// Returns what a stage and its base stages read, each with the position of the stage that names it.
+fn names_of_stage(file: &Dockerfile, mut index: usize, scope: &mut Scope) -> Vec<(String, usize)> {
+    let (mut stages, mut names) = (vec![index], Vec::new());
+    while let Ok(base) = scope.expand_global(&file.stages[index].base, file.escape) {
+        let Some(parent) = find_stage(&file.stages[..index], &base) else {
+            names.push((base, index));
+            break;
+        };
+        stages.push(parent);
+        index = parent;
+    }
+    // A stage inherits the variables of its bases.
+    scope.enter_stage(&[]);
+    for index in stages.into_iter().rev() {
+        names.extend(
+            sources(&file.stages[index].instructions, scope, file.escape)
+                .into_iter()
+                .map(|name| (name, index)),
+        );
+    }
+    names
 }
 
 fn sources(instructions: &[Instruction], scope: &mut Scope, escape: char) -> Vec<String> {
@@ -57,10 +84,21 @@ mod tests {
     use super::*;
 
     #[test]
+    fn only_needed_stages_count_and_they_inherit_variables() {
+        let text = "FROM a AS one\nARG I=b\nFROM one AS two\nCOPY --from=$I / /\nFROM c";
+        let names = |target| find(&Dockerfile::parse(text).unwrap(), target, &BTreeMap::new()).join(" ");
+
+        assert_eq!([Some("one"), Some("two"), None].map(names), ["a", "a b", "c"]);
+    }
+
+    #[test]
     fn names_are_found_behind_variables_and_in_mounts() {
         let text = "ARG A=x B=b\nFROM $A AS one\nFROM $B:$TARGETARCH\nCOPY --from=one / /\nCOPY --from=c / /\nRUN --mount=from=d x";
         let args = [("A".to_owned(), "a".to_owned())].into();
 
-        assert_eq!(find(&Dockerfile::parse(text).unwrap(), &args), ["a", "b:amd64", "b:arm64", "c", "d"]);
+        assert_eq!(
+            find(&Dockerfile::parse(text).unwrap(), None, &args),
+            ["a", "b:amd64", "b:arm64", "c", "d"]
+        );
     }
 }

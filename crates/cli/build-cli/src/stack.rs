@@ -86,8 +86,8 @@ struct UsedImage {
 fn used_images(build: &Build) -> Result<Vec<UsedImage>> {
     let mut named = Vec::new();
     if let Some(file) = read_context(build)?.parse() {
-        for name in image_names::find(&file, &build.args) {
-            let is_free = !image_names::has_stage(&file.stages, name.trim_end_matches(":latest"))
+        for name in image_names::find(&file, build.target.as_deref(), &build.args) {
+            let is_free = image_names::find_stage(&file.stages, name.trim_end_matches(":latest")).is_none()
                 && !build.contexts.contains_key(&name);
             named.push((is_free.then(|| name.clone()), name));
         }
@@ -118,8 +118,14 @@ fn order(builds: &[Build]) -> Result<Vec<&Build>> {
         // Builds that share steps follow each other, so that no other changes their cache mounts in between.
         let ready =
             ready.min_by_key(|at| ordered.last().map(|last| &last.context) != Some(&pending[*at].0.context));
-        // In a cycle, the given order still provides the `built_contexts`.
-        ordered.push(pending.remove(ready.unwrap_or(0)).0);
+        let Some(ready) = ready else {
+            let names: Vec<&str> = pending.iter().map(|(build, _)| build.names[0].as_str()).collect();
+            bail!(
+                "the builds of {} wait for each other's images: name an earlier image by another tag",
+                names.join(", ")
+            );
+        };
+        ordered.push(pending.remove(ready).0);
     }
     Ok(ordered)
 }
