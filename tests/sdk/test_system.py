@@ -10,7 +10,7 @@ from docker.errors import NotFound
 from contract import REPOSITORY, Contract
 from lab import DOCUMENT, IMAGE, MANAGER_ADDRESS, TestCase, connect, eventually, manager, running_tasks, send
 
-DOCKER_OPERATIONS = REPOSITORY / "crates/api/docker-api/tests/docker-operations.txt"
+DOCKER_OPERATIONS = REPOSITORY / "crates/daemon/docker-api/tests/docker-operations.txt"
 
 
 class System(TestCase):

@@ -1,4 +1,4 @@
-//! Nodes without containers, as many as a benchmark needs (`crates/node/agent/examples/simulated_nodes.rs`).
+//! Nodes without containers, as many as a benchmark needs (`crates/worker/agent/examples/simulated_nodes.rs`).
 
 use std::fs;
 use std::path::{Path, PathBuf};

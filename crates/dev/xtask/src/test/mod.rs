@@ -119,7 +119,7 @@ fn lints() -> Vec<Job> {
     // The web interface is written in JavaScript, with types in its comments.
     let script = |program: &str, args: &[&str]| {
         let mut command = Command::new(program);
-        command.current_dir(workspace::root().join("crates/api/web-ui")).args(args);
+        command.current_dir(workspace::root().join("crates/daemon/web-ui")).args(args);
         command
     };
     let types = Job::new("web-ui/types", script("tsc", &["--project", "."]));

@@ -17,7 +17,7 @@ pub const RULE: Rule = Rule {
 const ALLOWED_CRATES: &[&str] = &["drover", "cli", "client", "build-cli", "container-cli", "xtask"];
 const WORDS: &[&str] = &["env::var", "env::var_os", "env::vars", "env::vars_os", "env::args", "env::args_os"];
 /// The init process of a container. The runtime library sets its environment, which is completed there.
-const ALLOWED_FILE: &str = "crates/node/shim/src/exec_program.rs";
+const ALLOWED_FILE: &str = "crates/runtime/shim/src/exec_program.rs";
 /// Cargo passes parameters to build scripts in the environment.
 const BUILD_SCRIPT: &str = "build.rs";
 

@@ -24,7 +24,11 @@ fn side_of(krate: &Crate) -> Option<Side> {
     let is_below = |dir: &str| krate.directory.starts_with(dir);
     if is_below("crates/manager") {
         Some(Side::Manager)
-    } else if (is_below("crates/node") || is_below("crates/network")) && krate.name != NODE_CRATE {
+    } else if ["worker", "runtime", "image", "network", "proxy"]
+        .iter()
+        .any(|folder| is_below(&format!("crates/{folder}")))
+        && krate.name != NODE_CRATE
+    {
         Some(Side::Worker)
     } else {
         None

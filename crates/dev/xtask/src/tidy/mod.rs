@@ -137,7 +137,7 @@ mod tests {
     fn check(rule: &Rule, path: &str, text: &str) -> Vec<Violation> {
         let manifest = |name: &str| format!("[package]\nname = \"{name}\"\n[dependencies]\n");
         let mut files: Vec<(PathBuf, String)> =
-            ["core/model", "core/store", "node/agent", "manager/control", "cli/cli", "node/shim"]
+            ["core/model", "core/store", "worker/agent", "manager/control", "cli/cli", "runtime/shim"]
                 .into_iter()
                 .map(|dir| {
                     let name = dir.rsplit('/').next().unwrap();
@@ -162,25 +162,25 @@ mod tests {
         let cases: &[(Rule, &str, &str, usize)] = &[
             (pure_core::RULE, "crates/core/store/src/a.rs", "//! A.\nuse tokio::sync;\n", 2),
             (pure_core::RULE, "crates/core/model/Cargo.toml", "MANIFEST tokio.workspace = true", 4),
-            (managers_and_workers::RULE, "crates/node/agent/Cargo.toml", agent, 4),
+            (managers_and_workers::RULE, "crates/worker/agent/Cargo.toml", agent, 4),
             (layers::RULE, "crates/core/model/Cargo.toml", "MANIFEST store.workspace = true", 4),
             (external_crates::RULE, "crates/core/model/Cargo.toml", "MANIFEST nix.workspace = true", 4),
-            (environment::RULE, "crates/node/agent/src/a.rs", "fn f() {\n    std::env::var(X);\n}\n", 2),
-            (unsafe_code::RULE, "crates/node/agent/src/a.rs", "fn f() {\n    unsafe { g() }\n}\n", 2),
-            (output::RULE, "crates/node/shim/src/a.rs", "fn f() {\n    eprintln!(\"x\");\n}\n", 2),
-            (unfinished::RULE, "crates/node/agent/src/a.rs", &late, 1),
-            (unfinished::RULE, "crates/node/agent/tests/a.rs", "#[test]\n#[ignore]\nfn f() {}\n", 2),
-            (crate_docs::RULE, "crates/node/agent/src/lib.rs", "mod a;\n", 1),
-            (file_names::RULE, "crates/node/agent/src/utils.rs", "", 0),
+            (environment::RULE, "crates/worker/agent/src/a.rs", "fn f() {\n    std::env::var(X);\n}\n", 2),
+            (unsafe_code::RULE, "crates/worker/agent/src/a.rs", "fn f() {\n    unsafe { g() }\n}\n", 2),
+            (output::RULE, "crates/runtime/shim/src/a.rs", "fn f() {\n    eprintln!(\"x\");\n}\n", 2),
+            (unfinished::RULE, "crates/worker/agent/src/a.rs", &late, 1),
+            (unfinished::RULE, "crates/worker/agent/tests/a.rs", "#[test]\n#[ignore]\nfn f() {}\n", 2),
+            (crate_docs::RULE, "crates/worker/agent/src/lib.rs", "mod a;\n", 1),
+            (file_names::RULE, "crates/worker/agent/src/utils.rs", "", 0),
             (
                 type_names::RULE,
-                "crates/node/agent/src/a.rs",
+                "crates/worker/agent/src/a.rs",
                 "/// A slot.\npub(crate) struct Place<T> {\n",
                 2,
             ),
             (machine_paths::RULE, "README.md", &local, 1),
-            (file_length::RULE, "crates/node/agent/src/a.rs", &long, 0),
-            (crate_length::RULE, "crates/node/agent/src/a.rs", &long, 0),
+            (file_length::RULE, "crates/worker/agent/src/a.rs", &long, 0),
+            (crate_length::RULE, "crates/worker/agent/src/a.rs", &long, 0),
             (versions::RULE, "crates/core/model/Cargo.toml", "MANIFEST a = \"1\"", 4),
             (duplicates::RULE, "Cargo.lock", lock, 0),
             (unused_dependencies::RULE, "crates/core/model/Cargo.toml", "MANIFEST a.workspace = true", 4),

@@ -58,7 +58,7 @@ fn every_route_is_documented() {
     let mut missing = routes();
     missing.retain(|route| !documented.keys().any(|operation| handles(route, operation)));
 
-    assert!(missing.is_empty(), "add these to crates/api/openapi/document/: {missing:?}");
+    assert!(missing.is_empty(), "add these to crates/daemon/openapi/document/: {missing:?}");
 }
 
 #[test]
