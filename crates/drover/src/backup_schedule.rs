@@ -7,7 +7,7 @@ use anyhow::{Context, anyhow};
 use backup::{Backup, Directory, Passphrase, time_until_due};
 use docker_api::{LocalState, Membership};
 use engine_json::Time;
-use node::Member;
+use membership::Member;
 use prometheus_text::{Encoder, MetricType};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use monitoring_json::{NodeEntry, ServiceEntry, TaskEntry, UsagePoint, UsageReport, WatchEvent};
+use extension_json::{NodeEntry, ServiceEntry, TaskEntry, UsagePoint, UsageReport, WatchEvent};
 
 /// The cluster state and the current resource usage.
 #[derive(Debug, Default)]

@@ -242,7 +242,7 @@ fn scroll(key: KeyCode, position: usize, lines: usize) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
-    use monitoring_json::{ServiceEntry, TaskEntry, WatchEvent};
+    use extension_json::{ServiceEntry, TaskEntry, WatchEvent};
 
     use super::*;
 

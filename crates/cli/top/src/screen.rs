@@ -145,7 +145,7 @@ fn draw_popup(frame: &mut Frame<'_>, title: &str, text: &str) {
 
 #[cfg(test)]
 mod tests {
-    use monitoring_json::{ServiceEntry, WatchEvent};
+    use extension_json::{ServiceEntry, WatchEvent};
     use ratatui::Terminal;
     use ratatui::backend::TestBackend;
 

@@ -1,6 +1,6 @@
 //! The rows of the lists. Pure.
 
-use monitoring_json::{ServiceEntry, TaskEntry, UsagePoint};
+use extension_json::{ServiceEntry, TaskEntry, UsagePoint};
 
 use crate::cluster::Cluster;
 
@@ -113,7 +113,7 @@ fn number(number: f64, text: String) -> Cell {
 }
 
 fn nodes(cluster: &Cluster) -> Vec<Row> {
-    let row = |node: &monitoring_json::NodeEntry| {
+    let row = |node: &extension_json::NodeEntry| {
         let tasks = cluster.live_tasks().filter(|task| task.node == node.id).count();
         let (state, tone) = match (node.state.as_str(), node.availability.as_str()) {
             ("ready", "active") => ("ready".to_owned(), Tone::Good),
@@ -196,7 +196,7 @@ fn bytes(value: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use monitoring_json::{NodeEntry, WatchEvent};
+    use extension_json::{NodeEntry, WatchEvent};
 
     use super::*;
 

@@ -11,8 +11,8 @@ use agent::{
 };
 use bytes::Bytes;
 use identity::{Tls, Tunnel};
+use membership::{BackgroundWork, Disconnect, WorkerHost};
 use model::{FormatVersion, NodeDescription, NodeId, Plugin, TaskId};
-use node::{BackgroundWork, Disconnect, WorkerHost};
 use rand::Rng;
 use tokio::sync::{Notify, mpsc, watch};
 
@@ -216,7 +216,7 @@ impl agent::Runtime for FakeRuntime {
 pub struct FakeHost(pub Arc<FakeRuntime>);
 
 #[tonic::async_trait]
-impl node::Host for FakeHost {
+impl membership::Host for FakeHost {
     async fn describe(&self) -> anyhow::Result<NodeDescription> {
         Ok(agent::Runtime::description(&*self.0))
     }

@@ -12,8 +12,8 @@ use std::time::Duration;
 use control::Control;
 use docker_api::{LocalState, Membership};
 use file_system::SimulatedFileSystem;
+use membership::Member;
 use model::NodeId;
-use node::Member;
 use tokio::runtime::Runtime;
 
 use crate::clock::{self, Clock};

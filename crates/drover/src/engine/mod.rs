@@ -22,7 +22,7 @@ use cluster_monitoring::StateHistory;
 use docker_api::backend::ContainerEngine;
 use docker_api::{ApiError, Backend, Status};
 
-use node::Member;
+use membership::Member;
 use node_metrics::NodeMetrics;
 use task_runtime::host::Host;
 use task_runtime::image_gc::ImageGc;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use registry::Digest;
+use registry_client::Digest;
 use serde::{Deserialize, Serialize};
 
 use crate::commit::PinnedLayer;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use registry::{Auth, Digest, Platform, PullSource, Reference};
+use registry_client::{Auth, Digest, Platform, PullSource, Reference};
 
 use crate::error::Error;
 use crate::image::Image;

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use archive::{LayerSink, Observer, Root};
-use registry::image_config::{ConfigFile, HistoryEntry, ImageConfig};
-use registry::manifest::parse_json;
-use registry::{Digest, Digester, Platform, Reference};
+use registry_client::image_config::{ConfigFile, HistoryEntry, ImageConfig};
+use registry_client::manifest::parse_json;
+use registry_client::{Digest, Digester, Platform, Reference};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 

@@ -11,7 +11,7 @@ use crate::unpack::Limits;
 pub struct Config {
     /// The directory of the store, which is locked against use by other processes.
     pub root: PathBuf,
-    pub registry: registry::Config,
+    pub registry: registry_client::Config,
     pub limits: Limits,
     /// Limit for layers that are fetched and unpacked in parallel, over all pulls. The default is Docker's, 3.
     pub parallel_layers: usize,
@@ -25,7 +25,7 @@ impl Default for Config {
     fn default() -> Self {
         Self {
             root: PathBuf::from("/var/lib/drover/images"),
-            registry: registry::Config::default(),
+            registry: registry_client::Config::default(),
             limits: Limits::default(),
             parallel_layers: 3,
             parallel_uploads: 5,

@@ -3,7 +3,7 @@
 //! Those who remove images name the containers that exist, and another one may be created before the removal takes
 //! place. Pins close that gap: they are taken and checked under the lock of the store.
 
-use registry::Digest;
+use registry_client::Digest;
 
 use crate::error::Error;
 use crate::remove::ImageUse;

@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use registry::manifest::{Descriptor, Document, OCI_MANIFEST, media_type_of};
-use registry::{Digest, Reference};
+use registry_client::manifest::{Descriptor, Document, OCI_MANIFEST, media_type_of};
+use registry_client::{Digest, Reference};
 
 use crate::image::Image;
 use crate::save::build_manifest;

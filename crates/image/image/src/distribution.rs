@@ -2,9 +2,9 @@
 
 use std::collections::VecDeque;
 
-use registry::image_config::ConfigFile;
-use registry::manifest::{Descriptor, Document, OCI_CONFIG, media_type_of, parse_json};
-use registry::{Auth, Digest, Platform, PullSource, Reference};
+use registry_client::image_config::ConfigFile;
+use registry_client::manifest::{Descriptor, Document, OCI_CONFIG, media_type_of, parse_json};
+use registry_client::{Auth, Digest, Platform, PullSource, Reference};
 
 use crate::error::Error;
 use crate::image_source::is_image_config;

@@ -7,7 +7,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use archive::Observer;
-use registry::{Digest, Platform, Reference};
+use registry_client::{Digest, Platform, Reference};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use registry::manifest;
+use registry_client::manifest;
 
 use crate::{disk, image_archive, index, unpack};
 
@@ -10,7 +10,7 @@ use crate::{disk, image_archive, index, unpack};
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("a node has the image {} with this tag, but the registry may have another", .fallback.short())]
-    UnresolvedTag { fallback: registry::Digest, source: Box<Error> },
+    UnresolvedTag { fallback: registry_client::Digest, source: Box<Error> },
     #[error("No such image: {0}")]
     NoSuchImage(String),
     /// The image's configuration or layers cannot be read. It counts as not found, so that clients pull it again.
@@ -66,17 +66,17 @@ pub enum Error {
     Artifact { name: String, media_type: String },
     /// A change instruction of an import is invalid.
     #[error(transparent)]
-    Change(#[from] registry::errors::ChangeError),
+    Change(#[from] registry_client::errors::ChangeError),
     /// A reference is invalid.
     #[error(transparent)]
-    Reference(#[from] registry::errors::ReferenceError),
+    Reference(#[from] registry_client::errors::ReferenceError),
     /// A manifest, index or configuration is invalid.
     #[error(transparent)]
     Document(#[from] manifest::Error),
     #[error(transparent)]
-    Registry(#[from] registry::Error),
+    Registry(#[from] registry_client::Error),
     #[error("read {digest} from another node")]
-    ReadFromNode { digest: registry::Digest, source: std::io::Error },
+    ReadFromNode { digest: registry_client::Digest, source: std::io::Error },
     #[error("unpack {what}")]
     Unpack {
         /// The layer or archive.
@@ -163,8 +163,8 @@ impl Error {
     }
 }
 
-fn registry_error_kind(error: &registry::Error) -> ErrorKind {
-    use registry::Error as RegistryError;
+fn registry_error_kind(error: &registry_client::Error) -> ErrorKind {
+    use registry_client::Error as RegistryError;
     match error {
         RegistryError::AccessDenied { .. }
         | RegistryError::ManifestUnknown { .. }

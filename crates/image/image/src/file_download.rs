@@ -1,6 +1,6 @@
 //! Downloads of files that builds need, with the proxies, certificates and time limits for registries.
 
-use registry::{FileDownload, FileDownloadError};
+use registry_client::{FileDownload, FileDownloadError};
 
 use crate::store::ImageStore;
 

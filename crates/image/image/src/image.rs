@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::time::SystemTime;
 
-use registry::image_config::{HistoryEntry, ImageConfig};
-use registry::{Digest, Platform};
+use registry_client::image_config::{HistoryEntry, ImageConfig};
+use registry_client::{Digest, Platform};
 
 /// An image in the local store, with its unpacked layers.
 #[derive(Debug, Clone, PartialEq, Eq)]

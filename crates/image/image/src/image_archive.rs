@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use archive::{EntryKind, TarReader, TrailingData};
-use registry::image_config::ConfigFile;
-use registry::manifest::{self, DOCUMENT_BYTES_MAX, Descriptor, Document, parse_json};
-use registry::{Digest, ManifestSearch, Platform, Reference};
+use registry_client::image_config::ConfigFile;
+use registry_client::manifest::{self, DOCUMENT_BYTES_MAX, Descriptor, Document, parse_json};
+use registry_client::{Digest, ManifestSearch, Platform, Reference};
 use serde::Deserialize;
 
 use crate::disk::StagingDirectory;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use nix::sys::statvfs::statvfs;
-use registry::Digest;
+use registry_client::Digest;
 
 use crate::disk::disk_error;
 use crate::error::Error;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use futures_util::TryStreamExt;
-use registry::image_config::ConfigFile;
-use registry::manifest::{DOCUMENT_BYTES_MAX, Descriptor, Document, Manifest, parse_json};
-use registry::{Auth, Digest, ManifestSearch, Platform, PullSource, Reference};
+use registry_client::image_config::ConfigFile;
+use registry_client::manifest::{DOCUMENT_BYTES_MAX, Descriptor, Document, Manifest, parse_json};
+use registry_client::{Auth, Digest, ManifestSearch, Platform, PullSource, Reference};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 

@@ -1,7 +1,7 @@
 //! Import of a root file system as an image with one layer (`docker import`).
 
-use registry::image_config::{HistoryEntry, ImageConfig};
-use registry::{Digest, Digester, Platform, Reference};
+use registry_client::image_config::{HistoryEntry, ImageConfig};
+use registry_client::{Digest, Digester, Platform, Reference};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 use tokio::io::AsyncRead;

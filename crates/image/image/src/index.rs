@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use registry::{Digest, Reference};
+use registry_client::{Digest, Reference};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 

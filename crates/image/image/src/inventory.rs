@@ -7,7 +7,7 @@ use std::io;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream;
-use registry::Digest;
+use registry_client::Digest;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 

@@ -1,7 +1,7 @@
 //! The blobs in registries that have the content of a layer. A layer may have several, with different compression.
 
-use registry::manifest::Descriptor;
-use registry::{Blob, Digest, Reference};
+use registry_client::manifest::Descriptor;
+use registry_client::{Blob, Digest, Reference};
 use serde::{Deserialize, Serialize};
 
 /// Limit for the blobs recorded per layer, and for the repositories per blob. The oldest ones are dropped.

@@ -10,7 +10,7 @@ use std::io::{self, Write};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-use registry::{Digest, Digester};
+use registry_client::{Digest, Digester};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 

@@ -63,11 +63,11 @@ pub use inventory::{Inventory, TaggedImage};
 pub use load::LoadedImage;
 pub use peers::{ContentRequest, ContentSource, Fallback, NoPeers, NoRequest, Peers};
 pub use progress::{Progress, ProgressDetail, ProgressReporter, PushResult};
-pub use registry::Config as RegistryConfig;
-pub use registry::LocalRegistry;
-pub use registry::image_config::{Healthcheck, HistoryEntry, ImageConfig};
-pub use registry::manifest::Descriptor;
-pub use registry::{
+pub use registry_client::Config as RegistryConfig;
+pub use registry_client::LocalRegistry;
+pub use registry_client::image_config::{Healthcheck, HistoryEntry, ImageConfig};
+pub use registry_client::manifest::Descriptor;
+pub use registry_client::{
     Auth, ConfigBuilder, Digest, EMBEDDED_REPOSITORY, FileDownload, FileDownloadError, InsecureRegistry,
     Login, Mirror, Platform, Reference, join_path, shell_command,
 };
@@ -82,7 +82,7 @@ pub mod errors {
     pub use crate::image_archive::Error as ArchiveError;
     pub use crate::index::Error as IndexError;
     pub use crate::unpack::Error as UnpackError;
-    pub use registry::Error as RegistryError;
-    pub use registry::errors::*;
-    pub use registry::manifest::Error as DocumentError;
+    pub use registry_client::Error as RegistryError;
+    pub use registry_client::errors::*;
+    pub use registry_client::manifest::Error as DocumentError;
 }

@@ -1,9 +1,9 @@
 //! Loading of image archives (`docker load`).
 
 use futures_util::FutureExt;
-use registry::image_config::ConfigFile;
-use registry::manifest::parse_json;
-use registry::{Digest, Platform, Reference};
+use registry_client::image_config::ConfigFile;
+use registry_client::manifest::parse_json;
+use registry_client::{Digest, Platform, Reference};
 use tokio::io::AsyncRead;
 use tokio_util::io::SyncIoBridge;
 

@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use archive::{EntryKind, TarReader};
-use registry::Digest;
+use registry_client::Digest;
 
 use crate::disk::{self, disk_error};
 use crate::layers::{FS_DIRECTORY, Layer, Layers, SKELETON_FILE};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use registry::Digest;
-use registry::image_config::HistoryEntry;
+use registry_client::Digest;
+use registry_client::image_config::HistoryEntry;
 
 use crate::store::ImageStore;
 

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 
 use async_trait::async_trait;
-use registry::{Digest, Reference};
+use registry_client::{Digest, Reference};
 
 use crate::byte_stream::Content;
 use crate::inventory::TaggedImage;

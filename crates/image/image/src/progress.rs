@@ -1,6 +1,6 @@
 //! Progress messages of pulls, pushes and loads, with Docker's texts.
 
-use registry::Digest;
+use registry_client::Digest;
 use tokio::sync::mpsc;
 
 /// A progress message, which becomes one JSON object in the response of the Engine API.

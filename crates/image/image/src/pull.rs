@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use futures_util::{FutureExt, TryStreamExt};
-use registry::manifest::Descriptor;
-use registry::{Auth, Download, Login, Platform, PullSource, Reference, Repository};
+use registry_client::manifest::Descriptor;
+use registry_client::{Auth, Download, Login, Platform, PullSource, Reference, Repository};
 use tokio::sync::Semaphore;
 
 use crate::byte_stream::{self, ChunkSender, Content};
@@ -117,7 +117,7 @@ impl ImageStore {
 
     /// Verifies credentials with a registry: `host[:port]`, or empty for Docker Hub.
     pub async fn login(&self, server: &str, auth: &Auth) -> Result<Login, Error> {
-        Ok(registry::login(server, auth, self.registry_config()).await?)
+        Ok(registry_client::login(server, auth, self.registry_config()).await?)
     }
 
     async fn fetch_layers(
@@ -269,7 +269,7 @@ impl ImageStore {
     pub(crate) fn unpack_layer(
         &self,
         compressed: impl std::io::Read + Send,
-        diff_id: registry::Digest,
+        diff_id: registry_client::Digest,
         description: &str,
         blob: Option<LayerBlob>,
     ) -> Result<Layer, Error> {
@@ -289,7 +289,7 @@ impl ImageStore {
     }
 
     /// Records the tag in the name of an image that was copied by its id, if the cluster knows the image by that tag.
-    async fn record_copied_tag(&self, name: &Reference, id: registry::Digest) -> Result<(), Error> {
+    async fn record_copied_tag(&self, name: &Reference, id: registry_client::Digest) -> Result<(), Error> {
         let Some(name) = name.tag().and_then(|tag| name.with_tag(tag).ok()) else { return Ok(()) };
         match self.inner.config.peers.find_image(&name).await {
             Some(tagged) if tagged.id == id => self.record_copy(&name, tagged).await,

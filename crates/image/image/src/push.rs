@@ -9,10 +9,10 @@ use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
-use registry::manifest::{
+use registry_client::manifest::{
     DOCKER_CONFIG, DOCKER_MANIFEST, Descriptor, Document, OCI_CONFIG, OCI_MANIFEST, media_type_of,
 };
-use registry::{Access, Auth, Blob, BlobSource, Digest, Reference, Repository};
+use registry_client::{Access, Auth, Blob, BlobSource, Digest, Reference, Repository};
 use serde_json::json;
 
 use crate::byte_stream::{self, ByteStream, ChunkWriter};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use registry::{Digest, Reference};
+use registry_client::{Digest, Reference};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 

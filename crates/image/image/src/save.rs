@@ -3,8 +3,8 @@
 use std::io::{self, Write};
 use std::path::Path;
 
-use registry::manifest::{Descriptor, OCI_CONFIG, OCI_INDEX, OCI_LAYER_TAR, OCI_MANIFEST};
-use registry::{Digest, Reference};
+use registry_client::manifest::{Descriptor, OCI_CONFIG, OCI_INDEX, OCI_LAYER_TAR, OCI_MANIFEST};
+use registry_client::{Digest, Reference};
 use serde_json::{Value, json};
 use tokio::io::AsyncWrite;
 use tokio_util::io::SyncIoBridge;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use registry::{Digest, Reference};
+use registry_client::{Digest, Reference};
 
 use crate::error::Error;
 use crate::store::{ImageStore, resolve_image};

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::{BoxFuture, try_join_all};
 use nix::fcntl::{Flock, FlockArg};
-use registry::image_config::ConfigFile;
-use registry::manifest::parse_json;
-use registry::{Digest, Reference};
+use registry_client::image_config::ConfigFile;
+use registry_client::manifest::parse_json;
+use registry_client::{Digest, Reference};
 use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
 
@@ -129,7 +129,7 @@ impl ImageStore {
     }
 
     /// Returns the configuration of the registry client.
-    pub fn registry_config(&self) -> &registry::Config {
+    pub fn registry_config(&self) -> &registry_client::Config {
         &self.inner.config.registry
     }
 

@@ -1,6 +1,6 @@
 //! The choice between the registry of a tag and the images that nodes have under that name.
 
-use registry::{Digest, Reference};
+use registry_client::{Digest, Reference};
 
 use crate::error::{Error, ErrorKind};
 use crate::inventory::TaggedImage;
@@ -56,9 +56,9 @@ impl KnownTag {
 /// which denies access to repositories that do not exist, and which many hosts cannot reach.
 pub(crate) fn lacks_tag(name: &Reference, error: &Error) -> bool {
     match error {
-        Error::Registry(registry::Error::Unreachable { .. } | registry::Error::AccessDenied { .. }) => {
-            name.registry() == "docker.io"
-        }
+        Error::Registry(
+            registry_client::Error::Unreachable { .. } | registry_client::Error::AccessDenied { .. },
+        ) => name.registry() == "docker.io",
         error => error.kind() == ErrorKind::NotFound,
     }
 }

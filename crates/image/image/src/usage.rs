@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use registry::Digest;
+use registry_client::Digest;
 
 use crate::index::Tables;
 use crate::store::ImageStore;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use image_reference::Digest;
-use registry::manifest::{
+use registry_client::manifest::{
     DOCKER_LIST, DOCKER_MANIFEST, Document, OCI_INDEX, OCI_MANIFEST, media_type_of, null_is_default,
 };
 use serde::{Deserialize, Serialize};

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
 use image_reference::{Digest, RepositoryName};
-use registry::manifest::{DOCKER_MANIFEST, OCI_MANIFEST};
+use registry_client::manifest::{DOCKER_MANIFEST, OCI_MANIFEST};
 
 use crate::manifest::References;
 use crate::tags::ManifestRecord;
@@ -160,7 +160,7 @@ pub(crate) fn closure(
 
 #[cfg(test)]
 mod tests {
-    use registry::manifest::OCI_INDEX;
+    use registry_client::manifest::OCI_INDEX;
 
     use super::*;
 

@@ -1,8 +1,8 @@
 //! Conversion of the cluster state to [`WatchEvent`]s. Pure.
 
 use engine_json::UpdateStatus;
+use extension_json::{NodeEntry, PortEntry, ServiceEntry, TaskEntry, WatchEvent};
 use model::{Mode, Node, STACK_LABEL, Service, Task};
-use monitoring_json::{NodeEntry, PortEntry, ServiceEntry, TaskEntry, WatchEvent};
 use store::{Difference, Object, View};
 
 const NANOSECONDS_PER_MILLISECOND: i64 = 1_000_000;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use extension_json::WatchEvent;
 use model::{ServiceId, Timestamp};
-use monitoring_json::WatchEvent;
 use store::{Difference, Object, View};
 use tokio::sync::watch;
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use monitoring_json::{INTERVAL_SECONDS, IngressPoint, IngressSeries, SLOTS_MAX, UsagePoint, UsageSeries};
+use extension_json::{INTERVAL_SECONDS, IngressPoint, IngressSeries, SLOTS_MAX, UsagePoint, UsageSeries};
 
 use crate::reading::{Subject, UsageBetween};
 

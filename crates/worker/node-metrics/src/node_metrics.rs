@@ -5,8 +5,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use dataplane::Dataplane;
 use engine::{ContainerMetrics, Engine};
+use extension_json::{INTERVAL_SECONDS, ObjectKind, ObjectUsage, UsageReport};
 use ingress::PortCounters;
-use monitoring_json::{INTERVAL_SECONDS, ObjectKind, ObjectUsage, UsageReport};
 use prometheus_text::{DURATION_BOUNDS_SECONDS, Encoder};
 use tokio::task::spawn_blocking;
 

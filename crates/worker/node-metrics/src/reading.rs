@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use engine::ContainerMetrics;
+use extension_json::{IngressPoint, UsagePoint};
 use ingress::PortCounters;
-use monitoring_json::{IngressPoint, UsagePoint};
 
 use crate::container_metrics::working_set;
 use crate::procfs;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use cluster_monitoring::EventLog;
+use extension_json::UsageReport;
 use model::Timestamp;
-use monitoring_json::UsageReport;
 use node_metrics::UsageQuery;
 use tokio::sync::watch;
 

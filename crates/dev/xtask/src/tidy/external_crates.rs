@@ -36,7 +36,7 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
             "git-checkout",
             "lab",
             "task-runtime",
-            "node",
+            "membership",
             "drover",
         ],
     ),
@@ -44,17 +44,20 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
     // rule excludes.
     (&["libc"], &["cgroup", "privilege", "shim", "archive", "netlink", "network", "image", "simulation"]),
     (&["rtnetlink"], &["netlink"]),
-    (&["reqwest"], &["http-client", "registry", "trace-export", "acme"]),
+    (&["reqwest"], &["http-client", "registry-client", "trace-export", "acme"]),
     (&["instant-acme"], &["acme"]),
     (
         &["rcgen"],
-        &["identity", "server-certificate", "control", "ingress", "http-client", "image", "registry"],
+        &["identity", "server-certificate", "control", "ingress", "http-client", "image", "registry-client"],
     ),
     (&["x509-parser"], &["identity", "server-certificate", "http-client"]),
     (&["axum"], &["docker-api", "registry-server"]),
     (&["imbl"], &["store", "wire"]),
     (&["clap"], &["flags", "build-cli", "container-cli", "cli", "drover", "xtask", "simulation"]),
-    (&["anyhow"], &["cli", "node", "drover", "client", "build-cli", "container-cli", "xtask", "simulation"]),
+    (
+        &["anyhow"],
+        &["cli", "membership", "drover", "client", "build-cli", "container-cli", "xtask", "simulation"],
+    ),
 ];
 
 fn check(repository: &Repository) -> Vec<Violation> {

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use archive::{Entry, EntryKind, TarReader, TrailingData};
 use nix::errno::Errno;
 use nix::sys::stat::SFlag;
-use registry::{Digest, Digester};
+use registry_client::{Digest, Digester};
 
 pub use self::compression::decompress;
 pub use self::limits::Limits;

@@ -5,7 +5,7 @@ use http::header::CONTENT_TYPE;
 use http::request::Parts;
 use http::{HeaderValue, Response, StatusCode};
 use image_reference::{Digest, RepositoryName};
-use registry::manifest::OCI_INDEX;
+use registry_client::manifest::OCI_INDEX;
 use serde::Deserialize;
 use serde_json::json;
 

@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use registry::manifest::{Descriptor, OCI_MANIFEST};
-use registry::{Access, Config, Reference, Repository};
+use registry_client::manifest::{Descriptor, OCI_MANIFEST};
+use registry_client::{Access, Config, Reference, Repository};
 
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
@@ -42,7 +42,7 @@ async fn layer_is_mounted_from_another_repository() {
     let repository = connect(registry.address, "shop:1", Access::Push).await;
 
     assert!(repository.mount_blob(digest, "base").await.unwrap());
-    assert!(!repository.mount_blob(registry::Digest::of(b"unknown"), "base").await.unwrap());
+    assert!(!repository.mount_blob(registry_client::Digest::of(b"unknown"), "base").await.unwrap());
 
     assert_eq!(registry.uploads(), [""; 0]);
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use image_reference::Digest;
-use registry::manifest::OCI_INDEX;
+use registry_client::manifest::OCI_INDEX;
 use registry_server::{RemovedBlobs, Retention, Tags};
 use serde_json::json;
 

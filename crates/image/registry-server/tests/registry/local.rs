@@ -1,7 +1,7 @@
 //! The daemon's client, while another registry has the port of the daemon's own.
 
 use bytes::Bytes;
-use registry::{Access, Config, LocalRegistry, Repository};
+use registry_client::{Access, Config, LocalRegistry, Repository};
 use registry_server::{Listener, serve};
 use tokio::net::UnixListener;
 

@@ -1,7 +1,7 @@
 //! Manifests and indexes.
 
 use image_reference::Digest;
-use registry::manifest::{DOCKER_LIST, DOCKER_MANIFEST, OCI_INDEX, OCI_MANIFEST};
+use registry_client::manifest::{DOCKER_LIST, DOCKER_MANIFEST, OCI_INDEX, OCI_MANIFEST};
 use serde_json::json;
 
 use crate::support::{TestRegistry, image_of};

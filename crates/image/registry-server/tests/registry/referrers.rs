@@ -1,7 +1,7 @@
 //! Manifests that refer to others.
 
 use image_reference::Digest;
-use registry::manifest::OCI_INDEX;
+use registry_client::manifest::OCI_INDEX;
 use serde_json::json;
 
 use crate::support::{TestRegistry, image_of};

@@ -13,7 +13,7 @@ use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
 use image_reference::Digest;
-use registry::manifest::OCI_MANIFEST;
+use registry_client::manifest::OCI_MANIFEST;
 use registry_server::{BlobStore, FileTags, Limits, Listener, NoPeers, Peers, Registry, serve};
 use serde_json::{Value, json};
 use tempfile::TempDir;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use cluster_monitoring::EventLog;
 use docker_api::backend::{Monitoring, Swarm};
+use extension_json::{ObjectKind, ObjectUsage, UsagePoint, UsageReport};
 use model::Timestamp;
-use monitoring_json::{ObjectKind, ObjectUsage, UsagePoint, UsageReport};
 use node_metrics::{SeriesSubject, UsageQuery};
 use tokio::sync::watch;
 

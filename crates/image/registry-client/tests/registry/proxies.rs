@@ -3,7 +3,7 @@
 use http_client::Proxies;
 use hyper::Request;
 use hyper::body::Incoming;
-use registry::{Access, Config, FileDownload, Repository};
+use registry_client::{Access, Config, FileDownload, Repository};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 

@@ -7,8 +7,8 @@ use futures_util::StreamExt;
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::{Bytes, Frame, Incoming};
 use hyper::{Method, Request, Response};
-use registry::manifest::Descriptor;
-use registry::{Access, Config, Digest, Error, Repository};
+use registry_client::manifest::Descriptor;
+use registry_client::{Access, Config, Digest, Error, Repository};
 
 use crate::fake::{CLOSE_CONNECTION, FakeRegistry, TestResponse, respond};
 
@@ -245,7 +245,7 @@ async fn serve_upload(upload: Arc<Mutex<UploadState>>, request: Request<Incoming
 /// Content that is read in chunks, as a compressed layer is.
 struct ChunkedContent(Bytes);
 
-impl registry::BlobSource for ChunkedContent {
+impl registry_client::BlobSource for ChunkedContent {
     fn stream(&self) -> futures_util::stream::BoxStream<'static, std::io::Result<Bytes>> {
         let bytes = self.0.clone();
         let starts = (0..bytes.len()).step_by(60_000);

@@ -13,7 +13,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
-use registry::{Config, Reference};
+use registry_client::{Config, Reference};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use registry::{Access, Auth, Config, Error, Repository, login};
+use registry_client::{Access, Auth, Config, Error, Repository, login};
 
 use crate::fake::{FakeRegistry, respond};
 

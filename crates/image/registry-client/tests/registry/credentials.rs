@@ -3,7 +3,7 @@
 use http_body_util::BodyExt;
 use hyper::body::{Bytes, Incoming};
 use hyper::{Method, Request};
-use registry::{Access, Auth, Config, Error, Repository, login};
+use registry_client::{Access, Auth, Config, Error, Repository, login};
 
 use crate::fake::{FakeRegistry, TestResponse, respond};
 

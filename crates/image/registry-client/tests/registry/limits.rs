@@ -3,8 +3,8 @@
 use std::future::ready;
 
 use hyper::body::Bytes;
-use registry::manifest::Descriptor;
-use registry::{Access, Config, Digest, Repository};
+use registry_client::manifest::Descriptor;
+use registry_client::{Access, Config, Digest, Repository};
 
 use crate::fake::{FakeRegistry, respond};
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use hyper::Request;
 use hyper::body::Incoming;
-use registry::{Config, FileDownload, FileDownloadError};
+use registry_client::{Config, FileDownload, FileDownloadError};
 
 use crate::fake::{FakeRegistry, respond};
 
