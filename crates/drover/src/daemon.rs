@@ -24,6 +24,7 @@ use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use node_metrics::NodeMetrics;
+use node_metrics::trace_export::TraceExporter;
 use task_runtime::host::Host;
 use task_runtime::image_gc::ImageGc;
 use task_runtime::{DnsServer, Overlays, PressureMonitor, embedded_image};
@@ -31,7 +32,6 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_stream::wrappers::ReceiverStream;
-use trace_export::TraceExporter;
 use volume::Volumes;
 
 use crate::audit::AuditLog;

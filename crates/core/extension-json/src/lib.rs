@@ -1,13 +1,16 @@
-//! JSON types of Drover's own routes for user interfaces.
+//! JSON types of Drover's own routes, which extend the Engine API.
 //!
 //! * [`WatchEvent`]: the cluster state and its changes, of `/drover/watch`.
 //! * [`UsageReport`]: current and past resource usage, of `/drover/usage`.
+//! * [`RunningBinary`], [`StagedBinary`]: the binaries of a node during an upgrade.
 //!
 //! It has no logic but merging the usage reports of several nodes.
 
+mod upgrade;
 mod usage;
 mod watch;
 
+pub use upgrade::{RunningBinary, StagedBinary};
 pub use usage::{
     INTERVAL_SECONDS, IngressPoint, IngressSeries, ObjectKind, ObjectUsage, SLOTS_MAX, UsagePoint,
     UsageReport, UsageSeries,

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::process::{Output, Stdio};
 use std::time::Duration;
 
+use extension_json::StagedBinary;
 use tokio::process::Command;
-use upgrade_json::StagedBinary;
 
 use crate::Error;
 

@@ -5,11 +5,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
+use extension_json::{RunningBinary, StagedBinary};
 use image_reference::Digest;
 use tokio::fs::OpenOptions;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncSeekExt, BufWriter};
 use tokio::sync::{Mutex, OwnedMutexGuard, SetOnce};
-use upgrade_json::{RunningBinary, StagedBinary};
 
 use crate::files::{self, BinaryPaths};
 use crate::{Error, elf, probe};

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, bail, ensure};
 use http_client::Proxies;
-use trace_export::Endpoint;
+use node_metrics::trace_export::Endpoint;
 use tracing_subscriber::EnvFilter;
 
 use super::file::Owner;

@@ -3,10 +3,10 @@
 use async_trait::async_trait;
 use docker_api::backend::{Binaries, ByteStream};
 use docker_api::{ApiError, Status};
+use extension_json::{RunningBinary, StagedBinary};
 use image::Digest;
 use self_update::Error;
 use tokio_util::io::StreamReader;
-use upgrade_json::{RunningBinary, StagedBinary};
 
 use super::Engine;
 

@@ -4,6 +4,7 @@
 //!   the names of node-exporter, so that existing dashboards work.
 //! * [`NodeMetrics::usage`] returns current usage, and that of the last hour.
 //! * [`NodeMetrics::sample`] records the latter, and has to run all the time.
+//! * [`trace_export`] sends the traces of the ingress proxy to an OpenTelemetry collector.
 //!
 //! Values are read when they are requested. Between requests, one reading each ten seconds is all that happens.
 
@@ -14,6 +15,7 @@ mod ingress_metrics;
 mod node_metrics;
 mod procfs;
 mod reading;
+pub mod trace_export;
 
 pub use history::{SeriesSubject, UsageQuery};
 pub use node_metrics::NodeMetrics;

@@ -15,10 +15,10 @@ use bytes::Bytes;
 use clap::Args;
 use client::{Context, EngineClient, Route, percent_encode};
 use engine_json::{ClusterInfo, Info, Node};
+use extension_json::StagedBinary;
 use format::{align_columns, duration};
 use futures_util::{StreamExt as _, stream};
 use image_reference::Digest;
-use upgrade_json::StagedBinary;
 
 use lock::Lock;
 use plan::{NodeState, Plan, Role};

@@ -6,9 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use client::{EngineClient, Error, Route};
 use engine_json::Node;
+use extension_json::{RunningBinary, StagedBinary};
 use futures_util::{StreamExt as _, stream};
 use http::StatusCode;
-use upgrade_json::{RunningBinary, StagedBinary};
 
 use super::lock::Lock;
 use super::plan::{NodeState, is_ready};

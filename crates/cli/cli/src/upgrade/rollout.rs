@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, bail};
 use client::{Context, EngineClient};
-use upgrade_json::StagedBinary;
+use extension_json::StagedBinary;
 
 use super::lock::Lock;
 use super::plan::{NodeState, Plan};

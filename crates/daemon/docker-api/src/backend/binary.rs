@@ -1,8 +1,8 @@
 //! The binary of the daemon.
 
 use async_trait::async_trait;
+use extension_json::{RunningBinary, StagedBinary};
 use image_reference::Digest;
-use upgrade_json::{RunningBinary, StagedBinary};
 
 use crate::backend::ByteStream;
 use crate::error::ApiError;

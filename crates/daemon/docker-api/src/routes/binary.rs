@@ -11,12 +11,12 @@ use axum::body::Body;
 use axum::extract::{FromRequestParts, Path, Request};
 use axum::response::Response;
 use control::{ErrorKind, find};
+use extension_json::RunningBinary;
 use http::request::Parts;
 use http::{Method, StatusCode};
 use http_body_util::BodyExt;
 use image_reference::Digest;
 use model::{Node, NodeId, Role, UpgradeHolder};
-use upgrade_json::RunningBinary;
 
 use super::route_table::Routes;
 use crate::error::{ApiError, Status};

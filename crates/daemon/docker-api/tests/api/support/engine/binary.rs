@@ -3,8 +3,8 @@
 use async_trait::async_trait;
 use docker_api::backend::{Binaries, ByteStream};
 use docker_api::{ApiError, Status};
+use extension_json::{RunningBinary, StagedBinary};
 use image_reference::Digest;
-use upgrade_json::{RunningBinary, StagedBinary};
 
 use super::FakeEngine;
 

@@ -1,9 +1,6 @@
 //! JSON types of the routes that replace the binary of a node, `/drover/nodes/{id}/binaries`.
 //!
-//! * [`RunningBinary`]: the binary that a daemon executes.
-//! * [`StagedBinary`]: a binary that a node has received and checked.
-//!
-//! It has no logic. Different releases exchange these types during an upgrade, so that every field has a default.
+//! Different releases exchange these types during an upgrade, so that every field has a default.
 
 use serde::{Deserialize, Serialize};
 
