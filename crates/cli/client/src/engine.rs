@@ -311,5 +311,4 @@ fn response_error(status: StatusCode, body: &[u8]) -> Error {
 }
 
 #[cfg(test)]
-#[path = "engine_tests.rs"]
 mod tests;

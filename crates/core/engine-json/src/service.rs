@@ -314,5 +314,4 @@ fn insert_update_defaults(config: &mut UpdateConfig) {
 }
 
 #[cfg(test)]
-#[path = "service_tests.rs"]
 mod tests;

@@ -291,5 +291,4 @@ impl ProgressDisplay {
 }
 
 #[cfg(test)]
-#[path = "converge_tests.rs"]
 mod tests;

@@ -79,5 +79,4 @@ async fn networks(context: &Context, spec: &mut ServiceSpec, change: &UpdateFlag
 }
 
 #[cfg(test)]
-#[path = "update_tests.rs"]
 mod tests;

@@ -264,5 +264,4 @@ fn tag(yaml_tag: Option<&Written>, at: &Location) -> Result<(Tag, bool), Problem
 }
 
 #[cfg(test)]
-#[path = "parse_tests.rs"]
 mod tests;

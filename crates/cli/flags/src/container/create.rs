@@ -113,5 +113,4 @@ pub(crate) fn restart_policy(text: &str) -> Result<RestartPolicy> {
 }
 
 #[cfg(test)]
-#[path = "creation_tests.rs"]
 mod tests;

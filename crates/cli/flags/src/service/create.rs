@@ -213,5 +213,4 @@ fn preference(label: String) -> Preference {
 }
 
 #[cfg(test)]
-#[path = "creation_tests.rs"]
 mod tests;

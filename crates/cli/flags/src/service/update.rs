@@ -62,5 +62,4 @@ impl UpdateFlags {
 }
 
 #[cfg(test)]
-#[path = "change_tests.rs"]
 mod tests;

@@ -6,12 +6,15 @@ use super::*;
 use crate::{ApiVersion, decode, remove_newer_fields};
 
 /// `docker service create` with every flag that a Linux service can have.
-const FULL: &str = include_str!("payloads/full.json");
+const FULL: &str = include_str!("../payloads/full.json");
 /// `docker service create --name web nginx`.
-const WEB: &str = include_str!("payloads/web.json");
+const WEB: &str = include_str!("../payloads/web.json");
 /// Both kinds of jobs, and a global service with a restart condition.
-const OTHERS: [&str; 3] =
-    [include_str!("payloads/j.json"), include_str!("payloads/gj.json"), include_str!("payloads/g.json")];
+const OTHERS: [&str; 3] = [
+    include_str!("../payloads/j.json"),
+    include_str!("../payloads/gj.json"),
+    include_str!("../payloads/g.json"),
+];
 
 fn read(body: &str) -> ServiceSpec {
     decode(body.as_bytes()).unwrap()

@@ -9,10 +9,10 @@ use serde_json::{Value, json};
 use super::*;
 
 /// Each line starts with the name of the service that is updated.
-const CHANGED: &str = include_str!("captured/changed.tsv");
-const REFUSED: &str = include_str!("captured/refused.tsv");
-const PLAIN: &str = include_str!("../../../../core/engine-json/src/payloads/web.json");
-const FULL: &str = include_str!("../../../../core/engine-json/src/payloads/full.json");
+const CHANGED: &str = include_str!("../captured/changed.tsv");
+const REFUSED: &str = include_str!("../captured/refused.tsv");
+const PLAIN: &str = include_str!("../../../../../core/engine-json/src/payloads/web.json");
+const FULL: &str = include_str!("../../../../../core/engine-json/src/payloads/full.json");
 
 #[derive(Debug, Parser)]
 struct Program {
@@ -71,7 +71,7 @@ fn refusals_are_those_of_docker() {
 #[test]
 fn nothing_else_changes() {
     for before in [
-        include_str!("../../../../core/engine-json/src/payloads/full.json"),
+        include_str!("../../../../../core/engine-json/src/payloads/full.json"),
         r#"{"Name":"x","Labels":{},"TaskTemplate":{"ContainerSpec":{"Image":"i"},"ForceUpdate":0},"Mode":{"Replicated":{"Replicas":1}}}"#,
     ] {
         let mut expected: Value = serde_json::from_str(before).unwrap();

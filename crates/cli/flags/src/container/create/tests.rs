@@ -10,9 +10,9 @@ use serde_json::Value;
 
 use super::*;
 
-const PLAIN: &str = include_str!("captured/busybox.json");
-const ACCEPTED: &str = include_str!("captured/accepted.tsv");
-const REFUSED: &str = include_str!("captured/refused.tsv");
+const PLAIN: &str = include_str!("../captured/busybox.json");
+const ACCEPTED: &str = include_str!("../captured/accepted.tsv");
+const REFUSED: &str = include_str!("../captured/refused.tsv");
 
 /// Files that flags refer to.
 const FILES: [(&str, &str); 5] = [

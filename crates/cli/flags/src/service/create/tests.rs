@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 
 use super::*;
 
-const CREATED: &str = include_str!("captured/created.tsv");
-const REFUSED: &str = include_str!("captured/refused.tsv");
+const CREATED: &str = include_str!("../captured/created.tsv");
+const REFUSED: &str = include_str!("../captured/refused.tsv");
 /// The request that docker sends without any flag.
 const PLAIN: &str = r#"{"Labels": {}, "TaskTemplate": {"ContainerSpec": {"Image": "busybox:latest", "Init": false, "DNSConfig": {}},
     "Resources": {"Limits": {}, "Reservations": {}}, "Placement": {}, "ForceUpdate": 0},
@@ -77,18 +77,18 @@ fn check(line: &str, expected: &str) {
 
 #[test]
 fn a_plain_service_is_dockers() {
-    check("--name web nginx", include_str!("../../../../core/engine-json/src/payloads/web.json"));
+    check("--name web nginx", include_str!("../../../../../core/engine-json/src/payloads/web.json"));
     check(
         "--name j --mode replicated-job --replicas 5 --max-concurrent 2 --no-healthcheck alpine",
-        include_str!("../../../../core/engine-json/src/payloads/j.json"),
+        include_str!("../../../../../core/engine-json/src/payloads/j.json"),
     );
     check(
         "--name gj --mode global-job alpine",
-        include_str!("../../../../core/engine-json/src/payloads/gj.json"),
+        include_str!("../../../../../core/engine-json/src/payloads/gj.json"),
     );
     check(
         "--name g --mode global --restart-condition any alpine",
-        include_str!("../../../../core/engine-json/src/payloads/g.json"),
+        include_str!("../../../../../core/engine-json/src/payloads/g.json"),
     );
 }
 
@@ -113,7 +113,7 @@ fn all_flags_together_write_what_docker_writes() {
     let mut words: Vec<&str> = line.split_whitespace().collect();
     words.extend(["--entrypoint", "sh -c", "alpine", "a", "b", "c"]);
     let expected: Value =
-        serde_json::from_str(include_str!("../../../../core/engine-json/src/payloads/full.json")).unwrap();
+        serde_json::from_str(include_str!("../../../../../core/engine-json/src/payloads/full.json")).unwrap();
 
     assert_eq!(body(&words).unwrap(), expected);
 }
