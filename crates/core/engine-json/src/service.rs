@@ -165,7 +165,7 @@ impl Service {
     }
 
     /// Adds the status of a job. Its current iteration started when its spec was written.
-    pub fn with_job_status(mut self, spec: &model::Spec) -> Self {
+    pub fn with_job_status(mut self, spec: &model::TaskTemplate) -> Self {
         self.job_status = Some(JobStatus {
             job_iteration: ObjectVersion { index: spec.id.version.job_iteration() },
             last_execution: spec.meta.created_at.into(),

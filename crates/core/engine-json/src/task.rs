@@ -88,7 +88,7 @@ impl Task {
     /// Converts a task with its spec. `network_of` returns the networks of its addresses.
     pub fn new<'a>(
         task: &model::Task,
-        spec: &model::Spec,
+        spec: &model::TaskTemplate,
         network_of: &dyn Fn(NetworkId) -> Option<&'a model::Network>,
     ) -> Self {
         let attachments = task.addresses.iter().filter_map(|model::TaskAddress { network, address }| {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::{ContainerSpec, Invalid, Labels, ServiceSpec, Spec, UpdateOrder, label_duration};
+use crate::{ContainerSpec, Invalid, Labels, ServiceSpec, TaskTemplate, UpdateOrder, label_duration};
 
 /// The label with the timeout, such as `30s`.
 pub const FENCING_TIMEOUT_LABEL: &str = "drover.fencing.timeout";
@@ -20,7 +20,7 @@ pub fn fencing_timeout(labels: &Labels) -> Option<Duration> {
 
 /// Returns the time from the order to stop a task until it has certainly ended, even if its node never gets that order.
 /// It is `None` for a task without fencing.
-pub fn fencing_delay(spec: &Spec) -> Option<Duration> {
+pub fn fencing_delay(spec: &TaskTemplate) -> Option<Duration> {
     let grace = spec.task.container.stop_grace_period.unwrap_or(ContainerSpec::STOP_GRACE_DEFAULT);
     let stop = fencing_timeout(&spec.service_labels)?.saturating_add(grace);
     // The clock of the node may be slower by a tenth.

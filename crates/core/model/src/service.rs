@@ -2,8 +2,9 @@
 
 use crate::{
     ContainerSpec, Endpoint, EndpointSpec, Invalid, Labels, LogDriver, Meta, Mount, MountKind, Placement,
-    PredefinedNetwork, Reservations, Resources, RestartPolicy, ServiceId, SpecId, SpecVersion, UpdateConfig,
-    UpdateStatus, Version, check_name, dependency, drain_label, fencing_label, port_label, volume_label,
+    PredefinedNetwork, Reservations, Resources, RestartPolicy, ServiceId, SpecVersion, TaskTemplateId,
+    UpdateConfig, UpdateStatus, Version, check_name, dependency, drain_label, fencing_label, port_label,
+    volume_label,
 };
 
 /// A service of the cluster.
@@ -39,8 +40,8 @@ impl Service {
     }
 
     /// Returns the key of the current task template.
-    pub fn spec_id(&self) -> SpecId {
-        SpecId { service: self.id, version: self.spec_version }
+    pub fn template_id(&self) -> TaskTemplateId {
+        TaskTemplateId { service: self.id, version: self.spec_version }
     }
 }
 

@@ -3,8 +3,8 @@
 use std::net::Ipv4Addr;
 
 use crate::{
-    GenericResource, Meta, NetworkId, NodeId, PublishedPort, ServiceId, SpecId, SpecVersion, StatusText,
-    TaskId, TaskState, TaskVolume, Timestamp,
+    GenericResource, Meta, NetworkId, NodeId, PublishedPort, ServiceId, SpecVersion, StatusText, TaskId,
+    TaskState, TaskTemplateId, TaskVolume, Timestamp,
 };
 
 /// A replica of a service. It refers to its spec by version instead of containing a copy.
@@ -40,8 +40,8 @@ pub struct Task {
 
 impl Task {
     /// Returns the key of the task template that the task was created from.
-    pub fn spec_id(&self) -> SpecId {
-        SpecId { service: self.service, version: self.spec_version }
+    pub fn template_id(&self) -> TaskTemplateId {
+        TaskTemplateId { service: self.service, version: self.spec_version }
     }
 
     /// Applies a status reported by the task's node.

@@ -21,7 +21,7 @@ use std::cell::Cell;
 use std::fmt::Display;
 
 use format::Budget;
-use model::{Labels, NodeDescription, NodeId, Platform, ServiceId, Spec, Task, TaskId};
+use model::{Labels, NodeDescription, NodeId, Platform, ServiceId, Task, TaskId, TaskTemplate};
 use serde_json::{Value, json};
 
 pub use service::check_service;
@@ -58,7 +58,7 @@ impl<'a> TaskContext<'a> {
     pub fn new(
         task: &Task,
         task_name: &'a str,
-        spec: &'a Spec,
+        spec: &'a TaskTemplate,
         (node, description): (NodeId, &'a NodeDescription),
     ) -> Self {
         Self {

@@ -162,7 +162,7 @@ impl View {
                     .map(|existing| (key_of(existing.id), &existing.spec.name)),
             ),
             Object::Node(_)
-            | Object::Spec(_)
+            | Object::TaskTemplate(_)
             | Object::Task(_)
             | Object::ManifestReference(_)
             | Object::Certificate(_)
@@ -242,7 +242,7 @@ impl View {
                 let before = self.services.insert(service.id, Arc::clone(&service));
                 self.indexes.update_service(before.as_deref(), Some(&service));
             }
-            Object::Spec(spec) => {
+            Object::TaskTemplate(spec) => {
                 self.specs.insert(spec.id, spec);
             }
             Object::Task(task) => {
@@ -284,7 +284,7 @@ impl View {
                 let before = self.services.remove(&id);
                 self.indexes.update_service(before.as_deref(), None);
             }
-            Key::Spec(id) => {
+            Key::TaskTemplate(id) => {
                 self.specs.remove(&id);
             }
             Key::Task(id) => {

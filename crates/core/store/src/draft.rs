@@ -67,7 +67,7 @@ impl Draft {
         let mut changes: Vec<Change> =
             differences(&self.base, &self.view).into_iter().filter_map(change).collect();
         changes.sort_by_key(|change| match change {
-            Change::Delete(Key::Spec(_) | Key::Network(_) | Key::Secret(_) | Key::Cluster(_), _) => 3,
+            Change::Delete(Key::TaskTemplate(_) | Key::Network(_) | Key::Secret(_) | Key::Cluster(_), _) => 3,
             // A node must learn that a task has to stop no later than it learns of its replacement.
             Change::Put(Object::Task(task))
                 if task.desired_state.is_stop() && task.meta.version != Version(0) =>
@@ -107,7 +107,7 @@ fn change(difference: Difference) -> Option<Change> {
 
 #[cfg(test)]
 mod tests {
-    use model::{ServiceId, SpecId, SpecVersion, TaskId, TaskState};
+    use model::{ServiceId, SpecVersion, TaskId, TaskState, TaskTemplateId};
     use proptest::prelude::*;
 
     use super::*;
@@ -181,7 +181,7 @@ mod tests {
     fn what_others_refer_to_is_written_first_and_deleted_last() {
         let mut draft = Draft::new(View::restore(1, [spec(1, 1).into(), task(1, 1).into()]).unwrap());
 
-        draft.delete(SpecId { service: ServiceId::from_bits(1), version: SpecVersion(1) });
+        draft.delete(TaskTemplateId { service: ServiceId::from_bits(1), version: SpecVersion(1) });
         draft.delete(TaskId::from_bits(1));
         draft.put(task(2, 2));
         draft.put(spec(2, 1));

@@ -75,29 +75,31 @@ impl Object {
             Self::Service(service) if specs(service).any(|spec| is_fenced(&spec.labels)) => {
                 Some(Feature::Fencing)
             }
-            Self::Spec(spec) if is_fenced(&spec.service_labels) => Some(Feature::Fencing),
+            Self::TaskTemplate(spec) if is_fenced(&spec.service_labels) => Some(Feature::Fencing),
             Self::Service(service) if specs(service).any(|spec| is_strict(&spec.endpoint)) => {
                 Some(Feature::StrictTraefik)
             }
-            Self::Spec(spec) if is_strict(&spec.endpoint) => Some(Feature::StrictTraefik),
+            Self::TaskTemplate(spec) if is_strict(&spec.endpoint) => Some(Feature::StrictTraefik),
             Self::Cluster(cluster) if model::is_traefik_strict(&cluster.spec.labels) => {
                 Some(Feature::StrictTraefik)
             }
             Self::Service(service) if specs(service).any(|spec| resource_feature(&spec.task).is_some()) => {
                 specs(service).find_map(|spec| resource_feature(&spec.task))
             }
-            Self::Spec(spec) if resource_feature(&spec.task).is_some() => resource_feature(&spec.task),
+            Self::TaskTemplate(spec) if resource_feature(&spec.task).is_some() => {
+                resource_feature(&spec.task)
+            }
             Self::Certificate(_) => Some(Feature::Routes),
             Self::Cluster(cluster) if cluster.acme_account.is_some() => Some(Feature::Routes),
             Self::Service(service) if specs(service).any(|spec| spec.endpoint.route_format.is_some()) => {
                 Some(Feature::Routes)
             }
-            Self::Spec(spec) if spec.endpoint.route_format.is_some() => Some(Feature::Routes),
+            Self::TaskTemplate(spec) if spec.endpoint.route_format.is_some() => Some(Feature::Routes),
             Self::Cluster(cluster) if !cluster.users.is_empty() => Some(Feature::Users),
             Self::Cluster(_)
             | Self::Node(_)
             | Self::Service(_)
-            | Self::Spec(_)
+            | Self::TaskTemplate(_)
             | Self::Task(_)
             | Self::Network(_)
             | Self::Secret(_) => None,
@@ -141,7 +143,7 @@ impl Change {
                 Key::Cluster(_)
                 | Key::Node(_)
                 | Key::Service(_)
-                | Key::Spec(_)
+                | Key::TaskTemplate(_)
                 | Key::Task(_)
                 | Key::Network(_)
                 | Key::Secret(_) => None,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use image_reference::RepositoryName;
 use model::{
     ManifestReference, ManifestReferenceId, Network, NetworkId, NodeId, Secret, SecretId, SecretKind,
-    Service, ServiceId, SpecId, Task, TaskId, TaskState, Timestamp,
+    Service, ServiceId, Task, TaskId, TaskState, TaskTemplateId, Timestamp,
 };
 
 use crate::load::{self, Loads};
@@ -16,7 +16,7 @@ use crate::tasks_by_node::{NodeTaskChanges, TasksByNode};
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Indexes {
     /// Tasks that failed on a node.
-    failures: Set<(SpecId, Timestamp, TaskId)>,
+    failures: Set<(TaskTemplateId, Timestamp, TaskId)>,
     services_by_name: Set<(Arc<str>, ServiceId)>,
     services_awaiting_dependencies: Set<ServiceId>,
     networks_by_name: Set<(Arc<str>, NetworkId)>,
@@ -37,7 +37,7 @@ pub(crate) struct IndexedTask {
     pub(crate) is_load: bool,
     /// Counts as an active task of its service on its node: the node accepted it, and it should keep running.
     pub(crate) is_active: bool,
-    pub(crate) failure: Option<(SpecId, Timestamp)>,
+    pub(crate) failure: Option<(TaskTemplateId, Timestamp)>,
 }
 
 impl IndexedTask {
@@ -50,7 +50,7 @@ impl IndexedTask {
             node: task.node,
             is_load,
             is_active: is_load && task.status.state >= TaskState::Assigned,
-            failure: task.node.filter(|_| has_failed).map(|_| (task.spec_id(), task.status.at)),
+            failure: task.node.filter(|_| has_failed).map(|_| (task.template_id(), task.status.at)),
         }
     }
 }
@@ -120,7 +120,7 @@ impl Indexes {
     }
 
     /// Returns the tasks of a spec that failed on a node, from this time on.
-    pub(crate) fn failures(&self, spec: SpecId, since: Timestamp) -> impl Iterator<Item = TaskId> {
+    pub(crate) fn failures(&self, spec: TaskTemplateId, since: Timestamp) -> impl Iterator<Item = TaskId> {
         let all =
             (spec, since, TaskId::from_bits(0))..=(spec, Timestamp(i64::MAX), TaskId::from_bits(u128::MAX));
         self.failures.range(all).map(|(.., task)| *task)

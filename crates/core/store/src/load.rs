@@ -129,7 +129,7 @@ mod tests {
             let has_any = |id: &NodeId| view.tasks_on_node(*id).any(|task| !task.status.state.is_terminal());
             let nodes = (0..4).map(NodeId::from_bits).filter(has_any);
             prop_assert_eq!(of_service, nodes.collect::<Vec<_>>());
-            let spec = model::SpecId { service, version: model::SpecVersion(1) };
+            let spec = model::TaskTemplateId { service, version: model::SpecVersion(1) };
             let failed = |task: &&std::sync::Arc<Task>| task.status.state == TaskState::Failed && task.node.is_some();
             let failures = view.failures(spec, model::Timestamp(0)).count();
             prop_assert_eq!(failures, view.tasks().filter(failed).count());

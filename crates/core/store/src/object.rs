@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use model::{
     Certificate, CertificateId, Cluster, ClusterId, ManifestReference, ManifestReferenceId, Meta, Network,
-    NetworkId, Node, NodeId, Secret, SecretId, Service, ServiceId, Spec, SpecId, Task, TaskId, VolumeBinding,
-    VolumeBindingId,
+    NetworkId, Node, NodeId, Secret, SecretId, Service, ServiceId, Task, TaskId, TaskTemplate,
+    TaskTemplateId, VolumeBinding, VolumeBindingId,
 };
 
 /// An object of the cluster. All views that contain it share the allocation.
@@ -16,7 +16,7 @@ pub enum Object {
     Node(Arc<Node>),
     Service(Arc<Service>),
     /// A version of a service's task template.
-    Spec(Arc<Spec>),
+    TaskTemplate(Arc<TaskTemplate>),
     Task(Arc<Task>),
     Network(Arc<Network>),
     /// A secret or a config.
@@ -34,7 +34,7 @@ pub enum Key {
     Node(NodeId),
     Service(ServiceId),
     /// A version of a service's task template.
-    Spec(SpecId),
+    TaskTemplate(TaskTemplateId),
     Task(TaskId),
     Network(NetworkId),
     /// A secret or a config.
@@ -52,7 +52,7 @@ impl Object {
             Self::Cluster(cluster) => Key::Cluster(cluster.id),
             Self::Node(node) => Key::Node(node.id),
             Self::Service(service) => Key::Service(service.id),
-            Self::Spec(spec) => Key::Spec(spec.id),
+            Self::TaskTemplate(spec) => Key::TaskTemplate(spec.id),
             Self::Task(task) => Key::Task(task.id),
             Self::Network(network) => Key::Network(network.id),
             Self::Secret(secret) => Key::Secret(secret.id),
@@ -68,7 +68,7 @@ impl Object {
             Self::Cluster(cluster) => cluster.meta,
             Self::Node(node) => node.meta,
             Self::Service(service) => service.meta,
-            Self::Spec(spec) => spec.meta,
+            Self::TaskTemplate(spec) => spec.meta,
             Self::Task(task) => task.meta,
             Self::Network(network) => network.meta,
             Self::Secret(secret) => secret.meta,
@@ -88,7 +88,7 @@ impl Object {
             Self::Cluster(cluster) => Arc::make_mut(cluster).meta = meta,
             Self::Node(node) => Arc::make_mut(node).meta = meta,
             Self::Service(service) => Arc::make_mut(service).meta = meta,
-            Self::Spec(spec) => Arc::make_mut(spec).meta = meta,
+            Self::TaskTemplate(spec) => Arc::make_mut(spec).meta = meta,
             Self::Task(task) => Arc::make_mut(task).meta = meta,
             Self::Network(network) => Arc::make_mut(network).meta = meta,
             Self::Secret(secret) => Arc::make_mut(secret).meta = meta,
@@ -107,7 +107,7 @@ impl Key {
             Self::Cluster(_) => "cluster",
             Self::Node(_) => "node",
             Self::Service(_) => "service",
-            Self::Spec(_) => "spec",
+            Self::TaskTemplate(_) => "spec",
             Self::Task(_) => "task",
             Self::Network(_) => "network",
             Self::Secret(_) => "secret or config",
@@ -125,7 +125,7 @@ impl fmt::Display for Key {
             Self::Cluster(id) => write!(f, "{id}"),
             Self::Node(id) => write!(f, "{id}"),
             Self::Service(id) => write!(f, "{id}"),
-            Self::Spec(id) => write!(f, "{} of service {}", id.version.0, id.service),
+            Self::TaskTemplate(id) => write!(f, "{} of service {}", id.version.0, id.service),
             Self::Task(id) => write!(f, "{id}"),
             Self::Network(id) => write!(f, "{id}"),
             Self::Secret(id) => write!(f, "{id}"),
@@ -152,7 +152,18 @@ macro_rules! from {
     )*};
 }
 
-from!(Cluster, Node, Service, Spec, Task, Network, Secret, ManifestReference, Certificate, VolumeBinding);
+from!(
+    Cluster,
+    Node,
+    Service,
+    TaskTemplate,
+    Task,
+    Network,
+    Secret,
+    ManifestReference,
+    Certificate,
+    VolumeBinding
+);
 
 macro_rules! key_from {
     ($($kind:ident($id:ident)),*) => {$(
@@ -168,7 +179,7 @@ key_from!(
     Cluster(ClusterId),
     Node(NodeId),
     Service(ServiceId),
-    Spec(SpecId),
+    TaskTemplate(TaskTemplateId),
     Task(TaskId),
     Network(NetworkId),
     Secret(SecretId),

@@ -5,8 +5,8 @@ use model::{
     Availability, Cluster, ClusterId, ClusterSpec, ContainerSpec, Endpoint, EndpointSpec, JoinTokens, Labels,
     ManifestReference, ManifestReferenceId, ManifestReferenceKind, Meta, Mode, Network, NetworkId,
     NetworkSpec, Node, NodeId, NodeSpec, NodeState, NodeStatus, Role, RootCa, Secret, SecretId, SecretKind,
-    SecretSpec, Service, ServiceId, ServiceSpec, Spec, SpecId, SpecVersion, Task, TaskId, TaskSpec,
-    TaskState, TaskStatus, Timestamp, UnlockKey, Version,
+    SecretSpec, Service, ServiceId, ServiceSpec, SpecVersion, Task, TaskId, TaskSpec, TaskState, TaskStatus,
+    TaskTemplate, TaskTemplateId, Timestamp, UnlockKey, Version,
 };
 use proptest::prelude::*;
 
@@ -86,9 +86,9 @@ pub(crate) fn service(id: u128, name: &str) -> Service {
     }
 }
 
-pub(crate) fn spec(service: u128, version: u32) -> Spec {
-    Spec {
-        id: SpecId { service: ServiceId::from_bits(service), version: SpecVersion(version) },
+pub(crate) fn spec(service: u128, version: u32) -> TaskTemplate {
+    TaskTemplate {
+        id: TaskTemplateId { service: ServiceId::from_bits(service), version: SpecVersion(version) },
         meta: Meta::default(),
         service_name: "web".into(),
         service_labels: Labels::new(),

@@ -225,7 +225,7 @@ impl Tasks {
         let blocks = self.pending.iter().filter_map(|key| self.blocks.get(key));
         let mut tasks: Vec<&Arc<Task>> =
             blocks.flat_map(|block| &block.tasks).filter(|task| is_pending(task)).collect();
-        tasks.sort_by_key(|task| task.spec_id());
+        tasks.sort_by_key(|task| task.template_id());
         tasks.into_iter()
     }
 

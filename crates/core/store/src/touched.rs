@@ -92,7 +92,7 @@ impl Touched {
             Object::Service(service) => {
                 services.insert(service.id, ServiceExtent::Whole);
             }
-            Object::Spec(spec) => {
+            Object::TaskTemplate(spec) => {
                 services.insert(spec.id.service, ServiceExtent::Whole);
             }
             Object::Task(task) => add_task(services, task),
@@ -257,7 +257,7 @@ mod tests {
                         Object::Cluster(_) => touched.has_cluster(),
                         Object::Node(node) => touched.has_node(node.id),
                         Object::Service(service) => touched.has_service(service.id),
-                        Object::Spec(spec) => touched.has_service(spec.id.service),
+                        Object::TaskTemplate(spec) => touched.has_service(spec.id.service),
                         Object::Task(task) => touched.has_service(task.service),
                         Object::Network(_) => touched.has_networks(),
                         Object::Secret(_) | Object::ManifestReference(_) | Object::Certificate(_) | Object::VolumeBinding(_) => true,

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use image_reference::RepositoryName;
 use model::{
     Certificate, CertificateId, Cluster, ClusterId, FormatVersion, ManifestReference, ManifestReferenceId,
-    Network, NetworkId, Node, NodeId, Secret, SecretId, SecretKind, Service, ServiceId, Spec, SpecId,
-    SpecVersion, Task, TaskId, Timestamp, VolumeBinding, VolumeBindingId,
+    Network, NetworkId, Node, NodeId, Secret, SecretId, SecretKind, Service, ServiceId, SpecVersion, Task,
+    TaskId, TaskTemplate, TaskTemplateId, Timestamp, VolumeBinding, VolumeBindingId,
 };
 
 use crate::index::Indexes;
@@ -22,7 +22,7 @@ pub struct View {
     pub(crate) clusters: Table<ClusterId, Cluster>,
     pub(crate) nodes: Table<NodeId, Node>,
     pub(crate) services: Table<ServiceId, Service>,
-    pub(crate) specs: Table<SpecId, Spec>,
+    pub(crate) specs: Table<TaskTemplateId, TaskTemplate>,
     pub(crate) tasks: Tasks,
     pub(crate) networks: Table<NetworkId, Network>,
     pub(crate) secrets: Table<SecretId, Secret>,
@@ -54,7 +54,7 @@ impl View {
     }
 
     /// Returns the spec with this id.
-    pub fn spec(&self, id: SpecId) -> Option<&Arc<Spec>> {
+    pub fn spec(&self, id: TaskTemplateId) -> Option<&Arc<TaskTemplate>> {
         self.specs.get(&id)
     }
 
@@ -117,7 +117,9 @@ impl View {
             Key::Cluster(id) => self.clusters.get(&id).map(|object| Object::Cluster(Arc::clone(object))),
             Key::Node(id) => self.nodes.get(&id).map(|object| Object::Node(Arc::clone(object))),
             Key::Service(id) => self.services.get(&id).map(|object| Object::Service(Arc::clone(object))),
-            Key::Spec(id) => self.specs.get(&id).map(|object| Object::Spec(Arc::clone(object))),
+            Key::TaskTemplate(id) => {
+                self.specs.get(&id).map(|object| Object::TaskTemplate(Arc::clone(object)))
+            }
             Key::Task(id) => self.tasks.get(id).map(|object| Object::Task(Arc::clone(object))),
             Key::Network(id) => self.networks.get(&id).map(|object| Object::Network(Arc::clone(object))),
             Key::Secret(id) => self.secrets.get(&id).map(|object| Object::Secret(Arc::clone(object))),
@@ -156,7 +158,7 @@ impl View {
     }
 
     /// Returns all specs, ordered by service and version.
-    pub fn specs(&self) -> impl Iterator<Item = &Arc<Spec>> {
+    pub fn specs(&self) -> impl Iterator<Item = &Arc<TaskTemplate>> {
         self.specs.rows()
     }
 
@@ -193,7 +195,7 @@ impl View {
         let clusters = self.clusters.rows().map(|object| Object::Cluster(Arc::clone(object)));
         let nodes = self.nodes().map(|object| Object::Node(Arc::clone(object)));
         let services = self.services().map(|object| Object::Service(Arc::clone(object)));
-        let specs = self.specs().map(|object| Object::Spec(Arc::clone(object)));
+        let specs = self.specs().map(|object| Object::TaskTemplate(Arc::clone(object)));
         let tasks = self.tasks().map(|object| Object::Task(Arc::clone(object)));
         let networks = self.networks().map(|object| Object::Network(Arc::clone(object)));
         let secrets = self.secrets().map(|object| Object::Secret(Arc::clone(object)));
@@ -258,7 +260,7 @@ impl View {
     }
 
     /// Returns the tasks of a spec that failed on a node or were rejected by it, from this time on, oldest first.
-    pub fn failures(&self, spec: SpecId, since: Timestamp) -> impl Iterator<Item = &Arc<Task>> {
+    pub fn failures(&self, spec: TaskTemplateId, since: Timestamp) -> impl Iterator<Item = &Arc<Task>> {
         self.indexes.failures(spec, since).filter_map(|id| self.task(id))
     }
 
@@ -273,8 +275,8 @@ impl View {
     }
 
     /// Returns the specs of a service, oldest first.
-    pub fn specs_of_service(&self, id: ServiceId) -> impl Iterator<Item = &Arc<Spec>> {
-        let at = |version| SpecId { service: id, version: SpecVersion(version) };
+    pub fn specs_of_service(&self, id: ServiceId) -> impl Iterator<Item = &Arc<TaskTemplate>> {
+        let at = |version| TaskTemplateId { service: id, version: SpecVersion(version) };
         self.specs.range(at(0)..=at(u32::MAX))
     }
 

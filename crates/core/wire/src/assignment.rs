@@ -9,7 +9,8 @@ use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use model::{
     Attachment, CertificateId, ForwardingMode, Labels, NetworkId, NodeId, PortSpec, PortTimeouts, Protocol,
-    RouteLabels, Secret, SecretData, SecretId, ServiceId, Spec, SpecId, Subnet, Task, TaskId, Timestamp,
+    RouteLabels, Secret, SecretData, SecretId, ServiceId, Subnet, Task, TaskId, TaskTemplate, TaskTemplateId,
+    Timestamp,
 };
 
 /// The complete assignments of a node, by key. Clones share all data, so that the journal and the runtime each have
@@ -34,7 +35,7 @@ pub enum AssignmentItem {
     /// A task assigned to the node.
     Task(Arc<Task>),
     /// The spec of a task of the node.
-    Spec(Arc<Spec>),
+    TaskTemplate(Arc<TaskTemplate>),
     /// A network that the node participates in.
     Network(AssignedNetwork),
     /// The endpoint of a task on any node, in a network that the node participates in.
@@ -57,7 +58,7 @@ pub enum AssignmentItem {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ItemKey {
     Task(TaskId),
-    Spec(SpecId),
+    TaskTemplate(TaskTemplateId),
     Network(NetworkId),
     Endpoint(NetworkId, TaskId),
     Node(NodeId),
@@ -216,7 +217,7 @@ impl AssignmentItem {
     pub fn key(&self) -> ItemKey {
         match self {
             Self::Task(task) => ItemKey::Task(task.id),
-            Self::Spec(spec) => ItemKey::Spec(spec.id),
+            Self::TaskTemplate(spec) => ItemKey::TaskTemplate(spec.id),
             Self::Network(network) => ItemKey::Network(network.id),
             Self::Endpoint(endpoint) => ItemKey::Endpoint(endpoint.network, endpoint.task),
             Self::Node(node) => ItemKey::Node(node.id),
@@ -252,7 +253,7 @@ impl Assignment {
     /// complete sets, and for any items except tasks, specs and secrets.
     pub fn affects_networks(&self) -> bool {
         let concerns = |key: ItemKey| match key {
-            ItemKey::Task(_) | ItemKey::Spec(_) | ItemKey::Secret(_) => false,
+            ItemKey::Task(_) | ItemKey::TaskTemplate(_) | ItemKey::Secret(_) => false,
             ItemKey::Network(_)
             | ItemKey::Endpoint(..)
             | ItemKey::Node(_)
@@ -421,7 +422,7 @@ mod tests {
             ],
             removed: vec![
                 ItemKey::Task(task),
-                ItemKey::Spec(SpecId { service, version: model::SpecVersion(2) }),
+                ItemKey::TaskTemplate(TaskTemplateId { service, version: model::SpecVersion(2) }),
                 ItemKey::Endpoint(network, task),
                 ItemKey::Port(53, Protocol::Udp),
                 ItemKey::Service(network, service),

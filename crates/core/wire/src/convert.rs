@@ -42,7 +42,7 @@ mod restart;
 mod routes;
 mod secret;
 mod service;
-mod spec;
 mod task;
+mod task_template;
 mod update;
 mod volume;

@@ -107,7 +107,7 @@ mod tests {
     use crate::samples;
 
     fn without_credentials(mut item: AssignmentItem) -> AssignmentItem {
-        if let AssignmentItem::Spec(spec) = &mut item {
+        if let AssignmentItem::TaskTemplate(spec) = &mut item {
             Arc::make_mut(spec).registry_auth = None;
         }
         item

@@ -79,8 +79,8 @@ fn cluster_id() -> impl Strategy<Value = ClusterId> {
     any::<u128>().prop_map(ClusterId::from_bits)
 }
 
-fn spec_id() -> impl Strategy<Value = SpecId> {
-    (service_id(), spec_version()).prop_map(|(service, version)| SpecId { service, version })
+fn template_id() -> impl Strategy<Value = TaskTemplateId> {
+    (service_id(), spec_version()).prop_map(|(service, version)| TaskTemplateId { service, version })
 }
 
 fn meta() -> impl Strategy<Value = Meta> {
@@ -119,10 +119,10 @@ fn generic() -> impl Strategy<Value = Vec<GenericResource>> {
     vec(one, 0..3)
 }
 
-fn spec() -> BoxedStrategy<Spec> {
+fn spec() -> BoxedStrategy<TaskTemplate> {
     let auth = maybe(text().prop_map(RegistryAuth));
-    (spec_id(), meta(), text(), labels(), task_spec(), endpoint_spec(), auth)
-        .prop_map(|(id, meta, service_name, service_labels, task, endpoint, registry_auth)| Spec {
+    (template_id(), meta(), text(), labels(), task_spec(), endpoint_spec(), auth)
+        .prop_map(|(id, meta, service_name, service_labels, task, endpoint, registry_auth)| TaskTemplate {
             id,
             meta,
             service_name,
@@ -280,7 +280,7 @@ fn key() -> impl Strategy<Value = Key> {
         cluster_id().prop_map(Key::Cluster),
         node_id().prop_map(Key::Node),
         service_id().prop_map(Key::Service),
-        spec_id().prop_map(Key::Spec),
+        template_id().prop_map(Key::TaskTemplate),
         task_id().prop_map(Key::Task),
         network_id().prop_map(Key::Network),
         secret_id().prop_map(Key::Secret),

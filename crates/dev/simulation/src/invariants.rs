@@ -139,7 +139,8 @@ impl AssignmentChecker {
         for item in items.values() {
             if let AssignmentItem::Task(task) = item {
                 assert_eq!(task.node, Some(node), "node {node} has the task {} of another node", task.id);
-                if let Some(AssignmentItem::Spec(spec)) = items.get(&ItemKey::Spec(task.spec_id()))
+                if let Some(AssignmentItem::TaskTemplate(spec)) =
+                    items.get(&ItemKey::TaskTemplate(task.template_id()))
                     && !has_ended(task.id)
                 {
                     used_secrets.extend(spec.task.container.secrets.iter().map(|mount| mount.id));

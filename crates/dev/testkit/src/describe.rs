@@ -1,6 +1,8 @@
 //! A readable diff of two views.
 
-use model::{GenericResource, Network, NetworkId, Node, NodeId, Service, ServiceId, Spec, Task, UpdateState};
+use model::{
+    GenericResource, Network, NetworkId, Node, NodeId, Service, ServiceId, Task, TaskTemplate, UpdateState,
+};
 use store::{Difference, Object, View, differences};
 
 use crate::notation::{name_from_id_bits, state_name, volume};
@@ -56,7 +58,7 @@ impl Names<'_> {
             Object::Cluster(_) => "cluster".into(),
             Object::Node(node) => format!("node {}", node_name(node)),
             Object::Service(service) => service.spec.name.clone(),
-            Object::Spec(spec) => spec_label(spec),
+            Object::TaskTemplate(spec) => spec_label(spec),
             Object::Task(task) => self.task_label(task),
             Object::Network(network) => format!("net {}", network.spec.name),
             Object::Secret(secret) => format!("{} {}", secret.kind, secret.spec.name),
@@ -159,7 +161,7 @@ fn network_line(network: &Network) -> String {
     format!("net {} {subnet} vni {}{attachments}", network.spec.name, network.vni.unwrap_or(0))
 }
 
-fn spec_label(spec: &Spec) -> String {
+fn spec_label(spec: &TaskTemplate) -> String {
     format!("{} v{}", spec.service_name, spec.id.version.0)
 }
 

@@ -478,11 +478,11 @@ fn task(text: &str, service: &Service, id: TaskId) -> Task {
 }
 
 /// Returns the spec of a service's tasks in a version. Versions differ in one environment variable.
-pub fn spec_at(service: &Service, version: SpecVersion) -> Spec {
+pub fn spec_at(service: &Service, version: SpecVersion) -> TaskTemplate {
     let mut task = service.spec.task.clone();
     task.container.env = vec![format!("VERSION={}", version.0)];
-    Spec {
-        id: SpecId { service: service.id, version },
+    TaskTemplate {
+        id: TaskTemplateId { service: service.id, version },
         meta: old_meta(),
         service_name: service.spec.name.clone(),
         service_labels: service.spec.labels.clone(),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Network, SpecId, StatusText, Task, TaskAddress, TaskState, Timestamp};
+use model::{Network, StatusText, Task, TaskAddress, TaskState, TaskTemplateId, Timestamp};
 use store::{Draft, TaskKey, View};
 
 use crate::address::AddressPools;
@@ -24,12 +24,12 @@ pub(crate) fn plan(
     let mut left = Vec::new();
     let new: Vec<&Arc<Task>> =
         view.pending_tasks().filter(|task| task.status.state == TaskState::New).collect();
-    for tasks in new.chunk_by(|a, b| a.spec_id() == b.spec_id()) {
+    for tasks in new.chunk_by(|a, b| a.template_id() == b.template_id()) {
         // The tasks of a removed service are about to be removed too.
         if view.service(tasks[0].service).is_none() {
             continue;
         }
-        let networks = networks(view, tasks[0].spec_id(), unallocated, waiting);
+        let networks = networks(view, tasks[0].template_id(), unallocated, waiting);
         for task in tasks {
             let addresses = networks
                 .as_ref()
@@ -66,7 +66,7 @@ pub(crate) fn write_reasons(
     tasks: Vec<Arc<Task>>,
 ) {
     for mut task in tasks {
-        let networks = networks(draft.view(), task.spec_id(), unallocated, waiting);
+        let networks = networks(draft.view(), task.template_id(), unallocated, waiting);
         if let Err(reason) =
             networks.and_then(|networks| allocate_addresses(draft.view(), &networks, address_pools))
             && task.status.err != *reason
@@ -80,7 +80,7 @@ pub(crate) fn write_reasons(
 /// Returns the networks on which the tasks of a spec need an address, or the reason why one is not ready.
 fn networks(
     view: &View,
-    spec: SpecId,
+    spec: TaskTemplateId,
     unallocated: &UnallocatedNetworks,
     waiting: &WaitingServices,
 ) -> Result<Vec<Arc<Network>>, String> {

@@ -19,7 +19,7 @@ pub(crate) fn check(scope: Scope<'_>, change: &Change) -> Result<(), Denied> {
     check_owner(scope, object)?;
     match object {
         Object::Service(new) => service::check_service(scope, new),
-        Object::Spec(template) => service::check_template(scope, template),
+        Object::TaskTemplate(template) => service::check_template(scope, template),
         Object::Network(new) => network::check_new(scope, &new.spec),
         Object::Secret(secret) if current.is_none() => check_new_secret(scope, secret),
         Object::Secret(_) => Ok(()),
@@ -37,7 +37,7 @@ pub(crate) fn check_owner(scope: Scope<'_>, object: &Object) -> Result<(), Denie
     match object {
         Object::Service(service) => scope.check_labels(&service.spec.labels),
         // A template keeps the labels that its service had at first.
-        Object::Spec(template) => match scope.view.service(template.id.service) {
+        Object::TaskTemplate(template) => match scope.view.service(template.id.service) {
             Some(service) => scope.check_labels(&service.spec.labels),
             None => scope.check_labels(&template.service_labels),
         },

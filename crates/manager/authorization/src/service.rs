@@ -2,7 +2,7 @@
 
 use model::{
     DEPENDS_ON_LABEL, DRAIN_TIMEOUT_LABEL, FENCING_TIMEOUT_LABEL, Labels, STACK_LABEL, Service, ServiceSpec,
-    Spec, Task, TaskSpec, VOLUMES_LABEL,
+    Task, TaskSpec, TaskTemplate, VOLUMES_LABEL,
 };
 use route::LabelFormat;
 
@@ -54,8 +54,8 @@ pub(crate) fn check_service(scope: Scope<'_>, service: &Service) -> Result<(), D
 }
 
 /// Checks a task template. It is a copy of a part of its service, which is written and checked with it.
-pub(crate) fn check_template(scope: Scope<'_>, template: &Spec) -> Result<(), Denied> {
-    let Spec { id: _, meta: _, service_name: _, service_labels, task, endpoint: _, registry_auth: _ } =
+pub(crate) fn check_template(scope: Scope<'_>, template: &TaskTemplate) -> Result<(), Denied> {
+    let TaskTemplate { id: _, meta: _, service_name: _, service_labels, task, endpoint: _, registry_auth: _ } =
         template;
     if scope.view.spec(template.id).is_none() {
         scope.check_labels(service_labels)?;
@@ -65,7 +65,7 @@ pub(crate) fn check_template(scope: Scope<'_>, template: &Spec) -> Result<(), De
 
 /// Refuses the tasks of other stacks, and those to which an administrator has given access to their node.
 pub(crate) fn check_access(scope: Scope<'_>, task: &Task) -> Result<(), Denied> {
-    let Some(template) = scope.view.spec(task.spec_id()) else {
+    let Some(template) = scope.view.spec(task.template_id()) else {
         return refuse("concerns a container outside of all services");
     };
     scope.check_labels(&template.service_labels)?;

@@ -146,7 +146,7 @@ fn the_network_of_the_host_is_refused_also_for_access_to_a_task() {
 
     service.spec.task.networks[0].target = PredefinedNetwork::Host.id().to_string();
     let template =
-        model::Spec { task: service.spec.task.clone(), ..(**view.specs().next().unwrap()).clone() };
+        model::TaskTemplate { task: service.spec.task.clone(), ..(**view.specs().next().unwrap()).clone() };
     put(&mut view, template);
 
     check(&view, service, "network of the host");

@@ -35,7 +35,7 @@ pub fn changes(before: &View, after: &View, time: i64) -> WatchEvent {
             Object::Service(service) => event.services.push(service_entry(service)),
             Object::Task(task) => event.tasks.push(task_entry(task)),
             Object::Cluster(_)
-            | Object::Spec(_)
+            | Object::TaskTemplate(_)
             | Object::Network(_)
             | Object::Secret(_)
             | Object::ManifestReference(_)
@@ -53,7 +53,7 @@ fn id(object: &Object) -> Option<String> {
         Object::Service(service) => Some(service.id.to_string()),
         Object::Task(task) => Some(task.id.to_string()),
         Object::Cluster(_)
-        | Object::Spec(_)
+        | Object::TaskTemplate(_)
         | Object::Network(_)
         | Object::Secret(_)
         | Object::ManifestReference(_)

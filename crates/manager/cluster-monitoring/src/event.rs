@@ -31,7 +31,7 @@ pub(crate) fn event(difference: &Difference, now: Timestamp) -> Option<json::Eve
             (secret.kind.as_str(), secret.id.to_string(), [name].into())
         }
         Object::Task(_)
-        | Object::Spec(_)
+        | Object::TaskTemplate(_)
         | Object::Cluster(_)
         | Object::ManifestReference(_)
         | Object::Certificate(_)

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use allocator::AllocationError;
 use authorization::Operation;
 use model::{
-    EndpointSpec, Meta, Network, NetworkId, NetworkSpec, Service, ServiceSpec, SpecId, TaskSpec, UpdateState,
+    EndpointSpec, Meta, Network, NetworkId, NetworkSpec, Service, ServiceSpec, TaskSpec, TaskTemplateId,
+    UpdateState,
 };
 use store::{Change, Key, View};
 
@@ -171,12 +172,12 @@ fn uses_network(task: &TaskSpec, endpoint: &EndpointSpec, network: &Network) -> 
 /// Returns the name of an active task that uses the network. Tasks of removed services are ignored.
 fn find_task_on(view: &View, network: &Network) -> Option<String> {
     let specs = view.specs().filter(|spec| uses_network(&spec.task, &spec.endpoint, network));
-    let specs: BTreeSet<SpecId> = specs.map(|spec| spec.id).collect();
+    let specs: BTreeSet<TaskTemplateId> = specs.map(|spec| spec.id).collect();
     let services: BTreeSet<_> = specs.iter().map(|spec| spec.service).collect();
     let services = services.into_iter().filter_map(|service| view.service(service));
     services.into_iter().find_map(|service| {
         let mut tasks = view.tasks_of_service(service.id);
-        let task = tasks.find(|task| task.is_live() && specs.contains(&task.spec_id()))?;
+        let task = tasks.find(|task| task.is_live() && specs.contains(&task.template_id()))?;
         Some(format!("{}.{}.{}", service.spec.name, task.slot, task.id))
     })
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use authorization::Operation;
 use image_reference::Reference;
 use model::{
-    Endpoint, Meta, Mode, Service, ServiceId, ServiceSpec, Spec, SpecVersion, TaskSpec, UpdateState,
+    Endpoint, Meta, Mode, Service, ServiceId, ServiceSpec, SpecVersion, TaskSpec, TaskTemplate, UpdateState,
     UpdateStatus, Version,
 };
 use route::LabelFormat;
@@ -176,7 +176,7 @@ impl Control {
             let template = self.template(view, &next);
             next.spec_version_max = SpecVersion(service.spec_version_max.0 + 1);
             next.spec_version = next.spec_version_max;
-            changes.push(Change::Put(Spec { id: next.spec_id(), ..template }.into()));
+            changes.push(Change::Put(TaskTemplate { id: next.template_id(), ..template }.into()));
         } else {
             next.spec_version = rollback_version.unwrap_or(service.spec_version);
             changes.extend(self.refresh_template(view, &next));
@@ -194,14 +194,14 @@ impl Control {
 
     /// Returns the task template of a service. Values that the user did not set come from the cluster's defaults and
     /// from the previous version.
-    fn template(&self, view: &View, service: &Service) -> Spec {
+    fn template(&self, view: &View, service: &Service) -> TaskTemplate {
         let mut task = service.spec.task.clone();
         if task.log_driver.is_none() {
             task.log_driver = view.cluster().and_then(|cluster| cluster.spec.log_driver.clone());
         }
         // The credentials may be another user's, and nodes before format version 4 send them
         // to the registry of each image.
-        let may_reuse = |previous: &&Arc<Spec>| {
+        let may_reuse = |previous: &&Arc<TaskTemplate>| {
             registry_of(&task.container.image) == registry_of(&previous.task.container.image)
                 && registries(&task).is_subset(&registries(&previous.task))
                 || self
@@ -209,10 +209,10 @@ impl Control {
                     .authorize(view, Operation::Administer("sends credentials to another registry"))
                     .is_ok()
         };
-        let previous = view.spec(service.spec_id()).filter(may_reuse);
+        let previous = view.spec(service.template_id()).filter(may_reuse);
         let previous_auth = previous.and_then(|spec| spec.registry_auth.clone());
-        Spec {
-            id: service.spec_id(),
+        TaskTemplate {
+            id: service.template_id(),
             meta: Meta::default(),
             service_name: service.spec.name.clone(),
             service_labels: service.spec.labels.clone(),
@@ -225,8 +225,8 @@ impl Control {
     /// Updates the fields of a template that do not affect running tasks: the placement, and the credentials for
     /// future tasks.
     fn refresh_template(&self, view: &View, service: &Service) -> Option<Change> {
-        let current = view.spec(service.spec_id())?;
-        let mut renewed = Spec::clone(current);
+        let current = view.spec(service.template_id())?;
+        let mut renewed = TaskTemplate::clone(current);
         renewed.task.placement.clone_from(&service.spec.task.placement);
         renewed.registry_auth = self.registry_auth.clone().or(renewed.registry_auth);
         (renewed != **current).then(|| Change::Put(renewed.into()))

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use image_reference::{Digest, Reference, RepositoryName};
-use model::{ManifestReference, ManifestReferenceId, ManifestReferenceKind, SpecId, Version};
+use model::{ManifestReference, ManifestReferenceId, ManifestReferenceKind, TaskTemplateId, Version};
 use store::{Change, Key, View};
 
 /// Returns the images of services, of their previous specs, and of tasks that have not ended.
 pub(crate) fn names(view: &View) -> BTreeSet<&str> {
     let unfinished = view.tasks().filter(|task| !task.status.state.is_terminal());
-    let specs: BTreeSet<SpecId> = unfinished.map(|task| task.spec_id()).collect();
+    let specs: BTreeSet<TaskTemplateId> = unfinished.map(|task| task.template_id()).collect();
     let of_tasks = specs.into_iter().filter_map(|id| view.spec(id)).flat_map(|spec| spec.task.images());
     view.services().flat_map(|service| service.images()).chain(of_tasks).collect()
 }

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::{
     Attachment, EndpointMode, ForwardingMode, NetworkId, NodeId, NodeState, PortTimeouts, Protocol,
-    PublishMode, SecretId, ServiceId, Spec, SpecId, Task, TaskId, TaskState,
+    PublishMode, SecretId, ServiceId, Task, TaskId, TaskState, TaskTemplate, TaskTemplateId,
 };
 use placeholder::{Placeholders, TaskContext};
 use store::{Difference, Object, View};
@@ -40,7 +40,7 @@ pub fn complete(input: AssignmentInput<'_>, node: NodeId) -> AssignmentItems {
     let mut keys = BTreeSet::new();
     for task in input.view.tasks_on_node(node) {
         keys.insert(ItemKey::Task(task.id));
-        keys.insert(ItemKey::Spec(task.spec_id()));
+        keys.insert(ItemKey::TaskTemplate(task.template_id()));
         keys.extend(secret_keys(input.view, task));
     }
     keys.extend(node_view.joined_networks().iter().map(|network| ItemKey::Network(*network)));
@@ -141,14 +141,14 @@ impl ChangedItems {
                 Object::Task(task) => {
                     self.may_change_networks |= task.node == Some(self.node);
                     keys.insert(ItemKey::Task(task.id));
-                    keys.insert(ItemKey::Spec(task.spec_id()));
+                    keys.insert(ItemKey::TaskTemplate(task.template_id()));
                     keys.extend(endpoint_keys(task));
                     if task.node == Some(self.node) {
                         keys.extend([before, after].into_iter().flat_map(|view| secret_keys(view, task)));
                     }
                 }
-                Object::Spec(spec) => {
-                    keys.insert(ItemKey::Spec(spec.id));
+                Object::TaskTemplate(spec) => {
+                    keys.insert(ItemKey::TaskTemplate(spec.id));
                 }
                 Object::Node(node) => {
                     keys.insert(ItemKey::Node(node.id));
@@ -237,7 +237,7 @@ struct NodeView<'a> {
     input: AssignmentInput<'a>,
     node: NodeId,
     joined_networks: OnceCell<BTreeSet<NetworkId>>,
-    specs: OnceCell<BTreeSet<SpecId>>,
+    specs: OnceCell<BTreeSet<TaskTemplateId>>,
     secrets: OnceCell<BTreeSet<SecretId>>,
     ports: OnceCell<BTreeMap<(u16, Protocol), AssignedPort>>,
 }
@@ -261,9 +261,10 @@ impl<'a> NodeView<'a> {
             ItemKey::Task(id) => {
                 view.task(id).filter(|task| is_assigned(task, self.node)).cloned().map(AssignmentItem::Task)
             }
-            ItemKey::Spec(id) => {
-                self.specs().contains(&id).then(|| view.spec(id).cloned().map(AssignmentItem::Spec))?
-            }
+            ItemKey::TaskTemplate(id) => self
+                .specs()
+                .contains(&id)
+                .then(|| view.spec(id).cloned().map(AssignmentItem::TaskTemplate))?,
             ItemKey::Network(id) => self.network(id),
             ItemKey::Endpoint(network, task) => self.endpoint(network, task),
             ItemKey::Node(id) => view.node(id).map(|node| {
@@ -361,7 +362,7 @@ impl<'a> NodeView<'a> {
         if !is_assigned_and_live || !self.participates_in(on) {
             return None;
         }
-        let spec = view.spec(task.spec_id()).filter(|_| !on.spec.ingress);
+        let spec = view.spec(task.template_id()).filter(|_| !on.spec.ingress);
         let serving = self.is_live(host)
             && task.status.state == TaskState::Running
             && task.desired_state <= TaskState::Complete;
@@ -388,7 +389,7 @@ impl<'a> NodeView<'a> {
 
     /// Returns the host name that a service gives to a task's container; empty if its placeholders cannot be
     /// expanded.
-    fn hostname(&self, task: &Task, spec: &Spec, host: NodeId) -> String {
+    fn hostname(&self, task: &Task, spec: &TaskTemplate, host: NodeId) -> String {
         let hostname = &spec.task.container.hostname;
         let description = self.input.view.node(host).and_then(|node| node.description.as_deref());
         let Some(description) = description.filter(|_| hostname.contains("{{")) else {
@@ -407,11 +408,11 @@ impl<'a> NodeView<'a> {
         self.joined_networks.get_or_init(|| networks_of(self.input.view, self.node))
     }
 
-    fn specs(&self) -> &BTreeSet<SpecId> {
+    fn specs(&self) -> &BTreeSet<TaskTemplateId> {
         self.specs.get_or_init(|| {
             let own_tasks =
                 self.input.view.tasks_on_node(self.node).filter(|task| is_assigned(task, self.node));
-            own_tasks.map(|task| task.spec_id()).collect()
+            own_tasks.map(|task| task.template_id()).collect()
         })
     }
 
@@ -474,7 +475,7 @@ fn networks_of(view: &View, node: NodeId) -> BTreeSet<NetworkId> {
 }
 
 fn secrets_of<'a>(view: &'a View, task: &Task) -> impl Iterator<Item = SecretId> + use<'a> {
-    let spec = view.spec(task.spec_id());
+    let spec = view.spec(task.template_id());
     spec.into_iter().flat_map(|spec| spec.task.container.secrets.iter().map(|reference| reference.id))
 }
 

@@ -1,6 +1,6 @@
 //! Reasons why tasks are not in their desired state.
 
-use model::{NodeId, SpecId, Timestamp};
+use model::{NodeId, TaskTemplateId, Timestamp};
 use store::View;
 
 /// A reason why some tasks, or a whole service, are not in their desired state.
@@ -31,7 +31,7 @@ pub struct NodeFinding {
 }
 
 /// Returns the nodes that refuse a task of a spec in a slot.
-pub(crate) fn refusals(view: &View, spec: SpecId, slot: u32, now: Timestamp) -> Vec<NodeFinding> {
+pub(crate) fn refusals(view: &View, spec: TaskTemplateId, slot: u32, now: Timestamp) -> Vec<NodeFinding> {
     let found = |scheduler::NodeRefusal { node, reason, help }| {
         let name = view.node(node).map(|node| node.name()).unwrap_or_default();
         NodeFinding { node, name, reason, help }

@@ -33,7 +33,7 @@ pub(crate) fn finding(view: &View, service: &Service, now: Timestamp) -> Option<
         reason: "no node is available and fulfils its constraints; tasks start as soon as one does"
             .to_owned(),
         help: String::new(),
-        nodes: finding::refusals(view, service.spec_id(), 0, now),
+        nodes: finding::refusals(view, service.template_id(), 0, now),
     })
 }
 

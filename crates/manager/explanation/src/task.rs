@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Mode, NodeState, Service, SpecId, Task, TaskId, TaskState, Timestamp};
+use model::{Mode, NodeState, Service, Task, TaskId, TaskState, TaskTemplateId, Timestamp};
 use store::View;
 
 use crate::{Finding, NodeFinding, finding, waiting};
@@ -25,7 +25,7 @@ pub(crate) struct TaskInspector<'a> {
     delayed_starts: BTreeMap<TaskId, Timestamp>,
     /// A cache of the nodes' reasons by spec and slot, since hundreds of tasks may wait for the same one. The slot is
     /// 0 unless volumes depend on it.
-    refusals: RefCell<BTreeMap<(SpecId, u32), Vec<NodeFinding>>>,
+    refusals: RefCell<BTreeMap<(TaskTemplateId, u32), Vec<NodeFinding>>>,
 }
 
 impl<'a> TaskInspector<'a> {
@@ -122,8 +122,8 @@ impl<'a> TaskInspector<'a> {
         let mut refusals_by_spec = self.refusals.borrow_mut();
         let slot = if self.service.spec.binds_volumes() { task.slot } else { 0 };
         let refusals = refusals_by_spec
-            .entry((task.spec_id(), slot))
-            .or_insert_with(|| finding::refusals(self.view, task.spec_id(), slot, self.now));
+            .entry((task.template_id(), slot))
+            .or_insert_with(|| finding::refusals(self.view, task.template_id(), slot, self.now));
         // A task of a global service can only run on its own node.
         refusals.iter().filter(|refusal| task.node.is_none_or(|node| node == refusal.node)).cloned().collect()
     }

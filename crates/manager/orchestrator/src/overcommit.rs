@@ -27,7 +27,7 @@ fn excess_tasks(view: &View, node: &Node) -> Vec<TaskId> {
     let mut tasks: Vec<(&Task, &Reservations)> = view
         .tasks_on_node(node.id)
         .filter(|task| task.is_live() && task.status.state >= TaskState::Assigned)
-        .filter_map(|task| Some((&**task, view.spec(task.spec_id())?.task.reservations()?)))
+        .filter_map(|task| Some((&**task, view.spec(task.template_id())?.task.reservations()?)))
         .collect();
     tasks.sort_by_key(|(task, _)| (task.meta.created_at, task.id));
     let mut reserved = ReservedResources::default();

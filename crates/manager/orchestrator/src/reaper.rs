@@ -39,13 +39,13 @@ pub(crate) fn plan(draft: &mut Draft, id: ServiceId, scope: Scope<'_>, now: Time
         draft.delete(task);
     }
     for version in unused {
-        draft.delete(model::SpecId { service: id, version });
+        draft.delete(model::TaskTemplateId { service: id, version });
     }
 }
 
 /// Returns the time until which a task with fencing may run on a node that cannot report it. The scheduler waits for it.
 fn retention_end(view: &View, task: &Task) -> Option<Timestamp> {
-    let spec = view.spec(task.spec_id()).filter(|_| task.may_be_running())?;
+    let spec = view.spec(task.template_id()).filter(|_| task.may_be_running())?;
     Some(task.meta.updated_at.plus(model::fencing_delay(spec)?))
 }
 

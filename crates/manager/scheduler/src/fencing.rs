@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::{ServiceId, Spec, Task, TaskState, Timestamp, fencing_delay, fencing_timeout};
+use model::{ServiceId, Task, TaskState, TaskTemplate, Timestamp, fencing_delay, fencing_timeout};
 use store::{Draft, View};
 
 /// A task that has to stop and may still run.
@@ -38,7 +38,7 @@ pub(crate) fn last_of_slot(predecessors: &[Predecessor], slot: u32) -> Option<&P
 pub(crate) fn predecessors(
     draft: &Draft,
     fenced: &FencedServices<'_>,
-    spec: &Spec,
+    spec: &TaskTemplate,
     now: Timestamp,
 ) -> Vec<Predecessor> {
     let view = draft.view();
@@ -57,7 +57,7 @@ pub(crate) fn predecessors(
         // A change in this pass gets its time when it is proposed.
         let is_stored = draft.base().task(task.id).is_some_and(|stored| stored.desired_state.is_stop());
         let ordered_at = if is_stored { task.meta.updated_at } else { now };
-        match view.spec(task.spec_id()).and_then(|spec| fencing_delay(spec)) {
+        match view.spec(task.template_id()).and_then(|spec| fencing_delay(spec)) {
             Some(delay) => Some((task, Some(ordered_at.plus(delay)))),
             None => (is_fenced && task.status.state != TaskState::Orphaned).then_some((task, None)),
         }
@@ -73,10 +73,10 @@ pub(crate) fn predecessors(
         .collect()
 }
 
-fn reason(view: &View, spec: &Spec, task: &Task) -> String {
+fn reason(view: &View, spec: &TaskTemplate, task: &Task) -> String {
     let node = task.node.and_then(|node| view.node(node));
     let node = node.map_or_else(|| "a removed node".to_owned(), |node| node.name());
-    let limit = match view.spec(task.spec_id()).and_then(|spec| fencing_delay(spec)) {
+    let limit = match view.spec(task.template_id()).and_then(|spec| fencing_delay(spec)) {
         Some(delay) => format!("or is fenced after {} s", delay.as_secs()),
         None => "which was started without fencing".to_owned(),
     };

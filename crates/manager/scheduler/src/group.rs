@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use model::{Mount, NodeId, Spec, Task, Timestamp};
+use model::{Mount, NodeId, Task, TaskTemplate, Timestamp};
 use store::View;
 
 use crate::candidate::Candidate;
@@ -26,7 +26,7 @@ pub(crate) struct TaskGroup {
 impl TaskGroup {
     pub(crate) fn new(
         view: &View,
-        spec: &Arc<Spec>,
+        spec: &Arc<TaskTemplate>,
         volumes: Vec<VolumeRequirement>,
         now: Timestamp,
     ) -> Self {
@@ -159,7 +159,7 @@ impl TaskGroup {
 /// Splits tasks of one spec into those that have the same requirements of volumes.
 pub(crate) fn group_by_volumes<'a>(
     bindings: &Bindings<'_>,
-    spec: &Spec,
+    spec: &TaskTemplate,
     tasks: &[&'a Arc<Task>],
 ) -> BTreeMap<Vec<VolumeRequirement>, Vec<&'a Arc<Task>>> {
     if !spec.task.container.mounts.iter().any(Mount::is_local_volume) {

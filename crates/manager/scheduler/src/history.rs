@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::{NodeId, SpecId, Task, TaskState, Timestamp};
+use model::{NodeId, Task, TaskState, TaskTemplateId, Timestamp};
 use store::View;
 
 /// The time for which a failure affects the ranking of its node, as in Swarm.
@@ -26,7 +26,7 @@ pub(crate) struct ServiceHistory(Vec<(NodeId, NodeHistory)>);
 
 impl ServiceHistory {
     /// Collects the nodes with tasks of the spec's service, or with failures of this version.
-    pub(crate) fn new(view: &View, spec: SpecId, now: Timestamp) -> Self {
+    pub(crate) fn new(view: &View, spec: TaskTemplateId, now: Timestamp) -> Self {
         let mut failures: BTreeMap<NodeId, u32> = BTreeMap::new();
         let window_start = now.0.saturating_sub_unsigned(FAILURE_WINDOW.as_nanos() as u64);
         for node in view.failures(spec, Timestamp(window_start)).filter_map(|task| task.node) {

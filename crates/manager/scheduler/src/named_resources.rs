@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{GenericResource, NodeId, Spec};
+use model::{GenericResource, NodeId, TaskTemplate};
 use store::View;
 
 use crate::history;
@@ -19,7 +19,7 @@ pub(crate) struct NamedResources {
 impl NamedResources {
     /// Assigns the generic resources that a spec reserves to a task on a node: named resources if the node has such,
     /// or else a number.
-    pub(crate) fn assign(&mut self, view: &View, node: NodeId, spec: &Spec) -> Vec<GenericResource> {
+    pub(crate) fn assign(&mut self, view: &View, node: NodeId, spec: &TaskTemplate) -> Vec<GenericResource> {
         let reserved =
             spec.task.reservations().map(|reservations| reservations.generic.as_slice()).unwrap_or_default();
         if reserved.is_empty() {

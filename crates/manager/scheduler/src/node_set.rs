@@ -6,7 +6,7 @@ use std::ops::Bound;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use model::{NodeId, ServiceId, SpecId, Task};
+use model::{NodeId, ServiceId, Task, TaskTemplateId};
 use store::View;
 
 use crate::candidate::{Candidate, ResourceUsage};
@@ -32,7 +32,7 @@ pub(crate) struct NodeSet<'a> {
     history: Rc<ServiceHistory>,
     /// The number of tasks assigned in this pass, by service and node.
     assigned: BTreeMap<(ServiceId, NodeId), u32>,
-    requirements: BTreeMap<SpecId, ResourceRequest>,
+    requirements: BTreeMap<TaskTemplateId, ResourceRequest>,
     /// Selects the tasks whose resources are in use.
     uses_resources: fn(&Task) -> bool,
 }
@@ -185,7 +185,7 @@ impl<'a> NodeSet<'a> {
         let mut uses = ResourceUsage::default();
         for task in self.view.tasks_on_node(self.candidates[index].id) {
             if (self.uses_resources)(task) {
-                uses.add(requirements_of(&mut self.requirements, self.view, task.spec_id()));
+                uses.add(requirements_of(&mut self.requirements, self.view, task.template_id()));
                 uses.add_names(&task.generic);
             }
         }
@@ -218,9 +218,9 @@ impl<'a> NodeSet<'a> {
 }
 
 fn requirements_of<'n>(
-    requirements: &'n mut BTreeMap<SpecId, ResourceRequest>,
+    requirements: &'n mut BTreeMap<TaskTemplateId, ResourceRequest>,
     view: &View,
-    id: SpecId,
+    id: TaskTemplateId,
 ) -> &'n ResourceRequest {
     requirements
         .entry(id)

@@ -4,7 +4,9 @@ use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{GenericResource, Mount, NodeId, Spec, StatusText, Task, TaskState, TaskVolume, Timestamp};
+use model::{
+    GenericResource, Mount, NodeId, StatusText, Task, TaskState, TaskTemplate, TaskVolume, Timestamp,
+};
 use store::{Draft, Feature, TaskKey, Touched, View};
 
 use crate::disk_pressure::Replacements;
@@ -74,9 +76,9 @@ pub(crate) fn schedule(draft: &mut Draft, now: Timestamp) {
 fn group_by_spec<'v, 't>(
     view: &'v View,
     tasks: &'t [&'v Arc<Task>],
-) -> Vec<(&'v Arc<Spec>, &'t [&'v Arc<Task>])> {
-    let chunks = tasks.chunk_by(|a, b| a.spec_id() == b.spec_id());
-    let groups = chunks.filter_map(|tasks| Some((view.spec(tasks[0].spec_id())?, tasks)));
+) -> Vec<(&'v Arc<TaskTemplate>, &'t [&'v Arc<Task>])> {
+    let chunks = tasks.chunk_by(|a, b| a.template_id() == b.template_id());
+    let groups = chunks.filter_map(|tasks| Some((view.spec(tasks[0].template_id())?, tasks)));
     let mut groups: Vec<_> = groups.filter(|(spec, _)| !must_wait(view, spec)).collect();
     groups.sort_by_key(|(spec, _)| spec.meta.version);
     groups
@@ -84,7 +86,7 @@ fn group_by_spec<'v, 't>(
 
 /// Returns `true` if the tasks must not be scheduled yet: their service waits for dependencies, and its reservations
 /// could prevent these from running.
-fn must_wait(view: &View, spec: &Spec) -> bool {
+fn must_wait(view: &View, spec: &TaskTemplate) -> bool {
     spec.task.reservations().is_some()
         && view.service(spec.id.service).is_some_and(|service| service.is_awaiting_dependencies)
 }
@@ -119,7 +121,7 @@ impl<'a> Pass<'a> {
         }
     }
 
-    fn schedule_spec(&mut self, spec: &Arc<Spec>, tasks: &[&'a Arc<Task>]) {
+    fn schedule_spec(&mut self, spec: &Arc<TaskTemplate>, tasks: &[&'a Arc<Task>]) {
         let service = self.view.service(spec.id.service);
         // Tasks are placed one by one if they have to share the copy of the first, or must not take the place of another.
         let has_limit = spec.task.placement.as_ref().is_some_and(|placement| placement.max_replicas > 1)
@@ -133,7 +135,7 @@ impl<'a> Pass<'a> {
         }
     }
 
-    fn schedule_group(&mut self, group: TaskGroup, spec: &Arc<Spec>, tasks: &[&'a Arc<Task>]) {
+    fn schedule_group(&mut self, group: TaskGroup, spec: &Arc<TaskTemplate>, tasks: &[&'a Arc<Task>]) {
         let (mut preassigned, tasks): (Vec<_>, Vec<_>) = tasks.iter().partition(|task| task.node.is_some());
         if let Some((tolerant, replacements)) = self.take_replacements(&group, spec, &mut preassigned) {
             self.confirm(&tolerant, spec, &replacements);
@@ -152,7 +154,7 @@ impl<'a> Pass<'a> {
     fn take_replacements(
         &self,
         group: &TaskGroup,
-        spec: &Arc<Spec>,
+        spec: &Arc<TaskTemplate>,
         tasks: &mut Vec<&'a Arc<Task>>,
     ) -> Option<(TaskGroup, Vec<&'a Arc<Task>>)> {
         if tasks.is_empty() {
@@ -170,7 +172,12 @@ impl<'a> Pass<'a> {
     }
 
     /// Assigns nodes to as many tasks as possible, and returns the others.
-    fn assign(&mut self, group: &TaskGroup, spec: &Spec, tasks: Vec<&'a Arc<Task>>) -> Vec<&'a Arc<Task>> {
+    fn assign(
+        &mut self,
+        group: &TaskGroup,
+        spec: &TaskTemplate,
+        tasks: Vec<&'a Arc<Task>>,
+    ) -> Vec<&'a Arc<Task>> {
         let nodes = group.assign_nodes(&mut self.node_set, tasks.len());
         let unassigned = tasks[nodes.len()..].to_vec();
         let has_volumes = spec.task.container.mounts.iter().any(Mount::is_local_volume);
@@ -185,7 +192,7 @@ impl<'a> Pass<'a> {
     }
 
     /// Checks whether the preassigned nodes of global services accept their tasks.
-    fn confirm(&mut self, group: &TaskGroup, spec: &Spec, tasks: &[&'a Arc<Task>]) {
+    fn confirm(&mut self, group: &TaskGroup, spec: &TaskTemplate, tasks: &[&'a Arc<Task>]) {
         if tasks.is_empty() {
             return;
         }
@@ -205,7 +212,7 @@ impl<'a> Pass<'a> {
     }
 
     /// Updates the bindings for the placement of a task, and returns its bound volumes.
-    fn bind(&mut self, group: &TaskGroup, spec: &Spec, task: &Task, node: NodeId) -> Vec<TaskVolume> {
+    fn bind(&mut self, group: &TaskGroup, spec: &TaskTemplate, task: &Task, node: NodeId) -> Vec<TaskVolume> {
         let Some(service) = self.view.service(task.service) else { return Vec::new() };
         let replica = Replica::of(service, task.slot);
         if model::has_volumes_per_node(&service.spec.labels) {

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::{NodeId, Spec, Task, TaskId, TaskState, Timestamp, UpdateState};
+use model::{NodeId, Task, TaskId, TaskState, TaskTemplate, Timestamp, UpdateState};
 use store::{TaskKey, View};
 
 use crate::candidate::{Candidate, ResourceUsage};
@@ -24,8 +24,8 @@ pub(crate) fn victims(view: &View, now: Timestamp) -> Vec<TaskKey> {
     let pending: Vec<&Arc<Task>> =
         view.pending_tasks().filter(|task| task.status.state == TaskState::Pending).collect();
     let mut victims = Vec::new();
-    for tasks in pending.chunk_by(|a, b| a.spec_id() == b.spec_id()) {
-        let Some(spec) = view.spec(tasks[0].spec_id()).filter(|spec| may_preempt(view, spec)) else {
+    for tasks in pending.chunk_by(|a, b| a.template_id() == b.template_id()) {
+        let Some(spec) = view.spec(tasks[0].template_id()).filter(|spec| may_preempt(view, spec)) else {
             continue;
         };
         for (volumes, tasks) in group_by_volumes(&Bindings::new(view), spec, tasks) {
@@ -41,11 +41,11 @@ pub(crate) fn victims(view: &View, now: Timestamp) -> Vec<TaskKey> {
 }
 
 /// Returns `true` if other tasks can be in the way of this spec's tasks, and its update has not failed.
-fn may_preempt(view: &View, spec: &Spec) -> bool {
+fn may_preempt(view: &View, spec: &TaskTemplate) -> bool {
     let Some(service) = view.service(spec.id.service) else { return false };
     let state = service.update_status.as_ref().map(|status| status.state);
     let has_limit = spec.task.placement.as_ref().is_some_and(|placement| placement.max_replicas > 0);
-    service.spec_id() == spec.id
+    service.template_id() == spec.id
         && service.spec_version_max.0 > 1
         && !matches!(state, Some(UpdateState::Paused | UpdateState::RollbackPaused))
         && (has_limit || !ResourceRequest::of(spec).is_empty())
@@ -70,7 +70,7 @@ fn predecessor<'a>(view: &'a View, task: &Task) -> Option<&'a Arc<Task>> {
 
 fn victims_of_group(
     view: &View,
-    spec: &Arc<Spec>,
+    spec: &Arc<TaskTemplate>,
     group: &TaskGroup,
     mut replacements: Vec<Replacement<'_>>,
 ) -> Vec<TaskKey> {
@@ -96,7 +96,7 @@ fn victims_of_group(
 /// The nodes as they will be once stopping and preempted tasks have ended.
 struct PreemptionSimulation<'a> {
     view: &'a View,
-    spec: &'a Spec,
+    spec: &'a TaskTemplate,
     preempted: BTreeSet<TaskId>,
     /// The number of pending tasks of the spec that each node will get.
     assigned: BTreeMap<NodeId, u32>,
@@ -112,7 +112,7 @@ impl PreemptionSimulation<'_> {
         };
         for task in self.view.tasks_on_node(node.id).filter(stays) {
             usage.add(
-                &self.view.spec(task.spec_id()).map(|spec| ResourceRequest::of(spec)).unwrap_or_default(),
+                &self.view.spec(task.template_id()).map(|spec| ResourceRequest::of(spec)).unwrap_or_default(),
             );
             service_tasks += u32::from(task.service == old.service);
         }

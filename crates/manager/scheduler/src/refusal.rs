@@ -1,6 +1,6 @@
 //! Reasons why nodes refuse tasks of a service.
 
-use model::{NodeId, SpecId, Timestamp};
+use model::{NodeId, TaskTemplateId, Timestamp};
 use store::View;
 
 use crate::group::TaskGroup;
@@ -19,7 +19,7 @@ pub struct NodeRefusal {
 
 /// Returns the nodes that refuse a task of this spec in this slot, ordered by id. The reason comes from the first filter that
 /// refuses a node.
-pub fn refusals(view: &View, spec: SpecId, slot: u32, now: Timestamp) -> Vec<NodeRefusal> {
+pub fn refusals(view: &View, spec: TaskTemplateId, slot: u32, now: Timestamp) -> Vec<NodeRefusal> {
     let Some(spec) = view.spec(spec) else { return Vec::new() };
     let volumes = volume::requirements(&Bindings::new(view), spec, slot);
     let mut refusals = TaskGroup::new(view, spec, volumes, now).refusals(view, &mut NodeSet::new(view));

@@ -1,6 +1,8 @@
 //! The requirements of a spec on its nodes.
 
-use model::{Constraint, MountKind, Operator, Platform, Protocol, Reservations, ServiceId, Spec, TaskSpec};
+use model::{
+    Constraint, MountKind, Operator, Platform, Protocol, Reservations, ServiceId, TaskSpec, TaskTemplate,
+};
 
 use crate::volume::VolumeRequirement;
 
@@ -43,7 +45,7 @@ pub(crate) struct SchedulingRequest {
 
 impl SchedulingRequest {
     /// Returns the requirements of the spec's tasks that have these volumes.
-    pub(crate) fn new(spec: &Spec, volumes: Vec<VolumeRequirement>) -> Self {
+    pub(crate) fn new(spec: &TaskTemplate, volumes: Vec<VolumeRequirement>) -> Self {
         let placement = spec.task.placement.clone().unwrap_or_default();
         Self {
             service: spec.id.service,
@@ -61,7 +63,7 @@ impl SchedulingRequest {
     }
 }
 
-pub(crate) fn parse_constraints(spec: &Spec) -> Vec<Constraint> {
+pub(crate) fn parse_constraints(spec: &TaskTemplate) -> Vec<Constraint> {
     let texts = spec.task.placement.iter().flat_map(|placement| &placement.constraints);
     texts.map(|text| parse_constraint(text)).collect()
 }
@@ -74,7 +76,7 @@ fn parse_constraint(text: &str) -> Constraint {
 }
 
 impl ResourceRequest {
-    pub(crate) fn of(spec: &Spec) -> Self {
+    pub(crate) fn of(spec: &TaskTemplate) -> Self {
         let ports = spec.endpoint.host_ports().filter(|port| port.published != 0);
         Self {
             reservations: spec.task.reservations().cloned().unwrap_or_default(),

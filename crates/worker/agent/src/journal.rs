@@ -135,7 +135,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let assignment = fake::assignment("1→a assigned");
         let (journal, mut state) = Journal::open(file_system::real(), dir.path()).unwrap();
-        let (spec, task) = (AssignmentItem::Spec(assignment.spec.clone()), assignment.task.clone());
+        let (spec, task) = (AssignmentItem::TaskTemplate(assignment.spec.clone()), assignment.task.clone());
         state.items.insert(spec.key(), spec);
         let size = || std::fs::metadata(dir.path().join("agent.journal")).unwrap().len() as usize;
 

@@ -70,9 +70,18 @@ impl NetworkChange {
         let context = NetworkContext { own_node, items: after };
         for (old, new) in differences(before, after) {
             match (old, new) {
-                (Some(AssignmentItem::Task(_) | AssignmentItem::Spec(_) | AssignmentItem::Secret(_)), _)
-                | (_, Some(AssignmentItem::Task(_) | AssignmentItem::Spec(_) | AssignmentItem::Secret(_))) => {
-                }
+                (
+                    Some(
+                        AssignmentItem::Task(_) | AssignmentItem::TaskTemplate(_) | AssignmentItem::Secret(_),
+                    ),
+                    _,
+                )
+                | (
+                    _,
+                    Some(
+                        AssignmentItem::Task(_) | AssignmentItem::TaskTemplate(_) | AssignmentItem::Secret(_),
+                    ),
+                ) => {}
                 (Some(AssignmentItem::Endpoint(old)), Some(AssignmentItem::Endpoint(new))) => {
                     change.add(&context, Some(old), Some(new));
                 }

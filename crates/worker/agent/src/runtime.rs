@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::Stream;
-use model::{NodeDescription, PortFailure, PublishedPort, Secret, Spec, Task, TaskId, Timestamp};
+use model::{NodeDescription, PortFailure, PublishedPort, Secret, Task, TaskId, TaskTemplate, Timestamp};
 use tokio::sync::watch;
 
 use crate::{NetworkChange, NetworkState};
@@ -97,7 +97,7 @@ pub trait Runtime: Send + Sync + 'static {
 #[derive(Debug, Clone, PartialEq)]
 pub struct TaskAssignment {
     pub task: Arc<Task>,
-    pub spec: Arc<Spec>,
+    pub spec: Arc<TaskTemplate>,
     /// The task's networks, as far as they are known to this node.
     pub networks: Vec<wire::assignment::AssignedNetwork>,
     /// The secrets and configs of the task, as far as they are known to this node.

@@ -37,7 +37,10 @@ pub(crate) fn task_assignment(
     revision: u64,
     items: &AssignmentItems,
 ) -> Option<TaskAssignment> {
-    let Some(AssignmentItem::Spec(spec)) = items.get(&ItemKey::Spec(task.spec_id())) else { return None };
+    let Some(AssignmentItem::TaskTemplate(spec)) = items.get(&ItemKey::TaskTemplate(task.template_id()))
+    else {
+        return None;
+    };
     let networks = task
         .addresses
         .iter()

@@ -342,7 +342,7 @@ impl Runtime {
 
     /// Pulls the images of mounts. Where the name means another image on this node or none, as tasks move no tags, the
     /// mount gets the id instead.
-    async fn pull_mounted_images(&self, spec: &mut model::Spec) -> Result<(), RuntimeError> {
+    async fn pull_mounted_images(&self, spec: &mut model::TaskTemplate) -> Result<(), RuntimeError> {
         let container = &mut spec.task.container;
         for mount in container.mounts.iter_mut().filter(|mount| matches!(mount.kind, MountKind::Image { .. }))
         {

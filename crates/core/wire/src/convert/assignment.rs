@@ -46,7 +46,7 @@ impl From<ItemKey> for pb::ItemKey {
         use pb::item_key::Kind;
         let kind = match key {
             ItemKey::Task(id) => Kind::Task(id.into()),
-            ItemKey::Spec(id) => Kind::Spec(id.into()),
+            ItemKey::TaskTemplate(id) => Kind::Spec(id.into()),
             ItemKey::Network(id) => Kind::Network(id.into()),
             ItemKey::Endpoint(network, task) => {
                 Kind::Endpoint(pb::EndpointKey { network: Some(network.into()), task: Some(task.into()) })
@@ -75,7 +75,7 @@ impl TryFrom<pb::ItemKey> for ItemKey {
         let pb::ItemKey { kind } = key;
         Ok(match required(kind, "kind")? {
             Kind::Task(id) => Self::Task(id.into()),
-            Kind::Spec(id) => Self::Spec(convert_message(id, "spec")?),
+            Kind::Spec(id) => Self::TaskTemplate(convert_message(id, "spec")?),
             Kind::Network(id) => Self::Network(id.into()),
             Kind::Endpoint(pb::EndpointKey { network, task }) => Self::Endpoint(
                 convert_required(network, "endpoint.network")?,
@@ -102,7 +102,7 @@ impl From<&AssignmentItem> for pb::Item {
         use pb::item::Kind;
         let kind = match item {
             AssignmentItem::Task(task) => Kind::Task((&**task).into()),
-            AssignmentItem::Spec(spec) => Kind::Spec((&**spec).into()),
+            AssignmentItem::TaskTemplate(spec) => Kind::Spec((&**spec).into()),
             AssignmentItem::Network(network) => Kind::Network(network.into()),
             AssignmentItem::Endpoint(endpoint) => Kind::Endpoint(endpoint.into()),
             AssignmentItem::Node(node) => Kind::Node(node.into()),
@@ -124,7 +124,7 @@ impl TryFrom<pb::Item> for AssignmentItem {
         let pb::Item { kind } = item;
         Ok(match required(kind, "kind")? {
             Kind::Task(task) => Self::Task(Arc::new(convert_message(task, "task")?)),
-            Kind::Spec(spec) => Self::Spec(Arc::new(convert_message(spec, "spec")?)),
+            Kind::Spec(spec) => Self::TaskTemplate(Arc::new(convert_message(spec, "spec")?)),
             Kind::Network(network) => Self::Network(convert_message(network, "network")?),
             Kind::Endpoint(endpoint) => Self::Endpoint(convert_message(endpoint, "endpoint")?),
             Kind::Node(node) => Self::Node(convert_message(node, "node")?),

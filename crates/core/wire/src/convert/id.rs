@@ -2,7 +2,7 @@
 
 use model::{
     AttachmentId, CertificateId, ClusterId, ManifestReferenceId, NetworkId, NodeId, SecretId, ServiceId,
-    SpecId, SpecVersion, TaskId, VolumeBindingId, VolumeId,
+    SpecVersion, TaskId, TaskTemplateId, VolumeBindingId, VolumeId,
 };
 use store::Key;
 
@@ -41,14 +41,14 @@ id!(
     VolumeId
 );
 
-impl From<SpecId> for pb::SpecId {
-    fn from(id: SpecId) -> Self {
-        let SpecId { service, version } = id;
+impl From<TaskTemplateId> for pb::SpecId {
+    fn from(id: TaskTemplateId) -> Self {
+        let TaskTemplateId { service, version } = id;
         Self { service: Some(service.into()), version: version.0 }
     }
 }
 
-impl TryFrom<pb::SpecId> for SpecId {
+impl TryFrom<pb::SpecId> for TaskTemplateId {
     type Error = Error;
 
     fn try_from(id: pb::SpecId) -> Result<Self, Error> {
@@ -64,7 +64,7 @@ impl From<Key> for pb::Key {
             Key::Cluster(id) => Kind::Cluster(id.into()),
             Key::Node(id) => Kind::Node(id.into()),
             Key::Service(id) => Kind::Service(id.into()),
-            Key::Spec(id) => Kind::Spec(id.into()),
+            Key::TaskTemplate(id) => Kind::Spec(id.into()),
             Key::Task(id) => Kind::Task(id.into()),
             Key::Network(id) => Kind::Network(id.into()),
             Key::Secret(id) => Kind::Payload(id.into()),
@@ -86,7 +86,7 @@ impl TryFrom<pb::Key> for Key {
             Kind::Cluster(id) => Self::Cluster(id.into()),
             Kind::Node(id) => Self::Node(id.into()),
             Kind::Service(id) => Self::Service(id.into()),
-            Kind::Spec(id) => Self::Spec(convert_message(id, "spec")?),
+            Kind::Spec(id) => Self::TaskTemplate(convert_message(id, "spec")?),
             Kind::Task(id) => Self::Task(id.into()),
             Kind::Network(id) => Self::Network(id.into()),
             Kind::Payload(id) => Self::Secret(id.into()),

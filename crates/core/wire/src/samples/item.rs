@@ -90,7 +90,7 @@ pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
     );
     prop_oneof![
         task().prop_map(|task| AssignmentItem::Task(task.into())),
-        spec().prop_map(|spec| AssignmentItem::Spec(spec.into())),
+        spec().prop_map(|spec| AssignmentItem::TaskTemplate(spec.into())),
         network.prop_map(AssignmentItem::Network),
         endpoint.prop_map(AssignmentItem::Endpoint),
         node.prop_map(AssignmentItem::Node),

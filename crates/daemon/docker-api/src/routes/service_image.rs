@@ -25,8 +25,8 @@ pub(super) async fn pin(
             format!("the service has no digest, and its tasks keep their image even if {tag} has changed: use drover service update --image")
         });
     }
-    let only_tasks_have_credentials =
-        auth.is_anonymous() && view.spec(service.spec_id()).is_some_and(|spec| spec.registry_auth.is_some());
+    let only_tasks_have_credentials = auth.is_anonymous()
+        && view.spec(service.template_id()).is_some_and(|spec| spec.registry_auth.is_some());
     let error = match app.backend.distribution(&tag, auth).await {
         Ok(found) => {
             new.task.container.image = format!("{tag}@{}", found.descriptor.digest);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use control::find;
 use engine_json as json;
-use model::{ServiceId, Spec, Task, TaskState};
+use model::{ServiceId, Task, TaskState, TaskTemplate};
 use store::View;
 
 use super::route_table::Routes;
@@ -36,8 +36,9 @@ async fn list(app: App, query: Query) -> RouteResult {
     ])?;
     let filter = TaskFilter::read(&view, &filters)?;
     let wait_reasons = explanation::waiting_services(&view, json::Time::now().into());
-    let is_match =
-        |task: &&Arc<Task>| view.spec(task.spec_id()).is_some_and(|spec| filter.matches(&view, task, spec));
+    let is_match = |task: &&Arc<Task>| {
+        view.spec(task.template_id()).is_some_and(|spec| filter.matches(&view, task, spec))
+    };
     let tasks: Vec<Arc<Task>> = match filter.service_ids(&view) {
         Some(ids) => {
             let of_services = ids.into_iter().flat_map(|id| view.tasks_of_service(id));
@@ -48,7 +49,7 @@ async fn list(app: App, query: Query) -> RouteResult {
         None => view.tasks().filter(is_match).cloned().collect(),
     };
     let to_json =
-        move |task: Arc<Task>| Some(task_json(&view, &task, view.spec(task.spec_id())?, &wait_reasons));
+        move |task: Arc<Task>| Some(task_json(&view, &task, view.spec(task.template_id())?, &wait_reasons));
     Ok(json_array::respond(tasks.into_iter().filter_map(to_json)))
 }
 
@@ -56,7 +57,7 @@ async fn inspect(app: App, Name(id): Name) -> RouteResult {
     let view = app.control()?.linearizable_view().await?;
     let task = find::task(&view, &id)?;
     let spec =
-        view.spec(task.spec_id()).ok_or_else(|| ApiError::not_found(format!("task {id} not found")))?;
+        view.spec(task.template_id()).ok_or_else(|| ApiError::not_found(format!("task {id} not found")))?;
     let wait_reasons = explanation::waiting_services(&view, json::Time::now().into());
     Ok(respond::ok(&task_json(&view, task, spec, &wait_reasons)))
 }
@@ -65,7 +66,7 @@ async fn inspect(app: App, Name(id): Name) -> RouteResult {
 fn task_json(
     view: &View,
     task: &Task,
-    spec: &Spec,
+    spec: &TaskTemplate,
     wait_reasons: &BTreeMap<ServiceId, String>,
 ) -> json::Task {
     let mut response =
@@ -116,7 +117,7 @@ impl<'a> TaskFilter<'a> {
         self.services.as_ref()?.iter().map(existing).collect()
     }
 
-    fn matches(&self, view: &View, task: &Task, spec: &Spec) -> bool {
+    fn matches(&self, view: &View, task: &Task, spec: &TaskTemplate) -> bool {
         let service = view.service(task.service);
         let is_up_to_date = || service.is_some_and(|service| service.spec_version == task.spec_version);
         self.filters.is_prefix("id", &task.id.to_string())
@@ -138,7 +139,7 @@ fn matches_any_prefix(prefixes: Option<&[String]>, id: &str) -> bool {
 }
 
 /// Returns the name of a task, as clients compose it: with the node in place of the slot for global services.
-fn name(task: &Task, spec: &Spec) -> String {
+fn name(task: &Task, spec: &TaskTemplate) -> String {
     let slot_or_node = match (task.slot, task.node) {
         (0, Some(node)) => node.to_string(),
         (slot, _) => slot.to_string(),

@@ -52,7 +52,10 @@ async fn another_fencing_timeout_replaces_the_tasks() {
 
         let (service, view) = (cluster.service("db"), cluster.view());
         assert_eq!(service.spec_version, SpecVersion(version), "{timeout:?}");
-        assert_eq!(model::fencing_timeout(&view.spec(service.spec_id()).unwrap().service_labels), expected);
+        assert_eq!(
+            model::fencing_timeout(&view.spec(service.template_id()).unwrap().service_labels),
+            expected
+        );
     }
 }
 

@@ -17,7 +17,7 @@ async fn a_service_is_made_with_what_its_tasks_are_made_from() {
     let service = cluster.service("web");
     assert_eq!((service.id, service.spec_version, service.previous), (id, SpecVersion(1), None));
     let view = cluster.view();
-    let template = view.spec(view.service(id).unwrap().spec_id()).unwrap();
+    let template = view.spec(view.service(id).unwrap().template_id()).unwrap();
     assert_eq!((&template.service_name, &template.task), (&service.spec.name, &service.spec.task));
 }
 
@@ -66,7 +66,7 @@ async fn an_update_of_the_tasks_takes_a_new_version_and_one_of_the_number_does_n
     assert_eq!(updated.previous.as_deref(), Some(&(scaled.spec, SpecVersion(1))));
     let view = cluster.view();
     assert_eq!(view.specs_of_service(id).count(), 2, "tasks of the former version keep theirs");
-    assert_eq!(view.spec(updated.spec_id()).unwrap().task, next.task);
+    assert_eq!(view.spec(updated.template_id()).unwrap().task, next.task);
 }
 
 #[tokio::test]
@@ -290,7 +290,7 @@ async fn credentials_stay_until_others_come_and_restart_nothing() {
     let version = || cluster.service("web").meta.version;
     let kept = || {
         let service = cluster.service("web");
-        let auth = cluster.view().spec(service.spec_id()).unwrap().registry_auth.clone();
+        let auth = cluster.view().spec(service.template_id()).unwrap().registry_auth.clone();
         format!("{} {}", service.spec_version.0, auth.map_or_else(|| "none".into(), |auth| auth.0))
     };
     let mut next = spec("web x1");
@@ -322,8 +322,9 @@ async fn the_clusters_log_driver_is_for_services_that_name_none() {
     cluster.control.create_service(spec("web")).await.unwrap();
     cluster.control.create_service(own).await.unwrap();
 
-    let given =
-        |name: &str| cluster.view().spec(cluster.service(name).spec_id()).unwrap().task.log_driver.clone();
+    let given = |name: &str| {
+        cluster.view().spec(cluster.service(name).template_id()).unwrap().task.log_driver.clone()
+    };
     assert_eq!((given("web"), given("own")), (driver("local"), driver("none")));
     assert_eq!(cluster.service("web").spec.task.log_driver, None, "a user sees what a user wrote");
 }
@@ -340,7 +341,7 @@ async fn each_update_of_a_job_runs_it_again() {
     let back = cluster.service("sums");
 
     assert_eq!((again.spec_version, again.spec_version.job_iteration()), (SpecVersion(2), 1));
-    assert!(cluster.view().spec(back.spec_id()).is_some(), "each run has a template");
+    assert!(cluster.view().spec(back.template_id()).is_some(), "each run has a template");
     assert_eq!((back.spec_version, back.update_status), (SpecVersion(3), None));
 }
 
@@ -352,7 +353,7 @@ async fn another_placement_is_no_other_version() {
     let placement = || {
         let service = cluster.service("web");
         let view = cluster.view();
-        let template = view.spec(service.spec_id()).unwrap();
+        let template = view.spec(service.template_id()).unwrap();
         (service.spec_version, template.task.placement.clone())
     };
 

@@ -27,7 +27,7 @@ fn describe(items: &AssignmentItems) -> Vec<String> {
     let name = notation::name_from_id_bits;
     let describe_item = |item: &AssignmentItem| match item {
         AssignmentItem::Task(task) => format!("task {}", task.slot),
-        AssignmentItem::Spec(spec) => format!("spec {} v{}", spec.service_name, spec.id.version.0),
+        AssignmentItem::TaskTemplate(spec) => format!("spec {} v{}", spec.service_name, spec.id.version.0),
         AssignmentItem::Network(network) => {
             let attachments = network.attachments.iter();
             let attached_text: String = attachments

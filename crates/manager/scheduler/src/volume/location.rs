@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use model::{BoundCopy, FormatVersion, Node, NodeId, NodeState, Service, Spec, VolumeBinding, VolumeContent};
+use model::{
+    BoundCopy, FormatVersion, Node, NodeId, NodeState, Service, TaskTemplate, VolumeBinding, VolumeContent,
+};
 use store::{Feature, View};
 
 use super::{Bindings, Replica, adoption, bound_volume_names, is_single_replica};
@@ -45,7 +47,11 @@ impl Location {
 }
 
 /// Returns the volumes that determine the node of a slot's next task. The labels of the service count as they are now.
-pub(crate) fn requirements(bindings: &Bindings<'_>, spec: &Spec, slot: u32) -> Vec<VolumeRequirement> {
+pub(crate) fn requirements(
+    bindings: &Bindings<'_>,
+    spec: &TaskTemplate,
+    slot: u32,
+) -> Vec<VolumeRequirement> {
     let view = bindings.view();
     let Some(service) = view.service(spec.id.service).filter(|service| service.spec.binds_volumes()) else {
         return Vec::new();
@@ -67,7 +73,7 @@ pub(crate) fn requirements(bindings: &Bindings<'_>, spec: &Spec, slot: u32) -> V
 struct Query<'a> {
     view: &'a View,
     service: &'a Service,
-    spec: &'a Spec,
+    spec: &'a TaskTemplate,
     slot: u32,
     name: &'a str,
     /// Set unless other replicas of the service have the same name, and may have other copies.

@@ -2,7 +2,7 @@
 
 use std::cell::LazyCell;
 
-use model::{BoundCopy, Mode, Mount, NodeId, Platform, Service, Spec, TaskId, TaskState};
+use model::{BoundCopy, Mode, Mount, NodeId, Platform, Service, TaskId, TaskState, TaskTemplate};
 use placeholder::{Placeholders, TaskContext};
 use store::View;
 
@@ -44,7 +44,7 @@ pub(crate) fn is_single_replica(service: &Service) -> bool {
 
 /// Returns the sorted names of the volumes whose data a slot keeps from one task to the next. A name that depends on
 /// the node or on the task asks for other data there, and is left out.
-pub fn bound_volume_names(spec: &Spec, slot: u32) -> Vec<String> {
+pub fn bound_volume_names(spec: &TaskTemplate, slot: u32) -> Vec<String> {
     let mounts = spec.task.container.mounts.iter().filter(|mount| mount.is_local_volume());
     // All mounts share the budget of a task. The node rejects a task whose placeholders cannot be expanded.
     let variants = LazyCell::new(|| [1, 2].map(|variant| placeholders(spec, slot, variant)));
@@ -63,7 +63,7 @@ pub fn bound_volume_names(spec: &Spec, slot: u32) -> Vec<String> {
 }
 
 /// Returns the placeholders of a task on a node, which both differ with `variant`.
-fn placeholders(spec: &Spec, slot: u32, variant: u128) -> Placeholders {
+fn placeholders(spec: &TaskTemplate, slot: u32, variant: u128) -> Placeholders {
     let text = variant.to_string();
     let context = TaskContext {
         service: spec.id.service,

@@ -6,7 +6,7 @@ use testkit::notation::{NOW, name_from_id_bits, parse};
 #[track_caller]
 fn says(cluster: &str, expected: &[&str]) {
     let view = parse(cluster);
-    let spec = view.service_by_name("web").expect("the cluster has a web").spec_id();
+    let spec = view.service_by_name("web").expect("the cluster has a web").template_id();
 
     let refusals = scheduler::refusals(&view, spec, 1, NOW);
 

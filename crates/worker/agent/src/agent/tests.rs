@@ -31,7 +31,7 @@ async fn open(dir: &tempfile::TempDir, fake: &Arc<FakeRuntime>) -> Agent {
 }
 
 fn items_of(assigned: &TaskAssignment) -> Vec<AssignmentItem> {
-    vec![AssignmentItem::Task(assigned.task.clone()), AssignmentItem::Spec(assigned.spec.clone())]
+    vec![AssignmentItem::Task(assigned.task.clone()), AssignmentItem::TaskTemplate(assigned.spec.clone())]
 }
 
 fn assignment(sequence: u64, put: Vec<AssignmentItem>, removed: Vec<ItemKey>) -> Assignment {

@@ -16,9 +16,9 @@ impl SpecVersion {
     }
 }
 
-/// The key of a [`Spec`].
+/// The key of a [`TaskTemplate`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct SpecId {
+pub struct TaskTemplateId {
     pub service: ServiceId,
     pub version: SpecVersion,
 }
@@ -26,9 +26,9 @@ pub struct SpecId {
 /// A version of a service's task template. It exists as long as a task refers to it, even if the service was removed,
 /// and everything that its tasks are created from is immutable.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Spec {
+pub struct TaskTemplate {
     /// Written by: `control`.
-    pub id: SpecId,
+    pub id: TaskTemplateId,
     pub meta: Meta,
     /// The name of the service at that time. Written by: `control`.
     pub service_name: String,

@@ -1,13 +1,13 @@
 //! Conversion of versioned task templates.
 
-use model::{RegistryAuth, Spec};
+use model::{RegistryAuth, TaskTemplate};
 
 use crate::field::{convert_optional, convert_required, to_optional_message};
 use crate::{Error, pb};
 
-impl From<&Spec> for pb::Spec {
-    fn from(spec: &Spec) -> Self {
-        let Spec { id, meta, service_name, service_labels, task, endpoint, registry_auth } = spec;
+impl From<&TaskTemplate> for pb::Spec {
+    fn from(spec: &TaskTemplate) -> Self {
+        let TaskTemplate { id, meta, service_name, service_labels, task, endpoint, registry_auth } = spec;
         Self {
             id: Some((*id).into()),
             meta: Some(meta.into()),
@@ -20,7 +20,7 @@ impl From<&Spec> for pb::Spec {
     }
 }
 
-impl TryFrom<pb::Spec> for Spec {
+impl TryFrom<pb::Spec> for TaskTemplate {
     type Error = Error;
 
     fn try_from(spec: pb::Spec) -> Result<Self, Error> {
