@@ -2,6 +2,7 @@
 //!
 //! * [`Listing`]: rows as a table, as JSON, or with a Go template; [`object`] formats a single object.
 //! * [`expand`]: expands the placeholders in a text, with custom values and functions, within a [`Budget`].
+//! * [`error_chain`]: an error with its causes, on one line.
 //! * [`escape`]: control characters in a visible form.
 //! * [`duration`], [`size`] and [`json`]: the formats of single values.
 //! * [`natural`]: the natural sort order of names.
@@ -15,11 +16,13 @@ pub mod json;
 pub mod natural;
 pub mod size;
 
+mod error_chain;
 mod listing;
 mod table;
 mod template;
 mod truncate;
 
+pub use error_chain::error_chain;
 pub use listing::{Listing, object};
 pub use table::align_columns;
 pub use template::{Budget, Error, Functions, expand};
