@@ -9,6 +9,7 @@ mkdir -p "$PGDATA" /run/postgresql
 chown postgres:postgres "$PGDATA" /run/postgresql
 chmod 0700 "$PGDATA"
 if [ ! -s "$PGDATA/PG_VERSION" ]; then
+    if [ -n "${POSTGRES_PASSWORD_FILE:-}" ]; then POSTGRES_PASSWORD=$(cat "$POSTGRES_PASSWORD_FILE"); fi
     if [ -z "${POSTGRES_PASSWORD:-}" ]; then
         echo 'Error: Database is uninitialized and superuser password is not specified: set POSTGRES_PASSWORD' >&2
         exit 1
