@@ -7,7 +7,6 @@ mod locked_manager;
 mod lost_disk;
 mod lost_quorum;
 mod runbook;
-mod transcript;
 
 use crate::support::{Lab, eventually};
 

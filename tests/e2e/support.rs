@@ -12,6 +12,7 @@ mod load;
 mod pebble;
 mod service;
 mod site;
+pub mod transcript;
 mod wait;
 
 pub use archive::{box_archive, broken_archives};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::start_daemons;
-use super::transcript::{self, Step};
+use crate::support::transcript::{self, Step};
 use crate::support::{Lab, eventually, tests_dir};
 
 /// The words of commands that change nothing. These are repeated until they print what the page shows.
