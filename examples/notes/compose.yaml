@@ -13,6 +13,7 @@ services:
       start_interval: 1s
     deploy:
       replicas: 3
+      update_config: {order: start-first, monitor: 2s}
 
   db:
     image: postgres:17

@@ -42,6 +42,7 @@ mod limits_and_stop;
 mod live_restore;
 mod local_networks;
 mod log_drivers;
+mod manual;
 mod masking;
 mod metrics;
 mod network_reconciliation;

@@ -23,15 +23,28 @@ pub fn parse(page: &str) -> BTreeMap<String, Vec<Step>> {
             is_in_block = !is_in_block;
         } else if !is_in_block {
             heading = line.strip_prefix("## ").unwrap_or(heading);
-        } else if let Some((host, command)) = line.split_once("$ ") {
-            let step = Step { host: host.to_owned(), command: command.to_owned(), output: Vec::new() };
-            sections.entry(heading.to_owned()).or_default().push(step);
         } else {
-            let step = sections.get_mut(heading).and_then(|steps| steps.last_mut());
-            step.expect("output follows a command").output.push(line.to_owned());
+            add_line(sections.entry(heading.to_owned()).or_default(), line);
         }
     }
     sections
+}
+
+/// Returns the steps in the lines of a code block.
+pub fn steps(block: &str) -> Vec<Step> {
+    let mut steps = Vec::new();
+    for line in block.lines() {
+        add_line(&mut steps, line);
+    }
+    steps
+}
+
+fn add_line(steps: &mut Vec<Step>, line: &str) {
+    if let Some((host, command)) = line.split_once("$ ") {
+        steps.push(Step { host: host.to_owned(), command: command.to_owned(), output: Vec::new() });
+    } else {
+        steps.last_mut().expect("output follows a command").output.push(line.to_owned());
+    }
 }
 
 /// Returns `true` if a line of `output` contains the parts of `expected` in their order.

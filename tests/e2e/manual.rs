@@ -1,0 +1,81 @@
+//! `docs/tutorial.md`: runs the `console` blocks of the page in their order, and compares the output.
+//!
+//! The `sh` blocks install Drover and start a lab with access to public registries. The test starts the same lab without
+//! that access, and gives images of `tests/images` the names of the public ones.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use crate::support::transcript::{self, Step};
+use crate::support::{Client, Lab, eventually, tests_dir};
+
+const LAB_UP: &str = "drover lab up --managers 1 --workers 2 --egress";
+const IMAGES: [(&str, &str); 2] = [("python", "python:3.13-slim"), ("postgres", "postgres:17")];
+/// The words of commands that show a state which the cluster reaches in the background. Only these are repeated.
+const QUERIES: [&str; 6] = ["ls", "ps", "services", "inspect", "why", "logs"];
+/// The last line of output of a command that fails.
+const FAILURE: &str = "[exit 1]";
+
+#[test]
+fn commands_of_the_tutorial_print_what_it_shows() {
+    assert!(code_blocks("sh").contains(LAB_UP));
+    let lab = Lab::start("tutorial", 1, 2);
+    let [drover, _] = Client::both(&lab, "m1");
+    for (image, public_name) in IMAGES {
+        drover.load(image);
+        drover.run(&format!("tag {image} {public_name}")).success();
+    }
+    // On a busy machine, a node that unpacks an image can miss heartbeats of a second.
+    drover.run("swarm update --dispatcher-heartbeat 3s").success();
+    let dir = tempfile::tempdir().unwrap();
+    for file in fs::read_dir(example_dir()).unwrap().map(Result::unwrap) {
+        fs::copy(file.path(), dir.path().join(file.file_name())).unwrap();
+    }
+
+    for step in transcript::steps(&code_blocks("console")) {
+        if step.command.split(' ').any(|word| QUERIES.contains(&word)) {
+            eventually(90, &step.command, || run(&lab, dir.path(), &step));
+        } else if let Err(error) = run(&lab, dir.path(), &step) {
+            panic!("{}: {error}", step.command);
+        }
+    }
+
+    assert!(!lab.host_dir("m1").exists(), "the last step removes the lab");
+}
+
+#[test]
+fn tutorial_shows_the_files_of_the_example() {
+    for (language, file) in [("dockerfile", "Dockerfile"), ("yaml", "compose.yaml")] {
+        assert_eq!(code_blocks(language), fs::read_to_string(example_dir().join(file)).unwrap());
+    }
+}
+
+fn example_dir() -> PathBuf {
+    tests_dir().join("../examples/notes")
+}
+
+/// Returns the lines of all code blocks of the page in one language.
+fn code_blocks(language: &str) -> String {
+    let page = fs::read_to_string(tests_dir().join("../docs/tutorial.md")).unwrap();
+    let blocks = page.split("```").skip(1).step_by(2);
+    blocks.filter_map(|block| block.strip_prefix(language)?.strip_prefix('\n')).collect()
+}
+
+fn run(lab: &Lab, dir: &Path, step: &Step) -> Result<(), String> {
+    let result = match step.command.split(' ').collect::<Vec<_>>().as_slice() {
+        ["drover", "lab", verb, args @ ..] => lab.run_lab(verb, args),
+        _ => lab.sh(&step.host, &format!("cd {} && {}", dir.display(), step.command)),
+    };
+    let output = format!("{}\n{}", result.stdout, result.stderr);
+    let (code, lines) = match step.output.split_last() {
+        Some((last, lines)) if last == FAILURE => (1, lines),
+        _ => (0, step.output.as_slice()),
+    };
+    if result.code != Some(code) {
+        return Err(format!("exit code {:?}:\n{output}", result.code));
+    }
+    match lines.iter().find(|line| !transcript::occurs_in(line, &output)) {
+        Some(missing) => Err(format!("{missing:?} is not in:\n{output}")),
+        None => Ok(()),
+    }
+}
