@@ -12,6 +12,7 @@ mod file_length;
 mod file_names;
 mod guarantees;
 mod layers;
+mod links;
 mod machine_paths;
 mod managers_and_workers;
 mod output;
@@ -68,6 +69,7 @@ const RULES: &[Rule] = &[
     duplicates::RULE,
     unused_dependencies::RULE,
     guarantees::RULE,
+    links::RULE,
 ];
 
 /// A violation of a rule.
@@ -184,6 +186,7 @@ mod tests {
             (versions::RULE, "crates/core/model/Cargo.toml", "MANIFEST a = \"1\"", 4),
             (duplicates::RULE, "Cargo.lock", lock, 0),
             (unused_dependencies::RULE, "crates/core/model/Cargo.toml", "MANIFEST a.workspace = true", 4),
+            (links::RULE, "README.md", "# A\n[b](#b)\n", 2),
             (guarantees::RULE, guarantees::PAGE, "# A\n| a | b | `tests/a.rs::removed` |\n", 2),
         ];
 

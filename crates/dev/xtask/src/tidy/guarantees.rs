@@ -1,6 +1,6 @@
-//! Checks the rows of `docs/guarantees.md` against the tests and pages that they name.
+//! Checks the rows of `docs/guarantees.md` against the tests that they name.
 
-use std::path::{Component, Path, PathBuf};
+use std::path::Path;
 
 use super::repository::Repository;
 use super::source::{Source, has_word};
@@ -27,38 +27,17 @@ fn check(repository: &Repository) -> Vec<Violation> {
     let lines: Vec<&str> = text.lines().map(str::trim).collect();
     let mut violations = Vec::new();
     for (index, line) in lines.iter().enumerate() {
-        let mut messages = check_links(repository, line);
         let is_header = lines.get(index + 1).is_some_and(|next| is_separator(next));
         if line.starts_with('|') && !is_header && !is_separator(line) {
-            messages.extend(check_row(repository, line));
+            let violation = |message| Violation { file: page.to_owned(), line: index + 1, message };
+            violations.extend(check_row(repository, line).into_iter().map(violation));
         }
-        let violation = |message| Violation { file: page.to_owned(), line: index + 1, message };
-        violations.extend(messages.into_iter().map(violation));
     }
     violations
 }
 
 fn is_separator(line: &str) -> bool {
     line.starts_with("|-") && line.chars().all(|c| "|-".contains(c))
-}
-
-fn check_links(repository: &Repository, line: &str) -> Vec<String> {
-    let targets = line.split("](").skip(1).filter_map(|rest| rest.split([')', '#']).next());
-    targets
-        .filter(|target| !target.is_empty() && text_of(repository, &resolve(target)).is_none())
-        .map(|target| format!("the page {target} does not exist"))
-        .collect()
-}
-
-/// Returns the path in the repository of a link on the page.
-fn resolve(target: &str) -> PathBuf {
-    let mut path = PathBuf::new();
-    for component in Path::new(PAGE).with_file_name(target).components() {
-        if component != Component::ParentDir || !path.pop() {
-            path.push(component);
-        }
-    }
-    path
 }
 
 fn check_row(repository: &Repository, line: &str) -> Vec<String> {
@@ -127,8 +106,6 @@ mod tests {
     use super::*;
 
     const FILES: &[(&str, &str)] = &[
-        ("README.md", ""),
-        ("docs/services.md", ""),
         ("crates/a/Cargo.toml", "[package]\nname = \"a\"\n"),
         (
             "crates/a/src/lib.rs",
@@ -176,12 +153,9 @@ mod tests {
     }
 
     #[test]
-    fn rows_are_complete_and_links_lead_to_pages() {
+    fn rows_are_complete() {
         for (page, expected) in [
             ("| Guarantee | Conditions | Tests |\n|---|---|---|\n| `a\\|b` | none | TEST |", None),
-            ("## [A](services.md#updates), [B](../README.md), [C](#a)", None),
-            ("## [A](service.md)", Some("the page service.md does not exist")),
-            ("| [a](../services.md) | b | TEST |", Some("the page ../services.md does not exist")),
             ("| | b | TEST |", Some("no guarantee")),
             ("| a | – | TEST |", Some("no conditions")),
             ("| a | b | the simulation |", Some("no test")),

@@ -18,6 +18,8 @@ const SKIPPED_FOLDERS: &[&str] = &["target", ".git"];
 pub struct Repository {
     /// All crates, ordered by path.
     pub crates: Vec<Crate>,
+    /// The paths of all files, including those that are not read.
+    pub paths: Vec<PathBuf>,
     /// All text files except the Rust sources of crates, with their text.
     pub texts: Vec<(PathBuf, String)>,
     /// The names and versions of all packages in `Cargo.lock`.
@@ -57,17 +59,18 @@ impl Repository {
         walk(root, root, &mut paths).with_context(|| format!("list {}", root.display()))?;
         paths.sort();
         let mut files = Vec::new();
-        for path in paths.into_iter().filter(|path| is_text(path)) {
-            let full_path = root.join(&path);
+        for path in paths.iter().filter(|path| is_text(path)) {
+            let full_path = root.join(path);
             let text =
                 fs::read_to_string(&full_path).with_context(|| format!("read {}", full_path.display()))?;
-            files.push((path, text));
+            files.push((path.clone(), text));
         }
-        Ok(Self::of(files))
+        Ok(Self { paths, ..Self::of(files) })
     }
 
     /// Creates a repository from paths and texts.
     pub fn of(files: Vec<(PathBuf, String)>) -> Self {
+        let paths = files.iter().map(|(path, _)| path.clone()).collect();
         let (mut sources, texts): (Vec<_>, Vec<_>) =
             files.into_iter().partition(|(path, _)| has_ending(path, "rs"));
         let mut crates = Vec::new();
@@ -89,7 +92,7 @@ impl Repository {
         }
         let lock = texts.iter().find(|(path, _)| path == Path::new("Cargo.lock"));
         let locked = lock.map(|(_, text)| parse_lock_file(text)).unwrap_or_default();
-        Self { crates, texts, locked }
+        Self { crates, paths, texts, locked }
     }
 
     /// Returns the crates with one of these names.
