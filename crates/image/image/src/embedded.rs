@@ -270,3 +270,27 @@ fn build_config(diff_id: Digest) -> Vec<u8> {
     });
     config.to_string().into_bytes()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn configuration_has_fixed_bytes() {
+        let layer = Digest::of(b"layer");
+
+        let config = String::from_utf8(build_config(layer)).unwrap();
+
+        let expected = concat!(
+            r#"{"architecture":"ARCH","config":{"Entrypoint":["/drover","whoami"],"Env":["PATH=/"],"#,
+            r#""ExposedPorts":{"8080/tcp":{}},"Labels":{"org.opencontainers.image.title":"drover/whoami"},"#,
+            r#""WorkingDir":"/"},"created":"1970-01-01T00:00:00Z","history":[{"comment":"the program itself","#,
+            r#""created":"1970-01-01T00:00:00Z","created_by":"drover daemon"}],"os":"linux","#,
+            r#""rootfs":{"diff_ids":["LAYER"],"type":"layers"}}"#,
+        );
+        assert_eq!(
+            config,
+            expected.replace("ARCH", &Platform::host().architecture).replace("LAYER", &layer.to_string())
+        );
+    }
+}

@@ -310,3 +310,31 @@ impl<W: Write> Write for ProgressWriter<'_, W> {
         self.out.flush()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn manifest_has_fixed_bytes() {
+        let (id, digest) = (Digest::of(b"{}"), Digest::of(b"layer"));
+        let image =
+            ImageToPush { id, config: "{}".into(), layers: Vec::new(), manifest: None, _pins: Vec::new() };
+        let blob = LayerBlob::from_push(Blob { digest, size_bytes: 5 }, &"web".parse().unwrap());
+        for (compression, media_type, config_type, layer_type) in [
+            (LayerCompression::Gzip, DOCKER_MANIFEST, DOCKER_CONFIG, "docker.image.rootfs.diff.tar.gzip"),
+            (LayerCompression::Zstd, OCI_MANIFEST, OCI_CONFIG, "oci.image.layer.v1.tar+zstd"),
+        ] {
+            let (_, manifest) = build_manifest(&image, &[LayerBlob { compression, ..blob.clone() }]);
+
+            let config = format!(r#"{{"digest":"{id}","mediaType":"{config_type}","size":2}}"#);
+            let layer =
+                format!(r#"{{"digest":"{digest}","mediaType":"application/vnd.{layer_type}","size":5}}"#);
+            let rest = format!(r#""mediaType":"{media_type}","schemaVersion":2"#);
+            assert_eq!(
+                String::from_utf8(manifest).unwrap(),
+                format!(r#"{{"config":{config},"layers":[{layer}],{rest}}}"#)
+            );
+        }
+    }
+}

@@ -6,6 +6,7 @@ mod archive;
 mod certificates;
 mod cluster_tags;
 mod disk_usage;
+mod documents;
 mod embedded;
 mod import;
 mod killed;
