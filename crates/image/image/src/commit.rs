@@ -7,10 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use archive::{LayerSink, Observer, Root};
-use registry_client::image_config::{ConfigFile, HistoryEntry, ImageConfig};
+use registry_client::image_config::ConfigFile;
 use registry_client::manifest::parse_json;
-use registry_client::{Digest, Digester, Platform, Reference};
-use serde_json::json;
+use registry_client::{Digest, Digester, ImageContent, Reference};
 use sha2::{Digest as _, Sha256};
 
 use crate::disk::disk_error;
@@ -39,58 +38,6 @@ pub enum LayerTransfer {
     Move,
     /// The files stay, as for a container that goes on using them.
     Copy,
-}
-
-/// The content of an image's configuration document.
-#[derive(Debug, Clone)]
-pub struct ImageContent {
-    pub platform: Platform,
-    /// Time in RFC 3339.
-    pub created: String,
-    pub author: String,
-    pub comment: String,
-    pub config: ImageConfig,
-    /// Digests of the uncompressed layers, from the lowest to the topmost.
-    pub diff_ids: Vec<Digest>,
-    pub history: Vec<HistoryEntry>,
-}
-
-impl ImageContent {
-    /// Returns the configuration document, whose digest is the ID of the image.
-    pub fn encode(&self) -> Vec<u8> {
-        let Self { platform, created, author, comment, config, diff_ids, history } = self;
-        let history: Vec<_> = history.iter().map(encode_history).collect();
-        let mut document = json!({
-            "architecture": platform.architecture,
-            "config": config,
-            "created": created,
-            "history": history,
-            "os": platform.os,
-            "rootfs": { "type": "layers", "diff_ids": diff_ids },
-        });
-        for (name, value) in
-            [("author", Some(author)), ("comment", Some(comment)), ("variant", platform.variant.as_ref())]
-        {
-            if let Some(value) = value.filter(|value| !value.is_empty()) {
-                document[name] = value.as_str().into();
-            }
-        }
-        document.to_string().into_bytes()
-    }
-}
-
-fn encode_history(entry: &HistoryEntry) -> serde_json::Value {
-    let HistoryEntry { created, created_by, author, comment, empty_layer } = entry;
-    let mut value = json!({ "created": created });
-    for (name, text) in [("created_by", created_by), ("author", author), ("comment", comment)] {
-        if !text.is_empty() {
-            value[name] = text.as_str().into();
-        }
-    }
-    if *empty_layer {
-        value["empty_layer"] = true.into();
-    }
-    value
 }
 
 /// An image that containers can use by its ID until this value is dropped. It has no name and is not on disk.
@@ -308,6 +255,9 @@ impl LayerSink for LayerHasher {
 
 #[cfg(test)]
 mod tests {
+    use registry_client::Platform;
+    use registry_client::image_config::ImageConfig;
+
     use super::*;
     use crate::config::Config;
 

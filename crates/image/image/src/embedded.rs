@@ -7,8 +7,8 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use archive::Observer;
-use registry_client::{Digest, Platform, Reference};
-use serde_json::json;
+use registry_client::image_config::{HistoryEntry, ImageConfig};
+use registry_client::{Digest, ImageContent, Platform, Reference};
 use sha2::{Digest as _, Sha256};
 
 use crate::disk::{StagingDirectory, disk_error};
@@ -253,22 +253,30 @@ fn link_or_copy(file: &Path, target: &Path, metadata: &fs::Metadata) -> io::Resu
 }
 
 fn build_config(diff_id: Digest) -> Vec<u8> {
-    let Platform { os, architecture, variant: _ } = Platform::host();
-    let config = json!({
-        "architecture": architecture,
-        "config": {
-            "Entrypoint": [format!("/{FILE}"), "whoami"],
-            "Env": ["PATH=/"],
-            "ExposedPorts": { "8080/tcp": {} },
-            "Labels": { "org.opencontainers.image.title": "drover/whoami" },
-            "WorkingDir": "/",
-        },
-        "created": CREATED,
-        "history": [{ "created": CREATED, "created_by": "drover daemon", "comment": "the program itself" }],
-        "os": os,
-        "rootfs": { "type": "layers", "diff_ids": [diff_id] },
-    });
-    config.to_string().into_bytes()
+    let config = ImageConfig {
+        entrypoint: Some(vec![format!("/{FILE}"), "whoami".into()]),
+        env: vec!["PATH=/".into()],
+        exposed_ports: vec!["8080/tcp".into()],
+        labels: [("org.opencontainers.image.title".into(), "drover/whoami".into())].into(),
+        working_dir: "/".into(),
+        ..ImageConfig::default()
+    };
+    let history = HistoryEntry {
+        created: CREATED.into(),
+        created_by: "drover daemon".into(),
+        comment: "the program itself".into(),
+        ..HistoryEntry::default()
+    };
+    let content = ImageContent {
+        platform: Platform { variant: None, ..Platform::host() },
+        created: CREATED.into(),
+        author: String::new(),
+        comment: String::new(),
+        config,
+        diff_ids: vec![diff_id],
+        history: vec![history],
+    };
+    content.encode()
 }
 
 #[cfg(test)]

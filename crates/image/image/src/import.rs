@@ -1,13 +1,12 @@
 //! Import of a root file system as an image with one layer (`docker import`).
 
 use registry_client::image_config::{HistoryEntry, ImageConfig};
-use registry_client::{Digest, Digester, Platform, Reference};
+use registry_client::{Digest, Digester, ImageContent, Platform, Reference};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 use tokio::io::AsyncRead;
 use tokio_util::io::SyncIoBridge;
 
-use crate::commit::ImageContent;
 use crate::error::Error;
 use crate::image::Image;
 use crate::layers;

@@ -52,7 +52,7 @@ mod usage;
 
 pub use build_cache::{BuildCacheUsage, CachedStep};
 pub use byte_stream::{ByteStream, Content};
-pub use commit::{ImageContent, LayerTransfer, PinnedLayer, StagedImage};
+pub use commit::{LayerTransfer, PinnedLayer, StagedImage};
 pub use config::Config;
 pub use distribution::DistributionInfo;
 pub use error::{Error, ErrorKind};
@@ -68,8 +68,8 @@ pub use registry_client::LocalRegistry;
 pub use registry_client::image_config::{Healthcheck, HistoryEntry, ImageConfig};
 pub use registry_client::manifest::Descriptor;
 pub use registry_client::{
-    Auth, ConfigBuilder, Digest, EMBEDDED_REPOSITORY, FileDownload, FileDownloadError, InsecureRegistry,
-    Login, Mirror, Platform, Reference, join_path, shell_command,
+    Auth, ConfigBuilder, Digest, EMBEDDED_REPOSITORY, FileDownload, FileDownloadError, ImageContent,
+    InsecureRegistry, Login, Mirror, Platform, Reference, join_path, shell_command,
 };
 pub use remove::{Force, ImageUse, LabelFilter, PruneFilter, PruneResult, PruneScope, Removed};
 pub use store::ImageStore;

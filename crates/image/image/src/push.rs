@@ -10,10 +10,9 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use registry_client::manifest::{
-    DOCKER_CONFIG, DOCKER_MANIFEST, Descriptor, Document, OCI_CONFIG, OCI_MANIFEST, media_type_of,
+    DOCKER_CONFIG, DOCKER_MANIFEST, Document, OCI_CONFIG, OCI_MANIFEST, media_type_of,
 };
-use registry_client::{Access, Auth, Blob, BlobSource, Digest, Reference, Repository};
-use serde_json::json;
+use registry_client::{Access, Auth, Blob, BlobSource, Digest, Reference, Repository, oci};
 
 use crate::byte_stream::{self, ByteStream, ChunkWriter};
 use crate::disk::{self, disk_error};
@@ -243,15 +242,14 @@ fn build_manifest(outgoing: &ImageToPush, blobs: &[LayerBlob]) -> (String, Vec<u
     let is_docker = blobs.iter().all(|blob| blob.compression != LayerCompression::Zstd);
     let (media_type, config_type) =
         if is_docker { (DOCKER_MANIFEST, DOCKER_CONFIG) } else { (OCI_MANIFEST, OCI_CONFIG) };
-    let layers: Vec<Descriptor> = blobs
+    let layers = blobs
         .iter()
         .map(|blob| {
-            Descriptor::new(layer_media_type(blob.compression, is_docker), blob.digest, blob.size_bytes)
+            oci::descriptor(layer_media_type(blob.compression, is_docker), blob.digest, blob.size_bytes)
         })
         .collect();
-    let config = Descriptor::new(config_type, outgoing.id, outgoing.config.len() as u64);
-    let manifest = json!({ "schemaVersion": 2, "mediaType": media_type, "config": config, "layers": layers });
-    (media_type.to_owned(), manifest.to_string().into_bytes())
+    let config = oci::descriptor(config_type, outgoing.id, outgoing.config.len() as u64);
+    (media_type.to_owned(), oci::encode_manifest(media_type, config, layers))
 }
 
 fn layer_media_type(compression: LayerCompression, is_docker: bool) -> &'static str {

@@ -3,7 +3,8 @@
 use std::io::{self, Write};
 use std::path::Path;
 
-use registry_client::manifest::{Descriptor, OCI_CONFIG, OCI_INDEX, OCI_LAYER_TAR, OCI_MANIFEST};
+use registry_client::manifest::{OCI_CONFIG, OCI_LAYER_TAR, OCI_MANIFEST};
+use registry_client::oci::{self, ANNOTATION_REF_NAME, Descriptor};
 use registry_client::{Digest, Reference};
 use serde_json::{Value, json};
 use tokio::io::AsyncWrite;
@@ -123,33 +124,32 @@ fn write_archive(selected: &[ImageToSave], out: &mut impl Write) -> io::Result<(
         }));
         index.extend(index_entries(image, digest, manifest.len() as u64));
     }
-    let index = json!({ "schemaVersion": 2, "mediaType": OCI_INDEX, "manifests": index });
-    append(&mut archive, "index.json", index.to_string().as_bytes())?;
+    append(&mut archive, "index.json", &oci::encode_index(index))?;
     append(&mut archive, "manifest.json", Value::from(docker).to_string().as_bytes())?;
-    append(&mut archive, "oci-layout", br#"{"imageLayoutVersion":"1.0.0"}"#)?;
+    append(&mut archive, "oci-layout", &oci::encode_layout())?;
     archive.into_inner()?.flush()
 }
 
 /// Returns the manifest of an image with uncompressed layers.
 pub(crate) fn build_manifest(id: Digest, config_bytes: u64, layers: &[Layer]) -> Vec<u8> {
-    let config = Descriptor::new(OCI_CONFIG, id, config_bytes);
+    let config = oci::descriptor(OCI_CONFIG, id, config_bytes);
     let layers: Vec<Descriptor> =
-        layers.iter().map(|layer| Descriptor::new(OCI_LAYER_TAR, layer.diff_id, layer.tar_bytes)).collect();
-    let manifest =
-        json!({ "schemaVersion": 2, "mediaType": OCI_MANIFEST, "config": config, "layers": layers });
-    manifest.to_string().into_bytes()
+        layers.iter().map(|layer| oci::descriptor(OCI_LAYER_TAR, layer.diff_id, layer.tar_bytes)).collect();
+    oci::encode_manifest(OCI_MANIFEST, config, layers)
 }
 
 fn index_entries(one: &ImageToSave, digest: Digest, size: u64) -> Vec<Descriptor> {
-    let plain = Descriptor::new(OCI_MANIFEST, digest, size);
+    let plain = oci::descriptor(OCI_MANIFEST, digest, size);
     if one.names.is_empty() {
         return vec![plain];
     }
     let named = one.names.iter().map(|name| {
         let mut entry = plain.clone();
-        entry.annotations.insert("io.containerd.image.name".into(), name.to_string());
-        let tag = name.tag().unwrap_or("latest").to_owned();
-        entry.annotations.insert("org.opencontainers.image.ref.name".into(), tag);
+        let annotations = [
+            ("io.containerd.image.name".to_owned(), name.to_string()),
+            (ANNOTATION_REF_NAME.to_owned(), name.tag().unwrap_or("latest").to_owned()),
+        ];
+        entry.set_annotations(Some(annotations.into()));
         entry
     });
     named.collect()

@@ -5,6 +5,8 @@
 //! resumed, and stalled ones are aborted after a timeout. A [`PullSource`] tries mirrors before the registry, and a
 //! [`ManifestSearch`] finds the image for a platform in an index.
 //!
+//! [`manifest`] and [`image_config`] read documents leniently; [`oci`] and [`ImageContent`] write them with `oci-spec`.
+//!
 //! A [`FileDownload`] reads a file from any other HTTP server, for builds.
 //!
 //! The crate stores nothing on disk, and does not unpack layers.
@@ -21,12 +23,14 @@ mod download;
 mod error;
 mod file_download;
 pub mod image_config;
+mod image_content;
 mod insecure_registry;
 mod local_registry;
 mod login;
 pub mod manifest;
 mod manifest_search;
 mod mirror;
+pub mod oci;
 mod platform;
 mod pull_source;
 mod repository;
@@ -43,6 +47,7 @@ pub use config_builder::{ConfigBuilder, join_path, shell_command};
 pub use download::Download;
 pub use error::{Access, Error};
 pub use file_download::{FileDownload, FileDownloadError};
+pub use image_content::ImageContent;
 pub use image_reference::{Digest, Digester, Reference};
 pub use insecure_registry::InsecureRegistry;
 pub use local_registry::LocalRegistry;

@@ -1,7 +1,7 @@
-//! OCI and Docker manifests, indexes and descriptors.
+//! Reading of OCI and Docker manifests, indexes and descriptors.
 //!
-//! The types of `oci-spec` are not used, because they reject descriptors without a media type or a size, which this
-//! client does not need.
+//! The types of `oci-spec` serve only for [writing](crate::oci), because they reject descriptors without a media type or
+//! a size, which this client does not need.
 
 use std::collections::BTreeMap;
 

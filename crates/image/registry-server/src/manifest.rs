@@ -6,7 +6,8 @@ use image_reference::Digest;
 use registry_client::manifest::{
     DOCKER_LIST, DOCKER_MANIFEST, Document, OCI_INDEX, OCI_MANIFEST, media_type_of, null_is_default,
 };
-use serde::{Deserialize, Serialize};
+use registry_client::oci;
+use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use crate::tags::ManifestRecord;
@@ -121,27 +122,18 @@ struct Config {
     media_type: String,
 }
 
-/// The entry of a referrer in the response of the referrers API.
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct ReferrerDescriptor {
-    media_type: String,
-    digest: Digest,
-    size: usize,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) artifact_type: Option<String>,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    annotations: BTreeMap<String, String>,
-}
-
-impl ReferrerDescriptor {
-    pub(crate) fn new(media_type: String, digest: Digest, manifest: &[u8]) -> Self {
-        let fields: ReferrerFields = serde_json::from_slice(manifest).unwrap_or_default();
-        let config_type = fields.config.map(|config| config.media_type);
-        let is_set = |text: &String| !text.is_empty();
-        let artifact_type = fields.artifact_type.filter(is_set).or(config_type.filter(is_set));
-        Self { media_type, digest, size: manifest.len(), artifact_type, annotations: fields.annotations }
-    }
+/// Returns the entry of a referrer in the response of the referrers API.
+pub(crate) fn referrer_descriptor(media_type: &str, digest: Digest, manifest: &[u8]) -> oci::Descriptor {
+    let ReferrerFields { artifact_type, config, annotations, .. } =
+        serde_json::from_slice(manifest).unwrap_or_default();
+    let is_set = |text: &String| !text.is_empty();
+    let artifact_type =
+        artifact_type.filter(is_set).or(config.map(|config| config.media_type).filter(is_set));
+    let mut descriptor = oci::descriptor(media_type, digest, manifest.len() as u64);
+    descriptor
+        .set_artifact_type(artifact_type.as_deref().map(Into::into))
+        .set_annotations((!annotations.is_empty()).then(|| annotations.into_iter().collect()));
+    descriptor
 }
 
 /// Returns `true` for the manifests and indexes of OCI and Docker. Others are stored without a check of their content.

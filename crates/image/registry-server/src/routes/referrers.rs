@@ -3,16 +3,15 @@
 use axum::body::Body;
 use http::header::CONTENT_TYPE;
 use http::request::Parts;
-use http::{HeaderValue, Response, StatusCode};
+use http::{HeaderValue, Response};
 use image_reference::{Digest, RepositoryName};
 use registry_client::manifest::OCI_INDEX;
+use registry_client::oci;
 use serde::Deserialize;
-use serde_json::json;
 
 use crate::content::Registry;
 use crate::error::ApiError;
-use crate::manifest::ReferrerDescriptor;
-use crate::respond;
+use crate::manifest::referrer_descriptor;
 use crate::routes::{parse_query, read_only};
 
 #[derive(Debug, Deserialize)]
@@ -37,13 +36,13 @@ pub(super) async fn list(
         }
         // It is missing only if the node that has it is down.
         let Some(manifest) = registry.read_manifest(digest).await? else { continue };
-        let descriptor = ReferrerDescriptor::new(record.media_type, digest, &manifest);
-        if artifact_type.is_none() || descriptor.artifact_type == artifact_type {
+        let descriptor = referrer_descriptor(&record.media_type, digest, &manifest);
+        if artifact_type.is_none() || *descriptor.artifact_type() == artifact_type.as_deref().map(Into::into)
+        {
             descriptors.push(descriptor);
         }
     }
-    let index = json!({ "schemaVersion": 2, "mediaType": OCI_INDEX, "manifests": descriptors });
-    let mut response = respond::json(StatusCode::OK, &index);
+    let mut response = Response::new(Body::from(oci::encode_index(descriptors)));
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(OCI_INDEX));
     if artifact_type.is_some() {
         response.headers_mut().insert("oci-filters-applied", HeaderValue::from_static("artifactType"));
