@@ -12,7 +12,9 @@ use netlink::{Protocol, Socket};
 use packet_filter::{Firewall, ForwardPolicy, HostRules, Table, TableRules, TransparentProxyTable};
 
 use crate::container_filter::ContainerFilter;
-use crate::host::{ContainerEntry, ContainerResources, Host, HostPaths, State, port_targets};
+use crate::controller::{
+    ContainerEntry, ContainerResources, HostPaths, NetworkController, State, port_targets,
+};
 use crate::host_port::Reservation;
 use crate::ipv6_proxy::Ipv6Proxy;
 use crate::local::networks::Locals;
@@ -26,9 +28,9 @@ pub(crate) fn any_number() -> u32 {
     std::collections::hash_map::RandomState::new().build_hasher().finish() as u32
 }
 
-impl Host {
+impl NetworkController {
     /// Opens the host whose network namespace the calling thread is in.
-    pub(crate) fn open(config: Config) -> Result<Host, Error> {
+    pub(crate) fn open(config: Config) -> Result<NetworkController, Error> {
         let Config { run_directory, underlay, settings, local_subnets: _ } = &config;
         let paths = HostPaths::make(run_directory)?;
         let open = |protocol| {
@@ -46,7 +48,7 @@ impl Host {
         let default_ipv6 = ipv6::bridge::choose_default_subnet(&socket, settings)?;
         let (bridges, pools) = bridge::ensure(&socket, &config, default_ipv6.as_ref(), mtu)?.unzip();
         let locals = Locals::open(&pools, default_ipv6.as_ref(), settings)?;
-        let host = Host {
+        let controller = NetworkController {
             paths,
             namespace: NamespaceHandle::of_this_thread()?,
             socket,
@@ -75,11 +77,11 @@ impl Host {
                 containers: BTreeMap::new(),
             }),
         };
-        host.adopt_data_path()?;
-        host.adopt(rules)?;
-        host.refresh_host_networks()?;
-        host.open_firewall();
-        Ok(host)
+        controller.adopt_data_path()?;
+        controller.adopt(rules)?;
+        controller.refresh_host_networks()?;
+        controller.open_firewall();
+        Ok(controller)
     }
 
     /// Takes over overlays, containers and ports of an earlier process, and removes incomplete ones.

@@ -7,7 +7,7 @@ use netlink::route::{addresses, default_link, routes};
 use netlink::{Batch, Socket};
 
 use crate::bridge_address::{self, ExistingBridge};
-use crate::difference::BridgeConfig;
+use crate::drift::BridgeConfig;
 use crate::namespace::set_sysctl;
 use crate::pool::AddressPool;
 use crate::{Bridge, Config, Difference, Error, Ipv4Net, Ipv6Subnet, Settings, host_networks, ipv6, mac_of};

@@ -11,7 +11,7 @@ use packet_filter::dns_redirect::{self, DnsTarget};
 use packet_filter::return_path::ReturnPath;
 use packet_filter::{BackendTable, balance};
 
-use crate::difference::{Action, CheckResult, CheckScope, NamespaceSnapshot};
+use crate::drift::{Action, CheckResult, CheckScope, NamespaceSnapshot};
 use crate::namespace::{self, NamespaceHandle};
 use crate::return_path::ReturnPathState;
 use crate::{Difference, Error};

@@ -10,11 +10,11 @@ use std::sync::{MutexGuard, PoisonError};
 
 use packet_filter::DataPath;
 
-use crate::host::Host;
+use crate::controller::NetworkController;
 use crate::record::{AttachmentRecord, write_text};
 use crate::{EndpointDelta, Error, Overlay};
 
-impl Host {
+impl NetworkController {
     /// Takes over the filter of an earlier process; called before the host's table is replaced.
     pub(crate) fn adopt_data_path(&self) -> Result<(), Error> {
         let record = fs::read_to_string(&self.paths.data_path).ok();

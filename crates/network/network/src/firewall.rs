@@ -14,15 +14,15 @@ use nix::sys::socket::{AddressFamily, SockFlag, SockType, socket};
 use packet_filter::{BridgeNames, FORWARDING_KINDS, ForwardPolicy, InputPort, iptables_legacy};
 
 use crate::container::LOOPBACK_INDEX;
-use crate::difference::{Action, CheckResult, Subject};
-use crate::host::Host;
+use crate::controller::NetworkController;
+use crate::drift::{Action, CheckResult, Subject};
 use crate::ipv6::forwarding::FORWARDING as IPV6_FORWARDING;
 use crate::namespace::{is_sysctl, set_sysctl};
 use crate::{Bridge, Difference, Error, LocalDriver, LocalNetwork, Protocol};
 
 pub(crate) const IPV4_FORWARDING: &str = "net/ipv4/ip_forward";
 
-impl Host {
+impl NetworkController {
     /// Checks whether the host's firewall drops container traffic, and accepts that traffic if `action` is to
     /// repair. Only the administrator opens ports of the host itself; a report names those that are blocked.
     pub(crate) fn reconcile_firewall(

@@ -6,8 +6,8 @@ use netlink::Socket;
 use netlink::link::{Link, links};
 use netlink::route::{LinkAddress, Route, addresses, routes_of_all_tables};
 
-use crate::difference::Subject;
-use crate::host::Host;
+use crate::controller::NetworkController;
+use crate::drift::Subject;
 use crate::{Bridge, Difference, Error, Ipv4Net, LocalDriver};
 
 /// Shorter prefixes stand for the default route: VPNs override it with `0.0.0.0/1` and `128.0.0.0/1`.
@@ -80,8 +80,8 @@ fn overlap(networks: &[HostNetwork], bridge: &str, subnet: Ipv4Net, remedy: &str
     })
 }
 
-impl Host {
-    /// Lists the networks of the host again, for [`Host::reported_networks`].
+impl NetworkController {
+    /// Lists the networks of the host again, for [`NetworkController::reported_networks`].
     pub(crate) fn refresh_host_networks(&self) -> Result<(), Error> {
         let mut subnets = Vec::new();
         for HostNetwork { subnet, .. } in list(&self.socket)? {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crate::host::Host;
+use crate::controller::NetworkController;
 use crate::namespace::{NamespaceHandle, run_on_thread};
 use crate::{
     Attachment, AttachmentStatus, Bridge, ClientConnections, EndpointDelta, Error, Ipv4Net, Ipv6Subnet,
@@ -42,7 +42,7 @@ impl Config {
 /// The networks of one host; clones share them.
 #[derive(Debug, Clone)]
 pub struct Network {
-    host: Arc<Host>,
+    controller: Arc<NetworkController>,
 }
 
 impl Network {
@@ -52,7 +52,7 @@ impl Network {
     /// Opens the networks of the calling thread's host: takes over what an earlier process created, and
     /// creates what is missing.
     pub fn open(config: Config) -> Result<Network, Error> {
-        Ok(Network { host: Arc::new(Host::open(config)?) })
+        Ok(Network { controller: Arc::new(NetworkController::open(config)?) })
     }
 
     /// Creates a container's namespace with its interfaces and published ports, on [`Bridge::Isolated`] if it
@@ -75,38 +75,40 @@ impl Network {
         container_id: &str,
         attachment: &Attachment,
     ) -> Result<AttachmentStatus, Error> {
-        let (host, id, attachment) = (self.host.clone(), container_id.to_owned(), attachment.clone());
-        let operation = move || host.attach(&id, &attachment, uplink);
-        run_on_thread(self.host.namespace(), "attach a container", operation).await
+        let (controller, id, attachment) =
+            (self.controller.clone(), container_id.to_owned(), attachment.clone());
+        let operation = move || controller.attach(&id, &attachment, uplink);
+        run_on_thread(self.controller.namespace(), "attach a container", operation).await
     }
 
     /// Removes a container's namespace and published ports; idempotent.
     pub async fn detach(&self, container_id: &str) -> Result<(), Error> {
-        let (host, id) = (self.host.clone(), container_id.to_owned());
-        let operation = move || host.detach_local(&id).and(host.detach(&id));
-        run_on_thread(self.host.namespace(), "detach a container", operation).await
+        let (controller, id) = (self.controller.clone(), container_id.to_owned());
+        let operation = move || controller.detach_local(&id).and(controller.detach(&id));
+        run_on_thread(self.controller.namespace(), "detach a container", operation).await
     }
 
     /// Restores stored local networks and the containers attached to them. Returns the networks whose link cannot be
     /// created or does not exist yet, with the errors; later checks retry them. Must be called once, before other
     /// calls about local networks.
     pub async fn restore_locals(&self, networks: Vec<LocalNetwork>) -> Result<Vec<(String, Error)>, Error> {
-        let host = self.host.clone();
-        let operation = move || host.restore_locals(networks).inspect(|_| host.open_firewall());
-        run_on_thread(self.host.namespace(), "take over the networks of this host", operation).await
+        let controller = self.controller.clone();
+        let operation = move || controller.restore_locals(networks).inspect(|_| controller.open_firewall());
+        run_on_thread(self.controller.namespace(), "take over the networks of this host", operation).await
     }
 
     /// Creates a local network.
     pub async fn create_local(&self, network: &LocalNetwork) -> Result<(), Error> {
-        let (host, network) = (self.host.clone(), network.clone());
-        let operation = move || host.make_local(&network).inspect(|()| host.open_firewall());
-        run_on_thread(self.host.namespace(), "make a network", operation).await
+        let (controller, network) = (self.controller.clone(), network.clone());
+        let operation = move || controller.make_local(&network).inspect(|()| controller.open_firewall());
+        run_on_thread(self.controller.namespace(), "make a network", operation).await
     }
 
     /// Removes a local network; idempotent. Fails if containers are attached to it.
     pub async fn remove_local(&self, network_id: &str) -> Result<(), Error> {
-        let (host, id) = (self.host.clone(), network_id.to_owned());
-        run_on_thread(self.host.namespace(), "remove a network", move || host.remove_local(&id)).await
+        let (controller, id) = (self.controller.clone(), network_id.to_owned());
+        run_on_thread(self.controller.namespace(), "remove a network", move || controller.remove_local(&id))
+            .await
     }
 
     /// Attaches a container to exactly the desired local networks; after an error, its attachments are as
@@ -116,43 +118,46 @@ impl Network {
         container_id: &str,
         desired: &LocalAttachment,
     ) -> Result<LocalAttachmentStatus, Error> {
-        let (host, id, desired) = (self.host.clone(), container_id.to_owned(), desired.clone());
-        run_on_thread(self.host.namespace(), "connect a container", move || host.attach_local(&id, &desired))
-            .await
+        let (controller, id, desired) = (self.controller.clone(), container_id.to_owned(), desired.clone());
+        run_on_thread(self.controller.namespace(), "connect a container", move || {
+            controller.attach_local(&id, &desired)
+        })
+        .await
     }
 
     /// Returns the attachments of all containers to local networks.
     pub fn local_attachments(&self) -> BTreeMap<String, LocalAttachmentStatus> {
-        self.host.local_attachments()
+        self.controller.local_attachments()
     }
 
     /// Returns the subnets of the host's addresses, its gateways and the destinations of its routes, as last checked
     /// or as at [`Network::set_underlay`].
     pub fn host_networks(&self) -> Arc<[Ipv4Net]> {
-        self.host.reported_networks()
+        self.controller.reported_networks()
     }
 
     /// Lists the networks of [`Network::host_networks`] as they are now.
     pub async fn list_host_networks(&self) -> Result<Arc<[Ipv4Net]>, Error> {
-        let host = self.host.clone();
-        let operation = move || host.refresh_host_networks().map(|()| host.reported_networks());
-        run_on_thread(self.host.namespace(), "list the networks of this host", operation).await
+        let controller = self.controller.clone();
+        let operation = move || controller.refresh_host_networks().map(|()| controller.reported_networks());
+        run_on_thread(self.controller.namespace(), "list the networks of this host", operation).await
     }
 
     /// Returns the settings with which the networks were opened.
     pub fn settings(&self) -> &Settings {
-        &self.host.settings
+        &self.controller.settings
     }
 
     /// Returns the IPv6 subnet of the default bridge.
     pub fn default_ipv6_subnet(&self) -> Option<&Ipv6Subnet> {
-        self.host.default_ipv6.as_ref()
+        self.controller.default_ipv6.as_ref()
     }
 
     /// Returns the subnets that a new local network avoids: those of the host, and of the overlays on it.
     pub async fn subnets_in_use(&self) -> Result<Vec<Ipv4Net>, Error> {
-        let host = self.host.clone();
-        run_on_thread(self.host.namespace(), "list the routes", move || host.subnets_in_use()).await
+        let controller = self.controller.clone();
+        run_on_thread(self.controller.namespace(), "list the routes", move || controller.subnets_in_use())
+            .await
     }
 
     /// Opens sockets inside a container's namespace and redirects its DNS queries for [`RESOLVER`] to them,
@@ -169,24 +174,24 @@ impl Network {
         resolver: &Resolver,
         existing: Option<ResolverSockets>,
     ) -> Result<ResolverSockets, Error> {
-        let (host, id, resolver) = (self.host.clone(), container_id.to_owned(), resolver.clone());
-        let operation = move || host.open_resolver(&id, &resolver, existing);
-        run_on_thread(self.host.namespace(), "open a container's resolver", operation).await
+        let (controller, id, resolver) = (self.controller.clone(), container_id.to_owned(), resolver.clone());
+        let operation = move || controller.open_resolver(&id, &resolver, existing);
+        run_on_thread(self.controller.namespace(), "open a container's resolver", operation).await
     }
 
     /// Opens a handle to count the in-flight requests of a container.
     pub async fn connections(&self, container_id: &str) -> Result<ClientConnections, Error> {
-        let path = self.host.namespace_of(container_id)?;
+        let path = self.controller.namespace_of(container_id)?;
         let open = move || ClientConnections::open(&path);
-        run_on_thread(self.host.namespace(), "open a socket in a container", open).await
+        run_on_thread(self.controller.namespace(), "open a socket in a container", open).await
     }
 
     /// Applies the desired overlays. One that is no longer listed is removed with its last container.
     ///
     /// All overlays are applied even if some fail; the first error is returned.
     pub async fn apply(&self, desired: &[Overlay]) -> Result<(), Error> {
-        let (host, desired) = (self.host.clone(), desired.to_vec());
-        run_on_thread(self.host.namespace(), "apply overlays", move || host.apply(&desired)).await
+        let (controller, desired) = (self.controller.clone(), desired.to_vec());
+        run_on_thread(self.controller.namespace(), "apply overlays", move || controller.apply(&desired)).await
     }
 
     /// Adds and removes endpoints of applied overlays, at a cost independent of the number of other
@@ -194,43 +199,49 @@ impl Network {
     ///
     /// After an error, the overlays must be applied again.
     pub async fn apply_deltas(&self, deltas: Vec<EndpointDelta>) -> Result<(), Error> {
-        let host = self.host.clone();
-        run_on_thread(self.host.namespace(), "change overlays", move || host.apply_deltas(&deltas)).await
+        let controller = self.controller.clone();
+        run_on_thread(self.controller.namespace(), "change overlays", move || {
+            controller.apply_deltas(&deltas)
+        })
+        .await
     }
 
     /// Sets the caller's revision of the configuration applied last, for [`Network::revision`].
     pub fn set_revision(&self, revision: u64) {
-        self.host.revision.store(revision, Ordering::Relaxed);
+        self.controller.revision.store(revision, Ordering::Relaxed);
     }
 
     /// Returns the revision set last; 0 if none was set.
     pub fn revision(&self) -> u64 {
-        self.host.revision.load(Ordering::Relaxed)
+        self.controller.revision.load(Ordering::Relaxed)
     }
 
     /// Sets the ports on which services are published. [`Network::report`] tells which of them the host's firewall
     /// blocks.
     pub fn set_service_ports(&self, ports: BTreeSet<(Protocol, u16)>) {
-        self.host.set_service_ports(ports);
+        self.controller.set_service_ports(ports);
     }
 
     /// Sets or removes the node's underlay address, which overlays need.
     ///
     /// Existing overlays change when they are applied again.
     pub async fn set_underlay(&self, underlay: Option<IpAddr>) -> Result<(), Error> {
-        let host = self.host.clone();
-        run_on_thread(self.host.namespace(), "set the node's address", move || host.connect(underlay)).await
+        let controller = self.controller.clone();
+        run_on_thread(self.controller.namespace(), "set the node's address", move || {
+            controller.connect(underlay)
+        })
+        .await
     }
 
     /// Opens the namespace of an overlay.
     pub fn overlay_namespace(&self, network_id: &str) -> Result<NamespaceHandle, Error> {
-        let overlay = self.host.find_overlay(network_id);
+        let overlay = self.controller.find_overlay(network_id);
         overlay.ok_or_else(|| Error::UnknownOverlay { network: network_id.to_owned() })?.namespace()
     }
 
     /// Opens the namespace of a container.
     pub fn container_namespace(&self, container_id: &str) -> Result<NamespaceHandle, Error> {
-        let handle = NamespaceHandle::open(&self.host.namespace_of(container_id)?)?;
+        let handle = NamespaceHandle::open(&self.controller.namespace_of(container_id)?)?;
         handle.ok_or_else(|| Error::NotAttached { container: container_id.to_owned() })
     }
 
@@ -240,23 +251,23 @@ impl Network {
     /// Fails if the kernel lacks transparent proxying (`nft_tproxy` and `nft_socket`). A previous listener gets no new
     /// connections any more.
     pub async fn listen_on_unused_port(&self, port: u16) -> Result<TcpListener, Error> {
-        let host = self.host.clone();
-        run_on_thread(self.host.namespace(), "listen on an unused port", move || {
-            host.listen_on_unused_port(port)
+        let controller = self.controller.clone();
+        run_on_thread(self.controller.namespace(), "listen on an unused port", move || {
+            controller.listen_on_unused_port(port)
         })
         .await
     }
 
     /// Directs no more connections to the listener of [`Network::listen_on_unused_port`]. Established ones go on.
     pub async fn release_unused_port(&self) -> Result<(), Error> {
-        let host = self.host.clone();
-        let operation = move || host.transparent_proxy.remove().map_err(Error::from);
-        run_on_thread(self.host.namespace(), "release a port", operation).await
+        let controller = self.controller.clone();
+        let operation = move || controller.transparent_proxy.remove().map_err(Error::from);
+        run_on_thread(self.controller.namespace(), "release a port", operation).await
     }
 
     /// Returns the attachments of all containers with a namespace.
     pub fn attached(&self) -> BTreeMap<String, AttachmentStatus> {
-        self.host.attached()
+        self.controller.attached()
     }
 
     /// Returns the subnet of [`Bridge::Isolated`].
@@ -271,7 +282,7 @@ impl Network {
 
     /// Returns the host's address on one of its own bridges.
     pub fn address_on(&self, bridge: Bridge) -> Ipv4Net {
-        self.host.bridge_address(bridge)
+        self.controller.bridge_address(bridge)
     }
 
     /// Reconciles the kernel's state with the desired state: checks the namespaces with change notifications,
@@ -280,8 +291,9 @@ impl Network {
     /// Anything that programs inside containers added is left alone, including a default route that replaced
     /// the original one. What they removed is restored.
     pub async fn reconcile(&self) -> Result<ReconcileResult, Error> {
-        let host = self.host.clone();
-        run_on_thread(self.host.namespace(), "repair the networks", move || host.reconcile()).await
+        let controller = self.controller.clone();
+        run_on_thread(self.controller.namespace(), "repair the networks", move || controller.reconcile())
+            .await
     }
 
     /// Reconciles forever, at intervals of [`Network::RECONCILE_INTERVAL`].
@@ -297,23 +309,24 @@ impl Network {
     /// Checks everything without repairing, and returns present differences and earlier repairs. It also names
     /// what only the administrator can change: overlapping subnets, and MTUs that the path to a node does not carry.
     pub async fn report(&self) -> Result<Vec<Report>, Error> {
-        let host = self.host.clone();
-        run_on_thread(self.host.namespace(), "check the networks", move || host.report()).await
+        let controller = self.controller.clone();
+        run_on_thread(self.controller.namespace(), "check the networks", move || controller.report()).await
     }
 
     /// Removes everything that belongs to the node's cluster: overlays, containers on [`Bridge::Isolated`],
     /// and the underlay address. Containers on [`Bridge::Open`] keep their attachments there.
     pub async fn leave_cluster(&self) -> Result<(), Error> {
-        let host = self.host.clone();
-        run_on_thread(self.host.namespace(), "remove the overlays", move || host.disconnect()).await
+        let controller = self.controller.clone();
+        run_on_thread(self.controller.namespace(), "remove the overlays", move || controller.disconnect())
+            .await
     }
 
     /// Removes all networks of the host; the handle must not be used afterwards.
     ///
     /// Forwarding is turned off again if it was off, and no bridge or tunnel of other software exists.
     pub async fn destroy(&self) -> Result<(), Error> {
-        let host = self.host.clone();
-        let operation = move || host.destroy_locals().and(host.destroy());
-        run_on_thread(self.host.namespace(), "remove the networks", operation).await
+        let controller = self.controller.clone();
+        let operation = move || controller.destroy_locals().and(controller.destroy());
+        run_on_thread(self.controller.namespace(), "remove the networks", operation).await
     }
 }

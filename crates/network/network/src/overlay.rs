@@ -14,11 +14,11 @@ use netlink::{Batch, ChangeMonitor, MonitorScope, Protocol, Socket};
 use packet_filter::return_path::{ReturnPath, Side};
 use packet_filter::{BackendTable, assign_backends, replace_backends};
 
-use crate::diff::{
+use crate::drift::{self, Action, CheckResult, CheckScope};
+use crate::namespace::{self, NamespaceHandle};
+use crate::plan::{
     BridgeChange, Changes, DeviceChange, LinkStates, OverlayState, Underlay, VxlanDevice, desired_state, diff,
 };
-use crate::difference::{self, Action, CheckResult, CheckScope};
-use crate::namespace::{self, NamespaceHandle};
 use crate::return_path::{self, ReturnPathState};
 use crate::{EndpointDelta, Error, Ipv4Net, Mac, Overlay};
 
@@ -279,11 +279,11 @@ impl OverlayNamespace {
             return Ok(CheckResult::default());
         }
         let mut present = self.read()?;
-        let mut differences = difference::diff_overlay(&target, &present);
+        let mut differences = drift::diff_overlay(&target, &present);
         if !differences.is_empty() {
             // A dump concurrent with changes may lack entries, so differences are confirmed by a second one.
             present = self.read()?;
-            differences = difference::diff_overlay(&target, &present);
+            differences = drift::diff_overlay(&target, &present);
         }
         let mut repaired = Ok(());
         if differences.is_empty() {

@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 use socket2::{Domain, Protocol, Socket, Type};
 
 use crate::Difference;
-use crate::difference::Subject;
-use crate::host::Host;
+use crate::controller::NetworkController;
+use crate::drift::Subject;
 use crate::underlay::header_bytes;
 
 /// The maximum number of nodes that one report measures, each on a thread.
@@ -27,7 +27,7 @@ const SMALL_BYTES: u32 = 68;
 /// A probe is sent more than once, so that a lost packet does not count as too large.
 const PROBE_COPIES: usize = 2;
 
-impl Host {
+impl NetworkController {
     /// Returns the overlays whose packets are too large for the path to another node.
     pub(crate) fn oversized_overlays(&self) -> Vec<(Subject, Difference)> {
         let (underlay, overlays) = {

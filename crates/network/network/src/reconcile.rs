@@ -19,8 +19,8 @@ use packet_filter::BackendTable;
 use crate::bridge::{self, desired_bridge};
 use crate::container::{self, Interface, InterfacePeer, NamespaceBuilder};
 use crate::container_filter::{ContainerFilter, MonitoredInterfaces};
-use crate::difference::{self, Action, CheckResult, CheckScope, NamespaceSnapshot, Subject};
-use crate::host::{ContainerEntry, Host};
+use crate::controller::{ContainerEntry, NetworkController};
+use crate::drift::{self, Action, CheckResult, CheckScope, NamespaceSnapshot, Subject};
 use crate::ipv6::interface::Ipv6Snapshot;
 use crate::namespace::{self, NamespaceHandle};
 use crate::overlay::OverlayNamespace;
@@ -67,7 +67,7 @@ struct LinkListing {
     has_changed: bool,
 }
 
-impl Host {
+impl NetworkController {
     /// Checks the namespaces that may have changed, and repairs differences.
     pub(crate) fn reconcile(&self) -> Result<ReconcileResult, Error> {
         let _applying = self.lock_overlays();
@@ -242,7 +242,7 @@ impl Host {
                     self.default_ipv6.as_ref(),
                     self.bridge_mtu,
                 );
-                let differences = difference::diff_bridge(&desired, &host_snapshot);
+                let differences = drift::diff_bridge(&desired, &host_snapshot);
                 is_correct &= differences.is_empty();
                 if check.action == Action::Repair && !differences.is_empty() {
                     let restored = bridge::reconcile(&self.socket, &desired).map(|index| {
@@ -371,7 +371,7 @@ impl Host {
         }
         for (interface, outside) in interfaces.iter().zip(&outside_names) {
             let links = check.outside.get(outside).map_or(&[][..], |listing| &listing.links);
-            let differences = difference::diff_interface(interface, &monitored.snapshot, links);
+            let differences = drift::diff_interface(interface, &monitored.snapshot, links);
             if !differences.is_empty() {
                 wrong.push(interface.clone());
             }

@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use crate::difference::{CheckResult, Subject};
+use crate::drift::{CheckResult, Subject};
 use crate::{Difference, Error};
 
 /// The maximum number of differences per subject that are logged and kept; an emptied table has thousands.

@@ -14,8 +14,8 @@ use packet_filter::return_path::{ReturnPath, Side};
 
 use crate::container::LOOPBACK_INDEX;
 use crate::container_filter::ContainerFilter;
-use crate::difference::{Action, CheckResult, CheckScope};
-use crate::host::{ContainerEntry, ContainerResources, Host};
+use crate::controller::{ContainerEntry, ContainerResources, NetworkController};
+use crate::drift::{Action, CheckResult, CheckScope};
 use crate::namespace::{self, NamespaceHandle};
 use crate::overlay::OverlayNamespace;
 use crate::record::AttachmentRecord;
@@ -153,7 +153,7 @@ pub(crate) fn open(protocol: Protocol) -> Result<Socket, Error> {
     Socket::open(protocol).map_err(Error::kernel("open a netlink socket"))
 }
 
-impl Host {
+impl NetworkController {
     /// Installs the return paths that containers lack: of one that was just attached, or of all.
     pub(crate) fn update_return_paths(&self, only: Option<&str>) -> Result<(), Error> {
         let desired: Vec<(Arc<ContainerFilter>, ContainerLinks)> = {

@@ -7,11 +7,11 @@ use packet_filter::TransparentProxy;
 use socket2::{Domain, Socket, Type};
 
 use crate::Error;
-use crate::host::Host;
+use crate::controller::NetworkController;
 
 const BACKLOG: i32 = 1024;
 
-impl Host {
+impl NetworkController {
     pub(crate) fn listen_on_unused_port(&self, port: u16) -> Result<TcpListener, Error> {
         let listener = open_listener().map_err(Error::kernel("open a listener with IP_TRANSPARENT"))?;
         let address = listener.local_addr().map_err(Error::kernel("read the address of a listener"))?;

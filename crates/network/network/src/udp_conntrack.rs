@@ -10,12 +10,12 @@ use netlink::route::addresses;
 use packet_filter::{Endpoint, Protocol, PublishedPort};
 
 use crate::Error;
-use crate::host::Host;
+use crate::controller::NetworkController;
 
 /// A published port and its present target, if any.
 pub(crate) type PortTarget = (PublishedPort, Option<Endpoint>);
 
-impl Host {
+impl NetworkController {
     /// Deletes conntrack entries that do not match the present targets of these ports.
     pub(crate) fn delete_stale_udp_entries(&self, ports: impl IntoIterator<Item = PortTarget>) {
         let ports: Vec<PortTarget> =

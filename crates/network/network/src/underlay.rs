@@ -7,7 +7,7 @@ use netlink::link::{Link, links};
 use netlink::route::{LinkAddress, addresses};
 
 use crate::Error;
-use crate::diff::Underlay;
+use crate::plan::Underlay;
 
 /// The datagram size that every IPv4 host must accept (RFC 791).
 const OVERLAY_MTU_MIN: u32 = 576;

@@ -6,8 +6,8 @@ use std::net::Ipv4Addr;
 use netlink::{Protocol, Socket};
 use packet_filter::{Endpoint, PublishedPort, Table};
 
-use crate::difference::NamespaceSnapshot;
-use crate::host::{ContainerEntry, Host};
+use crate::controller::{ContainerEntry, NetworkController};
+use crate::drift::NamespaceSnapshot;
 use crate::local::ports::PortReservations;
 use crate::local::record::LocalRecord;
 use crate::namespace::{self, NamespaceHandle};
@@ -44,7 +44,7 @@ impl Unreadable {
     }
 }
 
-impl Host {
+impl NetworkController {
     /// Takes over a container whose record cannot be read.
     pub(crate) fn adopt_unreadable(
         &self,

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use packet_filter::BackendTable;
 
 use crate::container_filter::{ContainerFilter, Resolver, ResolverSockets};
-use crate::host::{ContainerEntry, ContainerResources, Host};
+use crate::controller::{ContainerEntry, ContainerResources, NetworkController};
 use crate::overlay::OverlayNamespace;
 use crate::{Error, namespace};
 
 /// A container's packet filter, and the overlays that the container is attached to.
 type FilterAndOverlays = (Arc<ContainerFilter>, Vec<Arc<OverlayNamespace>>);
 
-impl Host {
+impl NetworkController {
     /// Updates the virtual IPs in all containers, even if some fail, and returns the first error.
     pub(crate) fn update_all_virtual_ips(&self) -> Result<(), Error> {
         let containers: Vec<FilterAndOverlays> = {

@@ -6,7 +6,7 @@ use netlink::link::Link;
 use netlink::route::{Ipv6Route, ipv6_routes};
 use netlink::{Batch, Differences, Socket};
 
-use crate::difference::NamespaceSnapshot;
+use crate::drift::NamespaceSnapshot;
 use crate::namespace::is_sysctl;
 use crate::{Error, Ipv6Interface, Ipv6Net};
 

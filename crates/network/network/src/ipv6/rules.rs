@@ -8,14 +8,14 @@ use netlink::{Differences, conntrack};
 use packet_filter::{ForwardPolicy, Ipv6Port, Ipv6Rules};
 
 use super::forwarding::{self, FORWARDING};
-use crate::difference::{Action, CheckResult};
+use crate::controller::NetworkController;
+use crate::drift::{Action, CheckResult};
 use crate::firewall::forward_policy;
-use crate::host::Host;
 use crate::local::networks::State;
 use crate::namespace::is_sysctl;
 use crate::{Error, HostPort, LocalAttachmentStatus, LocalNetwork, Protocol};
 
-impl Host {
+impl NetworkController {
     /// Updates the table for IPv6, and then turns forwarding on if a network needs it.
     pub(crate) fn apply_ipv6_rules(&self, state: &State) -> Result<(), Error> {
         // Stored networks with IPv6 must not keep the others from working.

@@ -1,6 +1,6 @@
 //! Attaches containers to local networks, and detaches them.
 
-use crate::host::Host;
+use crate::controller::NetworkController;
 use crate::ipv6::pool::Ipv6Pool;
 use crate::local::link::{ContainerNamespace, LinkNamespace};
 use crate::local::overlay::overlay_interface;
@@ -11,7 +11,7 @@ use crate::{
     mac_of,
 };
 
-impl Host {
+impl NetworkController {
     /// Attaches a container to exactly the desired networks and publishes its ports; after an error, its
     /// attachments are as before.
     pub(crate) fn attach_local(

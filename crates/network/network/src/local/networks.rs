@@ -11,8 +11,8 @@ use netlink::{Batch, Protocol, Socket};
 use packet_filter::{Endpoint, Ipv6Table, LocalBridge, PublishedPort, Table, TableRules};
 
 use crate::bridge::PerBridge;
-use crate::difference::BridgeConfig;
-use crate::host::Host;
+use crate::controller::NetworkController;
+use crate::drift::BridgeConfig;
 use crate::ipv6::pool::Ipv6Pool;
 use crate::local::ports::PortReservations;
 use crate::local::record::LocalRecord;
@@ -237,7 +237,7 @@ impl State {
     }
 }
 
-impl Host {
+impl NetworkController {
     /// Restores stored networks and the containers attached to them, and returns the networks that failed.
     pub(crate) fn restore_locals(&self, networks: Vec<LocalNetwork>) -> Result<Vec<(String, Error)>, Error> {
         let _changing = self.locals.lock_shared();

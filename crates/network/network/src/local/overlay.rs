@@ -7,7 +7,7 @@
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use crate::host::{ContainerEntry, Host};
+use crate::controller::{ContainerEntry, NetworkController};
 use crate::local::link::{ContainerNamespace, LinkNamespace};
 use crate::overlay::{BRIDGE, OverlayNamespace};
 use crate::{Error, LocalAttachmentStatus, LocalDriver, LocalEndpoint, LocalInterface, LocalNetwork, mac_of};
@@ -36,7 +36,7 @@ pub(crate) fn overlay_interface(
     })
 }
 
-impl Host {
+impl NetworkController {
     /// Creates a container's interface on an overlay, and waits until it passes frames.
     pub(crate) fn add_overlay_interface(
         &self,

@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 
 use super::record::LocalRecord;
-use crate::host::Host;
+use crate::controller::NetworkController;
 use crate::host_port::Reservation;
 use crate::ipv6_proxy::ProxyGuard;
 use crate::{Error, HostPort, LocalAttachmentStatus, Protocol};
@@ -15,7 +15,7 @@ pub(crate) struct PortReservations {
     _ipv6_proxies: Vec<ProxyGuard>,
 }
 
-impl Host {
+impl NetworkController {
     /// Publishes a container's ports and stores its record.
     pub(super) fn publish(
         &self,

@@ -4,12 +4,12 @@ use netlink::Differences;
 use netlink::link::find_by_name;
 
 use crate::container::{BridgePortConfig, Interface, InterfacePeer, JoinedInterface, Reachability};
-use crate::difference::{self, Action, CheckResult, NamespaceSnapshot, Subject};
-use crate::host::Host;
+use crate::controller::NetworkController;
+use crate::drift::{self, Action, CheckResult, NamespaceSnapshot, Subject};
 use crate::local::networks::{ExistingLink, ParentLink};
 use crate::{Ipv4Net, Ipv6Interface, LocalAttachmentStatus, LocalDriver, LocalInterface, LocalNetwork};
 
-impl Host {
+impl NetworkController {
     /// Checks local networks against a snapshot of the host, and repairs them if `action` is to repair.
     /// Returns `None` if they are being changed.
     pub(crate) fn reconcile_locals(
@@ -33,7 +33,7 @@ impl Host {
     ) -> CheckResult {
         let differences = match &network.driver {
             LocalDriver::Bridge { link, .. } => {
-                difference::diff_bridge(&self.desired_local_bridge(network, link), snapshot)
+                drift::diff_bridge(&self.desired_local_bridge(network, link), snapshot)
             }
             LocalDriver::Macvlan { parent } => {
                 let mut all = Differences::default();

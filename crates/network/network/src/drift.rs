@@ -8,8 +8,8 @@ use netlink::link::{BridgePort, Link, find_by_name};
 use netlink::route::{LinkAddress, Route};
 
 use crate::container::{Interface, InterfacePeer, Reachability};
-use crate::diff::{OverlayState, VxlanDevice};
 use crate::ipv6::interface::{Ipv6Snapshot, diff_address};
+use crate::plan::{OverlayState, VxlanDevice};
 use crate::{Difference, Error, Ipv4Net, Ipv6Interface, Ipv6Net, Mac};
 
 /// The owner of a difference.
@@ -268,7 +268,7 @@ mod tests {
 
     use super::*;
     use crate::container::BridgePortConfig;
-    use crate::diff::{LinkStates, diff};
+    use crate::plan::{LinkStates, diff};
 
     fn present() -> OverlayState {
         let mac = [2, 0x42, 10, 0, 0, 5];

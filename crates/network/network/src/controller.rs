@@ -13,12 +13,12 @@ use packet_filter::{DataPath, Endpoint, Firewall, PublishedPort, Table, Transpar
 use crate::bridge::{self, PerBridge};
 use crate::container::{self, NamespaceBuilder};
 use crate::container_filter::ContainerFilter;
-use crate::diff::{Underlay, check};
 use crate::host_port::Reservation;
 use crate::ipv6_proxy::{Ipv6Proxy, ProxyGuard};
 use crate::local::networks::Locals;
 use crate::namespace::{self, NamespaceHandle};
 use crate::overlay::OverlayNamespace;
+use crate::plan::{Underlay, check};
 use crate::pool::AddressPool;
 use crate::reconcile::Reconciler;
 use crate::record::AttachmentRecord;
@@ -28,9 +28,10 @@ use crate::{
     Ipv4Net, Ipv6Subnet, Overlay, Protocol, Settings, Uplink, mac_of, underlay,
 };
 
-/// The state of one host. Most methods block, and must be called on a thread in the host's network namespace.
+/// The owner of all networks of one host. Most methods block, and must be called on a thread in the host's network
+/// namespace.
 #[derive(Debug)]
-pub(crate) struct Host {
+pub(crate) struct NetworkController {
     pub(crate) paths: HostPaths,
     pub(crate) namespace: NamespaceHandle,
     pub(crate) socket: Socket,
@@ -114,7 +115,7 @@ impl ContainerResources {
     }
 }
 
-impl Host {
+impl NetworkController {
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
         // The state is valid after a panic: each change is a single operation.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
