@@ -1,6 +1,6 @@
 //! Git repositories as sources, with the credentials of the client and the proxies of the daemon.
 
-use git_checkout::{Access, Checkout, Source, token_authorization};
+use git_checkout::{Checkout, RemoteAccess, Source, token_authorization};
 
 use crate::Error;
 use crate::build::Build;
@@ -16,11 +16,11 @@ impl Build<'_> {
         // Submodules may need the agent too. A path below the data root can be too long for the address of a socket.
         let listen = |session| AgentSocket::listen(session, SSH_AGENT_ID, &std::env::temp_dir());
         let agent = self.ssh_session(SSH_AGENT_ID).await?.map(listen).transpose()?;
-        let access = Access {
+        let access = RemoteAccess {
             authorization: if source.is_http() { self.git_authorization(source.host()).await? } else { None },
             ssh_agent: agent.as_ref().map(AgentSocket::path),
             proxies: self.builder.images.registry_config().proxies.variables(source.remote()),
-            ..Access::default()
+            ..RemoteAccess::default()
         };
         Ok((git_checkout::checkout(source, &access, workspace.path()).await?, workspace))
     }

@@ -9,7 +9,7 @@ use crate::build::run_blocking;
 use crate::cache_directory::CacheDirectory;
 use crate::execution::StageExecution;
 use crate::files::InputFiles;
-use crate::mount_options::{Access, CacheSpec, MountSpec};
+use crate::mount_options::{CacheSpec, FilePermissions, MountSpec};
 use crate::plan::Input;
 use crate::sources::{self, Owners};
 use crate::{Error, build_args};
@@ -43,15 +43,15 @@ impl StageExecution<'_> {
             }
             None => (None, Value::Null),
         };
-        let numbers = |access: &Access| [access.mode, access.uid, access.gid];
+        let numbers = |permissions: &FilePermissions| [permissions.mode, permissions.uid, permissions.gid];
         let mut cache = None;
         let key_input = match &spec {
             MountSpec::Bind { target, source: _, is_read_only } => {
                 json!(["bind", target, content, is_read_only])
             }
-            MountSpec::Cache(CacheSpec { target, id, sharing, source: _, access, is_read_only }) => {
+            MountSpec::Cache(CacheSpec { target, id, sharing, source: _, permissions, is_read_only }) => {
                 let namespace = self.build.request.build_args.get(build_args::CACHE_MOUNT_NAMESPACE);
-                let id = json!([namespace, id.as_ref().unwrap_or(target), numbers(access), content]);
+                let id = json!([namespace, id.as_ref().unwrap_or(target), numbers(permissions), content]);
                 let path = self.build.builder.caches.path(&id.to_string());
                 cache = Some(CacheDirectory { path, sharing: *sharing });
                 json!(["cache", target, id, is_read_only])
@@ -59,11 +59,11 @@ impl StageExecution<'_> {
             MountSpec::Tmpfs { target, size_bytes, is_read_only } => {
                 json!(["tmpfs", target, size_bytes, is_read_only])
             }
-            MountSpec::Secret { id, target, env, is_required: _, access } => {
-                json!(["secret", id, target, env, numbers(access)])
+            MountSpec::Secret { id, target, env, is_required: _, permissions } => {
+                json!(["secret", id, target, env, numbers(permissions)])
             }
-            MountSpec::Ssh { id, target, is_required: _, access } => {
-                json!(["ssh", id, target, numbers(access)])
+            MountSpec::Ssh { id, target, is_required: _, permissions } => {
+                json!(["ssh", id, target, numbers(permissions)])
             }
         };
         Ok(Some(StepMount { spec, files, key_input, cache }))

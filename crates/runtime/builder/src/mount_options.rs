@@ -30,13 +30,13 @@ pub(crate) enum MountSpec {
         target: Option<String>,
         env: Option<String>,
         is_required: bool,
-        access: Access,
+        permissions: FilePermissions,
     },
     Ssh {
         id: String,
         target: Option<String>,
         is_required: bool,
-        access: Access,
+        permissions: FilePermissions,
     },
 }
 
@@ -48,7 +48,7 @@ pub(crate) struct CacheSpec {
     pub(crate) sharing: Sharing,
     /// The content of a new directory.
     pub(crate) source: Option<MountSource>,
-    pub(crate) access: Access,
+    pub(crate) permissions: FilePermissions,
     pub(crate) is_read_only: bool,
 }
 
@@ -62,7 +62,7 @@ pub(crate) struct MountSource {
 
 /// The mode and owner of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Access {
+pub(crate) struct FilePermissions {
     pub(crate) mode: u32,
     pub(crate) uid: u32,
     pub(crate) gid: u32,
@@ -109,7 +109,7 @@ impl MountSpec {
                 id: options.text(&["id"])?.unwrap_or_else(|| "default".to_owned()),
                 target,
                 is_required: options.boolean(&["required"])?.unwrap_or(false),
-                access: options.access(0o600)?,
+                permissions: options.permissions(0o600)?,
             },
             _ => return Err(OptionError::UnknownType(kind)),
         };
@@ -143,7 +143,7 @@ fn cache(target: Option<String>, options: &mut Options) -> Result<CacheSpec, Opt
         id: options.text(&["id"])?,
         sharing: sharing.unwrap_or(Sharing::Shared),
         source: source.from.is_some().then_some(source),
-        access: options.access(0o755)?,
+        permissions: options.permissions(0o755)?,
         is_read_only: options.read_only()?.unwrap_or(false),
     })
 }
@@ -161,7 +161,7 @@ fn secret(target: Option<String>, options: &mut Options) -> Result<MountSpec, Op
         id,
         env,
         is_required: options.boolean(&["required"])?.unwrap_or(false),
-        access: options.access(0o400)?,
+        permissions: options.permissions(0o400)?,
     })
 }
 
@@ -216,9 +216,9 @@ impl Options {
         Ok(MountSource { from: self.text(&["from"])?, path })
     }
 
-    fn access(&mut self, default_mode: u32) -> Result<Access, OptionError> {
+    fn permissions(&mut self, default_mode: u32) -> Result<FilePermissions, OptionError> {
         let mode = |text: &str| u32::from_str_radix(text, 8).ok().filter(|mode| *mode <= 0o7777);
-        Ok(Access {
+        Ok(FilePermissions {
             mode: self.value(&["mode"], "an octal number such as 0755", mode)?.unwrap_or(default_mode),
             uid: self.value(&["uid"], "a number", |text| text.parse().ok())?.unwrap_or(0),
             gid: self.value(&["gid"], "a number", |text| text.parse().ok())?.unwrap_or(0),

@@ -14,7 +14,7 @@ use engine_json::{ImageOptions, Mount, TmpfsOptions};
 use crate::build::{Build, run_blocking};
 use crate::files::{BuildContext, InputFiles, Workspace, temporary_file_error};
 use crate::mount::StepMount;
-use crate::mount_options::{Access, CacheSpec, MountSpec};
+use crate::mount_options::{CacheSpec, FilePermissions, MountSpec};
 use crate::ssh_agent::AgentSocket;
 use crate::{Error, Session, cache_directory};
 
@@ -91,22 +91,22 @@ impl Build<'_> {
                     ..Mount::default()
                 });
             }
-            MountSpec::Secret { id, target, env, is_required: _, access } => {
+            MountSpec::Secret { id, target, env, is_required: _, permissions } => {
                 let content = self.secret(id).await?.ok_or_else(|| Error::NoSuchSecret(id.clone()))?;
                 if let Some(name) = env {
                     let value = str::from_utf8(&content).ok().filter(|value| !value.contains('\0'));
                     let value = value.ok_or_else(|| Error::BinarySecret(id.clone()))?;
                     setup.secrets.env.push(format!("{name}={value}"));
                 }
-                let Access { mode, uid, gid } = *access;
+                let FilePermissions { mode, uid, gid } = *permissions;
                 let file = |target: &String| InMemoryFile { target: target.into(), content, uid, gid, mode };
                 setup.secrets.files.extend(target.as_ref().map(file));
             }
-            MountSpec::Ssh { id, target, is_required: _, access } => {
+            MountSpec::Ssh { id, target, is_required: _, permissions } => {
                 let session = self.ssh_session(id).await?.ok_or_else(|| Error::NoSuchAgent(id.clone()))?;
                 let socket = AgentSocket::listen(session, id, &self.builder.directory)?;
                 let path = socket.path();
-                set_access(&path, *access).map_err(temporary_file_error(&path))?;
+                set_permissions(&path, *permissions).map_err(temporary_file_error(&path))?;
                 let target =
                     target.clone().unwrap_or(format!("/run/buildkit/ssh_agent.{}", setup.agents.len()));
                 setup.add(bind(&path, &target), socket);
@@ -188,7 +188,7 @@ impl Build<'_> {
                     (empty, path)
                 }
             };
-            set_access(&content, cache.access)
+            set_permissions(&content, cache.permissions)
                 .and_then(|()| self.builder.caches.install(&content, path))
                 .map_err(Error::CacheMount)?;
         }
@@ -201,7 +201,7 @@ fn bind(source: &Path, target: &str) -> Mount {
     Mount { kind: "bind".to_owned(), source, target, ..Mount::default() }
 }
 
-fn set_access(path: &Path, access: Access) -> io::Result<()> {
-    chown(path, Some(access.uid), Some(access.gid))?;
-    fs::set_permissions(path, Permissions::from_mode(access.mode))
+fn set_permissions(path: &Path, permissions: FilePermissions) -> io::Result<()> {
+    chown(path, Some(permissions.uid), Some(permissions.gid))?;
+    fs::set_permissions(path, Permissions::from_mode(permissions.mode))
 }

@@ -38,7 +38,7 @@ const SETTINGS: [(&str, &str); 5] = [
 
 /// What git may use to reach a repository.
 #[derive(Clone)]
-pub struct Access {
+pub struct RemoteAccess {
     /// The `Authorization` header for the server of the repository, unless its URL has credentials.
     pub authorization: Option<String>,
     /// The socket of an SSH agent.
@@ -51,7 +51,7 @@ pub struct Access {
     pub timeout: Duration,
 }
 
-impl Default for Access {
+impl Default for RemoteAccess {
     fn default() -> Self {
         Self {
             authorization: None,
@@ -63,7 +63,7 @@ impl Default for Access {
     }
 }
 
-impl Access {
+impl RemoteAccess {
     /// Returns the environment for commands in a directory below `home`. Credentials are in it, and not in arguments or
     /// files, which other users of the host or of the image could read.
     pub(crate) fn environment(&self, source: &Source, home: &Path) -> Vec<(String, OsString)> {

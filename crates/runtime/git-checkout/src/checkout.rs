@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::command::Git;
 use crate::source::{is_hexadecimal, reference};
-use crate::{Access, Error, Source};
+use crate::{Error, RemoteAccess, Source};
 
 const SHA1_DIGITS: usize = 40;
 const SHA256_DIGITS: usize = 64;
@@ -31,7 +31,7 @@ struct Reference {
 }
 
 /// Checks a source out below an empty directory, which the caller removes. Dropping the future ends all processes.
-pub async fn checkout(source: &Source, access: &Access, directory: &Path) -> Result<Checkout, Error> {
+pub async fn checkout(source: &Source, access: &RemoteAccess, directory: &Path) -> Result<Checkout, Error> {
     if source.scheme == "ssh" && access.ssh_agent.is_none() {
         return Err(Error::NoSshAgent);
     }

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use git_checkout::{Access, Error, checkout};
+use git_checkout::{Error, RemoteAccess, checkout};
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
@@ -54,7 +54,7 @@ async fn serve(server: &'static str) -> (TempDir, String) {
 const GIT_DAEMON: &str = "git daemon --inetd --export-all --log-destination=none --base-path=$PWD";
 
 /// Returns the output of a script in a checkout.
-async fn inspect(url: &str, access: &Access, script: &str) -> Result<String, Error> {
+async fn inspect(url: &str, access: &RemoteAccess, script: &str) -> Result<String, Error> {
     let directory = TempDir::new().unwrap();
     Ok(sh(&checkout(&url.parse()?, access, directory.path()).await?.path, script))
 }
@@ -73,7 +73,8 @@ async fn references_directories_and_submodules_are_checked_out() {
         (&format!("#{first:.8}"), "cat file", "one"),
         ("?keep-git-dir#v1", "git describe --dirty", "v1"),
     ] {
-        let output = inspect(&format!("git://{address}/app.git{suffix}"), &Access::default(), script).await;
+        let output =
+            inspect(&format!("git://{address}/app.git{suffix}"), &RemoteAccess::default(), script).await;
         assert_eq!(output.unwrap(), expected, "{suffix}");
     }
 }
@@ -95,8 +96,9 @@ async fn nothing_outside_of_the_repository_is_read() {
         ("#0000000000", "no branch, tag or commit"),
         ("?checksum=0000000000", "expected checksum to match 0000000000"),
     ] {
-        let error =
-            inspect(&format!("git://{address}/app.git{suffix}"), &Access::default(), "").await.unwrap_err();
+        let error = inspect(&format!("git://{address}/app.git{suffix}"), &RemoteAccess::default(), "")
+            .await
+            .unwrap_err();
         assert!(error.to_string().contains(expected), "{suffix}: {error}");
     }
 }
@@ -117,7 +119,7 @@ async fn credentials_reach_neither_submodules_nor_redirects_of_other_servers() {
          git commit -qam 3; git update-server-info"
     );
     sh(directory.path(), &publish);
-    let (access, url) = (Access::default(), format!("http://user:secret@{address}/app.git/.git"));
+    let (access, url) = (RemoteAccess::default(), format!("http://user:secret@{address}/app.git/.git"));
 
     tokio::select! {
         result = inspect(&url, &access, "") => panic!("{result:?}"),
@@ -138,7 +140,7 @@ async fn credentials_reach_neither_submodules_nor_redirects_of_other_servers() {
 #[tokio::test]
 async fn cancellation_ends_the_helpers_of_git() {
     let (listener, address) = listen().await;
-    let (access, url) = (Access::default(), format!("http://{address}/a.git"));
+    let (access, url) = (RemoteAccess::default(), format!("http://{address}/a.git"));
 
     let mut connection = tokio::select! {
         result = inspect(&url, &access, "") => panic!("{result:?}"),
@@ -153,8 +155,8 @@ async fn cancellation_ends_the_helpers_of_git() {
 async fn silent_server_and_missing_git_are_errors() {
     let (_listener, address) = listen().await;
     let url = format!("git://{address}/a");
-    let impatient = Access { timeout: Duration::from_millis(100), ..Access::default() };
-    let without_git = Access { search_path: "/nonexistent".to_owned(), ..Access::default() };
+    let impatient = RemoteAccess { timeout: Duration::from_millis(100), ..RemoteAccess::default() };
+    let without_git = RemoteAccess { search_path: "/nonexistent".to_owned(), ..RemoteAccess::default() };
 
     assert!(matches!(inspect(&url, &impatient, "").await, Err(Error::Timeout { .. })));
     assert!(matches!(inspect(&url, &without_git, "").await, Err(Error::NotInstalled)));
@@ -173,7 +175,8 @@ async fn submodule_has_its_files_if_another_one_needs_a_second_attempt() {
     sh(directory.path(), &add);
 
     let files =
-        inspect(&format!("git://{address}/app.git"), &Access::default(), "cat lib/file static/file").await;
+        inspect(&format!("git://{address}/app.git"), &RemoteAccess::default(), "cat lib/file static/file")
+            .await;
 
     assert_eq!(files.unwrap(), "lib lib");
 }
