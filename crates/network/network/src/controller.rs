@@ -140,6 +140,14 @@ impl NetworkController {
         attached.collect()
     }
 
+    pub(crate) fn attachment(&self, id: &str) -> Option<AttachmentStatus> {
+        let state = self.state();
+        match state.containers.get(id)? {
+            ContainerEntry::Attached(resources) => Some(self.describe(&state.pools, id, &resources.record)),
+            ContainerEntry::Busy | ContainerEntry::Unreadable(_) => None,
+        }
+    }
+
     /// Returns the path of a container's namespace, whether it exists or not.
     pub(crate) fn namespace_of(&self, id: &str) -> Result<PathBuf, Error> {
         namespace::path(&self.paths.namespaces, id)

@@ -11,8 +11,8 @@ use crate::controller::NetworkController;
 use crate::namespace::{NamespaceHandle, run_on_thread};
 use crate::{
     Attachment, AttachmentStatus, Bridge, ClientConnections, EndpointDelta, Error, Ipv4Net, Ipv6Subnet,
-    LocalAttachment, LocalAttachmentStatus, LocalNetwork, Overlay, Protocol, ReconcileResult, Report,
-    Resolver, ResolverSockets, Settings, Uplink,
+    LocalAttachment, LocalAttachmentStatus, LocalInterface, LocalNetwork, Overlay, Protocol, ReconcileResult,
+    Report, Resolver, ResolverSockets, Settings, Uplink,
 };
 
 /// The configuration of a host's networks.
@@ -125,9 +125,19 @@ impl Network {
         .await
     }
 
+    /// Returns the attachment of a container to local networks.
+    pub fn local_attachment(&self, container_id: &str) -> Option<LocalAttachmentStatus> {
+        self.controller.locals.attachment_of(container_id)
+    }
+
+    /// Returns the interfaces on one local network, with the IDs of their containers.
+    pub fn local_interfaces(&self, network_id: &str) -> Vec<(String, LocalInterface)> {
+        self.controller.locals.interfaces_on(network_id)
+    }
+
     /// Returns the attachments of all containers to local networks.
     pub fn local_attachments(&self) -> BTreeMap<String, LocalAttachmentStatus> {
-        self.controller.local_attachments()
+        self.controller.locals.attachments()
     }
 
     /// Returns the subnets of the host's addresses, its gateways and the destinations of its routes, as last checked
@@ -263,6 +273,11 @@ impl Network {
         let controller = self.controller.clone();
         let operation = move || controller.transparent_proxy.remove().map_err(Error::from);
         run_on_thread(self.controller.namespace(), "release a port", operation).await
+    }
+
+    /// Returns the attachment of a container; `None` if it has no namespace.
+    pub fn attachment(&self, container_id: &str) -> Option<AttachmentStatus> {
+        self.controller.attachment(container_id)
     }
 
     /// Returns the attachments of all containers with a namespace.

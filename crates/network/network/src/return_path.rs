@@ -2,6 +2,7 @@
 //! would answer over its default route. [`packet_filter::return_path`] explains the rules; this adds the routes.
 
 use std::net::Ipv4Addr;
+use std::ops::Bound;
 use std::sync::{Arc, OnceLock};
 
 use netlink::link::{self, links};
@@ -158,7 +159,8 @@ impl NetworkController {
     pub(crate) fn update_return_paths(&self, only: Option<&str>) -> Result<(), Error> {
         let desired: Vec<(Arc<ContainerFilter>, ContainerLinks)> = {
             let state = self.state();
-            let selected = state.containers.iter().filter(|(id, _)| only.is_none_or(|only| only == *id));
+            let bound = only.map_or(Bound::Unbounded, Bound::Included);
+            let selected = state.containers.range::<str, _>((bound, bound));
             let attached = selected.filter_map(|(_, entry)| match entry {
                 ContainerEntry::Attached(resources) => {
                     Some((resources.filter.clone(), ContainerLinks::of(resources)))

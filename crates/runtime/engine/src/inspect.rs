@@ -127,8 +127,8 @@ impl Engine {
         let links = record.host_config.links.iter().filter_map(|text| text.parse::<Link>().ok());
         record.host_config.links = links.map(|link| link.format(&record.name)).collect();
         let network_status = NetworkStatus {
-            attached: self.network().attached().remove(&entry.id),
-            local: self.network().local_attachments().remove(&entry.id).unwrap_or_default(),
+            attached: self.network().attachment(&entry.id),
+            local: self.network().local_attachment(&entry.id).unwrap_or_default(),
         };
         let mut args = spec::args(&record.config).into_iter();
         let ContainerFilePaths { log, hostname, hosts, resolv_conf } = self.file_paths(&entry.id);

@@ -109,7 +109,7 @@ impl Engine {
     /// Returns the target of a link; `None` unless it has an address on the default bridge.
     fn linked_container(&self, link: &Link) -> Option<LinkedContainer> {
         let Record { id, name, config, .. } = self.entry(&link.target).ok()?.record().clone();
-        let interfaces = self.network().local_attachments().remove(&id)?.interfaces;
+        let interfaces = self.network().local_attachment(&id)?.interfaces;
         let interface = interfaces.iter().find(|interface| interface.network == DEFAULT_NETWORK)?;
         let addresses = interface.addresses().collect();
         Some(LinkedContainer { alias: link.alias.clone(), name, addresses, config })

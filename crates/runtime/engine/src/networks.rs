@@ -175,12 +175,10 @@ impl Engine {
         }
         // Locked before the endpoints are read, so that an older state never overwrites a newer one.
         let _guard = self.lock_name_updates();
-        let attachments = self.network().local_attachments();
         for network in networks.iter().filter(|network| network.has_local_dns()) {
-            let members = attachments.iter().filter_map(|(container, attachment)| {
-                let interface =
-                    attachment.interfaces.iter().find(|interface| interface.network == network.id)?;
-                let names = dns_names(&self.entry(container).ok()?.record(), &network.name);
+            let interfaces = self.network().local_interfaces(&network.id);
+            let members = interfaces.into_iter().filter_map(|(container, interface)| {
+                let names = dns_names(&self.entry(&container).ok()?.record(), &network.name);
                 let ipv6_address = interface.ipv6.map(|ipv6| ipv6.address.addr());
                 Some(NamedEndpoint { names, address: interface.address, ipv6_address })
             });

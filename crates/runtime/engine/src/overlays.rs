@@ -76,7 +76,7 @@ impl Engine {
         if !plan.networks.iter().any(ContainerNetwork::is_overlay) {
             return Ok(attachment);
         }
-        let interfaces = self.network().local_attachments().remove(&record.id).unwrap_or_default().interfaces;
+        let interfaces = self.network().local_attachment(&record.id).unwrap_or_default().interfaces;
         for network in plan.networks.iter().filter(|network| network.is_overlay()) {
             let endpoints = &mut attachment.endpoints;
             let Some(endpoint) = endpoints.iter_mut().find(|endpoint| endpoint.network == network.id) else {
@@ -105,7 +105,7 @@ impl Engine {
 
     /// Updates a running container's names on cluster networks.
     pub(crate) async fn update_cluster_names(&self, record: &Record) {
-        let interfaces = self.network().local_attachments().remove(&record.id).unwrap_or_default().interfaces;
+        let interfaces = self.network().local_attachment(&record.id).unwrap_or_default().interfaces;
         for network in self.connected_networks(record).iter().filter(|network| network.is_overlay()) {
             let Some(interface) = interfaces.iter().find(|interface| interface.network == network.id) else {
                 continue;

@@ -69,22 +69,18 @@ impl DnsServer {
 
     /// Returns `true` if the container is a standalone container on an overlay.
     fn is_standalone_on_overlay(&self, id: &str) -> bool {
-        let interfaces = self.network.local_attachments().remove(id).unwrap_or_default().interfaces;
+        let interfaces = self.network.local_attachment(id).unwrap_or_default().interfaces;
         interfaces.iter().any(|interface| interface.network.parse::<NetworkId>().is_ok())
     }
 
     /// Serves the containers that wait for the zones of their overlays.
     pub async fn resume_pending(&self) {
         let waiting = std::mem::take(&mut *self.lock_pending());
-        if waiting.is_empty() {
-            return;
-        }
-        let attached = self.network.attached();
         for (id, sockets) in waiting {
-            if let Some(attached) = attached.get(&id)
+            if let Some(attached) = self.network.attachment(&id)
                 && let Some(resolver) = &attached.resolver
             {
-                self.resume_container(&id, attached, resolver, sockets).await;
+                self.resume_container(&id, &attached, resolver, sockets).await;
             }
         }
     }
@@ -169,7 +165,7 @@ impl DnsServer {
 
     /// Returns the networks of a container, and the upstream servers for other names.
     fn client(&self, id: &str, attached: &AttachmentStatus, resolver: &Resolver) -> Client {
-        let local = self.network.local_attachments().remove(id).unwrap_or_default();
+        let local = self.network.local_attachment(id).unwrap_or_default();
         let has_default_route = attached.bridge_address.is_some() || local.default_route_network.is_some();
         let upstream = upstream(&resolver.servers, &self.defaults.nameservers, has_default_route);
         let overlays = attached.overlays.iter().map(|overlay| overlay.network_id.clone());
@@ -228,7 +224,7 @@ impl engine::ContainerDns for DnsServer {
     async fn serve_container(&self, container: &str, servers: Vec<IpAddr>) -> Result<(), String> {
         let resolver = Resolver { servers };
         let missing = || format!("container {container} has no networks on this host");
-        let attached = self.network.attached().remove(container).ok_or_else(missing)?;
+        let attached = self.network.attachment(container).ok_or_else(missing)?;
         if self.server.replace(container, self.client(container, &attached, &resolver)) {
             return Ok(());
         }

@@ -237,7 +237,7 @@ impl Networks {
 
     /// Returns the attachments of a container.
     pub fn attached(&self, id: &str) -> Option<AttachmentStatus> {
-        self.network.attached().remove(id)
+        self.network.attachment(id)
     }
 
     /// Applies the complete state of networks and published ports.

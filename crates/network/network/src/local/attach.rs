@@ -107,7 +107,7 @@ impl NetworkController {
 
     fn release_address(&self, interface: &LocalInterface) {
         self.with_pool(&interface.network, |pool| pool.release(interface.address));
-        self.with_ipv6_pool(interface, Ipv6Pool::release);
+        self.locals.with_ipv6_pool(interface, Ipv6Pool::release);
     }
 
     /// Creates the new interfaces, sets the default route, and publishes the ports.

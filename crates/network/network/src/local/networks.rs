@@ -164,6 +164,40 @@ impl Locals {
         Some(self.state().containers.get(id)?.record.attachment.clone())
     }
 
+    /// Returns the attachments of all containers to local networks.
+    pub(crate) fn attachments(&self) -> BTreeMap<String, LocalAttachmentStatus> {
+        let state = self.state();
+        state
+            .containers
+            .iter()
+            .map(|(id, local_container)| (id.clone(), local_container.record.attachment.clone()))
+            .collect()
+    }
+
+    /// Passes the IPv6 address of an interface, if it has one, to an operation on the pool of its network.
+    pub(super) fn with_ipv6_pool(
+        &self,
+        interface: &LocalInterface,
+        operation: fn(&mut Ipv6Pool, std::net::Ipv6Addr),
+    ) {
+        let mut state = self.state();
+        let pool = state.networks.get_mut(&interface.network).and_then(|entry| entry.ipv6_pool.as_mut());
+        if let Some((pool, ipv6)) = pool.zip(interface.ipv6) {
+            operation(pool, ipv6.address.addr());
+        }
+    }
+
+    pub(crate) fn interfaces_on(&self, network: &str) -> Vec<(String, LocalInterface)> {
+        let state = self.state();
+        let found = state.containers.iter().filter_map(|(id, container)| {
+            let mut interfaces = container.record.attachment.interfaces.iter();
+            interfaces
+                .find(|interface| interface.network == network)
+                .map(|interface| (id.clone(), interface.clone()))
+        });
+        found.collect()
+    }
+
     /// Records the bridge or parent link of a network.
     pub(crate) fn set_parent_link(&self, id: &str, parent_link: Option<ParentLink>) {
         if let Some(entry) = self.state().networks.get_mut(id) {
@@ -281,7 +315,7 @@ impl NetworkController {
         };
         for interface in &record.attachment.interfaces {
             self.with_pool(&interface.network, |pool| pool.adopt(interface.address));
-            self.with_ipv6_pool(interface, Ipv6Pool::adopt);
+            self.locals.with_ipv6_pool(interface, Ipv6Pool::adopt);
         }
         let ports = record.attachment.published_address().map(|address| {
             self.reserve_same_ports(&record.attachment.host_ports, address).unwrap_or_else(|error| {
@@ -388,16 +422,6 @@ impl NetworkController {
         BridgeConfig { name, net, ipv6, mac: mac_of(network.gateway), mtu, owns_subnet: false }
     }
 
-    /// Returns the attachments of all containers to local networks.
-    pub(crate) fn local_attachments(&self) -> BTreeMap<String, LocalAttachmentStatus> {
-        let state = self.locals.state();
-        state
-            .containers
-            .iter()
-            .map(|(id, local_container)| (id.clone(), local_container.record.attachment.clone()))
-            .collect()
-    }
-
     /// Removes all local networks and the attachments to them.
     pub(crate) fn destroy_locals(&self) -> Result<(), Error> {
         let containers: Vec<String> = self.locals.state().containers.keys().cloned().collect();
@@ -426,19 +450,6 @@ impl NetworkController {
             Some(_) | None => (*parent_link)?,
         };
         Some((network.clone(), parent_link))
-    }
-
-    /// Passes the IPv6 address of an interface, if it has one, to an operation on the pool of its network.
-    pub(super) fn with_ipv6_pool(
-        &self,
-        interface: &LocalInterface,
-        operation: fn(&mut Ipv6Pool, std::net::Ipv6Addr),
-    ) {
-        let mut state = self.locals.state();
-        let pool = state.networks.get_mut(&interface.network).and_then(|entry| entry.ipv6_pool.as_mut());
-        if let Some((pool, ipv6)) = pool.zip(interface.ipv6) {
-            operation(pool, ipv6.address.addr());
-        }
     }
 
     pub(super) fn with_pool<R>(

@@ -226,6 +226,10 @@ fn addresses_are_those_asked_for_or_refused() {
         wait(one.attach_local("c1", &LocalAttachment { endpoints: mixed, ..LocalAttachment::default() }));
     assert!(matches!(refused, Err(Error::UnknownLocalNetwork { .. })), "{refused:?}");
     assert_eq!(one.local_attachments().len(), 1);
+    let interface = one.local_attachment("c1").unwrap().interfaces.remove(0);
+    assert_eq!(one.local_interfaces(&interface.network), [("c1".to_owned(), interface)]);
+    assert_eq!(one.local_interfaces("unknown"), []);
+    assert_eq!((one.attachment("c"), one.local_attachment("c")), (None, None));
     assert_eq!(address(&one.local_attachments()["c1"], "a"), Ipv4Addr::new(172, 20, 1, 77));
     wait(one.detach("c1")).unwrap();
     ask("c2", 77, "a").unwrap();
@@ -249,7 +253,7 @@ fn the_next_daemon_takes_everything_over() {
     let failed = wait(one.restore_locals(networks)).unwrap();
 
     assert_eq!(failed.iter().map(|(id, _)| id.as_str()).collect::<Vec<_>>(), ["lost"]);
-    assert_eq!(one.local_attachments()["web"], web.status);
+    assert_eq!(one.local_attachment("web").unwrap(), web.status);
     assert!(reaches(&lab.path("switch"), (node(1), port)) && reaches(&lab.host(1), web.address_on("a")));
     let second = LocalContainer::new(&one, "second", &["a", DEFAULT_NETWORK], &[]);
     assert_ne!(second.address_on("a"), web.address_on("a"));
@@ -314,7 +318,7 @@ fn places_whose_record_cannot_be_read_are_recovered() {
     let one = lab.open(1);
     wait(one.restore_locals(vec![local("own", 7)])).unwrap();
 
-    assert_eq!(one.local_attachments()["web"], web.status);
+    assert_eq!(one.local_attachment("web").unwrap(), web.status);
     assert!(reaches(&lab.host(2), (node(1), 8080)));
     assert!(wait(one.reconcile()).unwrap().differences.is_empty());
 }

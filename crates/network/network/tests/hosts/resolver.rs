@@ -70,7 +70,7 @@ fn questions_arrive_where_they_are_answered_also_after_a_restart() {
 
     drop(one);
     let one = lab.open(1);
-    let found = one.attached().remove("a").unwrap();
+    let found = one.attachment("a").unwrap();
     assert_eq!(found.resolver, Some(resolver.clone()));
     assert_eq!(found.overlays, a.overlays);
     answer_with(wait(one.open_resolver("a", &resolver, None)).unwrap(), "second");

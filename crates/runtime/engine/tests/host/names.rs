@@ -22,7 +22,7 @@ impl TestDns {
 #[async_trait]
 impl engine::ContainerDns for TestDns {
     async fn serve_container(&self, container: &str, servers: Vec<IpAddr>) -> Result<(), String> {
-        let attachment = self.network.local_attachments().remove(container).unwrap_or_default();
+        let attachment = self.network.local_attachment(container).unwrap_or_default();
         let networks = attachment.interfaces.into_iter().map(|interface| interface.network).collect();
         let client = Client { networks, upstream: Upstream::Disabled };
         if self.server.replace(container, client.clone()) {
