@@ -26,4 +26,4 @@ pub use error_chain::error_chain;
 pub use listing::{Listing, object};
 pub use table::align_columns;
 pub use template::{Budget, Error, Functions, expand};
-pub use truncate::{capitalized, ellipsize, short_id, truncate};
+pub use truncate::{SHORT_ID_LENGTH, capitalized, ellipsize, short_id, truncate};

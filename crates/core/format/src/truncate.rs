@@ -1,7 +1,7 @@
 //! Truncation of texts, as in the docker CLI.
 
 /// The maximum number of characters shown of an id.
-const ID_CHARACTERS: usize = 12;
+pub const SHORT_ID_LENGTH: usize = 12;
 
 /// Returns the first `characters` characters.
 pub fn truncate(text: &str, characters: usize) -> &str {
@@ -18,7 +18,7 @@ pub fn ellipsize(text: &str, characters: usize) -> String {
 
 /// Returns the short form of an id or a digest.
 pub fn short_id(id: &str) -> &str {
-    truncate(id.strip_prefix("sha256:").unwrap_or(id), ID_CHARACTERS)
+    truncate(id.strip_prefix("sha256:").unwrap_or(id), SHORT_ID_LENGTH)
 }
 
 /// Returns a text with its first letter in uppercase.

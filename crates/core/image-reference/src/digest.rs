@@ -98,7 +98,7 @@ impl Digest {
 
     /// Returns the first 12 hex digits, the short form of ids in the CLI.
     pub fn short(&self) -> String {
-        hex::encode(&self.as_bytes()[..6])
+        format::short_id(&self.hex()).to_owned()
     }
 }
 

@@ -98,7 +98,7 @@ impl TextPrinter {
             ClassicEvent::CacheHit => Some(" ---> Using cache\n".to_owned()),
             ClassicEvent::Container(id) => {
                 self.excerpt.clear();
-                Some(format!(" ---> Running in {}\n", id.get(..12).unwrap_or(&id)))
+                Some(format!(" ---> Running in {}\n", format::short_id(&id)))
             }
             ClassicEvent::IntermediateImage(id) => Some(format!(" ---> {}\n", id.short())),
         }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use format::short_id;
 use registry_client::{Digest, Reference};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
@@ -284,8 +285,4 @@ impl RemovalRequest<'_> {
 fn has_single_name(names: &[Reference]) -> bool {
     let tags = names.iter().filter(|name| name.digest().is_none()).count();
     tags <= 1 && names.windows(2).all(|pair| pair[0].is_same_repository(&pair[1]))
-}
-
-fn short_id(id: &str) -> &str {
-    id.get(..12).unwrap_or(id)
 }

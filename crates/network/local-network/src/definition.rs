@@ -15,8 +15,6 @@ use crate::{Error, ErrorKind};
 
 const BRIDGE: &str = "bridge";
 const MACVLAN: &str = "macvlan";
-/// The length of the id prefix in the name of a network's bridge.
-const SHORT_ID_LENGTH: usize = 12;
 
 /// A network that a user created on this host, as stored in its file.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -170,7 +168,7 @@ impl NetworkDefinition {
 
 /// Returns the default name of a network's bridge.
 fn usual_link(id: &str) -> String {
-    format!("br-{}", id.get(..SHORT_ID_LENGTH).unwrap_or(id))
+    format!("br-{}", format::short_id(id))
 }
 
 fn check_name(name: &str) -> Result<(), Error> {

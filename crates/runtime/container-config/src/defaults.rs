@@ -18,7 +18,7 @@ pub fn config(mut config: Config, host_config: &HostConfig, id: &str) -> Result<
         NetworkMode::Host | NetworkMode::Container(_) => false,
     };
     if config.hostname.is_empty() && has_own_hostname {
-        config.hostname = id.chars().take(12).collect();
+        config.hostname = format::short_id(id).to_owned();
     }
     Ok(config)
 }

@@ -11,9 +11,6 @@ use crate::check::NetworkMode;
 use crate::endpoint_options::{interface_options, refusal};
 use crate::mac_address::parse_mac;
 
-/// The number of digits of a short container ID.
-const SHORT_ID_LENGTH: usize = 12;
-
 /// Returns the endpoints of a new container by network name: those requested by the client, or one on the network of
 /// its network mode.
 pub fn requested_endpoints(
@@ -113,7 +110,7 @@ pub fn default_gateway_network<'a>(candidates: &[GatewayCandidate<'a>]) -> Optio
 
 /// Returns the DNS names of a container on a network, in Docker's order and without duplicates.
 pub fn dns_names(name: &str, aliases: &[String], id: &str, hostname: &str) -> Vec<String> {
-    let short_id = id.get(..SHORT_ID_LENGTH).unwrap_or(id);
+    let short_id = format::short_id(id);
     let all = [name].into_iter().chain(aliases.iter().map(String::as_str)).chain([short_id, hostname]);
     let mut names: Vec<String> = Vec::new();
     for name in all.filter(|name| !name.is_empty()) {

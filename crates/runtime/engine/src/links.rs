@@ -16,8 +16,8 @@ use crate::{Engine, Error};
 
 /// The time for which a start waits for a linked container that restarts too, as after a reboot.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(10);
-/// The length of a container ID, and of the short one that is a DNS name.
-const ID_LENGTHS: (usize, usize) = (64, 12);
+/// The length of a container ID. Only its short form is a DNS name.
+const ID_LENGTH: usize = 64;
 
 /// A DNS name that only the linking container resolves.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,9 +59,8 @@ impl Engine {
         let mut all = Vec::new();
         for network in networks.iter().filter(|network| network.has_dns()) {
             for Link { mut target, alias } in record.links_on(&network.name) {
-                let (full, short) = ID_LENGTHS;
-                if target.len() == full && target.chars().all(|c| c.is_ascii_hexdigit()) {
-                    target.truncate(short);
+                if target.len() == ID_LENGTH && target.chars().all(|c| c.is_ascii_hexdigit()) {
+                    target.truncate(format::SHORT_ID_LENGTH);
                 }
                 all.push(NetworkLink { network_id: network.id.clone(), alias, target });
             }

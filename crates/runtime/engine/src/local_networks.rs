@@ -77,7 +77,7 @@ impl Engine {
         let endpoint = |container: &String| {
             let name = self.name_of(container).unwrap_or_default();
             let endpoint = endpoint_id(container, id.as_deref().unwrap_or_default());
-            format!("name:\"{name}\" id:\"{}\"", endpoint.get(..12).unwrap_or(&endpoint))
+            format!("name:\"{name}\" id:\"{}\"", format::short_id(&endpoint))
         };
         let endpoints: Vec<String> = containers.iter().map(endpoint).collect();
         Error::new(kind, format!("error while removing network: {error} ({})", endpoints.join(", ")))

@@ -102,8 +102,6 @@ pub(crate) struct UnreadableRecord {
 
 const EXTENSION: &str = "json";
 const TEMPORARY_EXTENSION: &str = "tmp";
-/// The number of digits of a short container ID.
-const SHORT_ID: usize = 12;
 /// Readable only by root, because environment variables may contain passwords.
 const FILE_MODE: u32 = 0o600;
 
@@ -128,7 +126,7 @@ impl Record {
     pub(crate) fn with_defaults(id: &str) -> Record {
         Record {
             id: id.to_owned(),
-            name: id.chars().take(SHORT_ID).collect(),
+            name: format::short_id(id).to_owned(),
             created: Time::default(),
             image: String::new(),
             image_id: String::new(),

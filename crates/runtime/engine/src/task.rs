@@ -76,7 +76,7 @@ impl Engine {
         let image_reference = config.image.clone();
         let mut config = spec::merge_image_config(config, &image.config)?;
         if config.hostname.is_empty() && attached.is_some() {
-            config.hostname = id.chars().take(12).collect();
+            config.hostname = format::short_id(&id).to_owned();
         }
         let resolved_mounts = self.resolve_mounted_images(mounts::resolve_for_task(&config, mounts)?)?;
         self.table().reserve_name(Some(&name), &id)?;

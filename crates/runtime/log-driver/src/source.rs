@@ -69,7 +69,7 @@ impl Source {
     }
 
     pub(crate) fn short_id(&self) -> &str {
-        self.id.get(..12).unwrap_or(&self.id)
+        format::short_id(&self.id)
     }
 }
 

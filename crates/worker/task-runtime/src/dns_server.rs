@@ -18,9 +18,6 @@ use network::{AttachmentStatus, Network, RESOLVER, Resolver, ResolverSockets};
 
 use crate::error_chain;
 
-/// The length of the container ids that users see.
-const SHORT_ID_LENGTH: usize = 12;
-
 /// The DNS server of this host's containers. Networks of any kind can have a zone, by network id.
 #[derive(Clone)]
 pub struct DnsServer {
@@ -311,7 +308,7 @@ fn dns_record(endpoint: &ServiceEndpoint) -> dns::ContainerRecord {
 
 /// Returns the id of a task's container as users see it.
 pub fn short_id(task: model::TaskId) -> String {
-    container_id(task).chars().take(SHORT_ID_LENGTH).collect()
+    format::short_id(&container_id(task)).to_owned()
 }
 
 #[cfg(test)]

@@ -410,9 +410,8 @@ impl Runtime {
 
 /// Adds the tag to a name such as `db`, which would otherwise also stand for any image whose id starts with it.
 fn unambiguous_name(name: &str) -> String {
-    /// The length of ids as clients show them.
-    const SHORT_ID_LENGTH: usize = 12;
-    let is_ambiguous = name.len() < SHORT_ID_LENGTH && name.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let is_ambiguous =
+        name.len() < format::SHORT_ID_LENGTH && name.bytes().all(|byte| byte.is_ascii_hexdigit());
     if is_ambiguous { format!("{name}:latest") } else { name.to_owned() }
 }
 

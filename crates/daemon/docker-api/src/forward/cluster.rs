@@ -163,7 +163,7 @@ impl Forwarder {
                     let message = format!(
                         "node {silent} does not answer, and may have another container {name}: use the id of the one \
                          on node {node}, {}",
-                        &container[..container.len().min(12)]
+                        format::short_id(container)
                     );
                     return Err(ApiError::new(Status::Unavailable, message));
                 }
@@ -172,10 +172,8 @@ impl Forwarder {
                 Ok(node.map(|node| Location { node, container: container.clone() }))
             }
             several => {
-                let list: Vec<String> = several
-                    .iter()
-                    .map(|(node, id)| format!("{node} ({})", &id[..id.len().min(12)]))
-                    .collect();
+                let list: Vec<String> =
+                    several.iter().map(|(node, id)| format!("{node} ({})", format::short_id(id))).collect();
                 let message =
                     format!("container {name} exists on several nodes: {}; use an id", list.join(", "));
                 Err(ApiError::new(Status::Conflict, message))
