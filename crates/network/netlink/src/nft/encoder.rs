@@ -1,7 +1,6 @@
 //! Encoder for nf_tables transactions: tables, chains, rules, maps and their elements.
 //!
-//! The kernel applies a transaction atomically. Written by hand because the existing crates bind a C library
-//! (`nftnl`), are licensed under the GPL (`rustables`), or run the `nft` program (`nftables`).
+//! The kernel applies a transaction atomically.
 
 use std::io;
 

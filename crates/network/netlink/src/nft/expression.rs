@@ -20,6 +20,8 @@ const NFTA_IMMEDIATE_DATA: u16 = 2;
 /// The key of the mark, in `meta` and in `ct`.
 const KEY_MARK: u32 = 3;
 const LINK_HEADER: u32 = 0;
+const NFT_CMP_EQ: u32 = 0;
+const NFT_CMP_NEQ: u32 = 1;
 
 /// One of the sixteen 4-byte registers of a rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -182,32 +184,11 @@ impl Expression<'_> {
             }
             Expression::Mask(register, mask) => bitwise_and(data, register, &mask),
             Expression::Ipv6Mask(register, mask) => bitwise_and(data, register, &mask),
-            Expression::Equal(register, value) => {
-                const NFT_CMP_EQ: u32 = 0;
-                data.number(1, register.0);
-                data.number(2, NFT_CMP_EQ);
-                data.value(3, value);
-            }
-            Expression::NotEqual(register, value) => {
-                const NFT_CMP_NEQ: u32 = 1;
-                data.number(1, register.0);
-                data.number(2, NFT_CMP_NEQ);
-                data.value(3, value);
-            }
-            Expression::Lookup(map, register) => {
-                data.text(1, map);
-                data.number(2, register.0);
-                data.number(3, register.0);
-            }
-            Expression::InSet(set, register) => {
-                data.text(1, set);
-                data.number(2, register.0);
-            }
-            Expression::VerdictMap(map, register) => {
-                data.text(1, map);
-                data.number(2, register.0);
-                data.number(3, Register::VERDICT.0);
-            }
+            Expression::Equal(register, value) => compare(data, register, NFT_CMP_EQ, value),
+            Expression::NotEqual(register, value) => compare(data, register, NFT_CMP_NEQ, value),
+            Expression::Lookup(map, register) => lookup(data, map, register, Some(register)),
+            Expression::InSet(set, register) => lookup(data, set, register, None),
+            Expression::VerdictMap(map, register) => lookup(data, map, register, Some(Register::VERDICT)),
             Expression::Random(below, register) => {
                 const NFT_NG_RANDOM: u32 = 1;
                 data.number(1, register.0);
@@ -252,12 +233,25 @@ impl Expression<'_> {
                 data.number(4, 4);
             }
             Expression::Masquerade => {}
-            Expression::Jump(chain) => {
-                verdict(data, NFT_JUMP, Some(chain));
-            }
+            Expression::Jump(chain) => verdict(data, NFT_JUMP, Some(chain)),
             Expression::Accept => verdict(data, libc::NF_ACCEPT, None),
             Expression::Drop => verdict(data, libc::NF_DROP, None),
         }
+    }
+}
+
+fn compare(data: &mut AttributeWriter<'_>, register: Register, operator: u32, value: &[u8]) {
+    data.number(1, register.0);
+    data.number(2, operator);
+    data.value(3, value);
+}
+
+/// Writes a look-up in a set, or in a map whose value goes to `destination`.
+fn lookup(data: &mut AttributeWriter<'_>, set: &str, key: Register, destination: Option<Register>) {
+    data.text(1, set);
+    data.number(2, key.0);
+    if let Some(destination) = destination {
+        data.number(3, destination.0);
     }
 }
 
