@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::fs::File;
 use std::io;
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
@@ -204,89 +204,99 @@ fn serve_connection(
 ) -> io::Result<()> {
     frame::send(stream, hello)?;
     while let Some((request, sockets)) = frame::receive_with(stream)? {
-        let mut state = shared.lock().unwrap_or_else(PoisonError::into_inner);
-        let State { ingress, table, stored_sockets, daemon_monitor, set_log_level } = &mut *state;
-        let Some(ingress) = ingress else { return Ok(()) };
-        let problems = match request {
-            Request::Replace(new_table) => {
-                *table = new_table;
-                ingress.apply(table.clone())
+        match execute(request, sockets, stream, shared)? {
+            NextStep::Reply(reply) => frame::send(stream, &reply)?,
+            NextStep::Receive => {}
+            NextStep::Close => break,
+            NextStep::Exit(reason) => {
+                let _ending = end.send(reason);
+                break;
             }
-            Request::Change(change) => {
-                change.apply(table);
-                ingress.apply(table.clone())
-            }
-            Request::ApplyDeltas(deltas) => {
-                deltas.iter().for_each(|delta| table.apply_delta(delta));
-                ingress.apply_deltas(&deltas)
-            }
-            Request::ApplyRouteDeltas(deltas) => {
-                deltas.iter().for_each(|delta| table.routing.apply_delta(delta));
-                ingress.apply_route_deltas(&deltas);
-                ingress.problems()
-            }
-            Request::MarkLost(tasks) => {
-                ingress.mark_lost(&tasks);
-                ingress.problems()
-            }
-            Request::Routing => {
-                frame::send(stream, &Reply::Routing(table.routing.clone()))?;
-                continue;
-            }
-            Request::Log { level } => {
-                set_log_level(&level);
-                Vec::new()
-            }
-            Request::Trace { ratio } => {
-                ingress.set_trace_ratio(ratio);
-                Vec::new()
-            }
-            Request::Counters => {
-                let counters = ingress.counters();
-                drop(state);
-                frame::send(stream, &Reply::Counters(counters))?;
-                continue;
-            }
-            Request::TakeSpans => {
-                let spans = ingress.take_spans();
-                drop(state);
-                frame::send(stream, &Reply::Spans(spans))?;
-                continue;
-            }
-            Request::StoreFds { name } => {
-                stored_sockets.insert(name, sockets);
-                Vec::new()
-            }
-            Request::RemoveFds { name } => {
-                stored_sockets.remove(&name);
-                Vec::new()
-            }
-            Request::HideWithoutDaemon(sockets) => {
-                daemon_monitor.sockets = Some(sockets);
-                daemon_monitor.start(shared)?;
-                Vec::new()
-            }
-            Request::ListFds => {
-                // A new daemon is about to restore the files, and may end before its next request.
-                daemon_monitor.start(shared)?;
-                stored_fds::send(stream, stored_sockets)?;
-                continue;
-            }
-            Request::HandOver => {
-                hand_over(stream, &ingress.listening_sockets()?)?;
-                stored_fds::send(stream, stored_sockets)?;
-                stored_sockets.clear();
-                let _ending = end.send(ExitReason::HandedOver);
-                return Ok(());
-            }
-            Request::End => {
-                let _ending = end.send(ExitReason::Stopped(stream.try_clone()?));
-                return Ok(());
-            }
-        };
-        frame::send(stream, &Reply::Done(problems.into_iter().map(ListenFailure::from).collect()))?;
+        }
     }
     Ok(())
+}
+
+/// What a control connection does after a request, when the state is unlocked again.
+enum NextStep {
+    Reply(Reply),
+    /// The request was answered with descriptors, which are sent under the lock.
+    Receive,
+    /// The process is exiting already.
+    Close,
+    Exit(ExitReason),
+}
+
+fn execute(
+    request: Request,
+    sockets: Vec<OwnedFd>,
+    stream: &UnixStream,
+    shared: &Arc<Mutex<State>>,
+) -> io::Result<NextStep> {
+    let mut state = shared.lock().unwrap_or_else(PoisonError::into_inner);
+    let State { ingress, table, stored_sockets, daemon_monitor, set_log_level } = &mut *state;
+    let Some(ingress) = ingress else { return Ok(NextStep::Close) };
+    let problems = match request {
+        Request::Replace(new_table) => {
+            *table = new_table;
+            ingress.apply(table.clone())
+        }
+        Request::Change(change) => {
+            change.apply(table);
+            ingress.apply(table.clone())
+        }
+        Request::ApplyDeltas(deltas) => {
+            deltas.iter().for_each(|delta| table.apply_delta(delta));
+            ingress.apply_deltas(&deltas)
+        }
+        Request::ApplyRouteDeltas(deltas) => {
+            deltas.iter().for_each(|delta| table.routing.apply_delta(delta));
+            ingress.apply_route_deltas(&deltas);
+            ingress.problems()
+        }
+        Request::MarkLost(tasks) => {
+            ingress.mark_lost(&tasks);
+            ingress.problems()
+        }
+        Request::Routing => return Ok(NextStep::Reply(Reply::Routing(table.routing.clone()))),
+        Request::Log { level } => {
+            set_log_level(&level);
+            Vec::new()
+        }
+        Request::Trace { ratio } => {
+            ingress.set_trace_ratio(ratio);
+            Vec::new()
+        }
+        Request::Counters => return Ok(NextStep::Reply(Reply::Counters(ingress.counters()))),
+        Request::TakeSpans => return Ok(NextStep::Reply(Reply::Spans(ingress.take_spans()))),
+        Request::StoreFds { name } => {
+            stored_sockets.insert(name, sockets);
+            Vec::new()
+        }
+        Request::RemoveFds { name } => {
+            stored_sockets.remove(&name);
+            Vec::new()
+        }
+        Request::HideWithoutDaemon(sockets) => {
+            daemon_monitor.sockets = Some(sockets);
+            daemon_monitor.start(shared)?;
+            Vec::new()
+        }
+        Request::ListFds => {
+            // A new daemon is about to restore the files, and may end before its next request.
+            daemon_monitor.start(shared)?;
+            stored_fds::send(stream, stored_sockets)?;
+            return Ok(NextStep::Receive);
+        }
+        Request::HandOver => {
+            hand_over(stream, &ingress.listening_sockets()?)?;
+            stored_fds::send(stream, stored_sockets)?;
+            stored_sockets.clear();
+            return Ok(NextStep::Exit(ExitReason::HandedOver));
+        }
+        Request::End => return Ok(NextStep::Exit(ExitReason::Stopped(stream.try_clone()?))),
+    };
+    Ok(NextStep::Reply(Reply::Done(problems.into_iter().map(ListenFailure::from).collect())))
 }
 
 fn hand_over(stream: &UnixStream, stored_sockets: &[ListeningSockets]) -> io::Result<()> {

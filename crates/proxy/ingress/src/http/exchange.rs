@@ -175,6 +175,18 @@ enum Outcome {
     TimedOut,
 }
 
+impl Outcome {
+    fn of_response_fault(fault: response_stream::Fault, half_close: &HalfCloseWatch) -> Outcome {
+        match fault {
+            // The backend has taken the FIN for a cancellation, which is neither a failure nor to be retried.
+            response_stream::Fault::Server if half_close.is_forwarded() => Outcome::ClientClosed,
+            response_stream::Fault::Server => Outcome::BackendClosed,
+            response_stream::Fault::Client => Outcome::ClientClosed,
+            response_stream::Fault::Bad(reason) => Outcome::BadResponse(reason),
+        }
+    }
+}
+
 impl Exchange<'_> {
     /// Forwards the request and the response at the same time, until both are done or one fails.
     async fn run(
@@ -183,16 +195,8 @@ impl Exchange<'_> {
         stall_timeout: Duration,
         timer: &mut Timer,
     ) -> Outcome {
-        let Exchange {
-            client,
-            request,
-            port,
-            route,
-            keeps_alive,
-            request_stream,
-            response_stream,
-            observation: _,
-        } = self;
+        let Exchange { client, request, port, route, keeps_alive, request_stream, response_stream, .. } =
+            self;
         let BackendConnection { counted, server, .. } = connection;
         let (mut is_sending, mut is_all_sent) = (true, false);
         let mut half_close = HalfCloseWatch::default();
@@ -239,18 +243,8 @@ impl Exchange<'_> {
                         is_writable: is_all_sent && !half_close.is_forwarded(),
                     });
                 }
-                // The backend has taken the FIN for a cancellation, which is neither a failure nor to be retried.
-                Poll::Ready(Err(response_stream::Fault::Server)) if half_close.is_forwarded() => {
-                    return Poll::Ready(Outcome::ClientClosed);
-                }
-                Poll::Ready(Err(response_stream::Fault::Client)) => {
-                    return Poll::Ready(Outcome::ClientClosed);
-                }
-                Poll::Ready(Err(response_stream::Fault::Server)) => {
-                    return Poll::Ready(Outcome::BackendClosed);
-                }
-                Poll::Ready(Err(response_stream::Fault::Bad(reason))) => {
-                    return Poll::Ready(Outcome::BadResponse(reason));
+                Poll::Ready(Err(fault)) => {
+                    return Poll::Ready(Outcome::of_response_fault(fault, &half_close));
                 }
             }
             if !is_sending && half_close.poll(client, request, server, context).is_ready() {
