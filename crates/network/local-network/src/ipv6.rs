@@ -73,14 +73,25 @@ fn first_free(pool: Ipv6SubnetPool, in_use: &[Ipv6Net]) -> Option<Ipv6Net> {
     }
 }
 
-/// Parses a subnet in which containers can have addresses; the error is the reason why they cannot.
-pub fn parse_ipv6_subnet(text: &str) -> Result<Ipv6Net, String> {
-    let subnet: Ipv6Net = text.trim().parse().map_err(|_| "expected an IPv6 subnet such as fd00:1::/64")?;
+/// The reason for which containers cannot have addresses in a subnet.
+#[derive(Debug, thiserror::Error)]
+pub enum Ipv6SubnetError {
+    #[error("expected an IPv6 subnet such as fd00:1::/64")]
+    Syntax,
+    #[error("its prefix must have at most {} bits", Ipv6Subnet::PREFIX_MAX)]
+    TooSmall,
+    #[error("{0} is reserved: use a subnet such as fd00:1::/64")]
+    Reserved(Ipv6Net),
+}
+
+/// Parses a subnet in which containers can have addresses.
+pub fn parse_ipv6_subnet(text: &str) -> Result<Ipv6Net, Ipv6SubnetError> {
+    let subnet: Ipv6Net = text.trim().parse().map_err(|_| Ipv6SubnetError::Syntax)?;
     if subnet.prefix_len() > Ipv6Subnet::PREFIX_MAX {
-        return Err(format!("its prefix must have at most {} bits", Ipv6Subnet::PREFIX_MAX));
+        return Err(Ipv6SubnetError::TooSmall);
     }
     match UNUSABLE.iter().find(|unusable| overlaps(**unusable, subnet)) {
-        Some(unusable) => Err(format!("{unusable} is reserved: use a subnet such as fd00:1::/64")),
+        Some(unusable) => Err(Ipv6SubnetError::Reserved(*unusable)),
         None => Ok(subnet),
     }
 }

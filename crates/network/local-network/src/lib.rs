@@ -19,6 +19,6 @@ mod subnet;
 
 pub use definition::NetworkDefinition;
 pub use error::{Error, ErrorKind};
-pub use ipv6::parse_ipv6_subnet;
+pub use ipv6::{Ipv6SubnetError, parse_ipv6_subnet};
 pub use local_networks::LocalNetworks;
 pub use subnet::{SubnetRequest, choose_subnet, is_assignable};

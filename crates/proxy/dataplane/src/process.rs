@@ -35,6 +35,17 @@ pub(crate) struct Arguments {
     inherits: bool,
 }
 
+/// An invalid command line.
+#[derive(Debug, thiserror::Error)]
+enum ArgumentError {
+    #[error("the argument {0} is missing")]
+    Missing(&'static str),
+    #[error("{0:?} is not valid UTF-8")]
+    Encoding(OsString),
+    #[error("THREADS is not a number")]
+    Threads,
+}
+
 /// The reason for which the process exits.
 enum ExitReason {
     /// Another process has taken over the sockets.
@@ -68,14 +79,13 @@ pub fn main(arguments: impl Iterator<Item = OsString>) -> ExitCode {
 }
 
 impl Arguments {
-    fn parse(mut arguments: impl Iterator<Item = OsString>) -> Result<Self, String> {
-        let mut next = |name: &str| arguments.next().ok_or_else(|| format!("the argument {name} is missing"));
-        let text =
-            |value: OsString| value.into_string().map_err(|value| format!("{value:?} is not valid UTF-8"));
+    fn parse(mut arguments: impl Iterator<Item = OsString>) -> Result<Self, ArgumentError> {
+        let mut next = |name| arguments.next().ok_or(ArgumentError::Missing(name));
+        let text = |value: OsString| value.into_string().map_err(ArgumentError::Encoding);
         Ok(Self {
             socket: next("SOCKET")?.into(),
             hello: Hello { build: text(next("BUILD")?)?, network: text(next("NETWORK")?)? },
-            threads: text(next("THREADS")?)?.parse().map_err(|_| "THREADS is not a number".to_owned())?,
+            threads: text(next("THREADS")?)?.parse().map_err(|_| ArgumentError::Threads)?,
             inherits: next("INHERITS")? == "inherit",
         })
     }

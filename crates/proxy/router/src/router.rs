@@ -9,8 +9,22 @@ use route::{Host, PathKind, PathMatch, Route, Scheme};
 use crate::readings::readings;
 use crate::{Fields, Reply, Request, Target, host, path};
 
-const INVALID_PATH: &str = "the path has . or .. segments, or NUL\n";
-const AMBIGUOUS_PATH: &str = "a backend may take this path for that of a route with other restrictions\n";
+/// The reason for which the path of a request is refused.
+#[derive(Debug, Clone, Copy)]
+enum PathRefusal {
+    Invalid,
+    Ambiguous,
+}
+
+impl PathRefusal {
+    fn reply(self) -> Reply {
+        let text = match self {
+            Self::Invalid => "the path has . or .. segments, or NUL\n",
+            Self::Ambiguous => "a backend may take this path for that of a route with other restrictions\n",
+        };
+        Reply::new(400, text)
+    }
+}
 
 /// The routes of all services. `U` is the upstream of a route: the replicas of its service.
 pub struct Router<U> {
@@ -77,13 +91,13 @@ impl<U> Router<U> {
         if !host::is_plain(request.host()) {
             return Err(Reply::new(400, "the host is neither a name nor an address\n"));
         }
-        let path = path::normalize(request.target).ok_or_else(|| Reply::new(400, INVALID_PATH))?;
+        let path = path::normalize(request.target).ok_or_else(|| PathRefusal::Invalid.reply())?;
         let candidates = self.candidates(request.host());
         let found = candidates.find(request.scheme, |group| group.path.matches(&path));
         match found.ok_or_else(|| Reply::new(404, "no service has a route for this host and path\n"))? {
             group if group.scheme == request.scheme => match candidates.check(group, request.target) {
                 Ok(()) => Ok(group),
-                Err(text) => Err(Reply::new(400, text)),
+                Err(refusal) => Err(refusal.reply()),
             },
             group if group.scheme == Scheme::Https => Err(Reply::redirect(308, https_url(request))),
             // Browsers reuse a connection for all hosts of its certificate, and open another one after this status.
@@ -125,23 +139,23 @@ impl<'r, U> Candidates<'r, U> {
     }
 
     /// Refuses a target that a backend may read as one of another route, whose restrictions the `chosen` one lacks.
-    fn check(&self, chosen: &Targets<U>, target: &[u8]) -> Result<(), &'static str> {
+    fn check(&self, chosen: &Targets<U>, target: &[u8]) -> Result<(), PathRefusal> {
         for (prefix, stripped) in chosen.iter().filter_map(|it| it.strip_prefix(target)) {
             // Without the prefix `/a`, `/a..` is `/..`, and `/ab` is the same as `/a/b`.
-            path::normalize(&stripped).ok_or(INVALID_PATH)?;
+            path::normalize(&stripped).ok_or(PathRefusal::Invalid)?;
             self.check_readings(chosen, &[prefix.trim_end_matches('/').as_bytes(), &stripped].concat())?;
         }
         self.check_readings(chosen, target)
     }
 
-    fn check_readings(&self, chosen: &Targets<U>, target: &[u8]) -> Result<(), &'static str> {
+    fn check_readings(&self, chosen: &Targets<U>, target: &[u8]) -> Result<(), PathRefusal> {
         let may_restrict = |group: &Targets<U>| {
             !std::ptr::eq(group, chosen) && (group.is_restricted || group.scheme != chosen.scheme)
         };
         if !self.eligible(chosen.scheme).any(may_restrict) {
             return Ok(());
         }
-        for path in readings(path::without_query(target)).ok_or(AMBIGUOUS_PATH)? {
+        for path in readings(path::without_query(target)).ok_or(PathRefusal::Ambiguous)? {
             let exact = self.find(chosen.scheme, |group| group.matches_by(&path, <[u8]>::eq));
             // Routes that differ only in case show that their backends tell them apart.
             let in_any_case = self.find(chosen.scheme, |group| {
@@ -149,7 +163,7 @@ impl<'r, U> Candidates<'r, U> {
             });
             let mut others = [exact, in_any_case].into_iter().flatten().filter(|group| may_restrict(group));
             if others.any(|other| chosen.admits_more_than(other)) {
-                return Err(AMBIGUOUS_PATH);
+                return Err(PathRefusal::Ambiguous);
             }
         }
         Ok(())
