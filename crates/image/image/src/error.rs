@@ -197,3 +197,16 @@ fn unpack_error_kind(error: &unpack::Error) -> ErrorKind {
         | unpack::Error::Read(_) => ErrorKind::Invalid,
     }
 }
+
+/// The reason for which a stored image cannot be used. The paths are those of its configuration.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum UnreadableImage {
+    #[error("read {0}: {1}")]
+    Read(PathBuf, std::io::Error),
+    #[error("read {0}: its content is damaged")]
+    Damaged(PathBuf),
+    #[error("read {0}: {1}")]
+    Syntax(PathBuf, registry_client::manifest::Error),
+    #[error("the record of its layer {0} cannot be read")]
+    Layer(registry_client::Digest),
+}

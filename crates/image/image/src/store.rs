@@ -17,7 +17,7 @@ use tokio_util::task::TaskTracker;
 use crate::build_cache::BuildCache;
 use crate::config::Config;
 use crate::disk::{self, disk_error};
-use crate::error::Error;
+use crate::error::{Error, UnreadableImage};
 use crate::image::Image;
 use crate::index::{ImageRecord, Index, Tables};
 use crate::layers::{Layer, Layers, Pin};
@@ -494,9 +494,7 @@ fn read_configs(
     for (id, record) in &tables.images {
         let config = read_config(root, *id).and_then(|config| {
             let missing = record.layers.iter().find(|diff_id| layers.get(**diff_id).is_none());
-            missing.map_or(Ok(config), |diff_id| {
-                Err(format!("the record of its layer {diff_id} cannot be read"))
-            })
+            missing.map_or(Ok(config), |diff_id| Err(UnreadableImage::Layer(*diff_id)))
         });
         match config {
             Ok(config) => {
@@ -505,21 +503,20 @@ fn read_configs(
             Err(reason) => {
                 let names: Vec<_> = tables.references_of(*id).iter().map(Reference::familiar).collect();
                 tracing::error!(%id, ?names, "an image cannot be used, and its files are kept: {reason}");
-                unreadable.insert(*id, reason);
+                unreadable.insert(*id, reason.to_string());
             }
         }
     }
     (configs, unreadable)
 }
 
-fn read_config(root: &Path, id: Digest) -> Result<ConfigFile, String> {
+fn read_config(root: &Path, id: Digest) -> Result<ConfigFile, UnreadableImage> {
     let path = blob_path(root, id);
-    let failed = |error: &dyn std::fmt::Display| format!("read {}: {error}", path.display());
-    let bytes = fs::read(&path).map_err(|error| failed(&error))?;
+    let bytes = fs::read(&path).map_err(|error| UnreadableImage::Read(path.clone(), error))?;
     if Digest::of(&bytes) != id {
-        return Err(failed(&"its content is damaged"));
+        return Err(UnreadableImage::Damaged(path));
     }
-    parse_json("image configuration", &bytes).map_err(|error| failed(&error))
+    parse_json("image configuration", &bytes).map_err(|error| UnreadableImage::Syntax(path, error))
 }
 
 /// Removes the configurations and manifests of removed images. Returns the remaining manifests.

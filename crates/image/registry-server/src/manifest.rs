@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use image_reference::Digest;
+use image_reference::{Digest, DigestError};
 use registry_client::manifest::{
     DOCKER_LIST, DOCKER_MANIFEST, Document, OCI_INDEX, OCI_MANIFEST, media_type_of, null_is_default,
 };
@@ -141,20 +141,39 @@ fn has_known_type(media_type: &str) -> bool {
     matches!(media_type, OCI_MANIFEST | DOCKER_MANIFEST | OCI_INDEX | DOCKER_LIST)
 }
 
+/// The reason for which a pushed manifest is refused.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum InvalidManifest {
+    #[error("it has no valid media type")]
+    NoMediaType,
+    #[error("its media type is {written}, but it was pushed as {pushed}")]
+    OtherMediaType { written: String, pushed: String },
+    #[error("its fields are not those of {0}")]
+    OtherFields(String),
+    #[error("parse the manifest: {0}")]
+    Fields(serde_json::Error),
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error(transparent)]
+    Document(registry_client::manifest::Error),
+    #[error(transparent)]
+    Digest(DigestError),
+}
+
 /// Checks a pushed manifest, and returns its record. `content_type` is that of the request, which should be the media
-/// type. Returns the reason if the manifest is invalid.
-pub(crate) fn check(content_type: Option<&str>, manifest: &[u8]) -> Result<ManifestRecord, String> {
+/// type.
+pub(crate) fn check(content_type: Option<&str>, manifest: &[u8]) -> Result<ManifestRecord, InvalidManifest> {
     let requested = content_type.and_then(|text| text.split(';').next()).map(str::trim);
     let media_type = match requested {
         Some(requested) if !requested.is_empty() => requested.to_owned(),
         Some(_) | None => media_type_of(manifest),
     };
     if media_type.is_empty() || media_type.len() > MEDIA_TYPE_BYTES_MAX {
-        return Err("it has no valid media type".to_owned());
+        return Err(InvalidManifest::NoMediaType);
     }
     let fields = match serde_json::from_slice::<ReferrerFields>(manifest) {
         Ok(fields) => fields,
-        Err(error) if has_known_type(&media_type) => return Err(format!("parse the manifest: {error}")),
+        Err(error) if has_known_type(&media_type) => return Err(InvalidManifest::Fields(error)),
         Err(_) => ReferrerFields::default(),
     };
     if has_known_type(&media_type) {
@@ -166,25 +185,28 @@ pub(crate) fn check(content_type: Option<&str>, manifest: &[u8]) -> Result<Manif
 }
 
 /// Refuses references to content that this registry cannot have, as it stores content by SHA-256.
-fn check_algorithms(manifest: &[u8]) -> Result<(), String> {
-    let document: Value = serde_json::from_slice(manifest).map_err(|error| error.to_string())?;
+fn check_algorithms(manifest: &[u8]) -> Result<(), InvalidManifest> {
+    let document: Value = serde_json::from_slice(manifest)?;
     let lists = ["layers", "manifests"].into_iter().filter_map(|name| document[name].as_array());
     let descriptors = lists.flatten().chain([&document["config"], &document["subject"]]);
     let mut digests = descriptors.filter_map(|descriptor| descriptor["digest"].as_str());
-    digests.try_for_each(|text| Digest::parse_sha256(text).map(drop).map_err(|error| error.to_string()))
+    digests.try_for_each(|text| Digest::parse_sha256(text).map(drop).map_err(InvalidManifest::Digest))
 }
 
 /// Refuses a manifest that could be read both as an image and as an index, as clients would disagree about its content.
-fn check_type(media_type: &str, written_type: &str, manifest: &[u8]) -> Result<(), String> {
+fn check_type(media_type: &str, written_type: &str, manifest: &[u8]) -> Result<(), InvalidManifest> {
     if !written_type.is_empty() && written_type != media_type {
-        return Err(format!("its media type is {written_type}, but it was pushed as {media_type}"));
+        return Err(InvalidManifest::OtherMediaType {
+            written: written_type.to_owned(),
+            pushed: media_type.to_owned(),
+        });
     }
     let is_index = matches!(media_type, OCI_INDEX | DOCKER_LIST);
     match Document::parse("the manifest", manifest) {
         Ok(Document::Index(_)) if is_index => Ok(()),
         Ok(Document::Manifest(_)) if !is_index => Ok(()),
-        Ok(_) => Err(format!("its fields are not those of {media_type}")),
-        Err(error) => Err(error.to_string()),
+        Ok(_) => Err(InvalidManifest::OtherFields(media_type.to_owned())),
+        Err(error) => Err(InvalidManifest::Document(error)),
     }
 }
 
@@ -199,8 +221,8 @@ mod tests {
         let index = |digest: String| json!({ "schemaVersion": 2, "manifests": [{ "digest": digest }] });
         let check = |digest: String| check(None, index(digest).to_string().as_bytes()).map(drop);
 
-        assert_eq!(check(Digest::of(b"").to_string()), Ok(()));
-        assert!(check(format!("sha512:{}", "0".repeat(128))).unwrap_err().contains("use sha256"));
+        check(Digest::of(b"").to_string()).unwrap();
+        assert!(check(format!("sha512:{}", "0".repeat(128))).unwrap_err().to_string().contains("use sha256"));
     }
 
     #[test]

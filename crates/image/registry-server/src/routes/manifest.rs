@@ -124,7 +124,7 @@ async fn put(
     let query_tags = query_tags(parts)?;
     let content_type = parts.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let record = manifest::check(content_type, &manifest)
-        .map_err(|reason| ApiError::new(ErrorCode::ManifestInvalid, reason))?;
+        .map_err(|reason| ApiError::new(ErrorCode::ManifestInvalid, reason.to_string()))?;
     let subject = record.subject;
     let Requirements { config, blobs, manifests } = Requirements::of(&record.media_type, &manifest);
     let new = NewManifest { digest, record, image: config, children: manifests };
