@@ -12,13 +12,30 @@ use serde_json::{Value, json};
 
 use crate::download::{Download, Location};
 use crate::sources::{self, Owners, Parents, SourceFile};
-use crate::{message, owner, tar_header};
+use crate::{owner, tar_header};
 
 /// The instruction that copies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CopyKind {
     Copy,
     Add,
+}
+
+/// An error of `COPY` or `ADD`. The messages are Docker's.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CopyError {
+    #[error("source can't be a URL for COPY")]
+    Url,
+    #[error("with more than one source file, the destination must be a directory and end with a /")]
+    NotADirectory,
+    #[error(transparent)]
+    Mode(#[from] dockerfile::ErrorKind),
+    #[error(transparent)]
+    Owner(#[from] owner::OwnerError),
+    #[error(transparent)]
+    Search(#[from] sources::SearchError),
+    #[error(transparent)]
+    Files(#[from] archive::Error),
 }
 
 /// A source that was found.
@@ -58,7 +75,7 @@ impl CopyStep {
         root: &Root,
         downloads: Vec<Download>,
         working_dir: &str,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, CopyError> {
         // Downloads have used the other two.
         let Copy {
             sources,
@@ -80,11 +97,7 @@ impl CopyStep {
             chown: chown.clone(),
             // Users of the client's host mean nothing in an image, but those of a stage do.
             owners: if from.is_some() && chown.is_none() { Owners::Kept } else { Owners::Replaced },
-            mode: chmod
-                .as_deref()
-                .map(str::parse::<ModeChange>)
-                .transpose()
-                .map_err(|error| message(&error))?,
+            mode: chmod.as_deref().map(str::parse::<ModeChange>).transpose()?,
             parents: if *parents { Parents::Kept } else { Parents::Dropped },
             // With `--chmod`, BuildKit follows links in the destination, on which Dockerfiles rely.
             replace: if *link && chmod.is_none() { Replace::Anything } else { Replace::SameKind },
@@ -100,23 +113,23 @@ impl CopyStep {
                     step.find(root, pattern)?
                 }
                 Source::Path(_) if kind == CopyKind::Copy => {
-                    return Err("source can't be a URL for COPY".to_owned());
+                    return Err(CopyError::Url);
                 }
                 Source::Path(_) => step.items.extend(downloads.next().map(Item::Remote)),
                 Source::HereDocument(document) => step.items.push(Item::Document(document.clone())),
             }
         }
         step.items.retain(|item| !item.is_excluded(&step.excluded, step.parents));
-        step.directories = step.read_parents(root).map_err(|error| message(&error))?;
+        step.directories = step.read_parents(root)?;
         step.inputs = json!({
-            "copy": step.describe_sources(root).map_err(|error| message(&error))?,
+            "copy": step.describe_sources(root)?,
             "destination": step.destination,
             "flags": [chown, chmod, parents, exclude, link, step.extracts_local, step.extracts_remote],
         });
         Ok(step)
     }
 
-    fn find(&mut self, root: &Root, pattern: &str) -> Result<(), String> {
+    fn find(&mut self, root: &Root, pattern: &str) -> Result<(), CopyError> {
         self.items.extend(sources::find(root, pattern, self.parents)?.into_iter().map(Item::Local));
         Ok(())
     }
@@ -178,14 +191,13 @@ impl CopyStep {
     }
 
     /// Copies the sources into the root file system of a container. Blocks.
-    pub(crate) fn execute(&self, source: &Root, target: &Root) -> Result<(), String> {
+    pub(crate) fn execute(&self, source: &Root, target: &Root) -> Result<(), CopyError> {
         let owner = match (&self.chown, self.owners) {
             (Some(text), _) => owner::resolve(text, target)?,
             (None, Owners::Kept) => Owner::FromArchive,
             (None, Owners::Replaced) => Owner::Fixed { uid: 0, gid: 0 },
         };
-        let failed = |error| message(&error);
-        let path = self.resolve_destination(target).map_err(failed)?;
+        let path = self.resolve_destination(target)?;
         let is_missing = |(kept, _): &(&PathBuf, &Entry)| target.stat(&path.join(kept)).is_err();
         let created: Vec<_> = self.directories.iter().filter(is_missing).collect();
         for (index, item) in self.items.iter().enumerate() {
@@ -193,14 +205,13 @@ impl CopyStep {
             let is_directory =
                 self.destination.ends_with('/') || target.stat(&path).is_ok_and(|stat| stat.is_directory());
             if index > 0 && !is_directory {
-                return Err(NOT_A_DIRECTORY.to_owned());
+                return Err(CopyError::NotADirectory);
             }
-            self.copy_item(item, source, &Destination { root: target, path: &path, is_directory, owner })
-                .map_err(failed)?;
+            self.copy_item(item, source, &Destination { root: target, path: &path, is_directory, owner })?;
         }
         for (kept, entry) in created {
             let entry = Entry { mode: self.mode_of(entry), ..entry.clone() };
-            target.set_directory_metadata(&path.join(kept), &entry, owner).map_err(failed)?;
+            target.set_directory_metadata(&path.join(kept), &entry, owner)?;
         }
         Ok(())
     }
@@ -282,9 +293,6 @@ impl Destination<'_> {
 
 /// The permissions of a here-document.
 const DOCUMENT_MODE: u32 = 0o644;
-/// Docker's message.
-const NOT_A_DIRECTORY: &str =
-    "with more than one source file, the destination must be a directory and end with a /";
 
 /// Returns the absolute destination. It ends in a slash if it must be a directory.
 fn destination(working_dir: &str, path: &str) -> String {

@@ -8,8 +8,21 @@ use archive::{Owner, Root};
 /// Limit for `/etc/passwd` and `/etc/group` of an image.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
+/// An error of resolving the name of a user or group.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum OwnerError {
+    #[error("unable to find {name} in {path} of the image")]
+    NotFound { name: String, path: &'static str },
+    #[error("/etc/passwd of the image has an invalid line for {0}")]
+    InvalidUser(String),
+    #[error("/etc/group of the image has an invalid line for {0}")]
+    InvalidGroup(String),
+    #[error("read {path}")]
+    Read { path: &'static str, source: std::io::Error },
+}
+
 /// Resolves `user[:group]` with the files of the image. Without a group, it is that of the user.
-pub(crate) fn resolve(text: &str, root: &Root) -> Result<Owner, String> {
+pub(crate) fn resolve(text: &str, root: &Root) -> Result<Owner, OwnerError> {
     let (user, group) = text.split_once(':').unwrap_or((text, ""));
     let (uid, primary_gid) = match user.parse::<u32>() {
         _ if user.is_empty() => (0, 0),
@@ -19,7 +32,7 @@ pub(crate) fn resolve(text: &str, root: &Root) -> Result<Owner, String> {
             let number = |index: usize| entry.get(index).and_then(|field| field.parse::<u32>().ok());
             match (number(2), number(3)) {
                 (Some(uid), Some(gid)) => (uid, gid),
-                _ => return Err(format!("/etc/passwd of the image has an invalid line for {user}")),
+                _ => return Err(OwnerError::InvalidUser(user.to_owned())),
             }
         }
     };
@@ -29,18 +42,18 @@ pub(crate) fn resolve(text: &str, root: &Root) -> Result<Owner, String> {
         Err(_name) => {
             let entry = find(root, "/etc/group", group)?;
             let gid = entry.get(2).and_then(|field| field.parse().ok());
-            gid.ok_or_else(|| format!("/etc/group of the image has an invalid line for {group}"))?
+            gid.ok_or_else(|| OwnerError::InvalidGroup(group.to_owned()))?
         }
     };
     Ok(Owner::Fixed { uid, gid })
 }
 
 /// Returns the fields of the line that begins with a name.
-fn find(root: &Root, path: &str, name: &str) -> Result<Vec<String>, String> {
-    let missing = || format!("unable to find {name} in {path} of the image");
+fn find(root: &Root, path: &'static str, name: &str) -> Result<Vec<String>, OwnerError> {
+    let missing = || OwnerError::NotFound { name: name.to_owned(), path };
     let file = root.open_file(Path::new(path)).map_err(|_error| missing())?;
     let mut bytes = Vec::new();
-    file.take(FILE_BYTES_MAX).read_to_end(&mut bytes).map_err(|error| format!("read {path}: {error}"))?;
+    file.take(FILE_BYTES_MAX).read_to_end(&mut bytes).map_err(|source| OwnerError::Read { path, source })?;
     let text = String::from_utf8_lossy(&bytes);
     let line = text.lines().find(|line| line.split(':').next() == Some(name)).ok_or_else(missing)?;
     Ok(line.split(':').map(str::to_owned).collect())
@@ -69,7 +82,7 @@ mod tests {
             ("nobody", Err("unable to find nobody in /etc/passwd of the image".to_owned())),
             ("bad", Err("/etc/passwd of the image has an invalid line for bad".to_owned())),
         ] {
-            assert_eq!(resolve(text, &root), expected, "{text}");
+            assert_eq!(resolve(text, &root).map_err(|error| error.to_string()), expected, "{text}");
         }
     }
 }

@@ -51,8 +51,19 @@ impl SourceFile {
     }
 }
 
+/// An error of finding the files of a pattern.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SearchError {
+    #[error("file not found in build context or excluded by .dockerignore: {0}")]
+    NotFound(String),
+    #[error("a pattern may search {} MiB of paths; use fewer wildcards", SEARCHED_BYTES_MAX >> 20)]
+    TooManyPaths,
+    #[error(transparent)]
+    Read(archive::Error),
+}
+
 /// Returns the files that a pattern matches, sorted by name. Only a path without wildcards must exist.
-pub(crate) fn find(root: &Root, pattern: &str, parents: Parents) -> Result<Vec<SourceFile>, String> {
+pub(crate) fn find(root: &Root, pattern: &str, parents: Parents) -> Result<Vec<SourceFile>, SearchError> {
     let (base, rest) =
         pattern.split_once("/./").filter(|_| parents == Parents::Kept).unwrap_or(("", pattern));
     let mut search = Search { root, remaining_bytes: SEARCHED_BYTES_MAX };
@@ -77,7 +88,7 @@ pub(crate) fn find(root: &Root, pattern: &str, parents: Parents) -> Result<Vec<S
         }
     }
     if files.is_empty() && !has_wildcard(pattern) {
-        return Err(format!("file not found in build context or excluded by .dockerignore: {pattern}"));
+        return Err(SearchError::NotFound(pattern.to_owned()));
     }
     Ok(files)
 }
@@ -95,7 +106,7 @@ impl Search<'_> {
         mut paths: BTreeSet<PathBuf>,
         pattern: &str,
         parents: Parents,
-    ) -> Result<BTreeSet<PathBuf>, String> {
+    ) -> Result<BTreeSet<PathBuf>, SearchError> {
         for segment in join_path("/", pattern).split('/').filter(|segment| !segment.is_empty()) {
             paths = if segment == "**" && parents == Parents::Kept {
                 self.with_subdirectories(paths)?
@@ -112,7 +123,7 @@ impl Search<'_> {
         &mut self,
         directories: &BTreeSet<PathBuf>,
         pattern: &NamePattern,
-    ) -> Result<BTreeSet<PathBuf>, String> {
+    ) -> Result<BTreeSet<PathBuf>, SearchError> {
         let is_match =
             |path: &PathBuf| pattern.matches(&path.file_name().unwrap_or_default().to_string_lossy());
         let mut found = BTreeSet::new();
@@ -123,7 +134,7 @@ impl Search<'_> {
     }
 
     /// Returns the directories among paths, and all below them that are reached without a symbolic link.
-    fn with_subdirectories(&mut self, paths: BTreeSet<PathBuf>) -> Result<BTreeSet<PathBuf>, String> {
+    fn with_subdirectories(&mut self, paths: BTreeSet<PathBuf>) -> Result<BTreeSet<PathBuf>, SearchError> {
         let root = self.root;
         let is_directory = |path: &PathBuf| root.stat(path).is_ok_and(|stat| stat.is_directory());
         let mut pending: Vec<_> = paths.into_iter().filter(|path| is_directory(&path.join("."))).collect();
@@ -137,16 +148,15 @@ impl Search<'_> {
         Ok(found)
     }
 
-    fn list(&mut self, directory: &Path) -> Result<Vec<PathBuf>, String> {
+    fn list(&mut self, directory: &Path) -> Result<Vec<PathBuf>, SearchError> {
         let names = unless_missing(self.root.names(directory))?.unwrap_or_default();
         names.iter().map(|name| self.join(directory, name)).collect()
     }
 
-    fn join(&mut self, directory: &Path, name: &OsStr) -> Result<PathBuf, String> {
+    fn join(&mut self, directory: &Path, name: &OsStr) -> Result<PathBuf, SearchError> {
         let size_bytes = size_of::<PathBuf>() + directory.as_os_str().len() + name.len();
-        self.remaining_bytes = self.remaining_bytes.checked_sub(size_bytes).ok_or_else(|| {
-            format!("a pattern may search {} MiB of paths; use fewer wildcards", SEARCHED_BYTES_MAX >> 20)
-        })?;
+        self.remaining_bytes =
+            self.remaining_bytes.checked_sub(size_bytes).ok_or(SearchError::TooManyPaths)?;
         Ok(directory.join(name))
     }
 }
@@ -167,11 +177,11 @@ pub(crate) fn passes_link(root: &Root, pattern: &str) -> bool {
 }
 
 /// Tells a path that does not exist from one that cannot be read, which must not pass for a pattern without a match.
-fn unless_missing<T>(result: Result<T, archive::Error>) -> Result<Option<T>, String> {
+fn unless_missing<T>(result: Result<T, archive::Error>) -> Result<Option<T>, SearchError> {
     match result {
         Ok(value) => Ok(Some(value)),
         Err(archive::Error::NotFound { .. } | archive::Error::NotADirectory { .. }) => Ok(None),
-        Err(error) => Err(crate::message(&error)),
+        Err(error) => Err(SearchError::Read(error)),
     }
 }
 
@@ -265,8 +275,8 @@ mod tests {
             search.expand([PathBuf::new()].into(), pattern, Parents::Kept).map(|paths| paths.len())
         };
 
-        assert_eq!(count("**/**/*"), Ok(2));
-        assert!(count(&"*/".repeat(30)).unwrap_err().contains("use fewer wildcards"));
+        assert_eq!(count("**/**/*").unwrap(), 2);
+        assert!(count(&"*/".repeat(30)).unwrap_err().to_string().contains("use fewer wildcards"));
     }
 
     #[test]

@@ -35,11 +35,14 @@ impl Trees {
             other => panic!("{other:?}"),
         };
         CopyStep::prepare(copy, kind, &Root::open(self.source.path()).unwrap(), Vec::new(), "/srv")
+            .map_err(|error| format::error_chain(&error))
     }
 
     fn run(&self, instruction: &str) -> Result<(), String> {
         let (source, target) = (Root::open(self.source.path()), Root::open(self.target.path()));
-        self.prepare(instruction)?.execute(&source.unwrap(), &target.unwrap())
+        self.prepare(instruction)?
+            .execute(&source.unwrap(), &target.unwrap())
+            .map_err(|error| format::error_chain(&error))
     }
 
     /// Changes the sources.
@@ -145,7 +148,7 @@ fn several_files_need_a_directory() {
     assert_eq!(trees.read("old/b.txt"), "b.txt");
     assert_eq!([trees.files("app"), trees.files("created")], ["a.txt b.txt x", "a.txt c"]);
     for refused in ["COPY *.txt /new", "COPY a.txt b.txt /old/x"] {
-        assert_eq!(trees.run(refused), Err(NOT_A_DIRECTORY.to_owned()), "{refused}");
+        assert_eq!(trees.run(refused), Err(CopyError::NotADirectory.to_string()), "{refused}");
     }
 }
 
