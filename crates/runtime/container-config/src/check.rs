@@ -70,7 +70,7 @@ pub fn validate_config(config: &Config) -> Result<(), Error> {
         signal.map_err(|error| Error::invalid(error.to_string()))?;
     }
     if let Some(check) = &config.healthcheck {
-        health::validate(check).map_err(Error::invalid)?;
+        health::validate(check)?;
     }
     let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_');
     if config.hostname.len() > 64 || !config.hostname.chars().all(is_plain) {

@@ -6,6 +6,8 @@ use std::time::{Duration, SystemTime};
 use engine_json::Healthcheck;
 use format::duration::go_duration;
 
+use crate::Error;
+
 /// The number of probe results to keep.
 const PROBE_RESULTS_MAX: usize = 5;
 /// The maximum size of a probe's output; the rest is truncated.
@@ -89,8 +91,8 @@ pub fn merge(user: Option<&Healthcheck>, image: Option<&Healthcheck>) -> Option<
 }
 
 /// Validates the numbers of a health check, with Docker's error messages.
-pub fn validate(check: &Healthcheck) -> Result<(), String> {
-    check.check_test().map_err(|error| error.to_string())?;
+pub fn validate(check: &Healthcheck) -> Result<(), Error> {
+    check.check_test().map_err(|error| Error::invalid(error.to_string()))?;
     for (name, value) in [
         ("Interval", check.interval),
         ("Timeout", check.timeout),
@@ -98,11 +100,11 @@ pub fn validate(check: &Healthcheck) -> Result<(), String> {
         ("StartInterval", check.start_interval),
     ] {
         if value != 0 && duration(value).is_none_or(|value| value < DURATION_MIN) {
-            return Err(format!("{name} in Healthcheck cannot be less than 1ms"));
+            return Err(Error::invalid(format!("{name} in Healthcheck cannot be less than 1ms")));
         }
     }
     if check.retries < 0 {
-        return Err("Retries in Healthcheck cannot be negative".to_owned());
+        return Err(Error::invalid("Retries in Healthcheck cannot be negative"));
     }
     Ok(())
 }
@@ -312,7 +314,7 @@ mod tests {
             (Healthcheck { timeout: -1, ..config(&[]) }, "Timeout in Healthcheck cannot be less than 1ms"),
             (Healthcheck { retries: -1, ..config(&[]) }, "Retries in Healthcheck cannot be negative"),
         ] {
-            assert_eq!(validate(&check).unwrap_err(), expected);
+            assert_eq!(validate(&check).unwrap_err().message(), expected);
         }
         assert_eq!(validate(&Healthcheck { interval: 1_000_000, ..config(&[]) }), Ok(()));
     }

@@ -1,6 +1,7 @@
 //! The mounts of a container, parsed from all syntaxes of the Engine API: `Binds`, `Mounts`, `Tmpfs`, `VolumesFrom`
 //! and `Volumes`.
 
+mod error;
 mod long_syntax;
 mod short_syntax;
 
@@ -12,6 +13,7 @@ use engine_json::Labels;
 use serde::{Deserialize, Serialize};
 
 use crate::Error;
+use error::InvalidMount;
 
 /// A mount of a container, resolved when the container is created.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -226,13 +228,13 @@ pub(crate) fn parse_size(text: &str) -> Option<u64> {
 }
 
 /// Validates and normalizes the target of a mount.
-fn normalize_target(text: &str) -> Result<String, String> {
+fn normalize_target(text: &str) -> Result<String, InvalidMount> {
     if !text.starts_with('/') {
-        return Err(format!("invalid mount path: '{text}' mount path must be absolute"));
+        return Err(InvalidMount::RelativeTarget(text.to_owned()));
     }
     let target = clean_path(text);
     if target == "/" {
-        return Err("invalid specification: destination can't be '/'".to_owned());
+        return Err(InvalidMount::RootTarget);
     }
     Ok(target)
 }

@@ -3,6 +3,7 @@
 use engine_json::Mount as JsonMount;
 use model::{BindOptions, MountKind, TmpfsOptions, VolumeOptions};
 
+use super::error::InvalidMount;
 use super::{Mount, MountSource, Submounts, VolumeCreateOptions, normalize_target};
 use crate::Error;
 
@@ -14,7 +15,7 @@ pub(super) fn parse(mount: &JsonMount) -> Result<Mount, Error> {
     parse_target(kind, &mount.target)?;
     // Services also accept other spellings, and an empty type.
     if !["bind", "volume", "tmpfs", "image"].contains(&kind) {
-        return Err(invalid(kind, "mount type unknown"));
+        return Err(invalid(kind, &InvalidMount::UnknownType));
     }
     let mount = model::Mount::try_from(mount.clone()).map_err(|error| Error::invalid(error.to_string()))?;
     Mount::try_from(&mount)
@@ -33,7 +34,7 @@ impl TryFrom<&model::Mount> for Mount {
         };
         Ok(Self {
             target: parse_target(name, target)?,
-            source: source.map_err(|reason| invalid(name, reason))?,
+            source: source.map_err(|reason| invalid(name, &reason))?,
             read_only: *read_only || name == "image",
             mode: if name == "volume" { "z" } else { "" }.to_owned(),
         })
@@ -42,30 +43,30 @@ impl TryFrom<&model::Mount> for Mount {
 
 fn parse_target(kind: &str, target: &str) -> Result<String, Error> {
     if target.is_empty() {
-        return Err(invalid(kind, "field Target must not be empty"));
+        return Err(invalid(kind, &InvalidMount::NoTarget));
     }
     normalize_target(target).map_err(|reason| invalid(kind, &reason))
 }
 
-fn invalid(kind: &str, reason: &str) -> Error {
+fn invalid(kind: &str, reason: &InvalidMount) -> Error {
     Error::invalid(format!("invalid mount config for type \"{kind}\": {reason}"))
 }
 
-fn bind(source: &str, read_only: bool, options: &BindOptions) -> Result<MountSource, &'static str> {
+fn bind(source: &str, read_only: bool, options: &BindOptions) -> Result<MountSource, InvalidMount> {
     if source.is_empty() {
-        return Err("field Source must not be empty");
+        return Err(InvalidMount::NoSource);
     }
     if !source.starts_with('/') {
-        return Err("invalid mount path: the source must be absolute");
+        return Err(InvalidMount::RelativeSource);
     }
     if !PROPAGATIONS.contains(&options.propagation.as_str()) {
-        return Err("invalid propagation mode");
+        return Err(InvalidMount::Propagation);
     }
     if options.read_only_force_recursive && !read_only {
-        return Err("mount must be read-only to be forced to be so recursively");
+        return Err(InvalidMount::RecursiveButWritable);
     }
     if options.read_only_force_recursive && options.read_only_non_recursive {
-        return Err("ReadOnlyNonRecursive and ReadOnlyForceRecursive are mutually exclusive");
+        return Err(InvalidMount::ConflictingRecursion);
     }
     let submounts = match (options.non_recursive, options.read_only_non_recursive) {
         (true, _) => Submounts::Excluded,
@@ -80,13 +81,13 @@ fn bind(source: &str, read_only: bool, options: &BindOptions) -> Result<MountSou
     })
 }
 
-fn volume(source: &str, options: &VolumeOptions) -> Result<MountSource, &'static str> {
+fn volume(source: &str, options: &VolumeOptions) -> Result<MountSource, InvalidMount> {
     let VolumeOptions { no_copy, labels, subpath, driver } = options;
     if source.is_empty() && !subpath.is_empty() {
-        return Err("must not set Subpath when using anonymous volumes");
+        return Err(InvalidMount::AnonymousSubpath);
     }
     if !is_inside(subpath) {
-        return Err("subpath must be a relative path within the volume");
+        return Err(InvalidMount::SubpathOutsideVolume);
     }
     let (driver, options) = driver.clone().unwrap_or_default();
     Ok(MountSource::Volume {
@@ -98,12 +99,12 @@ fn volume(source: &str, options: &VolumeOptions) -> Result<MountSource, &'static
     })
 }
 
-fn image(source: &str, subpath: &str) -> Result<MountSource, &'static str> {
+fn image(source: &str, subpath: &str) -> Result<MountSource, InvalidMount> {
     if source.is_empty() {
-        return Err("field Source must not be empty");
+        return Err(InvalidMount::NoSource);
     }
     if !is_inside(subpath) {
-        return Err("subpath must be a relative path within the image");
+        return Err(InvalidMount::SubpathOutsideImage);
     }
     Ok(MountSource::Image { name: source.to_owned(), id: String::new(), subpath: subpath.to_owned() })
 }
@@ -113,10 +114,10 @@ fn is_inside(subpath: &str) -> bool {
     !subpath.starts_with('/') && subpath.split('/').all(|part| part != "..")
 }
 
-fn tmpfs(source: &str, options: &TmpfsOptions) -> Result<MountSource, &'static str> {
+fn tmpfs(source: &str, options: &TmpfsOptions) -> Result<MountSource, InvalidMount> {
     let TmpfsOptions { size_bytes, mode, options } = options;
     if !source.is_empty() {
-        return Err("field Source must not be specified");
+        return Err(InvalidMount::UnexpectedSource);
     }
     Ok(MountSource::Tmpfs {
         size_bytes: (*size_bytes != 0).then_some(*size_bytes),
