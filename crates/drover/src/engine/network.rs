@@ -22,7 +22,7 @@ impl NodeNetworks for Engine {
             let own_report =
                 network_report::report(&self.host.hostname, &self.engine, &self.overlays.port_failures())
                     .await;
-            return Ok(vec![own_report.map_err(ApiError::internal)?]);
+            return Ok(vec![own_report.map_err(|error| ApiError::internal(format::error_chain(&error)))?]);
         };
         let responses = dispatcher.network_reports(identity::random_id()).await;
         let view = control.view();

@@ -35,7 +35,7 @@ pub struct NamedEndpoint {
 pub trait ContainerDns: Send + Sync + 'static {
     /// Starts the DNS server for a container, with the names of its current networks; repeated calls update them.
     /// `servers` are the upstream servers, or the daemon's or the host's if empty.
-    async fn serve_container(&self, container: &str, servers: Vec<IpAddr>) -> Result<(), String>;
+    async fn serve_container(&self, container: &str, servers: Vec<IpAddr>) -> Result<(), Error>;
 
     /// Returns the daemon's settings for containers that have none of their own.
     fn defaults(&self) -> DnsDefaults;
@@ -161,8 +161,7 @@ impl Engine {
         if is_embedded {
             self.set_dns_links(record, networks);
             let servers = record.host_config.dns.iter().filter_map(|server| server.parse().ok()).collect();
-            let result = self.dns().serve_container(&record.id, servers).await;
-            result.map_err(|text| Error::new(ErrorKind::Internal, text))?;
+            self.dns().serve_container(&record.id, servers).await?;
         }
         self.update_dns(networks);
         Ok(if is_embedded { DnsServers::Embedded } else { DnsServers::Configured })

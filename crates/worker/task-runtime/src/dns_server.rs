@@ -16,7 +16,7 @@ use engine_json::container_id;
 use model::{Attachment, NetworkId, PortSpec, ServiceId};
 use network::{AttachmentStatus, Network, RESOLVER, Resolver, ResolverSockets};
 
-use crate::error_chain;
+use crate::NetworkError;
 
 /// The DNS server of this host's containers. Networks of any kind can have a zone, by network id.
 #[derive(Clone)]
@@ -90,7 +90,11 @@ impl DnsServer {
         stored: Option<ResolverSockets>,
     ) {
         if let Err(error) = self.serve_on(id, attached, resolver, stored).await {
-            tracing::warn!(container = id, error, "DNS queries of a container are not answered");
+            tracing::warn!(
+                container = id,
+                error = format::error_chain(&error),
+                "DNS queries of a container are not answered"
+            );
         }
     }
 
@@ -131,7 +135,7 @@ impl DnsServer {
         id: &str,
         attached: &AttachmentStatus,
         resolver: &Resolver,
-    ) -> Result<(), String> {
+    ) -> Result<(), NetworkError> {
         self.serve_on(id, attached, resolver, None).await
     }
 
@@ -141,14 +145,13 @@ impl DnsServer {
         attached: &AttachmentStatus,
         resolver: &Resolver,
         stored: Option<ResolverSockets>,
-    ) -> Result<(), String> {
+    ) -> Result<(), NetworkError> {
         let is_new = stored.is_none();
         if is_new {
             // The sockets of the earlier process would replace those that are opened now.
             self.lock_pending().remove(id);
         }
-        let sockets = self.network.open_resolver(id, resolver, stored).await;
-        let sockets = sockets.map_err(|error| error_chain::format(&error))?;
+        let sockets = self.network.open_resolver(id, resolver, stored).await?;
         if is_new {
             self.store_sockets(id, &sockets);
         }
@@ -157,7 +160,7 @@ impl DnsServer {
         let enter = move || network.container_namespace(&container).map_err(io::Error::other)?.enter();
         self.server
             .serve(id, self.client(id, attached, resolver), (udp, tcp), Arc::new(enter))
-            .map_err(|error| error_chain::format(&error))
+            .map_err(NetworkError::Dns)
     }
 
     /// Returns the networks of a container, and the upstream servers for other names.
@@ -218,14 +221,16 @@ impl DnsServer {
 
 #[async_trait]
 impl engine::ContainerDns for DnsServer {
-    async fn serve_container(&self, container: &str, servers: Vec<IpAddr>) -> Result<(), String> {
+    async fn serve_container(&self, container: &str, servers: Vec<IpAddr>) -> Result<(), engine::Error> {
         let resolver = Resolver { servers };
-        let missing = || format!("container {container} has no networks on this host");
+        let missing = || engine::Error::internal(&NetworkError::NotAttached(container.to_owned()));
         let attached = self.network.attachment(container).ok_or_else(missing)?;
         if self.server.replace(container, self.client(container, &attached, &resolver)) {
             return Ok(());
         }
-        DnsServer::serve(self, container, &attached, &resolver).await
+        DnsServer::serve(self, container, &attached, &resolver)
+            .await
+            .map_err(|error| engine::Error::internal(&error))
     }
 
     fn defaults(&self) -> DnsDefaults {

@@ -18,6 +18,7 @@ pub mod host;
 pub mod image_gc;
 mod ingress_table;
 mod inspect;
+mod network_error;
 pub mod network_report;
 mod networks;
 mod overlays;
@@ -46,6 +47,7 @@ use image_gc::ImageGc;
 
 pub use disk_space::PressureMonitor;
 pub use dns_server::DnsServer;
+pub use network_error::NetworkError;
 pub use networks::Networks;
 pub use overlays::{Cluster, ClusterAccess, Overlays};
 
@@ -232,17 +234,17 @@ impl agent::Runtime for Runtime {
     }
 
     async fn apply_networks(&self, state: NetworkState) -> Result<(), RuntimeError> {
-        self.networks.apply(state).await.map_err(RuntimeError::new)
+        self.networks.apply(state).await.map_err(|error| runtime_error(&error))
     }
 
     async fn change_networks(&self, change: NetworkChange) -> Result<(), RuntimeError> {
-        self.networks.change(change).await.map_err(RuntimeError::new)
+        self.networks.change(change).await.map_err(|error| runtime_error(&error))
     }
 
     async fn report_networks(&self) -> Result<Bytes, RuntimeError> {
         let port_failures = self.networks.port_failures().borrow().clone();
         let report = network_report::report(&self.host.hostname, &self.engine, &port_failures).await;
-        let report = serde_json::to_vec(&report.map_err(RuntimeError::new)?);
+        let report = serde_json::to_vec(&report.map_err(|error| runtime_error(&error))?);
         report.map(Bytes::from).map_err(|error| runtime_error(&error))
     }
 
@@ -379,7 +381,7 @@ impl Runtime {
             self.networks
                 .wait_for_network(&network_id, NETWORKS_DEADLINE)
                 .await
-                .map_err(RuntimeError::new)?;
+                .map_err(|error| runtime_error(&error))?;
             if !network.ingress {
                 self.networks.wait_for_service(network.id, assignment.task.service).await;
             }
@@ -396,7 +398,7 @@ impl Runtime {
             .endpoint
             .host_ports()
             .try_for_each(|port| reserved.check(port))
-            .map_err(RuntimeError::new)?;
+            .map_err(|error| runtime_error(&error))?;
         let host_ports = assignment.spec.endpoint.host_ports().map(host_port).collect::<Result<_, _>>()?;
         let isolated =
             !assignment.networks.is_empty() && assignment.networks.iter().all(|network| network.internal);
@@ -404,7 +406,7 @@ impl Runtime {
         let has_resolver = !overlays.is_empty() || self.engine.needs_embedded_dns(&dns.nameservers).await;
         let resolver = has_resolver.then(|| dns_server::parse_resolver(&dns.nameservers));
         let attachment = Attachment { overlays, egress: !isolated, host_ports };
-        self.networks.attach(id, &attachment, resolver).await.map_err(RuntimeError::new)
+        self.networks.attach(id, &attachment, resolver).await.map_err(|error| runtime_error(&error))
     }
 }
 

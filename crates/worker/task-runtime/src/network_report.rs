@@ -6,16 +6,14 @@ use engine_json::Time;
 use model::PortFailure;
 use network::{RepairHistory, Report, Subject};
 
-use crate::error_chain;
-
 /// Checks everything that the kernel holds for this host's networks. An error says what cannot be checked.
 pub async fn report(
     node: &str,
     engine: &Engine,
     port_failures: &[PortFailure],
-) -> Result<NetworkReport, String> {
+) -> Result<NetworkReport, network::Error> {
     let network = engine.network();
-    let parts = network.report().await.map_err(|error| error_chain::format(&error))?;
+    let parts = network.report().await?;
     Ok(NetworkReport {
         node: node.to_owned(),
         revision: network.revision(),

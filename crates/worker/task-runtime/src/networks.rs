@@ -12,11 +12,12 @@ use network::{
     Attachment, AttachmentStatus, Bridge, Ipv4Net, Network, Overlay, Peer, Resolver, VirtualIp, mac_of,
 };
 use tokio::sync::{Mutex, watch};
+use tokio::task::spawn_blocking;
 
 use super::DnsServer;
 use crate::ingress_table::{self, port_delta, route_delta, service_ports};
 use crate::reserved_ports::ReservedPorts;
-use crate::{clock, error_chain, port_failures};
+use crate::{NetworkError, clock, error_chain, port_failures};
 
 /// The range of the nodes' own addresses on the ingress network, so that they take none from its subnet. RFC 2544
 /// reserves it for benchmarks, so that it is not in use on the public internet.
@@ -102,7 +103,7 @@ impl Networks {
         &self,
         attachment_id: AttachmentId,
         deadline: Duration,
-    ) -> Result<(), String> {
+    ) -> Result<(), NetworkError> {
         let mut cluster_networks = self.cluster_networks.subscribe();
         let is_known = |networks: &Vec<model::Network>| {
             networks
@@ -112,24 +113,21 @@ impl Networks {
         };
         match tokio::time::timeout(deadline, cluster_networks.wait_for(is_known)).await {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(_)) | Err(_) => Err(format!(
-                "the network was not applied on this node within {} s: see the daemon's log for why",
-                deadline.as_secs()
-            )),
+            Ok(Err(_)) | Err(_) => Err(NetworkError::AttachmentTimeout { seconds: deadline.as_secs() }),
         }
     }
 
     /// Waits until a network is applied on this node.
-    pub async fn wait_for_network(&self, network_id: &str, deadline: Duration) -> Result<(), String> {
+    pub async fn wait_for_network(&self, network_id: &str, deadline: Duration) -> Result<(), NetworkError> {
         let mut applied = self.applied.subscribe();
         let result =
             tokio::time::timeout(deadline, applied.wait_for(|networks| networks.contains(network_id))).await;
         match result {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(_)) | Err(_) => Err(format!(
-                "network {network_id} was not applied on this node within {} s: see the daemon's log for why",
-                deadline.as_secs()
-            )),
+            Ok(Err(_)) | Err(_) => Err(NetworkError::NetworkTimeout {
+                network: network_id.to_owned(),
+                seconds: deadline.as_secs(),
+            }),
         }
     }
 
@@ -148,7 +146,7 @@ impl Networks {
         id: &str,
         attachment: &Attachment,
         resolver: Option<Resolver>,
-    ) -> Result<AttachmentStatus, String> {
+    ) -> Result<AttachmentStatus, NetworkError> {
         let attached = self.attach_applied(id, attachment).await?;
         let Some(resolver) = resolver else { return Ok(attached) };
         if let Err(error) = self.dns_server.serve(id, &attached, &resolver).await {
@@ -160,7 +158,11 @@ impl Networks {
 
     /// Attaches a container. If a network was just removed with its last container, this waits until it is applied
     /// again for the new one.
-    async fn attach_applied(&self, id: &str, attachment: &Attachment) -> Result<AttachmentStatus, String> {
+    async fn attach_applied(
+        &self,
+        id: &str,
+        attachment: &Attachment,
+    ) -> Result<AttachmentStatus, NetworkError> {
         loop {
             let mut applied = self.applied.subscribe();
             let error = match self.network.attach(id, attachment).await {
@@ -168,14 +170,14 @@ impl Networks {
                 Err(error) => error,
             };
             let network::Error::UnknownOverlay { network } = &error else {
-                return Err(error_chain::format(&error));
+                return Err(error.into());
             };
             let reapplied = async {
                 applied.changed().await?;
                 applied.wait_for(|networks| networks.contains(network)).await.map(drop)
             };
             if !matches!(tokio::time::timeout(REAPPLY_TIMEOUT, reapplied).await, Ok(Ok(()))) {
-                return Err(error_chain::format(&error));
+                return Err(error.into());
             }
         }
     }
@@ -241,12 +243,12 @@ impl Networks {
     }
 
     /// Applies the complete state of networks and published ports.
-    pub async fn apply(&self, state: NetworkState) -> Result<(), String> {
+    pub async fn apply(&self, state: NetworkState) -> Result<(), NetworkError> {
         let overlays: Vec<Overlay> = state.overlays.iter().map(overlay).collect::<Result<_, _>>()?;
         // Comes before the addresses, since a name is resolved before its address is used.
         self.dns_server.set_overlays(&state.overlays);
         self.dns_server.resume_pending().await;
-        self.network.apply(&overlays).await.map_err(|error| error_chain::format(&error))?;
+        self.network.apply(&overlays).await?;
         self.network.set_revision(state.revision);
         self.data_path_port.send_replace(overlays.first().map(|overlay| overlay.port));
         self.cluster_networks.send_replace(state.networks.clone());
@@ -256,12 +258,12 @@ impl Networks {
     }
 
     /// Applies added and removed tasks to the networks and published ports.
-    pub async fn change(&self, change: NetworkChange) -> Result<(), String> {
+    pub async fn change(&self, change: NetworkChange) -> Result<(), NetworkError> {
         let NetworkChange { revision, overlays, ports, routes, lost_tasks } = change;
         self.dns_server.apply_changes(&overlays);
         let deltas: Vec<_> = overlays.iter().map(|(id, overlay)| endpoint_delta(*id, overlay)).collect();
         if !deltas.is_empty() {
-            self.network.apply_deltas(deltas).await.map_err(|error| error_chain::format(&error))?;
+            self.network.apply_deltas(deltas).await?;
         }
         let ports: Vec<_> = ports.iter().filter_map(|(port, backends)| port_delta(*port, backends)).collect();
         let serves_ports = self.serves_ports.lock().await;
@@ -281,25 +283,24 @@ impl Networks {
     }
 
     /// Serves the published ports through the ingress network.
-    async fn publish(&self, state: &NetworkState) -> Result<(), String> {
+    async fn publish(&self, state: &NetworkState) -> Result<(), NetworkError> {
         let mut serves_ports = self.serves_ports.lock().await;
         let dataplane = self.dataplane.clone();
         let Some(ingress_overlay) = state.overlays.iter().find(|overlay| overlay.ingress_number.is_some())
         else {
             if std::mem::take(&mut *serves_ports) {
-                run_blocking(move || dataplane.stop()).await?;
+                spawn_blocking(move || dataplane.stop()).await?;
             }
             self.network.set_service_ports(BTreeSet::new());
             self.clear_port_failures();
             return Ok(());
         };
         let network = ingress_overlay.id.to_string();
-        let namespace =
-            self.network.overlay_namespace(&network).map_err(|error| error_chain::format(&error))?;
+        let namespace = self.network.overlay_namespace(&network)?;
         let routing = match &state.routing {
             Some(routing) => ingress_table::routing(routing),
             // The proxy keeps the routes while the daemon restarts.
-            None => run_blocking(move || dataplane.routing()).await?,
+            None => spawn_blocking(move || dataplane.routing()).await?,
         };
         let mut table = ingress_table::table(state, routing);
         self.withheld_ports.send_replace(self.reserved_ports().remove_from(&mut table));
@@ -316,14 +317,14 @@ impl Networks {
     async fn change_table(
         &self,
         change: impl FnOnce(Dataplane) -> Result<Vec<ListenFailure>, dataplane::Error> + Send + 'static,
-    ) -> Result<(), String> {
+    ) -> Result<(), NetworkError> {
         let dataplane = self.dataplane.clone();
-        let result = run_blocking(move || change(dataplane)).await?;
-        self.set_port_failures(result.map_err(|error| error_chain::format(&error))?);
+        let result = spawn_blocking(move || change(dataplane)).await?;
+        self.set_port_failures(result?);
         Ok(())
     }
 
-    async fn mark_lost(&self, tasks: &[TaskId]) -> Result<(), String> {
+    async fn mark_lost(&self, tasks: &[TaskId]) -> Result<(), NetworkError> {
         if tasks.is_empty() {
             return Ok(());
         }
@@ -363,7 +364,7 @@ impl Networks {
             }
             let dataplane = self.dataplane.clone();
             // A process that does not answer is restarted by its handle.
-            if let Ok(Ok(reported)) = run_blocking(move || dataplane.apply_deltas(Vec::new())).await {
+            if let Ok(Ok(reported)) = spawn_blocking(move || dataplane.apply_deltas(Vec::new())).await {
                 self.set_port_failures(reported);
             }
         }
@@ -373,8 +374,8 @@ impl Networks {
     pub async fn leave(&self) {
         let dataplane = self.dataplane.clone();
         *self.serves_ports.lock().await = false;
-        if let Err(error) = run_blocking(move || dataplane.stop()).await {
-            tracing::warn!(error, "cannot stop serving published ports");
+        if let Err(error) = spawn_blocking(move || dataplane.stop()).await {
+            tracing::warn!(%error, "cannot stop serving published ports");
         }
         self.network.set_service_ports(BTreeSet::new());
         self.clear_port_failures();
@@ -388,19 +389,14 @@ impl Networks {
     }
 }
 
-/// Runs blocking work on a thread for it.
-async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, String> {
-    tokio::task::spawn_blocking(work).await.map_err(|error| error_chain::format(&error))
-}
-
 fn named_services(state: &NetworkState) -> BTreeSet<(NetworkId, ServiceId)> {
     let overlays = state.overlays.iter();
     overlays.flat_map(|overlay| overlay.services.iter().map(|service| (overlay.id, service.id))).collect()
 }
 
-fn overlay(overlay: &agent::Overlay) -> Result<Overlay, String> {
+fn overlay(overlay: &agent::Overlay) -> Result<Overlay, NetworkError> {
     let net = |address, prefix| {
-        Ipv4Net::new(address, prefix).ok_or_else(|| format!("{address}/{prefix} is no network"))
+        Ipv4Net::new(address, prefix).ok_or(NetworkError::InvalidSubnet { address, prefix })
     };
     let mut peers: Vec<Peer> = overlay.peers.iter().map(peer).collect();
     peers.extend(overlay.ingress_peers.iter().map(|(number, node)| {

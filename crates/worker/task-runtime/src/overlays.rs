@@ -198,7 +198,7 @@ impl engine::ClusterNetworks for Overlays {
         let attached = match cluster.managers.attach(network, request).await {
             Ok(attachment) => {
                 let applied = cluster.networks.wait_for_attachment(id, NETWORK_TIMEOUT).await;
-                applied.map(|()| attachment.address).map_err(|text| Error::new(ErrorKind::Internal, text))
+                applied.map(|()| attachment.address).map_err(|error| Error::internal(&error))
             }
             Err(error) => Err(docker_error(error)),
         };

@@ -11,6 +11,14 @@ use model::{PortSpec, Protocol};
 
 const REASON: &str = "the port is reserved for the daemon";
 
+/// The refusal of a task's host-mode port.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot publish {number}/{}: {REASON}; publish another port", .protocol.as_str())]
+pub(crate) struct PortIsReserved {
+    number: u16,
+    protocol: Protocol,
+}
+
 /// The ports on which this daemon listens, or will listen as a manager.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ReservedPorts<'a> {
@@ -38,15 +46,14 @@ impl ReservedPorts<'_> {
     }
 
     /// Refuses the host-mode port of a task if it is reserved.
-    pub(crate) fn check(self, port: &PortSpec) -> Result<(), String> {
+    pub(crate) fn check(self, port: &PortSpec) -> Result<(), PortIsReserved> {
         let is_reserved = match port.protocol {
             Protocol::Tcp => self.tcp.contains(&port.published),
             Protocol::Udp => self.data_path == Some(port.published),
             Protocol::Sctp => false,
         };
         if is_reserved {
-            let (number, protocol) = (port.published, port.protocol.as_str());
-            return Err(format!("cannot publish {number}/{protocol}: {REASON}; publish another port"));
+            return Err(PortIsReserved { number: port.published, protocol: port.protocol });
         }
         Ok(())
     }

@@ -21,7 +21,7 @@ impl TestDns {
 
 #[async_trait]
 impl engine::ContainerDns for TestDns {
-    async fn serve_container(&self, container: &str, servers: Vec<IpAddr>) -> Result<(), String> {
+    async fn serve_container(&self, container: &str, servers: Vec<IpAddr>) -> Result<(), engine::Error> {
         let attachment = self.network.local_attachment(container).unwrap_or_default();
         let networks = attachment.interfaces.into_iter().map(|interface| interface.network).collect();
         let client = Client { networks, upstream: Upstream::Disabled };
@@ -31,7 +31,9 @@ impl engine::ContainerDns for TestDns {
         let sockets = self.network.open_resolver(container, &Resolver { servers }, None).await.unwrap();
         let nobody_is_asked = std::sync::Arc::new(|| Ok(()));
         let sockets = (sockets.udp, sockets.tcp);
-        self.server.serve(container, client, sockets, nobody_is_asked).map_err(|error| error.to_string())
+        self.server
+            .serve(container, client, sockets, nobody_is_asked)
+            .map_err(|error| engine::Error::internal(&error))
     }
 
     fn defaults(&self) -> DnsDefaults {
