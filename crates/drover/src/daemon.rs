@@ -25,7 +25,7 @@ use nix::fcntl::{Flock, FlockArg};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use node_metrics::NodeMetrics;
 use node_metrics::trace_export::TraceExporter;
-use task_runtime::host::Host;
+use task_runtime::host::HostProperties;
 use task_runtime::image_gc::ImageGc;
 use task_runtime::{DnsServer, Overlays, PressureMonitor, embedded_image};
 use tokio::signal::unix::{SignalKind, signal};
@@ -279,7 +279,7 @@ async fn assemble(
     id: String,
     api_connections: mpsc::Sender<Tunnel>,
 ) -> anyhow::Result<(Engine, Network, Option<NodeRegistry>)> {
-    let host = Host::detect(
+    let host = HostProperties::detect(
         config.hostname.clone(),
         config.labels.clone(),
         config.generic_resources.clone(),

@@ -24,7 +24,7 @@ use docker_api::{ApiError, Backend, Status};
 
 use membership::Member;
 use node_metrics::NodeMetrics;
-use task_runtime::host::Host;
+use task_runtime::host::HostProperties;
 use task_runtime::image_gc::ImageGc;
 
 use crate::audit::AuditLog;
@@ -35,7 +35,7 @@ pub use build::BuildHost;
 /// The operations of this host, for the Engine API.
 pub struct Engine {
     pub id: String,
-    pub host: Host,
+    pub host: HostProperties,
     /// The data directory, as shown by `docker info`.
     pub data_root: String,
     /// Problems of the configuration and of the kernel, as shown by `docker info`.

@@ -32,7 +32,7 @@ const KEEP_BACKOFF: Duration = Duration::from_secs(10);
 /// The components that a node uses, in a cluster or not.
 #[derive(Clone)]
 pub struct NodeParts {
-    pub host: task_runtime::host::Host,
+    pub host: task_runtime::host::HostProperties,
     pub images: ImageStore,
     pub image_gc: Arc<ImageGc>,
     pub disk: Arc<PressureMonitor>,

@@ -15,7 +15,7 @@ use model::{
 };
 
 use crate::TASK_LABEL;
-use crate::host::Host;
+use crate::host::HostProperties;
 use crate::inspect;
 
 /// The input for the container of a task.
@@ -23,7 +23,7 @@ pub struct ContainerInput<'a> {
     pub assignment: &'a TaskAssignment,
     pub id: &'a str,
     pub image: Image,
-    pub host: &'a Host,
+    pub host: &'a HostProperties,
     pub node: NodeId,
     /// The files of its secrets and configs.
     pub files: Vec<InMemoryFile>,
@@ -59,7 +59,7 @@ pub fn build(input: ContainerInput<'_>) -> Result<engine::TaskContainer, contain
     })
 }
 
-fn config(assignment: &TaskAssignment, host: &Host, node: NodeId) -> Config {
+fn config(assignment: &TaskAssignment, host: &HostProperties, node: NodeId) -> Config {
     let spec = &assignment.spec.task.container;
     let words = |words: &[String]| (!words.is_empty()).then(|| words.to_vec());
     Config {
@@ -86,7 +86,7 @@ fn config(assignment: &TaskAssignment, host: &Host, node: NodeId) -> Config {
 }
 
 /// Returns the environment variables that identify a task.
-fn identity_variables(assignment: &TaskAssignment, host: &Host, node: NodeId) -> Vec<String> {
+fn identity_variables(assignment: &TaskAssignment, host: &HostProperties, node: NodeId) -> Vec<String> {
     vec![
         format!("DROVER_SERVICE_NAME={}", assignment.spec.service_name),
         format!("DROVER_TASK_ID={}", assignment.task.id),

@@ -13,7 +13,7 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Properties of this host that do not change while the daemon runs.
 #[derive(Debug, Clone)]
-pub struct Host {
+pub struct HostProperties {
     pub hostname: String,
     pub cpus: u64,
     pub memory_bytes: u64,
@@ -30,7 +30,7 @@ pub struct Host {
     pub ports: DaemonPorts,
 }
 
-impl Host {
+impl HostProperties {
     /// Detects the properties of this host.
     pub fn detect(
         hostname: Option<String>,

@@ -42,7 +42,7 @@ use model::{MountKind, NodeDescription, PortFailure, PublishMode, PublishedPort,
 use network::{Attachment, HostPort, OverlayAddress, mac_of};
 use tokio::sync::watch;
 
-use host::Host;
+use host::HostProperties;
 use image_gc::ImageGc;
 
 pub use disk_space::PressureMonitor;
@@ -57,7 +57,7 @@ pub const TASK_LABEL: &str = "com.docker.swarm.task.id";
 /// The container runtime of this node's tasks.
 pub struct Runtime {
     pub node: model::NodeId,
-    pub host: Host,
+    pub host: HostProperties,
     pub images: ImageStore,
     pub image_gc: Arc<ImageGc>,
     pub disk: Arc<PressureMonitor>,

@@ -47,8 +47,8 @@ fn parse_assignment(task: &str) -> TaskAssignment {
     TaskAssignment { task: known, spec, networks: Vec::new(), secrets: Vec::new(), revision: 1 }
 }
 
-fn host() -> Host {
-    Host {
+fn host() -> HostProperties {
+    HostProperties {
         hostname: "a".into(),
         cpus: 1,
         memory_bytes: 0,
