@@ -4,8 +4,8 @@
 use container_json::{HostConfig, LogConfig};
 use engine_json::Ulimit;
 
-use crate::Error;
 use crate::spec::{HostSettings, LOG_DRIVERS};
+use crate::{Error, IpcMode};
 
 /// The rotation of `json-file` logs without a `max-size`. Docker has none, so that one container can fill the disk.
 const JSON_FILE_ROTATION: [(&str, &str); 2] = [("max-size", "100m"), ("max-file", "3")];
@@ -47,7 +47,7 @@ impl DaemonDefaults {
                 config.resources.ulimits.push(limit.clone());
             }
         }
-        if config.shm_size == 0 && matches!(config.ipc_mode.as_str(), "" | "private" | "shareable") {
+        if config.shm_size == 0 && IpcMode::parse(&config.ipc_mode).is_ok_and(|mode| mode.has_own_shm()) {
             config.shm_size = self.shm_bytes.unwrap_or(0);
         }
         config.init = config.init.or(self.init.then_some(true));

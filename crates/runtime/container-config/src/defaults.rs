@@ -3,9 +3,9 @@
 use container::{MASKED_PATHS, READ_ONLY_PATHS};
 use container_json::{Config, HostConfig};
 
-use crate::Error;
 use crate::check::NetworkMode;
 use crate::spec::LOG_DRIVERS;
+use crate::{Error, IpcMode};
 
 /// The default size of `/dev/shm` in bytes.
 const SHM_BYTES: i64 = 64 << 20;
@@ -37,7 +37,7 @@ pub fn host_config(mut config: HostConfig) -> HostConfig {
     set_default(&mut config.restart_policy.name, "no");
     set_default(&mut config.ipc_mode, "private");
     set_default(&mut config.runtime, "runc");
-    if config.shm_size == 0 && matches!(config.ipc_mode.as_str(), "private" | "shareable") {
+    if config.shm_size == 0 && IpcMode::parse(&config.ipc_mode).is_ok_and(|mode| mode.has_own_shm()) {
         config.shm_size = SHM_BYTES;
     }
     let limits = &mut config.resources;

@@ -26,6 +26,7 @@ pub mod links;
 pub mod mac_address;
 pub mod mounts;
 pub mod names;
+mod namespace_mode;
 pub mod ports;
 pub mod restart;
 pub mod spec;
@@ -33,3 +34,4 @@ pub mod update;
 
 pub use daemon_defaults::{DaemonDefaults, SeccompProfile};
 pub use error::Error;
+pub use namespace_mode::{IpcMode, PidMode};

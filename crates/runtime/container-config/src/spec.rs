@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 
-use container::{InlineFile, IpcNamespace, MountKind, PidNamespace, Propagation, Spec, TerminalSize};
+use container::{InlineFile, MountKind, Propagation, Spec, TerminalSize};
 use container_json::Config;
 use engine_json::Labels;
 
@@ -143,14 +143,8 @@ pub fn build(input: &SpecInput<'_>) -> Result<Spec, Error> {
         read_only: settings.read_only,
         mounts: mounts.iter().map(|mount| convert_mount(mount, input)).collect::<Result<_, _>>()?,
         network_namespace,
-        ipc: match input.ipc_peer {
-            Some(pid) => IpcNamespace::Joined(format!("/proc/{pid}/ns/ipc").into()),
-            None => settings.ipc.clone(),
-        },
-        pid: match input.pid_peer {
-            Some(pid) => PidNamespace::Joined(format!("/proc/{pid}/ns/pid").into()),
-            None => settings.pid.clone(),
-        },
+        ipc: settings.ipc.namespace(input.ipc_peer),
+        pid: settings.pid.namespace(input.pid_peer),
         uts: settings.uts,
         cgroup_namespace: settings.cgroup_namespace,
         cgroup_parent: settings.cgroup_parent.clone(),
@@ -255,6 +249,7 @@ fn sysctls(sysctls: &Labels, network_namespace: &NetworkNamespace) -> Labels {
 #[cfg(test)]
 mod tests {
     use container::UtsNamespace;
+    use container::{IpcNamespace, PidNamespace};
     use container_json::HostConfig;
 
     use super::*;

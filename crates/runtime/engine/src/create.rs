@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use container_config::mounts::{self, Mount, MountSource, VolumeCreateOptions};
 use container_config::spec::{self, HostFiles, NetworkNamespace, SpecInput};
-use container_config::{check, defaults, names};
+use container_config::{IpcMode, PidMode, check, defaults, names};
 use container_json::{Config, ContainerCreated, CreateBody, HostConfig};
 use engine_json::Time;
 use image::Image;
@@ -193,10 +193,11 @@ impl Engine {
             let (name, _) = mounts::parse_volumes_from(reference)?;
             inherited_mounts.push(self.entry(name)?.record().mounts.clone());
         }
-        for mode in [&host_config.network_mode, &host_config.ipc_mode, &host_config.pid_mode] {
-            if let Some(name) = check::peer_container(mode) {
-                self.entry(name)?;
-            }
+        let (ipc, pid) = (IpcMode::parse(&host_config.ipc_mode)?, PidMode::parse(&host_config.pid_mode)?);
+        for name in
+            [check::peer_container(&host_config.network_mode), ipc.peer(), pid.peer()].into_iter().flatten()
+        {
+            self.entry(name)?;
         }
         let mounts = mounts::resolve(config, host_config, &inherited_mounts)?;
         for mount in &mounts {

@@ -6,7 +6,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use container::{Phase, Secrets, Started};
-use container_config::check::{NetworkMode, peer_container};
+use container_config::IpcMode;
+use container_config::check::NetworkMode;
 use container_config::mounts::MountSource;
 use container_config::ports;
 use container_config::restart::UserAction;
@@ -150,8 +151,8 @@ impl Engine {
             layers: image.layers,
             volumes: &volumes,
             images: &images,
-            pid_peer: peer_container(&config.pid_mode).map(|name| self.peer_pid(name)).transpose()?,
-            ipc_peer: peer_container(&config.ipc_mode).map(|name| self.ipc_peer_pid(name)).transpose()?,
+            pid_peer: settings.pid.peer().map(|name| self.peer_pid(name)).transpose()?,
+            ipc_peer: settings.ipc.peer().map(|name| self.ipc_peer_pid(name)).transpose()?,
             network_namespace: self.set_up_network(record).await?,
             host: &host,
         };
@@ -275,7 +276,7 @@ impl Engine {
 
     /// Returns the PID of a container whose IPC namespace is to be joined, which must permit that.
     fn ipc_peer_pid(&self, name: &str) -> Result<i32, Error> {
-        if matches!(self.entry(name)?.record().host_config.ipc_mode.as_str(), "private" | "none") {
+        if !IpcMode::parse(&self.entry(name)?.record().host_config.ipc_mode)?.is_joinable() {
             return Err(Error::invalid(format!(
                 "cannot join the IPC namespace of container {name}: non-shareable IPC; create it with --ipc shareable"
             )));

@@ -3,7 +3,7 @@
 use container_json::{Config, EndpointSettings, HostConfig, NetworkingConfig};
 
 use crate::spec::ExtraHost;
-use crate::{Error, endpoint_options, links};
+use crate::{Error, IpcMode, PidMode, endpoint_options, links};
 
 /// The network mode of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -93,16 +93,8 @@ pub(super) fn check(
     if let NetworkMode::Container(_) = network {
         check_joined_namespace(config, host_config)?;
     }
-    if !matches!(host_config.ipc_mode.as_str(), "" | "none" | "private" | "shareable" | "host")
-        && peer_container(&host_config.ipc_mode).is_none_or(str::is_empty)
-    {
-        return Err(Error::invalid(format!("invalid IPC mode: {}", host_config.ipc_mode)));
-    }
-    if !matches!(host_config.pid_mode.as_str(), "" | "host")
-        && peer_container(&host_config.pid_mode).is_none_or(str::is_empty)
-    {
-        return Err(Error::invalid(format!("invalid PID mode: {}", host_config.pid_mode)));
-    }
+    IpcMode::parse(&host_config.ipc_mode)?;
+    PidMode::parse(&host_config.pid_mode)?;
     for entry in &host_config.extra_hosts {
         entry.parse::<ExtraHost>()?;
     }

@@ -1,9 +1,6 @@
 //! The typed settings of a container on its host.
 
-use container::{
-    CgroupNamespace, Device, IpcNamespace, PidNamespace, Resources, Seccomp, TerminalSize, Ulimit,
-    UtsNamespace,
-};
+use container::{CgroupNamespace, Device, Resources, Seccomp, TerminalSize, Ulimit, UtsNamespace};
 use container_json::{DeviceMapping, HostConfig};
 use engine_json::Labels;
 use model::Dns;
@@ -12,7 +9,7 @@ use super::files::ExtraHost;
 use super::log::LogSettings;
 use super::resolv_conf;
 use super::{RequestedDevices, resources, security, terminal_size};
-use crate::{Error, check};
+use crate::{Error, IpcMode, PidMode, check};
 
 /// The settings of a container on its host, independent of its state.
 ///
@@ -26,10 +23,8 @@ pub struct HostSettings {
     pub extra_hosts: Vec<ExtraHost>,
     /// The resolver configuration; empty lists are completed from the host's.
     pub dns: Dns,
-    /// The IPC namespace, unless that of another container is joined.
-    pub ipc: IpcNamespace,
-    /// The PID namespace, unless that of another container is joined.
-    pub pid: PidNamespace,
+    pub ipc: IpcMode,
+    pub pid: PidMode,
     pub uts: UtsNamespace,
     pub cgroup_namespace: CgroupNamespace,
     /// The parent of the container's cgroup; empty selects the default.
@@ -71,8 +66,8 @@ impl HostSettings {
             read_only: config.readonly_rootfs,
             extra_hosts: config.extra_hosts.iter().map(|text| text.parse()).collect::<Result<_, _>>()?,
             dns: resolv_conf::requested(config),
-            ipc: ipc(&config.ipc_mode),
-            pid: if config.pid_mode == "host" { PidNamespace::Host } else { PidNamespace::Private },
+            ipc: IpcMode::parse(&config.ipc_mode)?,
+            pid: PidMode::parse(&config.pid_mode)?,
             uts: if config.uts_mode == "host" { UtsNamespace::Host } else { UtsNamespace::Private },
             cgroup_namespace: match config.cgroupns_mode.as_str() {
                 "private" => CgroupNamespace::Private,
@@ -110,15 +105,6 @@ impl HostSettings {
             console: Some(config.console_size).filter(|size| *size != [0, 0]).map(terminal_size),
             log: LogSettings::parse(&config.log_config.kind, &config.log_config.config)?,
         })
-    }
-}
-
-fn ipc(mode: &str) -> IpcNamespace {
-    match mode {
-        "host" => IpcNamespace::Host,
-        "shareable" => IpcNamespace::Shareable,
-        "none" => IpcNamespace::WithoutShm,
-        _ => IpcNamespace::Private,
     }
 }
 
