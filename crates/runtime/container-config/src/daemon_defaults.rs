@@ -1,10 +1,11 @@
 //! Defaults of containers that the configuration of the daemon sets. They are applied when a container is created, so
 //! that inspect shows them, and a later change leaves existing containers as they are.
 
+use container::Seccomp;
 use container_json::{HostConfig, LogConfig};
 use engine_json::Ulimit;
 
-use crate::spec::{HostSettings, LOG_DRIVERS};
+use crate::spec::{self, HostSettings, LOG_DRIVERS, LogSettings};
 use crate::{Error, IpcMode};
 
 /// The rotation of `json-file` logs without a `max-size`. Docker has none, so that one container can fill the disk.
@@ -65,16 +66,32 @@ impl DaemonDefaults {
         config
     }
 
-    /// Fills in what a task does not set itself: in its settings, and in the configuration that inspect shows.
-    pub fn apply_to_task(
-        &self,
-        settings: HostSettings,
-        config: HostConfig,
-    ) -> Result<(HostSettings, HostConfig), Error> {
-        let config = self.apply(config);
-        let HostSettings { log, ulimits, shm_bytes, init, no_new_privileges, seccomp, .. } =
-            HostSettings::parse(&config)?;
-        Ok((HostSettings { log, ulimits, shm_bytes, init, no_new_privileges, seccomp, ..settings }, config))
+    /// Fills in the limits and security options that a task does not set itself, as [`DaemonDefaults::apply`] does.
+    pub fn apply_to_task(&self, mut settings: HostSettings) -> HostSettings {
+        for Ulimit { name, soft, hard } in &self.ulimits {
+            if settings.ulimits.iter().all(|own| own.name != *name) {
+                settings.ulimits.push(spec::ulimit(name, *soft, *hard));
+            }
+        }
+        let shm_bytes =
+            self.shm_bytes.and_then(|bytes| u64::try_from(bytes).ok()).filter(|bytes| *bytes != 0);
+        settings.shm_bytes = settings.shm_bytes.or(shm_bytes);
+        settings.no_new_privileges |= self.no_new_privileges;
+        if let Some(profile) = &self.seccomp_profile
+            && !settings.privileged
+            && settings.seccomp == Seccomp::Default
+        {
+            settings.seccomp = spec::parse_seccomp(&profile.text);
+        }
+        settings
+    }
+
+    /// Returns the log driver of a task. Its options are valid only together with those of the daemon.
+    pub fn log_settings(&self, driver: Option<&model::LogDriver>) -> Result<LogSettings, Error> {
+        let requested =
+            driver.map(|driver| LogConfig { kind: driver.name.clone(), config: driver.options.clone() });
+        let LogConfig { kind, config } = self.log_config(requested.unwrap_or_default());
+        LogSettings::parse(&kind, &config)
     }
 
     fn log_config(&self, mut log: LogConfig) -> LogConfig {
@@ -94,7 +111,6 @@ impl DaemonDefaults {
 
 #[cfg(test)]
 mod tests {
-    use container::Seccomp;
 
     use super::*;
 
@@ -158,11 +174,12 @@ mod tests {
     fn tasks_get_all_defaults_and_keep_their_other_settings() {
         let own = HostSettings { read_only: true, ..HostSettings::default() };
 
-        let (settings, config) = strict_defaults().apply_to_task(own, HostConfig::default()).unwrap();
+        let settings = strict_defaults().apply_to_task(own);
+        let driver = strict_defaults().log_settings(None).unwrap();
 
-        assert!(settings.read_only && settings.init && settings.no_new_privileges);
+        assert!(settings.read_only && settings.no_new_privileges);
         assert_eq!((settings.seccomp, settings.shm_bytes), (Seccomp::Profile("{}".into()), Some(1 << 20)));
-        assert_eq!((settings.ulimits.len(), settings.log.options.max_files), (2, Some(2)));
-        assert_eq!(config.log_config, log("local max-file=2"));
+        assert_eq!((settings.ulimits.len(), driver.options.max_files), (2, Some(2)));
+        assert_eq!(*driver.config(), log("local max-file=2"));
     }
 }

@@ -26,6 +26,7 @@ pub use files::ExtraHost;
 pub use log::{LOG_DRIVERS, LogSettings};
 pub use resolv_conf::{DnsDefaults, resolv_conf_with_embedded_dns};
 pub use resources::{resources, ulimit};
+pub use security::parse_seccomp;
 pub use settings::HostSettings;
 
 /// The input for building a container's [`Spec`].

@@ -33,6 +33,7 @@ pub struct TaskContainer {
     pub image: Image,
     /// The portable configuration; unset values are inherited from the image.
     pub config: Config,
+    /// The settings, which include the [defaults of the daemon](Engine::defaults).
     pub settings: HostSettings,
     pub mounts: Vec<Mount>,
     /// The ids that volumes must have, by name.
@@ -72,7 +73,6 @@ impl Engine {
             networks,
         } = task;
         container_config::check::validate_config(&config)?;
-        let (settings, host_config) = self.defaults().apply_to_task(settings, host_config)?;
         let image_reference = config.image.clone();
         let mut config = spec::merge_image_config(config, &image.config)?;
         if config.hostname.is_empty() && attached.is_some() {

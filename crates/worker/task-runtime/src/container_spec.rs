@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use agent::TaskAssignment;
 use container::{Device, InMemoryFile, Resources, Seccomp};
-use container_config::check;
 use container_config::mounts::Mount;
-use container_config::spec::{ExtraHost, HostSettings, RequestedDevices, ulimit};
+use container_config::spec::{ExtraHost, HostSettings, RequestedDevices, parse_seccomp, ulimit};
+use container_config::{DaemonDefaults, check};
 use container_json::Config;
 use image::Image;
 use model::{
@@ -24,6 +24,7 @@ pub struct ContainerInput<'a> {
     pub id: &'a str,
     pub image: Image,
     pub host: &'a HostProperties,
+    pub defaults: &'a DaemonDefaults,
     pub node: NodeId,
     /// The files of its secrets and configs.
     pub files: Vec<InMemoryFile>,
@@ -39,18 +40,18 @@ pub fn uses_host_network(assignment: &TaskAssignment) -> bool {
 
 /// Returns the container of a task.
 pub fn build(input: ContainerInput<'_>) -> Result<engine::TaskContainer, container_config::Error> {
-    let ContainerInput { assignment, id, image, host, node, files, attached } = input;
+    let ContainerInput { assignment, id, image, host, defaults, node, files, attached } = input;
     let overlays = assignment.task.addresses.iter().map(|address| address.address);
     let on_bridge = attached.as_ref().and_then(|attached| attached.bridge_address);
-    let settings = settings(assignment)?;
+    let settings = settings(assignment, defaults)?;
     Ok(engine::TaskContainer {
         id: id.to_owned(),
         name: assignment.container_name(),
         config: config(assignment, host, node),
         mounts: mounts(assignment)?,
         volume_ids: volume_ids(assignment),
-        host_config: inspect::host_config(assignment, &settings),
-        settings,
+        host_config: defaults.apply(inspect::host_config(assignment, &settings)),
+        settings: defaults.apply_to_task(settings),
         addresses: on_bridge.into_iter().chain(overlays).collect(),
         networks: inspect::endpoints(assignment),
         image,
@@ -112,8 +113,11 @@ fn labels(assignment: &TaskAssignment, node: NodeId) -> BTreeMap<String, String>
     labels
 }
 
-fn settings(assignment: &TaskAssignment) -> Result<HostSettings, container_config::Error> {
-    let TaskSpec { container, resources: requirements, .. } = &assignment.spec.task;
+fn settings(
+    assignment: &TaskAssignment,
+    defaults: &DaemonDefaults,
+) -> Result<HostSettings, container_config::Error> {
+    let TaskSpec { container, resources: requirements, log_driver, .. } = &assignment.spec.task;
     // All fields are named, so that a new one is not forgotten here.
     let ContainerSpec {
         labels,
@@ -172,8 +176,8 @@ fn settings(assignment: &TaskAssignment) -> Result<HostSettings, container_confi
         },
         sysctls: sysctls.clone(),
         oom_score_adj: check::oom_score_adj(*oom_score_adj)?,
-        init: init.unwrap_or(false),
-        // The log driver is parsed from the host configuration, together with the defaults of the daemon.
+        init: init.unwrap_or(defaults.init),
+        log: defaults.log_settings(log_driver.as_ref())?,
         ..HostSettings::default()
     })
 }
@@ -182,7 +186,7 @@ fn seccomp_profile(profile: model::Seccomp) -> Seccomp {
     match profile {
         model::Seccomp::Default => Seccomp::Default,
         model::Seccomp::Unconfined => Seccomp::Unconfined,
-        model::Seccomp::Custom(profile) => Seccomp::Profile(String::from_utf8_lossy(&profile).into_owned()),
+        model::Seccomp::Custom(profile) => parse_seccomp(&String::from_utf8_lossy(&profile)),
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use agent::TaskAssignment;
 use container::{Device, Seccomp};
 use container_config::spec::HostSettings;
-use container_json::{DeviceMapping, DeviceRequest, EndpointSettings, HostConfig, LogConfig, Resources};
+use container_json::{DeviceMapping, DeviceRequest, EndpointSettings, HostConfig, Resources};
 
 use crate::container_spec::uses_host_network;
 use crate::dns_server::short_id;
@@ -15,7 +15,7 @@ pub fn host_config(assignment: &TaskAssignment, settings: &HostSettings) -> Host
     let spec = &assignment.spec.task.container;
     HostConfig {
         network_mode: if uses_host_network(assignment) { "host" } else { "default" }.to_owned(),
-        log_config: log_config(assignment),
+        log_config: settings.log.config().clone(),
         cap_add: settings.capabilities_add.clone(),
         cap_drop: settings.capabilities_drop.clone(),
         dns: settings.dns.nameservers.clone(),
@@ -84,13 +84,6 @@ fn security_options(settings: &HostSettings) -> Vec<String> {
     let no_new_privileges = settings.no_new_privileges.then(|| "no-new-privileges".to_owned());
     let apparmor = settings.apparmor.as_ref().map(|profile| format!("apparmor={profile}"));
     no_new_privileges.into_iter().chain(seccomp).chain(apparmor).collect()
-}
-
-fn log_config(assignment: &TaskAssignment) -> LogConfig {
-    match &assignment.spec.task.log_driver {
-        None => LogConfig::default(),
-        Some(driver) => LogConfig { kind: driver.name.clone(), config: driver.options.clone() },
-    }
 }
 
 /// Returns the endpoints of a task, by the names of its networks.

@@ -88,6 +88,7 @@ impl agent::Runtime for Runtime {
             id: &id,
             image,
             host: &self.host,
+            defaults: self.engine.defaults(),
             node: self.node,
             files,
             attached,

@@ -71,6 +71,11 @@ impl LogSettings {
         Ok(Self { options, discard, config })
     }
 
+    /// Returns the driver and its options, as inspect shows them.
+    pub fn config(&self) -> &LogConfig {
+        &self.config
+    }
+
     /// Validates all options of a new container.
     pub fn validate(input: &SpecInput<'_>) -> Result<(), Error> {
         let config = &input.settings.log.config;

@@ -28,9 +28,7 @@ pub(super) fn parse_options(config: &HostConfig) -> Result<Security, Error> {
             ("no-new-privileges", Some(value)) => {
                 security.no_new_privileges = value.parse().map_err(|_| refuse())?;
             }
-            ("seccomp", Some("unconfined")) => security.seccomp = Seccomp::Unconfined,
-            ("seccomp", Some("builtin" | "default")) => security.seccomp = Seccomp::Default,
-            ("seccomp", Some(profile)) => security.seccomp = Seccomp::Profile(profile.to_owned()),
+            ("seccomp", Some(profile)) => security.seccomp = parse_seccomp(profile),
             ("apparmor", Some(profile)) => security.apparmor = Some(profile.to_owned()),
             // Containers have no SELinux labels, as in Docker without `selinux-enabled`.
             ("label", Some(_)) => {}
@@ -43,6 +41,15 @@ pub(super) fn parse_options(config: &HostConfig) -> Result<Security, Error> {
         }
     }
     Ok(security)
+}
+
+/// Parses the name of a predefined seccomp profile. Any other text is a profile itself.
+pub fn parse_seccomp(text: &str) -> Seccomp {
+    match text {
+        "unconfined" => Seccomp::Unconfined,
+        "builtin" | "default" => Seccomp::Default,
+        profile => Seccomp::Profile(profile.to_owned()),
+    }
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
-use container_config::mounts;
-use container_json::HostConfig;
+use container_config::{SeccompProfile, mounts};
+use container_json::{HostConfig, LogConfig};
 
 use super::*;
 
@@ -65,13 +65,12 @@ fn host() -> HostProperties {
 fn inspect_shows_the_settings_of_the_container() {
     for task in [EVERYTHING, UNCONFINED, r#"{"ContainerSpec": {"Image": "alpine"}}"#] {
         let assignment = parse_assignment(task);
-        let settings = settings(&assignment).unwrap();
+        let settings = settings(&assignment, &DaemonDefaults::default()).unwrap();
         let config = config(&assignment, &host(), NodeId::from_bits(1));
 
         let shown: HostConfig = inspect::host_config(&assignment, &settings);
 
-        let parsed = HostSettings { log: Default::default(), ..HostSettings::parse(&shown).unwrap() };
-        assert_eq!(parsed, settings, "{task}");
+        assert_eq!(HostSettings::parse(&shown).unwrap(), settings, "{task}");
         let own = mounts::resolve_for_task(&config, mounts(&assignment).unwrap()).unwrap();
         assert_eq!(mounts::resolve(&config, &shown, &[]).unwrap(), own, "{task}");
     }
@@ -82,7 +81,7 @@ fn invalid_settings_are_refused_with_dockers_error_messages() {
     let refused = |container: &str| {
         let assignment =
             parse_assignment(&format!(r#"{{"ContainerSpec": {{"Image": "alpine", {container}}}}}"#));
-        let settings = settings(&assignment).map(drop);
+        let settings = settings(&assignment, &DaemonDefaults::default()).map(drop);
         settings.and_then(|()| mounts(&assignment).map(drop)).unwrap_err().message().to_owned()
     };
 
@@ -97,4 +96,35 @@ fn invalid_settings_are_refused_with_dockers_error_messages() {
         ),
         "invalid mount config for type \"volume\": subpath must be a relative path within the volume"
     );
+}
+
+#[test]
+fn tasks_get_the_defaults_of_the_daemon_that_inspect_shows() {
+    let limit = |name: &str| engine_json::Ulimit { name: name.into(), soft: 1, hard: -1 };
+    let defaults = DaemonDefaults {
+        log: LogConfig {
+            kind: "gelf".into(),
+            config: [("gelf-address".into(), "udp://127.0.0.1:1".into())].into(),
+        },
+        ulimits: vec![limit("nofile"), limit("nproc")],
+        shm_bytes: Some(4096),
+        init: true,
+        no_new_privileges: true,
+        seccomp_profile: Some(SeccompProfile { name: "a".into(), text: "{ }".into() }),
+    };
+    for (task, driver) in [
+        (EVERYTHING, "json-file"),
+        (UNCONFINED, "none"),
+        (r#"{"ContainerSpec": {"Image": "a", "Labels": {"drover.privileged": "true"}}}"#, "gelf"),
+        // The driver needs the address that only the daemon has.
+        (r#"{"ContainerSpec": {"Image": "a"}, "LogDriver": {"Name": "gelf"}}"#, "gelf"),
+    ] {
+        let assignment = parse_assignment(task);
+        let settings = settings(&assignment, &defaults).unwrap();
+
+        let shown = defaults.apply(inspect::host_config(&assignment, &settings));
+
+        assert_eq!(shown.log_config.kind, driver);
+        assert_eq!(HostSettings::parse(&shown).unwrap(), defaults.apply_to_task(settings), "{task}");
+    }
 }
