@@ -45,7 +45,7 @@ pub struct Arguments {
     #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = parse_timeout)]
     timeout: Duration,
     /// Pause between nodes
-    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration::parse_unsigned)]
     delay: Duration,
     /// Restart a manager even if the others are no majority, as with one or two managers
     #[arg(long)]
@@ -55,14 +55,10 @@ pub struct Arguments {
     overwrite_package: bool,
 }
 
-fn parse_duration(text: &str) -> Result<Duration> {
-    let nanoseconds =
-        u64::try_from(duration::parse(text)?).map_err(|_| anyhow!("it must not be negative"))?;
-    Ok(Duration::from_nanos(nanoseconds))
-}
-
 fn parse_timeout(text: &str) -> Result<Duration> {
-    Some(parse_duration(text)?).filter(|timeout| timeout.as_secs() > 0).context("it must be at least 1s")
+    Some(duration::parse_unsigned(text)?)
+        .filter(|timeout| timeout.as_secs() > 0)
+        .context("it must be at least 1s")
 }
 
 pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {

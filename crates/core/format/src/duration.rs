@@ -17,6 +17,8 @@ pub enum Error {
     /// A unit is not one of Go's.
     #[error("time: unknown unit {unit:?} in duration {text:?}")]
     UnknownUnit { unit: String, text: String },
+    #[error("it must not be negative")]
+    Negative,
 }
 
 /// The units, in nanoseconds. The prefix for a millionth may be the micro sign or the Greek letter.
@@ -65,6 +67,11 @@ pub fn parse(text: &str) -> Result<i64, Error> {
         rest = after;
     }
     i64::try_from(sign * nanoseconds).map_err(|_| unreadable())
+}
+
+/// Parses a duration that is not negative.
+pub fn parse_unsigned(text: &str) -> Result<Duration, Error> {
+    u64::try_from(parse(text)?).map(Duration::from_nanos).map_err(|_| Error::Negative)
 }
 
 fn is_unit(c: char) -> bool {

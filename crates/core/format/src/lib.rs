@@ -4,12 +4,13 @@
 //! * [`expand`]: expands the placeholders in a text, with custom values and functions, within a [`Budget`].
 //! * [`error_chain`]: an error with its causes, on one line.
 //! * [`escape`]: control characters in a visible form.
-//! * [`duration`], [`size`] and [`json`]: the formats of single values.
+//! * [`boolean`], [`duration`], [`size`] and [`json`]: the formats of single values.
 //! * [`natural`]: the natural sort order of names.
 //!
 //! It converts values to text and text to values: it prints nothing, reads no clock, and depends neither on commands
 //! nor on the daemon.
 
+pub mod boolean;
 pub mod duration;
 pub mod escape;
 pub mod json;

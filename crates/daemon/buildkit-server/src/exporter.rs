@@ -88,11 +88,11 @@ impl Exporter {
 }
 
 fn flag(key: &str, value: &str) -> Result<bool, Error> {
-    match value.to_ascii_lowercase().as_str() {
-        "" | "1" | "t" | "true" => Ok(true),
-        "0" | "f" | "false" => Ok(false),
-        _ => Err(Error::invalid(key, value, "expected true or false")),
+    if value.is_empty() {
+        return Ok(true);
     }
+    format::boolean::parse_go(&value.to_ascii_lowercase())
+        .map_err(|_| Error::invalid(key, value, "expected true or false"))
 }
 
 #[cfg(test)]

@@ -180,11 +180,10 @@ impl Query {
     /// Returns a parameter that must be a boolean by Go's rules.
     pub fn strict_flag(&self, name: &str) -> Result<bool, ApiError> {
         match self.text(name) {
-            "" | "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok(false),
-            "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok(true),
-            other => Err(ApiError::bad_request(format!(
-                "invalid value for {name}: {other:?} is neither true nor false"
-            ))),
+            "" => Ok(false),
+            text => format::boolean::parse_go(text).map_err(|_| {
+                ApiError::bad_request(format!("invalid value for {name}: {text:?} is neither true nor false"))
+            }),
         }
     }
 

@@ -98,11 +98,7 @@ fn unreadable(key: &str, value: &str, reason: &str) -> Error {
 
 /// Parses a boolean like Go's `strconv.ParseBool`.
 fn switch(key: &str, value: &str) -> Result<bool, Error> {
-    match value {
-        "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok(true),
-        "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok(false),
-        _ => Err(unreadable(key, value, &format!("strconv.ParseBool: parsing \"{value}\": invalid syntax"))),
-    }
+    format::boolean::parse_go(value).map_err(|error| unreadable(key, value, &error.to_string()))
 }
 
 fn mtu(value: &str) -> Result<Option<u32>, Error> {

@@ -198,9 +198,8 @@ impl Options {
 
     fn boolean(&mut self, names: &[&'static str]) -> Result<Option<bool>, OptionError> {
         self.value(names, "true or false", |text| match text {
-            "" | "1" | "t" | "true" => Some(true),
-            "0" | "f" | "false" => Some(false),
-            _ => None,
+            "" => Some(true),
+            text => format::boolean::parse_go(text).ok(),
         })
     }
 

@@ -88,39 +88,19 @@ fn state(record: &Record, lifecycle_state: LifecycleState, exit_code: i32, phase
 /// Formats the state as in `docker ps`, such as `Up 3 minutes (healthy)`.
 pub(crate) fn status_text(state: &State, now: Time) -> String {
     let uptime = now.since(state.started_at);
-    let since_exit = format_duration(now.since(state.finished_at));
+    let since_exit = format::duration::human(now.since(state.finished_at));
     match state.status.as_str() {
         "created" => "Created".to_owned(),
         "removing" => "Removal In Progress".to_owned(),
         "dead" => "Dead".to_owned(),
         "restarting" => format!("Restarting ({}) {since_exit} ago", state.exit_code),
-        "paused" => format!("Up {} (Paused)", format_duration(uptime)),
+        "paused" => format!("Up {} (Paused)", format::duration::human(uptime)),
         "running" => match state.health.as_ref().map(|health| health.status.as_str()) {
-            None | Some("" | "none") => format!("Up {}", format_duration(uptime)),
-            Some("starting") => format!("Up {} (health: starting)", format_duration(uptime)),
-            Some(health) => format!("Up {} ({health})", format_duration(uptime)),
+            None | Some("" | "none") => format!("Up {}", format::duration::human(uptime)),
+            Some("starting") => format!("Up {} (health: starting)", format::duration::human(uptime)),
+            Some(health) => format!("Up {} ({health})", format::duration::human(uptime)),
         },
         _ => format!("Exited ({}) {since_exit} ago", state.exit_code),
-    }
-}
-
-/// Formats a duration like Docker's `units.HumanDuration`.
-fn format_duration(duration: Duration) -> String {
-    let seconds = duration.as_secs();
-    // Rounded to the nearest hour, as in Docker.
-    let hours = (seconds + 1800) / 3600;
-    match (seconds, hours) {
-        (0, _) => "Less than a second".to_owned(),
-        (1, _) => "1 second".to_owned(),
-        (2..=59, _) => format!("{seconds} seconds"),
-        (60..=119, _) => "About a minute".to_owned(),
-        (120..=3599, _) => format!("{} minutes", seconds / 60),
-        (_, 0 | 1) => "About an hour".to_owned(),
-        (_, 2..=47) => format!("{hours} hours"),
-        (_, 48..=335) => format!("{} days", hours / 24),
-        (_, 336..=1439) => format!("{} weeks", hours / 24 / 7),
-        (_, 1440..=17_519) => format!("{} months", hours / 24 / 30),
-        _ => format!("{} years", hours / 24 / 365),
     }
 }
 
@@ -131,26 +111,6 @@ mod tests {
 
     use super::*;
     use crate::record::StartFailure;
-
-    #[test]
-    fn spans_are_written_as_docker_does() {
-        for (seconds, text) in [
-            (0, "Less than a second"),
-            (1, "1 second"),
-            (59, "59 seconds"),
-            (119, "About a minute"),
-            (3599, "59 minutes"),
-            (3600, "About an hour"),
-            (5400, "2 hours"),
-            (47 * 3600, "47 hours"),
-            (48 * 3600, "2 days"),
-            (14 * 86_400, "2 weeks"),
-            (61 * 86_400, "2 months"),
-            (731 * 86_400, "2 years"),
-        ] {
-            assert_eq!(format_duration(Duration::from_secs(seconds)), text);
-        }
-    }
 
     #[test]
     fn lines_are_dockers() {

@@ -36,11 +36,8 @@ impl Options {
 
     /// Takes a boolean, which is `false` by default.
     pub fn switch(&mut self, key: &str) -> Result<bool, InvalidOption> {
-        let value = self.parse(key, "true or false", |text| match text.to_ascii_lowercase().as_str() {
-            "true" | "t" | "1" => Some(true),
-            "false" | "f" | "0" => Some(false),
-            _ => None,
-        });
+        let value = self
+            .parse(key, "true or false", |text| format::boolean::parse_go(&text.to_ascii_lowercase()).ok());
         Ok(value?.unwrap_or(false))
     }
 
@@ -57,10 +54,9 @@ impl Options {
 
     /// Takes a duration; zero stands for the default.
     pub(crate) fn duration(&mut self, key: &str) -> Result<Option<Duration>, InvalidOption> {
-        let nanoseconds = self.parse(key, "a duration such as 500ms", |text| {
-            u64::try_from(format::duration::parse(text).ok()?).ok()
-        });
-        Ok(nanoseconds?.filter(|nanoseconds| *nanoseconds > 0).map(Duration::from_nanos))
+        let duration =
+            self.parse(key, "a duration such as 500ms", |text| format::duration::parse_unsigned(text).ok());
+        Ok(duration?.filter(|duration| !duration.is_zero()))
     }
 
     /// Refuses the options with a prefix, which have no effect without `requirement`.
