@@ -69,7 +69,7 @@ impl Command {
 #[derive(Debug, Clone, clap::Args)]
 struct ConvergeOptions {
     /// Do not wait until the service has converged
-    #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     detach: Option<bool>,
     /// Suppress progress output
     #[arg(short, long)]

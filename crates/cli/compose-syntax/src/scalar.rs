@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use format::{duration, size};
+use format::{boolean, duration, size};
 
 use crate::location::Problem;
 use crate::yaml::{Node, Value};
@@ -11,14 +11,10 @@ use crate::yaml::{Node, Value};
 type Read<T> = Result<T, Problem>;
 
 impl Node {
-    /// Parses a boolean, in any of YAML's spellings.
+    /// Parses a boolean.
     pub fn boolean(&self) -> Read<bool> {
         let text = self.as_text().unwrap_or_default();
-        match text.to_ascii_lowercase().as_str() {
-            "true" | "yes" | "on" | "y" => Ok(true),
-            "false" | "no" | "off" | "n" => Ok(false),
-            _ => Err(self.problem(format!("{text:?} is neither true nor false"))),
-        }
+        boolean::parse(text).map_err(|_| self.problem(format!("{text:?} is neither true nor false")))
     }
 
     /// Parses a number.

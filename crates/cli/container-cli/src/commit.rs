@@ -23,7 +23,7 @@ pub struct Arguments {
     #[arg(short, long, value_name = "TEXT")]
     message: Option<String>,
     /// Pause the container meanwhile
-    #[arg(short, long, num_args = 0..=1, default_value_t = true, default_missing_value = "true", require_equals = true)]
+    #[arg(short, long, num_args = 0..=1, default_value_t = true, default_missing_value = "true", value_parser = format::boolean::parse, require_equals = true)]
     pause: bool,
 }
 

@@ -22,7 +22,7 @@ pub struct Arguments {
     #[command(flatten)]
     pub(crate) creation: CreateFlags,
     /// Has no effect: images are verified by their digests
-    #[arg(long, hide = true, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(long, hide = true, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     disable_content_trust: Option<bool>,
     /// Print usage
     #[arg(long, action = ArgAction::HelpLong)]

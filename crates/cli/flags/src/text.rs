@@ -4,13 +4,9 @@ use engine_json::Labels;
 
 use crate::{InvalidFlag, Result, refuse};
 
-/// Parses a boolean as Go does.
+/// Parses a boolean.
 pub fn parse_bool(text: &str) -> Result<bool> {
-    match text {
-        "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok(true),
-        "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok(false),
-        _ => refuse(format!("strconv.ParseBool: parsing {text:?}: invalid syntax")),
-    }
+    format::boolean::parse(text).map_err(|error| InvalidFlag::new(error.to_string()))
 }
 
 /// Parses `KEY=VALUE` or `KEY`.
@@ -151,10 +147,10 @@ mod tests {
     }
 
     #[test]
-    fn yes_and_no_are_read_as_in_go() {
-        for (text, is_yes) in [("1", true), ("T", true), ("False", false), ("0", false)] {
+    fn booleans_are_read_as_in_compose_files() {
+        for (text, is_yes) in [("1", true), ("T", true), ("yes", true), ("False", false), ("0", false)] {
             assert_eq!(parse_bool(text), Ok(is_yes));
         }
-        assert!(parse_bool("yes").is_err());
+        assert!(parse_bool("maybe").is_err());
     }
 }

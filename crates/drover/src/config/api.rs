@@ -23,7 +23,7 @@ pub struct ApiArgs {
     listen: Vec<String>,
     /// Serves tcp:// addresses over TLS, for clients with a certificate of --tlscacert, or else of the cluster.
     /// =false confirms plain TCP beyond localhost.
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     tlsverify: Option<bool>,
     /// The CA of clients, who get full access.
     #[arg(long, value_name = "FILE")]

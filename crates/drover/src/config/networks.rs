@@ -24,7 +24,7 @@ pub struct NetworkArgs {
     #[arg(long, value_name = "POOL", value_parser = Pool::from_flag)]
     default_address_pool: Vec<Pool>,
     /// Give containers on the default bridge IPv6 addresses
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     ipv6: Option<bool>,
     /// IPv6 subnet of the default bridge, such as fd00:1::/64 [default: unique local addresses]
     #[arg(long, value_name = "SUBNET")]
@@ -36,10 +36,10 @@ pub struct NetworkArgs {
     #[arg(long, value_name = "ADDRESS")]
     ip: Option<String>,
     /// Let containers on the default bridge reach each other [default: true]
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     icc: Option<bool>,
     /// Forward packets between all links of this host, even if IP forwarding was disabled before
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     ip_forward_no_drop: Option<bool>,
     /// Also accept VXLAN packets from this address or subnet, such as a NAT gateway between nodes
     #[arg(long, value_name = "ADDRESS[/PREFIX]")]

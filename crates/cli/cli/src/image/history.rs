@@ -19,7 +19,7 @@ pub struct Arguments {
     #[arg(long, value_name = "TEMPLATE")]
     format: Option<String>,
     /// Print sizes and dates in a human-readable format
-    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     human: Option<bool>,
     /// Do not truncate output
     #[arg(long)]

@@ -16,7 +16,7 @@ pub struct Arguments {
     #[arg(short, long)]
     all_tags: bool,
     /// Has no effect: images are verified by their digests
-    #[arg(long, hide = true, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(long, hide = true, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     disable_content_trust: Option<bool>,
     /// Only the variant for this platform, such as `linux/arm64`
     #[arg(long, value_name = "PLATFORM")]

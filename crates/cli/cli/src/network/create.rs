@@ -49,10 +49,10 @@ pub struct Arguments {
     #[arg(long, value_name = "KEY=VALUE")]
     ipam_opt: Vec<String>,
     /// Enable or disable IPv4 address assignment
-    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", action = ArgAction::Set)]
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse, action = ArgAction::Set)]
     ipv4: Option<bool>,
     /// Enable or disable IPv6 address assignment
-    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", action = ArgAction::Set)]
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse, action = ArgAction::Set)]
     ipv6: Option<bool>,
     /// Set a label
     #[arg(long, value_name = "KEY=VALUE")]

@@ -26,7 +26,7 @@ pub struct Arguments {
     #[command(flatten)]
     options: DeployOptions,
     /// Do not wait until the services have converged; by default, the command waits if its output is a terminal
-    #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     detach: Option<bool>,
     /// Suppress progress output
     #[arg(short, long)]

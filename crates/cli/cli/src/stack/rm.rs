@@ -25,7 +25,7 @@ pub struct Arguments {
     stacks: Vec<String>,
     /// Do not wait for anything: neither until all tasks have stopped, which is the default on a terminal, nor until
     /// services have stopped before the services they depend on are removed
-    #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     detach: Option<bool>,
 }
 

@@ -20,7 +20,7 @@ pub struct Settings {
     #[arg(long, value_name = "ADDRESS")]
     acme_email: Option<String>,
     /// Lock managers: require the unlock key after a restart
-    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     pub autolock: Option<bool>,
     /// Validity period of node certificates [default: 2160h]
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
@@ -38,11 +38,11 @@ pub struct Settings {
     #[arg(long, value_name = "COUNT", allow_negative_numbers = true)]
     task_history_limit: Option<i64>,
     /// Serve the routes in Traefik's labels of services
-    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     traefik_labels: Option<bool>,
     /// Require `traefik.enable`, keep Traefik's order of routers, and use HTTPS for those without entry points
     /// [default: true, once Traefik's labels are enabled]
-    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     traefik_strict: Option<bool>,
 }
 

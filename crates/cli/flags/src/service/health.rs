@@ -27,7 +27,7 @@ pub struct HealthFlags {
     #[arg(long, value_name = "DURATION", value_parser = parse_non_negative_duration, allow_hyphen_values = true)]
     health_timeout: Option<i64>,
     /// Disable any health check, including that of the image
-    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     no_healthcheck: Option<bool>,
 }
 

@@ -30,7 +30,7 @@ pub struct ScalarFlags {
     #[arg(long, value_name = "NAME")]
     hostname: Option<String>,
     /// Run an init in each container that forwards signals and reaps processes
-    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     init: Option<bool>,
     /// Isolation technology; Linux only supports the default
     #[arg(long, value_name = "NAME")]
@@ -63,10 +63,10 @@ pub struct ScalarFlags {
     #[arg(long, value_name = "SCORE", allow_negative_numbers = true)]
     oom_score_adj: Option<i64>,
     /// Give extended privileges to the containers
-    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     privileged: Option<bool>,
     /// Mount the containers' root file system as read only
-    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     read_only: Option<bool>,
     /// Number of tasks
     #[arg(long, value_name = "COUNT")]
@@ -87,7 +87,7 @@ pub struct ScalarFlags {
     #[arg(long, value_name = "SIGNAL")]
     stop_signal: Option<String>,
     /// Allocate a pseudo-TTY
-    #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     tty: Option<bool>,
     /// The user, `NAME|ID[:GROUP]`
     #[arg(short, long)]
