@@ -26,44 +26,60 @@ pub enum HashScheme {
     Sha1,
 }
 
-/// Parses `NAME:HASH` items between commas or line ends. Errors never contain a hash, which may be a password.
-pub(crate) fn parse(text: &str) -> Result<Vec<User>, String> {
+/// An error in a list of users. It never contains a hash, which may be a password.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum UserError {
+    #[error("it has no user: use the output of `htpasswd -nB NAME`")]
+    Empty,
+    #[error("a route can have {USERS_MAX} users")]
+    TooMany,
+    #[error("a user is not NAME:HASH: use the output of `htpasswd -nB NAME`")]
+    Syntax,
+    #[error("the password of {name} has the bcrypt cost {cost}: use 4 to {BCRYPT_COST_MAX}")]
+    Cost { name: String, cost: String },
+    #[error("the password of {name} has $$ for $, which is needed only in compose files")]
+    DoubledDollar { name: String },
+    #[error(
+        "the password of {name} is not a hash of `htpasswd -nB NAME`; write $$ for each $ in a compose file, and \
+         use single quotes in a shell"
+    )]
+    NotHashed { name: String },
+}
+
+/// Parses `NAME:HASH` items between commas or line ends.
+pub(crate) fn parse(text: &str) -> Result<Vec<User>, UserError> {
     let items = text.split([',', '\n']).map(str::trim).filter(|item| !item.is_empty());
     let users: Vec<User> = items.take(USERS_MAX + 1).map(user).collect::<Result<_, _>>()?;
     match users.len() {
-        0 => Err("it has no user: use the output of `htpasswd -nB NAME`".to_owned()),
+        0 => Err(UserError::Empty),
         1..=USERS_MAX => Ok(users),
-        _ => Err(format!("a route can have {USERS_MAX} users")),
+        _ => Err(UserError::TooMany),
     }
 }
 
-fn user(item: &str) -> Result<User, String> {
+fn user(item: &str) -> Result<User, UserError> {
     let Some((name, hash)) = item.split_once(':').filter(|(name, _)| !name.is_empty()) else {
-        return Err("a user is not NAME:HASH: use the output of `htpasswd -nB NAME`".to_owned());
+        return Err(UserError::Syntax);
     };
-    let scheme = scheme_of(hash).map_err(|reason| format!("the password of {} {reason}", shorten(name)))?;
+    let scheme = scheme_of(name, hash)?;
     Ok(User { name: name.to_owned(), scheme, hash: hash.to_owned() })
 }
 
-fn scheme_of(hash: &str) -> Result<HashScheme, String> {
+fn scheme_of(name: &str, hash: &str) -> Result<HashScheme, UserError> {
     let is_encoded =
         |text: &str| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"./".contains(&byte));
     match hash.splitn(5, '$').collect::<Vec<_>>()[..] {
         ["", "2a" | "2b" | "2y", cost, rest] if cost.len() == 2 && rest.len() == 53 && is_encoded(rest) => {
             match cost.parse() {
                 Ok(4..=BCRYPT_COST_MAX) => Ok(HashScheme::Bcrypt),
-                _ => Err(format!("has the bcrypt cost {cost}: use 4 to {BCRYPT_COST_MAX}")),
+                _ => Err(UserError::Cost { name: shorten(name), cost: shorten(cost) }),
             }
         }
         ["", "apr1", salt, rest] if salt.len() <= 8 && rest.len() == 22 && is_encoded(rest) => {
             Ok(HashScheme::Apr1)
         }
         [single] if single.strip_prefix("{SHA}").is_some_and(|rest| rest.len() == 28) => Ok(HashScheme::Sha1),
-        _ if hash.starts_with("$$") => Err("has $$ for $, which is needed only in compose files".to_owned()),
-        _ => Err(
-            "is not a hash of `htpasswd -nB NAME`; write $$ for each $ in a compose file, and use single \
-                  quotes in a shell"
-                .to_owned(),
-        ),
+        _ if hash.starts_with("$$") => Err(UserError::DoubledDollar { name: shorten(name) }),
+        _ => Err(UserError::NotHashed { name: shorten(name) }),
     }
 }

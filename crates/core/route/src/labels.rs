@@ -3,15 +3,17 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Error, Host, Labels, Policy, Redirect, Route, Routes, Scheme, htpasswd, shorten, url, values};
+use crate::{
+    Error, Host, Labels, Policy, Reason, Redirect, Route, Routes, Scheme, htpasswd, shorten, url, values,
+};
 
 /// The label with the URLs of a service.
 pub const ROUTE_LABEL: &str = "drover.route";
 /// The start of the labels with further URLs.
 pub const NAMED_ROUTE_PREFIX: &str = "drover.routes.";
-const OPTIONS: &str = "port, weight, certificate, redirect, strip_prefix, basic_auth, rate_limit, body_limit, sticky, compress, hsts";
+pub(crate) const OPTIONS: &str = "port, weight, certificate, redirect, strip_prefix, basic_auth, rate_limit, body_limit, sticky, compress, hsts";
 /// A certificate, its key, and a few files with intermediate certificates.
-const CERTIFICATE_SECRETS_MAX: usize = 4;
+pub(crate) const CERTIFICATE_SECRETS_MAX: usize = 4;
 
 /// The options of the URLs of one label.
 #[derive(Default)]
@@ -64,17 +66,14 @@ pub(crate) fn parse(labels: &Labels, default_port: Option<u16>, routes: &mut Rou
         let options = groups.entry(urls_label).or_default();
         let Some(option) = option else { continue };
         if !labels.contains_key(urls_label) {
-            return Err(Error::new(
-                label,
-                format!("the label {} with the URL is missing", shorten(urls_label)),
-            ));
+            return Err(Error::new(label, Reason::MissingUrl { label: shorten(urls_label) }));
         }
         options.set(option, value.trim()).map_err(|reason| Error::new(label, reason))?;
     }
     for (label, options) in groups {
         let mut urls = split_urls(&labels[label]).peekable();
         if urls.peek().is_none() {
-            return Err(Error::new(label, "it is empty: use a URL such as https://shop.example.com"));
+            return Err(Error::new(label, Reason::Empty));
         }
         for url in urls {
             routes
@@ -85,7 +84,7 @@ pub(crate) fn parse(labels: &Labels, default_port: Option<u16>, routes: &mut Rou
 }
 
 impl Options {
-    fn set(&mut self, option: &str, value: &str) -> Result<(), String> {
+    fn set(&mut self, option: &str, value: &str) -> Result<(), Reason> {
         let policy = &mut self.policy;
         match option {
             "port" => self.port = Some(values::port(value)?),
@@ -99,23 +98,21 @@ impl Options {
             "sticky" => policy.sticky_cookie = values::sticky_cookie(value)?,
             "compress" => policy.compresses = values::boolean(value)?,
             "hsts" => policy.hsts_seconds = values::hsts_seconds(value)?,
-            _ => return Err(format!("the option is unknown: routes have {OPTIONS}")),
+            _ => return Err(Reason::UnknownOption),
         }
         Ok(())
     }
 
-    fn route(&self, url: &str, default_port: Option<u16>) -> Result<Route, String> {
+    fn route(&self, url: &str, default_port: Option<u16>) -> Result<Route, Reason> {
         let (scheme, host, path) = url::parse(url)?;
         let has_certificate = !self.certificate_secrets.is_empty();
         if scheme == Scheme::Tls
             && (self.policy != Policy::default() || self.strips_prefix || has_certificate)
         {
-            return Err(format!("tls://{host} passes TLS through, and has only the options port and weight"));
+            return Err(Reason::PassthroughWithOptions(host));
         }
         if scheme == Scheme::Https && host.is_wildcard() && host.as_str() != Host::ANY && !has_certificate {
-            return Err(format!(
-                "{host} needs the option certificate: ACME issues wildcard certificates only with the DNS-01 challenge"
-            ));
+            return Err(Reason::WildcardWithoutCertificate(host));
         }
         let mut policy = self.policy.clone();
         policy
@@ -137,14 +134,12 @@ impl Options {
     }
 }
 
-fn certificate_secrets(value: &str) -> Result<Vec<String>, String> {
+fn certificate_secrets(value: &str) -> Result<Vec<String>, Reason> {
     let names: Vec<&str> = values::list(value).collect();
     let is_name =
         |name: &&str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
     if !(1..=CERTIFICATE_SECRETS_MAX).contains(&names.len()) || !names.iter().all(is_name) {
-        return Err(format!(
-            "use the names of up to {CERTIFICATE_SECRETS_MAX} secrets with the certificate chain and its key, between commas"
-        ));
+        return Err(Reason::CertificateSecrets);
     }
     Ok(names.into_iter().map(str::to_owned).collect())
 }

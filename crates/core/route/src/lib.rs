@@ -8,6 +8,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod error;
 mod htpasswd;
 mod labels;
 mod policy;
@@ -20,13 +21,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use traefik::Mode;
 
-pub use htpasswd::{HashScheme, User};
+pub use error::{Error, Reason};
+pub use htpasswd::{HashScheme, User, UserError};
 pub use labels::{
     NAMED_ROUTE_PREFIX, ROUTE_LABEL, certificate_secret_names, rename_certificate_secrets, split_urls,
 };
 pub use policy::{Policy, RateLimit, Redirect};
 pub use route::{Conflict, Host, PathKind, PathMatch, Route, Scheme};
-pub use traefik::{has_traefik_enable, has_traefik_middlewares, has_traefik_routes, strict_traefik_routes};
+pub use traefik::{
+    RuleError, TraefikError, has_traefik_enable, has_traefik_middlewares, has_traefik_routes,
+    strict_traefik_routes,
+};
+pub use url::UrlError;
 
 /// The port of `http` routes, of redirects to HTTPS, and of the HTTP-01 challenge.
 pub const HTTP_PORT: u16 = 80;
@@ -38,20 +44,6 @@ const ROUTES_MAX: usize = 1000;
 const ROUTES_BYTES_MAX: usize = 16 << 20;
 
 type Labels = BTreeMap<String, String>;
-
-/// An error in a label.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("invalid label {label}: {reason}")]
-pub struct Error {
-    pub label: String,
-    pub reason: String,
-}
-
-impl Error {
-    fn new(label: &str, reason: impl Into<String>) -> Self {
-        Self { label: shorten(label), reason: reason.into() }
-    }
-}
 
 /// The labels in which a service has its routes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -107,21 +99,17 @@ struct Routes {
 impl Routes {
     fn add(&mut self, label: &str, route: Route) -> Result<(), Error> {
         if self.list.len() == ROUTES_MAX {
-            return Err(Error::new(label, format!("a service can have {ROUTES_MAX} routes")));
+            return Err(Error::new(label, Reason::TooManyRoutes));
         }
         self.size_bytes += route.path.path.len() + route.policy.size_bytes();
         if self.size_bytes > ROUTES_BYTES_MAX {
-            let mebibytes = ROUTES_BYTES_MAX >> 20;
-            let reason = format!(
-                "the options of all routes of a service can have {mebibytes} MiB: use fewer URLs, users or prefixes"
-            );
-            return Err(Error::new(label, reason));
+            return Err(Error::new(label, Reason::OptionsTooLarge));
         }
         if !self.urls.insert((route.scheme, route.host.clone(), route.path.clone())) {
-            return Err(Error::new(label, format!("the service has the route {route} twice")));
+            return Err(Error::new(label, Reason::Duplicate { url: route.to_string() }));
         }
         if self.list.iter().any(|other| other.conflict_with(&route) == Some(Conflict::Passthrough)) {
-            return Err(Error::new(label, format!("{} has both a tls:// and an https:// route", route.host)));
+            return Err(Error::new(label, Reason::PassthroughAndHttps(route.host)));
         }
         self.list.push(route);
         Ok(())

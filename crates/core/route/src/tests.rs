@@ -159,7 +159,8 @@ fn strict_router_without_entry_points_has_https() {
         (format!("{pair} | r.a.middlewares=m | r.b.middlewares=m | {auth}"), Ok("https://a 80")),
         (format!("{pair} | r.a.middlewares=m | {auth}"), Err("the service has the route https://a twice")),
     ] {
-        let found = parse_strictly(&text).map(|routes| describe(&routes)).map_err(|error| error.reason);
+        let found =
+            parse_strictly(&text).map(|routes| describe(&routes)).map_err(|error| error.reason.to_string());
 
         assert_eq!(found.as_deref().map_err(String::as_str), expected, "{text}");
     }
@@ -191,7 +192,7 @@ fn lenient_labels_mean_what_they_do_in_format_version_3() {
 
     assert_eq!((routes[0].scheme, routes[0].priority), (Scheme::Http, None));
     assert_eq!((strict[0].scheme, strict[0].priority), (Scheme::Https, Some(9)));
-    assert!(parse("traefik.", "enable=1").unwrap_err().reason.contains("--traefik-strict"));
+    assert!(parse("traefik.", "enable=1").unwrap_err().reason.to_string().contains("--traefik-strict"));
 }
 
 #[test]
@@ -228,7 +229,7 @@ fn options_and_rules_that_multiply_are_refused() {
         parse("traefik.http.routers.", &format!("a.rule={rule} | b.rule={rule} | c.unknown=1")),
     ];
 
-    let [options, rules] = errors.map(|result| result.unwrap_err().reason);
+    let [options, rules] = errors.map(|result| result.unwrap_err().reason.to_string());
     assert!(options.contains("16 MiB") && rules.contains("1000 routes"), "{options} {rules}");
 }
 

@@ -6,14 +6,40 @@ mod rule;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    Error, Host, Labels, PathKind, PathMatch, Policy, ROUTES_MAX, Redirect, Route, Routes, Scheme, htpasswd,
-    shorten, url, values,
+    Error, Host, Labels, PathKind, PathMatch, Policy, ROUTES_MAX, Reason, Redirect, Route, Routes, Scheme,
+    htpasswd, shorten, url, values,
 };
 use rule::Matcher;
+pub use rule::RuleError;
 
 const PREFIX: &str = "traefik.";
 const UNSUPPORTED: &str = "Drover does not support this label of Traefik";
 const IF_LENIENT: &str = "until `drover swarm update --traefik-strict`";
+
+/// An error in Traefik's labels.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum TraefikError {
+    #[error("{UNSUPPORTED}")]
+    Unsupported,
+    #[error("{UNSUPPORTED} {IF_LENIENT}")]
+    StrictLabel,
+    #[error("use true or false {IF_LENIENT}")]
+    StrictBoolean,
+    #[error("it is missing, and Drover has no default rule: add it, or traefik.enable=false")]
+    NoRouter,
+    #[error("it is missing")]
+    MissingRule,
+    #[error("it is missing, and the labels define several services")]
+    AmbiguousService,
+    #[error("Drover supports one basicauth and one stripprefix for each router")]
+    RepeatedMiddleware,
+    #[error(
+        "Drover has the entry points web or http (port 80) and websecure or https (port 443), and not {name}"
+    )]
+    EntryPoint { name: String },
+    #[error("the {kind} {name} must be defined in the labels of this service")]
+    Undefined { kind: &'static str, name: String },
+}
 
 /// The way in which the labels are read.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -110,8 +136,7 @@ pub(crate) fn parse(
 ) -> Result<(), Error> {
     let definitions = Definitions::of(labels, mode)?;
     if definitions.routers.is_empty() {
-        let reason = "it is missing, and Drover has no default rule: add it, or traefik.enable=false";
-        return Err(Error::new("traefik.http.routers.NAME.rule", reason));
+        return Err(Error::new("traefik.http.routers.NAME.rule", TraefikError::NoRouter));
     }
     let is_implied = |router: &Router| mode == Mode::Strict && router.has_default_scheme();
     let (implied, stated): (Vec<_>, Vec<_>) =
@@ -150,12 +175,10 @@ fn router_label(name: &str, option: &str) -> String {
 
 impl Mode {
     /// Nodes of format version 3 read the labels of a cluster that is not strict, and must accept them too.
-    fn boolean(self, text: &str) -> Result<bool, String> {
+    fn boolean(self, text: &str) -> Result<bool, Reason> {
         match (self, values::go_boolean(text)) {
             (Self::Strict, parsed) => parsed,
-            (Self::Lenient, Ok(_)) => {
-                values::boolean(text).map_err(|_| format!("use true or false {IF_LENIENT}"))
-            }
+            (Self::Lenient, Ok(_)) => values::boolean(text).map_err(|_| TraefikError::StrictBoolean.into()),
             (Self::Lenient, Err(_)) => values::boolean(text),
         }
     }
@@ -173,7 +196,7 @@ impl Definitions {
         Ok(definitions)
     }
 
-    fn set(&mut self, key: &str, text: &str, mode: Mode) -> Result<(), String> {
+    fn set(&mut self, key: &str, text: &str, mode: Mode) -> Result<(), Reason> {
         let value = text.trim();
         match key.splitn(4, '.').collect::<Vec<_>>()[..] {
             ["enable"] => mode.boolean(value).map(drop),
@@ -185,7 +208,7 @@ impl Definitions {
                 self.matcher_count += router.matchers.len();
                 match self.matcher_count {
                     0..=ROUTES_MAX => Ok(()),
-                    _ => Err(format!("a service can have {ROUTES_MAX} routes")),
+                    _ => Err(Reason::TooManyRoutes),
                 }
             }
             ["http", "routers", name, option] => {
@@ -197,7 +220,7 @@ impl Definitions {
             ["http", "middlewares", name, option] => {
                 set_middleware(self.middlewares.entry(name.into()).or_default(), option, value, mode)
             }
-            _ => Err(UNSUPPORTED.to_owned()),
+            _ => Err(TraefikError::Unsupported.into()),
         }
     }
 
@@ -208,9 +231,9 @@ impl Definitions {
         mode: Mode,
         default_port: Option<u16>,
     ) -> Result<impl Iterator<Item = Route> + use<'r>, Error> {
-        let error = |option: &str, reason: String| Error::new(&router_label(name, option), reason);
+        let error = |option: &str, reason: Reason| Error::new(&router_label(name, option), reason);
         if router.matchers.is_empty() {
-            return Err(error("rule", "it is missing".to_owned()));
+            return Err(error("rule", TraefikError::MissingRule.into()));
         }
         let service = self.service_of(router).map_err(|reason| error("service", reason))?;
         let mut policy = self.policy_of(router).map_err(|reason| error("middlewares", reason))?;
@@ -218,24 +241,22 @@ impl Definitions {
         Ok(router.routes(mode, service.and_then(|service| service.port).or(default_port), policy))
     }
 
-    fn service_of(&self, router: &Router) -> Result<Option<&Service>, String> {
+    fn service_of(&self, router: &Router) -> Result<Option<&Service>, Reason> {
         match &router.service {
             Some(name) => self.services.get(name).map(Some).ok_or_else(|| undefined("service", name)),
-            None if self.services.len() > 1 => {
-                Err("it is missing, and the labels define several services".to_owned())
-            }
+            None if self.services.len() > 1 => Err(TraefikError::AmbiguousService.into()),
             None => Ok(self.services.values().next()),
         }
     }
 
-    fn policy_of(&self, router: &Router) -> Result<Policy, String> {
+    fn policy_of(&self, router: &Router) -> Result<Policy, Reason> {
         let mut policy = Policy::default();
         for name in &router.middlewares {
             let middleware = self.middlewares.get(name).ok_or_else(|| undefined("middleware", name))?;
             if !policy.users.is_empty() && !middleware.users.is_empty()
                 || !policy.strip_prefixes.is_empty() && !middleware.strip_prefixes.is_empty()
             {
-                return Err("Drover supports one basicauth and one stripprefix for each router".to_owned());
+                return Err(TraefikError::RepeatedMiddleware.into());
             }
             policy.users.extend_from_slice(&middleware.users);
             policy.strip_prefixes.extend_from_slice(&middleware.strip_prefixes);
@@ -247,9 +268,9 @@ impl Definitions {
 }
 
 impl Router {
-    fn set(&mut self, option: &str, value: &str, mode: Mode) -> Result<(), String> {
+    fn set(&mut self, option: &str, value: &str, mode: Mode) -> Result<(), Reason> {
         match option {
-            "priority" if mode == Mode::Lenient => return Err(format!("{UNSUPPORTED} {IF_LENIENT}")),
+            "priority" if mode == Mode::Lenient => return Err(TraefikError::StrictLabel.into()),
             "priority" => self.priority = values::priority(value)?,
             "entrypoints" => self.schemes = values::list(value).map(entry_point).collect::<Result<_, _>>()?,
             "tls" => self.has_tls |= value.is_empty() || values::boolean(value)?,
@@ -257,7 +278,7 @@ impl Router {
             "tls.certresolver" => self.has_tls = true,
             "service" => self.service = Some(reference(value)),
             "middlewares" => self.middlewares = values::list(value).map(reference).collect(),
-            _ => return Err(UNSUPPORTED.to_owned()),
+            _ => return Err(TraefikError::Unsupported.into()),
         }
         Ok(())
     }
@@ -298,7 +319,7 @@ impl Router {
 }
 
 impl Service {
-    fn set(&mut self, option: &str, value: &str) -> Result<(), String> {
+    fn set(&mut self, option: &str, value: &str) -> Result<(), Reason> {
         match (option, value) {
             ("loadbalancer.server.port", _) => self.port = Some(values::port(value)?),
             ("loadbalancer.server.scheme", "http" | "h2c") | ("loadbalancer.passhostheader", "true") => {}
@@ -306,13 +327,13 @@ impl Service {
             ("loadbalancer.sticky.cookie" | "loadbalancer.sticky.cookie.name", _) => {
                 self.sticky_cookie = values::sticky_cookie(value)?;
             }
-            _ => return Err(UNSUPPORTED.to_owned()),
+            _ => return Err(TraefikError::Unsupported.into()),
         }
         Ok(())
     }
 }
 
-fn set_middleware(policy: &mut Policy, option: &str, value: &str, mode: Mode) -> Result<(), String> {
+fn set_middleware(policy: &mut Policy, option: &str, value: &str, mode: Mode) -> Result<(), Reason> {
     match (option, value) {
         ("redirectscheme.scheme", "https") | ("redirectscheme.port", "443") => {
             policy.redirect.get_or_insert(Redirect::Https { is_permanent: false });
@@ -326,19 +347,16 @@ fn set_middleware(policy: &mut Policy, option: &str, value: &str, mode: Mode) ->
             policy.strip_prefixes = values::list(value).map(prefix).collect::<Result<_, _>>()?;
         }
         ("compress", _) => policy.compresses = values::boolean(value)?,
-        _ => return Err(UNSUPPORTED.to_owned()),
+        _ => return Err(TraefikError::Unsupported.into()),
     }
     Ok(())
 }
 
-fn entry_point(name: &str) -> Result<Scheme, String> {
+fn entry_point(name: &str) -> Result<Scheme, Reason> {
     match name.to_ascii_lowercase().as_str() {
         "web" | "http" => Ok(Scheme::Http),
         "websecure" | "web-secure" | "https" => Ok(Scheme::Https),
-        _ => Err(format!(
-            "Drover has the entry points web or http (port 80) and websecure or https (port 443), and not {}",
-            shorten(name)
-        )),
+        _ => Err(TraefikError::EntryPoint { name: shorten(name) }.into()),
     }
 }
 
@@ -348,6 +366,6 @@ fn reference(text: &str) -> String {
     name.unwrap_or(text).to_ascii_lowercase()
 }
 
-fn undefined(kind: &str, name: &str) -> String {
-    format!("the {kind} {} must be defined in the labels of this service", shorten(name))
+fn undefined(kind: &'static str, name: &str) -> Reason {
+    TraefikError::Undefined { kind, name: shorten(name) }.into()
 }

@@ -4,6 +4,27 @@ use crate::{Host, PathKind, PathMatch, ROUTES_MAX, shorten, url};
 
 const DEPTH_MAX: u32 = 16;
 
+/// An error in a rule.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum RuleError {
+    #[error("it has more than {DEPTH_MAX} levels of parentheses")]
+    TooDeep,
+    #[error("it has more than {ROUTES_MAX} alternatives")]
+    TooManyAlternatives,
+    #[error("Drover does not support negation with !")]
+    Negation,
+    #[error("Drover supports Host, Path and PathPrefix, and not {name}")]
+    UnknownMatcher { name: String },
+    #[error("expected {expected} at the end")]
+    UnexpectedEnd { expected: &'static str },
+    #[error("expected {expected} before {rest}")]
+    UnexpectedText { expected: &'static str, rest: String },
+    #[error("&& combines two hosts or two paths: use ||")]
+    Contradiction,
+    #[error(transparent)]
+    Url(#[from] url::UrlError),
+}
+
 /// One alternative of a rule.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Matcher {
@@ -12,7 +33,7 @@ pub(super) struct Matcher {
 }
 
 /// Returns the alternatives of a rule (its disjunctive normal form).
-pub(super) fn parse(rule: &str) -> Result<Vec<Matcher>, String> {
+pub(super) fn parse(rule: &str) -> Result<Vec<Matcher>, RuleError> {
     let mut parser = Parser { rest: rule };
     let matchers = parser.disjunction(0)?;
     if parser.rest.trim().is_empty() { Ok(matchers) } else { Err(parser.expected("&& or ||")) }
@@ -23,7 +44,7 @@ struct Parser<'t> {
 }
 
 impl<'t> Parser<'t> {
-    fn disjunction(&mut self, depth: u32) -> Result<Vec<Matcher>, String> {
+    fn disjunction(&mut self, depth: u32) -> Result<Vec<Matcher>, RuleError> {
         let mut matchers = self.conjunction(depth)?;
         while self.take("||") {
             matchers.extend(self.conjunction(depth)?);
@@ -32,7 +53,7 @@ impl<'t> Parser<'t> {
         Ok(matchers)
     }
 
-    fn conjunction(&mut self, depth: u32) -> Result<Vec<Matcher>, String> {
+    fn conjunction(&mut self, depth: u32) -> Result<Vec<Matcher>, RuleError> {
         let mut matchers = self.operand(depth)?;
         while self.take("&&") {
             let others = self.operand(depth)?;
@@ -43,19 +64,19 @@ impl<'t> Parser<'t> {
         Ok(matchers)
     }
 
-    fn operand(&mut self, depth: u32) -> Result<Vec<Matcher>, String> {
+    fn operand(&mut self, depth: u32) -> Result<Vec<Matcher>, RuleError> {
         if depth == DEPTH_MAX {
-            return Err(format!("it has more than {DEPTH_MAX} levels of parentheses"));
+            return Err(RuleError::TooDeep);
         }
         if self.take("!") {
-            return Err("Drover does not support negation with !".to_owned());
+            return Err(RuleError::Negation);
         }
         let matchers = if self.take("(") { self.disjunction(depth + 1)? } else { self.call()? };
         if self.take(")") { Ok(matchers) } else { Err(self.expected(")")) }
     }
 
     /// Parses a matcher up to its closing parenthesis.
-    fn call(&mut self) -> Result<Vec<Matcher>, String> {
+    fn call(&mut self) -> Result<Vec<Matcher>, RuleError> {
         let end = self.rest.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(self.rest.len());
         let name;
         (name, self.rest) = self.rest.split_at(end);
@@ -64,7 +85,7 @@ impl<'t> Parser<'t> {
             "host" => None,
             "path" => Some(PathKind::Exact),
             "pathprefix" => Some(PathKind::Prefix),
-            _ => return Err(format!("Drover supports Host, Path and PathPrefix, and not {}", shorten(name))),
+            _ => return Err(RuleError::UnknownMatcher { name: shorten(name) }),
         };
         if !self.take("(") {
             return Err(self.expected("("));
@@ -81,7 +102,7 @@ impl<'t> Parser<'t> {
         Ok(matchers)
     }
 
-    fn quoted(&mut self) -> Result<&'t str, String> {
+    fn quoted(&mut self) -> Result<&'t str, RuleError> {
         let quote = ["`", "\""].into_iter().find(|quote| self.take(quote));
         let parts = quote.and_then(|quote| self.rest.split_once(quote));
         let (text, rest) = parts.ok_or_else(|| self.expected("a value between backticks"))?;
@@ -95,17 +116,17 @@ impl<'t> Parser<'t> {
         self.rest.strip_prefix(token).map(|rest| self.rest = rest).is_some()
     }
 
-    fn expected(&self, what: &str) -> String {
+    fn expected(&self, expected: &'static str) -> RuleError {
         match self.rest.trim() {
-            "" => format!("expected {what} at the end"),
-            rest => format!("expected {what} before {}", shorten(rest)),
+            "" => RuleError::UnexpectedEnd { expected },
+            rest => RuleError::UnexpectedText { expected, rest: shorten(rest) },
         }
     }
 }
 
-fn intersect(left: &Matcher, right: &Matcher) -> Result<Matcher, String> {
+fn intersect(left: &Matcher, right: &Matcher) -> Result<Matcher, RuleError> {
     if left.host.is_some() && right.host.is_some() || left.path.is_some() && right.path.is_some() {
-        return Err("&& combines two hosts or two paths: use ||".to_owned());
+        return Err(RuleError::Contradiction);
     }
     Ok(Matcher {
         host: left.host.as_ref().or(right.host.as_ref()).cloned(),
@@ -113,6 +134,6 @@ fn intersect(left: &Matcher, right: &Matcher) -> Result<Matcher, String> {
     })
 }
 
-fn check_count(count: usize) -> Result<(), String> {
-    if count > ROUTES_MAX { Err(format!("it has more than {ROUTES_MAX} alternatives")) } else { Ok(()) }
+fn check_count(count: usize) -> Result<(), RuleError> {
+    if count > ROUTES_MAX { Err(RuleError::TooManyAlternatives) } else { Ok(()) }
 }

@@ -1,0 +1,63 @@
+//! The errors in the labels of routes. Text of users in them is shortened, and has no control characters.
+
+use crate::htpasswd::UserError;
+use crate::labels::CERTIFICATE_SECRETS_MAX;
+use crate::traefik::{RuleError, TraefikError};
+use crate::url::UrlError;
+use crate::{Host, ROUTES_BYTES_MAX, ROUTES_MAX, shorten};
+
+/// An error in a label.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("invalid label {label}: {reason}")]
+pub struct Error {
+    pub label: String,
+    pub reason: Reason,
+}
+
+impl Error {
+    pub(crate) fn new(label: &str, reason: impl Into<Reason>) -> Self {
+        Self { label: shorten(label), reason: reason.into() }
+    }
+}
+
+/// The reason why a label is invalid.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Reason {
+    #[error("{text:?} is not {expected}")]
+    Value { text: String, expected: &'static str },
+    #[error("the option is unknown: routes have {}", crate::labels::OPTIONS)]
+    UnknownOption,
+    #[error("the label {label} with the URL is missing")]
+    MissingUrl { label: String },
+    #[error("it is empty: use a URL such as https://shop.example.com")]
+    Empty,
+    #[error("a service can have {ROUTES_MAX} routes")]
+    TooManyRoutes,
+    #[error(
+        "the options of all routes of a service can have {} MiB: use fewer URLs, users or prefixes",
+        ROUTES_BYTES_MAX >> 20
+    )]
+    OptionsTooLarge,
+    #[error("the service has the route {url} twice")]
+    Duplicate { url: String },
+    #[error("{0} has both a tls:// and an https:// route")]
+    PassthroughAndHttps(Host),
+    #[error("tls://{0} passes TLS through, and has only the options port and weight")]
+    PassthroughWithOptions(Host),
+    #[error(
+        "{0} needs the option certificate: ACME issues wildcard certificates only with the DNS-01 challenge"
+    )]
+    WildcardWithoutCertificate(Host),
+    #[error(
+        "use the names of up to {CERTIFICATE_SECRETS_MAX} secrets with the certificate chain and its key, between commas"
+    )]
+    CertificateSecrets,
+    #[error(transparent)]
+    Url(#[from] UrlError),
+    #[error(transparent)]
+    User(#[from] UserError),
+    #[error(transparent)]
+    Traefik(#[from] TraefikError),
+    #[error(transparent)]
+    Rule(#[from] RuleError),
+}
