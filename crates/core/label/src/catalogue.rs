@@ -1,0 +1,382 @@
+//! All `drover.*` labels, in the order of `docs/reference/labels.md`.
+
+use format_version::FormatVersion;
+
+use crate::{Change, Label, Object, Type};
+
+/// Defines a constant for each label, so that none can be missing from the list.
+macro_rules! catalogue {
+    ($($constant:ident = $label:expr;)*) => {
+        $(pub const $constant: Label = $label;)*
+        /// All labels.
+        pub static CATALOGUE: &[Label] = &[$($constant),*];
+    };
+}
+
+catalogue! {
+    DEPENDS_ON = Label {
+        name: "drover.depends_on",
+        object: Object::Service,
+        value: Type::Text("`SERVICE[:CONDITION]` between commas"),
+        since: FormatVersion::V1,
+        change: Change::Immediate,
+        flag: None,
+        compose_key: Some("depends_on"),
+        example: "db:service_healthy,cache",
+        summary: "services that have to be started, healthy (`service_healthy`) or completed \
+                  (`service_completed_successfully`) before the first start",
+    };
+    DRAIN_TIMEOUT = Label {
+        name: "drover.drain.timeout",
+        object: Object::Service,
+        value: Type::Duration,
+        since: FormatVersion::V1,
+        change: Change::UpdatesTasks,
+        flag: None,
+        compose_key: None,
+        example: "30s",
+        summary: "how long a stopping task may finish open connections and requests; 10 s by default",
+    };
+    FENCING_TIMEOUT = Label {
+        name: "drover.fencing.timeout",
+        object: Object::Service,
+        value: Type::Duration,
+        since: FormatVersion::V4,
+        change: Change::ReplacesTasks,
+        flag: Some("--fencing-timeout"),
+        compose_key: None,
+        example: "30s",
+        summary: "[at most one](../storage.md#fencing) task per replica, also when nodes are cut off",
+    };
+    VOLUMES = Label {
+        name: "drover.volumes",
+        object: Object::Service,
+        value: Type::Choice(&["per-node"]),
+        since: FormatVersion::V2,
+        change: Change::Immediate,
+        flag: None,
+        compose_key: None,
+        example: "per-node",
+        summary: "replicas are not [bound](../storage.md#bindings) to their volumes, and run on any node",
+    };
+    PORT_APP_PROTOCOL = Label {
+        name: "drover.port.PORT.app_protocol",
+        object: Object::Service,
+        value: Type::Choice(&["http", "tcp"]),
+        since: FormatVersion::V1,
+        change: Change::Immediate,
+        flag: Some("--publish"),
+        compose_key: Some("ports.app_protocol"),
+        example: "http",
+        summary: "balances HTTP requests individually",
+    };
+    PORT_PROXY_PROTOCOL = Label {
+        name: "drover.port.PORT.proxy_protocol",
+        object: Object::Service,
+        value: Type::Choice(&["v1", "v2"]),
+        since: FormatVersion::V1,
+        change: Change::Immediate,
+        flag: Some("--publish"),
+        compose_key: None,
+        example: "v1",
+        summary: "sends a PROXY protocol header to replicas",
+    };
+    PORT_CLIENT_ADDRESS = Label {
+        name: "drover.port.PORT.client_address",
+        object: Object::Service,
+        value: Type::Choice(&["preserve", "hide"]),
+        since: FormatVersion::V3,
+        change: Change::Immediate,
+        flag: Some("--publish"),
+        compose_key: None,
+        example: "hide",
+        summary: "whether replicas see [the address of the client](../networks.md#client-addresses)",
+    };
+    PORT_CONNECT_TIMEOUT = Label {
+        name: "drover.port.PORT.connect_timeout",
+        object: Object::Service,
+        value: Type::Duration,
+        since: FormatVersion::V2,
+        change: Change::Immediate,
+        flag: Some("--publish"),
+        compose_key: None,
+        example: "10s",
+        summary: "[timeout](../networks.md#timeouts) for a replica to accept a connection",
+    };
+    PORT_HEADER_TIMEOUT = Label {
+        name: "drover.port.PORT.header_timeout",
+        object: Object::Service,
+        value: Type::Duration,
+        since: FormatVersion::V2,
+        change: Change::Immediate,
+        flag: Some("--publish"),
+        compose_key: None,
+        example: "1m",
+        summary: "[timeout](../networks.md#timeouts) for the header of an HTTP request",
+    };
+    PORT_IDLE_TIMEOUT = Label {
+        name: "drover.port.PORT.idle_timeout",
+        object: Object::Service,
+        value: Type::Duration,
+        since: FormatVersion::V2,
+        change: Change::Immediate,
+        flag: Some("--publish"),
+        compose_key: None,
+        example: "10m",
+        summary: "[timeout](../networks.md#timeouts) of idle HTTP connections and UDP flows",
+    };
+    PORT_STREAM_IDLE_TIMEOUT = Label {
+        name: "drover.port.PORT.stream_idle_timeout",
+        object: Object::Service,
+        value: Type::Duration,
+        since: FormatVersion::V2,
+        change: Change::Immediate,
+        flag: Some("--publish"),
+        compose_key: None,
+        example: "5m",
+        summary: "[timeout](../networks.md#timeouts) of idle HTTP requests",
+    };
+    ROUTE = Label {
+        name: "drover.route",
+        object: Object::Service,
+        value: Type::Text("URLs between spaces or commas"),
+        since: FormatVersion::V3,
+        change: Change::Immediate,
+        flag: Some("--route"),
+        compose_key: Some("routes.url"),
+        example: "https://shop.example.com/api",
+        summary: "[routes](../routes.md) on ports 80 and 443",
+    };
+    ROUTE_PORT = Label {
+        name: "drover.route.port",
+        object: Object::Service,
+        value: Type::Text("a port"),
+        since: FormatVersion::V3,
+        change: Change::Immediate,
+        flag: None,
+        compose_key: Some("routes.port"),
+        example: "8080",
+        summary: "the port of the containers",
+    };
+    ROUTE_WEIGHT = Label {
+        name: "drover.route.weight",
+        object: Object::Service,
+        value: Type::Text("0 to 65535"),
+        since: FormatVersion::V3,
+        change: Change::Immediate,
+        flag: None,
+        compose_key: Some("routes.weight"),
+        example: "10",
+        summary: "the share of requests, among services with the same URL",
+    };
+    ROUTE_CERTIFICATE = Label {
+        name: "drover.route.certificate",
+        object: Object::Service,
+        value: Type::Text("names between commas"),
+        since: FormatVersion::V3,
+        change: Change::Immediate,
+        flag: None,
+        compose_key: Some("routes.certificate"),
+        example: "shop.crt,shop.key",
+        summary: "the secrets with the certificate chain and its key",
+    };
+    ROUTE_REDIRECT = Label {
+        name: "drover.route.redirect",
+        object: Object::Service,
+        value: Type::Text("a URL"),
+        since: FormatVersion::V3,
+        change: Change::Immediate,
+        flag: None,
+        compose_key: Some("routes.redirect"),
+        example: "https://www.example.com",
+        summary: "redirects requests to this URL",
+    };
+    ROUTE_STRIP_PREFIX = Label {
+        name: "drover.route.strip_prefix",
+        object: Object::Service,
+        value: Type::Boolean,
+        since: FormatVersion::V3,
+        change: Change::Immediate,
+        flag: None,
+        compose_key: Some("routes.strip_prefix"),
+        example: "true",
+        summary: "removes the path of the route from requests",
+    };
+    ROUTE_BASIC_AUTH = Label {
+        name: "drover.route.basic_auth",
+        object: Object::Service,
+        value: Type::Text("lines of `htpasswd` between commas"),
+        since: FormatVersion::V3,
+        change: Change::Immediate,
+        flag: None,
+        compose_key: Some("routes.basic_auth"),
+        example: "user:{SHA}EfatjsUqKYSrqv18O1FlA3hcIHI=",
+        summary: "asks for a password",
+    };
+    ROUTE_RATE_LIMIT = Label {
+        name: "drover.route.rate_limit",
+        object: Object::Service,
+        value: Type::Text("a number per `s`, `m` or `h`"),
+        since: FormatVersion::V3,
+        change: Change::Immediate,
+        flag: None,
+        compose_key: Some("routes.rate_limit"),
+        example: "100/s",
+        summary: "the requests per client and node",
+    };
+    ROUTE_BODY_LIMIT = Label {
+        name: "drover.route.body_limit",
+        object: Object::Service,
+        value: Type::Size,
+        since: FormatVersion::V3,
+        change: Change::Immediate,
+        flag: None,
+        compose_key: Some("routes.body_limit"),
+        example: "10MB",
+        summary: "the maximum size of a request body",
+    };
+    ROUTE_STICKY = Label {
+        name: "drover.route.sticky",
+        object: Object::Service,
+        value: Type::Text("true, false, or the name of a cookie"),
+        since: FormatVersion::V3,
+        change: Change::Immediate,
+        flag: None,
+        compose_key: Some("routes.sticky"),
+        example: "true",
+        summary: "keeps a client with its replica",
+    };
+    ROUTE_COMPRESS = Label {
+        name: "drover.route.compress",
+        object: Object::Service,
+        value: Type::Boolean,
+        since: FormatVersion::V3,
+        change: Change::Immediate,
+        flag: None,
+        compose_key: Some("routes.compress"),
+        example: "true",
+        summary: "compresses responses with gzip",
+    };
+    ROUTE_HSTS = Label {
+        name: "drover.route.hsts",
+        object: Object::Service,
+        value: Type::BooleanOrDuration,
+        since: FormatVersion::V3,
+        change: Change::Immediate,
+        flag: None,
+        compose_key: Some("routes.hsts"),
+        example: "true",
+        summary: "sends `Strict-Transport-Security`",
+    };
+    PRIVILEGED = Label {
+        name: "drover.privileged",
+        object: Object::Container,
+        value: Type::Boolean,
+        since: FormatVersion::V1,
+        change: Change::ReplacesTasks,
+        flag: Some("--privileged"),
+        compose_key: Some("privileged"),
+        example: "true",
+        summary: "all privileges of the node",
+    };
+    DEVICES = Label {
+        name: "drover.devices",
+        object: Object::Container,
+        value: Type::Text("`DEVICE[:INSIDE][:rwm]` between commas"),
+        since: FormatVersion::V1,
+        change: Change::ReplacesTasks,
+        flag: Some("--device"),
+        compose_key: Some("devices"),
+        example: "/dev/kvm:/dev/kvm:rw",
+        summary: "devices of the node, also [CDI devices](../containers.md#gpus-and-other-devices) such as \
+                  `nvidia.com/gpu=all`",
+    };
+    ACME_DIRECTORY = Label {
+        name: "drover.acme.directory",
+        object: Object::Cluster,
+        value: Type::Text("an https:// URL, letsencrypt, letsencrypt-staging or none"),
+        since: FormatVersion::V3,
+        change: Change::Immediate,
+        flag: Some("--acme-directory"),
+        compose_key: None,
+        example: "letsencrypt-staging",
+        summary: "the server for [automatic certificates](../routes.md#automatic-certificates)",
+    };
+    ACME_EMAIL = Label {
+        name: "drover.acme.email",
+        object: Object::Cluster,
+        value: Type::Text("one email address"),
+        since: FormatVersion::V3,
+        change: Change::Immediate,
+        flag: Some("--acme-email"),
+        compose_key: None,
+        example: "admin@example.com",
+        summary: "the contact address of the account",
+    };
+    ACME_CA = Label {
+        name: "drover.acme.ca",
+        object: Object::Cluster,
+        value: Type::Text("certificates in PEM format, without a key"),
+        since: FormatVersion::V3,
+        change: Change::Immediate,
+        flag: Some("--acme-ca"),
+        compose_key: None,
+        example: "-----BEGIN CERTIFICATE-----…",
+        summary: "further certificates that are trusted for the ACME server",
+    };
+    ACME_CHALLENGE = Label {
+        name: "drover.acme.challenge",
+        object: Object::Cluster,
+        value: Type::Choice(&["http-01", "tls-alpn-01"]),
+        since: FormatVersion::V3,
+        change: Change::Immediate,
+        flag: Some("--acme-challenge"),
+        compose_key: None,
+        example: "http-01",
+        summary: "the only challenge that is used",
+    };
+    TRAEFIK_LABELS = Label {
+        name: "drover.traefik_labels",
+        object: Object::Cluster,
+        value: Type::Boolean,
+        since: FormatVersion::V3,
+        change: Change::Immediate,
+        flag: Some("--traefik-labels"),
+        compose_key: None,
+        example: "true",
+        summary: "serves the [routes](../routes.md) in Traefik's labels",
+    };
+    TRAEFIK_STRICT = Label {
+        name: "drover.traefik_strict",
+        object: Object::Cluster,
+        value: Type::Boolean,
+        since: FormatVersion::V4,
+        change: Change::Immediate,
+        flag: Some("--traefik-strict"),
+        compose_key: None,
+        example: "true",
+        summary: "reads Traefik's labels [strictly](../routes.md#clusters-that-are-not-strict)",
+    };
+    VERSION_OF = Label {
+        name: "drover.stack.version-of",
+        object: Object::Secret,
+        value: Type::Text("a name"),
+        since: FormatVersion::V1,
+        change: Change::SetByDrover,
+        flag: None,
+        compose_key: None,
+        example: "shop_key",
+        summary: "on a secret or config of a stack: the name of its first version",
+    };
+    NODE = Label {
+        name: "drover.node",
+        object: Object::ListItem,
+        value: Type::Text("a name"),
+        since: FormatVersion::V2,
+        change: Change::SetByDrover,
+        flag: None,
+        compose_key: None,
+        example: "w1",
+        summary: "on an object in a list of the whole cluster: its node",
+    };
+}

@@ -1,0 +1,97 @@
+//! The catalogue of the `drover.*` labels, in which the features are stored that Docker's API has no fields for.
+//!
+//! * [`CATALOGUE`] has a [`Label`] for each, and [`find`] returns that of a name.
+//! * [`value`]: the types of values, and the format versions of their spellings.
+//! * [`warnings`] describes the labels that are unknown, or on the wrong object.
+//!
+//! It does not interpret labels: `model` and `route` parse them into the types that all other crates use.
+
+mod catalogue;
+mod name;
+pub mod value;
+mod warning;
+
+use std::collections::BTreeMap;
+
+use format_version::FormatVersion;
+
+pub use catalogue::*;
+pub use name::{Group, NAMED_ROUTE_PREFIX, find, reserved, split_port, split_route};
+pub use value::Type;
+pub use warning::{Suggestion, Warning, warnings};
+
+type Labels = BTreeMap<String, String>;
+
+/// An entry of the catalogue.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Label {
+    /// `PORT` in it stands for a port of the containers.
+    pub name: &'static str,
+    pub object: Object,
+    pub value: Type,
+    /// The first format version of which all releases know the label.
+    pub since: FormatVersion,
+    pub change: Change,
+    /// The flag of `service create` or `swarm update` that sets it.
+    pub flag: Option<&'static str>,
+    /// The key of a service in a compose file that sets it.
+    pub compose_key: Option<&'static str>,
+    /// A valid value other than the default.
+    pub example: &'static str,
+    /// The description in `docs/reference/labels.md`.
+    pub summary: &'static str,
+}
+
+/// A kind of object with labels.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Object {
+    Service,
+    /// The containers of a service.
+    Container,
+    Cluster,
+    /// A secret or a config.
+    Secret,
+    /// An item in a list of all nodes' objects. Its label is not stored.
+    ListItem,
+    StandaloneContainer,
+    Network,
+    Node,
+    Volume,
+}
+
+/// The way in which a change of a label takes effect.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Change {
+    /// The label is read from the current object.
+    Immediate,
+    /// Nodes read the label from task templates, in all of which it is updated.
+    UpdatesTasks,
+    ReplacesTasks,
+    /// Users do not change the label.
+    SetByDrover,
+}
+
+impl Label {
+    /// Returns the text of this label. It is for the crates that parse or edit labels.
+    pub fn text_in<'l>(&self, labels: &'l Labels) -> Option<&'l str> {
+        labels.get(self.name).map(String::as_str)
+    }
+
+    /// Returns `true` if a change between these values replaces tasks. `None` stands for an absent label.
+    pub fn replaces_tasks(&self, from: Option<&str>, to: Option<&str>) -> bool {
+        let is_same = from.zip(to).map_or(from == to, |(from, to)| self.value.is_same(from, to));
+        self.change == Change::ReplacesTasks && !is_same
+    }
+}
+
+/// Returns the oldest format version that reads all labels of an object as this binary does.
+pub fn format_version(object: Object, labels: &Labels) -> FormatVersion {
+    let version =
+        |(name, text)| Some(find(name).filter(|label| label.object == object)?.format_version(text));
+    reserved(labels).filter_map(version).max().unwrap_or_default()
+}
+
+/// Returns the name of the secret or config of which the one with these labels is a later version.
+pub fn version_of(labels: &Labels) -> Option<&str> {
+    VERSION_OF.text_in(labels)
+}

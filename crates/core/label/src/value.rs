@@ -1,0 +1,170 @@
+//! The values of labels. Booleans, durations and sizes have the grammars of the crate `format`.
+//!
+//! Nodes before format version 4 read only the *basic* spellings: whole numbers, fewer units, and booleans as words. Labels
+//! are stored as users wrote them, so that clients find no difference to their files. Any other spelling therefore
+//! requires version 4.
+
+use std::time::Duration;
+
+use format_version::FormatVersion;
+
+use crate::{Group, Label};
+
+/// The type of a label's value.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Type {
+    Boolean,
+    Duration,
+    Size,
+    /// A number of seconds, a boolean or a duration, tried in this order.
+    BooleanOrDuration,
+    /// One of these words.
+    Choice(&'static [&'static str]),
+    /// Text with a parser of its own, and its description.
+    Text(&'static str),
+}
+
+impl Type {
+    /// Returns the description for messages and documents.
+    pub fn describe(self) -> String {
+        match self {
+            Self::Boolean => "true or false".into(),
+            Self::Duration => "a duration such as 30s or 1m30s".into(),
+            Self::Size => "a size such as 500kB or 10MB".into(),
+            Self::BooleanOrDuration => "true, false, seconds or a duration".into(),
+            Self::Choice([word]) => format!("{word}, or remove the label"),
+            Self::Choice(words) => words.join(" or "),
+            Self::Text(description) => description.into(),
+        }
+    }
+
+    /// Returns `true` if two texts are spellings of one value.
+    pub(crate) fn is_same(self, one: &str, other: &str) -> bool {
+        match self {
+            Self::Boolean => boolean(one) == boolean(other),
+            Self::Duration => duration(one) == duration(other),
+            Self::Size => size_bytes(one) == size_bytes(other),
+            Self::BooleanOrDuration | Self::Choice(_) | Self::Text(_) => one == other,
+        }
+    }
+}
+
+impl Label {
+    /// Returns the oldest format version that reads the label with this text as this binary does.
+    pub fn format_version(&self, text: &str) -> FormatVersion {
+        let is_route_option = Group::of(self.name) == Some(Group::Route);
+        let text = if is_route_option { text.trim() } else { text };
+        let (is_valid, is_basic) = match self.value {
+            Type::Boolean if is_route_option => (boolean(text).is_some(), boolean_word(text).is_some()),
+            // This is the default, so that ignoring the label has the same effect.
+            Type::Boolean if text == "false" => return FormatVersion::V1,
+            Type::Boolean => (boolean(text).is_some(), text == "true"),
+            Type::Duration => (duration(text).is_some(), is_basic_duration(text)),
+            Type::Size => (size_bytes(text).is_some(), is_basic_size(text)),
+            Type::BooleanOrDuration => {
+                let is_basic = text.parse::<u64>().is_ok() || boolean_word(text).is_some();
+                (is_basic || boolean(text).is_some() || duration(text).is_some(), is_basic)
+            }
+            Type::Choice(_) | Type::Text(_) => (true, true),
+        };
+        match (is_valid, is_basic) {
+            (false, _) => FormatVersion::V1,
+            (true, true) => self.since,
+            (true, false) => self.since.max(FormatVersion::V4),
+        }
+    }
+}
+
+/// Parses a boolean.
+pub fn boolean(text: &str) -> Option<bool> {
+    format::boolean::parse(text).ok()
+}
+
+/// Parses a boolean that is a whole word, where a letter or a digit means something else.
+pub fn boolean_word(text: &str) -> Option<bool> {
+    boolean(text).filter(|_| text.len() > 1)
+}
+
+/// Parses a duration. Basic spellings that Go refuses remain valid: `00`, and more than 292 years, which saturate.
+pub fn duration(text: &str) -> Option<Duration> {
+    let nanoseconds = if is_zeros(text) { 0 } else { i64::MAX.unsigned_abs() };
+    let basic = || is_basic_duration(text).then_some(Duration::from_nanos(nanoseconds));
+    format::duration::parse_unsigned(text).ok().or_else(basic)
+}
+
+/// Parses a size. Basic spellings that Docker refuses remain valid: several spaces, and 8 EiB or more, which saturate.
+pub fn size_bytes(text: &str) -> Option<u64> {
+    let parse = |text: &str| format::size::parse(text).ok().map(i64::unsigned_abs);
+    let basic = || parse(&text.replace(char::is_whitespace, "")).unwrap_or(u64::MAX);
+    parse(text).or_else(|| is_basic_size(text).then(basic))
+}
+
+fn is_zeros(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte == b'0')
+}
+
+fn is_basic_duration(text: &str) -> bool {
+    let is_part =
+        |part: &str| part.strip_suffix(['s', 'm', 'h']).is_some_and(|number| number.parse::<u32>().is_ok());
+    let has_parts = || text.replace("ms", "s").split_inclusive(|c: char| !c.is_ascii_digit()).all(is_part);
+    is_zeros(text) || !text.is_empty() && has_parts()
+}
+
+fn is_basic_size(text: &str) -> bool {
+    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
+    let factor = format::size::parse(&format!("1 {}", unit.trim())).ok().filter(|factor| *factor <= 1 << 30);
+    factor.and_then(|factor| number.parse::<u64>().ok()?.checked_mul(factor.unsigned_abs())).is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
+    use super::*;
+    use crate::{DRAIN_TIMEOUT, PRIVILEGED, ROUTE_BODY_LIMIT, ROUTE_COMPRESS, ROUTE_HSTS, TRAEFIK_STRICT};
+
+    #[test]
+    fn spellings_that_older_nodes_misread_require_version_4() {
+        for (label, basic, others) in [
+            (DRAIN_TIMEOUT, "0|00|500ms|1h30m|4294967295h", "1.5s|+1s|10us|4294967296ms|-0"),
+            (PRIVILEGED, "true|false", "yes|True|1|no"),
+            (ROUTE_COMPRESS, "true| Yes |off|false", "1|t|n"),
+            (ROUTE_BODY_LIMIT, "10|10MB|1 \tGiB|18446744073709551615", "1.5g|1t|1."),
+            (ROUTE_HSTS, "0|1|600|on", "24h|y"),
+        ] {
+            for (texts, expected) in [(basic, label.since), (others, FormatVersion::V4)] {
+                for text in texts.split('|') {
+                    assert_eq!(label.format_version(text), expected, "{}={text}", label.name);
+                }
+            }
+        }
+        assert_eq!(TRAEFIK_STRICT.format_version("false"), FormatVersion::V1);
+    }
+
+    #[test]
+    fn basic_spellings_outside_of_the_common_grammar_remain_valid() {
+        assert_eq!(duration("00"), Some(Duration::ZERO));
+        assert!(duration("4294967295h") > duration("2000000h"));
+        assert_eq!(size_bytes("2  \tk"), Some(2048));
+        assert_eq!(size_bytes("18446744073709551615"), Some(u64::MAX));
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn parts_of_a_basic_duration_add_up(parts: [u16; 4]) {
+            let [h, m, s, ms] = parts.map(u64::from);
+            let text = format!("{h}h{m}m{s}s{ms}ms");
+            prop_assert_eq!(duration(&text), Some(Duration::from_millis(((h * 60 + m) * 60 + s) * 1000 + ms)));
+            prop_assert!(is_basic_duration(&text));
+        }
+
+        #[test]
+        fn labels_have_the_grammar_of_flags(text in "[-+]?([1-9.]{0,2}[hmsgbé]{0,3}){0,2}") {
+            prop_assert_eq!(duration(&text), format::duration::parse_unsigned(&text).ok());
+            prop_assert_eq!(size_bytes(&text), format::size::parse(&text).ok().map(i64::unsigned_abs));
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! Compares the catalogue with the labels of earlier format versions, and with its page in the manual.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use format_version::FormatVersion;
+use label::{CATALOGUE, Change, Group, Label, Object, Type};
+
+const MARKER: &str = "<!-- The rest is generated from crates/core/label/src/catalogue.rs by `UPDATE_GOLDEN=1 cargo test -p label`. -->\n";
+
+#[test]
+fn new_labels_and_route_options_have_the_current_format_version() {
+    let released = include_str!("released.txt").lines().filter(|line| !line.starts_with('#'));
+    let released: BTreeSet<String> = released.map(str::to_owned).collect();
+
+    let earlier = CATALOGUE.iter().filter(|label| label.since != FormatVersion::CURRENT);
+    let earlier = earlier.map(|label| match label.value {
+        Type::Choice(words) => format!("{} {} {}", label.since, label.name, words.join(" ")),
+        _ => format!("{} {}", label.since, label.name),
+    });
+
+    let differences = &released ^ &earlier.collect();
+    assert!(differences.is_empty(), "a new label needs the current format version: {differences:?}");
+}
+
+#[test]
+fn each_name_leads_to_its_entry() {
+    for label in CATALOGUE {
+        assert_eq!(label::find(&label.for_port(80)), Some(label));
+    }
+}
+
+#[test]
+fn reference_page_is_up_to_date() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/labels.md");
+    let page = std::fs::read_to_string(&path).unwrap();
+    let (introduction, tables) = page.split_once(MARKER).unwrap();
+
+    let sections = CATALOGUE.chunk_by(|one, other| heading(one) == heading(other));
+    let expected: String = sections.map(section).collect();
+
+    if std::env::var_os("UPDATE_GOLDEN").is_some() {
+        std::fs::write(path, format!("{introduction}{MARKER}{expected}")).unwrap();
+    } else {
+        assert!(tables == expected, "run `UPDATE_GOLDEN=1 cargo test -p label`");
+    }
+}
+
+fn heading(label: &Label) -> &'static str {
+    match label.object {
+        _ if label.change == Change::SetByDrover => "Labels that Drover sets",
+        Object::Service if Group::of(label.name) == Some(Group::Port) => "Services: published ports",
+        Object::Service if label::split_route(label.name).is_some() => "Services: routes",
+        Object::Service => "Services",
+        Object::Container => "Containers of services",
+        Object::Cluster => "Cluster",
+        other => panic!("the page has no section for {other:?}"),
+    }
+}
+
+fn section(labels: &[Label]) -> String {
+    let header = "| Label, with an example | Type | Meaning | Flag | Compose key | A change | Format |";
+    let rows: String = labels.iter().map(row).collect();
+    format!("\n## {}\n\n{header}\n|{}\n{rows}", heading(&labels[0]), "---|".repeat(7))
+}
+
+fn row(label: &Label) -> String {
+    let Label { name, object: _, value, since, change, flag, compose_key, example, summary } = label;
+    let value = match value {
+        Type::Boolean => "boolean".to_owned(),
+        Type::Duration => "duration".to_owned(),
+        Type::Size => "size".to_owned(),
+        Type::Choice(words) => format!("`{}`", words.join("` or `")),
+        Type::BooleanOrDuration | Type::Text(_) => value.describe(),
+    };
+    let change = match change {
+        Change::Immediate | Change::UpdatesTasks => "keeps tasks",
+        Change::ReplacesTasks => "replaces tasks",
+        Change::SetByDrover => "–",
+    };
+    let [flag, key] =
+        [flag, compose_key].map(|text| text.map_or("–".to_owned(), |text| format!("`{text}`")));
+    format!("| `{name}={example}` | {value} | {summary} | {flag} | {key} | {change} | {since} |\n")
+}
