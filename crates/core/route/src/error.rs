@@ -25,8 +25,8 @@ impl Error {
 pub enum Reason {
     #[error("{text:?} is not {expected}")]
     Value { text: String, expected: &'static str },
-    #[error("the option is unknown: routes have {}", crate::labels::OPTIONS)]
-    UnknownOption,
+    #[error("the option is unknown: routes have {}{suggestion}", label::Group::Route.option_list())]
+    UnknownOption { suggestion: label::Suggestion },
     #[error("the label {label} with the URL is missing")]
     MissingUrl { label: String },
     #[error("it is empty: use a URL such as https://shop.example.com")]

@@ -3,15 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use label::{Label, Suggestion, split_route};
+
 use crate::{
     Error, Host, Labels, Policy, Reason, Redirect, Route, Routes, Scheme, htpasswd, shorten, url, values,
 };
 
-/// The label with the URLs of a service.
-pub const ROUTE_LABEL: &str = "drover.route";
-/// The start of the labels with further URLs.
-pub const NAMED_ROUTE_PREFIX: &str = "drover.routes.";
-pub(crate) const OPTIONS: &str = "port, weight, certificate, redirect, strip_prefix, basic_auth, rate_limit, body_limit, sticky, compress, hsts";
 /// A certificate, its key, and a few files with intermediate certificates.
 pub(crate) const CERTIFICATE_SECRETS_MAX: usize = 4;
 
@@ -30,18 +27,6 @@ pub fn split_urls(value: &str) -> impl Iterator<Item = &str> {
     value.split(|c: char| c == ',' || c.is_whitespace()).filter(|url| !url.is_empty())
 }
 
-/// Returns the label with the URLs to which a label belongs, and the name of its option if it is one.
-pub(crate) fn split_label(label: &str) -> Option<(&str, Option<&str>)> {
-    let end = match label.strip_prefix(NAMED_ROUTE_PREFIX) {
-        Some(rest) => NAMED_ROUTE_PREFIX.len() + rest.find('.').unwrap_or(rest.len()),
-        None => label.starts_with(ROUTE_LABEL).then_some(ROUTE_LABEL.len())?,
-    };
-    match label.split_at(end) {
-        (urls, "") => Some((urls, None)),
-        (urls, rest) => Some((urls, Some(rest.strip_prefix('.')?))),
-    }
-}
-
 /// Returns the names of the secrets with certificates in the labels of a service.
 pub fn certificate_secret_names(labels: &Labels) -> impl Iterator<Item = &str> {
     labels.iter().filter(|(label, _)| is_certificate_label(label)).flat_map(|(_, value)| values::list(value))
@@ -56,19 +41,21 @@ pub fn rename_certificate_secrets(labels: &mut Labels, rename: impl Fn(&str) -> 
 }
 
 fn is_certificate_label(label: &str) -> bool {
-    matches!(split_label(label), Some((_, Some("certificate"))))
+    matches!(split_route(label), Some((_, Some("certificate"))))
 }
 
 pub(crate) fn parse(labels: &Labels, default_port: Option<u16>, routes: &mut Routes) -> Result<(), Error> {
     let mut groups: BTreeMap<&str, Options> = BTreeMap::new();
     for (label, value) in labels {
-        let Some((urls_label, option)) = split_label(label) else { continue };
+        let Some((urls_label, option)) = split_route(label) else { continue };
         let options = groups.entry(urls_label).or_default();
-        let Some(option) = option else { continue };
+        if option.is_none() {
+            continue;
+        }
         if !labels.contains_key(urls_label) {
             return Err(Error::new(label, Reason::MissingUrl { label: shorten(urls_label) }));
         }
-        options.set(option, value.trim()).map_err(|reason| Error::new(label, reason))?;
+        options.set(label, value.trim()).map_err(|reason| Error::new(label, reason))?;
     }
     for (label, options) in groups {
         let mut urls = split_urls(&labels[label]).peekable();
@@ -84,9 +71,10 @@ pub(crate) fn parse(labels: &Labels, default_port: Option<u16>, routes: &mut Rou
 }
 
 impl Options {
-    fn set(&mut self, option: &str, value: &str) -> Result<(), Reason> {
+    fn set(&mut self, name: &str, value: &str) -> Result<(), Reason> {
         let policy = &mut self.policy;
-        match option {
+        // Only the catalogue admits an option, so that each has a format version.
+        match label::find(name).map(Label::option).unwrap_or_default() {
             "port" => self.port = Some(values::port(value)?),
             "weight" => self.weight = Some(values::weight(value)?),
             "certificate" => self.certificate_secrets = certificate_secrets(value)?,
@@ -98,7 +86,7 @@ impl Options {
             "sticky" => policy.sticky_cookie = values::sticky_cookie(value)?,
             "compress" => policy.compresses = values::boolean(value)?,
             "hsts" => policy.hsts_seconds = values::hsts_seconds(value)?,
-            _ => return Err(Reason::UnknownOption),
+            _ => return Err(Reason::UnknownOption { suggestion: Suggestion::for_name(name) }),
         }
         Ok(())
     }

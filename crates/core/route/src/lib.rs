@@ -23,9 +23,7 @@ use traefik::Mode;
 
 pub use error::{Error, Reason};
 pub use htpasswd::{HashScheme, User, UserError};
-pub use labels::{
-    NAMED_ROUTE_PREFIX, ROUTE_LABEL, certificate_secret_names, rename_certificate_secrets, split_urls,
-};
+pub use labels::{certificate_secret_names, rename_certificate_secrets, split_urls};
 pub use policy::{Policy, RateLimit, Redirect};
 pub use route::{Conflict, Host, PathKind, PathMatch, Route, Scheme};
 pub use traefik::{
@@ -70,7 +68,7 @@ impl LabelFormat {
     /// Returns `true` if a label belongs to this format.
     pub fn includes(self, label: &str) -> bool {
         match self {
-            Self::Drover => labels::split_label(label).is_some(),
+            Self::Drover => label::split_route(label).is_some(),
             Self::Traefik | Self::StrictTraefik => traefik::strip_prefix(label).is_some(),
         }
     }

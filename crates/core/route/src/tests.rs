@@ -5,6 +5,7 @@ use proptest::test_runner::RngSeed;
 
 use super::*;
 
+const ROUTE_LABEL: &str = label::ROUTE.name;
 const APR1: &str = "$apr1$salt$Xxd1irWT9ycqoYxGFn4cb.";
 
 /// Returns labels that are written as `KEY=VALUE` between ` | `.
@@ -66,6 +67,28 @@ fn options_apply_to_all_urls_of_their_label() {
 }
 
 #[test]
+fn each_option_of_the_catalogue_has_an_effect() {
+    let plain = parse(ROUTE_LABEL, "=a/b").unwrap();
+
+    for option in label::Group::Route.options() {
+        let text = format!("=a/b | .{}={}", option.option(), option.example);
+
+        assert_ne!(parse(ROUTE_LABEL, &text).unwrap(), plain, "{text}");
+    }
+}
+
+#[test]
+fn options_have_the_common_grammars_unless_a_value_has_another_meaning() {
+    let policy = |option: &str| parse(ROUTE_LABEL, &format!("=a | .{option}")).unwrap().remove(0).policy;
+
+    assert_eq!(policy("body_limit=1.5g").body_limit_bytes, Some(3 << 29));
+    assert!(policy("compress=1").compresses);
+    assert_eq!(policy("sticky=t").sticky_cookie.as_deref(), Some("t"));
+    let hsts = ["0", "1", "1.5h", "n"].map(|text| policy(&format!("hsts={text}")).hsts_seconds);
+    assert_eq!(hsts, [Some(0), Some(1), Some(5400), None]);
+}
+
+#[test]
 fn errors_name_the_label_and_the_remedy() {
     for (text, expected) in [
         ("=", "drover.route: it is empty"),
@@ -84,7 +107,8 @@ fn errors_name_the_label_and_the_remedy() {
         ("=a | .prot=80", "drover.route.prot: the option is unknown: routes have port,"),
         ("=a | .port=0", "from 1 to 65535"),
         ("=a | .rate_limit=100", "such as 100/s"),
-        ("=a | .body_limit=1.5M", "a whole size"),
+        ("=a | .body_limit=0.1", "a size above 0"),
+        ("=a | .basicauth=a", "(did you mean drover.route.basic_auth?)"),
         ("=a | .sticky=a;b", "the name of a cookie"),
         ("=a | .redirect=https://b\r\nX: y", "is not a URL"),
         ("=a | .certificate=/etc/a.pem", "names of up to 4 secrets"),

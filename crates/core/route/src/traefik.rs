@@ -92,7 +92,8 @@ fn enable_values(labels: &Labels) -> impl Iterator<Item = &str> {
 
 /// Returns `true` if there are labels of Traefik, and `traefik.enable` is not `false`.
 pub fn has_traefik_routes(labels: &Labels) -> bool {
-    let is_false = |value: &str| values::go_boolean(value).or_else(|_| values::boolean(value)) == Ok(false);
+    let is_false =
+        |value: &str| values::go_boolean(value).or_else(|_| values::boolean_word(value)) == Ok(false);
     labels.keys().any(|label| strip_prefix(label).is_some()) && !enable_values(labels).any(is_false)
 }
 
@@ -178,8 +179,10 @@ impl Mode {
     fn boolean(self, text: &str) -> Result<bool, Reason> {
         match (self, values::go_boolean(text)) {
             (Self::Strict, parsed) => parsed,
-            (Self::Lenient, Ok(_)) => values::boolean(text).map_err(|_| TraefikError::StrictBoolean.into()),
-            (Self::Lenient, Err(_)) => values::boolean(text),
+            (Self::Lenient, Ok(_)) => {
+                values::boolean_word(text).map_err(|_| TraefikError::StrictBoolean.into())
+            }
+            (Self::Lenient, Err(_)) => values::boolean_word(text),
         }
     }
 }
@@ -273,7 +276,7 @@ impl Router {
             "priority" if mode == Mode::Lenient => return Err(TraefikError::StrictLabel.into()),
             "priority" => self.priority = values::priority(value)?,
             "entrypoints" => self.schemes = values::list(value).map(entry_point).collect::<Result<_, _>>()?,
-            "tls" => self.has_tls |= value.is_empty() || values::boolean(value)?,
+            "tls" => self.has_tls |= value.is_empty() || values::boolean_word(value)?,
             // The cluster has one resolver.
             "tls.certresolver" => self.has_tls = true,
             "service" => self.service = Some(reference(value)),
@@ -346,7 +349,7 @@ fn set_middleware(policy: &mut Policy, option: &str, value: &str, mode: Mode) ->
             let prefix = |text| url::path(text, PathKind::Prefix).map(|prefix| prefix.path);
             policy.strip_prefixes = values::list(value).map(prefix).collect::<Result<_, _>>()?;
         }
-        ("compress", _) => policy.compresses = values::boolean(value)?,
+        ("compress", _) => policy.compresses = values::boolean_word(value)?,
         _ => return Err(TraefikError::Unsupported.into()),
     }
     Ok(())

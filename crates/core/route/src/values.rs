@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use label::value;
+
 use crate::{RateLimit, Reason, shorten};
 
 /// The name of the cookie of sticky sessions, unless the user has chosen one.
@@ -14,20 +16,17 @@ fn expected(text: &str, expected: &'static str) -> Reason {
 }
 
 pub(crate) fn boolean(text: &str) -> Result<bool, Reason> {
-    match text.to_ascii_lowercase().as_str() {
-        "true" | "yes" | "on" => Ok(true),
-        "false" | "no" | "off" => Ok(false),
-        _ => Err(expected(text, "true or false")),
-    }
+    value::boolean(text).ok_or_else(|| expected(text, "true or false"))
+}
+
+/// Parses a boolean in Traefik's labels as nodes of format version 3 do.
+pub(crate) fn boolean_word(text: &str) -> Result<bool, Reason> {
+    value::boolean_word(text).ok_or_else(|| expected(text, "true or false"))
 }
 
 /// Parses a boolean as Go's `strconv.ParseBool` does.
 pub(crate) fn go_boolean(text: &str) -> Result<bool, Reason> {
-    match text {
-        "1" | "t" | "T" | "true" | "True" | "TRUE" => Ok(true),
-        "0" | "f" | "F" | "false" | "False" | "FALSE" => Ok(false),
-        _ => Err(expected(text, "true or false")),
-    }
+    format::boolean::parse_go(text).map_err(|_| expected(text, "true or false"))
 }
 
 /// Parses the priority of a router. Go takes a number with a leading zero for octal.
@@ -50,18 +49,9 @@ pub(crate) fn weight(text: &str) -> Result<u16, Reason> {
 
 /// Parses a size with the binary units of Docker.
 pub(crate) fn size_bytes(text: &str) -> Result<u64, Reason> {
-    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
-    let factor = match unit.trim().to_ascii_lowercase().as_str() {
-        "" | "b" => Some(1),
-        "k" | "kb" | "kib" => Some(1 << 10),
-        "m" | "mb" | "mib" => Some(1 << 20),
-        "g" | "gb" | "gib" => Some(1 << 30),
-        _ => None,
-    };
-    let bytes = factor.and_then(|factor| number.parse::<u64>().ok()?.checked_mul(factor));
-    bytes
+    value::size_bytes(text)
         .filter(|bytes| *bytes > 0)
-        .ok_or_else(|| expected(text, "a whole size above 0, such as 500kB or 10MB"))
+        .ok_or_else(|| expected(text, "a size above 0, such as 500kB or 10MB"))
 }
 
 pub(crate) fn rate_limit(text: &str) -> Result<RateLimit, Reason> {
@@ -79,7 +69,7 @@ pub(crate) fn rate_limit(text: &str) -> Result<RateLimit, Reason> {
 
 /// Parses a boolean, or the name of a cookie.
 pub(crate) fn sticky_cookie(text: &str) -> Result<Option<String>, Reason> {
-    if let Ok(is_sticky) = boolean(text) {
+    if let Some(is_sticky) = value::boolean_word(text) {
         return Ok(is_sticky.then(|| STICKY_COOKIE.to_owned()));
     }
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
@@ -89,11 +79,12 @@ pub(crate) fn sticky_cookie(text: &str) -> Result<Option<String>, Reason> {
     }
 }
 
-/// Parses a boolean, or a number of seconds.
+/// Parses a number of seconds, a boolean or a duration.
 pub(crate) fn hsts_seconds(text: &str) -> Result<Option<u64>, Reason> {
-    let seconds =
-        boolean(text).map(|is_on| is_on.then_some(HSTS_SECONDS)).or_else(|_| text.parse().map(Some));
-    seconds.map_err(|_| expected(text, "true, false, or a number of seconds"))
+    let switch = || value::boolean(text).map(|is_on| is_on.then_some(HSTS_SECONDS));
+    let duration = || value::duration(text).map(|duration| Some(duration.as_secs()));
+    let seconds = text.parse().ok().map(Some).or_else(switch).or_else(duration);
+    seconds.ok_or_else(|| expected(text, "true, false, a duration, or a number of seconds"))
 }
 
 /// Returns the items between commas.

@@ -1,7 +1,8 @@
 //! Conversion of routes to labels.
 
 use engine_json::Labels;
-use route::{LabelFormat, NAMED_ROUTE_PREFIX, ROUTE_LABEL};
+use label::NAMED_ROUTE_PREFIX;
+use route::LabelFormat;
 
 use super::Namespace;
 use crate::location::Problem;
@@ -14,15 +15,20 @@ pub(super) fn add_labels(labels: &mut Labels, node: &Node, namespace: &Namespace
     if let Some(first) = items.first()
         && LabelFormat::detect(labels) == Some(LabelFormat::Drover)
     {
-        return Err(first
-            .problem(format!("the service has routes in labels too: use either `routes` or {ROUTE_LABEL}")));
+        return Err(first.problem(format!(
+            "the service has routes in labels too: use either `routes` or {}",
+            label::ROUTE.name
+        )));
     }
     for (index, item) in items.iter().enumerate() {
         if item.get("url").is_none() {
             return Err(item.problem("a route needs its `url`"));
         }
-        let label =
-            if index == 0 { ROUTE_LABEL.to_owned() } else { format!("{NAMED_ROUTE_PREFIX}{}", index + 1) };
+        let label = if index == 0 {
+            label::ROUTE.name.to_owned()
+        } else {
+            format!("{NAMED_ROUTE_PREFIX}{}", index + 1)
+        };
         for (name, value) in ROUTE.keys.iter().filter_map(|key| Some((key.name, item.get(key.name)?))) {
             let texts: Vec<&str> = value.items().iter().chain([value]).filter_map(Node::as_text).collect();
             labels.insert(

@@ -1,14 +1,15 @@
 //! The flags for routes, which edit labels.
 
 use engine_json::Labels;
-use route::{ROUTE_LABEL, split_urls};
+use label::ROUTE;
+use route::split_urls;
 
 use crate::{Result, refuse};
 
 /// Adds URLs to the label `drover.route`.
 pub(crate) fn add(labels: &mut Labels, urls: &[String]) {
     for url in urls {
-        let value = labels.entry(ROUTE_LABEL.to_owned()).or_default();
+        let value = labels.entry(ROUTE.name.to_owned()).or_default();
         if !split_urls(value).any(|present| is_same(present, url)) {
             *value = split_urls(value).chain([url.as_str()]).collect::<Vec<_>>().join(" ");
         }
@@ -18,16 +19,16 @@ pub(crate) fn add(labels: &mut Labels, urls: &[String]) {
 /// Removes and adds URLs of that label. If none remains, its options are removed too.
 pub(crate) fn edit(labels: &mut Labels, removed: &[String], added: &[String]) -> Result<()> {
     for url in removed {
-        let value = labels.get(ROUTE_LABEL).map(String::as_str).unwrap_or_default();
+        let value = ROUTE.text_in(labels).unwrap_or_default();
         if !split_urls(value).any(|present| is_same(present, url)) {
-            return refuse(format!("the label {ROUTE_LABEL} of the service has no route {url}"));
+            return refuse(format!("the label {} of the service has no route {url}", ROUTE.name));
         }
         let rest: Vec<&str> = split_urls(value).filter(|present| !is_same(present, url)).collect();
-        labels.insert(ROUTE_LABEL.to_owned(), rest.join(" "));
+        labels.insert(ROUTE.name.to_owned(), rest.join(" "));
     }
     add(labels, added);
-    if !removed.is_empty() && labels.get(ROUTE_LABEL).is_some_and(String::is_empty) {
-        labels.retain(|label, _| label != ROUTE_LABEL && !label.starts_with(&format!("{ROUTE_LABEL}.")));
+    if !removed.is_empty() && ROUTE.text_in(labels) == Some("") {
+        labels.retain(|name, _| label::split_route(name).is_none_or(|(urls, _)| urls != ROUTE.name));
     }
     Ok(())
 }
@@ -46,9 +47,9 @@ mod tests {
         let urls = |text: &str| text.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
 
         add(&mut labels, &urls("http://a http://b http://a/"));
-        assert_eq!(labels[ROUTE_LABEL], "http://a http://b");
+        assert_eq!(labels[ROUTE.name], "http://a http://b");
         edit(&mut labels, &urls("http://a/ http://b"), &urls("http://c")).unwrap();
-        assert_eq!((labels[ROUTE_LABEL].as_str(), labels.len()), ("http://c", 2));
+        assert_eq!((labels[ROUTE.name].as_str(), labels.len()), ("http://c", 2));
         assert!(edit(&mut labels, &urls("http://a"), &[]).is_err());
         edit(&mut labels, &urls("http://c"), &[]).unwrap();
         assert_eq!(labels, Labels::new());
