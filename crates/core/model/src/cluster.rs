@@ -122,7 +122,7 @@ impl ClusterSpec {
         if self.raft.election_tick <= self.raft.heartbeat_tick {
             return Err(Invalid::because("invalid election tick: it must exceed the heartbeat tick"));
         }
-        crate::routing_settings::validate(&self.labels)
+        crate::extension::cluster::validate(&self.labels)
     }
 }
 

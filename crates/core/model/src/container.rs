@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use image_reference::Reference;
 
-use crate::{Invalid, Labels, Mount, SecretMount, host_label, mount, secret};
+use crate::{Invalid, Labels, Mount, SecretMount, mount, secret};
 
 /// The container specification of a task.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -80,7 +80,7 @@ impl ContainerSpec {
                 "ContainerSpec: invalid isolation: {isolation}: use default"
             )));
         }
-        host_label::validate(&self.labels)?;
+        crate::extension::container::validate(&self.labels)?;
         mount::validate(&self.mounts)?;
         secret::validate(&self.secrets)?;
         if let Some(healthcheck) = &self.healthcheck {

@@ -13,11 +13,9 @@ mod cluster;
 mod confidential_label;
 mod container;
 mod daemon_ports;
-mod dependency;
 mod drain_label;
 mod endpoint;
-mod fencing_label;
-mod host_label;
+mod extension;
 mod id;
 mod invalid;
 mod label_duration;
@@ -29,11 +27,8 @@ mod network;
 mod node;
 pub mod node_attribute;
 mod placement;
-mod port_label;
 mod resources;
 mod restart;
-mod route_labels;
-mod routing_settings;
 mod secret;
 mod service;
 mod status_text;
@@ -56,16 +51,25 @@ pub use cluster::{
 pub use confidential_label::is_confidential_label;
 pub use container::{AppArmor, ContainerSpec, Dns, Healthcheck, LogDriver, Privileges, Seccomp, Ulimit};
 pub use daemon_ports::DaemonPorts;
-pub use dependency::{Condition, DEPENDS_ON_LABEL, Dependency, dependencies};
 pub use drain_label::{DRAIN_TIMEOUT_LABEL, drain_timeout};
 pub use endpoint::{
     Endpoint, EndpointMode, EndpointSpec, PortSpec, Protocol, PublishMode, PublishedPort, VirtualIp,
 };
-pub use fencing_label::{FENCING_TIMEOUT_LABEL, fencing_delay, fencing_timeout};
-pub use format_version::FormatVersion;
-pub use host_label::{
+pub use extension::cluster::{
+    AcmeSettings, ChallengeType, TRAEFIK_LABELS_LABEL, TRAEFIK_STRICT_LABEL, accepts_traefik_labels,
+    is_traefik_strict,
+};
+pub use extension::container::{
     DEVICES_LABEL, HostDevice, PRIVILEGED_LABEL, cdi_devices, host_devices, is_cdi_name, is_privileged,
 };
+pub use extension::dependency::{Condition, DEPENDS_ON_LABEL, Dependency, dependencies};
+pub use extension::fencing::{FENCING_TIMEOUT_LABEL, fencing_delay, fencing_timeout};
+pub use extension::port::{
+    CLIENT_ADDRESS, ForwardingMode, PORT_TIMEOUT_NAMES, PortTimeouts, ProxyProtocolVersion, port_label,
+    preserves_client_address,
+};
+pub use extension::routes::{RouteLabels, STACK_LABEL};
+pub use format_version::FormatVersion;
 pub use id::{
     AttachmentId, CertificateId, ClusterId, ManifestReferenceId, NetworkId, NodeId, NotAnId, SecretId,
     ServiceId, TaskId, VolumeBindingId, VolumeId,
@@ -81,18 +85,9 @@ pub use node::{
     Plugin, PortFailure, Role, TlsInfo,
 };
 pub use placement::{Constraint, Operator, Placement};
-pub use port_label::{
-    CLIENT_ADDRESS, ForwardingMode, PORT_TIMEOUT_NAMES, PortTimeouts, ProxyProtocolVersion, port_label,
-    preserves_client_address,
-};
 pub use resources::{GenericResource, Limits, Reservations, ReservedResources, Resources, SwapLimit};
 pub use restart::{RestartCondition, RestartPolicy};
 pub use route::LabelFormat;
-pub use route_labels::{RouteLabels, STACK_LABEL};
-pub use routing_settings::{
-    AcmeSettings, ChallengeType, TRAEFIK_LABELS_LABEL, TRAEFIK_STRICT_LABEL, accepts_traefik_labels,
-    is_traefik_strict,
-};
 pub use secret::{Secret, SecretData, SecretKind, SecretMount, SecretSpec};
 pub use service::{Mode, NetworkAttachment, Service, ServiceSpec, TaskSpec, is_host_name};
 pub use status_text::StatusText;

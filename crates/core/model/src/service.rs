@@ -1,10 +1,10 @@
 //! Services: task template, number of replicas and endpoint.
 
+use crate::extension::{dependency, fencing, port};
 use crate::{
     ContainerSpec, Endpoint, EndpointSpec, Invalid, Labels, LogDriver, Meta, Mount, MountKind, Placement,
     PredefinedNetwork, Reservations, Resources, RestartPolicy, ServiceId, SpecVersion, TaskTemplateId,
-    UpdateConfig, UpdateStatus, Version, check_name, dependency, drain_label, fencing_label, port_label,
-    volume_label,
+    UpdateConfig, UpdateStatus, Version, check_name, drain_label, volume_label,
 };
 
 /// A service of the cluster.
@@ -74,11 +74,11 @@ impl ServiceSpec {
             config.validate()?;
         }
         self.endpoint.validate()?;
-        port_label::validate(&self.labels, &self.endpoint)?;
+        port::validate(&self.labels, &self.endpoint)?;
         self.parse_routes()?;
         drain_label::validate(&self.labels)?;
         volume_label::validate(&self.labels)?;
-        fencing_label::validate(self)?;
+        fencing::validate(self)?;
         dependency::validate(&self.name, &self.labels)?;
         self.validate_networks()
     }
