@@ -86,7 +86,7 @@ fn privileges(lab: &Lab) {
     docker.run("service update --detach --env-add AGAIN=again mighty").success();
     let output = docker.wait_for_output(30, "service logs --raw mighty", "again");
     assert_eq!(output.matches("1:3").count(), 2, "another client's update keeps them: {output}");
-    let refused = "service create --detach --container-label drover.privileged=yes test/box:1";
+    let refused = "service create --detach --container-label drover.privileged=maybe test/box:1";
     docker.run(refused).fails_with(&["drover.privileged", "use true or false"]);
     docker.run("service rm mighty mighty2").success();
 }

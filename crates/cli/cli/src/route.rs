@@ -3,7 +3,7 @@
 use anyhow::Result;
 use clap::Subcommand;
 use client::{Context, Route};
-use engine_json::{RouteSummary, Swarm, TRAEFIK_LABELS_LABEL, TRAEFIK_STRICT_LABEL};
+use engine_json::{ClusterLabels, RouteSummary, Swarm};
 use format::align_columns;
 
 const COLUMN_WIDTH_MIN: usize = 10;
@@ -24,8 +24,8 @@ impl Command {
         let Self::Ls = self;
         let routes: Vec<RouteSummary> = context.engine.get(Route::new("/drover/routes")).await?;
         let swarm: Swarm = context.engine.get(Route::new("/swarm")).await?;
-        let is_set = |label: &str| swarm.spec.labels.get(label).is_some_and(|value| value == "true");
-        if is_set(TRAEFIK_LABELS_LABEL) && !is_set(TRAEFIK_STRICT_LABEL) {
+        let labels = ClusterLabels::from(swarm.spec.labels);
+        if labels.extensions().accepts_traefik_labels && !labels.extensions().is_traefik_strict() {
             context.console.write_error_line(LENIENT_WARNING);
         }
         let header = "URL\tSERVICE\tPORT\tWEIGHT\tEXPIRES\tSTATUS".to_owned();

@@ -16,7 +16,7 @@ mod validation;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine_json::{DEPENDS_ON_LABEL, Labels, SecretKind, ServiceSpec, TaskSpec};
+use engine_json::{Labels, SecretKind, ServiceSpec, TaskSpec};
 use image_reference::Reference;
 
 use self::validation::Validator;
@@ -240,7 +240,8 @@ fn service(key: &str, node: &Node, namespace: &Namespace<'_>) -> Result<Service,
     labels.extend(port_labels);
     routes::add_labels(&mut labels, node, namespace)?;
     labels.extend(
-        dependency::label(node, namespace)?.map(|dependencies| (DEPENDS_ON_LABEL.to_owned(), dependencies)),
+        dependency::label(node, namespace)?
+            .map(|dependencies| (label::DEPENDS_ON.name.to_owned(), dependencies)),
     );
     let restart = deploy::restart(node, deploy)?;
     let is_restarted = restart.as_ref().is_some_and(|policy| policy.condition == "any");

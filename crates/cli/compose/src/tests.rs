@@ -289,7 +289,7 @@ fn a_dependency_on_a_missing_service_is_dropped_with_a_warning() {
 
     assert!(warning.starts_with("compose.yaml:1:39: the dependency on `b` is ignored"), "{warning}");
     let labels = &stack(&[("compose.yaml", file)]).unwrap().services[0].spec.labels;
-    assert_eq!(labels[engine_json::DEPENDS_ON_LABEL], "s_c:service_started");
+    assert_eq!(labels[label::DEPENDS_ON.name], "s_c:service_started");
 }
 
 #[test]

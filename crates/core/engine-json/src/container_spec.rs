@@ -213,7 +213,7 @@ impl TryFrom<ContainerSpec> for model::ContainerSpec {
         let configs = configs.into_iter().map(model::SecretMount::try_from);
         Ok(Self {
             image,
-            labels,
+            labels: labels.into(),
             command,
             args,
             hostname,
@@ -279,7 +279,7 @@ impl From<&model::ContainerSpec> for ContainerSpec {
         let (secrets, configs) = secret::split_references(references);
         Self {
             image,
-            labels,
+            labels: labels.to_map(),
             command,
             args,
             hostname,

@@ -66,9 +66,8 @@ pub use image::{
 };
 pub use meta::{Labels, ObjectVersion};
 pub use model::{
-    AcmeSettings, CLIENT_ADDRESS, Condition, DEPENDS_ON_LABEL, DEVICES_LABEL, FENCING_TIMEOUT_LABEL,
-    HostDevice, PORT_TIMEOUT_NAMES, PRIVILEGED_LABEL, SecretData, SecretKind, TRAEFIK_LABELS_LABEL,
-    TRAEFIK_STRICT_LABEL, dependencies, fencing_timeout, is_cdi_name, is_confidential_label, port_label,
+    ClusterLabels, Condition, HostDevice, SecretData, SecretKind, ServiceLabels, is_cdi_name,
+    is_confidential_label,
 };
 pub use mount::{BindOptions, ImageOptions, Mount, TmpfsOptions, VolumeOptions};
 pub use network::{

@@ -193,7 +193,7 @@ impl TryFrom<ServiceSpec> for model::ServiceSpec {
         }
         Ok(Self {
             name,
-            labels,
+            labels: labels.into(),
             mode: mode.try_into()?,
             task: task_template.try_into()?,
             update: update_config.map(model::UpdateConfig::try_from).transpose()?,
@@ -210,7 +210,7 @@ impl From<&model::ServiceSpec> for ServiceSpec {
         task_template.runtime = "container".into();
         Self {
             name: name.clone(),
-            labels: labels.clone(),
+            labels: labels.to_map(),
             task_template,
             mode: mode.into(),
             update_config: update.as_ref().map(UpdateConfig::from),

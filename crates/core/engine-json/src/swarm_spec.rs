@@ -168,7 +168,7 @@ impl SwarmSpec {
         }
         Ok(ClusterSpec {
             name: if name.is_empty() { base.name } else { name },
-            labels: if labels.is_empty() { base.labels } else { labels },
+            labels: if labels.is_empty() { base.labels } else { labels.into() },
             task_history_limit: orchestration.task_history_retention_limit.unwrap_or(base.task_history_limit),
             raft: raft.apply_to(base.raft),
             heartbeat_period: unless_zero(
@@ -223,7 +223,7 @@ impl From<&ClusterSpec> for SwarmSpec {
         } = spec;
         Self {
             name: name.clone(),
-            labels: labels.clone(),
+            labels: labels.to_map(),
             orchestration: OrchestrationConfig { task_history_retention_limit: Some(*task_history_limit) },
             raft: RaftConfig::from(raft),
             dispatcher: DispatcherConfig { heartbeat_period: nanoseconds(*heartbeat_period) },

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::{ClusterId, Invalid, Labels, LogDriver, Meta, NodeId, Subnet, Timestamp, TlsInfo, User};
+use crate::{ClusterId, ClusterLabels, Invalid, LogDriver, Meta, NodeId, Subnet, Timestamp, TlsInfo, User};
 
 /// The cluster, of which there is exactly one object.
 #[derive(Debug, Clone, PartialEq)]
@@ -68,7 +68,7 @@ pub enum UpgradeHolder {
 pub struct ClusterSpec {
     /// Always `default`.
     pub name: String,
-    pub labels: Labels,
+    pub labels: ClusterLabels,
     /// The number of ended tasks kept per slot; negative keeps all.
     pub task_history_limit: i64,
     pub raft: RaftSpec,
@@ -88,7 +88,7 @@ impl Default for ClusterSpec {
     fn default() -> Self {
         Self {
             name: "default".into(),
-            labels: Labels::new(),
+            labels: ClusterLabels::default(),
             task_history_limit: 5,
             raft: RaftSpec::default(),
             // A node is down after three missed heartbeats, so that a lost host is noticed within 3 s.
@@ -122,7 +122,7 @@ impl ClusterSpec {
         if self.raft.election_tick <= self.raft.heartbeat_tick {
             return Err(Invalid::because("invalid election tick: it must exceed the heartbeat tick"));
         }
-        crate::extension::cluster::validate(&self.labels)
+        Ok(self.labels.validate()?)
     }
 }
 

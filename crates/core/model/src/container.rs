@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use image_reference::Reference;
 
-use crate::{Invalid, Labels, Mount, SecretMount, mount, secret};
+use crate::{ContainerLabels, Invalid, Labels, Mount, SecretMount, mount, secret};
 
 /// The container specification of a task.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ContainerSpec {
     /// The image reference, as written by the user or pinned by digest.
     pub image: String,
-    pub labels: Labels,
+    pub labels: ContainerLabels,
     /// Replaces the image's entrypoint.
     pub command: Vec<String>,
     /// Replaces the image's command.
@@ -80,7 +80,7 @@ impl ContainerSpec {
                 "ContainerSpec: invalid isolation: {isolation}: use default"
             )));
         }
-        crate::extension::container::validate(&self.labels)?;
+        self.labels.validate()?;
         mount::validate(&self.mounts)?;
         secret::validate(&self.secrets)?;
         if let Some(healthcheck) = &self.healthcheck {

@@ -2,6 +2,7 @@
 //!
 //! * [`Service`], [`Task`], [`Node`], [`Network`], [`Secret`], [`Certificate`], [`ManifestReference`],
 //!   [`VolumeBinding`], [`Cluster`]: the objects of a cluster.
+//! * [`ParsedLabels`]: labels with the typed values of those that Drover interprets.
 //! * [`TaskState`]: the state machine of a task, which only moves forward.
 //!
 //! It never does I/O, never reads a clock, and knows neither JSON nor a wire format.
@@ -13,12 +14,10 @@ mod cluster;
 mod confidential_label;
 mod container;
 mod daemon_ports;
-mod drain_label;
 mod endpoint;
 mod extension;
 mod id;
 mod invalid;
-mod label_duration;
 mod manifest_reference;
 mod meta;
 mod mount;
@@ -40,7 +39,6 @@ mod update;
 mod user;
 mod volume;
 mod volume_binding;
-mod volume_label;
 
 pub use address_pool::check_pools;
 pub use attachment::Attachment;
@@ -51,24 +49,19 @@ pub use cluster::{
 pub use confidential_label::is_confidential_label;
 pub use container::{AppArmor, ContainerSpec, Dns, Healthcheck, LogDriver, Privileges, Seccomp, Ulimit};
 pub use daemon_ports::DaemonPorts;
-pub use drain_label::{DRAIN_TIMEOUT_LABEL, drain_timeout};
 pub use endpoint::{
     Endpoint, EndpointMode, EndpointSpec, PortSpec, Protocol, PublishMode, PublishedPort, VirtualIp,
 };
-pub use extension::cluster::{
-    AcmeSettings, ChallengeType, TRAEFIK_LABELS_LABEL, TRAEFIK_STRICT_LABEL, accepts_traefik_labels,
-    is_traefik_strict,
-};
-pub use extension::container::{
-    DEVICES_LABEL, HostDevice, PRIVILEGED_LABEL, cdi_devices, host_devices, is_cdi_name, is_privileged,
-};
-pub use extension::dependency::{Condition, DEPENDS_ON_LABEL, Dependency, dependencies};
-pub use extension::fencing::{FENCING_TIMEOUT_LABEL, fencing_delay, fencing_timeout};
-pub use extension::port::{
-    CLIENT_ADDRESS, ForwardingMode, PORT_TIMEOUT_NAMES, PortTimeouts, ProxyProtocolVersion, port_label,
-    preserves_client_address,
-};
-pub use extension::routes::{RouteLabels, STACK_LABEL};
+pub use extension::ParsedLabels;
+pub use extension::cluster::{AcmeRefusal, AcmeSettings, ChallengeType, ClusterExtensions, ClusterLabels};
+pub use extension::container::{ContainerExtensions, ContainerLabels, DeviceError, HostDevice, is_cdi_name};
+pub use extension::dependency::{Condition, Dependency};
+pub use extension::error::LabelError;
+pub use extension::fencing::fencing_delay;
+pub use extension::port::{ForwardingMode, PortOptions, PortTimeouts, ProxyProtocolVersion};
+pub use extension::routes::{RouteCache, RouteLabels, STACK_LABEL};
+pub use extension::service::{ServiceExtensions, ServiceLabels};
+pub use extension::task::{TaskExtensions, TemplateLabels};
 pub use format_version::FormatVersion;
 pub use id::{
     AttachmentId, CertificateId, ClusterId, ManifestReferenceId, NetworkId, NodeId, NotAnId, SecretId,
@@ -98,4 +91,3 @@ pub use update::{FailureAction, UpdateConfig, UpdateOrder, UpdateState, UpdateSt
 pub use user::{User, UserRole};
 pub use volume::{NodeVolume, VolumeContent, VolumeInventory};
 pub use volume_binding::{BoundCopy, CopyState, Replicas, TaskVolume, VolumeBinding};
-pub use volume_label::{VOLUMES_LABEL, has_volumes_per_node};

@@ -3,8 +3,8 @@
 use crate::extension::{dependency, fencing, port};
 use crate::{
     ContainerSpec, Endpoint, EndpointSpec, Invalid, Labels, LogDriver, Meta, Mount, MountKind, Placement,
-    PredefinedNetwork, Reservations, Resources, RestartPolicy, ServiceId, SpecVersion, TaskTemplateId,
-    UpdateConfig, UpdateStatus, Version, check_name, drain_label, volume_label,
+    PredefinedNetwork, Reservations, Resources, RestartPolicy, ServiceId, ServiceLabels, SpecVersion,
+    TaskTemplateId, UpdateConfig, UpdateStatus, Version, check_name,
 };
 
 /// A service of the cluster.
@@ -51,7 +51,7 @@ pub struct ServiceSpec {
     /// Unique in the cluster.
     pub name: String,
     /// Labels of the service, not of its containers.
-    pub labels: Labels,
+    pub labels: ServiceLabels,
     pub mode: Mode,
     /// The task template.
     pub task: TaskSpec,
@@ -74,12 +74,11 @@ impl ServiceSpec {
             config.validate()?;
         }
         self.endpoint.validate()?;
-        port::validate(&self.labels, &self.endpoint)?;
-        self.parse_routes()?;
-        drain_label::validate(&self.labels)?;
-        volume_label::validate(&self.labels)?;
+        self.labels.validate()?;
+        port::validate(&self.labels.extensions().ports, &self.endpoint)?;
+        self.parse_routes().map_err(|error| Invalid::because(error.to_string()))?;
         fencing::validate(self)?;
-        dependency::validate(&self.name, &self.labels)?;
+        dependency::validate(&self.name, &self.labels.extensions().dependencies)?;
         self.validate_networks()
     }
 
@@ -87,7 +86,7 @@ impl ServiceSpec {
     pub fn binds_volumes(&self) -> bool {
         self.mode.has_slots()
             && self.task.container.mounts.iter().any(Mount::is_local_volume)
-            && !volume_label::has_volumes_per_node(&self.labels)
+            && !self.labels.extensions().has_volumes_per_node
     }
 
     fn validate_networks(&self) -> Result<(), Invalid> {

@@ -3,7 +3,7 @@
 //! Templates are objects of their own, to which tasks refer: 10,000 replicas do not contain 10,000 copies, and an
 //! update writes one object.
 
-use crate::{EndpointSpec, Labels, Meta, ServiceId, TaskSpec};
+use crate::{EndpointSpec, Meta, ServiceId, TaskSpec, TemplateLabels};
 
 /// The version of a service's task template, counted from 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
@@ -33,7 +33,7 @@ pub struct TaskTemplate {
     /// The name of the service at that time. Written by: `control`.
     pub service_name: String,
     /// The labels of the service at that time. Written by: `control`.
-    pub service_labels: Labels,
+    pub service_labels: TemplateLabels,
     /// Written by: `control`.
     pub task: TaskSpec,
     /// Written by: `control`.

@@ -221,7 +221,7 @@ fn patterns_of_a_stored_service_share_a_budget() {
     };
     let spec = model::ServiceSpec {
         name: "web".into(),
-        labels: Labels::new(),
+        labels: Default::default(),
         mode: model::Mode::Global,
         task,
         update: None,

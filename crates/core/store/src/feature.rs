@@ -1,7 +1,7 @@
 //! The features that managers of earlier releases would skip or lose, and the checks that keep them out of the log
 //! until all managers support them.
 
-use model::{FormatVersion, Labels, Node, NodeId, Role, Service, ServiceSpec, TaskSpec};
+use model::{FormatVersion, Node, NodeId, Role, Service, ServiceSpec, TaskExtensions, TaskSpec};
 
 use crate::{Change, Key, Object, View};
 
@@ -72,15 +72,17 @@ impl Object {
         match self {
             Self::VolumeBinding(_) => Some(Feature::VolumeBindings),
             Self::Task(task) if !task.volumes.is_empty() => Some(Feature::VolumeBindings),
-            Self::Service(service) if specs(service).any(|spec| is_fenced(&spec.labels)) => {
+            Self::Service(service)
+                if specs(service).any(|spec| is_fenced(&spec.labels.extensions().task)) =>
+            {
                 Some(Feature::Fencing)
             }
-            Self::TaskTemplate(spec) if is_fenced(&spec.service_labels) => Some(Feature::Fencing),
+            Self::TaskTemplate(spec) if is_fenced(spec.service_labels.extensions()) => Some(Feature::Fencing),
             Self::Service(service) if specs(service).any(|spec| is_strict(&spec.endpoint)) => {
                 Some(Feature::StrictTraefik)
             }
             Self::TaskTemplate(spec) if is_strict(&spec.endpoint) => Some(Feature::StrictTraefik),
-            Self::Cluster(cluster) if model::is_traefik_strict(&cluster.spec.labels) => {
+            Self::Cluster(cluster) if cluster.spec.labels.extensions().is_traefik_strict() => {
                 Some(Feature::StrictTraefik)
             }
             Self::Service(service) if specs(service).any(|spec| resource_feature(&spec.task).is_some()) => {
@@ -130,8 +132,8 @@ fn is_strict(endpoint: &model::EndpointSpec) -> bool {
     endpoint.route_format == Some(model::LabelFormat::StrictTraefik)
 }
 
-fn is_fenced(labels: &Labels) -> bool {
-    model::fencing_timeout(labels).is_some()
+fn is_fenced(extensions: &TaskExtensions) -> bool {
+    extensions.fencing_timeout.is_some()
 }
 
 impl Change {

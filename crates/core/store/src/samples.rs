@@ -69,7 +69,7 @@ pub(crate) fn service(id: u128, name: &str) -> Service {
         meta: Meta::default(),
         spec: ServiceSpec {
             name: name.into(),
-            labels: Labels::new(),
+            labels: Default::default(),
             mode: Mode::Replicated { replicas: 1 },
             task: task_spec(),
             update: None,
@@ -91,7 +91,7 @@ pub(crate) fn spec(service: u128, version: u32) -> TaskTemplate {
         id: TaskTemplateId { service: ServiceId::from_bits(service), version: SpecVersion(version) },
         meta: Meta::default(),
         service_name: "web".into(),
-        service_labels: Labels::new(),
+        service_labels: Default::default(),
         task: task_spec(),
         endpoint: EndpointSpec::default(),
         registry_auth: None,

@@ -126,7 +126,7 @@ fn spec() -> BoxedStrategy<TaskTemplate> {
             id,
             meta,
             service_name,
-            service_labels,
+            service_labels: service_labels.into(),
             task,
             endpoint,
             registry_auth,

@@ -301,7 +301,7 @@ pub fn empty_service(name: &str) -> Service {
         meta: old_meta(),
         spec: ServiceSpec {
             name: name.into(),
-            labels: Labels::new(),
+            labels: Default::default(),
             mode: Mode::Replicated { replicas: 1 },
             task,
             update: None,
@@ -327,12 +327,12 @@ fn apply_service_word(service: &mut Service, word: &str) {
         }
         "status" => service.update_status = Some(update_status(value)),
         "after" => {
-            service.spec.labels.insert(DEPENDS_ON_LABEL.into(), value.into());
+            service.spec.labels.insert(label::DEPENDS_ON.name.into(), value.into());
             service.is_awaiting_dependencies = true;
         }
         "stack" => drop(service.spec.labels.insert("com.docker.stack.namespace".into(), value.into())),
-        "per-node" => drop(service.spec.labels.insert(VOLUMES_LABEL.into(), key.into())),
-        "fencing" => drop(service.spec.labels.insert(FENCING_TIMEOUT_LABEL.into(), value.into())),
+        "per-node" => drop(service.spec.labels.insert(label::VOLUMES.name.into(), key.into())),
+        "fencing" => drop(service.spec.labels.insert(label::FENCING_TIMEOUT.name.into(), value.into())),
         "dnsrr" => service.spec.endpoint.mode = EndpointMode::Dnsrr,
         "publish" => service.spec.endpoint.ports.push(port(value, PublishMode::Ingress)),
         "host" => service.spec.endpoint.ports.push(port(value, PublishMode::Host)),
@@ -485,7 +485,7 @@ pub fn spec_at(service: &Service, version: SpecVersion) -> TaskTemplate {
         id: TaskTemplateId { service: service.id, version },
         meta: old_meta(),
         service_name: service.spec.name.clone(),
-        service_labels: service.spec.labels.clone(),
+        service_labels: service.spec.labels.to_map().into(),
         task,
         endpoint: service.spec.endpoint.clone(),
         registry_auth: None,

@@ -108,7 +108,7 @@ fn sanitize(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use model::{AcmeSettings, Labels};
+    use model::AcmeSettings;
 
     use super::*;
 
@@ -118,7 +118,7 @@ mod tests {
             detail: String::new(),
             retry_after: seconds.map(Duration::from_secs),
         };
-        let settings = AcmeSettings::from_labels(&Labels::new()).unwrap();
+        let settings = AcmeSettings::default();
 
         for (error, failure_count, expected) in [
             (Error::Timeout, 0, 5),

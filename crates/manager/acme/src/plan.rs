@@ -41,7 +41,7 @@ impl OrderRequest {
 
 pub(crate) fn plan(view: &View, now: Timestamp, in_progress: &BTreeSet<String>) -> Plan {
     let Some(cluster) = view.cluster() else { return Plan::default() };
-    let Ok(settings) = AcmeSettings::from_labels(&cluster.spec.labels).map(Arc::new) else {
+    let Some(settings) = cluster.spec.labels.extensions().acme.clone().map(Arc::new) else {
         return Plan::default();
     };
     let hosts = hosts(view);
@@ -69,7 +69,7 @@ pub(crate) fn plan(view: &View, now: Timestamp, in_progress: &BTreeSet<String>) 
 fn hosts(view: &View) -> BTreeMap<String, Version> {
     let (mut hosts, mut provided) = (BTreeMap::new(), BTreeSet::new());
     for service in view.services() {
-        for route in service.spec.routes() {
+        for route in service.spec.routes().iter() {
             if route.needs_acme() {
                 let version = hosts.entry(route.host.to_string()).or_default();
                 *version = service.meta.version.max(*version);

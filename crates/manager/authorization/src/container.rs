@@ -1,11 +1,10 @@
 //! The settings of a container that give access to its node.
 
 use model::{
-    AppArmor, ContainerSpec, DEVICES_LABEL, Labels, Mount, MountKind, PRIVILEGED_LABEL, Privileges, Seccomp,
+    AppArmor, ContainerExtensions, ContainerLabels, ContainerSpec, Mount, MountKind, Privileges, Seccomp,
     Ulimit, VolumeOptions,
 };
 
-use crate::service::RESERVED_PREFIX;
 use crate::{Denied, refuse};
 
 /// The limits whose effect stays within the container and its cgroup.
@@ -90,20 +89,18 @@ fn check_mount(mount: &Mount) -> Result<(), Denied> {
     if is_contained { Ok(()) } else { refuse("mounts files of the host, or a volume with options") }
 }
 
-fn check_labels(labels: &Labels) -> Result<(), Denied> {
-    for (label, value) in labels.iter().filter(|(label, _)| label.starts_with(RESERVED_PREFIX)) {
-        match (label.as_str(), value.as_str()) {
-            (PRIVILEGED_LABEL, "false") | (DEVICES_LABEL, "") => {}
-            (PRIVILEGED_LABEL | DEVICES_LABEL, _) => return refuse("has a privileged container or devices"),
-            _ => {
-                return refuse(format!(
-                    "has the unknown container label {label}; in a compose file, labels of the service are under \
-                     deploy.labels"
-                ));
-            }
-        }
+fn check_labels(labels: &ContainerLabels) -> Result<(), Denied> {
+    let ContainerExtensions { is_privileged, host_devices, cdi_devices } = labels.extensions();
+    // A node of another release may understand a value that is invalid here.
+    if *is_privileged || !host_devices.is_empty() || !cdi_devices.is_empty() || labels.validate().is_err() {
+        return refuse("has a privileged container or devices");
     }
-    Ok(())
+    match label::warnings(label::Object::Container, labels).next() {
+        Some(label::Warning { name, object: _ }) => refuse(format!(
+            "has the unknown container label {name}; in a compose file, labels of the service are under deploy.labels"
+        )),
+        None => Ok(()),
+    }
 }
 
 fn is_weakened(privileges: &Privileges) -> bool {

@@ -84,7 +84,7 @@ impl<'a> Scope<'a> {
 
     /// Returns the stacks that have an object or a user, with repetitions.
     fn known_stacks(self) -> impl Iterator<Item = &'a str> {
-        let services = self.view.services().map(|service| &service.spec.labels);
+        let services = self.view.services().map(|service| &*service.spec.labels);
         let networks = self.view.networks().map(|network| &network.spec.labels);
         let secrets = self.view.secrets().map(|secret| &secret.spec.labels);
         let users = self.view.cluster().into_iter().flat_map(|cluster| cluster.users.values());

@@ -1,16 +1,13 @@
 //! The services that the role `deploy` may write, and the tasks that it may access.
 
+use label::{Group, Object, Suggestion};
 use model::{
-    DEPENDS_ON_LABEL, DRAIN_TIMEOUT_LABEL, FENCING_TIMEOUT_LABEL, Labels, STACK_LABEL, Service, ServiceSpec,
-    Task, TaskSpec, TaskTemplate, VOLUMES_LABEL,
+    STACK_LABEL, Service, ServiceExtensions, ServiceLabels, ServiceSpec, Task, TaskExtensions, TaskSpec,
+    TaskTemplate,
 };
-use route::LabelFormat;
 
 use crate::scope::Scope;
 use crate::{Denied, aliases, container, log_driver, network, ports, refuse, routes, volumes};
-
-/// The prefix of the labels that Drover interprets.
-pub(crate) const RESERVED_PREFIX: &str = "drover.";
 
 /// Checks the spec of a service. The previous one is checked when a user rolls back to it; an automatic rollback only
 /// returns to what has run before.
@@ -78,14 +75,26 @@ fn check_host_access(task: &TaskSpec) -> Result<(), Denied> {
     task.networks.iter().try_for_each(network::check_not_host)
 }
 
-fn check_reserved_labels(labels: &Labels) -> Result<(), Denied> {
-    let is_allowed = |label: &str| {
-        [DEPENDS_ON_LABEL, DRAIN_TIMEOUT_LABEL, FENCING_TIMEOUT_LABEL, VOLUMES_LABEL].contains(&label)
-            || label.starts_with("drover.port.")
-            || LabelFormat::Drover.includes(label)
+fn check_reserved_labels(labels: &ServiceLabels) -> Result<(), Denied> {
+    // A new extension has to be classified here.
+    let ServiceExtensions {
+        // These concern only the service itself.
+        task: TaskExtensions { drain_timeout: _, fencing_timeout: _ },
+        dependencies: _,
+        has_volumes_per_node: _,
+        ports: _,
+        // Checked by `routes`.
+        routes: _,
+    } = labels.extensions();
+    // A later release may give an unknown label a meaning. Unknown options are refused to all users.
+    let is_known = |name: &str| {
+        matches!(Group::of(name), Some(Group::Port | Group::Route))
+            || label::find(name).is_some_and(|label| label.object == Object::Service)
     };
-    match labels.keys().find(|label| label.starts_with(RESERVED_PREFIX) && !is_allowed(label)) {
-        Some(label) => refuse(format!("has the unknown service label {label}")),
+    match label::reserved(labels).find(|(name, _)| !is_known(name)) {
+        Some((name, _)) => {
+            refuse(format!("has the unknown service label {name}{}", Suggestion::for_name(name)))
+        }
         None => Ok(()),
     }
 }

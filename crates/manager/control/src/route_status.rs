@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{AcmeSettings, CertificateId, Protocol, Service, TaskState, Timestamp};
+use model::{AcmeRefusal, CertificateId, Protocol, Service, TaskState, Timestamp};
 use route::{Host, Route, Scheme};
 use store::View;
 
@@ -99,10 +99,10 @@ fn provided_certificate(view: &View, service: &Service, route: &Route) -> Certif
 fn ordered_certificate(view: &View, host: &Host, now: Timestamp) -> CertificateState {
     let certificate = view.certificate(CertificateId::of_host(host.as_str()));
     let expires_at = certificate.and_then(|certificate| Some(certificate.issued.as_ref()?.not_after));
-    let settings = view.cluster().and_then(|cluster| AcmeSettings::from_labels(&cluster.spec.labels).ok());
-    let refusal = match &settings {
-        _ if host.is_wildcard() => Some("certificates are ordered for single hosts"),
-        settings => settings.as_ref().and_then(|settings| settings.directory_for(host.as_str()).err()),
+    let settings = view.cluster().and_then(|cluster| cluster.spec.labels.extensions().acme.as_ref());
+    let refusal = match settings {
+        _ if host.is_wildcard() => Some(AcmeRefusal::Wildcard),
+        settings => settings.and_then(|settings| settings.directory_for(host.as_str()).err()),
     };
     let problem =
         match (refusal, certificate.and_then(|certificate| certificate.failure.as_ref()), expires_at) {

@@ -10,15 +10,16 @@ use crate::routes::label_format;
 pub(crate) fn route_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
     let mut spec = spec.clone();
     spec.endpoint.route_format = label_format(view, &spec, None);
-    let weighted: Vec<Route> = spec.routes().into_iter().filter(|route| route.weight.is_some()).collect();
+    let routes = spec.routes();
+    let weighted: Vec<&Route> = routes.iter().filter(|route| route.weight.is_some()).collect();
     let mut warnings = Vec::new();
     if weighted.is_empty() {
         return warnings;
     }
     for other in view.services().map(|other| &other.spec).filter(|other| other.name != spec.name) {
-        for existing in other.routes() {
-            for route in &weighted {
-                let (own, others) = ((route, &*spec.name), (&existing, &*other.name));
+        for existing in other.routes().iter() {
+            for &route in &weighted {
+                let (own, others) = ((route, &*spec.name), (existing, &*other.name));
                 warnings.extend(missing_password(own, others).or_else(|| missing_password(others, own)));
             }
         }

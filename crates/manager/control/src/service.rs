@@ -132,7 +132,7 @@ impl Control {
             spec_version_max: version,
             endpoint: Endpoint::default(),
             update_status: None,
-            is_awaiting_dependencies: !model::dependencies(&spec.labels).is_empty(),
+            is_awaiting_dependencies: !spec.labels.extensions().dependencies.is_empty(),
             spec,
         };
         let template = self.template(view, &service);
@@ -215,7 +215,7 @@ impl Control {
             id: service.template_id(),
             meta: Meta::default(),
             service_name: service.spec.name.clone(),
-            service_labels: service.spec.labels.clone(),
+            service_labels: service.spec.labels.to_map().into(),
             task,
             endpoint: service.spec.endpoint.clone(),
             registry_auth: self.registry_auth.clone().or(previous_auth),
@@ -248,8 +248,7 @@ pub(crate) fn has_same_tasks(a: &ServiceSpec, b: &ServiceSpec) -> bool {
     (one.mode, &one.ports, one.needs_ingress_network())
         == (other.mode, &other.ports, other.needs_ingress_network())
         && normalized(a) == normalized(b)
-        // Nodes read the timeout from the template of a task.
-        && model::fencing_timeout(&a.labels) == model::fencing_timeout(&b.labels)
+        && !a.labels.change_replaces_tasks(&b.labels)
 }
 
 /// Returns the registries from which nodes pull for a task.

@@ -1,6 +1,6 @@
 //! Whether, and how strictly, a cluster reads the labels of Traefik.
 
-use model::{LabelFormat, Labels, ServiceSpec, TRAEFIK_STRICT_LABEL};
+use model::{ClusterLabels, LabelFormat, Labels, ServiceSpec};
 use store::{Feature, View};
 
 use crate::{Error, ErrorKind};
@@ -8,7 +8,7 @@ use crate::{Error, ErrorKind};
 /// Returns the format of labels with routes of Traefik; `None` if the cluster does not serve them.
 pub(crate) fn label_format(view: &View, labels: &Labels) -> Option<LabelFormat> {
     let settings = &view.cluster()?.spec.labels;
-    match (model::accepts_traefik_labels(settings), model::is_traefik_strict(settings)) {
+    match (settings.extensions().accepts_traefik_labels, settings.extensions().is_traefik_strict()) {
         (false, _) => None,
         (true, false) => Some(LabelFormat::Traefik),
         (true, true) => route::has_traefik_enable(labels).then_some(LabelFormat::StrictTraefik),
@@ -16,30 +16,41 @@ pub(crate) fn label_format(view: &View, labels: &Labels) -> Option<LabelFormat> 
 }
 
 pub(crate) fn is_accepted(view: &View) -> bool {
-    view.cluster().is_some_and(|cluster| model::accepts_traefik_labels(&cluster.spec.labels))
+    view.cluster().is_some_and(|cluster| cluster.spec.labels.extensions().accepts_traefik_labels)
 }
 
 /// Makes the settings of a cluster strict if they enable the labels of Traefik, unless they say otherwise.
-pub(crate) fn default_to_strict(settings: &mut Labels) {
-    if model::accepts_traefik_labels(settings) {
-        settings.entry(TRAEFIK_STRICT_LABEL.to_owned()).or_insert_with(|| true.to_string());
+pub(crate) fn default_to_strict(settings: &mut ClusterLabels) {
+    if settings.extensions().accepts_traefik_labels {
+        set_strict_if_absent(settings, true);
+    }
+}
+
+fn set_strict_if_absent(settings: &mut ClusterLabels, is_strict: bool) {
+    if settings.extensions().traefik_strict.is_none() {
+        settings.insert(label::TRAEFIK_STRICT.name.to_owned(), is_strict.to_string());
     }
 }
 
 /// Completes the `next` settings of a cluster. It becomes strict by itself only where that takes no route offline.
-pub(crate) fn update_settings(view: &View, current: &Labels, next: &mut Labels) -> Result<(), Error> {
-    if let Some(value) = current.get(TRAEFIK_STRICT_LABEL) {
-        next.entry(TRAEFIK_STRICT_LABEL.to_owned()).or_insert_with(|| value.clone());
+pub(crate) fn update_settings(
+    view: &View,
+    current: &ClusterLabels,
+    next: &mut ClusterLabels,
+) -> Result<(), Error> {
+    if let Some(is_strict) = current.extensions().traefik_strict {
+        set_strict_if_absent(next, is_strict);
     }
     let required = Feature::StrictTraefik.format_version();
     let older = view.nodes().filter(|node| node.format_version().is_some_and(|version| version < required));
     let older: Vec<String> = older.map(|node| node.name()).collect();
     let has_lenient_routes =
         || view.services().any(|service| service.spec.endpoint.route_format == Some(LabelFormat::Traefik));
-    if !model::accepts_traefik_labels(current) && older.is_empty() && !has_lenient_routes() {
+    if !current.extensions().accepts_traefik_labels && older.is_empty() && !has_lenient_routes() {
         default_to_strict(next);
     }
-    if model::is_traefik_strict(next) && !model::is_traefik_strict(current) && !older.is_empty() {
+    if next.extensions().is_traefik_strict() && !current.extensions().is_traefik_strict() && !older.is_empty()
+    {
         let text = format!(
             "--traefik-strict requires format version {required} on all nodes: upgrade Drover on {}",
             older.join(", ")

@@ -17,7 +17,8 @@ pub(crate) struct ServiceRoute<'v> {
 impl<'v> ServiceRoute<'v> {
     pub(crate) fn all_of(service: &'v Service) -> impl Iterator<Item = Self> {
         let strict = is_lenient(&service.spec).then(|| route::strict_traefik_routes(&service.spec.labels));
-        service.spec.routes().into_iter().enumerate().map(move |(index, route)| {
+        let routes = service.spec.routes().to_vec();
+        routes.into_iter().enumerate().map(move |(index, route)| {
             let strict = strict.as_ref().and_then(|strict| strict.get(index)).unwrap_or(&route);
             let strict = strict.priority.map(|priority| (strict.scheme, priority));
             Self { service, route, strict }
@@ -53,7 +54,8 @@ impl<'v> ServiceRoute<'v> {
                 service.spec.name
             )
         }));
-        let is_strict = view.cluster().is_some_and(|cluster| model::is_traefik_strict(&cluster.spec.labels));
+        let is_strict =
+            view.cluster().is_some_and(|cluster| cluster.spec.labels.extensions().is_traefik_strict());
         let setting = if is_strict { "" } else { "`swarm update --traefik-strict`, then " };
         let update = match route::has_traefik_enable(&spec.labels) {
             true => "`service update --force`",

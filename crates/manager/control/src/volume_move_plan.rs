@@ -4,10 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{
-    CopyState, FormatVersion, Node, NodeId, Task, TaskId, VolumeBinding, VolumeContent, VolumeId,
-    drain_timeout,
-};
+use model::{CopyState, FormatVersion, Node, NodeId, Task, TaskId, VolumeBinding, VolumeContent, VolumeId};
 use store::{Change, Key, View};
 
 use crate::volume_binding::{find_owner, node_name, refusal, replicas, task_name, tasks_using};
@@ -120,7 +117,8 @@ impl Users {
         names.insert(task_name(view, task));
         if let Some(spec) = view.spec(task.template_id()) {
             let grace_period = spec.task.container.stop_grace_period.unwrap_or_default();
-            let timeout = grace_period.saturating_add(drain_timeout(&spec.service_labels) + STOP_MARGIN);
+            let timeout =
+                grace_period.saturating_add(spec.service_labels.extensions().drain_timeout + STOP_MARGIN);
             self.stop_timeout = self.stop_timeout.max(timeout);
         }
     }

@@ -1,8 +1,8 @@
 //! Warnings about what a change of a service means for the data in its volumes.
 
 use model::{
-    Availability, Constraint, FENCING_TIMEOUT_LABEL, FailureAction, Mode, Mount, Node, NodeState,
-    STACK_LABEL, ServiceSpec, UpdateOrder, VOLUMES_LABEL, VolumeContent, has_volumes_per_node,
+    Availability, Constraint, FailureAction, Mode, Mount, Node, NodeState, STACK_LABEL, ServiceSpec,
+    UpdateOrder, VolumeContent,
 };
 use store::View;
 
@@ -131,8 +131,9 @@ impl SpecChange<'_> {
 
     /// Warns about bound copies that an update unmounts or mounts elsewhere, or whose nodes it excludes.
     fn unreachable_copies(&self) -> Option<String> {
-        let current =
-            self.current.filter(|it| it.binds_volumes() && !has_volumes_per_node(&self.spec.labels))?;
+        let current = self
+            .current
+            .filter(|it| it.binds_volumes() && !self.spec.labels.extensions().has_volumes_per_node)?;
         let mut problems = Vec::new();
         for binding in self.view.volume_bindings() {
             let own = binding.copies.iter().filter(|(_, copy)| copy.replicas.contains_key(&current.name));
@@ -201,8 +202,9 @@ impl SpecChange<'_> {
     fn unbound_directories(&self) -> Option<String> {
         let is_constrained =
             self.spec.task.placement.as_ref().is_some_and(|placement| !placement.constraints.is_empty());
-        let may_move =
-            self.spec.mode.has_slots() && !has_volumes_per_node(&self.spec.labels) && !is_constrained;
+        let may_move = self.spec.mode.has_slots()
+            && !self.spec.labels.extensions().has_volumes_per_node
+            && !is_constrained;
         let is_directory = |volume: &VolumeName<'_>| {
             let driver = volume.mount.named_volume().and_then(|options| options.driver.as_ref());
             let flags = driver.and_then(|(_, options)| options.get("o"));
@@ -221,7 +223,7 @@ impl SpecChange<'_> {
     }
 
     fn abandoned_copies(&self) -> Option<String> {
-        let is_per_node = |spec: &ServiceSpec| has_volumes_per_node(&spec.labels);
+        let is_per_node = |spec: &ServiceSpec| spec.labels.extensions().has_volumes_per_node;
         if !is_per_node(self.spec) || self.current.is_some_and(is_per_node) {
             return None;
         }
@@ -235,8 +237,9 @@ impl SpecChange<'_> {
             }
         }
         Some(format!(
-            "with {VOLUMES_LABEL}=per-node, replicas may start on other nodes with empty volumes, and leave behind the \
+            "with {}=per-node, replicas may start on other nodes with empty volumes, and leave behind the \
              data of {}",
+            label::VOLUMES.name,
             short_list(copies)?
         ))
     }
@@ -280,7 +283,7 @@ fn repository(image: &str) -> &str {
 /// Warns about labels for volumes and fencing that are misspelled, or not among the labels of the service.
 fn ineffective_labels(spec: &ServiceSpec) -> impl Iterator<Item = String> {
     let meant = |key: &str| {
-        let known = [("drover.fenc", FENCING_TIMEOUT_LABEL), ("drover.volume", VOLUMES_LABEL)];
+        let known = [("drover.fenc", label::FENCING_TIMEOUT.name), ("drover.volume", label::VOLUMES.name)];
         known.into_iter().find(|(prefix, _)| key.starts_with(prefix)).map(|(_, label)| label)
     };
     let container = &spec.task.container;
@@ -301,7 +304,7 @@ fn has_start_first(spec: &ServiceSpec) -> bool {
 
 /// Returns `true` for a service with several replicas, each of which stays with its volumes.
 fn has_bound_replicas(spec: &ServiceSpec) -> bool {
-    matches!(spec.mode, Mode::Replicated { replicas: 2.. }) && !has_volumes_per_node(&spec.labels)
+    matches!(spec.mode, Mode::Replicated { replicas: 2.. }) && !spec.labels.extensions().has_volumes_per_node
 }
 
 fn replica_count(spec: &ServiceSpec) -> u64 {

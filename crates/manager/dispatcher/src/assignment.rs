@@ -10,8 +10,8 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{
-    Attachment, EndpointMode, ForwardingMode, NetworkId, NodeId, NodeState, PortTimeouts, Protocol,
-    PublishMode, SecretId, ServiceId, Task, TaskId, TaskState, TaskTemplate, TaskTemplateId,
+    Attachment, EndpointMode, NetworkId, NodeId, NodeState, Protocol, PublishMode, SecretId, ServiceId, Task,
+    TaskId, TaskState, TaskTemplate, TaskTemplateId,
 };
 use placeholder::{Placeholders, TaskContext};
 use store::{Difference, Object, View};
@@ -433,7 +433,7 @@ impl<'a> NodeView<'a> {
             for service in self.input.view.services() {
                 for port in ingress_ports(service) {
                     let (published, protocol, target) = (port.published, port.protocol, port.target);
-                    let forwarding_mode = ForwardingMode::from_labels(&service.spec.labels, target);
+                    let options = service.spec.labels.extensions().port(target);
                     let service_name = service.spec.name.clone();
                     let port = AssignedPort {
                         published,
@@ -441,13 +441,9 @@ impl<'a> NodeView<'a> {
                         target,
                         service: service.id,
                         service_name,
-                        forwarding_mode,
-                        timeouts: PortTimeouts::from_labels(&service.spec.labels, target),
-                        preserves_client_address: model::preserves_client_address(
-                            &service.spec.labels,
-                            target,
-                            protocol,
-                        ),
+                        forwarding_mode: options.forwarding_mode,
+                        timeouts: options.timeouts,
+                        preserves_client_address: options.preserves_client_address(protocol),
                     };
                     ports.entry((published, protocol)).or_insert(port);
                 }

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Condition, Dependency, Mode, Service, ServiceId, Task, TaskState, Timestamp, dependencies};
+use model::{Condition, Dependency, Mode, Service, ServiceId, Task, TaskState, Timestamp};
 use store::{Draft, ServiceExtent, Touched, View};
 
 /// The time to wait for a dependency that does not exist. The services of a stack are created one after the other. A
@@ -33,7 +33,8 @@ pub(crate) fn affected_waiting_services(view: &View, services: &BTreeSet<Service
         view.service_by_name(&needed.service).is_none_or(|service| services.contains(&service.id))
     };
     let affected = view.services_awaiting_dependencies().filter(|service| {
-        services.contains(&service.id) || dependencies(&service.spec.labels).iter().any(is_affected)
+        services.contains(&service.id)
+            || service.spec.labels.extensions().dependencies.iter().any(is_affected)
     });
     affected.map(|service| service.id).collect()
 }
@@ -47,7 +48,15 @@ pub fn missing_dependencies(view: &View, service: &Service, now: Timestamp) -> V
         Some(dependency) => !is_satisfied(view, dependency, needed.condition),
         None => now < missing_service_deadline(service),
     };
-    dependencies(&service.spec.labels).into_iter().filter(is_missing).collect()
+    service
+        .spec
+        .labels
+        .extensions()
+        .dependencies
+        .iter()
+        .filter(|needed| is_missing(needed))
+        .cloned()
+        .collect()
 }
 
 fn missing_service_deadline(service: &Service) -> Timestamp {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::{ServiceId, Task, TaskState, TaskTemplate, Timestamp, fencing_delay, fencing_timeout};
+use model::{ServiceId, Task, TaskState, TaskTemplate, Timestamp, fencing_delay};
 use store::{Draft, View};
 
 /// A task that has to stop and may still run.
@@ -22,7 +22,7 @@ pub(crate) type FencedServices<'a> = BTreeMap<&'a str, BTreeSet<ServiceId>>;
 
 pub(crate) fn fenced_services(view: &View) -> FencedServices<'_> {
     let mut services = FencedServices::new();
-    for spec in view.specs().filter(|spec| fencing_timeout(&spec.service_labels).is_some()) {
+    for spec in view.specs().filter(|spec| spec.service_labels.extensions().fencing_timeout.is_some()) {
         services.entry(&spec.service_name).or_default().insert(spec.id.service);
     }
     services
@@ -43,7 +43,7 @@ pub(crate) fn predecessors(
 ) -> Vec<Predecessor> {
     let view = draft.view();
     let Some(mut services) = fenced.get(spec.service_name.as_str()).cloned() else { return Vec::new() };
-    let is_fenced = fencing_timeout(&spec.service_labels).is_some();
+    let is_fenced = spec.service_labels.extensions().fencing_timeout.is_some();
     if is_fenced {
         services.extend(
             view.specs()

@@ -215,7 +215,7 @@ impl<'a> Pass<'a> {
     fn bind(&mut self, group: &TaskGroup, spec: &TaskTemplate, task: &Task, node: NodeId) -> Vec<TaskVolume> {
         let Some(service) = self.view.service(task.service) else { return Vec::new() };
         let replica = Replica::of(service, task.slot);
-        if model::has_volumes_per_node(&service.spec.labels) {
+        if service.spec.labels.extensions().has_volumes_per_node {
             for name in bound_volume_names(spec, task.slot) {
                 self.bindings.unbind_unless_on(&name, replica, node);
             }

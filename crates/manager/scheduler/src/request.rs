@@ -55,7 +55,7 @@ impl SchedulingRequest {
             drivers: drivers(&spec.task),
             max_replicas: placement.max_replicas,
             volumes,
-            is_fenced: model::fencing_timeout(&spec.service_labels).is_some(),
+            is_fenced: spec.service_labels.extensions().fencing_timeout.is_some(),
             configures_swap: spec.task.resources.as_ref().is_some_and(model::Resources::configures_swap),
             tolerates_disk_pressure: false,
             spread: placement.spread,

@@ -121,7 +121,7 @@ impl Leases {
 
     /// Returns the lease of a task, if its service has fencing.
     pub fn add(&mut self, assignment: &TaskAssignment) -> Option<Lease> {
-        let timeout = model::fencing_timeout(&assignment.spec.service_labels)?;
+        let timeout = assignment.spec.service_labels.extensions().fencing_timeout?;
         let (task, now) = (assignment.task.id, (self.clock)());
         if assignment.revision != 0 {
             self.unjournaled.insert(task);

@@ -11,7 +11,7 @@ use container_json::Config;
 use image::Image;
 use model::{
     AppArmor, ContainerSpec, GenericResource, HostDevice, Limits, NodeId, PredefinedNetwork, Privileges,
-    Reservations, TaskSpec, VolumeId, cdi_devices, host_devices, is_privileged,
+    Reservations, TaskSpec, VolumeId,
 };
 
 use crate::TASK_LABEL;
@@ -108,7 +108,7 @@ fn labels(assignment: &TaskAssignment, node: NodeId) -> BTreeMap<String, String>
         ("com.docker.swarm.service.id", task.service.to_string()),
         ("com.docker.swarm.service.name", spec.service_name.clone()),
     ];
-    let mut labels = spec.task.container.labels.clone();
+    let mut labels = spec.task.container.labels.to_map();
     labels.extend(system_labels.map(|(key, value)| (key.to_owned(), value)));
     labels
 }
@@ -153,21 +153,23 @@ fn settings(
         isolation: _,
     } = container;
     let Privileges { seccomp, app_armor, no_new_privileges } = privileges.clone().unwrap_or_default();
+    let model::ContainerExtensions { is_privileged, host_devices, cdi_devices } = labels.extensions();
     Ok(HostSettings {
         groups: groups.clone(),
         read_only: *read_only,
         extra_hosts: extra_hosts(hosts)?,
         dns: dns.clone().unwrap_or_default(),
-        devices: devices(labels),
-        device_requests: cdi_devices(labels)
-            .into_iter()
+        devices: host_devices.iter().map(device).collect(),
+        device_requests: cdi_devices
+            .iter()
+            .cloned()
             .map(|name| RequestedDevices::Named(vec![name]))
             .collect(),
         resources: resources(requirements.clone().unwrap_or_default()),
         ulimits: ulimits.iter().map(|limit| ulimit(&limit.name, limit.soft, limit.hard)).collect(),
         capabilities_add: capability_add.clone(),
         capabilities_drop: capability_drop.clone(),
-        privileged: is_privileged(labels),
+        privileged: *is_privileged,
         seccomp: seccomp_profile(seccomp.unwrap_or(model::Seccomp::Default)),
         no_new_privileges,
         apparmor: match app_armor {
@@ -200,15 +202,8 @@ fn extra_hosts(lines: &[String]) -> Result<Vec<ExtraHost>, container_config::Err
     entries.collect()
 }
 
-fn devices(labels: &BTreeMap<String, String>) -> Vec<Device> {
-    // Validated when the service was created.
-    let devices = host_devices(labels).unwrap_or_default().into_iter();
-    let device = |HostDevice { host, target, access }| Device {
-        host: host.into(),
-        target: target.into(),
-        permissions: access,
-    };
-    devices.map(device).collect()
+fn device(HostDevice { host, target, access }: &HostDevice) -> Device {
+    Device { host: host.into(), target: target.into(), permissions: access.clone() }
 }
 
 fn resources(requirements: model::Resources) -> Resources {

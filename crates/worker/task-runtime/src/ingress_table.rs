@@ -83,11 +83,11 @@ pub(crate) fn routing(assigned: &agent::Routing) -> Routing {
         // Managers of a later release may accept options that this one lacks. Serving without them could be unsafe.
         let routes = assigned
             .labels
-            .parse()
+            .routes()
             .inspect_err(|error| tracing::warn!(service = name, %error, "cannot serve routes"));
         let secrets = assigned.secrets.iter().map(|(name, data)| (name.clone(), pem(data))).collect();
         let backends = backends.iter().map(backend).collect();
-        let service = RoutedService { name, routes: routes.unwrap_or_default(), backends, secrets };
+        let service = RoutedService { name, routes: routes.unwrap_or_default().to_vec(), backends, secrets };
         routing.services.insert(assigned.service.to_string(), service);
     }
     for assigned in &assigned.certificates {

@@ -67,8 +67,15 @@ fn resources(assignment: &TaskAssignment, settings: &HostSettings) -> Resources 
         pids_limit: limits.pids.map(signed),
         ulimits: ulimits.map(engine_json::Ulimit::from).collect(),
         devices: settings.devices.iter().map(device).collect(),
-        device_requests: model::cdi_devices(&assignment.spec.task.container.labels)
-            .into_iter()
+        device_requests: assignment
+            .spec
+            .task
+            .container
+            .labels
+            .extensions()
+            .cdi_devices
+            .iter()
+            .cloned()
             .map(cdi_request)
             .collect(),
         ..Resources::default()

@@ -137,7 +137,7 @@ impl agent::Runtime for Runtime {
         self.networks
             .wait_until_drained(
                 &container_id(assignment.task.id),
-                model::drain_timeout(&assignment.spec.service_labels),
+                assignment.spec.service_labels.extensions().drain_timeout,
             )
             .await;
     }

@@ -340,12 +340,9 @@ impl Difference {
     /// Returns `true` if the change replaces tasks. Placement does not matter to tasks that already run.
     pub(super) fn replaces_tasks(&self) -> bool {
         let field_starts_with = |prefix: &str| self.field.starts_with(prefix);
-        let fencing_timeout = |value: &Value| {
-            let labels = [(engine_json::FENCING_TIMEOUT_LABEL.to_owned(), value.as_str()?.to_owned())];
-            engine_json::fencing_timeout(&labels.into())
-        };
-        if self.field.strip_prefix("Labels.") == Some(engine_json::FENCING_TIMEOUT_LABEL) {
-            return fencing_timeout(&self.from) != fencing_timeout(&self.to);
+        if let Some(label) = self.field.strip_prefix("Labels.").and_then(label::find) {
+            return label.object == label::Object::Service
+                && label.replaces_tasks(self.from.as_str(), self.to.as_str());
         }
         field_starts_with("EndpointSpec")
             || field_starts_with("TaskTemplate") && !field_starts_with("TaskTemplate.Placement")

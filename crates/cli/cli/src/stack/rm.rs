@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::Args;
 use client::{Context, Route, combine_failures};
-use engine_json::{Node, SecretKind, Service, Task, dependencies};
+use engine_json::{Node, SecretKind, Service, Task};
 
 use super::stack_filter;
 use super::state::StackState;
@@ -80,7 +80,8 @@ async fn remove_services(
 
 /// Splits services into those that no other one depends on, and the rest. In a dependency cycle, all can be removed.
 fn split_by_dependents(services: Vec<&Service>) -> (Vec<&Service>, Vec<&Service>) {
-    let needs = services.iter().flat_map(|service| dependencies(&service.spec.labels));
+    let labels = services.iter().map(|service| engine_json::ServiceLabels::from(service.spec.labels.clone()));
+    let needs = labels.flat_map(|labels| labels.extensions().dependencies.clone());
     let names: BTreeSet<String> = needs.map(|needed| needed.service).collect();
     let (depended_on, independent): (Vec<_>, Vec<_>) =
         services.into_iter().partition(|service| names.contains(&service.spec.name));

@@ -11,9 +11,6 @@ use http::StatusCode;
 
 use super::state::StackState;
 
-/// The label of a later version, with the name of the first one.
-const VERSION_OF_LABEL: &str = "drover.stack.version-of";
-
 /// The versions of secrets and configs that services refer to.
 #[derive(Default)]
 pub(super) struct SecretVersions {
@@ -70,7 +67,7 @@ impl SecretVersions {
 /// Returns a secret or config with the labels of the files, or `None` if it has them.
 fn relabeled(secret: &Secret, content: &SecretContent) -> Option<Secret> {
     let mut labels = content.to_spec(&secret.spec.name).labels;
-    labels.extend(secret.spec.labels.clone().remove_entry(VERSION_OF_LABEL));
+    labels.extend(secret.spec.labels.clone().remove_entry(label::VERSION_OF.name));
     let has_changed = labels != secret.spec.labels;
     has_changed.then(|| Secret { spec: SecretSpec { labels, ..secret.spec.clone() }, ..secret.clone() })
 }
@@ -104,15 +101,13 @@ async fn find_by_name(context: &Context, kind: SecretKind, name: &str) -> Result
 
 /// Returns the name of the first version of a secret or config.
 pub(super) fn first_name(secret: &Secret) -> &str {
-    secret.spec.labels.get(VERSION_OF_LABEL).unwrap_or(&secret.spec.name)
+    label::version_of(&secret.spec.labels).unwrap_or(&secret.spec.name)
 }
 
 /// Returns all versions of a secret or config, newest first.
 fn versions_of<'a>(secrets: &'a [Secret], name: &str) -> Vec<&'a Secret> {
-    let is_version = |secret: &&Secret| {
-        secret.spec.name == name
-            || secret.spec.labels.get(VERSION_OF_LABEL).is_some_and(|first| first == name)
-    };
+    let is_version =
+        |secret: &&Secret| secret.spec.name == name || label::version_of(&secret.spec.labels) == Some(name);
     let mut versions: Vec<&Secret> = secrets.iter().filter(is_version).collect();
     versions.sort_by_key(|secret| std::cmp::Reverse(secret.created_at));
     versions
@@ -160,7 +155,7 @@ fn next_version(name: &str, existing: &[&Secret], content: &SecretContent) -> Se
     while is_taken(&spec.name) {
         number += 1;
         spec.name = format!("{name}.{number}");
-        spec.labels.insert(VERSION_OF_LABEL.into(), name.to_owned());
+        spec.labels.insert(label::VERSION_OF.name.into(), name.to_owned());
     }
     spec
 }

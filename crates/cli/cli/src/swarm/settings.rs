@@ -1,7 +1,7 @@
 //! Settings that `swarm init` and `swarm update` share.
 
 use clap::Args;
-use engine_json::{AcmeSettings, SwarmSpec, TRAEFIK_LABELS_LABEL, TRAEFIK_STRICT_LABEL};
+use engine_json::SwarmSpec;
 use format::duration;
 
 /// Settings of the cluster.
@@ -64,18 +64,19 @@ impl Settings {
             traefik_strict,
         } = self;
         for (name, value) in [
-            ("ca", acme_ca),
-            ("challenge", acme_challenge),
-            ("directory", acme_directory),
-            ("email", acme_email),
+            (label::ACME_CA.name, acme_ca),
+            (label::ACME_CHALLENGE.name, acme_challenge),
+            (label::ACME_DIRECTORY.name, acme_directory),
+            (label::ACME_EMAIL.name, acme_email),
         ] {
             match value.as_deref() {
-                Some("") => drop(spec.labels.remove(&AcmeSettings::label(name))),
-                Some(value) => drop(spec.labels.insert(AcmeSettings::label(name), value.to_owned())),
+                Some("") => drop(spec.labels.remove(name)),
+                Some(value) => drop(spec.labels.insert(name.to_owned(), value.to_owned())),
                 None => {}
             }
         }
-        for (label, value) in [(TRAEFIK_LABELS_LABEL, traefik_labels), (TRAEFIK_STRICT_LABEL, traefik_strict)]
+        for (label, value) in
+            [(label::TRAEFIK_LABELS.name, traefik_labels), (label::TRAEFIK_STRICT.name, traefik_strict)]
         {
             spec.labels.extend(value.map(|is_enabled| (label.to_owned(), is_enabled.to_string())));
         }

@@ -1,8 +1,7 @@
 //! Conversion of a service to the spec of its containers.
 
 use engine_json::{
-    AppArmor, ContainerSpec, DEVICES_LABEL, DnsConfig, Driver, Healthcheck, Labels, PRIVILEGED_LABEL,
-    Privileges, Seccomp, Ulimit,
+    AppArmor, ContainerSpec, DnsConfig, Driver, Healthcheck, Labels, Privileges, Seccomp, Ulimit,
 };
 use flags::text::capability;
 use image_reference::familiar;
@@ -61,10 +60,10 @@ fn labels(node: &Node, namespace: &Namespace<'_>) -> Result<Labels, Problem> {
     let mut labels = namespace.labeled(node.labels_of("labels"));
     let devices = device::devices(node)?;
     if !devices.is_empty() {
-        labels.insert(DEVICES_LABEL.into(), devices.join(","));
+        labels.insert(label::DEVICES.name.into(), devices.join(","));
     }
     if node.read("privileged", Node::boolean)?.unwrap_or(false) {
-        labels.insert(PRIVILEGED_LABEL.into(), "true".into());
+        labels.insert(label::PRIVILEGED.name.into(), "true".into());
     }
     Ok(labels)
 }

@@ -76,7 +76,6 @@ fn condition(node: &Node) -> Result<String, Problem> {
 
 #[cfg(test)]
 mod tests {
-    use engine_json::DEPENDS_ON_LABEL;
 
     use crate::fixture::stack;
 
@@ -88,7 +87,8 @@ mod tests {
         };
         let lines = stack.services.iter().map(|service| {
             let kind = if service.spec.mode.replicated_job.is_some() { " (job)" } else { "" };
-            let suffix = service.spec.labels.get(DEPENDS_ON_LABEL).map(|label| format!(" after {label}"));
+            let suffix =
+                service.spec.labels.get(label::DEPENDS_ON.name).map(|label| format!(" after {label}"));
             format!("{}{kind}{}", service.spec.name, suffix.unwrap_or_default())
         });
         lines.collect::<Vec<_>>().join("\n")

@@ -116,7 +116,6 @@ fn request(item: &Node, default_kind: Option<&str>) -> Result<Request, Problem> 
 
 #[cfg(test)]
 mod tests {
-    use engine_json::DEVICES_LABEL;
 
     use crate::fixture::stack;
 
@@ -127,7 +126,7 @@ mod tests {
             Err(problems) => return problems.0[0].what.clone(),
         };
         let task = stack.services[0].spec.task_template.clone();
-        let devices = task.container_spec.unwrap().labels.remove(DEVICES_LABEL);
+        let devices = task.container_spec.unwrap().labels.remove(label::DEVICES.name);
         let reserved = task.resources.unwrap().reservations.unwrap_or_default().generic_resources;
         let reserved = reserved.into_iter().filter_map(|resource| resource.discrete_resource_spec);
         let reserved = reserved.map(|resource| format!("{} x{}", resource.kind, resource.value));

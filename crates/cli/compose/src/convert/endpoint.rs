@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use engine_json::{EndpointSpec, Labels, PortConfig, port_label};
+use engine_json::{EndpointSpec, Labels, PortConfig};
 use flags::service::expand_port_ranges;
 
 use crate::location::Problem;
@@ -18,7 +18,7 @@ pub(super) fn endpoint(node: &Node, deploy: &Node) -> Result<(EndpointSpec, Labe
             // Other protocols are proxied as TCP; their names are only for information.
             if item.text_of("app_protocol") == "http" {
                 let target = u16::try_from(port.target_port).unwrap_or_default();
-                port_labels.insert(port_label(target, "app_protocol"), "http".into());
+                port_labels.insert(label::PORT_APP_PROTOCOL.for_port(target), "http".into());
             }
             ports.push(port);
         }

@@ -2,7 +2,7 @@
 //! them.
 
 use crate::{InvalidFlag, Result, refuse};
-use engine_json::{DEVICES_LABEL, HostDevice, Labels, PRIVILEGED_LABEL, is_cdi_name};
+use engine_json::{HostDevice, Labels, is_cdi_name};
 
 /// Parses `DEVICE[:INSIDE][:rwm]`, or the name of a CDI device.
 pub(crate) fn device(text: &str) -> Result<String> {
@@ -18,8 +18,8 @@ pub(crate) fn device(text: &str) -> Result<String> {
 /// Sets or removes the label of the privileged mode, if the flag is given.
 pub(crate) fn privilege(labels: &mut Labels, is_privileged: Option<bool>) {
     match is_privileged {
-        Some(true) => drop(labels.insert(PRIVILEGED_LABEL.into(), "true".into())),
-        Some(false) => drop(labels.remove(PRIVILEGED_LABEL)),
+        Some(true) => drop(labels.insert(label::PRIVILEGED.name.into(), "true".into())),
+        Some(false) => drop(labels.remove(label::PRIVILEGED.name)),
         None => {}
     }
 }
@@ -33,13 +33,13 @@ pub(crate) fn devices(labels: &mut Labels, removed: &[String], added: &[String])
         Some((path, _)) if !is_cdi_name(device) => path.to_owned(),
         Some(_) | None => device.to_owned(),
     };
-    let current = labels.remove(DEVICES_LABEL).unwrap_or_default();
+    let current = labels.remove(label::DEVICES.name).unwrap_or_default();
     let is_kept = |device: &&str| {
         !device.is_empty() && !removed.iter().chain(added).any(|other| path(other) == path(device))
     };
     let retained = current.split(',').filter(is_kept).map(str::to_owned);
     let devices: Vec<String> = retained.chain(added.iter().cloned()).collect();
     if !devices.is_empty() {
-        labels.insert(DEVICES_LABEL.into(), devices.join(","));
+        labels.insert(label::DEVICES.name.into(), devices.join(","));
     }
 }

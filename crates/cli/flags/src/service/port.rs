@@ -6,14 +6,8 @@ use std::ops::RangeInclusive;
 
 use crate::text::split_commas;
 use crate::{InvalidFlag, PortBudget, Result, refuse};
-use engine_json::{CLIENT_ADDRESS, PORT_TIMEOUT_NAMES, PortConfig};
-
-/// The proxy options of a port with their values. Each is also the name of the label that stores it.
-const PROXY_OPTIONS: [(&str, &[&str]); 3] = [
-    ("app_protocol", &["http", "tcp"]),
-    ("proxy_protocol", &["v1", "v2"]),
-    (CLIENT_ADDRESS, &["preserve", "hide"]),
-];
+use engine_json::PortConfig;
+use label::{Group, Label, Type};
 
 /// The ports of one flag, which may be a range. It is expanded only when it is used, after [`check_total`].
 #[derive(Debug, Clone)]
@@ -42,9 +36,11 @@ impl Ports {
 
     /// Returns the service labels with the proxy options of the ports.
     pub(crate) fn labels(&self) -> impl Iterator<Item = (String, String)> {
-        let of_target =
-            |target| self.options.iter().map(move |(name, value)| (label(target, name), value.clone()));
-        self.targets.clone().flat_map(of_target)
+        let given =
+            || Group::Port.options().filter_map(|option| Some((option, self.options.get(option.option())?)));
+        self.targets.clone().flat_map(move |target| {
+            given().map(move |(option, value)| (label_name(target, option), value.clone()))
+        })
     }
 }
 
@@ -65,12 +61,11 @@ pub fn count_ports(targets: &RangeInclusive<u32>, published: Option<&RangeInclus
 
 /// Returns the names of the labels that may hold proxy options of a target port.
 pub(crate) fn label_names(target: u32) -> impl Iterator<Item = String> {
-    let names = PROXY_OPTIONS.map(|(name, _)| name).into_iter().chain(PORT_TIMEOUT_NAMES);
-    names.map(move |name| label(target, name))
+    Group::Port.options().map(move |option| label_name(target, option))
 }
 
-fn label(target: u32, name: &str) -> String {
-    engine_json::port_label(u16::try_from(target).unwrap_or_default(), name)
+fn label_name(target: u32, option: &Label) -> String {
+    option.for_port(u16::try_from(target).unwrap_or_default())
 }
 
 fn parse_long(text: &str) -> Result<Ports> {
@@ -93,17 +88,16 @@ fn parse_long(text: &str) -> Result<Ports> {
             "target" => targets = number_or_range(value, "target")?,
             "published" => published = Some(number_or_range(value, "published")?),
             "name" => config.name = value.to_owned(),
-            // The manager validates the value.
-            key if PORT_TIMEOUT_NAMES.contains(&key) => {
-                options.insert(key.to_owned(), value.to_owned());
-            }
             key => {
-                let Some((name, words)) = PROXY_OPTIONS.iter().find(|(name, _)| *name == key) else {
+                let Some(option) = Group::Port.find(key) else {
                     return refuse(format!("invalid field key: {key}"));
                 };
-                if !words.contains(&value) {
+                // The manager validates the other types.
+                if let Type::Choice(words) = option.value
+                    && !words.contains(&value)
+                {
                     let words = words.join("' or '");
-                    return refuse(format!("invalid {name} value ({value}): must be either '{words}'"));
+                    return refuse(format!("invalid {key} value ({value}): must be either '{words}'"));
                 }
                 options.insert(key.to_owned(), value.to_owned());
             }

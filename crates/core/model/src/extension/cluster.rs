@@ -1,9 +1,11 @@
 //! The settings for routes of the whole cluster. They are stored in the labels of its spec, which every client keeps when
 //! it updates the cluster.
 
-use crate::{Invalid, Labels};
+use label::Group;
 
-const ACME_PREFIX: &str = "drover.acme.";
+use super::{Extensions, ParsedLabels, Reader};
+use crate::{LabelError, Labels};
+
 const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
 const LETS_ENCRYPT_STAGING: &str = "https://acme-staging-v02.api.letsencrypt.org/directory";
 /// Domains for which no public authority issues certificates (RFC 2606, 6761, 6762, 8375), and common private ones.
@@ -24,6 +26,39 @@ const PRIVATE_DOMAINS: [&str; 14] = [
     "test",
 ];
 
+/// The labels of the cluster.
+pub type ClusterLabels = ParsedLabels<ClusterExtensions>;
+
+/// The typed values of the labels of the cluster.
+#[derive(Debug)]
+pub struct ClusterExtensions {
+    /// `None` if a setting is invalid, since the default could be another authority than the intended one.
+    pub acme: Option<AcmeSettings>,
+    /// Set if the labels of Traefik are routes. They are not by default, since Traefik itself may run in the cluster.
+    pub accepts_traefik_labels: bool,
+    /// Whether those labels protect as they do in Traefik. A cluster that had them enabled with format version 3 has
+    /// not decided this, since it can take routes offline.
+    pub traefik_strict: Option<bool>,
+}
+
+impl Extensions for ClusterExtensions {
+    const OBJECT: label::Object = label::Object::Cluster;
+
+    fn read(reader: &mut Reader<'_>) -> Self {
+        Self {
+            accepts_traefik_labels: reader.boolean(&label::TRAEFIK_LABELS),
+            traefik_strict: reader.value(&label::TRAEFIK_STRICT, label::value::boolean),
+            acme: reader.record(AcmeSettings::parse(reader.labels)),
+        }
+    }
+}
+
+impl ClusterExtensions {
+    pub fn is_traefik_strict(&self) -> bool {
+        self.traefik_strict == Some(true)
+    }
+}
+
 /// The settings of the ACME client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AcmeSettings {
@@ -43,97 +78,84 @@ pub enum ChallengeType {
     TlsAlpn01,
 }
 
-/// The label that makes the labels of Traefik routes. They are not by default, since Traefik itself may run in the cluster.
-pub const TRAEFIK_LABELS_LABEL: &str = "drover.traefik_labels";
-
-/// Returns `true` if the labels of a cluster enable those of Traefik.
-pub fn accepts_traefik_labels(labels: &Labels) -> bool {
-    labels.get(TRAEFIK_LABELS_LABEL).is_some_and(|value| value == "true")
+/// The reason why no certificate is ordered for a host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum AcmeRefusal {
+    #[error("ACME is disabled")]
+    Disabled,
+    #[error("certificates are ordered for single hosts")]
+    Wildcard,
+    #[error("certificates are ordered for names, not for addresses")]
+    Address,
+    #[error("Let's Encrypt issues no certificates for private names")]
+    PrivateName,
 }
 
-/// The label with which those of Traefik protect as they do in Traefik. A cluster gets it when it enables them; one that
-/// had them enabled with format version 3 lacks it, since it can take routes offline.
-pub const TRAEFIK_STRICT_LABEL: &str = "drover.traefik_strict";
-
-/// Returns `true` if the labels of a cluster make those of Traefik strict.
-pub fn is_traefik_strict(labels: &Labels) -> bool {
-    labels.get(TRAEFIK_STRICT_LABEL).is_some_and(|value| value == "true")
+impl Default for AcmeSettings {
+    fn default() -> Self {
+        Self {
+            directory: Some(LETS_ENCRYPT.to_owned()),
+            email: String::new(),
+            ca_pem: String::new(),
+            challenge: None,
+        }
+    }
 }
 
 impl AcmeSettings {
-    /// Returns the label of a setting.
-    pub fn label(name: &str) -> String {
-        format!("{ACME_PREFIX}{name}")
-    }
-
-    pub fn from_labels(labels: &Labels) -> Result<Self, Invalid> {
-        let directory = Some(LETS_ENCRYPT.to_owned());
-        let mut settings = Self { directory, email: String::new(), ca_pem: String::new(), challenge: None };
-        for (label, value) in labels {
-            let Some(name) = label.strip_prefix(ACME_PREFIX) else { continue };
-            settings
-                .set(name, value.trim())
-                .map_err(|remedy| Invalid::because(format!("invalid label {label}: {remedy}")))?;
+    fn parse(labels: &Labels) -> Result<Self, LabelError> {
+        let mut settings = Self::default();
+        for (name, text) in label::reserved(labels).filter(|(name, _)| Group::of(name) == Some(Group::Acme)) {
+            settings.set(name, text.trim())?;
         }
         Ok(settings)
     }
 
-    fn set(&mut self, name: &str, value: &str) -> Result<(), &'static str> {
+    fn set(&mut self, name: &str, value: &str) -> Result<(), LabelError> {
+        let label =
+            label::find(name).ok_or_else(|| LabelError::UnknownAcmeSetting { name: name.to_owned() })?;
         let is_word = value.bytes().all(|byte| byte.is_ascii_graphic());
-        match (name, value) {
-            ("directory" | "email" | "ca" | "challenge", "") | ("directory", "letsencrypt") => {}
+        match (label.option(), value) {
+            (_, "") | ("directory", "letsencrypt") => {}
             ("directory", "letsencrypt-staging") => self.directory = Some(LETS_ENCRYPT_STAGING.to_owned()),
             ("directory", "none") => self.directory = None,
             ("directory", url) if is_word && url.starts_with("https://") => {
                 self.directory = Some(url.to_owned())
             }
-            ("directory", _) => return Err("use an https:// URL, letsencrypt, letsencrypt-staging or none"),
             ("email", email) if is_word && email.contains('@') => self.email = email.to_owned(),
-            ("email", _) => return Err("use one email address"),
             ("ca", pem) if pem.contains("BEGIN CERTIFICATE") && !pem.contains("PRIVATE KEY") => {
                 self.ca_pem = pem.to_owned()
             }
-            ("ca", _) => return Err("use certificates in PEM format, without a key"),
             ("challenge", "http-01") => self.challenge = Some(ChallengeType::Http01),
             ("challenge", "tls-alpn-01") => self.challenge = Some(ChallengeType::TlsAlpn01),
-            ("challenge", _) => return Err("use http-01 or tls-alpn-01"),
-            _ => return Err("the settings are directory, email, ca and challenge"),
+            _ => return Err(LabelError::value(label, name, value)),
         }
         Ok(())
     }
 
     /// Returns the directory of the server that is asked for the certificate of a host, or the reason why none is.
-    pub fn directory_for(&self, host: &str) -> Result<&str, &'static str> {
-        let directory = self.directory.as_deref().ok_or("ACME is disabled")?;
+    pub fn directory_for(&self, host: &str) -> Result<&str, AcmeRefusal> {
+        let directory = self.directory.as_deref().ok_or(AcmeRefusal::Disabled)?;
         if host.parse::<std::net::Ipv4Addr>().is_ok() {
-            return Err("certificates are ordered for names, not for addresses");
+            return Err(AcmeRefusal::Address);
         }
         let is_below = |domain: &&str| {
             host.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
         };
         let is_private = !host.contains('.') || PRIVATE_DOMAINS.iter().any(is_below);
         if is_private && [LETS_ENCRYPT, LETS_ENCRYPT_STAGING].contains(&directory) {
-            return Err("Let's Encrypt issues no certificates for private names");
+            return Err(AcmeRefusal::PrivateName);
         }
         Ok(directory)
     }
-}
-
-pub(crate) fn validate(labels: &Labels) -> Result<(), Invalid> {
-    for label in [TRAEFIK_LABELS_LABEL, TRAEFIK_STRICT_LABEL] {
-        if labels.get(label).is_some_and(|value| value != "true" && value != "false") {
-            return Err(Invalid::because(format!("invalid label {label}: use true or false")));
-        }
-    }
-    AcmeSettings::from_labels(labels).map(drop)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn settings(name: &str, value: &str) -> Result<AcmeSettings, Invalid> {
-        AcmeSettings::from_labels(&[(AcmeSettings::label(name), value.to_owned())].into())
+    fn settings(name: &str, value: &str) -> Result<AcmeSettings, LabelError> {
+        AcmeSettings::parse(&[(format!("drover.acme.{name}"), value.to_owned())].into())
     }
 
     #[test]

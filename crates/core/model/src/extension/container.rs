@@ -3,12 +3,41 @@
 
 use std::str::FromStr;
 
-use crate::{Invalid, Labels};
+use super::{Extensions, ParsedLabels, Reader};
+use crate::LabelError;
 
-/// The label that is `true` for privileged containers.
-pub const PRIVILEGED_LABEL: &str = "drover.privileged";
-/// The label that lists devices, separated by commas, each a [`HostDevice`] or the name of a CDI device.
-pub const DEVICES_LABEL: &str = "drover.devices";
+/// The labels of the containers of a service.
+pub type ContainerLabels = ParsedLabels<ContainerExtensions>;
+
+/// The typed values of the labels of a service's containers.
+#[derive(Debug)]
+pub struct ContainerExtensions {
+    pub is_privileged: bool,
+    pub host_devices: Vec<HostDevice>,
+    /// Names of the Container Device Interface.
+    pub cdi_devices: Vec<String>,
+}
+
+impl Extensions for ContainerExtensions {
+    const OBJECT: label::Object = label::Object::Container;
+
+    fn read(reader: &mut Reader<'_>) -> Self {
+        let is_privileged = reader.boolean(&label::PRIVILEGED);
+        let (host_devices, cdi_devices) = reader.parse(&label::DEVICES, parse_devices).unwrap_or_default();
+        Self { is_privileged, host_devices, cdi_devices }
+    }
+}
+
+/// An error in parsing a [`HostDevice`]. The texts are Docker's.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum DeviceError {
+    #[error("bad mode specified: {0}")]
+    Access(String),
+    #[error("bad format for path: {0}")]
+    Syntax(String),
+    #[error("{0} is not an absolute path")]
+    RelativePath(String),
+}
 
 /// A host device that is available in a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,21 +51,21 @@ pub struct HostDevice {
 }
 
 impl FromStr for HostDevice {
-    type Err = Invalid;
+    type Err = DeviceError;
 
-    /// Parses `DEVICE[:INSIDE][:rwm]`. The error messages are Docker's.
-    fn from_str(text: &str) -> Result<Self, Invalid> {
+    /// Parses `DEVICE[:INSIDE][:rwm]`.
+    fn from_str(text: &str) -> Result<Self, DeviceError> {
         let parts: Vec<&str> = text.split(':').collect();
         let (host, target, access) = match parts.as_slice() {
             [host] if !host.is_empty() => (*host, *host, "rwm"),
             [host, access] if is_access(access) => (*host, *host, *access),
             [host, target] => (*host, *target, "rwm"),
             [host, target, access] if is_access(access) => (*host, *target, *access),
-            [_, _, access] => return Err(Invalid::because(format!("bad mode specified: {access}"))),
-            _ => return Err(Invalid::because(format!("bad format for path: {text}"))),
+            [_, _, access] => return Err(DeviceError::Access((*access).to_owned())),
+            _ => return Err(DeviceError::Syntax(text.to_owned())),
         };
         if let Some(path) = [host, target].into_iter().find(|path| !path.starts_with('/')) {
-            return Err(Invalid::because(format!("{path} is not an absolute path")));
+            return Err(DeviceError::RelativePath(path.to_owned()));
         }
         Ok(Self { host: host.to_owned(), target: target.to_owned(), access: access.to_owned() })
     }
@@ -47,44 +76,18 @@ fn is_access(text: &str) -> bool {
     !text.is_empty() && text.char_indices().all(is_first)
 }
 
-/// Returns `true` if containers with these labels are privileged.
-pub fn is_privileged(labels: &Labels) -> bool {
-    labels.get(PRIVILEGED_LABEL).is_some_and(|value| value == "true")
-}
-
 /// Returns `true` for a name of the Container Device Interface, `VENDOR/CLASS=NAME`, and `false` for a path.
 pub fn is_cdi_name(text: &str) -> bool {
     let parts = text.split_once('/').and_then(|(vendor, rest)| Some((vendor, rest.split_once('=')?)));
     parts.is_some_and(|(vendor, (class, name))| ![vendor, class, name].contains(&""))
 }
 
-/// Returns the host devices of containers with these labels.
-pub fn host_devices(labels: &Labels) -> Result<Vec<HostDevice>, Invalid> {
-    listed_devices(labels).filter(|device| !is_cdi_name(device)).map(str::parse).collect()
-}
-
-/// Returns the names of the CDI devices of containers with these labels.
-pub fn cdi_devices(labels: &Labels) -> Vec<String> {
-    listed_devices(labels).filter(|device| is_cdi_name(device)).map(str::to_owned).collect()
-}
-
-fn listed_devices(labels: &Labels) -> impl Iterator<Item = &str> {
-    let device_list = labels.get(DEVICES_LABEL).map(String::as_str).unwrap_or_default();
-    device_list.split(',').filter(|device| !device.is_empty())
-}
-
-/// Validates the labels.
-pub(crate) fn validate(labels: &Labels) -> Result<(), Invalid> {
-    if let Some(value) =
-        labels.get(PRIVILEGED_LABEL).filter(|value| !matches!(value.as_str(), "true" | "false"))
-    {
-        return Err(Invalid::because(format!(
-            "invalid value {value:?} of the container label {PRIVILEGED_LABEL}: use true or false"
-        )));
-    }
-    host_devices(labels).map(drop).map_err(|error| {
-        Invalid::because(format!("invalid value of the container label {DEVICES_LABEL}: {error}"))
-    })
+/// Parses a list of host devices and CDI names.
+fn parse_devices(text: &str) -> Result<(Vec<HostDevice>, Vec<String>), LabelError> {
+    let items = text.split(',').filter(|item| !item.is_empty()).map(str::to_owned);
+    let (names, paths): (Vec<_>, Vec<_>) = items.partition(|item| is_cdi_name(item));
+    let devices: Result<_, _> = paths.iter().map(|path| path.parse()).collect();
+    Ok((devices.map_err(|reason| LabelError::Device { reason })?, names))
 }
 
 #[cfg(test)]
@@ -117,25 +120,27 @@ mod tests {
     #[test]
     fn labels_that_make_no_sense_are_named() {
         for (label, value, expected_error) in [
-            (PRIVILEGED_LABEL, "true", None),
-            (PRIVILEGED_LABEL, "false", None),
-            (PRIVILEGED_LABEL, "yes", Some("drover.privileged: use true or false")),
-            (DEVICES_LABEL, "/dev/fuse,/dev/kvm:rw", None),
-            (DEVICES_LABEL, "", None),
-            (DEVICES_LABEL, "nvidia.com/gpu=0:1,/dev/fuse", None),
-            (DEVICES_LABEL, "nvidia.com/gpu=", Some("nvidia.com/gpu= is not an absolute path")),
-            (DEVICES_LABEL, "/dev/fuse,kvm", Some("drover.devices: kvm is not an absolute path")),
+            (label::PRIVILEGED, "true", None),
+            (label::PRIVILEGED, "false", None),
+            (label::PRIVILEGED, "yes", None),
+            (label::PRIVILEGED, "maybe", Some("drover.privileged: use true or false")),
+            (label::DEVICES, "/dev/fuse,/dev/kvm:rw", None),
+            (label::DEVICES, "", None),
+            (label::DEVICES, "nvidia.com/gpu=0:1,/dev/fuse", None),
+            (label::DEVICES, "nvidia.com/gpu=", Some("nvidia.com/gpu= is not an absolute path")),
+            (label::DEVICES, "/dev/fuse,kvm", Some("drover.devices: kvm is not an absolute path")),
         ] {
-            let labels: Labels = [(label.to_owned(), value.to_owned())].into();
+            let label = label.name;
+            let labels = ContainerLabels::from_iter([(label.to_owned(), value.to_owned())]);
 
-            let refused = validate(&labels).err().map(|error| error.to_string());
+            let refused = labels.validate().err().map(|error| error.to_string());
 
             assert_eq!(refused.is_some(), expected_error.is_some(), "{label}={value}: {refused:?}");
             assert!(
                 expected_error.is_none_or(|expected_error| refused.unwrap().ends_with(expected_error)),
                 "{label}={value}"
             );
-            assert_eq!(is_privileged(&labels), value == "true");
+            assert_eq!(labels.extensions().is_privileged, matches!(value, "true" | "yes"));
         }
     }
 }

@@ -1,9 +1,6 @@
 //! Start dependencies between services, stored in a label.
 
-use crate::{Invalid, Labels};
-
-/// The label with the dependencies, such as `shop_db:service_healthy,shop_cache`.
-pub const DEPENDS_ON_LABEL: &str = "drover.depends_on";
+use crate::{Invalid, LabelError};
 
 /// A service that must reach a condition before another one first starts.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,31 +35,19 @@ impl Condition {
     }
 }
 
-/// Returns the dependencies of a service with these labels.
-pub fn dependencies(labels: &Labels) -> Vec<Dependency> {
-    // `control` refuses values that do not parse.
-    labels.get(DEPENDS_ON_LABEL).and_then(|value| parse(value)).unwrap_or_default()
-}
-
-/// Validates the label of a service with this name.
-pub(crate) fn validate(name: &str, labels: &Labels) -> Result<(), Invalid> {
-    let Some(value) = labels.get(DEPENDS_ON_LABEL) else { return Ok(()) };
-    let Some(needed) = parse(value) else {
-        return Err(Invalid::because(format!(
-            "invalid value {value:?} of the label {DEPENDS_ON_LABEL}: use names of services with commas between them, \
-             each alone or with one of {}, such as db:service_healthy",
-            Condition::ALL.map(Condition::as_str).join(", ")
-        )));
-    };
+/// Validates the dependencies of the service with this name.
+pub(crate) fn validate(name: &str, needed: &[Dependency]) -> Result<(), Invalid> {
     match needed.iter().any(|needed| needed.service.eq_ignore_ascii_case(name)) {
         true => Err(Invalid::because(format!(
-            "service {name} would wait for itself: take it out of its label {DEPENDS_ON_LABEL}"
+            "service {name} would wait for itself: take it out of its label {}",
+            label::DEPENDS_ON.name
         ))),
         false => Ok(()),
     }
 }
 
-fn parse(text: &str) -> Option<Vec<Dependency>> {
+/// Parses a list such as `shop_db:service_healthy,shop_cache`.
+pub(super) fn parse(text: &str) -> Result<Vec<Dependency>, LabelError> {
     let items = text.split(',').map(str::trim).filter(|item| !item.is_empty());
     items
         .map(|item| {
@@ -73,7 +58,8 @@ fn parse(text: &str) -> Option<Vec<Dependency>> {
             crate::check_name(service).ok()?;
             Some(Dependency { service: service.to_owned(), condition })
         })
-        .collect()
+        .collect::<Option<_>>()
+        .ok_or_else(|| LabelError::Dependencies { text: text.to_owned() })
 }
 
 #[cfg(test)]
@@ -95,16 +81,15 @@ mod tests {
         ];
 
         for (value, expected) in cases {
-            let labels: Labels = [(DEPENDS_ON_LABEL.to_owned(), value.to_owned())].into();
+            let parsed = parse(value).ok().filter(|needed| validate("web", needed).is_ok());
 
             let format_dependency =
                 |needed: &Dependency| format!("{} {:?}", needed.service, needed.condition);
-            let found = match validate("web", &labels) {
-                Ok(()) => dependencies(&labels).iter().map(format_dependency).collect::<Vec<_>>().join("|"),
-                Err(_) => "refused".into(),
+            let found = match parsed {
+                Some(needed) => needed.iter().map(format_dependency).collect::<Vec<_>>().join("|"),
+                None => "refused".into(),
             };
             assert_eq!(found, expected, "{value:?}");
         }
-        assert_eq!(dependencies(&Labels::new()), []);
     }
 }

@@ -1,25 +1,25 @@
 //! Options of published ports for the ingress proxy. They are stored in service labels, so that any client can set
 //! them.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::{EndpointSpec, Invalid, Labels, PortSpec, Protocol, PublishMode, label_duration};
+use label::{Group, Label};
 
-/// The prefix of all port labels.
-const PREFIX: &str = "drover.port.";
-/// The suffix of the label for the application protocol.
-const APP_PROTOCOL: &str = "app_protocol";
-/// The suffix of the label for the PROXY protocol.
-const PROXY_PROTOCOL: &str = "proxy_protocol";
-/// The suffix of the label that decides whether tasks see the address of the client.
-pub const CLIENT_ADDRESS: &str = "client_address";
-const CONNECT_TIMEOUT: &str = "connect_timeout";
-const HEADER_TIMEOUT: &str = "header_timeout";
-const IDLE_TIMEOUT: &str = "idle_timeout";
-const STREAM_IDLE_TIMEOUT: &str = "stream_idle_timeout";
-/// The suffixes of the labels for [`PortTimeouts`].
-pub const PORT_TIMEOUT_NAMES: [&str; 4] =
-    [CONNECT_TIMEOUT, HEADER_TIMEOUT, IDLE_TIMEOUT, STREAM_IDLE_TIMEOUT];
+use super::Reader;
+use crate::{EndpointSpec, Invalid, LabelError, PortSpec, Protocol, PublishMode};
+
+/// The resolution of the proxy's timeouts.
+const TIMEOUT_MIN: Duration = Duration::from_millis(1);
+
+/// The options of a port of the containers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct PortOptions {
+    pub forwarding_mode: ForwardingMode,
+    pub timeouts: PortTimeouts,
+    /// `None` for the default of the protocol.
+    preserves_client_address: Option<bool>,
+}
 
 /// The way the ingress proxy forwards the traffic of a published port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -55,162 +55,144 @@ pub struct PortTimeouts {
     pub stream_idle: Option<Duration>,
 }
 
-impl PortTimeouts {
-    /// Returns the timeouts that the service's labels specify for a port; invalid labels are ignored.
-    pub fn from_labels(labels: &Labels, target: u16) -> Self {
-        let timeout = |name| label_duration::parse(labels.get(&port_label(target, name))?);
-        Self {
-            connect: timeout(CONNECT_TIMEOUT),
-            header: timeout(HEADER_TIMEOUT),
-            idle: timeout(IDLE_TIMEOUT),
-            stream_idle: timeout(STREAM_IDLE_TIMEOUT),
+/// Returns the options of all ports that have any.
+pub(super) fn read(reader: &mut Reader<'_>) -> BTreeMap<u16, PortOptions> {
+    let mut ports = BTreeMap::<u16, PortOptions>::new();
+    for (name, text) in
+        label::reserved(reader.labels).filter(|(name, _)| Group::of(name) == Some(Group::Port))
+    {
+        let known =
+            label::split_port(name).and_then(|(target, option)| Some((target, Group::Port.find(option)?)));
+        reader.record(match known {
+            // A port such as `080` only gets a warning.
+            Some((target, label)) if label.for_port(target) != name => Ok(()),
+            Some((target, label)) => ports.entry(target).or_default().set(target, label, text),
+            None => Err(LabelError::UnknownPortOption { name: name.to_owned() }),
+        });
+    }
+    ports
+}
+
+/// Refuses options that apply to none of the published ports with their target.
+pub(crate) fn validate(options: &BTreeMap<u16, PortOptions>, endpoint: &EndpointSpec) -> Result<(), Invalid> {
+    options.iter().try_for_each(|(target, options)| {
+        let ports: Vec<&PortSpec> = endpoint.ports.iter().filter(|port| port.target == *target).collect();
+        options.validate_mode(*target, &ports)?;
+        options.validate_timeouts(*target, &ports)
+    })
+}
+
+impl PortOptions {
+    /// Returns `true` if the ingress proxy connects to the port with the address of its client. HTTP and the PROXY protocol
+    /// carry it themselves, and their servers expect the address of a proxy. UDP has no fallback for a client that a task
+    /// cannot answer, so that it has to be asked for.
+    pub fn preserves_client_address(&self, protocol: Protocol) -> bool {
+        match protocol {
+            Protocol::Tcp => {
+                self.preserves_client_address.unwrap_or(true) && self.forwarding_mode == ForwardingMode::Bytes
+            }
+            Protocol::Udp | Protocol::Sctp => self.preserves_client_address.unwrap_or(false),
         }
     }
-}
 
-impl ForwardingMode {
-    /// Returns the mode that the service's labels specify for a port; invalid labels are ignored.
-    pub fn from_labels(labels: &Labels, target: u16) -> Self {
-        Self::parse(labels, target).unwrap_or_default()
-    }
-
-    fn parse(labels: &Labels, target: u16) -> Result<Self, Invalid> {
-        let label = |name: &str| labels.get(&port_label(target, name)).map(String::as_str);
-        let is_http = match label(APP_PROTOCOL) {
-            None | Some("" | "tcp") => false,
-            Some("http") => true,
-            Some(other) => return Err(refused(target, APP_PROTOCOL, other, "http or tcp")),
+    fn set(&mut self, target: u16, label: &'static Label, text: &str) -> Result<(), LabelError> {
+        let timeout = || match label::value::duration(text) {
+            Some(Duration::ZERO) => Ok(Duration::ZERO),
+            Some(timeout) => Ok(timeout.max(TIMEOUT_MIN)),
+            None => Err(LabelError::PortTimeout { name: label.for_port(target), text: text.to_owned() }),
         };
-        let header = match label(PROXY_PROTOCOL) {
-            None | Some("") => None,
-            Some("v1") => Some(ProxyProtocolVersion::V1),
-            Some("v2") => Some(ProxyProtocolVersion::V2),
-            Some(other) => return Err(refused(target, PROXY_PROTOCOL, other, "v1 or v2")),
+        let mut set_mode = |mode| {
+            if self.forwarding_mode != ForwardingMode::Bytes {
+                return Err(LabelError::TwoProtocols { target });
+            }
+            self.forwarding_mode = mode;
+            Ok(())
         };
-        match (is_http, header) {
-            (false, None) => Ok(Self::Bytes),
-            (false, Some(header)) => Ok(Self::ProxyProtocol(header)),
-            (true, None) => Ok(Self::Http),
-            (true, Some(_)) => Err(Invalid::because(format!(
-                "port {target} cannot have both {APP_PROTOCOL}=http and {PROXY_PROTOCOL}: HTTP carries the client's \
-                 address in a header of its own"
-            ))),
+        match (label.option(), text) {
+            ("app_protocol", "" | "tcp") | ("proxy_protocol", "") => {}
+            ("app_protocol", "http") => set_mode(ForwardingMode::Http)?,
+            ("proxy_protocol", "v1") => set_mode(ForwardingMode::ProxyProtocol(ProxyProtocolVersion::V1))?,
+            ("proxy_protocol", "v2") => set_mode(ForwardingMode::ProxyProtocol(ProxyProtocolVersion::V2))?,
+            ("client_address", "preserve") => self.preserves_client_address = Some(true),
+            ("client_address", "hide") => self.preserves_client_address = Some(false),
+            ("connect_timeout", _) => self.timeouts.connect = Some(timeout()?),
+            ("header_timeout", _) => self.timeouts.header = Some(timeout()?),
+            ("idle_timeout", _) => self.timeouts.idle = Some(timeout()?),
+            ("stream_idle_timeout", _) => self.timeouts.stream_idle = Some(timeout()?),
+            _ => return Err(LabelError::value(label, &label.for_port(target), text)),
         }
+        Ok(())
     }
-}
 
-/// Returns `true` if the ingress proxy connects to a port with the address of its client. HTTP and the PROXY protocol carry
-/// it themselves, and their servers expect the address of a proxy. UDP has no fallback for a client that a task cannot
-/// answer, so that it has to be asked for.
-pub fn preserves_client_address(labels: &Labels, target: u16, protocol: Protocol) -> bool {
-    let value = labels.get(&port_label(target, CLIENT_ADDRESS)).map(String::as_str);
-    match protocol {
-        Protocol::Tcp => {
-            value != Some("hide") && ForwardingMode::from_labels(labels, target) == ForwardingMode::Bytes
-        }
-        Protocol::Udp | Protocol::Sctp => value == Some("preserve"),
-    }
-}
-
-/// Returns the label with this suffix for a port.
-pub fn port_label(target: u16, name: &str) -> String {
-    format!("{PREFIX}{target}.{name}")
-}
-
-fn refused(target: u16, name: &str, value: &str, reason: &str) -> Invalid {
-    let label = port_label(target, name);
-    Invalid::because(format!("invalid value {value:?} of the label {label}: use {reason}"))
-}
-
-/// Validates the port labels.
-pub(crate) fn validate(labels: &Labels, endpoint: &EndpointSpec) -> Result<(), Invalid> {
-    for (label, value) in labels.range(PREFIX.to_owned()..) {
-        let Some(rest) = label.strip_prefix(PREFIX) else { break };
-        let parts = rest.split_once('.').and_then(|(target, name)| Some((target.parse().ok()?, name)));
-        let is_known = |name| {
-            [APP_PROTOCOL, PROXY_PROTOCOL, CLIENT_ADDRESS].contains(name) || PORT_TIMEOUT_NAMES.contains(name)
+    fn validate_mode(&self, target: u16, ports: &[&PortSpec]) -> Result<(), Invalid> {
+        let (label, value) = match self.forwarding_mode {
+            ForwardingMode::Bytes => return Ok(()),
+            ForwardingMode::Http => (&label::PORT_APP_PROTOCOL, "http"),
+            ForwardingMode::ProxyProtocol(ProxyProtocolVersion::V1) => (&label::PORT_PROXY_PROTOCOL, "v1"),
+            ForwardingMode::ProxyProtocol(ProxyProtocolVersion::V2) => (&label::PORT_PROXY_PROTOCOL, "v2"),
         };
-        let Some((target, name)) = parts.as_ref().filter(|(_, name)| is_known(name)).copied() else {
+        if let Some(port) = ports.first().filter(|_| !has_ingress_port(ports, Protocol::Tcp)) {
             return Err(Invalid::because(format!(
-                "unknown label {label}: ports have {PREFIX}TARGET.NAME with the names {APP_PROTOCOL}, \
-                 {PROXY_PROTOCOL}, {CLIENT_ADDRESS}, {}",
-                PORT_TIMEOUT_NAMES.join(", ")
-            )));
-        };
-        let mode = ForwardingMode::parse(labels, target)?;
-        let is_proxied =
-            |port: &&PortSpec| port.protocol == Protocol::Tcp && port.mode == PublishMode::Ingress;
-        let ports: Vec<&PortSpec> = endpoint.ports.iter().filter(|port| port.target == target).collect();
-        if PORT_TIMEOUT_NAMES.contains(&name) {
-            validate_timeout(target, name, value, mode, &ports)?;
-        } else if name == CLIENT_ADDRESS {
-            validate_client_address(target, value, mode, &ports)?;
-        } else if mode != ForwardingMode::Bytes
-            && !ports.iter().any(is_proxied)
-            && let Some(port) = ports.first()
-        {
-            return Err(Invalid::because(format!(
-                "the label {label}={value} is for tcp ports published with ingress mode, and port {target}/{} is not",
+                "the label {}={value} is for tcp ports published with ingress mode, and port {target}/{} is not",
+                label.for_port(target),
                 port.protocol.as_str()
             )));
         }
+        if self.preserves_client_address == Some(true)
+            && ports.iter().all(|port| port.protocol == Protocol::Tcp)
+        {
+            return Err(Invalid::because(format!(
+                "invalid value \"preserve\" of the label {}: use the header in which HTTP or the PROXY protocol has \
+                 the address",
+                label::PORT_CLIENT_ADDRESS.for_port(target)
+            )));
+        }
+        Ok(())
     }
-    Ok(())
+
+    fn validate_timeouts(&self, target: u16, ports: &[&PortSpec]) -> Result<(), Invalid> {
+        let PortTimeouts { connect, header, idle, stream_idle } = self.timeouts;
+        let [is_tcp, is_udp] =
+            [Protocol::Tcp, Protocol::Udp].map(|protocol| has_ingress_port(ports, protocol));
+        let is_http = is_tcp && self.forwarding_mode == ForwardingMode::Http;
+        for (label, timeout, applies, scope) in [
+            (&label::PORT_CONNECT_TIMEOUT, connect, is_tcp, "tcp ports"),
+            (&label::PORT_HEADER_TIMEOUT, header, is_http, "ports with app_protocol=http"),
+            (
+                &label::PORT_IDLE_TIMEOUT,
+                idle,
+                is_http || is_udp,
+                "udp ports and ports with app_protocol=http",
+            ),
+            (&label::PORT_STREAM_IDLE_TIMEOUT, stream_idle, is_http, "ports with app_protocol=http"),
+        ] {
+            if timeout.is_some() && !applies && !ports.is_empty() {
+                return Err(Invalid::because(format!(
+                    "the label {} is for {scope} that are published with ingress mode, and port {target} is not: \
+                     remove the label, or change the port",
+                    label.for_port(target)
+                )));
+            }
+        }
+        Ok(())
+    }
 }
 
-fn validate_client_address(
-    target: u16,
-    value: &str,
-    mode: ForwardingMode,
-    ports: &[&PortSpec],
-) -> Result<(), Invalid> {
-    let is_carried = mode != ForwardingMode::Bytes && ports.iter().all(|port| port.protocol == Protocol::Tcp);
-    match value {
-        "preserve" if is_carried => Err(refused(
-            target,
-            CLIENT_ADDRESS,
-            value,
-            "the header in which HTTP or the PROXY protocol has the address",
-        )),
-        "preserve" | "hide" => Ok(()),
-        _ => Err(refused(target, CLIENT_ADDRESS, value, "preserve or hide")),
-    }
-}
-
-/// Validates a timeout, which has to apply to one of the ports with its target if there are any.
-fn validate_timeout(
-    target: u16,
-    name: &str,
-    value: &str,
-    mode: ForwardingMode,
-    ports: &[&PortSpec],
-) -> Result<(), Invalid> {
-    if label_duration::parse(value).is_none() {
-        return Err(refused(target, name, value, &format!("{}, or 0 for no limit", label_duration::SYNTAX)));
-    }
-    let has =
-        |protocol| ports.iter().any(|port| port.protocol == protocol && port.mode == PublishMode::Ingress);
-    let is_http = has(Protocol::Tcp) && mode == ForwardingMode::Http;
-    let (applies, scope) = match name {
-        CONNECT_TIMEOUT => (has(Protocol::Tcp), "tcp ports"),
-        IDLE_TIMEOUT => (is_http || has(Protocol::Udp), "udp ports and ports with app_protocol=http"),
-        _ => (is_http, "ports with app_protocol=http"),
-    };
-    if applies || ports.is_empty() {
-        return Ok(());
-    }
-    Err(Invalid::because(format!(
-        "the label {} is for {scope} that are published with ingress mode, and port {target} is not: remove the \
-         label, or change the port",
-        port_label(target, name)
-    )))
+fn has_ingress_port(ports: &[&PortSpec], protocol: Protocol) -> bool {
+    ports.iter().any(|port| port.protocol == protocol && port.mode == PublishMode::Ingress)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ServiceLabels;
 
-    fn labels(pairs: &str) -> Labels {
+    fn validate(labels: &ServiceLabels, endpoint: &EndpointSpec) -> Result<(), Invalid> {
+        labels.validate()?;
+        super::validate(&labels.extensions().ports, endpoint)
+    }
+
+    fn labels(pairs: &str) -> ServiceLabels {
         let pairs = pairs.split_whitespace().map(|pair| pair.split_once('=').unwrap());
         pairs.map(|(key, value)| (format!("drover.port.{key}"), value.to_owned())).collect()
     }
@@ -225,7 +207,7 @@ mod tests {
             "80.app_protocol=http 90.proxy_protocol=v2 91.proxy_protocol=v1 92.app_protocol=tcp 93.app_protocol=x",
         );
 
-        let modes = [80, 81, 90, 91, 92, 93].map(|target| ForwardingMode::from_labels(&labels, target));
+        let modes = [80, 81, 90, 91, 92, 93].map(|target| labels.extensions().port(target).forwarding_mode);
 
         use ForwardingMode::{Bytes, Http, ProxyProtocol};
         assert_eq!(
@@ -246,7 +228,8 @@ mod tests {
         let labels = labels("2.client_address=hide 3.client_address=preserve 4.proxy_protocol=v1");
 
         let preserved = [1, 2, 3, 4].map(|target| {
-            [Protocol::Tcp, Protocol::Udp].map(|protocol| preserves_client_address(&labels, target, protocol))
+            [Protocol::Tcp, Protocol::Udp]
+                .map(|protocol| labels.extensions().port(target).preserves_client_address(protocol))
         });
 
         assert_eq!(preserved, [[true, false], [false, false], [true, true], [false, false]]);
@@ -259,7 +242,7 @@ mod tests {
         );
         let seconds = |seconds| Some(Duration::from_secs(seconds));
 
-        let timeouts = [80, 81].map(|target| PortTimeouts::from_labels(&labels, target));
+        let timeouts = [80, 81].map(|target| labels.extensions().port(target).timeouts);
 
         let first =
             PortTimeouts { connect: seconds(1), header: seconds(90), idle: None, stream_idle: seconds(0) };
@@ -286,7 +269,8 @@ mod tests {
             "443.app_protocol=http",
             "80.connect_timeout=10s",
             "53.idle_timeout=5m",
-            "7.idle_timeout=5m",
+            "7.idle_timeout=1.5m",
+            "080.app_protocol=http",
             "80.app_protocol=http 80.header_timeout=1m 80.idle_timeout=0 80.stream_idle_timeout=1h",
         ] {
             assert_eq!(validate(&labels(valid), &endpoint), Ok(()), "{valid}");
@@ -304,7 +288,7 @@ mod tests {
             ("90.proxy_protocol=v2", "port 90/tcp is not"),
             (
                 "80.connect_timeout=10",
-                "invalid value \"10\" of the label drover.port.80.connect_timeout: use whole",
+                "invalid value \"10\" of the label drover.port.80.connect_timeout: use a duration",
             ),
             ("7.idle_timeout=-1s", "or 0 for no limit"),
             ("80.idle_timeout=1s", "is for udp ports and ports with app_protocol=http"),
@@ -312,6 +296,7 @@ mod tests {
             ("53.connect_timeout=1s", "is for tcp ports"),
             ("90.connect_timeout=1s", "published with ingress mode, and port 90 is not"),
             ("80.timeout=1s", "header_timeout, idle_timeout"),
+            ("80.idle-timeout=1s", "did you mean drover.port.80.idle_timeout?"),
             ("80.nope=1", "unknown label drover.port.80.nope"),
             ("x.app_protocol=http", "unknown label drover.port.x.app_protocol"),
             ("99999.app_protocol=http", "unknown label"),

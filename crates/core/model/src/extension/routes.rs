@@ -1,8 +1,10 @@
 //! The routes of a service. The crate `route` defines their labels.
 
+use std::sync::{Arc, Mutex, PoisonError};
+
 use route::{LabelFormat, Route};
 
-use crate::{Invalid, Labels, Protocol, ServiceSpec};
+use crate::{Protocol, ServiceLabels, ServiceSpec};
 
 /// The label with the name of the stack to which an object belongs.
 pub const STACK_LABEL: &str = "com.docker.stack.namespace";
@@ -11,20 +13,39 @@ pub const STACK_LABEL: &str = "com.docker.stack.namespace";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RouteLabels {
     pub format: LabelFormat,
-    pub labels: Labels,
+    pub labels: ServiceLabels,
     /// The port of the containers for routes that name none.
     pub default_port: Option<u16>,
 }
 
 impl RouteLabels {
-    pub fn parse(&self) -> Result<Vec<Route>, route::Error> {
-        self.format.parse(&self.labels, self.default_port)
+    pub fn routes(&self) -> ParsedRoutes {
+        self.labels.routes(self.format, self.default_port)
+    }
+}
+
+type ParsedRoutes = Result<Arc<[Route]>, route::Error>;
+
+/// The routes in the labels of a service. They also depend on its endpoint, and are therefore parsed on their first use,
+/// and kept with the values of the endpoint that they are valid for.
+#[derive(Debug, Default)]
+pub struct RouteCache(Mutex<Option<(LabelFormat, Option<u16>, ParsedRoutes)>>);
+
+impl ServiceLabels {
+    fn routes(&self, format: LabelFormat, default_port: Option<u16>) -> ParsedRoutes {
+        let mut cache = self.extensions().routes.0.lock().unwrap_or_else(PoisonError::into_inner);
+        cache.take_if(|(cached_format, cached_port, _)| {
+            (*cached_format, *cached_port) != (format, default_port)
+        });
+        let (_, _, routes) = cache
+            .get_or_insert_with(|| (format, default_port, format.parse(self, default_port).map(Arc::from)));
+        routes.clone()
     }
 }
 
 impl ServiceSpec {
     /// Returns the routes; none if their labels are invalid.
-    pub fn routes(&self) -> Vec<Route> {
+    pub fn routes(&self) -> Arc<[Route]> {
         self.parse_routes().unwrap_or_default()
     }
 
@@ -51,11 +72,9 @@ impl ServiceSpec {
             .chain([name.to_owned()])
     }
 
-    pub(crate) fn parse_routes(&self) -> Result<Vec<Route>, Invalid> {
-        let Some(format) = self.endpoint.route_format else { return Ok(Vec::new()) };
-        format
-            .parse(&self.labels, self.only_target_port())
-            .map_err(|error| Invalid::because(error.to_string()))
+    pub(crate) fn parse_routes(&self) -> ParsedRoutes {
+        let Some(format) = self.endpoint.route_format else { return Ok(Arc::default()) };
+        self.labels.routes(format, self.only_target_port())
     }
 
     /// Returns the target of the published TCP ports, if they all have the same.

@@ -196,7 +196,7 @@ impl From<&ClusterSpec> for pb::ClusterSpec {
         } = spec;
         Self {
             name: name.clone(),
-            labels: labels.clone(),
+            labels: labels.to_map(),
             task_history_limit: *task_history_limit,
             raft: Some(raft.into()),
             heartbeat_period: Some(heartbeat_period.into()),
@@ -225,7 +225,7 @@ impl TryFrom<pb::ClusterSpec> for ClusterSpec {
         } = spec;
         Ok(Self {
             name,
-            labels,
+            labels: labels.into(),
             task_history_limit,
             raft: convert_required(raft, "raft")?,
             heartbeat_period: convert_required(heartbeat_period, "heartbeat_period")?,

@@ -42,7 +42,7 @@ impl From<&ContainerSpec> for pb::ContainerSpec {
         } = spec;
         Self {
             image: image.clone(),
-            labels: labels.clone(),
+            labels: labels.to_map(),
             command: command.clone(),
             args: args.clone(),
             hostname: hostname.clone(),
@@ -107,7 +107,7 @@ impl TryFrom<pb::ContainerSpec> for ContainerSpec {
         } = spec;
         Ok(Self {
             image,
-            labels,
+            labels: labels.into(),
             command,
             args,
             hostname,

@@ -47,7 +47,7 @@ impl From<&AssignedRoutes> for pb::AssignedRoutes {
             service_name: service_name.clone(),
             format: pb::RouteFormat::from(Some(*format)).into(),
             is_strict: *format == LabelFormat::StrictTraefik,
-            labels: labels.clone(),
+            labels: labels.to_map(),
             default_port: default_port.map(u32::from),
             secrets: secrets.iter().map(|(name, data)| (name.clone(), data.0.clone().into())).collect(),
         }
@@ -66,7 +66,7 @@ impl TryFrom<pb::AssignedRoutes> for AssignedRoutes {
         Ok(Self {
             service: convert_required(service, "service")?,
             service_name,
-            labels: RouteLabels { format, labels, default_port },
+            labels: RouteLabels { format, labels: labels.into(), default_port },
             secrets: secrets.into_iter().map(|(name, data)| (name, SecretData(data.into()))).collect(),
         })
     }

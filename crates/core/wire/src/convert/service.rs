@@ -87,7 +87,7 @@ impl From<&ServiceSpec> for pb::ServiceSpec {
         let ServiceSpec { name, labels, mode, task, update, rollback, endpoint } = spec;
         Self {
             name: name.clone(),
-            labels: labels.clone(),
+            labels: labels.to_map(),
             mode: Some(mode.into()),
             task: Some(task.into()),
             update: to_optional_message(update),
@@ -104,7 +104,7 @@ impl TryFrom<pb::ServiceSpec> for ServiceSpec {
         let pb::ServiceSpec { name, labels, mode, task, update, rollback, endpoint } = spec;
         Ok(Self {
             name,
-            labels,
+            labels: labels.into(),
             mode: convert_required(mode, "mode")?,
             task: convert_required(task, "task")?,
             update: convert_optional(update, "update")?,

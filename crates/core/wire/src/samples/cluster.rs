@@ -100,7 +100,7 @@ fn cluster_spec() -> BoxedStrategy<ClusterSpec> {
             let (autolock, ca_force_rotate, log_driver) = rest;
             ClusterSpec {
                 name,
-                labels,
+                labels: labels.into(),
                 task_history_limit,
                 raft,
                 heartbeat_period,

@@ -61,7 +61,7 @@ fn service_spec() -> BoxedStrategy<ServiceSpec> {
     (text(), labels(), mode(), task_spec(), rollouts, endpoint_spec())
         .prop_map(|(name, labels, mode, task, (update, rollback), endpoint)| ServiceSpec {
             name,
-            labels,
+            labels: labels.into(),
             mode,
             task,
             update,

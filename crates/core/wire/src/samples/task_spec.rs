@@ -92,7 +92,7 @@ fn container_spec() -> BoxedStrategy<ContainerSpec> {
                 parts;
             ContainerSpec {
                 image,
-                labels,
+                labels: labels.into(),
                 command,
                 args,
                 hostname,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use control::{BindRequest, Control, MoveRequest};
 use dispatcher::ImportTarget;
-use model::{FENCING_TIMEOUT_LABEL, Labels, MountKind, NodeId, ServiceSpec, VolumeOptions};
+use model::{Labels, MountKind, NodeId, ServiceSpec, VolumeOptions};
 use rand::Rng;
 use rand::seq::{IndexedRandom, IteratorRandom};
 use store::View;
@@ -213,7 +213,7 @@ fn service_spec(notation: &str) -> ServiceSpec {
         let options = Labels::from([("type".into(), "nfs".into()), ("device".into(), ":/export".into())]);
         let driver = Some(("local".into(), options));
         container.mounts[0].kind = MountKind::Volume(VolumeOptions { driver, ..VolumeOptions::default() });
-        spec.labels.insert(FENCING_TIMEOUT_LABEL.into(), format!("{}s", FENCING_TIMEOUT.as_secs()));
+        spec.labels.insert("drover.fencing.timeout".into(), format!("{}s", FENCING_TIMEOUT.as_secs()));
     }
     spec
 }

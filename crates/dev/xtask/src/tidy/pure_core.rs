@@ -17,7 +17,7 @@ pub const CRATES: &[&str] =
     &["model", "store", "orchestrator", "allocator", "scheduler", "explanation", "authorization"];
 /// The only other crates that they may use.
 const LIBRARIES: &[&str] =
-    &["thiserror", "placeholder", "imbl", "image-reference", "format-version", "route", "mutant"];
+    &["thiserror", "placeholder", "imbl", "image-reference", "format-version", "label", "route", "mutant"];
 /// Words that their code may not contain.
 const WORDS: &[&str] = &[
     "async",

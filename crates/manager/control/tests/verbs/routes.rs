@@ -1,10 +1,7 @@
 use std::collections::BTreeMap;
 
 use control::{Error, Rotation, route_statuses};
-use model::{
-    LabelFormat, SecretData, SecretKind, SecretSpec, ServiceSpec, TRAEFIK_LABELS_LABEL, TRAEFIK_STRICT_LABEL,
-    Timestamp,
-};
+use model::{LabelFormat, SecretData, SecretKind, SecretSpec, ServiceSpec, Timestamp};
 use store::Change;
 
 use crate::support::{Cluster, spec};
@@ -36,7 +33,7 @@ async fn set_settings(cluster: &Cluster, labels: &[&str]) -> Result<(), Error> {
 async fn upgraded_cluster() -> Cluster {
     let cluster = Cluster::new().await;
     let mut settings = (**cluster.view().cluster().unwrap()).clone();
-    settings.spec.labels.insert(TRAEFIK_LABELS_LABEL.into(), "true".into());
+    settings.spec.labels.insert(label::TRAEFIK_LABELS.name.into(), "true".into());
     cluster.put(vec![Change::Put(settings.into())]).await;
     cluster
 }
@@ -211,7 +208,7 @@ async fn labels_of_traefik_count_once_they_are_enabled_and_the_update_is_forced(
     let cluster = Cluster::new().await;
     let mut web = labeled("web", "traefik.enable=true traefik.http.routers.web.rule=Host(`a.test`)");
     cluster.control.create_service(web.clone()).await.unwrap();
-    set_settings(&cluster, &[TRAEFIK_LABELS_LABEL]).await.unwrap();
+    set_settings(&cluster, &[label::TRAEFIK_LABELS.name]).await.unwrap();
 
     update(&cluster, web.clone()).await.unwrap();
     assert_eq!(cluster.service("web").spec.endpoint.route_format, None);
@@ -230,7 +227,7 @@ async fn cluster_that_enables_labels_of_traefik_is_strict() {
     let cluster = Cluster::new().await;
     // The second update is that of a client which does not send the label back.
     for _ in 0..2 {
-        set_settings(&cluster, &[TRAEFIK_LABELS_LABEL]).await.unwrap();
+        set_settings(&cluster, &[label::TRAEFIK_LABELS.name]).await.unwrap();
     }
 
     for (name, enable) in [("a", "traefik.enable=1"), ("b", ""), ("c", "traefik.enable=0")] {
@@ -244,7 +241,7 @@ async fn cluster_that_enables_labels_of_traefik_is_strict() {
 #[tokio::test]
 async fn upgraded_cluster_keeps_its_routes_and_reports_what_is_unsafe() {
     let cluster = upgraded_cluster().await;
-    set_settings(&cluster, &[TRAEFIK_LABELS_LABEL]).await.unwrap();
+    set_settings(&cluster, &[label::TRAEFIK_LABELS.name]).await.unwrap();
     let (enable, tls) = ("traefik.enable=true", "traefik.http.routers.r.tls=true");
     let services = [
         labeled("a", &format!("{enable} {tls} {RULE}=Host(`a`)")),
@@ -257,7 +254,7 @@ async fn upgraded_cluster_keeps_its_routes_and_reports_what_is_unsafe() {
     }
 
     let before = warnings(&cluster);
-    set_settings(&cluster, &[TRAEFIK_LABELS_LABEL, TRAEFIK_STRICT_LABEL]).await.unwrap();
+    set_settings(&cluster, &[label::TRAEFIK_LABELS.name, label::TRAEFIK_STRICT.name]).await.unwrap();
     let between = warnings(&cluster);
     for mut spec in services {
         spec.task.force_update += 1;
@@ -282,10 +279,11 @@ async fn cluster_becomes_strict_only_if_all_nodes_can_serve_its_routes() {
     let cluster = Cluster::new().await;
     cluster.put_words("node old plugin=Format:3").await;
 
-    set_settings(&cluster, &[TRAEFIK_LABELS_LABEL]).await.unwrap();
-    let error = set_settings(&cluster, &[TRAEFIK_LABELS_LABEL, TRAEFIK_STRICT_LABEL]).await.unwrap_err();
+    set_settings(&cluster, &[label::TRAEFIK_LABELS.name]).await.unwrap();
+    let error =
+        set_settings(&cluster, &[label::TRAEFIK_LABELS.name, label::TRAEFIK_STRICT.name]).await.unwrap_err();
 
-    assert!(!model::is_traefik_strict(&cluster.view().cluster().unwrap().spec.labels));
+    assert!(!cluster.view().cluster().unwrap().spec.labels.extensions().is_traefik_strict());
     assert!(error.message.ends_with("upgrade Drover on old"), "{error}");
 }
 
@@ -294,7 +292,7 @@ async fn new_mixture_of_labels_is_refused_and_an_existing_one_reported() {
     let cluster = Cluster::new().await;
     let traefik = format!("{RULE}=Host(`a`) {AUTH}");
     cluster.control.create_service(labeled("old", &format!("route=a {traefik}"))).await.unwrap();
-    set_settings(&cluster, &[TRAEFIK_LABELS_LABEL]).await.unwrap();
+    set_settings(&cluster, &[label::TRAEFIK_LABELS.name]).await.unwrap();
 
     let created = cluster.control.create_service(labeled("new", &format!("route=b {traefik}"))).await;
     let changed = update(&cluster, labeled("old", &format!("route=a,c {traefik}"))).await;
@@ -334,7 +332,7 @@ async fn rollback_does_not_take_https_from_a_service_that_has_become_strict() {
     let cluster = upgraded_cluster().await;
     let mut spec = labeled("a", &format!("traefik.enable=true {RULE}=Host(`a`)"));
     cluster.control.create_service(spec.clone()).await.unwrap();
-    set_settings(&cluster, &[TRAEFIK_LABELS_LABEL, TRAEFIK_STRICT_LABEL]).await.unwrap();
+    set_settings(&cluster, &[label::TRAEFIK_LABELS.name, label::TRAEFIK_STRICT.name]).await.unwrap();
     spec.task.force_update += 1;
     let service = cluster.service("a");
     cluster.control.update_service(service.id, service.meta.version, spec).await.unwrap();

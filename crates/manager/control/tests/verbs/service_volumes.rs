@@ -1,7 +1,7 @@
 //! What the operations on services refuse and report about volumes.
 
 use control::{Error, ErrorKind, volume_copies, volume_warnings};
-use model::{FENCING_TIMEOUT_LABEL, Labels, MountKind, ServiceSpec, SpecVersion, VolumeId, VolumeOptions};
+use model::{Labels, MountKind, ServiceSpec, SpecVersion, VolumeId, VolumeOptions};
 use store::{Change, View};
 use testkit::notation;
 
@@ -30,7 +30,7 @@ async fn fencing_timeout_is_between_5_seconds_and_24_hours() {
 
     for (timeout, is_valid) in [("4s", false), ("5s", true), ("24h", true), ("86401s", false)] {
         let mut spec = spec(&format!("db{timeout}"));
-        spec.labels.insert(FENCING_TIMEOUT_LABEL.to_owned(), timeout.to_owned());
+        spec.labels.insert(label::FENCING_TIMEOUT.name.to_owned(), timeout.to_owned());
 
         let error = cluster.control.create_service(spec).await.err().map(|error| error.to_string());
 
@@ -46,14 +46,16 @@ async fn another_fencing_timeout_replaces_the_tasks() {
 
     for (timeout, version) in [(Some("60s"), 2), (Some("1m"), 2), (Some("30s"), 3), (None, 4)] {
         let mut next = spec("db");
-        next.labels.extend(timeout.map(|timeout| (FENCING_TIMEOUT_LABEL.to_owned(), timeout.to_owned())));
-        let expected = model::fencing_timeout(&next.labels);
+        if let Some(timeout) = timeout {
+            next.labels.insert(label::FENCING_TIMEOUT.name.to_owned(), timeout.to_owned());
+        }
+        let expected = next.labels.extensions().task.fencing_timeout;
         update(&cluster, next).await.unwrap();
 
         let (service, view) = (cluster.service("db"), cluster.view());
         assert_eq!(service.spec_version, SpecVersion(version), "{timeout:?}");
         assert_eq!(
-            model::fencing_timeout(&view.spec(service.template_id()).unwrap().service_labels),
+            view.spec(service.template_id()).unwrap().service_labels.extensions().fencing_timeout,
             expected
         );
     }

@@ -1,7 +1,6 @@
 use control::{ErrorKind, Rotation};
 use model::{
     ForwardingMode, LogDriver, Mode, PredefinedNetwork, RegistryAuth, SpecVersion, UpdateState, Version,
-    port_label,
 };
 
 use store::Change;
@@ -247,15 +246,15 @@ async fn labels_of_ports_are_checked_and_change_without_a_restart() {
     let mut wanted = spec("web publish=80:8080");
     let id = cluster.control.create_service(wanted.clone()).await.unwrap();
     let version = || cluster.service("web").meta.version;
-    wanted.labels.insert(port_label(8080, "app_protocol"), "http".into());
+    wanted.labels.insert(label::PORT_APP_PROTOCOL.for_port(8080), "http".into());
 
     cluster.control.update_service(id, version(), wanted.clone()).await.unwrap();
-    wanted.labels.insert(port_label(8080, "proxy_protocol"), "v1".into());
+    wanted.labels.insert(label::PORT_PROXY_PROTOCOL.for_port(8080), "v1".into());
     let refused = cluster.control.update_service(id, version(), wanted).await.unwrap_err();
 
     let service = cluster.service("web");
     assert_eq!(service.spec_version, SpecVersion(1), "the proxy alone needs to know");
-    assert_eq!(ForwardingMode::from_labels(&service.spec.labels, 8080), ForwardingMode::Http);
+    assert_eq!(service.spec.labels.extensions().port(8080).forwarding_mode, ForwardingMode::Http);
     assert_eq!(refused.kind, ErrorKind::Invalid);
 }
 

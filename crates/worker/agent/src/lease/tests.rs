@@ -11,9 +11,7 @@ thread_local!(static WALL: Cell<Timestamp> = const { Cell::new(Timestamp(1 << 60
 /// Returns a task with fencing, as the journal has it.
 fn assignment() -> TaskAssignment {
     let mut assignment = TaskAssignment { revision: 0, ..fake::assignment("1→a running") };
-    Arc::make_mut(&mut assignment.spec)
-        .service_labels
-        .insert(model::FENCING_TIMEOUT_LABEL.into(), "1h".into());
+    Arc::make_mut(&mut assignment.spec).service_labels.insert("drover.fencing.timeout".into(), "1h".into());
     assignment
 }
 

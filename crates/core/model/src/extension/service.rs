@@ -1,0 +1,53 @@
+//! The extensions of a service.
+
+use std::collections::BTreeMap;
+
+use super::{Extensions, ParsedLabels, Reader, dependency, port};
+use crate::{Dependency, PortOptions, RouteCache, TaskExtensions};
+
+/// The labels of a service.
+pub type ServiceLabels = ParsedLabels<ServiceExtensions>;
+
+/// The typed values of the labels of a service.
+#[derive(Debug)]
+pub struct ServiceExtensions {
+    pub task: TaskExtensions,
+    pub dependencies: Vec<Dependency>,
+    /// Set if tasks may start with an empty volume although another node has one of the same name.
+    pub has_volumes_per_node: bool,
+    /// The ports of the containers that have options.
+    pub ports: BTreeMap<u16, PortOptions>,
+    /// Read through [`ServiceSpec::routes`](crate::ServiceSpec::routes).
+    pub routes: RouteCache,
+}
+
+impl Extensions for ServiceExtensions {
+    const OBJECT: label::Object = label::Object::Service;
+
+    fn read(reader: &mut Reader<'_>) -> Self {
+        Self {
+            ports: port::read(reader),
+            task: TaskExtensions::read(reader),
+            has_volumes_per_node: reader
+                .value(&label::VOLUMES, |text| (text == "per-node").then_some(()))
+                .is_some(),
+            dependencies: reader.parse(&label::DEPENDS_ON, dependency::parse).unwrap_or_default(),
+            routes: RouteCache::default(),
+        }
+    }
+}
+
+impl ServiceExtensions {
+    /// Returns the options of a port of the containers.
+    pub fn port(&self, target: u16) -> PortOptions {
+        self.ports.get(&target).copied().unwrap_or_default()
+    }
+}
+
+impl ServiceLabels {
+    /// Returns `true` if a change from these labels to the `next` ones replaces the tasks.
+    pub fn change_replaces_tasks(&self, next: &Self) -> bool {
+        let mut labels = label::CATALOGUE.iter().filter(|label| label.object == label::Object::Service);
+        labels.any(|label| label.replaces_tasks(label.text_in(self), label.text_in(next)))
+    }
+}
