@@ -162,15 +162,8 @@ fn a_long_request_is_answered(lab: &Lab, bytes: Service<'_>) {
 }
 
 fn a_long_request_is_cut_where_the_service_says_so(lab: &Lab) {
-    lab.drover("m1", "service update --detach --label-add drover.drain.timeout=200ms --env-add SHORT=1 http")
-        .success();
+    lab.drover("m1", "service update --detach --label-add drover.drain.timeout=0.2s http").success();
     let http = Service::named(lab, "m1", "http");
-    eventually(60, "the service is updated", || {
-        match lab.docker("m1", "service inspect --format {{.UpdateStatus.State}} http").into_result()? {
-            state if state == "completed" => Ok(()),
-            state => Err(state),
-        }
-    });
     let request = fetch_in_background(lab, HTTP_PORT, "/?wait=2500");
     lab.drover("m1", "service scale --detach http=0").success();
     let refused = request.join().unwrap().unwrap_err();

@@ -32,7 +32,8 @@ pub struct TaskTemplate {
     pub meta: Meta,
     /// The name of the service at that time. Written by: `control`.
     pub service_name: String,
-    /// The labels of the service at that time. Written by: `control`.
+    /// The labels of the service at that time. Written by: `control`; `orchestrator` keeps those current that apply to
+    /// running tasks.
     pub service_labels: TemplateLabels,
     /// Written by: `control`.
     pub task: TaskSpec,

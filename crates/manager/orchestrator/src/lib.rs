@@ -26,6 +26,7 @@ mod scope;
 mod service_plan;
 mod slots;
 mod startup_dependencies;
+mod template_labels;
 
 use std::collections::BTreeSet;
 
@@ -96,6 +97,7 @@ fn plan_service(
     }
     node_loss::orphan_tasks(draft, id, scope, env.now);
     reaper::plan(draft, id, scope, env.now);
+    template_labels::plan(draft, id);
 }
 
 fn remove_tasks(draft: &mut Draft, id: ServiceId, scope: Scope<'_>) {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::{Extensions, ParsedLabels, Reader, fencing};
+use crate::ServiceLabels;
 
 /// Long enough for most requests, and short enough to wait for.
 const DRAIN_TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
@@ -30,5 +31,21 @@ impl Extensions for TaskExtensions {
                 .unwrap_or(DRAIN_TIMEOUT_DEFAULT),
             fencing_timeout: reader.parse(&label::FENCING_TIMEOUT, fencing::parse),
         }
+    }
+}
+
+impl TemplateLabels {
+    /// Returns these labels with the service's values of those that update tasks, or `None` if they have them already.
+    pub fn updated_from(&self, service: &ServiceLabels) -> Option<Self> {
+        let updating = label::CATALOGUE.iter().filter(|label| label.change == label::Change::UpdatesTasks);
+        let mut updated = None;
+        for label in updating.filter(|label| label.text_in(self) != label.text_in(service)) {
+            let labels = updated.get_or_insert_with(|| self.to_map());
+            match label.text_in(service) {
+                Some(text) => labels.insert(label.name.to_owned(), text.to_owned()),
+                None => labels.remove(label.name),
+            };
+        }
+        updated.map(Self::from)
     }
 }
