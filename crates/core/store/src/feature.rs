@@ -24,6 +24,8 @@ pub enum Feature {
     Swap,
     /// A manager without it assigns any item of the kind.
     NamedReservations,
+    /// Labels, or spellings of their values, of this version. A manager without it ignores them.
+    Labels(FormatVersion),
 }
 
 impl Feature {
@@ -32,6 +34,7 @@ impl Feature {
         match self {
             Self::Users | Self::ImageRegistry => FormatVersion::V2,
             Self::Routes => FormatVersion::V3,
+            Self::Labels(version) => version,
             Self::VolumeBindings
             | Self::Fencing
             | Self::StrictTraefik
@@ -50,6 +53,7 @@ impl Feature {
             Self::StrictTraefik => "reading the labels of Traefik strictly",
             Self::Swap => "configuring the swap of services",
             Self::NamedReservations => "reserving generic resources by name",
+            Self::Labels(_) => "using these drover.* labels, or this spelling of their values,",
         }
     }
 }
@@ -69,6 +73,35 @@ pub struct UpgradeRequired {
 impl Object {
     /// Returns the newest feature that the object uses.
     pub fn feature(&self) -> Option<Feature> {
+        // The labels of earlier versions were released as optional additions.
+        let labels = Some(self.label_version()).filter(|version| *version >= FormatVersion::V4);
+        labels
+            .map(Feature::Labels)
+            .into_iter()
+            .chain(self.named_feature())
+            .max_by_key(|feature| feature.format_version())
+    }
+
+    fn label_version(&self) -> FormatVersion {
+        let of_containers = |task: &TaskSpec| task.container.labels.format_version();
+        match self {
+            Self::Cluster(cluster) => cluster.spec.labels.format_version(),
+            Self::Service(service) => specs(service)
+                .map(|spec| spec.labels.format_version().max(of_containers(&spec.task)))
+                .max()
+                .unwrap_or_default(),
+            Self::TaskTemplate(spec) => spec.service_labels.format_version().max(of_containers(&spec.task)),
+            Self::Node(_)
+            | Self::Task(_)
+            | Self::Network(_)
+            | Self::Secret(_)
+            | Self::Certificate(_)
+            | Self::VolumeBinding(_)
+            | Self::ManifestReference(_) => FormatVersion::V1,
+        }
+    }
+
+    fn named_feature(&self) -> Option<Feature> {
         match self {
             Self::VolumeBinding(_) => Some(Feature::VolumeBindings),
             Self::Task(task) if !task.volumes.is_empty() => Some(Feature::VolumeBindings),
@@ -179,8 +212,9 @@ impl View {
     pub fn check_support(&self, change: &Change, proposer: Option<NodeId>) -> Result<(), UpgradeRequired> {
         let Some(feature) = change.feature() else { return Ok(()) };
         let required = feature.format_version();
-        // The planner uses bindings by itself, also while a new manager has not reported its version.
-        let is_in_use = feature == Feature::VolumeBindings && self.format_version >= required;
+        // The planner binds volumes and copies labels by itself, also while a new manager has not reported its version.
+        let is_in_use = matches!(feature, Feature::VolumeBindings | Feature::Labels(_))
+            && self.format_version >= required;
         if is_in_use || self.get(change.key()).is_some_and(|current| current.format_version() >= required) {
             return Ok(());
         }

@@ -333,6 +333,9 @@ fn apply_service_word(service: &mut Service, word: &str) {
         "stack" => drop(service.spec.labels.insert("com.docker.stack.namespace".into(), value.into())),
         "per-node" => drop(service.spec.labels.insert(label::VOLUMES.name.into(), key.into())),
         "fencing" => drop(service.spec.labels.insert(label::FENCING_TIMEOUT.name.into(), value.into())),
+        "privileged" => {
+            drop(service.spec.task.container.labels.insert(label::PRIVILEGED.name.into(), value.into()))
+        }
         "dnsrr" => service.spec.endpoint.mode = EndpointMode::Dnsrr,
         "publish" => service.spec.endpoint.ports.push(port(value, PublishMode::Ingress)),
         "host" => service.spec.endpoint.ports.push(port(value, PublishMode::Host)),

@@ -27,6 +27,7 @@ mod error;
 pub mod find;
 mod former_node;
 mod image_registry;
+mod label_support;
 mod manager_version;
 mod network;
 mod network_references;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{AcmeRefusal, CertificateId, Protocol, Service, TaskState, Timestamp};
+use model::{AcmeRefusal, CertificateId, FormatVersion, Protocol, Service, TaskState, Timestamp};
 use route::{Host, Route, Scheme};
 use store::View;
 
@@ -34,6 +34,11 @@ pub fn route_statuses(view: &View, now: Timestamp) -> Vec<RouteStatus<'_>> {
         .map(|(service, route)| (route.host.clone(), provided_certificate(view, service, route)))
         .collect();
     let conflicts = conflicts(&routes);
+    let versions: BTreeMap<_, _> = view
+        .services()
+        .filter_map(|service| Some((service.id, service.spec.route_labels()?.format_version())))
+        .collect();
+    let version_of = |service: &Service| versions.get(&service.id).copied().unwrap_or_default();
     let status = |(((service, route), conflict), warning): (((_, Route), Option<String>), Option<String>)| {
         let CertificateState { expires_at, problem } = match provided.get(&route.host) {
             _ if route.scheme != Scheme::Https => CertificateState::default(),
@@ -45,7 +50,7 @@ pub fn route_statuses(view: &View, now: Timestamp) -> Vec<RouteStatus<'_>> {
             has_expired.then(|| "the certificate has expired".to_owned()).into_iter().collect();
         problems.extend(problem);
         problems.extend(conflict);
-        problems.extend(node_problems(view, &route));
+        problems.extend(node_problems(view, &route, version_of(service)));
         if route.policy.redirect.is_none() && !has_running_task(view, service) {
             problems.push("no task is running".to_owned());
         }
@@ -119,15 +124,15 @@ fn ordered_certificate(view: &View, host: &Host, now: Timestamp) -> CertificateS
 }
 
 /// Returns the first reasons why nodes do not serve a route.
-fn node_problems(view: &View, route: &Route) -> impl Iterator<Item = String> {
+fn node_problems(view: &View, route: &Route, required: FormatVersion) -> impl Iterator<Item = String> {
     const NODES_MAX: usize = 3;
-    let (scheme, is_strict) = (route.scheme, route.priority.is_some());
+    let scheme = route.scheme;
     let ready = view.nodes().filter(|node| node.status.state == model::NodeState::Ready);
     let problems = ready.filter_map(move |node| {
         if node.format_version()? < store::Feature::Routes.format_version() {
             return Some(format!("node {} serves no routes: upgrade Drover on it", node.name()));
         }
-        if is_strict && node.format_version()? < store::Feature::StrictTraefik.format_version() {
+        if node.format_version()? < required {
             return Some(format!("node {} does not serve this route: upgrade Drover on it", node.name()));
         }
         let mut failures = node.description.as_ref()?.port_failures.iter();

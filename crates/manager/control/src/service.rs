@@ -13,8 +13,8 @@ use route::LabelFormat;
 use store::{Change, Key, View};
 
 use crate::{
-    Control, Error, error::ErrorKind, find, network_references, routes, secret, unsupported, version_check,
-    volume_options,
+    Control, Error, error::ErrorKind, find, label_support, network_references, routes, secret, unsupported,
+    version_check, volume_options,
 };
 
 /// The maximum number of replicas of a service, which is the number of tasks that a whole cluster is designed for.
@@ -71,6 +71,7 @@ impl Control {
             let is_possible = network_references::resolve(view, &mut spec)
                 .and_then(|()| secret::check_references(view, &spec))
                 .and_then(|()| crate::reserved_ports::check(view, &spec, Some(&service.spec)))
+                .and_then(|()| label_support::check(view, &spec, Some(&service.spec)))
                 .and_then(|()| self.check_routes(view, &spec, Some(service)))
                 .and_then(|()| volume_options::check(view, &spec, Some(&service.spec)));
             is_possible.map_err(|error| {
@@ -266,6 +267,7 @@ fn validate(view: &View, mut spec: ServiceSpec, previous: Option<&Service>) -> R
     spec.validate()?;
     placeholder::check_service(&spec).map_err(|error| Error::new(ErrorKind::Invalid, error.to_string()))?;
     unsupported::check_service(&spec)?;
+    label_support::check(view, &spec, previous.map(|service| &service.spec))?;
     match spec.mode {
         Mode::Replicated { replicas: count } | Mode::ReplicatedJob { total_completions: count, .. }
             if count > REPLICAS_MAX =>

@@ -1,6 +1,7 @@
 //! Filters, which determine the nodes that can run a task.
 
 mod constraint;
+mod container_labels;
 mod disk_space;
 mod fencing;
 mod host_port;
@@ -62,6 +63,7 @@ pub(crate) const FILTERS: &[&dyn Filter] = &[
     &plugin::Plugin,
     &fencing::Fencing,
     &swap::Swap,
+    &container_labels::ContainerLabels,
     &constraint::Constraints,
     &platform::Platforms,
     &host_port::HostPorts,

@@ -38,6 +38,8 @@ pub(crate) struct SchedulingRequest {
     /// Set if the node must stop the task when it has lost the managers.
     pub(crate) is_fenced: bool,
     pub(crate) configures_swap: bool,
+    /// The format version that a node needs for the labels of the container.
+    pub(crate) container_label_version: model::FormatVersion,
     pub(crate) tolerates_disk_pressure: bool,
     /// The placement preferences, outermost first.
     pub(crate) spread: Vec<String>,
@@ -57,6 +59,7 @@ impl SchedulingRequest {
             volumes,
             is_fenced: spec.service_labels.extensions().fencing_timeout.is_some(),
             configures_swap: spec.task.resources.as_ref().is_some_and(model::Resources::configures_swap),
+            container_label_version: spec.task.container.labels.format_version(),
             tolerates_disk_pressure: false,
             spread: placement.spread,
         }

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use route::{LabelFormat, Route};
 
-use crate::{Protocol, ServiceLabels, ServiceSpec};
+use crate::{FormatVersion, Protocol, ServiceLabels, ServiceSpec};
 
 /// The label with the name of the stack to which an object belongs.
 pub const STACK_LABEL: &str = "com.docker.stack.namespace";
@@ -19,6 +19,16 @@ pub struct RouteLabels {
 }
 
 impl RouteLabels {
+    /// Returns the oldest format version that serves these routes as this binary does.
+    pub fn format_version(&self) -> FormatVersion {
+        match self.format {
+            LabelFormat::Drover | LabelFormat::Traefik => {
+                self.labels.format_version().max(label::ROUTE.since)
+            }
+            LabelFormat::StrictTraefik => label::TRAEFIK_STRICT.since,
+        }
+    }
+
     pub fn routes(&self) -> ParsedRoutes {
         self.labels.routes(self.format, self.default_port)
     }

@@ -112,3 +112,47 @@ async fn older_nodes_become_managers_only_until_a_new_feature_was_used() {
     upgrade(&cluster, "w").await;
     promote().await.unwrap();
 }
+
+#[tokio::test]
+async fn new_spellings_of_labels_wait_for_the_nodes_that_would_misread_them() {
+    let cluster = Cluster::new().await;
+    cluster.put_words("node old").await;
+    let labeled = |name: &str, timeout: &str, privileged: &str| {
+        let mut spec = crate::support::spec(name);
+        spec.labels.insert("drover.drain.timeout".into(), timeout.into());
+        spec.task.container.labels.insert("drover.privileged".into(), privileged.into());
+        spec
+    };
+
+    for spec in [labeled("a", "1.5s", "true"), labeled("a", "1500ms", "yes")] {
+        let error = cluster.control.create_service(spec).await.unwrap_err();
+        assert!(error.message.ends_with("or upgrade Drover on old"), "{error}");
+    }
+    cluster.control.create_service(labeled("a", "1500ms", "true")).await.unwrap();
+    assert_eq!(cluster.view().format_version(), FormatVersion::V1);
+
+    upgrade(&cluster, "old").await;
+    cluster.control.create_service(labeled("b", "1.5s", "yes")).await.unwrap();
+    assert_eq!(cluster.view().format_version(), FormatVersion::V4);
+
+    cluster.put_words("node late").await;
+    let service = cluster.service("b");
+    cluster
+        .control
+        .update_service(service.id, service.meta.version, labeled("b x2", "1.5s", "yes"))
+        .await
+        .unwrap();
+}
+
+#[tokio::test]
+async fn new_spellings_of_cluster_labels_wait_for_all_managers() {
+    let cluster = Cluster::new().await;
+    cluster.put_words("node old manager format=3").await;
+    let mut settings = (**cluster.view().cluster().unwrap()).clone();
+    settings.spec.labels.insert("drover.traefik_labels".into(), "yes".into());
+
+    let result =
+        cluster.control.update_cluster(settings.meta.version, settings.spec, Default::default()).await;
+
+    assert!(result.unwrap_err().message.contains("requires format version 4 on all managers"));
+}

@@ -2,23 +2,22 @@
 
 use std::sync::Arc;
 
-use model::{LabelFormat, NodeId};
+use model::{FormatVersion, NodeId};
 use store::{Feature, View};
 use wire::assignment::{AssignedCertificate, AssignedRoutes, AssignmentItem, ItemKey};
 
 /// Returns `true` if the release of a node knows these items.
 pub(super) fn are_supported(view: &View, node: NodeId) -> bool {
-    supports(view, node, Feature::Routes)
+    version(view, node) >= Some(Feature::Routes.format_version())
 }
 
 /// Returns `true` if a node receives other routes in one view than in the other, because its release has changed.
 pub(super) fn has_other_support(before: &View, after: &View, node: NodeId) -> bool {
-    let features = [Feature::Routes, Feature::StrictTraefik];
-    features.into_iter().any(|feature| supports(before, node, feature) != supports(after, node, feature))
+    version(before, node) != version(after, node)
 }
 
-fn supports(view: &View, node: NodeId, feature: Feature) -> bool {
-    view.node(node).and_then(|node| node.format_version()) >= Some(feature.format_version())
+fn version(view: &View, node: NodeId) -> Option<FormatVersion> {
+    view.node(node)?.format_version()
 }
 
 pub(super) fn keys(view: &View) -> impl Iterator<Item = ItemKey> {
@@ -29,8 +28,8 @@ pub(super) fn keys(view: &View) -> impl Iterator<Item = ItemKey> {
 
 pub(super) fn routes(view: &View, service: &model::Service, node: NodeId) -> Option<AssignmentItem> {
     let labels = service.spec.route_labels()?;
-    // An earlier release would serve them with less protection.
-    if labels.format == LabelFormat::StrictTraefik && !supports(view, node, Feature::StrictTraefik) {
+    // An earlier release would refuse them, or serve them with less protection.
+    if version(view, node) < Some(labels.format_version()) {
         return None;
     }
     let secrets =

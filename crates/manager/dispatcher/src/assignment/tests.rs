@@ -105,10 +105,23 @@ fn routes_and_certificates_reach_a_node_once_its_release_knows_them() {
 
 #[test]
 fn strict_routes_reach_no_node_that_would_read_them_otherwise() {
+    check_routes_require_version_4(model::LabelFormat::StrictTraefik, &[]);
+}
+
+#[test]
+fn routes_reach_no_node_that_cannot_read_their_options() {
+    check_routes_require_version_4(
+        model::LabelFormat::Drover,
+        &[("drover.route", "a.test"), ("drover.route.body_limit", "1.5g")],
+    );
+}
+
+fn check_routes_require_version_4(format: model::LabelFormat, labels: &[(&str, &str)]) {
     let with_routes = |nodes: &str| {
         let mut view = notation::parse(&format!("{nodes} | web"));
         let mut web = (**view.service(service_id("web")).unwrap()).clone();
-        web.spec.endpoint.route_format = Some(model::LabelFormat::StrictTraefik);
+        web.spec.endpoint.route_format = Some(format);
+        web.spec.labels = labels.iter().map(|&(name, text)| (name.into(), text.into())).collect();
         view.apply(view.index() + 1, Timestamp(0), [Change::Put(web.into())]).unwrap();
         view
     };
