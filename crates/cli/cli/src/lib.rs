@@ -49,4 +49,6 @@ pub async fn run(command: Command, host: DaemonHost, program: fn() -> clap::Comm
 #[cfg(test)]
 mod fake;
 #[cfg(test)]
+mod label_tests;
+#[cfg(test)]
 mod output_tests;

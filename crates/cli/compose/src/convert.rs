@@ -6,6 +6,7 @@ mod dependency;
 mod deploy;
 mod device;
 mod endpoint;
+mod labels;
 mod link;
 mod mount;
 mod network;
@@ -65,6 +66,7 @@ pub(crate) fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -
     let [secrets, configs] =
         [(SecretKind::Secret, secret_names), (SecretKind::Config, used_names(|service| &service.configs))]
             .map(|(kind, names)| secret::all(kind, &names, &namespace, project, host, &mut diagnostics));
+    labels::warn_of_objects(&project.node, &mut diagnostics);
     let networks = network::all(&services, &namespace, &validator, &mut diagnostics);
     diagnostics.finish()?;
     let mut builds = Vec::new();
@@ -101,6 +103,7 @@ fn services(
         let convert = |node: &Node| service(key, node, namespace);
         let Some(mut service) = diagnostics.record_error(convert(&entry.node)) else { continue };
         device::warn_of_unused_drivers(&entry.node, diagnostics);
+        labels::warn_of_service(&service.spec, entry, diagnostics);
         let has_free_ports =
             diagnostics.record_error(check_ports(key, &service, &entry.node, &mut published)).is_some();
         // These errors would be reported again, in the words of a manager.

@@ -21,6 +21,7 @@ mod event;
 mod explanation;
 mod filters;
 mod image;
+mod label_warning;
 mod meta;
 mod mount;
 mod network;

@@ -1,6 +1,6 @@
-//! Warnings about input that has no effect: fields of bodies and query parameters.
+//! Warnings about input that has no effect: fields of bodies, `drover.*` labels and query parameters.
 //!
-//! Each becomes a `Warning` header. Those about fields are also added to the warnings in the body of the response, if
+//! Each becomes a `Warning` header. Those about the body are also added to the warnings in the body of the response, if
 //! it has any, since clients print these.
 //!
 //! * `rules` lists the fields of Docker's API that are ignored or refused, by the type of the request.
@@ -40,6 +40,7 @@ pub(crate) struct IgnoredInput(Arc<Mutex<State>>);
 struct State {
     unread_parameters: BTreeSet<String>,
     fields: Vec<IgnoredField>,
+    label_warnings: Vec<String>,
     warnings_field: Option<WarningsField>,
 }
 
@@ -65,6 +66,8 @@ impl IgnoredInput {
         }
         let mut state = self.lock();
         state.fields = ignored_fields;
+        state.label_warnings = body.label_warnings();
+        state.label_warnings.truncate(WARNINGS_MAX);
         state.warnings_field = T::WARNINGS_FIELD;
         Ok(())
     }
@@ -88,12 +91,14 @@ pub(crate) async fn report(mut request: Request, next: Next) -> Response {
     if response.status().is_client_error() || response.status().is_server_error() {
         return response;
     }
-    let State { unread_parameters, fields, warnings_field } = std::mem::take(&mut *input.lock());
+    let State { unread_parameters, fields, label_warnings, warnings_field } =
+        std::mem::take(&mut *input.lock());
     for name in unread_parameters.iter().take(WARNINGS_MAX) {
         let reason = rules::parameter_reason(uri.path(), name);
         respond::add_warning(&mut response, &format!("the parameter {} is ignored: {reason}", shorten(name)));
     }
-    let mut for_user = Vec::new();
+    label_warnings.iter().for_each(|warning| respond::add_warning(&mut response, warning));
+    let mut for_user = label_warnings;
     for IgnoredField { path, handling, reason } in fields {
         let warning = format!("{path} is ignored: {reason}");
         respond::add_warning(&mut response, &warning);

@@ -33,7 +33,6 @@ pub fn volume_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
             warnings.extend(change.same_program(volume).or_else(|| change.missing_external(volume)));
         }
     }
-    warnings.extend(ineffective_labels(spec));
     warnings.dedup();
     warnings.into_iter().map(|warning| format!("service {}: {warning}", spec.name)).collect()
 }
@@ -278,24 +277,6 @@ fn is_new(volume: VolumeName<'_>) -> bool {
 fn repository(image: &str) -> &str {
     let name = image.split_once('@').map_or(image, |(name, _)| name);
     name.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).map_or(name, |(repository, _)| repository)
-}
-
-/// Warns about labels for volumes and fencing that are misspelled, or not among the labels of the service.
-fn ineffective_labels(spec: &ServiceSpec) -> impl Iterator<Item = String> {
-    let meant = |key: &str| {
-        let known = [("drover.fenc", label::FENCING_TIMEOUT.name), ("drover.volume", label::VOLUMES.name)];
-        known.into_iter().find(|(prefix, _)| key.starts_with(prefix)).map(|(_, label)| label)
-    };
-    let container = &spec.task.container;
-    let of_volumes =
-        container.mounts.iter().filter_map(Mount::named_volume).flat_map(|volume| volume.labels.keys());
-    let misspelled = spec.labels.keys().filter(move |key| meant(key) != Some(key));
-    misspelled.chain(container.labels.keys()).chain(of_volumes).filter_map(move |key| {
-        let label = meant(key).filter(|label| !spec.labels.contains_key(*label))?;
-        Some(format!(
-            "the label {key} has no effect there: set {label} on the service, in a compose file under deploy.labels"
-        ))
-    })
 }
 
 fn has_start_first(spec: &ServiceSpec) -> bool {

@@ -117,6 +117,12 @@ async fn write_services(
     Ok(changed)
 }
 
+/// Returns the daemon's warnings except those about labels, which were printed with their places in the files.
+fn unreported(warnings: Option<Vec<String>>, spec: &ServiceSpec) -> Vec<String> {
+    let reported = spec.label_warnings();
+    warnings.into_iter().flatten().filter(|warning| !reported.contains(warning)).collect()
+}
+
 /// The result of writing a service.
 struct WriteResult {
     /// The service's name, if it changed.
@@ -143,7 +149,7 @@ async fn write_service(
         let created: Result<ServiceCreated, Error> = engine.post(route, &spec).await;
         let warnings = created.map_err(|error| failed(&name, "create", error))?.warnings;
         let line = format!("Creating service {name}");
-        return Ok(WriteResult { name: Some(name), line, warnings: warnings.unwrap_or_default() });
+        return Ok(WriteResult { name: Some(name), line, warnings: unreported(warnings, &spec) });
     };
     // Credentials are renewed even if nothing else changed.
     if change.differences.is_empty() && !has_auth {
@@ -156,7 +162,7 @@ async fn write_service(
     let updated: Result<ServiceUpdated, Error> = engine.post(authorized(route, &spec), &spec).await;
     let warnings = updated.map_err(|error| failed(&name, "update", error))?.warnings;
     let line = format!("Updating service {name} (id: {})", current.id);
-    Ok(WriteResult { name: Some(name), line, warnings: warnings.unwrap_or_default() })
+    Ok(WriteResult { name: Some(name), line, warnings: unreported(warnings, &spec) })
 }
 
 /// Fills in the ids of secrets and configs that were just created.

@@ -282,3 +282,19 @@ async fn services_go_after_those_that_depend_on_them() {
     );
     assert_eq!(outcome.err, "");
 }
+
+#[tokio::test]
+async fn each_command_reports_a_misspelled_label_once() {
+    let file = "services: {web: {image: nginx, deploy: {labels: {drover.volume: per-node}}}}";
+    let warning = "the label drover.volume has no effect: did you mean drover.volumes?";
+
+    for line in [DEPLOY, "stack config -c FILE", "stack plan --resolve-image never -c FILE shop"] {
+        let mut fake_responses = manager();
+        let created = json!({"ID": "s1", "Warnings": [format!("service shop_web: {warning}")]});
+        fake_responses.extend(responses([("POST /services/create", created)]));
+
+        let outcome = run(line, file, fake_responses).await;
+
+        assert_eq!(outcome.err.matches(warning).count(), 1, "{line}: {}", outcome.err);
+    }
+}

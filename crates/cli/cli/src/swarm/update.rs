@@ -24,6 +24,10 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let was_locking = spec.encryption_config.auto_lock_managers;
     arguments.settings.apply(&mut spec);
     context.engine.post_raw(Rotate::Nothing.route(swarm.version.index), &spec).await?;
+    // The response has no body in which the daemon could report them.
+    for warning in label::warnings(label::Object::Cluster, &spec.labels) {
+        context.console.write_error_line(&format!("WARNING: {warning}"));
+    }
     context.console.write_line("Swarm updated.")?;
     if spec.encryption_config.auto_lock_managers && !was_locking {
         unlock_key::print_unlock_instructions(context).await?;

@@ -9,6 +9,7 @@ use engine_json::{
     ApiVersion, DryRunRequest, InitRequest, JoinRequest, NetworkCreate, NodeSpec, RegistryAuth, SecretSpec,
     ServiceSpec, SwarmSpec, UnlockKey, UserCreate,
 };
+use label::Object;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -18,6 +19,11 @@ pub(crate) trait RequestBody: Serialize + DeserializeOwned {
     const RULES: &[&[Rule]] = &[];
     /// The field of the response for warnings.
     const WARNINGS_FIELD: Option<WarningsField> = None;
+
+    /// Returns the warnings about `drover.*` labels that are unknown or misplaced.
+    fn label_warnings(&self) -> Vec<String> {
+        Vec::new()
+    }
 
     /// Returns all fields that were decoded.
     fn to_json(&self) -> Value {
@@ -127,6 +133,10 @@ impl RequestBody for CreateBody {
         MOUNT,
     ];
     const WARNINGS_FIELD: Option<WarningsField> = Some(WarningsField::List);
+
+    fn label_warnings(&self) -> Vec<String> {
+        describe_labels(Object::StandaloneContainer, &self.config.labels)
+    }
 }
 
 impl RequestBody for UpdateBody {
@@ -174,6 +184,10 @@ impl RequestBody for ExecBody {
 
 impl RequestBody for VolumeBody {
     const RULES: &[&[Rule]] = &[&[refuse("$.ClusterVolumeSpec", CLUSTER_VOLUMES)]];
+
+    fn label_warnings(&self) -> Vec<String> {
+        describe_labels(Object::Volume, &self.labels)
+    }
 }
 
 impl RequestBody for NetworkCreate {
@@ -182,6 +196,10 @@ impl RequestBody for NetworkCreate {
         warn("$.IPAM.Options", "the default IPAM driver has no options"),
     ]];
     const WARNINGS_FIELD: Option<WarningsField> = Some(WarningsField::Text);
+
+    fn label_warnings(&self) -> Vec<String> {
+        describe_labels(Object::Network, &self.labels)
+    }
 }
 
 impl RequestBody for NetworkConnect {
@@ -214,10 +232,36 @@ impl RequestBody for ServiceSpec {
             spec
         })
     }
+
+    fn label_warnings(&self) -> Vec<String> {
+        ServiceSpec::label_warnings(self)
+    }
 }
 
 impl RequestBody for SecretSpec {
     const RULES: &[&[Rule]] = &[&[warn("$.Templating.Options", "the driver golang has no options")]];
+
+    fn label_warnings(&self) -> Vec<String> {
+        describe_labels(Object::Secret, &self.labels)
+    }
+}
+
+impl RequestBody for NodeSpec {
+    fn label_warnings(&self) -> Vec<String> {
+        describe_labels(Object::Node, &self.labels)
+    }
+}
+
+impl RequestBody for SwarmSpec {
+    fn label_warnings(&self) -> Vec<String> {
+        describe_labels(Object::Cluster, &self.labels)
+    }
+}
+
+impl RequestBody for InitRequest {
+    fn label_warnings(&self) -> Vec<String> {
+        describe_labels(Object::Cluster, &self.spec.labels)
+    }
 }
 
 impl RequestBody for RegistryAuth {
@@ -229,13 +273,14 @@ impl RequestBody for RegistryAuth {
 
 impl RequestBody for DryRunRequest {}
 impl RequestBody for ExecStart {}
-impl RequestBody for InitRequest {}
 impl RequestBody for JoinRequest {}
 impl RequestBody for NetworkDisconnect {}
-impl RequestBody for NodeSpec {}
-impl RequestBody for SwarmSpec {}
 impl RequestBody for UnlockKey {}
 impl RequestBody for UserCreate {}
+
+fn describe_labels(object: Object, labels: &engine_json::Labels) -> Vec<String> {
+    label::warnings(object, labels).map(|warning| warning.to_string()).collect()
+}
 
 /// Query parameters without effect: the end of the path, the name and the reason.
 const PARAMETERS: &[(&str, &str, &str)] = &[

@@ -31,9 +31,13 @@ async fn dry_run(
     }
     let mut warnings = BTreeMap::new();
     for spec in services {
+        let label_warnings = spec.label_warnings();
         let spec: model::ServiceSpec = service::check_spec(spec, version)?.try_into()?;
         if !names.is_empty() {
-            warnings.insert(spec.name.clone(), control::volume_warnings(trial.view(), &spec));
+            warnings.insert(
+                spec.name.clone(),
+                [control::volume_warnings(trial.view(), &spec), label_warnings].concat(),
+            );
         }
         trial.put_service(spec)?;
     }

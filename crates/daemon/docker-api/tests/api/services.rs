@@ -394,3 +394,28 @@ async fn a_dry_run_returns_where_tasks_would_be_and_writes_nothing() {
     assert!(status == 400 && refused.contains("port '80' is already in use by service 'one'"), "{refused}");
     assert_eq!(names(&host.get("/services").await.json()), ["web"]);
 }
+
+#[tokio::test]
+async fn unknown_and_misplaced_labels_are_accepted_with_a_warning() {
+    let host = Host::manager().await;
+    let mut web = spec("web");
+    web["Labels"]["drover.drain.timout"] = json!("30s");
+    web["TaskTemplate"]["ContainerSpec"]["Labels"] = json!({"drover.volumes": "per-node"});
+    let update = async |path: &str, body: &Value| {
+        let version = host.get(path).await.json()["Version"]["Index"].clone();
+        host.post(&format!("{path}/update?version={version}"), body).await
+    };
+
+    let created = host.post("/services/create", &web).await;
+    let updated = update("/services/web", &web).await;
+    let cluster = update("/swarm", &json!({"Labels": {"drover.traefik_label": "true"}})).await;
+    let body = json!({"Image": "busybox", "Labels": {"drover.privileged": "true"}});
+    let container = host.post("/containers/create", &body).await.json();
+
+    for warnings in [created, updated].map(|response| response.json()["Warnings"].to_string()) {
+        assert!(warnings.contains("did you mean drover.drain.timeout?"), "{warnings}");
+        assert!(warnings.contains("set drover.volumes on the service"), "{warnings}");
+    }
+    assert!(cluster.header("warning").contains("did you mean drover.traefik_labels?"));
+    assert!(container["Warnings"].to_string().contains("use --privileged"), "{container}");
+}

@@ -248,18 +248,6 @@ fn missing_external_volume_gets_a_warning() {
 }
 
 #[test]
-fn misplaced_and_misspelled_labels_get_a_warning() {
-    let view = notation::parse("node a");
-    let (mut misplaced, mut misspelled) = (spec("db"), spec("db"));
-    misplaced.task.container.labels.insert("drover.fencing.timeout".into(), "30s".into());
-    misspelled.labels.insert("drover.fencing-timeout".into(), "30s".into());
-
-    check_warning(&view, &misplaced, Some("set drover.fencing.timeout on the service"));
-    check_warning(&view, &misspelled, Some("the label drover.fencing-timeout has no effect"));
-    check_warning(&view, &spec("db fencing=30s per-node"), None);
-}
-
-#[test]
 fn per_node_names_the_data_that_replicas_may_leave_behind() {
     let words = "db volume=data-{{.Task.Slot}}";
     let view = |words: &str| {
