@@ -15,7 +15,7 @@
 //! node a volume=data | db volume=data     a node has a volume, and a service mounts it
 //! node a volume=data:x empty=log mounted=nfs removed=y format=4     volumes with ids, and a removed one
 //! bound data a:x=db.1+db.2 b=db.3         copies with their replicas; one without an id is not created yet
-//! db fencing=30s …
+//! db fencing=30s privileged=true …
 //! node a port-in-use=8080                 a node cannot listen on a published port
 //! web stack=shop …     belongs to a stack
 //! ```

@@ -11,6 +11,7 @@ mod external_crates;
 mod file_length;
 mod file_names;
 mod guarantees;
+mod labels;
 mod layers;
 mod links;
 mod machine_paths;
@@ -58,6 +59,7 @@ const RULES: &[Rule] = &[
     environment::RULE,
     unsafe_code::RULE,
     output::RULE,
+    labels::RULE,
     unfinished::RULE,
     crate_docs::RULE,
     file_names::RULE,
@@ -169,6 +171,8 @@ mod tests {
             (external_crates::RULE, "crates/core/model/Cargo.toml", "MANIFEST nix.workspace = true", 4),
             (environment::RULE, "crates/worker/agent/src/a.rs", "fn f() {\n    std::env::var(X);\n}\n", 2),
             (unsafe_code::RULE, "crates/worker/agent/src/a.rs", "fn f() {\n    unsafe { g() }\n}\n", 2),
+            (labels::RULE, "crates/worker/agent/src/a.rs", "const A: &str = \"drover.a\";\n", 1),
+            (labels::RULE, "crates/worker/agent/src/a.rs", "fn f() {\n    a.get(label::A.name);\n}\n", 2),
             (output::RULE, "crates/runtime/shim/src/a.rs", "fn f() {\n    eprintln!(\"x\");\n}\n", 2),
             (unfinished::RULE, "crates/worker/agent/src/a.rs", &late, 1),
             (unfinished::RULE, "crates/worker/agent/tests/a.rs", "#[test]\n#[ignore]\nfn f() {}\n", 2),

@@ -9,8 +9,6 @@ use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;
 
-use super::lists::NODE_LABEL;
-
 /// The field with the labels, which gets the name of the node.
 const LABELS: &str = "Labels";
 
@@ -45,7 +43,7 @@ pub(super) fn merge(
             let labels =
                 fields.remove(LABELS).map(|value| serde_json::from_str::<Option<Labels>>(value.get()));
             let mut labels = labels.transpose()?.flatten().unwrap_or_default();
-            labels.insert(NODE_LABEL.to_owned(), node.clone());
+            labels.insert(label::NODE.name.to_owned(), node.clone());
             containers.push(ListedContainer { created: created.transpose()?.unwrap_or(0), fields, labels });
         }
     }

@@ -4,9 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-/// The label with the name of the node, as containers and volumes do not have it.
-pub(super) const NODE_LABEL: &str = "drover.node";
-
 const PREDEFINED_NETWORKS: [&str; 3] = ["bridge", "host", "none"];
 
 /// A list that covers all nodes.
@@ -61,7 +58,7 @@ fn with_node((node, list): (String, Value)) -> Vec<Value> {
         if object["Labels"].is_null() {
             object["Labels"] = json!({});
         }
-        object["Labels"][NODE_LABEL] = node.as_str().into();
+        object["Labels"][label::NODE.name] = node.as_str().into();
     }
     objects
 }
