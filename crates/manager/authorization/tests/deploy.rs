@@ -90,7 +90,7 @@ fn only_objects_of_the_stacks_are_changed() {
 fn containers_cannot_have_the_label_of_another_stack() {
     for (stack, expected) in [("shop", ""), ("bank", "concerns the stack bank")] {
         let mut service = web();
-        service.spec.task.container.labels = labels(&[(STACK_LABEL, stack)]);
+        service.spec.task.container.labels = labels(&[(STACK_LABEL, stack)]).into();
 
         check(&notation::parse("node a"), service, expected);
     }
@@ -400,12 +400,13 @@ fn hosts_of_other_stacks_cannot_be_routed() {
 fn a_router_of_traefik_needs_a_host() {
     for (rule, expected) in [("Host(`shop.test`)", ""), ("PathPrefix(`/login`)", "for all hosts")] {
         let mut service = web();
-        service.spec.labels.extend(labels(&[
+        let added = labels(&[
             ("traefik.enable", "true"),
             ("traefik.http.routers.a.rule", rule),
             ("traefik.http.routers.a.entrypoints", "web"),
             ("traefik.http.services.a.loadbalancer.server.port", "80"),
-        ]));
+        ]);
+        service.spec.labels.edit(|labels| labels.extend(added));
         service.spec.endpoint.route_format = Some(LabelFormat::StrictTraefik);
 
         check(&notation::parse("node a"), service, expected);

@@ -1,8 +1,8 @@
 //! Warnings about what a change of a service means for the data in its volumes.
 
 use model::{
-    Availability, Constraint, FailureAction, Mode, Mount, Node, NodeState, STACK_LABEL, ServiceSpec,
-    UpdateOrder, VolumeContent,
+    Availability, Constraint, FailureAction, Mode, Node, NodeState, STACK_LABEL, ServiceSpec, UpdateOrder,
+    VolumeContent,
 };
 use store::View;
 

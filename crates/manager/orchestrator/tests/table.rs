@@ -1273,7 +1273,7 @@ fn a_changed_drain_timeout_reaches_the_tasks_of_all_versions() {
         testkit::TestCluster::parse("node a | web x2 v2 status=paused : 1→a running v1, 2→a running");
 
     for (text, seconds) in [(Some("30s"), 30), (None, 10)] {
-        let mut service = (**cluster.view().services().next().unwrap()).clone();
+        let mut service = (**cluster.view.services().next().unwrap()).clone();
         let labels = text.map(|text| ("drover.drain.timeout", text)).into_iter().chain([("tier", "front")]);
         service.spec.labels = labels.map(|(name, text)| (name.to_owned(), text.to_owned())).collect();
         cluster.edit(|draft| draft.put(service));
@@ -1281,7 +1281,7 @@ fn a_changed_drain_timeout_reaches_the_tasks_of_all_versions() {
         let changes = cluster.run_stage(orchestrator::plan);
 
         assert_eq!(changes.len(), 2, "{changes:?}");
-        for template in cluster.view().specs() {
+        for template in cluster.view.specs() {
             assert_eq!(template.service_labels.extensions().drain_timeout.as_secs(), seconds);
             assert!(!template.service_labels.contains_key("tier"));
         }

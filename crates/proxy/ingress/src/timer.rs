@@ -269,9 +269,9 @@ mod tests {
             (0..16).filter(|number| is_expired(number)).collect()
         };
 
-        assert_eq!(evict(EvictionScope::All), [], "all of them just came");
+        assert!(evict(EvictionScope::All).is_empty(), "all of them just came");
         CLOCK.with_borrow_mut(|clock| clock.now += 1);
-        assert_eq!(evict(EvictionScope::Port(81)), []);
+        assert!(evict(EvictionScope::Port(81)).is_empty());
         assert_eq!(evict(EvictionScope::Port(80)), [1, 2]);
         assert_eq!(evict(EvictionScope::All), [1, 2, 3, 4]);
     }

@@ -1,7 +1,5 @@
 //! The state of a container in the Engine API, and as a line for `docker ps`.
 
-use std::time::Duration;
-
 use container::{Phase, Status};
 use container_config::health::{self, Health};
 use container_json::{HealthcheckResult, State};

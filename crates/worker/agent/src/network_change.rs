@@ -380,7 +380,7 @@ mod tests {
         let (service, task) = (ServiceId::from_bits(1), (5, 2, 1, true, false));
         let labels = model::RouteLabels {
             format: model::LabelFormat::Drover,
-            labels: BTreeMap::new(),
+            labels: model::ServiceLabels::default(),
             default_port: None,
         };
         let routes =
