@@ -15,12 +15,15 @@ use crate::container_filter::ContainerFilter;
 use crate::controller::{
     ContainerEntry, ContainerResources, HostPaths, NetworkController, State, port_targets,
 };
+use crate::data_path::DataPathFilter;
+use crate::firewall::HostFirewall;
 use crate::host_port::Reservation;
 use crate::ipv6_proxy::Ipv6Proxy;
 use crate::local::networks::Locals;
 use crate::namespace::{self, NamespaceHandle};
 use crate::overlay::OverlayNamespace;
 use crate::record::AttachmentRecord;
+use crate::udp_conntrack::Conntrack;
 use crate::{Bridge, Config, Error, bridge, firewall, ipv6, underlay};
 
 /// Returns a random number, so that interface names hardly collide with those of an earlier process.
@@ -36,29 +39,32 @@ impl NetworkController {
         let open = |protocol| {
             Socket::open(protocol).map_err(Error::kernel("open a netlink socket (root is needed)"))
         };
-        let socket = open(Protocol::Route)?;
+        let socket = Arc::new(open(Protocol::Route)?);
         // Read before the bridges turn forwarding on.
         let policy = firewall::forward_policy(&paths.forwarding_was_off, firewall::IPV4_FORWARDING)?;
         let forward_policy = if settings.ip_forward_no_drop { ForwardPolicy::Accept } else { policy };
         let rules = HostRules { subnets: Vec::new(), forward_policy, icc: settings.icc };
-        let table = Table::new(open(Protocol::Netfilter)?, TableRules::Host(rules.clone()));
+        let table = Arc::new(Table::new(open(Protocol::Netfilter)?, TableRules::Host(rules.clone())));
         // Checked before anything is created: an invalid address must leave nothing behind.
         let underlay = underlay.map(|address| underlay::find(&socket, address)).transpose()?;
         let mtu = settings.mtu.map_or_else(|| bridge::outside_mtu(&socket, &links(&socket)?), Ok)?;
         let default_ipv6 = ipv6::bridge::choose_default_subnet(&socket, settings)?;
         let (bridges, pools) = bridge::ensure(&socket, &config, default_ipv6.as_ref(), mtu)?.unzip();
-        let locals = Locals::open(&pools, default_ipv6.as_ref(), settings)?;
+        let locals = Arc::new(Locals::open(&pools, default_ipv6.as_ref(), settings)?);
+        let firewall =
+            HostFirewall::new(Firewall::new(open(Protocol::Netfilter)?), socket.clone(), locals.clone());
+        let sources = settings.data_path_sources.clone();
+        let data_path = DataPathFilter::new(paths.data_path.clone(), sources, table.clone(), locals.clone());
+        let conntrack = Conntrack::new(open(Protocol::Netfilter)?, socket.clone());
         let controller = NetworkController {
             paths,
             namespace: NamespaceHandle::of_this_thread()?,
             socket,
             table,
             transparent_proxy: TransparentProxyTable::new(open(Protocol::Netfilter)?),
-            firewall: Firewall::new(open(Protocol::Netfilter)?),
-            logged_legacy_drops: Mutex::default(),
-            service_ports: Mutex::default(),
-            data_path: Mutex::default(),
-            flows: open(Protocol::Netfilter)?,
+            firewall,
+            data_path,
+            conntrack,
             bridges,
             bridge_mtu: mtu,
             default_ipv6,
@@ -77,7 +83,7 @@ impl NetworkController {
                 containers: BTreeMap::new(),
             }),
         };
-        controller.adopt_data_path()?;
+        controller.data_path.adopt()?;
         controller.adopt(rules)?;
         controller.refresh_host_networks()?;
         controller.open_firewall();

@@ -1,6 +1,6 @@
 //! The networks of one host: attaching and detaching containers, and applying overlays.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
@@ -8,11 +8,13 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use netlink::{Batch, Socket, link};
-use packet_filter::{DataPath, Endpoint, Firewall, PublishedPort, Table, TransparentProxyTable};
+use packet_filter::{Endpoint, PublishedPort, Table, TransparentProxyTable};
 
 use crate::bridge::{self, PerBridge};
 use crate::container::{self, NamespaceBuilder};
 use crate::container_filter::ContainerFilter;
+use crate::data_path::DataPathFilter;
+use crate::firewall::HostFirewall;
 use crate::host_port::Reservation;
 use crate::ipv6_proxy::{Ipv6Proxy, ProxyGuard};
 use crate::local::networks::Locals;
@@ -22,10 +24,11 @@ use crate::plan::{Underlay, check};
 use crate::pool::AddressPool;
 use crate::reconcile::Reconciler;
 use crate::record::AttachmentRecord;
+use crate::udp_conntrack::Conntrack;
 use crate::unreadable::Unreadable;
 use crate::{
-    Attachment, AttachmentStatus, Bridge, BridgeInterface, Difference, EndpointDelta, Error, HostPort,
-    Ipv4Net, Ipv6Subnet, Overlay, Protocol, Settings, Uplink, mac_of, underlay,
+    Attachment, AttachmentStatus, Bridge, BridgeInterface, EndpointDelta, Error, HostPort, Ipv4Net,
+    Ipv6Subnet, Overlay, Settings, Uplink, mac_of, underlay,
 };
 
 /// The owner of all networks of one host. Most methods block, and must be called on a thread in the host's network
@@ -34,18 +37,12 @@ use crate::{
 pub(crate) struct NetworkController {
     pub(crate) paths: HostPaths,
     pub(crate) namespace: NamespaceHandle,
-    pub(crate) socket: Socket,
-    pub(crate) table: Table,
+    pub(crate) socket: Arc<Socket>,
+    pub(crate) table: Arc<Table>,
     pub(crate) transparent_proxy: TransparentProxyTable,
-    pub(crate) firewall: Firewall,
-    /// The drops by `iptables-legacy` that were logged already.
-    pub(crate) logged_legacy_drops: Mutex<Vec<Difference>>,
-    /// The ports on which services are published.
-    pub(crate) service_ports: Mutex<BTreeSet<(Protocol, u16)>>,
-    /// The filter of the data path port; `None` until the host has had an overlay.
-    pub(crate) data_path: Mutex<Option<DataPath>>,
-    /// The socket for conntrack requests.
-    pub(crate) flows: Socket,
+    pub(crate) firewall: HostFirewall,
+    pub(crate) data_path: DataPathFilter,
+    pub(crate) conntrack: Conntrack,
     /// The interface indices of the bridges.
     pub(crate) bridges: PerBridge<AtomicU32>,
     pub(crate) bridge_mtu: u32,
@@ -56,7 +53,7 @@ pub(crate) struct NetworkController {
     pub(crate) host_networks: Mutex<Arc<[Ipv4Net]>>,
     pub(crate) interface_names: AtomicU32,
     pub(crate) ipv6_proxy: Ipv6Proxy,
-    pub(crate) locals: Locals,
+    pub(crate) locals: Arc<Locals>,
     /// Held while overlays are created or removed, so that no two calls create the same one.
     pub(crate) overlay_lock: Mutex<()>,
     pub(crate) state: Mutex<State>,
@@ -337,7 +334,7 @@ impl NetworkController {
         build.create()?;
         let redirects = port_targets(record);
         self.table.publish(&redirects)?;
-        self.update_udp_entries(Vec::new(), redirects);
+        self.conntrack.update_udp_entries(Vec::new(), redirects);
         record.write(&self.paths.records.join(id))
     }
 
@@ -381,7 +378,7 @@ impl NetworkController {
     /// Removes the published ports, the namespace and the record of a container, even if some steps fail.
     fn remove_kernel_side(&self, id: &str, published: Vec<PublishedPort>) -> Result<(), Error> {
         let withdrawn = self.table.unpublish(&published).map_err(Error::from);
-        self.update_udp_entries(published, Vec::new());
+        self.conntrack.update_udp_entries(published, Vec::new());
         let released = container::remove(&self.paths.namespaces.join(id));
         let forgotten = AttachmentRecord::remove(&self.paths.records.join(id));
         withdrawn.and(released).and(forgotten)
@@ -424,7 +421,8 @@ impl NetworkController {
         let mut result = self.remove_unused_overlays();
         let _applying = self.lock_overlays();
         if let Some(underlay) = underlay {
-            self.accept_nodes_of(desired, underlay.address)?;
+            let existing: Vec<_> = self.state().overlays.keys().cloned().collect();
+            self.data_path.accept_nodes_of(desired, &existing, underlay.address)?;
         }
         for (overlay, underlay) in desired.iter().zip(underlay.iter().cycle()) {
             let applied = self
@@ -438,7 +436,7 @@ impl NetworkController {
     pub(crate) fn apply_deltas(&self, deltas: &[EndpointDelta]) -> Result<(), Error> {
         let underlay = self.state().underlay.ok_or(Error::NotConnected)?;
         let _applying = self.lock_overlays();
-        self.accept_added_nodes(deltas)?;
+        self.data_path.accept_added_nodes(deltas)?;
         for delta in deltas {
             let unknown = || Error::UnknownOverlay { network: delta.network_id.clone() };
             let overlay = self.find_overlay(&delta.network_id).ok_or_else(unknown)?;
@@ -473,6 +471,17 @@ impl NetworkController {
         };
         let removed = left_over.iter().map(|overlay| overlay.remove()).fold(Ok(()), Result::and);
         removed.and(self.close_data_path_outside_cluster())
+    }
+
+    /// Accepts no node any more if the host is in no cluster, and removes the filter with the last overlay.
+    fn close_data_path_outside_cluster(&self) -> Result<(), Error> {
+        let state = self.state();
+        if state.underlay.is_some() {
+            return Ok(());
+        }
+        let has_overlays = !state.overlays.is_empty();
+        drop(state);
+        if has_overlays { self.data_path.close() } else { self.data_path.remove() }
     }
 
     pub(crate) fn lock_overlays(&self) -> MutexGuard<'_, ()> {
@@ -512,11 +521,10 @@ impl NetworkController {
         let mut result = ids.iter().map(|id| self.detach(id)).fold(Ok(()), Result::and);
         self.state().overlays.values().for_each(|overlay| overlay.set_desired(false));
         result = result.and(self.remove_unused_overlays());
-        result = result.and(self.remove_data_path());
+        result = result.and(self.data_path.remove());
         result = result.and(self.table.remove().map_err(Error::from));
         result = result.and(self.transparent_proxy.remove().map_err(Error::from));
-        let links = Bridge::ALL.map(|bridge| bridge.name().to_owned());
-        result = result.and(self.firewall.remove_rules(&links).map_err(Error::from));
+        result = result.and(self.firewall.remove_own_bridges());
         let mut batch = Batch::default();
         for bridge in Bridge::ALL {
             batch.remove_link("remove a bridge", link::by_name(bridge.name()));

@@ -6,39 +6,66 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::IpAddr;
-use std::sync::{MutexGuard, PoisonError};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use packet_filter::DataPath;
+use packet_filter::{DataPath, Table};
 
-use crate::controller::NetworkController;
+use crate::local::networks::Locals;
 use crate::record::{AttachmentRecord, write_text};
-use crate::{EndpointDelta, Error, Overlay};
+use crate::{EndpointDelta, Error, Ipv4Net, Overlay};
 
-impl NetworkController {
+/// The filter in the tables for IPv4 and IPv6, and its record.
+#[derive(Debug)]
+pub(crate) struct DataPathFilter {
+    /// `None` until the host has had an overlay.
+    current: Mutex<Option<DataPath>>,
+    record_path: PathBuf,
+    /// The senders that are accepted beside the nodes.
+    sources: Vec<Ipv4Net>,
+    table: Arc<Table>,
+    locals: Arc<Locals>,
+}
+
+impl DataPathFilter {
+    pub(crate) fn new(
+        record_path: PathBuf,
+        sources: Vec<Ipv4Net>,
+        table: Arc<Table>,
+        locals: Arc<Locals>,
+    ) -> Self {
+        Self { current: Mutex::default(), record_path, sources, table, locals }
+    }
+
     /// Takes over the filter of an earlier process; called before the host's table is replaced.
-    pub(crate) fn adopt_data_path(&self) -> Result<(), Error> {
-        let record = fs::read_to_string(&self.paths.data_path).ok();
+    pub(crate) fn adopt(&self) -> Result<(), Error> {
+        let record = fs::read_to_string(&self.record_path).ok();
         let Some(recorded) = record.as_deref().and_then(parse) else { return Ok(()) };
-        let data_path = DataPath { sources: self.settings.data_path_sources.clone(), ..recorded };
+        let data_path = DataPath { sources: self.sources.clone(), ..recorded };
         match data_path.address {
             IpAddr::V4(_) => self.table.set_data_path(Some(data_path.clone()))?,
             IpAddr::V6(_) => self.locals.ipv6_table.adopt_data_path(data_path.clone()),
         }
-        *self.lock_data_path() = Some(data_path);
+        *self.lock() = Some(data_path);
         Ok(())
     }
 
     /// Accepts exactly the nodes of these overlays; called before their devices are created. Without overlays, the
-    /// filter stays, as other nodes may still accept this one.
-    pub(crate) fn accept_nodes_of(&self, desired: &[Overlay], address: IpAddr) -> Result<(), Error> {
+    /// filter stays, as other nodes may still accept this one. `existing` are the IDs of the overlays on this host.
+    pub(crate) fn accept_nodes_of(
+        &self,
+        desired: &[Overlay],
+        existing: &[String],
+        address: IpAddr,
+    ) -> Result<(), Error> {
         let is_desired = |id: &String| desired.iter().any(|overlay| overlay.network_id == *id);
-        let keeps_ports = desired.is_empty() || !self.state().overlays.keys().all(is_desired);
-        self.update_data_path(|current| {
+        let keeps_ports = desired.is_empty() || !existing.iter().all(is_desired);
+        self.update(|current| {
             let mut ports: BTreeSet<u16> = desired.iter().map(|overlay| overlay.port).collect();
             ports.extend(current.iter().filter(|_| keeps_ports).flat_map(|current| &current.ports));
             let peers = desired.iter().flat_map(|overlay| &overlay.peers);
             let nodes = peers.map(|peer| peer.node).filter(|node| *node != address).collect();
-            let (sources, bridges) = (self.settings.data_path_sources.clone(), self.container_bridges());
+            let (sources, bridges) = (self.sources.clone(), self.locals.container_bridges());
             (!ports.is_empty()).then_some(DataPath { address, ports, nodes, sources, bridges })
         })
     }
@@ -48,10 +75,10 @@ impl NetworkController {
         let added = || deltas.iter().flat_map(|delta| &delta.added).map(|peer| peer.node);
         let is_new =
             |current: &DataPath, node: &IpAddr| *node != current.address && !current.nodes.contains(node);
-        if !self.lock_data_path().as_ref().is_some_and(|current| added().any(|node| is_new(current, &node))) {
+        if !self.lock().as_ref().is_some_and(|current| added().any(|node| is_new(current, &node))) {
             return Ok(());
         }
-        self.update_data_path(|current| {
+        self.update(|current| {
             let current = current?;
             let nodes = added().filter(|node| is_new(current, node)).chain(current.nodes.iter().copied());
             Some(DataPath { nodes: nodes.collect(), ..current.clone() })
@@ -60,34 +87,20 @@ impl NetworkController {
 
     /// Applies the filter to the present bridges; called before containers are attached to a new one.
     pub(crate) fn filter_container_bridges(&self) -> Result<(), Error> {
-        self.update_data_path(|current| {
-            Some(DataPath { bridges: self.container_bridges(), ..current?.clone() })
-        })
+        self.update(|current| Some(DataPath { bridges: self.locals.container_bridges(), ..current?.clone() }))
     }
 
-    /// Accepts no node any more if the host is in no cluster, and removes the filter with the last overlay.
-    pub(crate) fn close_data_path_outside_cluster(&self) -> Result<(), Error> {
-        let (is_in_cluster, has_overlays) = {
-            let state = self.state();
-            (state.underlay.is_some(), !state.overlays.is_empty())
-        };
-        if is_in_cluster {
-            return Ok(());
-        }
-        self.update_data_path(|current| {
-            Some(DataPath { nodes: BTreeSet::new(), ..current.filter(|_| has_overlays)?.clone() })
-        })
+    /// Accepts no node any more.
+    pub(crate) fn close(&self) -> Result<(), Error> {
+        self.update(|current| Some(DataPath { nodes: BTreeSet::new(), ..current?.clone() }))
     }
 
-    pub(crate) fn remove_data_path(&self) -> Result<(), Error> {
-        self.update_data_path(|_| None)
+    pub(crate) fn remove(&self) -> Result<(), Error> {
+        self.update(|_| None)
     }
 
-    fn update_data_path(
-        &self,
-        change: impl FnOnce(Option<&DataPath>) -> Option<DataPath>,
-    ) -> Result<(), Error> {
-        let mut current = self.lock_data_path();
+    fn update(&self, change: impl FnOnce(Option<&DataPath>) -> Option<DataPath>) -> Result<(), Error> {
+        let mut current = self.lock();
         let desired = change(current.as_ref());
         if desired == *current {
             return Ok(());
@@ -95,9 +108,9 @@ impl NetworkController {
         self.table.set_data_path(desired.clone().filter(|desired| desired.address.is_ipv4()))?;
         self.locals.ipv6_table.set_data_path(desired.clone().filter(|desired| desired.address.is_ipv6()))?;
         *current = desired;
-        if let Err(error) = self.record_data_path(current.as_ref()) {
+        if let Err(error) = self.record(current.as_ref()) {
             // An outdated record would make the next daemon drop the packets of new nodes.
-            let _none_left = fs::remove_file(&self.paths.data_path);
+            let _none_left = fs::remove_file(&self.record_path);
             let error: &dyn std::error::Error = &error;
             tracing::warn!(
                 error,
@@ -107,16 +120,16 @@ impl NetworkController {
         Ok(())
     }
 
-    fn record_data_path(&self, data_path: Option<&DataPath>) -> Result<(), Error> {
-        let path = &self.paths.data_path;
+    fn record(&self, data_path: Option<&DataPath>) -> Result<(), Error> {
+        let path = &self.record_path;
         let Some(data_path) = data_path else { return AttachmentRecord::remove(path) };
         write_text(path, &format(data_path))
     }
 
     /// Locked before the state of local networks.
-    fn lock_data_path(&self) -> MutexGuard<'_, Option<DataPath>> {
+    fn lock(&self) -> MutexGuard<'_, Option<DataPath>> {
         // The value is replaced in a single step.
-        self.data_path.lock().unwrap_or_else(PoisonError::into_inner)
+        self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -6,47 +6,69 @@ use std::io;
 use std::net::IpAddr;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::path::Path;
-use std::sync::{MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use netlink::Socket;
 use netlink::link::links;
 use netlink::route::addresses;
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, socket};
-use packet_filter::{BridgeNames, FORWARDING_KINDS, ForwardPolicy, InputPort, iptables_legacy};
+use packet_filter::{BridgeNames, FORWARDING_KINDS, Firewall, ForwardPolicy, InputPort, iptables_legacy};
 
 use crate::container::LOOPBACK_INDEX;
 use crate::controller::NetworkController;
 use crate::drift::{Action, CheckResult, Subject};
 use crate::ipv6::forwarding::FORWARDING as IPV6_FORWARDING;
+use crate::local::networks::Locals;
 use crate::namespace::{is_sysctl, set_sysctl};
 use crate::{Bridge, Difference, Error, LocalDriver, LocalNetwork, Protocol};
 
 pub(crate) const IPV4_FORWARDING: &str = "net/ipv4/ip_forward";
 
-impl NetworkController {
-    /// Checks whether the host's firewall drops container traffic, and accepts that traffic if `action` is to
-    /// repair. Only the administrator opens ports of the host itself; a report names those that are blocked.
-    pub(crate) fn reconcile_firewall(
-        &self,
-        action: Action,
-    ) -> Result<(Vec<Difference>, Result<(), Error>), Error> {
-        let links = self.bridge_names();
-        let dropped_by_legacy = legacy_differences(&links.all);
-        match action {
-            Action::Report => {
-                let dropped = self.firewall.diff(&links)?;
-                Ok(([dropped, dropped_by_legacy, self.blocked_ports(&links.all)?].concat(), Ok(())))
-            }
-            Action::Repair => {
-                self.log_legacy_drops(dropped_by_legacy);
-                let (differences, opened) = self.firewall.accept_traffic(|| self.bridge_names())?;
-                Ok((differences, opened.map_err(Error::from)))
-            }
+/// The rules of the host that other programs maintain.
+#[derive(Debug)]
+pub(crate) struct HostFirewall {
+    ruleset: Firewall,
+    socket: Arc<Socket>,
+    locals: Arc<Locals>,
+    /// The drops by `iptables-legacy` that were logged already.
+    logged_legacy_drops: Mutex<Vec<Difference>>,
+    /// The ports on which services are published.
+    service_ports: Mutex<BTreeSet<(Protocol, u16)>>,
+}
+
+impl HostFirewall {
+    pub(crate) fn new(ruleset: Firewall, socket: Arc<Socket>, locals: Arc<Locals>) -> HostFirewall {
+        HostFirewall {
+            ruleset,
+            socket,
+            locals,
+            logged_legacy_drops: Mutex::default(),
+            service_ports: Mutex::default(),
         }
     }
 
+    /// Returns the traffic of containers, nodes and clients that the firewall drops.
+    fn diff(&self, tunnel_endpoint: Option<(IpAddr, u16)>) -> Result<Vec<Difference>, Error> {
+        let links = self.bridge_names();
+        let dropped = self.ruleset.diff(&links)?;
+        Ok([dropped, legacy_differences(&links.all), self.blocked_ports(&links.all, tunnel_endpoint)?]
+            .concat())
+    }
+
+    /// Accepts the traffic of containers. Returns what was dropped, and the result of the repair.
+    fn accept_traffic(&self) -> Result<(Vec<Difference>, Result<(), Error>), Error> {
+        self.log_legacy_drops(legacy_differences(&self.locals.container_bridges()));
+        let (differences, opened) = self.ruleset.accept_traffic(|| self.bridge_names())?;
+        Ok((differences, opened.map_err(Error::from)))
+    }
+
     /// Returns the ports of this host that its firewall blocks for other nodes, or for the clients of services.
-    fn blocked_ports(&self, bridges: &[String]) -> Result<Vec<Difference>, Error> {
-        let (underlay, vxlan_port) = self.tunnel_endpoint().unzip();
+    fn blocked_ports(
+        &self,
+        bridges: &[String],
+        tunnel_endpoint: Option<(IpAddr, u16)>,
+    ) -> Result<Vec<Difference>, Error> {
+        let (underlay, vxlan_port) = tunnel_endpoint.unzip();
         let service_ports = self.lock_service_ports().clone();
         if underlay.is_none() && service_ports.is_empty() {
             return Ok(Vec::new());
@@ -72,7 +94,7 @@ impl NetworkController {
             senders: "clients",
             links: &towards_clients,
         }));
-        Ok(self.firewall.diff_input(&ports)?)
+        Ok(self.ruleset.diff_input(&ports)?)
     }
 
     pub(crate) fn set_service_ports(&self, ports: BTreeSet<(Protocol, u16)>) {
@@ -82,12 +104,6 @@ impl NetworkController {
     fn lock_service_ports(&self) -> MutexGuard<'_, BTreeSet<(Protocol, u16)>> {
         // The set is replaced in a single step.
         self.service_ports.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Returns the node's underlay address and its VXLAN port if overlays have endpoints on other nodes.
-    fn tunnel_endpoint(&self) -> Option<(IpAddr, u16)> {
-        let (device, _) = self.state().overlays.values().find_map(|overlay| overlay.tunnels())?;
-        Some((device.local, device.port))
     }
 
     /// Logs drops by `iptables-legacy`, which only the administrator can change; each is logged once until it
@@ -100,6 +116,48 @@ impl NetworkController {
         *logged_drops = dropped;
     }
 
+    /// Removes the firewall rules for a network that was removed.
+    pub(crate) fn remove_network(&self, network: &LocalNetwork) {
+        let LocalDriver::Bridge { link, .. } = &network.driver else { return };
+        if let Err(error) = self.ruleset.remove_rules(std::slice::from_ref(link)) {
+            let error: &dyn std::error::Error = &error;
+            tracing::warn!(
+                link,
+                error,
+                "cannot remove the rules of a removed bridge from the host's firewall"
+            );
+        }
+    }
+
+    /// Removes the firewall rules for the host's own bridges.
+    pub(crate) fn remove_own_bridges(&self) -> Result<(), Error> {
+        Ok(self.ruleset.remove_rules(&Bridge::ALL.map(|bridge| bridge.name().to_owned()))?)
+    }
+
+    fn bridge_names(&self) -> BridgeNames {
+        BridgeNames { all: self.locals.container_bridges(), ipv6: self.locals.ipv6_bridges() }
+    }
+}
+
+impl NetworkController {
+    /// Checks whether the host's firewall drops container traffic, and accepts that traffic if `action` is to
+    /// repair. Only the administrator opens ports of the host itself; a report names those that are blocked.
+    pub(crate) fn reconcile_firewall(
+        &self,
+        action: Action,
+    ) -> Result<(Vec<Difference>, Result<(), Error>), Error> {
+        match action {
+            Action::Report => Ok((self.firewall.diff(self.tunnel_endpoint())?, Ok(()))),
+            Action::Repair => self.firewall.accept_traffic(),
+        }
+    }
+
+    /// Returns the node's underlay address and its VXLAN port if overlays have endpoints on other nodes.
+    fn tunnel_endpoint(&self) -> Option<(IpAddr, u16)> {
+        let (device, _) = self.state().overlays.values().find_map(|overlay| overlay.tunnels())?;
+        Some((device.local, device.port))
+    }
+
     /// Accepts container traffic in the host's firewall before the first packet arrives. Failures are retried
     /// and reported by the next check.
     pub(crate) fn open_firewall(&self) {
@@ -110,19 +168,6 @@ impl NetworkController {
             ..CheckResult::default()
         });
         self.record_result(Subject::Host, &check_result);
-    }
-
-    /// Removes the firewall rules for a network that was removed.
-    pub(crate) fn clean_firewall(&self, network: &LocalNetwork) {
-        let LocalDriver::Bridge { link, .. } = &network.driver else { return };
-        if let Err(error) = self.firewall.remove_rules(std::slice::from_ref(link)) {
-            let error: &dyn std::error::Error = &error;
-            tracing::warn!(
-                link,
-                error,
-                "cannot remove the rules of a removed bridge from the host's firewall"
-            );
-        }
     }
 
     /// Turns forwarding off if it was off before, unless links of other software rely on it by now. Without the rule
@@ -139,16 +184,6 @@ impl NetworkController {
             fs::remove_file(path).map_err(Error::file("remove", path))?;
         }
         Ok(())
-    }
-
-    fn bridge_names(&self) -> BridgeNames {
-        BridgeNames { all: self.container_bridges(), ipv6: self.locals.ipv6_bridges() }
-    }
-
-    /// Returns the names of the host's own bridges, and of those of local networks.
-    pub(crate) fn container_bridges(&self) -> Vec<String> {
-        let own = Bridge::ALL.map(|bridge| bridge.name().to_owned());
-        own.into_iter().chain(self.locals.bridges()).collect()
     }
 }
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use crate::controller::NetworkController;
 use crate::namespace::{NamespaceHandle, run_on_thread};
+use crate::transparent_proxy::listen_on_unused_port;
 use crate::{
     Attachment, AttachmentStatus, Bridge, ClientConnections, EndpointDelta, Error, Ipv4Net, Ipv6Subnet,
     LocalAttachment, LocalAttachmentStatus, LocalInterface, LocalNetwork, Overlay, Protocol, ReconcileResult,
@@ -229,7 +230,7 @@ impl Network {
     /// Sets the ports on which services are published. [`Network::report`] tells which of them the host's firewall
     /// blocks.
     pub fn set_service_ports(&self, ports: BTreeSet<(Protocol, u16)>) {
-        self.controller.set_service_ports(ports);
+        self.controller.firewall.set_service_ports(ports);
     }
 
     /// Sets or removes the node's underlay address, which overlays need.
@@ -263,7 +264,7 @@ impl Network {
     pub async fn listen_on_unused_port(&self, port: u16) -> Result<TcpListener, Error> {
         let controller = self.controller.clone();
         run_on_thread(self.controller.namespace(), "listen on an unused port", move || {
-            controller.listen_on_unused_port(port)
+            listen_on_unused_port(&controller.transparent_proxy, port)
         })
         .await
     }

@@ -204,7 +204,7 @@ impl NetworkController {
             let differences = table.diff()?;
             if check.action == Action::Repair && !differences.is_empty() {
                 all.repaired = all.repaired.and(table.recreate().map_err(Error::from));
-                self.update_udp_entries(Vec::new(), table.published());
+                self.conntrack.update_udp_entries(Vec::new(), table.published());
             }
             all.differences.extend(differences);
         }

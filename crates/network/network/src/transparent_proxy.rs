@@ -3,21 +3,18 @@
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
-use packet_filter::TransparentProxy;
+use packet_filter::{TransparentProxy, TransparentProxyTable};
 use socket2::{Domain, Socket, Type};
 
 use crate::Error;
-use crate::controller::NetworkController;
 
 const BACKLOG: i32 = 1024;
 
-impl NetworkController {
-    pub(crate) fn listen_on_unused_port(&self, port: u16) -> Result<TcpListener, Error> {
-        let listener = open_listener().map_err(Error::kernel("open a listener with IP_TRANSPARENT"))?;
-        let address = listener.local_addr().map_err(Error::kernel("read the address of a listener"))?;
-        self.transparent_proxy.replace(TransparentProxy { port, listener_port: address.port() })?;
-        Ok(listener)
-    }
+pub(crate) fn listen_on_unused_port(table: &TransparentProxyTable, port: u16) -> Result<TcpListener, Error> {
+    let listener = open_listener().map_err(Error::kernel("open a listener with IP_TRANSPARENT"))?;
+    let address = listener.local_addr().map_err(Error::kernel("read the address of a listener"))?;
+    table.replace(TransparentProxy { port, listener_port: address.port() })?;
+    Ok(listener)
 }
 
 /// Listens on a free port.

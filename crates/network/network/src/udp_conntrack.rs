@@ -3,21 +3,35 @@
 //! Conntrack sends all datagrams of a sender to where the first one went, for as long as they keep coming:
 //! even to a removed container, and past one that was started later.
 
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddrV6};
+use std::sync::Arc;
 
+use netlink::Socket;
 use netlink::conntrack::{self, Flow};
 use netlink::route::addresses;
-use packet_filter::{Endpoint, Protocol, PublishedPort};
+use packet_filter::{Endpoint, Ipv6Port, Protocol, PublishedPort};
 
 use crate::Error;
-use crate::controller::NetworkController;
 
 /// A published port and its present target, if any.
 pub(crate) type PortTarget = (PublishedPort, Option<Endpoint>);
 
-impl NetworkController {
+/// The conntrack table of the host.
+#[derive(Debug)]
+pub(crate) struct Conntrack {
+    /// The socket for conntrack requests.
+    flows: Socket,
+    /// The socket that lists the addresses of the host.
+    socket: Arc<Socket>,
+}
+
+impl Conntrack {
+    pub(crate) fn new(flows: Socket, socket: Arc<Socket>) -> Conntrack {
+        Conntrack { flows, socket }
+    }
+
     /// Deletes conntrack entries that do not match the present targets of these ports.
-    pub(crate) fn delete_stale_udp_entries(&self, ports: impl IntoIterator<Item = PortTarget>) {
+    fn delete_stale_udp_entries(&self, ports: impl IntoIterator<Item = PortTarget>) {
         let ports: Vec<PortTarget> =
             ports.into_iter().filter(|(published, _)| published.protocol == Protocol::Udp).collect();
         if ports.is_empty() {
@@ -38,6 +52,28 @@ impl NetworkController {
         let removed = before.into_iter().filter(|port| !after.iter().any(|(published, _)| published == port));
         let removed: Vec<PortTarget> = removed.map(|port| (port, None)).collect();
         self.delete_stale_udp_entries(after.into_iter().map(|(port, end)| (port, Some(end))).chain(removed));
+    }
+
+    /// Deletes the conntrack entries of UDP traffic to these ports, which would keep going to the former target.
+    pub(crate) fn delete_stale_ipv6_flows(&self, ports: &[Ipv6Port]) {
+        let ports: Vec<_> = ports.iter().filter(|port| port.protocol == Protocol::Udp).collect();
+        if ports.is_empty() {
+            return;
+        }
+        let result = addresses(&self.socket).map_err(Error::from).and_then(|own| {
+            let is_stale = |protocol: u8, to: SocketAddrV6| {
+                i32::from(protocol) == libc::IPPROTO_UDP
+                    && ports
+                        .iter()
+                        .any(|port| port.port == to.port() && port.address.is_none_or(|at| at == *to.ip()))
+                    && own.iter().any(|found| found.address == *to.ip())
+            };
+            conntrack::delete_ipv6(&self.flows, is_stale)
+                .map_err(Error::kernel("delete conntrack entries of this host"))
+        });
+        if let Err(error) = result {
+            tracing::warn!(%error, "UDP traffic to published IPv6 ports may still go to former containers");
+        }
     }
 
     fn delete_stale_entries(&self, ports: &[PortTarget]) -> Result<(), Error> {

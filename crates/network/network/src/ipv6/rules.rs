@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddrV6};
 
-use netlink::route::addresses;
-use netlink::{Differences, conntrack};
+use netlink::Differences;
 use packet_filter::{ForwardPolicy, Ipv6Port, Ipv6Rules};
 
 use super::forwarding::{self, FORWARDING};
@@ -13,7 +12,7 @@ use crate::drift::{Action, CheckResult};
 use crate::firewall::forward_policy;
 use crate::local::networks::State;
 use crate::namespace::is_sysctl;
-use crate::{Error, HostPort, LocalAttachmentStatus, LocalNetwork, Protocol};
+use crate::{Error, HostPort, LocalAttachmentStatus, LocalNetwork};
 
 impl NetworkController {
     /// Updates the table for IPv6, and then turns forwarding on if a network needs it.
@@ -33,7 +32,7 @@ impl NetworkController {
         let is_needed =
             policy == ForwardPolicy::Drop || state.networks().any(|network| network.ipv6.is_some());
         let changed = self.locals.ipv6_table.update(is_needed.then(|| rules(state, policy)))?;
-        self.delete_stale_ipv6_flows(&changed);
+        self.conntrack.delete_stale_ipv6_flows(&changed);
         if needs_forwarding { forwarding::enable() } else { Ok(()) }
     }
 
@@ -43,7 +42,7 @@ impl NetworkController {
             CheckResult { differences: self.locals.ipv6_table.diff()?, ..CheckResult::default() };
         if action == Action::Repair && !result.differences.is_empty() {
             let ports = self.locals.ipv6_table.recreate().map_err(Error::from);
-            result.repaired = ports.map(|ports| self.delete_stale_ipv6_flows(&ports));
+            result.repaired = ports.map(|ports| self.conntrack.delete_stale_ipv6_flows(&ports));
         }
         let state = self.locals.state();
         if state.networks().any(needs_forwarding) && is_sysctl(FORWARDING, "0") {
@@ -55,28 +54,6 @@ impl NetworkController {
             }
         }
         Ok(result)
-    }
-
-    /// Deletes the conntrack entries of UDP traffic to these ports, which would keep going to the former target.
-    fn delete_stale_ipv6_flows(&self, ports: &[Ipv6Port]) {
-        let ports: Vec<_> = ports.iter().filter(|port| port.protocol == Protocol::Udp).collect();
-        if ports.is_empty() {
-            return;
-        }
-        let result = addresses(&self.socket).map_err(Error::from).and_then(|own| {
-            let is_stale = |protocol: u8, to: SocketAddrV6| {
-                i32::from(protocol) == libc::IPPROTO_UDP
-                    && ports
-                        .iter()
-                        .any(|port| port.port == to.port() && port.address.is_none_or(|at| at == *to.ip()))
-                    && own.iter().any(|found| found.address == *to.ip())
-            };
-            conntrack::delete_ipv6(&self.flows, is_stale)
-                .map_err(Error::kernel("delete conntrack entries of this host"))
-        });
-        if let Err(error) = result {
-            tracing::warn!(%error, "UDP traffic to published IPv6 ports may still go to former containers");
-        }
     }
 }
 

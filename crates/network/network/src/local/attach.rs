@@ -166,7 +166,7 @@ impl NetworkController {
             let withdrawn = self.locals.table.unpublish(&previous).map_err(Error::from);
             (local_container, withdrawn.and(self.apply_ipv6_rules(&state)))
         };
-        self.update_udp_entries(local_container.published(), Vec::new());
+        self.conntrack.update_udp_entries(local_container.published(), Vec::new());
         local_container
             .record
             .attachment

@@ -148,6 +148,12 @@ impl Locals {
         bridges.map(|network| network.link().to_owned()).collect()
     }
 
+    /// Returns the names of the host's own bridges, and of those of local networks.
+    pub(crate) fn container_bridges(&self) -> Vec<String> {
+        let own = Bridge::ALL.map(|bridge| bridge.name().to_owned());
+        own.into_iter().chain(self.bridges()).collect()
+    }
+
     /// Returns the names of the bridges with IPv6, including the default one.
     pub(crate) fn ipv6_bridges(&self) -> Vec<String> {
         let state = self.state();
@@ -300,7 +306,7 @@ impl NetworkController {
         self.locals.table.replace(TableRules::Local(bridges), &ports)?;
         let ipv6 = self.apply_ipv6_rules(&state);
         drop(state);
-        ipv6.and(self.filter_container_bridges())
+        ipv6.and(self.data_path.filter_container_bridges())
     }
 
     /// Takes over the attachments of a container from an earlier process.
@@ -376,7 +382,7 @@ impl NetworkController {
         }
         let removed = batch.send(&self.socket, &format!("network {id}")).map_err(Error::from);
         if removed.is_ok() {
-            self.clean_firewall(&entry.network);
+            self.firewall.remove_network(&entry.network);
         } else {
             self.locals.state().networks.insert(id.to_owned(), entry);
         }

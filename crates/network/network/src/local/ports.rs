@@ -59,7 +59,7 @@ impl NetworkController {
         self.locals.table.replace_ports(&before, &after)?;
         self.apply_ipv6_rules(&state)?;
         drop(state);
-        self.update_udp_entries(before, after);
+        self.conntrack.update_udp_entries(before, after);
         Ok(())
     }
 
