@@ -5,7 +5,7 @@ use container_json::Config;
 use image::{HistoryEntry, Image, ImageConfig, ImageContent, LayerTransfer, PinnedLayer, Reference};
 
 use crate::events::Action;
-use crate::{Engine, Error};
+use crate::{ContainerId, Engine, Error};
 use engine_json::Time;
 
 /// The options of [`Engine::commit`].
@@ -87,7 +87,7 @@ impl Engine {
         Ok(image)
     }
 
-    async fn copy_layer(&self, id: &str) -> Result<Option<PinnedLayer>, Error> {
+    async fn copy_layer(&self, id: &ContainerId) -> Result<Option<PinnedLayer>, Error> {
         let upper = self.containers().writable_layer(id).await?;
         let layer = self.images().add_layer(&upper, LayerTransfer::Copy).await;
         layer.map_err(|error| Error::internal(&error))

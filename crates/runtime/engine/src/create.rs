@@ -18,7 +18,7 @@ use crate::lifecycle::Lifecycle;
 use crate::record::{Origin, Record, Stage};
 use crate::table::ContainerEntry;
 use crate::update::limit_warnings;
-use crate::{Engine, Error, ErrorKind};
+use crate::{ContainerId, Engine, Error, ErrorKind};
 
 impl Engine {
     /// Creates a container, with a random name if `name` is `None`. The image must exist on this host.
@@ -41,7 +41,7 @@ impl Engine {
         check::create_request(&input).map_err(|error| not_found_as_invalid(error.into()))?;
         let image = self.find_image(&config.image)?;
         self.protect_image(&image).await;
-        let id = new_id();
+        let id = ContainerId::new(new_id());
         let image_reference = config.image.clone();
         let config = defaults::config(spec::merge_image_config(config, &image.config)?, &host_config, &id)?;
         let mut record = Record {
@@ -102,7 +102,7 @@ impl Engine {
                 let mut warnings = check::warnings(&record.host_config);
                 warnings.extend(self.link_warning(&record));
                 warnings.extend(limit_warnings(&record.host_config.resources));
-                Ok(ContainerCreated { id: entry.id.clone(), warnings })
+                Ok(ContainerCreated { id: entry.id.to_string(), warnings })
             }
             Err(error) => {
                 self.delete_resources(&entry, true).await;
@@ -257,7 +257,7 @@ fn build_stopped_spec(record: &Record, image: &Image, mounts: &SpecMounts) -> Re
 }
 
 /// Returns the user that holds the volumes of a container during its creation, when it is not in the table yet.
-fn creation_user(id: &str) -> String {
+fn creation_user(id: &ContainerId) -> String {
     format!("{id} (being created)")
 }
 

@@ -14,7 +14,6 @@ use network::Network;
 use tokio::sync::watch;
 use volume::Volumes;
 
-use crate::Error;
 use crate::events::Events;
 use crate::exec::ExecRegistry;
 use crate::lifecycle::LifecycleState;
@@ -22,6 +21,7 @@ use crate::networks::ContainerDns;
 use crate::overlays::ClusterNetworks;
 use crate::record::Record;
 use crate::table::{ContainerEntry, ContainerTable};
+use crate::{ContainerId, Error};
 
 /// The pause before a failed write of a record is retried.
 const WRITE_RETRY_BACKOFF: Duration = Duration::from_secs(5);
@@ -94,7 +94,7 @@ impl Engine {
     }
 
     /// Returns the ID of a container by ID, name or an unambiguous prefix of the ID.
-    pub fn id(&self, name_or_id: &str) -> Result<String, Error> {
+    pub fn id(&self, name_or_id: &str) -> Result<ContainerId, Error> {
         self.entry(name_or_id).map(|entry| entry.id.clone())
     }
 
@@ -183,13 +183,13 @@ impl Engine {
             && let Err(error) = self.write(&record)
             && !entry.is_unwritten.swap(true, Ordering::Relaxed)
         {
-            tracing::warn!(container = entry.id, %error, "the record of a container is written later");
+            tracing::warn!(container = entry.id.as_str(), %error, "the record of a container is written later");
             self.write_later(entry.id.clone());
         }
     }
 
     /// Retries to write the record of a container until it succeeds or the container is removed.
-    fn write_later(&self, id: String) {
+    fn write_later(&self, id: ContainerId) {
         let engine = self.clone();
         tokio::spawn(async move {
             loop {

@@ -16,7 +16,7 @@ use crate::framing::Framing;
 use crate::lifecycle::LifecycleState;
 use crate::session::{ClientInput, EofAction, Session};
 use crate::table::ContainerEntry;
-use crate::{Engine, Error};
+use crate::{ContainerId, Engine, Error};
 use container_config::detach_keys::{DetachKeys, Scanner};
 
 pub(crate) use exec_registry::ExecRegistry;
@@ -146,7 +146,7 @@ impl Engine {
     }
 
     /// Returns the IDs of the exec processes that are running in a container.
-    pub(crate) fn running_execs(&self, container: &str) -> Vec<String> {
+    pub(crate) fn running_execs(&self, container: &ContainerId) -> Vec<String> {
         self.inner.execs.running_in(container)
     }
 
@@ -232,7 +232,7 @@ fn inspect(exec: &ExecInstance) -> ExecInspect {
         open_stderr: *attach_stderr,
         open_stdout: *attach_stdout,
         can_remove: exit_code.is_some(),
-        container_id: exec.container.clone(),
+        container_id: exec.container.to_string(),
         detach_keys: exec.keys.to_base64(),
         pid: pid.into(),
     }
@@ -289,7 +289,12 @@ mod tests {
     #[test]
     fn a_command_is_described_as_docker_does() {
         let body = ExecBody { cmd: Some(words("ls -l /")), attach_stdout: true, ..ExecBody::default() };
-        let exec = ExecInstance::new("e1".into(), "c1".into(), body, DetachKeys::parse("ctrl-p,a").unwrap());
+        let exec = ExecInstance::new(
+            "e1".into(),
+            ContainerId::new("c1"),
+            body,
+            DetachKeys::parse("ctrl-p,a").unwrap(),
+        );
 
         let created = inspect(&exec);
         exec.state.send_replace(ExecState::Running { pid: 42 });

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use container::{InlineFile, Phase};
 
-use crate::Engine;
+use crate::{ContainerId, Engine};
 
 /// The paths on the host. Files that do not exist have an empty path.
 #[derive(Debug, Default)]
@@ -20,7 +20,7 @@ impl Engine {
     ///
     /// The generated files are in a tmpfs that is mounted only in the shim's namespace, and only while the container
     /// is running. They are accessible through `/proc/PID/root`.
-    pub(crate) fn file_paths(&self, id: &str) -> ContainerFilePaths {
+    pub(crate) fn file_paths(&self, id: &ContainerId) -> ContainerFilePaths {
         let containers = self.containers();
         let log = containers.log_path(id).ok().flatten().map(|path| path.display().to_string());
         let paths = ContainerFilePaths { log: log.unwrap_or_default(), ..ContainerFilePaths::default() };

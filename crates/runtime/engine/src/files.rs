@@ -12,7 +12,7 @@ use crate::decompressor::Decompressor;
 use crate::engine::json_time;
 use crate::events::Action;
 use crate::record::Record;
-use crate::{Engine, Error};
+use crate::{ContainerId, Engine, Error};
 
 /// The size of the chunks in which an archive is sent.
 const CHUNK_BYTES: usize = 128 << 10;
@@ -60,7 +60,7 @@ impl Engine {
         Ok(self.pack_archive(&entry.id, "/", options))
     }
 
-    fn pack_archive(&self, id: &str, path: &str, options: PackOptions) -> ArchiveChunks {
+    fn pack_archive(&self, id: &ContainerId, path: &str, options: PackOptions) -> ArchiveChunks {
         let (sender, receiver) = mpsc::channel(CHUNKS_MAX);
         let (engine, id, path) = (self.clone(), id.to_owned(), Path::new("/").join(path));
         // Completes with the archive, or when the receiver is dropped.

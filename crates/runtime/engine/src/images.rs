@@ -18,7 +18,7 @@ impl Engine {
             let (container, is_running) = (&entry.id, entry.lifecycle().state.is_alive());
             let images = used_images(&entry.record()).into_iter().filter_map(|id| id.parse().ok());
             images
-                .map(|image| ImageUse { image, container: container.clone(), is_running })
+                .map(|image| ImageUse { image, container: container.to_string(), is_running })
                 .collect::<Vec<_>>()
         });
         uses.collect()

@@ -17,7 +17,7 @@ use crate::lifecycle::LifecycleState;
 use crate::networks::dns_names;
 use crate::record::{Origin, Record};
 use crate::table::ContainerEntry;
-use crate::{Engine, Error, state};
+use crate::{ContainerId, Engine, Error, state};
 
 /// The IDs of the predefined networks. Short IDs in lists show the digits in which they differ.
 pub const NETWORK_IDS: &[(&str, &str)] = &[
@@ -73,8 +73,8 @@ impl Engine {
         for entry in entries {
             let size = self.measure_size(&entry, sizes).await;
             let network_status = NetworkStatus {
-                attached: attachments.remove(&entry.id),
-                local: local_attachments.remove(&entry.id).unwrap_or_default(),
+                attached: attachments.remove(entry.id.as_str()),
+                local: local_attachments.remove(entry.id.as_str()).unwrap_or_default(),
             };
             let summary = self.summary(&entry, &network_status, size);
             let manifest =
@@ -114,7 +114,7 @@ impl Engine {
             },
             network_settings: SummaryNetworks { networks: self.endpoints(&record, network_status) },
             mounts: record.mounts.iter().filter_map(|mount| self.mount_point(&record, mount)).collect(),
-            id: record.id,
+            id: record.id.to_string(),
         }
     }
 
@@ -161,7 +161,7 @@ impl Engine {
             host_config: defaults::paths(record.host_config),
             config: record.config,
             state,
-            id: record.id,
+            id: record.id.to_string(),
             ..Inspect::default()
         })
     }
@@ -238,7 +238,7 @@ impl Engine {
         let namespace =
             network_status.attached.as_ref().map(|attached| attached.namespace.display().to_string());
         NetworkSettings {
-            sandbox_id: if namespace.is_some() { record.id.clone() } else { String::new() },
+            sandbox_id: if namespace.is_some() { record.id.to_string() } else { String::new() },
             sandbox_key: namespace.unwrap_or_default(),
             ports: match is_alive {
                 true => ports::port_map(&record.config, network_status.host_ports()),
@@ -301,7 +301,7 @@ impl Engine {
     }
 
     /// Returns the IDs of the containers that use a volume.
-    pub(crate) fn containers_using_volume(&self, volume: &str) -> Vec<String> {
+    pub(crate) fn containers_using_volume(&self, volume: &str) -> Vec<ContainerId> {
         let uses = |entry: &ContainerEntry| {
             entry.lifecycle().state != LifecycleState::Removed
                 && entry.record().mounts.iter().any(|mount| mount.volume_name() == Some(volume))

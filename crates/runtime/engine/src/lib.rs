@@ -11,6 +11,7 @@
 
 mod attach;
 mod commit;
+mod container_id;
 mod container_network;
 mod create;
 mod decompressor;
@@ -60,6 +61,7 @@ pub use container::{
 };
 pub use container_config::health::{Health, ProbeResult, Status as HealthStatus};
 pub use container_config::spec::DnsDefaults;
+pub use container_id::ContainerId;
 pub use engine::{Config, Dependencies, Engine};
 pub use error::{Error, ErrorKind};
 pub use events::{Action, EventReceiver, EventSubject, Events, PrunedObjects};

@@ -158,7 +158,7 @@ impl Engine {
         // Earlier user actions do not affect the restart decision after the new run.
         entry.set_user_action(UserAction::Untouched);
         if let Err(error) = self.start_run(entry, Some(backoff), container::Secrets::default()).await {
-            tracing::warn!(container = entry.id, %error, "failed to restart a container");
+            tracing::warn!(container = entry.id.as_str(), %error, "failed to restart a container");
             if matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::NoSpace) {
                 return self
                     .restart_after(entry.clone(), (2 * backoff).clamp(RETRY_BACKOFF_MIN, RETRY_BACKOFF_MAX));

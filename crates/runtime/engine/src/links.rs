@@ -12,7 +12,7 @@ use network::DEFAULT_NETWORK;
 use crate::container_network::ContainerNetwork;
 use crate::lifecycle::LifecycleState;
 use crate::record::Record;
-use crate::{Engine, Error};
+use crate::{ContainerId, Engine, Error};
 
 /// The time for which a start waits for a linked container that restarts too, as after a reboot.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(10);
@@ -130,7 +130,7 @@ impl Engine {
         }
     }
 
-    async fn update_hosts(&self, container: &str, links: Vec<Link>) {
+    async fn update_hosts(&self, container: &ContainerId, links: Vec<Link>) {
         const FILE: &str = "/etc/hosts";
         const FILE_BYTES_MAX: u64 = 1 << 20;
         let engine = self.clone();

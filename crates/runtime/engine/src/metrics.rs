@@ -28,12 +28,13 @@ impl Engine {
     pub async fn metrics(&self) -> Result<Vec<ContainerMetrics>, Error> {
         let mut stats = self.containers().all_stats().await?;
         let running = self.table().all().into_iter().filter_map(|entry| {
-            let stats =
-                stats.remove(&entry.id).filter(|_| entry.lifecycle().state == LifecycleState::Running)?;
+            let stats = stats
+                .remove(entry.id.as_str())
+                .filter(|_| entry.lifecycle().state == LifecycleState::Running)?;
             let cgroup = self.containers().cgroup_path(&entry.id).ok()?.display().to_string();
             let record = entry.record();
             Some(ContainerMetrics {
-                id: entry.id.clone(),
+                id: entry.id.to_string(),
                 cgroup,
                 name: record.name.clone(),
                 image: record.image.clone(),

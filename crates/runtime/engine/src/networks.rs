@@ -19,7 +19,7 @@ use crate::events::Action;
 use crate::lifecycle::LifecycleState;
 use crate::record::{Origin, Record};
 use crate::table::ContainerEntry;
-use crate::{Engine, Error, ErrorKind, NetworkLink};
+use crate::{ContainerId, Engine, Error, ErrorKind, NetworkLink};
 
 /// The DNS names of a container on one network.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -246,7 +246,7 @@ impl Engine {
             return Err(error);
         }
         if entry.lifecycle().state == LifecycleState::Running {
-            let attributes = [("container", entry.id.clone())];
+            let attributes = [("container", entry.id.to_string())];
             self.events().publish(network.event_subject(), Action::Connect, attributes);
         }
         Ok(())
@@ -276,7 +276,7 @@ impl Engine {
         self.detach_from_overlay(entry, &network).await;
         self.update_dns(std::slice::from_ref(&network));
         if entry.lifecycle().state == LifecycleState::Running {
-            let attributes = [("container", entry.id.clone())];
+            let attributes = [("container", entry.id.to_string())];
             self.events().publish(network.event_subject(), Action::Disconnect, attributes);
         }
         Ok(())
@@ -333,7 +333,7 @@ impl Engine {
     /// Changes a generated file of a running container, unless the user has mounted a file of their own.
     pub(crate) async fn update_generated_file(
         &self,
-        container: &str,
+        container: &ContainerId,
         path: &str,
         update: impl FnOnce(&archive::Root) -> Result<(), archive::Error> + Send + 'static,
     ) {
@@ -348,7 +348,7 @@ impl Engine {
         };
         if let Err(error) = result {
             tracing::warn!(
-                container,
+                container = container.as_str(),
                 error,
                 "failed to update {path}: new names resolve only after the next start"
             );

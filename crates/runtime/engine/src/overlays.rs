@@ -98,7 +98,7 @@ impl Engine {
         address: Option<Ipv4Addr>,
     ) -> Result<Ipv4Addr, Error> {
         let names = dns_names(record, &network.name);
-        let container = AttachedContainer { container: record.id.clone(), names, address };
+        let container = AttachedContainer { container: record.id.to_string(), names, address };
         let result = self.cluster_networks().attach_container(&network.id, container).await;
         result.map_err(|error| attach_error(&network.name, error))
     }
@@ -111,7 +111,7 @@ impl Engine {
                 continue;
             };
             if let Err(error) = self.attach_to_overlay(record, network, Some(interface.address)).await {
-                let (container, network) = (&record.id, &network.name);
+                let (container, network) = (record.id.as_str(), &network.name);
                 tracing::warn!(container, network, %error, "failed to update the name of a container on a cluster network");
             }
         }

@@ -121,7 +121,7 @@ impl Engine {
     async fn kill_probe(&self, entry: &ContainerEntry, id: &str) {
         let containers = self.containers();
         if let Err(error) = containers.exec_signal(&entry.id, id, Signal::KILL).await {
-            tracing::warn!(container = entry.id, %error, "failed to kill a health check that timed out");
+            tracing::warn!(container = entry.id.as_str(), %error, "failed to kill a health check that timed out");
         }
         // A process in a frozen cgroup exits only when it is thawed.
         let _ = timeout(EXIT_TIMEOUT, containers.exec_wait(&entry.id, id)).await;

@@ -29,7 +29,7 @@ impl Engine {
             // Fails if the container was started or removed in the meantime.
             if self.remove(&entry.id, RemoveOptions::default()).await.is_ok() {
                 pruned.space_reclaimed += bytes;
-                pruned.containers_deleted.push(entry.id.clone());
+                pruned.containers_deleted.push(entry.id.to_string());
             }
         }
         let attributes = [("reclaimed", pruned.space_reclaimed.to_string())];

@@ -13,6 +13,7 @@ use serde::de::{self, DeserializeOwned, Deserializer};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::ContainerId;
 use crate::overlays::AttachableNetwork;
 
 /// The record of a container: its configuration as requested, and its history.
@@ -21,8 +22,7 @@ use crate::overlays::AttachableNetwork;
 /// may be slightly outdated, and the state in the crate `container` takes precedence.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Record {
-    /// 64 hexadecimal digits.
-    pub id: String,
+    pub id: ContainerId,
     /// The name without a leading slash.
     pub name: String,
     pub created: Time,
@@ -125,7 +125,7 @@ impl Record {
     /// Returns a record with default values, for a container of which only the ID is known.
     pub(crate) fn with_defaults(id: &str) -> Record {
         Record {
-            id: id.to_owned(),
+            id: ContainerId::new(id),
             name: format::short_id(id).to_owned(),
             created: Time::default(),
             image: String::new(),

@@ -11,7 +11,7 @@ use crate::engine::run_blocking;
 use crate::lifecycle::{Lifecycle, LifecycleState};
 use crate::record::{Origin, Record, Stage, UnreadableRecord};
 use crate::table::ContainerEntry;
-use crate::{Config, Dependencies, Engine, Error};
+use crate::{Config, ContainerId, Dependencies, Engine, Error};
 
 /// The state in which a container was found.
 enum Recovered {
@@ -33,7 +33,7 @@ impl Engine {
             result.map_err(|error| Error::internal(&error).context("read the records of containers"))?;
         let engine = Engine::new(config, dependencies);
         let recorded = records.iter().chain(unreadable.iter().map(|found| &found.record));
-        let known_ids: BTreeSet<String> = recorded.map(|record| record.id.clone()).collect();
+        let known_ids: BTreeSet<ContainerId> = recorded.map(|record| record.id.clone()).collect();
         engine.recover_unrecorded(&known_ids).await;
         let (mut entries, mut interrupted) = (Vec::new(), Vec::new());
         for record in records {
@@ -48,7 +48,7 @@ impl Engine {
             engine.insert_dead(record, reason);
         }
         for (id, reason) in engine.containers().unreadable() {
-            if !known_ids.contains(&id) {
+            if !known_ids.contains(id.as_str()) {
                 engine.insert_dead(Record::with_defaults(&id), reason);
             }
         }
@@ -70,9 +70,9 @@ impl Engine {
 
     /// Recovers containers without a record. One that never ran and has no files is removed, because its creation was
     /// interrupted before the record was written. The others have lost their record, and are inserted as dead.
-    async fn recover_unrecorded(&self, known_ids: &BTreeSet<String>) {
+    async fn recover_unrecorded(&self, known_ids: &BTreeSet<ContainerId>) {
         for Status { id, phase, .. } in self.containers().list() {
-            if known_ids.contains(&id) {
+            if known_ids.contains(id.as_str()) {
                 continue;
             }
             let is_empty = self.containers().writable_bytes(&id).await.is_ok_and(|bytes| bytes == 0);
@@ -109,7 +109,7 @@ impl Engine {
                 return Recovered::Dead;
             }
         };
-        tracing::info!(container = record.id, stage = ?record.stage, "clean up an interrupted creation or removal");
+        tracing::info!(container = record.id.as_str(), stage = ?record.stage, "clean up an interrupted creation or removal");
         Recovered::Interrupted { entry, with_volumes }
     }
 
@@ -119,12 +119,16 @@ impl Engine {
         if record.mounts.is_empty() {
             record.mounts = self.mounted_volumes(&record.id);
         }
-        tracing::error!(container = record.id, name = record.name, "a container cannot be used: {reason}");
+        tracing::error!(
+            container = record.id.as_str(),
+            name = record.name,
+            "a container cannot be used: {reason}"
+        );
         self.insert(&Arc::new(ContainerEntry::dead(record, reason)));
     }
 
     /// Finds the volumes of a container by its mounts, so that they are not removed as unused.
-    fn mounted_volumes(&self, id: &str) -> Vec<Mount> {
+    fn mounted_volumes(&self, id: &ContainerId) -> Vec<Mount> {
         let Ok(spec) = self.containers().spec(id) else { return Vec::new() };
         let volumes = self.volumes().list();
         let mounts = spec.mounts.iter().filter_map(|mount| {
@@ -149,7 +153,8 @@ impl Engine {
         let result = self.table().reserve_name(Some(&name), &entry.id);
         if result.is_err() {
             // Only possible if a record was edited by hand.
-            let new_name = self.table().reserve_name(None, &entry.id).unwrap_or_else(|_| entry.id.clone());
+            let new_name =
+                self.table().reserve_name(None, &entry.id).unwrap_or_else(|_| entry.id.to_string());
             self.update_record(entry, |record| record.name = new_name);
         }
         self.table().insert(entry.clone());
@@ -177,7 +182,7 @@ impl Engine {
         }
         let engine = self.clone();
         if let Err(error) = run_blocking(move || engine.acquire_volumes(&record)).await {
-            tracing::warn!(container = entry.id, %error, "failed to acquire the volumes of a running container");
+            tracing::warn!(container = entry.id.as_str(), %error, "failed to acquire the volumes of a running container");
         }
     }
 

@@ -122,7 +122,7 @@ impl Engine {
         let Ok(previous) = self.mark_removing(entry, options) else { return };
         self.update_record(entry, |record| record.stage = Stage::Removing { with_volumes: true });
         if let Err(error) = self.delete(entry, true, Removal::Forced).await {
-            tracing::warn!(container = entry.id, %error, "failed to remove an exited container");
+            tracing::warn!(container = entry.id.as_str(), %error, "failed to remove an exited container");
             self.revert_removal(entry, &previous);
         }
     }
@@ -149,7 +149,9 @@ impl Engine {
         let record = entry.record().clone();
         match self.containers().remove(&record.id, Removal::Forced).await {
             Ok(()) | Err(container::Error::NotFound { .. }) => {}
-            Err(error) => tracing::warn!(container = record.id, %error, "failed to remove a container"),
+            Err(error) => {
+                tracing::warn!(container = record.id.as_str(), %error, "failed to remove a container")
+            }
         }
         self.release_resources(&record).await;
         self.images().unpin(&record.id);
@@ -158,7 +160,7 @@ impl Engine {
             self.remove_anonymous_volumes(&record).await;
         }
         if let Err(error) = Record::remove(&self.inner.config.root, &record.id) {
-            tracing::warn!(container = record.id, %error, "failed to remove the record of a container");
+            tracing::warn!(container = record.id.as_str(), %error, "failed to remove the record of a container");
         }
     }
 

@@ -23,7 +23,7 @@ use crate::networks::NetworkPlan;
 use crate::record::{Origin, Record, StartFailure};
 use crate::table::ContainerEntry;
 use crate::usage_events::RunEvent;
-use crate::{Engine, Error, ErrorKind};
+use crate::{ContainerId, Engine, Error, ErrorKind};
 
 /// The exit code for failed starts whose cause is not the program itself.
 const EXIT_CODE_NOT_STARTED: i32 = 128;
@@ -289,14 +289,14 @@ impl Engine {
         if record.origin == Origin::User {
             self.dns().stop_container(&record.id);
             if let Err(error) = self.network().detach(&record.id).await {
-                tracing::warn!(container = record.id, %error, "failed to remove the network of a container");
+                tracing::warn!(container = record.id.as_str(), %error, "failed to remove the network of a container");
             }
             if !record.overlays.is_empty() {
                 self.cluster_networks().detach_container(&record.id, None).await;
             }
             self.update_dns(&self.connected_networks(record));
         }
-        self.release_volumes(record, record.id.clone()).await;
+        self.release_volumes(record, record.id.to_string()).await;
     }
 
     /// Releases the volumes of a container for the given user.
@@ -322,7 +322,7 @@ impl Engine {
         self.network().address_on(Bridge::Open).address()
     }
 
-    pub(crate) fn is_paused(&self, id: &str) -> bool {
+    pub(crate) fn is_paused(&self, id: &ContainerId) -> bool {
         self.containers().status(id).is_ok_and(|status| matches!(status.phase, Phase::Paused(_)))
     }
 }

@@ -14,7 +14,7 @@ impl Engine {
     pub async fn stats(&self, name: &str) -> Result<Stats, Error> {
         let entry = self.entry(name)?;
         let empty_stats =
-            Stats { name: format!("/{}", entry.name()), id: entry.id.clone(), ..Stats::default() };
+            Stats { name: format!("/{}", entry.name()), id: entry.id.to_string(), ..Stats::default() };
         match self.containers().stats(&entry.id).await {
             Ok(stats) => Ok(Stats { name: empty_stats.name, id: empty_stats.id, ..to_stats(stats) }),
             Err(container::Error::NotRunning { .. }) => Ok(empty_stats),

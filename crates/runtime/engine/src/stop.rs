@@ -11,7 +11,7 @@ use crate::events::Action;
 use crate::lifecycle::LifecycleState;
 use crate::start::check_not_task;
 use crate::table::ContainerEntry;
-use crate::{Engine, Error, ErrorKind};
+use crate::{ContainerId, Engine, Error, ErrorKind};
 
 /// The default time between the stop signal and `SIGKILL`.
 const DEFAULT_STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -206,7 +206,7 @@ impl Engine {
     }
 }
 
-pub(crate) fn not_running_error(id: &str) -> Error {
+pub(crate) fn not_running_error(id: &ContainerId) -> Error {
     Error::conflict(format!("container {id} is not running"))
 }
 

@@ -1,6 +1,7 @@
 //! The container table: all containers by ID and by name.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Instant;
@@ -10,13 +11,13 @@ use container_config::names;
 use container_config::restart::UserAction;
 use tokio::sync::{Notify, watch};
 
-use crate::Error;
 use crate::lifecycle::{Lifecycle, LifecycleState};
 use crate::record::Record;
+use crate::{ContainerId, Error};
 
 /// The shared state of one container.
 pub(crate) struct ContainerEntry {
-    pub id: String,
+    pub id: ContainerId,
     record: Mutex<Record>,
     /// The error that makes the container unusable, if a record of it is unreadable.
     pub record_error: Option<String>,
@@ -108,14 +109,14 @@ impl ContainerEntry {
 /// All containers by ID, and the owner of each name.
 #[derive(Default)]
 pub(crate) struct ContainerTable {
-    by_id: BTreeMap<String, Arc<ContainerEntry>>,
+    by_id: BTreeMap<ContainerId, Arc<ContainerEntry>>,
     /// The container ID by name. A name is reserved before its container is created, and until it has been removed.
-    owners: BTreeMap<String, String>,
+    owners: BTreeMap<String, ContainerId>,
 }
 
 impl ContainerTable {
     /// Reserves a name for a container, or a random one for `None`.
-    pub(crate) fn reserve_name(&mut self, name: Option<&str>, id: &str) -> Result<String, Error> {
+    pub(crate) fn reserve_name(&mut self, name: Option<&str>, id: &ContainerId) -> Result<String, Error> {
         let name = match name {
             None => names::random(&mut rand::rng(), |name| !self.owners.contains_key(name)),
             Some(name) => {
@@ -144,7 +145,7 @@ impl ContainerTable {
     }
 
     /// Removes a container and releases its name.
-    pub(crate) fn remove(&mut self, id: &str) {
+    pub(crate) fn remove(&mut self, id: &ContainerId) {
         self.by_id.remove(id);
         self.owners.retain(|_, owner| owner != id);
     }
@@ -158,7 +159,7 @@ impl ContainerTable {
         }
         let mut prefix_matches = self
             .by_id
-            .range(name_or_id.to_owned()..)
+            .range::<str, _>((Bound::Included(name_or_id), Bound::Unbounded))
             .take_while(|(id, _)| !name_or_id.is_empty() && id.starts_with(name_or_id))
             .map(|(_, entry)| entry);
         match (prefix_matches.next(), prefix_matches.next()) {
@@ -184,7 +185,7 @@ mod tests {
     fn table(containers: &[(&str, &str)]) -> ContainerTable {
         let mut table = ContainerTable::default();
         for (id, name) in containers {
-            let name = table.reserve_name(Some(name), id).unwrap();
+            let name = table.reserve_name(Some(name), &ContainerId::new(*id)).unwrap();
             let record = Record::sample(id, &name);
             table.insert(Arc::new(ContainerEntry::new(record, Lifecycle::default())));
         }
@@ -208,7 +209,7 @@ mod tests {
             let entry = table.find(name_or_id);
 
             match (&entry, expected) {
-                (Ok(entry), Ok(id)) => assert_eq!(entry.id, id, "{name_or_id}"),
+                (Ok(entry), Ok(id)) => assert_eq!(entry.id.as_str(), id, "{name_or_id}"),
                 (Err(error), Err((kind, text))) => assert_eq!((error.kind(), error.message()), (kind, text)),
                 (_, expected) => panic!("{name_or_id}: expected {expected:?}"),
             }
@@ -235,8 +236,8 @@ mod tests {
     fn a_name_is_for_one_container_until_it_is_gone() {
         let mut table = table(&[("aa11", "web")]);
 
-        let error = table.reserve_name(Some("/web"), "bb22").unwrap_err();
-        table.remove("aa11");
+        let error = table.reserve_name(Some("/web"), &ContainerId::new("bb22")).unwrap_err();
+        table.remove(&ContainerId::new("aa11"));
 
         assert_eq!(error.kind(), ErrorKind::Conflict);
         assert_eq!(
@@ -244,6 +245,6 @@ mod tests {
             "Conflict. The container name \"/web\" is already in use by container \"aa11\". You have to remove \
              (or rename) that container to be able to reuse that name."
         );
-        assert_eq!(table.reserve_name(Some("web"), "bb22").unwrap(), "web");
+        assert_eq!(table.reserve_name(Some("web"), &ContainerId::new("bb22")).unwrap(), "web");
     }
 }

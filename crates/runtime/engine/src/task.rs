@@ -22,13 +22,13 @@ use crate::lifecycle::{Lifecycle, LifecycleState};
 use crate::record::{Origin, Record, Stage};
 use crate::remove::RemoveOptions;
 use crate::table::ContainerEntry;
-use crate::{Engine, Error};
+use crate::{ContainerId, Engine, Error};
 
 /// The input for creating the container of a task.
 #[derive(Debug, Clone)]
 pub struct TaskContainer {
     /// The container ID, which is derived from the task ID.
-    pub id: String,
+    pub id: ContainerId,
     pub name: String,
     pub image: Image,
     /// The portable configuration; unset values are inherited from the image.
@@ -143,7 +143,7 @@ impl Engine {
         }
         // Acquired by the container itself from the beginning, because its init process is created now.
         self.acquire_task_volumes(&record, volume_ids).await?;
-        let volume_dirs = self.prepare_mounts(record.mounts.clone(), record.id.clone()).await?;
+        let volume_dirs = self.prepare_mounts(record.mounts.clone(), record.id.to_string()).await?;
         let files = files.into_iter().map(|file| {
             let target = mounts::clean_path(&file.target.to_string_lossy()).into();
             InMemoryFile { target, ..file }
@@ -187,7 +187,7 @@ impl Engine {
     }
 
     /// Starts the container of a task.
-    pub async fn start_task(&self, id: &str) -> Result<Started, Error> {
+    pub async fn start_task(&self, id: &ContainerId) -> Result<Started, Error> {
         let entry = self.entry(id)?;
         let _guard = entry.operation_lock.lock().await;
         let (engine, record) = (self.clone(), entry.record().clone());
@@ -210,12 +210,12 @@ impl Engine {
     }
 
     /// Waits until the container of a task exits.
-    pub async fn wait_task(&self, id: &str) -> Result<Exit, Error> {
+    pub async fn wait_task(&self, id: &ContainerId) -> Result<Exit, Error> {
         Ok(self.containers().wait(id).await?)
     }
 
     /// Stops the container of a task. A further stop does not extend the grace period, on whose end fencing relies.
-    pub async fn stop_task(&self, id: &str, mut grace: Duration) -> Result<Exit, Error> {
+    pub async fn stop_task(&self, id: &ContainerId, mut grace: Duration) -> Result<Exit, Error> {
         let now = Instant::now();
         if let (Ok(entry), Some(deadline)) = (self.entry(id), now.checked_add(grace)) {
             grace = grace.min(entry.stop_deadline.get_or_init(|| deadline).saturating_duration_since(now));
@@ -225,7 +225,7 @@ impl Engine {
     }
 
     /// Removes the container of a task and its anonymous volumes; succeeds if it does not exist.
-    pub async fn remove_task(&self, id: &str) -> Result<(), Error> {
+    pub async fn remove_task(&self, id: &ContainerId) -> Result<(), Error> {
         self.stop_volume_writer(id).await;
         match self.remove(id, RemoveOptions { force: true, volumes: true, link: false }).await {
             Err(error) if error.kind() == crate::ErrorKind::NotFound => Ok(()),

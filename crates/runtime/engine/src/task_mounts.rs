@@ -6,10 +6,10 @@ use std::sync::atomic::Ordering;
 use container::Phase;
 use container_config::mounts::{Mount, MountSource};
 
-use crate::Engine;
 use crate::record::Origin;
 use crate::stop::stop_timeout;
 use crate::table::ContainerEntry;
+use crate::{ContainerId, Engine};
 
 /// A volume in the running container of a task.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,7 +48,7 @@ impl Engine {
     }
 
     /// Records that the container of a task has to stop. Standalone containers with its volumes then wait for its exit.
-    pub fn mark_task_stopping(&self, id: &str) {
+    pub fn mark_task_stopping(&self, id: &ContainerId) {
         if let Ok(entry) = self.entry(id) {
             entry.is_stopping_task.store(true, Ordering::Relaxed);
         }
@@ -82,7 +82,7 @@ impl Engine {
 
     /// Stops the container of a task with its grace period if it writes to a volume of this node, whose data outlives
     /// it. With mount options, its replacement may already write to the same files, so that it must not linger.
-    pub(crate) async fn stop_volume_writer(&self, id: &str) {
+    pub(crate) async fn stop_volume_writer(&self, id: &ContainerId) {
         let Ok(entry) = self.entry(id) else { return };
         let is_written = |mount: &Mount| {
             let MountSource::Volume { name, is_anonymous, .. } = &mount.source else { return false };
@@ -97,7 +97,7 @@ impl Engine {
         }
     }
 
-    fn has_process(&self, id: &str) -> bool {
+    fn has_process(&self, id: &ContainerId) -> bool {
         self.containers().status(id).is_ok_and(|status| match status.phase {
             Phase::Running(_) | Phase::Paused(_) => true,
             Phase::Created | Phase::Exited(_) => false,

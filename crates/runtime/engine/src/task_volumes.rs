@@ -9,7 +9,7 @@ use volume::{CreateOptions, DRIVER, VolumeId};
 use crate::engine::run_blocking;
 use crate::events::{Action, EventSubject};
 use crate::record::{Origin, Record};
-use crate::{Engine, Error};
+use crate::{ContainerId, Engine, Error};
 
 impl Engine {
     /// Fails unless this host has each of these volumes with its id.
@@ -21,11 +21,11 @@ impl Engine {
 
     /// Releases the volumes of a task that has ended. Without this, one that was never started would keep them until its
     /// removal.
-    pub async fn release_task_volumes(&self, id: &str) {
+    pub async fn release_task_volumes(&self, id: &ContainerId) {
         let phase = self.containers().status(id).map(|status| status.phase);
         if let (Ok(entry), Ok(Phase::Created | Phase::Exited(_))) = (self.entry(id), phase) {
             let record = entry.record().clone();
-            self.release_volumes(&record, record.id.clone()).await;
+            self.release_volumes(&record, record.id.to_string()).await;
         }
     }
 
@@ -40,7 +40,7 @@ impl Engine {
             return Ok(());
         }
         requests.sort_by_key(|(name, _)| !ids.contains_key(name));
-        let (engine, user) = (self.clone(), record.id.clone());
+        let (engine, user) = (self.clone(), record.id.to_string());
         run_blocking(move || {
             for (name, request) in requests {
                 if !request.options.is_empty() {

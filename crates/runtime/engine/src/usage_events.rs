@@ -22,7 +22,7 @@ impl Engine {
             self.inner.events.publish(
                 subject.with_attributes(attributes),
                 action,
-                [("container", record.id.clone())],
+                [("container", record.id.to_string())],
             );
         }
     }

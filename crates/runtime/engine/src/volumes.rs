@@ -225,7 +225,7 @@ impl Engine {
         for entry in self.table().all() {
             let record = entry.record();
             for name in record.mounts.iter().filter_map(|mount| mount.volume_name()) {
-                users.entry(name.to_owned()).or_default().insert(record.id.clone());
+                users.entry(name.to_owned()).or_default().insert(record.id.to_string());
             }
         }
         users

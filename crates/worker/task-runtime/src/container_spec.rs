@@ -21,7 +21,7 @@ use crate::inspect;
 /// The input for the container of a task.
 pub struct ContainerInput<'a> {
     pub assignment: &'a TaskAssignment,
-    pub id: &'a str,
+    pub id: &'a engine::ContainerId,
     pub image: Image,
     pub host: &'a HostProperties,
     pub defaults: &'a DaemonDefaults,

@@ -35,8 +35,8 @@ use agent::{
 };
 use async_trait::async_trait;
 use bytes::Bytes;
-use engine::{Engine, Health, HealthStatus};
-use engine_json::{RegistryAuth, container_id};
+use engine::{ContainerId, Engine, Health, HealthStatus};
+use engine_json::RegistryAuth;
 use image::{Auth, ImageStore, ProgressReporter, Reference};
 use model::{MountKind, NodeDescription, PortFailure, PublishMode, PublishedPort, TaskId};
 use network::{Attachment, HostPort, OverlayAddress, mac_of};
@@ -167,7 +167,7 @@ impl agent::Runtime for Runtime {
         let containers = self.engine.containers().list().into_iter().filter_map(|status| {
             // Users can set this label on any container, but only a task's container has the matching id.
             let task = status.labels.get(TASK_LABEL)?.parse().ok()?;
-            if container_id(task) != status.id {
+            if container_id(task).as_str() != status.id {
                 return None;
             }
             let phase = match status.phase {
@@ -371,7 +371,7 @@ impl Runtime {
     /// Attaches a container to its networks, after these were applied on this node.
     async fn attach(
         &self,
-        id: &str,
+        id: &ContainerId,
         assignment: &TaskAssignment,
     ) -> Result<network::AttachmentStatus, RuntimeError> {
         /// Timeout for the networks to be applied, as in Swarm.
@@ -409,6 +409,10 @@ impl Runtime {
         let attachment = Attachment { overlays, egress: !isolated, host_ports };
         self.networks.attach(id, &attachment, resolver).await.map_err(|error| runtime_error(&error))
     }
+}
+
+fn container_id(task: TaskId) -> ContainerId {
+    ContainerId::new(engine_json::container_id(task))
 }
 
 /// Adds the tag to a name such as `db`, which would otherwise also stand for any image whose id starts with it.

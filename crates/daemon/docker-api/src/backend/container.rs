@@ -107,7 +107,7 @@ impl Containers for engine::Engine {
     }
 
     fn container_id(&self, name: &str) -> Result<String, Error> {
-        self.id(name)
+        self.id(name).map(|id| id.to_string())
     }
 
     async fn container(&self, name: &str, sizes: DiskUsageQuery) -> Result<Inspect, Error> {

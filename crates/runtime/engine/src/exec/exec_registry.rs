@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use container_json::ExecBody;
 use tokio::sync::watch;
 
-use crate::Error;
+use crate::{ContainerId, Error};
 use container_config::detach_keys::DetachKeys;
 
 /// How long an exec instance is kept after its process has exited.
@@ -16,7 +16,7 @@ const RETENTION: Duration = Duration::from_secs(5 * 60);
 /// An exec instance: the request, and the state of its process.
 pub(crate) struct ExecInstance {
     pub id: String,
-    pub container: String,
+    pub container: ContainerId,
     /// The client's request.
     pub body: ExecBody,
     pub keys: DetachKeys,
@@ -33,7 +33,12 @@ pub(crate) enum ExecState {
 }
 
 impl ExecInstance {
-    pub(crate) fn new(id: String, container: String, body: ExecBody, keys: DetachKeys) -> Arc<ExecInstance> {
+    pub(crate) fn new(
+        id: String,
+        container: ContainerId,
+        body: ExecBody,
+        keys: DetachKeys,
+    ) -> Arc<ExecInstance> {
         Arc::new(ExecInstance { id, container, body, keys, state: watch::Sender::new(ExecState::Created) })
     }
 
@@ -82,18 +87,19 @@ impl ExecRegistry {
     }
 
     /// Returns the IDs of the exec processes that are running in a container.
-    pub(crate) fn running_in(&self, container: &str) -> Vec<String> {
+    pub(crate) fn running_in(&self, container: &ContainerId) -> Vec<String> {
         let is_running = |exec: &&Arc<ExecInstance>| {
-            exec.container == container && matches!(*exec.state.borrow(), ExecState::Running { .. })
+            exec.container == *container && matches!(*exec.state.borrow(), ExecState::Running { .. })
         };
         self.by_id().values().filter(is_running).map(|exec| exec.id.clone()).collect()
     }
 
     /// Removes expired instances, and those whose container no longer exists.
     pub(crate) fn remove_expired(&self, now: Instant, has_container: impl Fn(&str) -> bool) {
-        let containers: BTreeSet<String> = self.by_id().values().map(|exec| exec.container.clone()).collect();
+        let containers: BTreeSet<ContainerId> =
+            self.by_id().values().map(|exec| exec.container.clone()).collect();
         // Called without holding the lock, because `has_container` locks the container table.
-        let removed_containers: BTreeSet<String> =
+        let removed_containers: BTreeSet<ContainerId> =
             containers.into_iter().filter(|container| !has_container(container)).collect();
         self.by_id().retain(|_, exec| {
             let is_expired =
@@ -112,7 +118,7 @@ mod tests {
     use super::*;
 
     fn exec(id: &str, container: &str) -> Arc<ExecInstance> {
-        ExecInstance::new(id.into(), container.into(), ExecBody::default(), DetachKeys::default())
+        ExecInstance::new(id.into(), ContainerId::new(container), ExecBody::default(), DetachKeys::default())
     }
 
     #[test]
@@ -141,7 +147,7 @@ mod tests {
 
         assert_eq!(first, "ended prepared running");
         assert_eq!(ids(&registry), "prepared running");
-        assert_eq!(registry.running_in("c1"), ["running"]);
-        assert_eq!(registry.insert(exec("running", "c9")).container, "c1");
+        assert_eq!(registry.running_in(&ContainerId::new("c1")), ["running"]);
+        assert_eq!(registry.insert(exec("running", "c9")).container.as_str(), "c1");
     }
 }

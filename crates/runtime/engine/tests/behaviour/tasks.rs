@@ -7,13 +7,13 @@ use container::InMemoryFile;
 use container_config::mounts::{Mount, MountSource, VolumeCreateOptions};
 use container_config::spec::HostSettings;
 use container_json::{Config, HostConfig};
-use engine::{DiskUsageQuery, ErrorKind, StopOptions, TaskContainer};
+use engine::{ContainerId, DiskUsageQuery, ErrorKind, StopOptions, TaskContainer};
 use network::Attachment;
 
 use crate::host::TestHost;
 
 async fn task(host: &TestHost, number: u32, script: &str) -> TaskContainer {
-    let id = format!("{number:064x}");
+    let id = ContainerId::new(format!("{number:064x}"));
     let parts = host.dependencies();
     let attachment = Attachment { egress: true, ..Attachment::default() };
     let attached = parts.network.attach(&id, &attachment).await.unwrap();
@@ -141,7 +141,7 @@ pub fn only_live_tasks_keep_the_options_of_a_volume(host: &TestHost) {
         let id = task.id.clone();
         host.block_on(host.engine().create_task(task)).map(|()| id)
     };
-    let run = |id: &str| {
+    let run = |id: &ContainerId| {
         host.block_on(host.engine().start_task(id)).unwrap();
         host.block_on(host.engine().wait_task(id)).unwrap();
         host.logs(id)
