@@ -135,7 +135,7 @@ impl System for Engine {
             images: images.then(|| super::image::list_with_usage(&self.images, &usage, &all)),
             containers: containers.then_some(all),
             volumes: match volumes {
-                true => Some(self.engine.volumes_list(DiskUsageQuery::Compute).await?),
+                true => Some(self.engine.volume_service().list(DiskUsageQuery::Compute).await?),
                 false => None,
             },
             build_cache: if build_cache { Some(self.build_cache_usage().await?) } else { None },

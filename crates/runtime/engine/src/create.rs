@@ -4,14 +4,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use container_config::mounts::{self, Mount, MountSource, VolumeCreateOptions};
+use container_config::mounts::{self, Mount, MountSource};
 use container_config::spec::{self, HostFiles, NetworkNamespace, SpecInput};
 use container_config::{IpcMode, PidMode, check, defaults, names};
 use container_json::{Config, ContainerCreated, CreateBody, HostConfig};
 use engine_json::Time;
 use image::Image;
 
-use crate::engine::run_blocking;
 use crate::events::Action;
 use crate::exec::new_id;
 use crate::lifecycle::Lifecycle;
@@ -89,13 +88,14 @@ impl Engine {
         let entry = Arc::new(ContainerEntry::new(record, Lifecycle::default()));
         let result = self.create_resources(&entry, image).await;
         // Must be on disk: the next daemon removes containers whose creation was interrupted.
-        let result = result.and_then(|()| self.change(&entry, |record| record.stage = Stage::Ready));
+        let result =
+            result.and_then(|()| self.records().change(&entry, |record| record.stage = Stage::Ready));
         if result.is_ok() {
             self.table().insert(entry.clone());
         }
         // The container is in the table now, which keeps its volumes from being removed.
         let record = entry.record().clone();
-        self.release_volumes(&record, creation_user(&record.id)).await;
+        self.volume_service().release(&record, creation_user(&record.id)).await;
         match result {
             Ok(()) => {
                 self.publish_event(&entry, Action::Create, []);
@@ -114,8 +114,9 @@ impl Engine {
     async fn create_resources(&self, entry: &ContainerEntry, image: &Image) -> Result<(), Error> {
         let record = entry.record().clone();
         self.pin_images(&record)?;
-        self.write(&record)?;
-        let volumes = self.prepare_mounts(record.mounts.clone(), creation_user(&record.id)).await?;
+        self.records().write(&record)?;
+        let volumes =
+            self.volume_service().prepare_mounts(record.mounts.clone(), creation_user(&record.id)).await?;
         let spec = build_stopped_spec(&record, image, &SpecMounts::Omitted)?;
         self.containers().define(&spec).await?;
         if record.mounts.is_empty() {
@@ -125,37 +126,6 @@ impl Engine {
         let images = self.mounted_image_layers(&record)?;
         let spec = build_stopped_spec(&record, image, &SpecMounts::Included { volumes, images })?;
         Ok(self.containers().redefine(&spec).await?)
-    }
-
-    /// Creates missing volumes and the missing sources of bind mounts, and acquires all volumes. Returns their
-    /// directories by name.
-    pub(crate) async fn prepare_mounts(
-        &self,
-        mounts: Vec<Mount>,
-        user: String,
-    ) -> Result<BTreeMap<String, PathBuf>, Error> {
-        let engine = self.clone();
-        run_blocking(move || {
-            let mut volume_dirs = BTreeMap::new();
-            for mount in mounts {
-                match mount.source {
-                    MountSource::Bind { path, is_created_if_missing, .. } => {
-                        prepare_bind_source(&path, is_created_if_missing)?
-                    }
-                    MountSource::Image { .. } | MountSource::Tmpfs { .. } => {}
-                    MountSource::Volume { name, create_options, .. } => {
-                        let VolumeCreateOptions { driver, options, labels } = create_options;
-                        let volume_options =
-                            volume::CreateOptions { name: Some(name), driver, options, labels };
-                        let volume = engine.ensure_volume(volume_options)?;
-                        volume_dirs
-                            .insert(volume.name.clone(), engine.volumes().acquire(&volume.name, &user)?);
-                    }
-                }
-            }
-            Ok(volume_dirs)
-        })
-        .await
     }
 
     /// Populates empty volumes with the image's files at their targets. The volumes must be acquired.

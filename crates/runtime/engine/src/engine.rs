@@ -1,9 +1,8 @@
 //! The handle of the engine, with its shared state and its dependencies.
 
 use std::path::PathBuf;
-use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::sync::{Arc, MutexGuard};
+use std::time::SystemTime;
 
 use container::Containers;
 use container_config::DaemonDefaults;
@@ -11,20 +10,15 @@ use engine_json::Time;
 use image::ImageStore;
 use local_network::LocalNetworks;
 use network::Network;
-use tokio::sync::watch;
 use volume::Volumes;
 
 use crate::events::Events;
 use crate::exec::ExecRegistry;
-use crate::lifecycle::LifecycleState;
 use crate::networks::ContainerDns;
 use crate::overlays::ClusterNetworks;
-use crate::record::Record;
-use crate::table::{ContainerEntry, ContainerTable};
-use crate::{ContainerId, Error};
-
-/// The pause before a failed write of a record is retried.
-const WRITE_RETRY_BACKOFF: Duration = Duration::from_secs(5);
+use crate::record_store::RecordStore;
+use crate::table::{ContainerEntry, ContainerTable, SharedTable};
+use crate::{ContainerId, Error, NetworkService, VolumeService};
 
 /// The configuration of the engine.
 #[derive(Debug, Clone, Default)]
@@ -57,25 +51,45 @@ pub struct Engine {
 }
 
 pub(crate) struct Inner {
-    pub config: Config,
+    config: Config,
     pub dependencies: Dependencies,
     pub events: Events,
     pub execs: ExecRegistry,
-    /// Serializes updates of the DNS names of networks.
-    pub dns_update_lock: Mutex<()>,
-    /// The volumes that existing services are bound to, with the names of these.
-    pub bound_volumes: watch::Sender<engine_json::Labels>,
-    table: Mutex<ContainerTable>,
+    pub table: SharedTable,
+    records: RecordStore,
+    volume_service: VolumeService,
+    network_service: NetworkService,
 }
 
 impl Engine {
     /// Returns an engine without containers.
     pub(crate) fn new(config: Config, dependencies: Dependencies) -> Engine {
-        let (events, execs) = (Events::default(), ExecRegistry::default());
-        let (dns_update_lock, table) = (Mutex::default(), Mutex::default());
-        let bound_volumes = watch::Sender::default();
-        let inner = Inner { config, dependencies, events, execs, dns_update_lock, bound_volumes, table };
+        let (events, table) = (Events::default(), SharedTable::default());
+        let inner = Inner {
+            execs: ExecRegistry::default(),
+            records: RecordStore::new(config.root.clone(), table.clone()),
+            volume_service: VolumeService::new(dependencies.volumes.clone(), table.clone(), events.clone()),
+            network_service: NetworkService::new(dependencies.clone(), table.clone(), events.clone()),
+            config,
+            dependencies,
+            events,
+            table,
+        };
         Engine { inner: Arc::new(inner) }
+    }
+
+    /// Returns the operations on volumes.
+    pub fn volume_service(&self) -> &VolumeService {
+        &self.inner.volume_service
+    }
+
+    /// Returns the operations on networks.
+    pub fn network_service(&self) -> &NetworkService {
+        &self.inner.network_service
+    }
+
+    pub(crate) fn records(&self) -> &RecordStore {
+        &self.inner.records
     }
 
     /// Returns the defaults of new containers.
@@ -90,7 +104,7 @@ impl Engine {
 
     /// Locks the container table. The guard must not be held across an `.await`.
     pub(crate) fn table(&self) -> MutexGuard<'_, ContainerTable> {
-        self.inner.table.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.table.lock()
     }
 
     /// Returns the ID of a container by ID, name or an unambiguous prefix of the ID.
@@ -110,11 +124,6 @@ impl Engine {
 
     pub(crate) fn images(&self) -> &ImageStore {
         &self.inner.dependencies.images
-    }
-
-    /// Returns the volumes for the cluster, as [`Volumes::inventory`].
-    pub fn volume_inventory(&self) -> watch::Receiver<volume::VolumeInventory> {
-        self.volumes().inventory()
     }
 
     pub(crate) fn volumes(&self) -> &Volumes {
@@ -146,67 +155,6 @@ impl Engine {
         F: Future<Output = T> + Send + 'static,
     {
         join_result(tokio::spawn(work(self.clone())).await)
-    }
-
-    /// Changes a record as requested by a user. If it cannot be written to disk, it is unchanged.
-    pub(crate) fn change(
-        &self,
-        entry: &ContainerEntry,
-        change: impl FnOnce(&mut Record),
-    ) -> Result<(), Error> {
-        let mut record = entry.record();
-        let mut changed = record.clone();
-        change(&mut changed);
-        self.write(&changed)?;
-        *record = changed;
-        Ok(())
-    }
-
-    /// Writes a record to disk.
-    pub(crate) fn write(&self, record: &Record) -> Result<(), Error> {
-        let root = &self.inner.config.root;
-        record.write(root).map_err(|error| {
-            Error::from(error).context(format!("write the container's record into {}", root.display()))
-        })
-    }
-
-    /// Records what has happened to a container, and writes the record if it has changed.
-    ///
-    /// If writing fails, for example on a full disk, it is retried in the background. An unreadable record is never
-    /// overwritten.
-    pub(crate) fn update_record(&self, entry: &ContainerEntry, change: impl FnOnce(&mut Record)) {
-        let mut record = entry.record();
-        let before = record.clone();
-        change(&mut record);
-        if *record != before
-            && entry.record_error.is_none()
-            && let Err(error) = self.write(&record)
-            && !entry.is_unwritten.swap(true, Ordering::Relaxed)
-        {
-            tracing::warn!(container = entry.id.as_str(), %error, "the record of a container is written later");
-            self.write_later(entry.id.clone());
-        }
-    }
-
-    /// Retries to write the record of a container until it succeeds or the container is removed.
-    fn write_later(&self, id: ContainerId) {
-        let engine = self.clone();
-        tokio::spawn(async move {
-            loop {
-                tokio::time::sleep(WRITE_RETRY_BACKOFF).await;
-                let Ok(entry) = engine.entry(&id) else { return };
-                // Otherwise, the record could be written again after the container was removed.
-                let _guard = entry.operation_lock.lock().await;
-                if entry.lifecycle().state == LifecycleState::Removed {
-                    return;
-                }
-                let record = entry.record();
-                if engine.write(&record).is_ok() {
-                    entry.is_unwritten.store(false, Ordering::Relaxed);
-                    return;
-                }
-            }
-        });
     }
 }
 

@@ -13,11 +13,10 @@ use engine_json::{GraphDriver, Time};
 use network::{AttachmentStatus, HostPort, LocalAttachmentStatus};
 
 use crate::file_paths::ContainerFilePaths;
-use crate::lifecycle::LifecycleState;
-use crate::networks::dns_names;
+use crate::network_service::dns_names;
 use crate::record::{Origin, Record};
 use crate::table::ContainerEntry;
-use crate::{ContainerId, Engine, Error, state};
+use crate::{Engine, Error, state};
 
 /// The IDs of the predefined networks. Short IDs in lists show the digits in which they differ.
 pub const NETWORK_IDS: &[(&str, &str)] = &[
@@ -267,7 +266,10 @@ impl Engine {
             return endpoint_settings;
         }
         for (name, settings) in &mut endpoint_settings {
-            let Ok(network) = self.find_known_network(name, settings, &record.overlays) else { continue };
+            let Ok(network) = self.network_service().find_known_network(name, settings, &record.overlays)
+            else {
+                continue;
+            };
             settings.network_id.clone_from(&network.id);
             let mut interfaces = network_status.local.interfaces.iter();
             let Some(interface) =
@@ -298,14 +300,5 @@ impl Engine {
     /// Returns the name of a container without a leading slash, or `None` if it does not exist.
     pub fn name_of(&self, id: &str) -> Option<String> {
         self.entry(id).ok().map(|entry| entry.name())
-    }
-
-    /// Returns the IDs of the containers that use a volume.
-    pub(crate) fn containers_using_volume(&self, volume: &str) -> Vec<ContainerId> {
-        let uses = |entry: &ContainerEntry| {
-            entry.lifecycle().state != LifecycleState::Removed
-                && entry.record().mounts.iter().any(|mount| mount.volume_name() == Some(volume))
-        };
-        self.table().all().iter().filter(|entry| uses(entry)).map(|entry| entry.id.clone()).collect()
     }
 }

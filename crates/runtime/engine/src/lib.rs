@@ -5,6 +5,8 @@
 //! configuration and its history. The crate `container-config` derives the runtime specification from it, and the
 //! crate `container` executes that. [`Error`] has Docker's messages, because clients match on them.
 //!
+//! [`VolumeService`] and [`NetworkService`] have the operations that need no access to the processes of containers.
+//!
 //! This crate does not depend on HTTP and pulls no images. It has no knowledge of services: containers of tasks get
 //! their ID, configuration and networks from the caller, and are never restarted here. The cluster's networks are
 //! accessed through the trait [`ClusterNetworks`].
@@ -12,7 +14,6 @@
 mod attach;
 mod commit;
 mod container_id;
-mod container_network;
 mod create;
 mod decompressor;
 mod devices;
@@ -27,15 +28,16 @@ mod images;
 mod inspect;
 mod lifecycle;
 mod links;
-mod local_networks;
 mod logs;
 mod metrics;
+mod network_service;
 mod networks;
 mod overlays;
 mod port_forward;
 mod probe;
 mod prune;
 mod record;
+mod record_store;
 mod recovery;
 mod remove;
 mod session;
@@ -72,6 +74,7 @@ pub use inspect::{DiskUsageQuery, NETWORK_IDS};
 pub use links::NetworkLink;
 pub use logs::{Logs, LogsOptions};
 pub use metrics::ContainerMetrics;
+pub use network_service::NetworkService;
 pub use networks::{ContainerDns, NamedEndpoint};
 pub use overlays::{AttachableNetwork, AttachedContainer, ClusterNetworks};
 pub use prune::parse_until;
@@ -81,4 +84,5 @@ pub use stop::StopOptions;
 pub use task::TaskContainer;
 pub use task_mounts::TaskMount;
 pub use volume::{ImportMode, ImportOptions, RemovalCondition};
+pub use volumes::VolumeService;
 pub use wait::WaitCondition;

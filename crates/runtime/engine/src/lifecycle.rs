@@ -96,7 +96,7 @@ impl Engine {
             },
         );
         if next_delay.is_some() {
-            self.update_record(entry, |record| record.restart_count += 1);
+            self.records().update(entry, |record| record.restart_count += 1);
         }
         // Read before the state changes: a restart by the user ends the suspension as soon as the container has exited.
         let is_auto_removed =

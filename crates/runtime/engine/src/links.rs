@@ -9,15 +9,12 @@ use container_config::spec::ExtraHost;
 use container_json::Config;
 use network::DEFAULT_NETWORK;
 
-use crate::container_network::ContainerNetwork;
 use crate::lifecycle::LifecycleState;
 use crate::record::Record;
 use crate::{ContainerId, Engine, Error};
 
 /// The time for which a start waits for a linked container that restarts too, as after a reboot.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(10);
-/// The length of a container ID. Only its short form is a DNS name.
-const ID_LENGTH: usize = 64;
 
 /// A DNS name that only the linking container resolves.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,7 +27,7 @@ pub struct NetworkLink {
 
 impl Record {
     /// Returns the links on the network with this name.
-    fn links_on(&self, network: &str) -> Vec<Link> {
+    pub(crate) fn links_on(&self, network: &str) -> Vec<Link> {
         let endpoint = self.networking.endpoints_config.get(network);
         endpoint.map(|endpoint| links::on_network(&self.host_config, network, endpoint)).unwrap_or_default()
     }
@@ -52,20 +49,6 @@ impl Engine {
         let text = "Links open no ports between containers on the default bridge while \"icc\" is false: use a \
                     user-defined network";
         is_blocked.then(|| text.to_owned())
-    }
-
-    /// Passes the links of a running container on these networks to the DNS server.
-    pub(crate) fn set_dns_links(&self, record: &Record, networks: &[ContainerNetwork]) {
-        let mut all = Vec::new();
-        for network in networks.iter().filter(|network| network.has_dns()) {
-            for Link { mut target, alias } in record.links_on(&network.name) {
-                if target.len() == ID_LENGTH && target.chars().all(|c| c.is_ascii_hexdigit()) {
-                    target.truncate(format::SHORT_ID_LENGTH);
-                }
-                all.push(NetworkLink { network_id: network.id.clone(), alias, target });
-            }
-        }
-        self.dns().set_links(&record.id, all);
     }
 
     /// Returns the configuration of a container with the variables of its links on the default bridge, and their
@@ -136,7 +119,7 @@ impl Engine {
         let engine = self.clone();
         let update = move |root: &archive::Root| {
             // Locked before the addresses are read, so that an older state never overwrites a newer one.
-            let _guard = engine.lock_name_updates();
+            let _guard = engine.network_service().lock_name_updates();
             let present = root.read_text(Path::new(FILE), FILE_BYTES_MAX)?;
             let linked = links.iter().filter_map(|link| engine.linked_container(link));
             let hosts = linked.fold(present.clone(), |hosts, linked| linked.update_hosts(&hosts));

@@ -4,20 +4,19 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::Path;
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use container_config::check::{NetworkMode, check_can_connect, on_network};
-use container_config::endpoint_options::{interface_name, interface_options};
-use container_config::endpoints::{self, GatewayCandidate};
+use container_config::endpoints;
 use container_config::spec::{self, DnsDefaults, DnsServers};
 use container_json::{EndpointSettings, NetworkConnect, NetworkDisconnect};
-use network::{GATEWAY_NETWORK, LocalAttachment, LocalEndpoint};
+use network::LocalAttachment;
 
-use crate::container_network::ContainerNetwork;
 use crate::events::Action;
 use crate::lifecycle::LifecycleState;
-use crate::record::{Origin, Record};
+use crate::network_service::ContainerNetwork;
+use crate::record::Record;
 use crate::table::ContainerEntry;
 use crate::{ContainerId, Engine, Error, ErrorKind, NetworkLink};
 
@@ -50,29 +49,7 @@ pub trait ContainerDns: Send + Sync + 'static {
     fn set_links(&self, container: &str, links: Vec<NetworkLink>);
 }
 
-/// The networks of one run of a container.
-pub(crate) struct NetworkPlan {
-    /// The networks in the order of the container's interfaces.
-    pub networks: Vec<ContainerNetwork>,
-    /// The endpoints to create, without published ports.
-    pub attachment: LocalAttachment,
-    /// The host address for published ports without one.
-    pub default_host_ip: Option<Ipv4Addr>,
-}
-
 impl Engine {
-    /// Returns the existing networks that a container is connected to. Those of tasks are managed by their service.
-    pub(crate) fn connected_networks(&self, record: &Record) -> Vec<ContainerNetwork> {
-        if record.origin == Origin::Task {
-            return Vec::new();
-        }
-        let endpoint_settings = &record.networking.endpoints_config;
-        let names = endpoints::interface_order(&record.host_config.network_mode, endpoint_settings);
-        let find =
-            |name: &str| self.find_known_network(name, &endpoint_settings[name], &record.overlays).ok();
-        names.into_iter().filter_map(find).collect()
-    }
-
     /// Resolves the networks of a new container and stores them in its record. Fails if a network does not exist.
     pub(crate) async fn resolve_endpoints(&self, record: &mut Record) -> Result<(), Error> {
         if record.config.network_disabled {
@@ -87,7 +64,7 @@ impl Engine {
             .map(|name| (*name).to_owned());
         let mut resolved = BTreeMap::new();
         for (name, settings) in requested {
-            let network = self.find_network(&name).await?;
+            let network = self.network_service().find_network(&name).await?;
             let mut settings = endpoints::without_assigned_values(settings, &network.id);
             if first_network.as_ref() == Some(&name) && settings.mac_address.is_empty() {
                 settings.mac_address.clone_from(&record.config.mac_address);
@@ -97,52 +74,7 @@ impl Engine {
         }
         record.networking.endpoints_config = resolved;
         self.check_links(record)?;
-        if mode.can_join_networks() { self.plan_networks(record).map(drop) } else { Ok(()) }
-    }
-
-    /// Determines the endpoints of a container and its default gateway.
-    pub(crate) fn plan_networks(&self, record: &Record) -> Result<NetworkPlan, Error> {
-        let mut endpoint_settings = record.networking.endpoints_config.clone();
-        if endpoint_settings.is_empty() {
-            // Disconnected from all networks: as in Docker, it starts on the network of its network mode.
-            endpoint_settings = endpoints::requested_endpoints(&record.host_config, &record.networking)?;
-        }
-        let (mut networks, mut local_endpoints) = (Vec::new(), Vec::new());
-        for name in endpoints::interface_order(&record.host_config.network_mode, &endpoint_settings) {
-            let network = self.find_known_network(name, &endpoint_settings[name], &record.overlays)?;
-            local_endpoints.push(local_endpoint(record, &network, &endpoint_settings[name])?);
-            networks.push((network, endpoint_settings[name].gw_priority));
-        }
-        let candidates: Vec<GatewayCandidate<'_>> = networks
-            .iter()
-            .map(|(network, priority)| GatewayCandidate {
-                name: &network.name,
-                priority: *priority,
-                is_internal: network.is_internal(),
-                is_overlay: network.is_overlay(),
-            })
-            .collect();
-        let default_gateway = endpoints::default_gateway_network(&candidates)
-            .and_then(|name| networks.iter().find(|(network, _)| network.name == name));
-        let mut egress_network = default_gateway.map(|(network, _)| network.local_network_id());
-        if default_gateway.is_some_and(|(network, _)| network.is_overlay()) {
-            // An overlay reaches only its own containers, so a gateway on this host is added for all other traffic.
-            egress_network = Some(GATEWAY_NETWORK);
-            local_endpoints
-                .push(LocalEndpoint { network: GATEWAY_NETWORK.to_owned(), ..LocalEndpoint::default() });
-        }
-        Ok(NetworkPlan {
-            attachment: LocalAttachment {
-                endpoints: local_endpoints,
-                default_route_network: egress_network.map(str::to_owned),
-                host_ports: Vec::new(),
-            },
-            default_host_ip: default_gateway.and_then(|(network, _)| match network.local_network_id() {
-                network::DEFAULT_NETWORK => Some(self.network().settings().host_ip),
-                _ => network.default_host_ip(),
-            }),
-            networks: networks.into_iter().map(|(network, _)| network).collect(),
-        })
+        if mode.can_join_networks() { self.network_service().plan_networks(record).map(drop) } else { Ok(()) }
     }
 
     /// Returns `true` if a container with these servers of its own reaches no DNS server but the embedded one.
@@ -159,54 +91,18 @@ impl Engine {
         let is_embedded = networks.iter().any(ContainerNetwork::has_dns)
             || self.needs_embedded_dns(&record.host_config.dns).await;
         if is_embedded {
-            self.set_dns_links(record, networks);
+            self.network_service().set_dns_links(record, networks);
             let servers = record.host_config.dns.iter().filter_map(|server| server.parse().ok()).collect();
             self.dns().serve_container(&record.id, servers).await?;
         }
-        self.update_dns(networks);
+        self.network_service().update_dns(networks);
         Ok(if is_embedded { DnsServers::Embedded } else { DnsServers::Configured })
-    }
-
-    /// Updates the DNS names of networks from their current containers.
-    pub(crate) fn update_dns(&self, networks: &[ContainerNetwork]) {
-        if !networks.iter().any(ContainerNetwork::has_local_dns) {
-            return;
-        }
-        // Locked before the endpoints are read, so that an older state never overwrites a newer one.
-        let _guard = self.lock_name_updates();
-        for network in networks.iter().filter(|network| network.has_local_dns()) {
-            let interfaces = self.network().local_interfaces(&network.id);
-            let members = interfaces.into_iter().filter_map(|(container, interface)| {
-                let names = dns_names(&self.entry(&container).ok()?.record(), &network.name);
-                let ipv6_address = interface.ipv6.map(|ipv6| ipv6.address.addr());
-                Some(NamedEndpoint { names, address: interface.address, ipv6_address })
-            });
-            self.dns().set_network_names(&network.id, &network.name, members.collect());
-        }
-    }
-
-    /// Locks updates of DNS names and of the entries of links in `/etc/hosts`.
-    pub(crate) fn lock_name_updates(&self) -> MutexGuard<'_, ()> {
-        self.inner.dns_update_lock.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Updates the DNS names of all user-defined networks, and the links of all running containers.
-    pub(crate) fn update_all_dns(&self) {
-        let all = self.local_networks().all();
-        let networks = all.iter().filter_map(|definition| {
-            self.find_known_network(&definition.inspect.id, &EndpointSettings::default(), &[]).ok()
-        });
-        self.update_dns(&networks.collect::<Vec<_>>());
-        for entry in self.network().local_attachments().keys().filter_map(|id| self.entry(id).ok()) {
-            let record = entry.record().clone();
-            self.set_dns_links(&record, &self.connected_networks(&record));
-        }
     }
 
     /// Connects a container to a network.
     pub async fn connect(&self, network: &str, body: NetworkConnect) -> Result<(), Error> {
         let entry = self.entry(&body.container)?;
-        let network = self.find_network(network).await?;
+        let network = self.network_service().find_network(network).await?;
         let settings = body.endpoint_config.unwrap_or_default();
         self.run_to_completion(|engine| async move { engine.connect_inner(&entry, network, settings).await })
             .await
@@ -242,7 +138,7 @@ impl Engine {
         }
         record.add_overlay(&network);
         if let Err(error) = self.apply_networks(entry, record).await {
-            self.detach_from_overlay(entry, &network).await;
+            self.network_service().detach_from_overlay(entry, &network).await;
             return Err(error);
         }
         if entry.lifecycle().state == LifecycleState::Running {
@@ -256,7 +152,8 @@ impl Engine {
     pub async fn disconnect(&self, network: &str, body: NetworkDisconnect) -> Result<(), Error> {
         let entry = self.entry(&body.container)?;
         let overlays = entry.record().overlays.clone();
-        let found = self.find_known_network(network, &EndpointSettings::default(), &overlays);
+        let found =
+            self.network_service().find_known_network(network, &EndpointSettings::default(), &overlays);
         let network = found.map_err(|_| not_connected(&entry, network))?;
         self.run_to_completion(|engine| async move { engine.disconnect_inner(&entry, network).await }).await
     }
@@ -273,20 +170,13 @@ impl Engine {
         }
         check_can_connect(&record.host_config.network_mode, &network.name)?;
         self.apply_networks(entry, record).await?;
-        self.detach_from_overlay(entry, &network).await;
-        self.update_dns(std::slice::from_ref(&network));
+        self.network_service().detach_from_overlay(entry, &network).await;
+        self.network_service().update_dns(std::slice::from_ref(&network));
         if entry.lifecycle().state == LifecycleState::Running {
             let attributes = [("container", entry.id.to_string())];
             self.events().publish(network.event_subject(), Action::Disconnect, attributes);
         }
         Ok(())
-    }
-
-    /// Releases a container's address on a cluster network.
-    async fn detach_from_overlay(&self, entry: &ContainerEntry, network: &ContainerNetwork) {
-        if network.is_overlay() {
-            self.cluster_networks().detach_container(&entry.id, Some(&network.id)).await;
-        }
     }
 
     /// Applies a record's networks to a running container, and stores them. The caller must hold the container's
@@ -297,20 +187,20 @@ impl Engine {
             if record.networking.endpoints_config.is_empty() {
                 self.network().attach_local(&record.id, &LocalAttachment::default()).await?;
             } else {
-                let plan = self.plan_networks(&record)?;
+                let plan = self.network_service().plan_networks(&record)?;
                 self.attach_networks(&record, &plan).await?;
             }
         } else if !record.networking.endpoints_config.is_empty() {
-            self.plan_networks(&record)?;
+            self.network_service().plan_networks(&record)?;
         }
         let (networking, overlays) = (record.networking.clone(), record.overlays.clone());
-        let previous_networks = self.connected_networks(&entry.record().clone());
-        self.update_record(entry, |record| {
+        let previous_networks = self.network_service().connected_networks(&entry.record().clone());
+        self.records().update(entry, |record| {
             record.networking = networking;
             record.overlays = overlays;
         });
         if entry.lifecycle().state == LifecycleState::Running {
-            let networks = self.connected_networks(&record);
+            let networks = self.network_service().connected_networks(&record);
             self.start_dns(&record, &networks).await?;
             let has_names = |networks: &[ContainerNetwork]| networks.iter().any(ContainerNetwork::has_dns);
             if has_names(&networks) && !has_names(&previous_networks) {
@@ -354,33 +244,6 @@ impl Engine {
             );
         }
     }
-}
-
-/// Returns the endpoint that a container requests on a network.
-fn local_endpoint(
-    record: &Record,
-    network: &ContainerNetwork,
-    settings: &EndpointSettings,
-) -> Result<LocalEndpoint, Error> {
-    let requested = endpoints::requested_addresses(settings, network.user_subnet())?;
-    if network.is_overlay() {
-        endpoints::check_overlay_mac(requested.mac, &network.name)?;
-    }
-    Ok(LocalEndpoint {
-        network: network.local_network_id().to_owned(),
-        address: requested.address,
-        ipv6: endpoints::requested_ipv6(&record.host_config, settings, network.ipv6_subnet())?,
-        mac: requested.mac.filter(|_| !network.is_overlay()),
-        name: interface_name(settings)?,
-        options: interface_options(settings)?,
-    })
-}
-
-/// Returns the DNS names of a container on a network.
-pub(crate) fn dns_names(record: &Record, network: &str) -> Vec<String> {
-    let settings = record.networking.endpoints_config.get(network);
-    let aliases = settings.map(|settings| settings.aliases.as_slice()).unwrap_or_default();
-    endpoints::dns_names(&record.name, aliases, &record.id, &record.config.hostname)
 }
 
 fn not_connected(entry: &ContainerEntry, network: &str) -> Error {

@@ -4,13 +4,12 @@
 use std::net::Ipv4Addr;
 
 use async_trait::async_trait;
-use network::{Ipv4Net, LocalAttachment};
+use network::Ipv4Net;
 use serde::{Deserialize, Serialize};
 
-use crate::container_network::ContainerNetwork;
-use crate::networks::{NetworkPlan, dns_names};
+use crate::network_service::ContainerNetwork;
 use crate::record::Record;
-use crate::{Engine, Error, ErrorKind};
+use crate::{Error, ErrorKind};
 
 /// An attachable network of the cluster, as stored in a container's record.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,59 +61,6 @@ impl Record {
     pub(crate) fn add_overlay(&mut self, network: &ContainerNetwork) {
         let added = network.overlay().filter(|overlay| !self.overlays.contains(overlay)).cloned();
         self.overlays.extend(added);
-    }
-}
-
-impl Engine {
-    /// Returns the container's endpoints, with addresses allocated on cluster networks.
-    pub(crate) async fn allocate_addresses(
-        &self,
-        record: &Record,
-        plan: &NetworkPlan,
-    ) -> Result<LocalAttachment, Error> {
-        let mut attachment = plan.attachment.clone();
-        if !plan.networks.iter().any(ContainerNetwork::is_overlay) {
-            return Ok(attachment);
-        }
-        let interfaces = self.network().local_attachment(&record.id).unwrap_or_default().interfaces;
-        for network in plan.networks.iter().filter(|network| network.is_overlay()) {
-            let endpoints = &mut attachment.endpoints;
-            let Some(endpoint) = endpoints.iter_mut().find(|endpoint| endpoint.network == network.id) else {
-                continue;
-            };
-            let address = match interfaces.iter().find(|interface| interface.network == network.id) {
-                Some(interface) => interface.address,
-                None => self.attach_to_overlay(record, network, endpoint.address).await?,
-            };
-            endpoint.address = Some(address);
-        }
-        Ok(attachment)
-    }
-
-    async fn attach_to_overlay(
-        &self,
-        record: &Record,
-        network: &ContainerNetwork,
-        address: Option<Ipv4Addr>,
-    ) -> Result<Ipv4Addr, Error> {
-        let names = dns_names(record, &network.name);
-        let container = AttachedContainer { container: record.id.to_string(), names, address };
-        let result = self.cluster_networks().attach_container(&network.id, container).await;
-        result.map_err(|error| attach_error(&network.name, error))
-    }
-
-    /// Updates a running container's names on cluster networks.
-    pub(crate) async fn update_cluster_names(&self, record: &Record) {
-        let interfaces = self.network().local_attachment(&record.id).unwrap_or_default().interfaces;
-        for network in self.connected_networks(record).iter().filter(|network| network.is_overlay()) {
-            let Some(interface) = interfaces.iter().find(|interface| interface.network == network.id) else {
-                continue;
-            };
-            if let Err(error) = self.attach_to_overlay(record, network, Some(interface.address)).await {
-                let (container, network) = (record.id.as_str(), &network.name);
-                tracing::warn!(container, network, %error, "failed to update the name of a container on a cluster network");
-            }
-        }
     }
 }
 

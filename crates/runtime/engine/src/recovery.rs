@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use container::{MountKind, Phase, Removal, Status};
 use container_config::mounts::{Mount, MountSource, VolumeCreateOptions};
@@ -12,6 +13,9 @@ use crate::lifecycle::{Lifecycle, LifecycleState};
 use crate::record::{Origin, Record, Stage, UnreadableRecord};
 use crate::table::ContainerEntry;
 use crate::{Config, ContainerId, Dependencies, Engine, Error};
+
+/// The interval at which empty volumes are examined, into which users may copy files by hand.
+const VOLUME_REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The state in which a container was found.
 enum Recovered {
@@ -61,11 +65,25 @@ impl Engine {
             tracing::warn!(%error, "failed to unmount unused volumes");
         }
         engine.refresh_volumes_periodically();
-        engine.update_all_dns();
+        engine.network_service().update_all_dns();
         for entry in entries {
             engine.resume(entry).await;
         }
         Ok(engine)
+    }
+
+    /// Keeps the inventory up to date with changes of other programs. The background task ends with the engine.
+    fn refresh_volumes_periodically(&self) {
+        let inner = Arc::downgrade(&self.inner);
+        tokio::spawn(async move {
+            loop {
+                tokio::time::sleep(VOLUME_REFRESH_INTERVAL).await;
+                let Some(volumes) = inner.upgrade().map(|inner| inner.dependencies.volumes.clone()) else {
+                    return;
+                };
+                run_blocking(move || volumes.refresh()).await;
+            }
+        });
     }
 
     /// Recovers containers without a record. One that never ran and has no files is removed, because its creation was
@@ -155,7 +173,7 @@ impl Engine {
             // Only possible if a record was edited by hand.
             let new_name =
                 self.table().reserve_name(None, &entry.id).unwrap_or_else(|_| entry.id.to_string());
-            self.update_record(entry, |record| record.name = new_name);
+            self.records().update(entry, |record| record.name = new_name);
         }
         self.table().insert(entry.clone());
     }
@@ -181,7 +199,7 @@ impl Engine {
             return self.release_resources(&record).await;
         }
         let engine = self.clone();
-        if let Err(error) = run_blocking(move || engine.acquire_volumes(&record)).await {
+        if let Err(error) = run_blocking(move || engine.volume_service().acquire(&record)).await {
             tracing::warn!(container = entry.id.as_str(), %error, "failed to acquire the volumes of a running container");
         }
     }
@@ -204,9 +222,9 @@ impl Engine {
                     let _guard = entry.operation_lock.lock().await;
                     self.remove_exited(&entry).await;
                 } else if restart::starts_with_daemon(record.restart_policy(), &container) {
-                    self.update_record(&entry, |record| record.is_stopped_by_user = false);
+                    self.records().update(&entry, |record| record.is_stopped_by_user = false);
                     entry.lifecycle.send_modify(|lifecycle| lifecycle.state = LifecycleState::Restarting);
-                    self.restart_after(entry, std::time::Duration::ZERO);
+                    self.restart_after(entry, Duration::ZERO);
                 }
             }
             Ok(Phase::Exited(_) | Phase::Created) | Err(_) => {}

@@ -49,7 +49,8 @@ impl Engine {
             let _guard = entry.operation_lock.lock().await;
             self.mark_removing(entry, options)?
         };
-        self.update_record(entry, |record| record.stage = Stage::Removing { with_volumes: options.volumes });
+        self.records()
+            .update(entry, |record| record.stage = Stage::Removing { with_volumes: options.volumes });
         entry.set_user_action(UserAction::Stopped);
         entry.restart_interrupt.notify_one();
         let result = self.remove_marked(entry, options, &previous).await;
@@ -62,7 +63,7 @@ impl Engine {
     /// Reverts the state after a failed removal, so that it can be retried.
     fn revert_removal(&self, entry: &ContainerEntry, previous: &Lifecycle) {
         entry.lifecycle.send_modify(|lifecycle| lifecycle.state = reverted_state(previous, lifecycle));
-        self.update_record(entry, |record| record.stage = Stage::Ready);
+        self.records().update(entry, |record| record.stage = Stage::Ready);
     }
 
     /// Marks a container as being removed, which prevents all other operations, or returns why it cannot be removed.
@@ -120,7 +121,7 @@ impl Engine {
     pub(crate) async fn remove_exited(&self, entry: &Arc<ContainerEntry>) {
         let options = RemoveOptions { volumes: true, ..RemoveOptions::default() };
         let Ok(previous) = self.mark_removing(entry, options) else { return };
-        self.update_record(entry, |record| record.stage = Stage::Removing { with_volumes: true });
+        self.records().update(entry, |record| record.stage = Stage::Removing { with_volumes: true });
         if let Err(error) = self.delete(entry, true, Removal::Forced).await {
             tracing::warn!(container = entry.id.as_str(), %error, "failed to remove an exited container");
             self.revert_removal(entry, &previous);
@@ -159,7 +160,7 @@ impl Engine {
         if with_volumes {
             self.remove_anonymous_volumes(&record).await;
         }
-        if let Err(error) = Record::remove(&self.inner.config.root, &record.id) {
+        if let Err(error) = self.records().remove(&record.id) {
             tracing::warn!(container = record.id.as_str(), %error, "failed to remove the record of a container");
         }
     }
@@ -173,7 +174,7 @@ impl Engine {
             | MountSource::Tmpfs { .. } => None,
         });
         for name in anonymous.collect::<Vec<_>>() {
-            if !self.containers_using_volume(&name).is_empty() {
+            if !self.inner.table.containers_using_volume(&name).is_empty() {
                 continue;
             }
             let (volumes, volume) = (self.volumes().clone(), name.clone());

@@ -1,6 +1,5 @@
 //! Starting containers: building the runtime specification, and acquiring volumes, networks and ports.
 
-use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -8,18 +7,16 @@ use std::sync::Arc;
 use container::{Phase, Secrets, Started};
 use container_config::IpcMode;
 use container_config::check::NetworkMode;
-use container_config::mounts::MountSource;
 use container_config::ports;
 use container_config::restart::UserAction;
 use container_config::spec::{self, DnsDefaults, DnsServers, HostFiles, NetworkNamespace, SpecInput};
 use engine_json::Time;
 use network::{Attachment, Bridge, GATEWAY_NETWORK, LocalAttachment, LocalAttachmentStatus};
 
-use crate::create::prepare_bind_source;
 use crate::engine::{json_time, run_blocking};
 use crate::events::Action;
 use crate::lifecycle::LifecycleState;
-use crate::networks::NetworkPlan;
+use crate::network_service::NetworkPlan;
 use crate::record::{Origin, Record, StartFailure};
 use crate::table::ContainerEntry;
 use crate::usage_events::RunEvent;
@@ -68,7 +65,7 @@ impl Engine {
         entry.set_user_action(UserAction::Untouched);
         let result = self.start_run(entry, None, secrets).await;
         match &result {
-            Ok(()) => self.update_record(entry, |record| {
+            Ok(()) => self.records().update(entry, |record| {
                 record.is_stopped_by_user = false;
                 record.restart_count = 0;
             }),
@@ -92,7 +89,7 @@ impl Engine {
         let record = entry.record().clone();
         match self.start_process(&record, secrets).await {
             Ok(started) => {
-                self.update_record(entry, |record| {
+                self.records().update(entry, |record| {
                     record.failure = None;
                     record.started_at = json_time(started.at);
                 });
@@ -105,7 +102,7 @@ impl Engine {
             Err((error, code)) => {
                 self.release_resources(&record).await;
                 let failure = StartFailure { code, text: error.message().to_owned(), at: Time::now() };
-                self.update_record(entry, |record| record.failure = Some(failure));
+                self.records().update(entry, |record| record.failure = Some(failure));
                 entry.lifecycle.send_modify(|lifecycle| lifecycle.exit_code = code);
                 Err(error)
             }
@@ -136,7 +133,7 @@ impl Engine {
         let mut settings = spec::HostSettings::parse(config)?;
         let device_edits = self.device_edits(&settings).await?;
         let (engine, owned_record) = (self.clone(), record.clone());
-        let volumes = run_blocking(move || engine.acquire_volumes(&owned_record)).await?;
+        let volumes = run_blocking(move || engine.volume_service().acquire(&owned_record)).await?;
         let host = self.host_files().await;
         let images = self.mounted_image_layers(record)?;
         let (linked_config, linked_hosts) = self.apply_bridge_links(record).await?;
@@ -165,30 +162,14 @@ impl Engine {
         run_blocking(move || read_host_files(dns_defaults)).await
     }
 
-    /// Acquires all volumes, and returns their directories by name.
-    pub(crate) fn acquire_volumes(&self, record: &Record) -> Result<BTreeMap<String, PathBuf>, Error> {
-        let mut volume_dirs = BTreeMap::new();
-        for mount in &record.mounts {
-            match &mount.source {
-                MountSource::Volume { name, .. } => {
-                    volume_dirs.insert(name.clone(), self.volumes().acquire(name, &record.id)?);
-                }
-                MountSource::Bind { path, is_created_if_missing, .. } => {
-                    prepare_bind_source(path, *is_created_if_missing)?
-                }
-                MountSource::Image { .. } | MountSource::Tmpfs { .. } => {}
-            }
-        }
-        Ok(volume_dirs)
-    }
-
     /// Sets up the network namespace according to the container's network mode.
     async fn set_up_network(&self, record: &Record) -> Result<NetworkNamespace, Error> {
         match NetworkMode::effective(&record.config, &record.host_config)? {
             NetworkMode::Host => Ok(NetworkNamespace::Host),
             NetworkMode::None => self.create_network_namespace(record, None).await,
             NetworkMode::Bridge | NetworkMode::Named(_) => {
-                self.create_network_namespace(record, Some(self.plan_networks(record)?)).await
+                self.create_network_namespace(record, Some(self.network_service().plan_networks(record)?))
+                    .await
             }
             NetworkMode::Container(name) => {
                 let pid = self.peer_pid(&name)?;
@@ -238,7 +219,7 @@ impl Engine {
         let port_requests = ports::requested_ports(&record.config, &record.host_config)?;
         let default_host_ip = plan.default_host_ip.unwrap_or(Ipv4Addr::UNSPECIFIED);
         let mut attempts = vec![0; port_requests.len()];
-        let base_attachment = self.allocate_addresses(record, plan).await?;
+        let base_attachment = self.network_service().allocate_addresses(record, plan).await?;
         loop {
             let requested = port_requests
                 .iter()
@@ -294,27 +275,9 @@ impl Engine {
             if !record.overlays.is_empty() {
                 self.cluster_networks().detach_container(&record.id, None).await;
             }
-            self.update_dns(&self.connected_networks(record));
+            self.network_service().update_dns(&self.network_service().connected_networks(record));
         }
-        self.release_volumes(record, record.id.to_string()).await;
-    }
-
-    /// Releases the volumes of a container for the given user.
-    pub(crate) async fn release_volumes(&self, record: &Record, user: String) {
-        let volumes: Vec<String> =
-            record.mounts.iter().filter_map(|mount| mount.volume_name()).map(str::to_owned).collect();
-        if volumes.is_empty() {
-            return;
-        }
-        let engine = self.clone();
-        run_blocking(move || {
-            for name in volumes {
-                if let Err(error) = engine.volumes().release(&name, &user) {
-                    tracing::warn!(user, %error, "failed to release a volume");
-                }
-            }
-        })
-        .await;
+        self.volume_service().release(record, record.id.to_string()).await;
     }
 
     /// Returns the host's address on the default bridge.

@@ -88,7 +88,7 @@ impl Engine {
     /// Records that a user stopped the container, and cancels a pending automatic restart.
     pub(crate) fn mark_stopped_by_user(&self, entry: &ContainerEntry) {
         entry.set_user_action(UserAction::Stopped);
-        self.update_record(entry, |record| record.is_stopped_by_user = true);
+        self.records().update(entry, |record| record.is_stopped_by_user = true);
         entry.restart_interrupt.notify_one();
     }
 

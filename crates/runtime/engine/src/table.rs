@@ -177,6 +177,32 @@ impl ContainerTable {
     }
 }
 
+/// The container table, as the parts of the engine share it.
+#[derive(Clone, Default)]
+pub(crate) struct SharedTable(Arc<Mutex<ContainerTable>>);
+
+impl SharedTable {
+    /// Locks the table. The guard must not be held across an `.await`.
+    pub(crate) fn lock(&self) -> MutexGuard<'_, ContainerTable> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns a container as [`ContainerTable::find`] does, and unlocks the table again.
+    pub(crate) fn find(&self, name_or_id: &str) -> Result<Arc<ContainerEntry>, Error> {
+        self.lock().find(name_or_id)
+    }
+
+    /// Returns the IDs of the containers that use a volume.
+    pub(crate) fn containers_using_volume(&self, volume: &str) -> Vec<ContainerId> {
+        let uses = |entry: &ContainerEntry| {
+            entry.lifecycle().state != LifecycleState::Removed
+                && entry.record().mounts.iter().any(|mount| mount.volume_name() == Some(volume))
+        };
+        let entries = self.lock().all();
+        entries.iter().filter(|entry| uses(entry)).map(|entry| entry.id.clone()).collect()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

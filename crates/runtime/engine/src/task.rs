@@ -139,11 +139,12 @@ impl Engine {
         let record = entry.record().clone();
         self.pin_images(&record)?;
         if !record.mounts.is_empty() {
-            self.write(&Record { stage: Stage::Creating, ..record.clone() })?;
+            self.records().write(&Record { stage: Stage::Creating, ..record.clone() })?;
         }
         // Acquired by the container itself from the beginning, because its init process is created now.
         self.acquire_task_volumes(&record, volume_ids).await?;
-        let volume_dirs = self.prepare_mounts(record.mounts.clone(), record.id.to_string()).await?;
+        let volume_dirs =
+            self.volume_service().prepare_mounts(record.mounts.clone(), record.id.to_string()).await?;
         let files = files.into_iter().map(|file| {
             let target = mounts::clean_path(&file.target.to_string_lossy()).into();
             InMemoryFile { target, ..file }
@@ -183,7 +184,7 @@ impl Engine {
         } else {
             self.containers().create(&build_spec(&record.mounts, network_namespace)?).await?;
         }
-        self.write(&record)
+        self.records().write(&record)
     }
 
     /// Starts the container of a task.
@@ -193,7 +194,7 @@ impl Engine {
         let (engine, record) = (self.clone(), entry.record().clone());
         if entry.lifecycle().state == LifecycleState::Created && !record.mounts.is_empty() {
             // Fails if an import has begun since the container was created.
-            run_blocking(move || engine.acquire_volumes(&record)).await?;
+            run_blocking(move || engine.volume_service().acquire(&record)).await?;
         }
         let started = self.containers().start(id).await;
         // The container's own mounts keep the files in memory. A task that failed to start is not started again.

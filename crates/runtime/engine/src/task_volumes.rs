@@ -12,20 +12,13 @@ use crate::record::{Origin, Record};
 use crate::{ContainerId, Engine, Error};
 
 impl Engine {
-    /// Fails unless this host has each of these volumes with its id.
-    pub async fn check_bound_volumes(&self, ids: BTreeMap<String, VolumeId>) -> Result<(), Error> {
-        let volumes = self.volumes().clone();
-        Ok(run_blocking(move || ids.iter().try_for_each(|(name, id)| volumes.check_bound_copy(name, *id)))
-            .await?)
-    }
-
     /// Releases the volumes of a task that has ended. Without this, one that was never started would keep them until its
     /// removal.
     pub async fn release_task_volumes(&self, id: &ContainerId) {
         let phase = self.containers().status(id).map(|status| status.phase);
         if let (Ok(entry), Ok(Phase::Created | Phase::Exited(_))) = (self.entry(id), phase) {
             let record = entry.record().clone();
-            self.release_volumes(&record, record.id.to_string()).await;
+            self.volume_service().release(&record, record.id.to_string()).await;
         }
     }
 
@@ -59,7 +52,7 @@ impl Engine {
 
     /// Releases a volume for the tasks whose exit may not have been handled yet. They are never started again.
     fn release_exited_tasks(&self, volume: &str) -> Result<(), Error> {
-        for id in self.containers_using_volume(volume) {
+        for id in self.inner.table.containers_using_volume(volume) {
             let is_task = self.entry(&id).is_ok_and(|entry| entry.record().origin == Origin::Task);
             if is_task
                 && self.containers().status(&id).is_ok_and(|status| matches!(status.phase, Phase::Exited(_)))

@@ -27,14 +27,14 @@ impl Engine {
             return Err(Error::invalid("Renaming a container with the same name as its current name"));
         }
         let new = self.table().reserve_name(Some(new), &entry.id)?;
-        if let Err(error) = self.change(entry, |record| record.name.clone_from(&new)) {
+        if let Err(error) = self.records().change(entry, |record| record.name.clone_from(&new)) {
             self.table().release_name(&new);
             return Err(error);
         }
         self.table().release_name(&old);
         let record = entry.record().clone();
-        self.update_dns(&self.connected_networks(&record));
-        self.update_cluster_names(&record).await;
+        self.network_service().update_dns(&self.network_service().connected_networks(&record));
+        self.network_service().update_cluster_names(&record).await;
         self.publish_event(entry, Action::Rename, [("oldName", format!("/{old}"))]);
         Ok(())
     }
@@ -63,7 +63,7 @@ impl Engine {
         if limits != record.host_config.resources {
             self.containers().update(&entry.id, spec::resources(&limits)).await?;
         }
-        self.change(entry, |record| {
+        self.records().change(entry, |record| {
             record.host_config.resources = limits;
             if let Some(policy) = policy {
                 record.host_config.restart_policy = policy;

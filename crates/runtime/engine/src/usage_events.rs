@@ -3,8 +3,8 @@
 use volume::DRIVER;
 
 use crate::Engine;
-use crate::container_network::ContainerNetwork;
 use crate::events::{Action, EventSubject};
+use crate::network_service::ContainerNetwork;
 use crate::record::Record;
 
 /// Whether a run has started or ended.
@@ -17,7 +17,12 @@ pub(crate) enum RunEvent {
 impl Engine {
     /// Publishes the events about the networks and volumes of a run.
     pub(crate) fn publish_usage_events(&self, record: &Record, run: RunEvent) {
-        let networks = self.connected_networks(record).iter().map(ContainerNetwork::event_subject).collect();
+        let networks = self
+            .network_service()
+            .connected_networks(record)
+            .iter()
+            .map(ContainerNetwork::event_subject)
+            .collect();
         for (subject, action, attributes) in usage_events(record, networks, run) {
             self.inner.events.publish(
                 subject.with_attributes(attributes),

@@ -2,46 +2,63 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
-use std::sync::Arc;
-use std::time::Duration;
+use std::path::PathBuf;
 
+use container_config::mounts::{Mount, MountSource, VolumeCreateOptions};
 use container_json::{Volume as Json, VolumeBody, VolumeImported, VolumeState, VolumeUsage, VolumesPruned};
 use engine_json::Filters;
-use tokio::sync::mpsc;
-use volume::{CreateOptions, DRIVER, ImportOptions, Imported, RemovalCondition, Unreadable, Volume};
+use tokio::sync::{mpsc, watch};
+use volume::{
+    CreateOptions, DRIVER, ImportOptions, Imported, RemovalCondition, Unreadable, Volume, VolumeId, Volumes,
+};
 
+use crate::create::prepare_bind_source;
 use crate::decompressor::Decompressor;
 use crate::engine::{json_time, run_blocking};
-use crate::events::{Action, EventSubject, PrunedObjects};
+use crate::events::{Action, EventSubject, Events, PrunedObjects};
 use crate::files::{ArchiveChunks, CHUNKS_MAX, ChunkWriter};
 use crate::inspect::DiskUsageQuery;
-use crate::{Engine, Error, ErrorKind};
+use crate::record::Record;
+use crate::table::SharedTable;
+use crate::{Error, ErrorKind};
 
 const PRUNE_FILTERS: &[&str] = &["label", "label!", "all"];
-/// The interval at which empty volumes are examined, into which users may copy files by hand.
-const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
-impl Engine {
+/// The volumes of a host, as users and containers see them. Clones share the same state.
+#[derive(Clone)]
+pub struct VolumeService {
+    volumes: Volumes,
+    table: SharedTable,
+    events: Events,
+    /// The volumes that existing services are bound to, with the names of these.
+    bound_volumes: watch::Sender<engine_json::Labels>,
+}
+
+impl VolumeService {
+    pub(crate) fn new(volumes: Volumes, table: SharedTable, events: Events) -> VolumeService {
+        VolumeService { volumes, table, events, bound_volumes: watch::Sender::default() }
+    }
+
     /// Returns all volumes, with the number of containers that use each. The status of an unreadable one has the reason.
-    pub async fn volumes_list(&self, sizes: DiskUsageQuery) -> Result<Vec<Json>, Error> {
-        let engine = self.clone();
+    pub async fn list(&self, sizes: DiskUsageQuery) -> Result<Vec<Json>, Error> {
+        let service = self.clone();
         run_blocking(move || {
-            let unreadable = engine.volumes().unreadable()?.into_iter().map(unreadable_to_json);
-            let list = engine
-                .volumes()
+            let unreadable = service.volumes.unreadable()?.into_iter().map(unreadable_to_json);
+            let list = service
+                .volumes
                 .list()
                 .into_iter()
-                .map(|volume| engine.describe_volume(volume))
+                .map(|volume| service.describe_volume(volume))
                 .chain(unreadable);
             if matches!(sizes, DiskUsageQuery::Skip) {
                 return Ok(list.collect());
             }
-            let users = engine.volume_users();
+            let users = service.volume_users();
             let volumes = list.map(|volume| {
                 let ref_count = users.get(&volume.name).map_or(0, BTreeSet::len);
                 let ref_count = i64::try_from(ref_count).unwrap_or(i64::MAX);
                 // A volume that was removed meanwhile has no size.
-                let bytes = engine.volumes().usage_bytes(&volume.name).unwrap_or_default();
+                let bytes = service.volumes.usage_bytes(&volume.name).unwrap_or_default();
                 let size = i64::try_from(bytes).unwrap_or(i64::MAX);
                 Json { usage_data: Some(VolumeUsage { ref_count, size }), ..volume }
             });
@@ -50,53 +67,53 @@ impl Engine {
         .await
     }
 
-    pub async fn volume_inspect(&self, name: &str) -> Result<Json, Error> {
-        let (engine, volumes, name) = (self.clone(), self.volumes().clone(), name.to_owned());
+    pub async fn inspect(&self, name: &str) -> Result<Json, Error> {
+        let (service, volumes, name) = (self.clone(), self.volumes.clone(), name.to_owned());
         run_blocking(move || match volumes.get(&name) {
             Err(error @ volume::Error::Unreadable { .. }) => {
                 let unreadable = volumes.unreadable()?.into_iter().find(|volume| volume.name == name);
                 unreadable.map(unreadable_to_json).ok_or_else(|| error.into())
             }
-            found => Ok(engine.describe_volume(found?)),
+            found => Ok(service.describe_volume(found?)),
         })
         .await
     }
 
     /// Creates a volume, or returns the existing one of this name.
-    pub async fn volume_create(&self, body: VolumeBody) -> Result<Json, Error> {
+    pub async fn create(&self, body: VolumeBody) -> Result<Json, Error> {
         let VolumeBody { driver, driver_opts, labels, name } = body;
         let name = Some(name).filter(|name| !name.is_empty());
         let options = CreateOptions { name, driver, options: driver_opts, labels };
-        let engine = self.clone();
-        run_blocking(move || Ok(engine.describe_volume(engine.ensure_volume(options)?))).await
+        let service = self.clone();
+        run_blocking(move || Ok(service.describe_volume(service.ensure_volume(options)?))).await
     }
 
     /// Sets the volumes that existing services are bound to, with the names of these. Pruning keeps them, since a service
     /// without replicas has no container that would.
     pub fn set_bound_volumes(&self, volumes: engine_json::Labels) {
-        self.inner.bound_volumes.send_replace(volumes);
+        self.bound_volumes.send_replace(volumes);
     }
 
     fn describe_volume(&self, volume: Volume) -> Json {
-        let services = self.inner.bound_volumes.borrow().get(&volume.name).cloned();
+        let services = self.bound_volumes.borrow().get(&volume.name).cloned();
         let status = services.map(|services| (Json::SERVICES.to_owned(), services));
         Json { status: status.into_iter().collect(), ..to_json(volume) }
     }
 
     /// Creates a volume and publishes an event, or returns the existing one of this name.
-    pub(crate) fn ensure_volume(&self, options: CreateOptions) -> Result<Volume, Error> {
-        let exists = options.name.as_ref().is_some_and(|name| self.volumes().get(name).is_ok());
-        let volume = self.volumes().create(options)?;
+    fn ensure_volume(&self, options: CreateOptions) -> Result<Volume, Error> {
+        let exists = options.name.as_ref().is_some_and(|name| self.volumes.get(name).is_ok());
+        let volume = self.volumes.create(options)?;
         if !exists {
-            self.events().publish(EventSubject::volume(&volume.name, DRIVER), Action::Create, []);
+            self.events.publish(EventSubject::volume(&volume.name, DRIVER), Action::Create, []);
         }
         Ok(volume)
     }
 
     /// Removes a volume that no container uses. With `force`, a missing volume is not an error.
-    pub async fn volume_remove(&self, name: &str, force: bool) -> Result<(), Error> {
-        let (engine, name) = (self.clone(), name.to_owned());
-        run_blocking(move || match engine.remove_unused_volume(&name, None) {
+    pub async fn remove(&self, name: &str, force: bool) -> Result<(), Error> {
+        let (service, name) = (self.clone(), name.to_owned());
+        run_blocking(move || match service.remove_unused_volume(&name, None) {
             Err(error) if force && error.kind() == ErrorKind::NotFound => Ok(()),
             removed => removed,
         })
@@ -104,54 +121,54 @@ impl Engine {
     }
 
     /// Returns the id and the generation of a volume.
-    pub async fn volume_state(&self, name: &str) -> Result<VolumeState, Error> {
-        let (volumes, name) = (self.volumes().clone(), name.to_owned());
+    pub async fn state(&self, name: &str) -> Result<VolumeState, Error> {
+        let (volumes, name) = (self.volumes.clone(), name.to_owned());
         let volume::VolumeState { id, generation } = run_blocking(move || volumes.state(&name)).await?;
         Ok(VolumeState { id: id.map(|id| id.to_string()).unwrap_or_default(), generation })
     }
 
     /// Removes a volume that no container uses, if it meets a condition.
-    pub async fn volume_remove_if(&self, name: &str, condition: RemovalCondition) -> Result<(), Error> {
-        let (engine, name) = (self.clone(), name.to_owned());
+    pub async fn remove_if(&self, name: &str, condition: RemovalCondition) -> Result<(), Error> {
+        let (service, name) = (self.clone(), name.to_owned());
         run_blocking(move || {
             // Another copy is not found, whether or not containers use it.
-            if engine.volumes().state(&name)?.id != Some(condition.id) {
+            if service.volumes.state(&name)?.id != Some(condition.id) {
                 return Err(volume::Error::OtherCopy { name, id: condition.id }.into());
             }
-            engine.remove_unused_volume(&name, Some(&condition))
+            service.remove_unused_volume(&name, Some(&condition))
         })
         .await
     }
 
     /// Removes a volume and publishes an event, unless a container uses the volume.
     fn remove_unused_volume(&self, name: &str, condition: Option<&RemovalCondition>) -> Result<(), Error> {
-        let users = self.containers_using_volume(name);
+        let users = self.table.containers_using_volume(name);
         if !users.is_empty() {
             return Err(Error::conflict(format!("remove {name}: volume is in use - [{}]", users.join(", "))));
         }
         match condition {
-            Some(condition) => self.volumes().remove_if(name, condition)?,
-            None => self.volumes().remove(name)?,
+            Some(condition) => self.volumes.remove_if(name, condition)?,
+            None => self.volumes.remove(name)?,
         }
-        self.events().publish(EventSubject::volume(name, DRIVER), Action::Destroy, []);
+        self.events.publish(EventSubject::volume(name, DRIVER), Action::Destroy, []);
         Ok(())
     }
 
     /// Removes unused volumes: the anonymous ones, or all with the filter `all`.
-    pub async fn volumes_prune(&self, filters: Filters) -> Result<VolumesPruned, Error> {
+    pub async fn prune(&self, filters: Filters) -> Result<VolumesPruned, Error> {
         filters.check(PRUNE_FILTERS).map_err(|error| Error::invalid(error.to_string()))?;
-        let engine = self.clone();
+        let service = self.clone();
         let pruned = run_blocking(move || {
             let is_selected = |volume: &Volume| {
                 matches_prune_filters(&filters, volume.is_anonymous(), &volume.labels)
-                    && engine.containers_using_volume(&volume.name).is_empty()
-                    && !engine.inner.bound_volumes.borrow().contains_key(&volume.name)
+                    && service.table.containers_using_volume(&volume.name).is_empty()
+                    && !service.bound_volumes.borrow().contains_key(&volume.name)
             };
             let mut pruned = VolumesPruned::default();
-            for volume in engine.volumes().list().into_iter().filter(is_selected) {
-                let size = engine.volumes().usage_bytes(&volume.name).unwrap_or_default();
+            for volume in service.volumes.list().into_iter().filter(is_selected) {
+                let size = service.volumes.usage_bytes(&volume.name).unwrap_or_default();
                 // Looks for containers again: measuring takes up to minutes, in which one may have been created.
-                match engine.remove_unused_volume(&volume.name, None) {
+                match service.remove_unused_volume(&volume.name, None) {
                     Ok(()) => {
                         pruned.space_reclaimed += size;
                         pruned.volumes_deleted.push(volume.name);
@@ -164,21 +181,21 @@ impl Engine {
         })
         .await;
         let attributes = [("reclaimed", pruned.space_reclaimed.to_string())];
-        self.events().publish(EventSubject::pruned(PrunedObjects::Volumes), Action::Prune, attributes);
+        self.events.publish(EventSubject::pruned(PrunedObjects::Volumes), Action::Prune, attributes);
         Ok(pruned)
     }
 
     /// Exports the contents of a volume as a tar archive.
-    pub async fn volume_export(&self, name: &str) -> Result<ArchiveChunks, Error> {
-        let (engine, name) = (self.clone(), name.to_owned());
-        let (volumes, requested) = (self.volumes().clone(), name.clone());
+    pub async fn export(&self, name: &str) -> Result<ArchiveChunks, Error> {
+        let (service, name) = (self.clone(), name.to_owned());
+        let (volumes, requested) = (self.volumes.clone(), name.clone());
         run_blocking(move || volumes.check_exportable(&requested)).await?;
         let (sender, receiver) = mpsc::channel(CHUNKS_MAX);
         // Completes with the archive, or when the receiver is dropped.
         tokio::task::spawn_blocking(move || {
             let error_sender = sender.clone();
             let mut writer = ChunkWriter::buffered(sender);
-            let exported = engine.volumes().export(&name, &mut writer).map_err(Error::from);
+            let exported = service.volumes.export(&name, &mut writer).map_err(Error::from);
             let flushed = exported.and_then(|()| writer.flush().map_err(|error| Error::internal(&error)));
             if let Err(error) = flushed {
                 // The error is the last item.
@@ -191,13 +208,13 @@ impl Engine {
     }
 
     /// Imports a tar stream, compressed or not, into a volume, which is created if it does not exist.
-    pub async fn volume_import(
+    pub async fn import(
         &self,
         name: &str,
         options: ImportOptions,
         archive: impl Read + Send + 'static,
     ) -> Result<VolumeImported, Error> {
-        let (volumes, name, archive) = (self.volumes().clone(), name.to_owned(), Decompressor::new(archive));
+        let (volumes, name, archive) = (self.volumes.clone(), name.to_owned(), Decompressor::new(archive));
         let Imported { volume, in_place } =
             run_blocking(move || volumes.import(&name, options, archive)).await?;
         let warning = in_place.map(|reason| format!("the import was not atomic, because {reason}"));
@@ -205,24 +222,87 @@ impl Engine {
         Ok(VolumeImported { id, warnings: warning.into_iter().collect() })
     }
 
-    /// Keeps the inventory up to date with changes of other programs. The background task ends with the engine.
-    pub(crate) fn refresh_volumes_periodically(&self) {
-        let inner = Arc::downgrade(&self.inner);
-        tokio::spawn(async move {
-            loop {
-                tokio::time::sleep(REFRESH_INTERVAL).await;
-                let Some(volumes) = inner.upgrade().map(|inner| inner.dependencies.volumes.clone()) else {
-                    return;
-                };
-                run_blocking(move || volumes.refresh()).await;
+    /// Returns the volumes for the cluster, as [`Volumes::inventory`].
+    pub fn inventory(&self) -> watch::Receiver<volume::VolumeInventory> {
+        self.volumes.inventory()
+    }
+
+    /// Fails unless this host has each of these volumes with its id.
+    pub async fn check_bound_volumes(&self, ids: BTreeMap<String, VolumeId>) -> Result<(), Error> {
+        let volumes = self.volumes.clone();
+        Ok(run_blocking(move || ids.iter().try_for_each(|(name, id)| volumes.check_bound_copy(name, *id)))
+            .await?)
+    }
+
+    /// Creates missing volumes and the missing sources of bind mounts, and acquires all volumes. Returns their
+    /// directories by name.
+    pub(crate) async fn prepare_mounts(
+        &self,
+        mounts: Vec<Mount>,
+        user: String,
+    ) -> Result<BTreeMap<String, PathBuf>, Error> {
+        let service = self.clone();
+        run_blocking(move || {
+            let mut volume_dirs = BTreeMap::new();
+            for mount in mounts {
+                match mount.source {
+                    MountSource::Bind { path, is_created_if_missing, .. } => {
+                        prepare_bind_source(&path, is_created_if_missing)?
+                    }
+                    MountSource::Image { .. } | MountSource::Tmpfs { .. } => {}
+                    MountSource::Volume { name, create_options, .. } => {
+                        let VolumeCreateOptions { driver, options, labels } = create_options;
+                        let volume_options = CreateOptions { name: Some(name), driver, options, labels };
+                        let volume = service.ensure_volume(volume_options)?;
+                        volume_dirs
+                            .insert(volume.name.clone(), service.volumes.acquire(&volume.name, &user)?);
+                    }
+                }
             }
-        });
+            Ok(volume_dirs)
+        })
+        .await
+    }
+
+    /// Acquires all volumes, and returns their directories by name.
+    pub(crate) fn acquire(&self, record: &Record) -> Result<BTreeMap<String, PathBuf>, Error> {
+        let mut volume_dirs = BTreeMap::new();
+        for mount in &record.mounts {
+            match &mount.source {
+                MountSource::Volume { name, .. } => {
+                    volume_dirs.insert(name.clone(), self.volumes.acquire(name, &record.id)?);
+                }
+                MountSource::Bind { path, is_created_if_missing, .. } => {
+                    prepare_bind_source(path, *is_created_if_missing)?
+                }
+                MountSource::Image { .. } | MountSource::Tmpfs { .. } => {}
+            }
+        }
+        Ok(volume_dirs)
+    }
+
+    /// Releases the volumes of a container for the given user.
+    pub(crate) async fn release(&self, record: &Record, user: String) {
+        let volumes: Vec<String> =
+            record.mounts.iter().filter_map(|mount| mount.volume_name()).map(str::to_owned).collect();
+        if volumes.is_empty() {
+            return;
+        }
+        let service = self.clone();
+        run_blocking(move || {
+            for name in volumes {
+                if let Err(error) = service.volumes.release(&name, &user) {
+                    tracing::warn!(user, %error, "failed to release a volume");
+                }
+            }
+        })
+        .await;
     }
 
     /// Returns the IDs of the containers that use each volume.
     fn volume_users(&self) -> BTreeMap<String, BTreeSet<String>> {
         let mut users: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-        for entry in self.table().all() {
+        for entry in self.table.lock().all() {
             let record = entry.record();
             for name in record.mounts.iter().filter_map(|mount| mount.volume_name()) {
                 users.entry(name.to_owned()).or_default().insert(record.id.to_string());

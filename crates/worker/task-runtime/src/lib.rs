@@ -71,7 +71,8 @@ impl agent::Runtime for Runtime {
         let id = container_id(assignment.task.id);
         let (mut assignment, files) = expansion::expand(assignment, self.node, &self.host.description())?;
         // Checked again when the volumes are acquired; until then, one could still be removed.
-        let bound = self.engine.check_bound_volumes(container_spec::volume_ids(&assignment)).await;
+        let bound =
+            self.engine.volume_service().check_bound_volumes(container_spec::volume_ids(&assignment)).await;
         bound.map_err(|error| runtime_error(&error))?;
         let container = &assignment.spec.task.container;
         let image = self.image(&container.image, assignment.spec.registry_auth.as_ref()).await?;
@@ -256,11 +257,11 @@ impl agent::Runtime for Runtime {
     }
 
     fn volumes(&self) -> watch::Receiver<model::VolumeInventory> {
-        self.engine.volume_inventory()
+        self.engine.volume_service().inventory()
     }
 
     fn set_bound_volumes(&self, volumes: model::Labels) {
-        self.engine.set_bound_volumes(volumes);
+        self.engine.volume_service().set_bound_volumes(volumes);
     }
 
     fn port_failures(&self) -> watch::Receiver<Vec<PortFailure>> {

@@ -7,7 +7,7 @@ use crate::archive_stream::{ArchiveReader, byte_stream};
 
 /// Exports the content of a volume.
 pub async fn export(engine: &Engine, name: &str) -> Result<Archive, VolumeError> {
-    Ok(byte_stream(engine.volume_export(name).await.map_err(|error| volume_error(&error))?))
+    Ok(byte_stream(engine.volume_service().export(name).await.map_err(|error| volume_error(&error))?))
 }
 
 /// Imports an archive, compressed or not, into a volume.
@@ -21,7 +21,7 @@ pub async fn import(
         ImportTarget::Empty => volume::ImportMode::EmptyOnly,
         ImportTarget::Any => volume::ImportMode::Merge,
     };
-    let imported = engine.volume_import(name, mode.into(), ArchiveReader::new(archive)).await;
+    let imported = engine.volume_service().import(name, mode.into(), ArchiveReader::new(archive)).await;
     imported.map(drop).map_err(|error| volume_error(&error))
 }
 

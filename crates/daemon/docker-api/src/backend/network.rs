@@ -39,15 +39,15 @@ pub trait Networks: Send + Sync + 'static {
 #[async_trait]
 impl Networks for engine::Engine {
     fn networks(&self) -> Vec<NetworkInspect> {
-        self.networks_list()
+        self.network_service().list()
     }
 
     async fn create_network(&self, body: NetworkCreate) -> Result<NetworkCreated, Error> {
-        self.network_create(body).await
+        self.network_service().create(body).await
     }
 
     async fn remove_network(&self, id: &str) -> Result<(), Error> {
-        self.network_remove(id).await
+        self.network_service().remove(id).await
     }
 
     async fn connect_network(&self, id: &str, body: NetworkConnect) -> Result<(), Error> {
@@ -59,7 +59,7 @@ impl Networks for engine::Engine {
     }
 
     async fn prune_networks(&self, filters: Filters) -> Result<Vec<String>, Error> {
-        self.networks_prune(filters).await
+        self.network_service().prune(filters).await
     }
 }
 

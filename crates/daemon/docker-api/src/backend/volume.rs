@@ -48,35 +48,35 @@ pub trait Volumes: Send + Sync + 'static {
 #[async_trait]
 impl Volumes for engine::Engine {
     async fn volumes(&self) -> Result<Vec<Volume>, Error> {
-        self.volumes_list(DiskUsageQuery::Skip).await
+        self.volume_service().list(DiskUsageQuery::Skip).await
     }
 
     async fn volume(&self, name: &str) -> Result<Volume, Error> {
-        self.volume_inspect(name).await
+        self.volume_service().inspect(name).await
     }
 
     async fn create_volume(&self, body: VolumeBody) -> Result<Volume, Error> {
-        self.volume_create(body).await
+        self.volume_service().create(body).await
     }
 
     async fn remove_volume(&self, name: &str, force: bool) -> Result<(), Error> {
-        self.volume_remove(name, force).await
+        self.volume_service().remove(name, force).await
     }
 
     async fn state_of_volume(&self, name: &str) -> Result<VolumeState, Error> {
-        self.volume_state(name).await
+        self.volume_service().state(name).await
     }
 
     async fn remove_volume_if(&self, name: &str, condition: RemovalCondition) -> Result<(), Error> {
-        self.volume_remove_if(name, condition).await
+        self.volume_service().remove_if(name, condition).await
     }
 
     async fn prune_volumes(&self, filters: Filters) -> Result<VolumesPruned, Error> {
-        self.volumes_prune(filters).await
+        self.volume_service().prune(filters).await
     }
 
     async fn export_volume(&self, name: &str) -> Result<ByteStream, Error> {
-        Ok(stream::from_chunks(self.volume_export(name).await?))
+        Ok(stream::from_chunks(self.volume_service().export(name).await?))
     }
 
     async fn import_volume(
@@ -85,7 +85,7 @@ impl Volumes for engine::Engine {
         options: ImportOptions,
         archive: ByteStream,
     ) -> Result<VolumeImported, Error> {
-        self.volume_import(name, options, stream::into_reader(archive)).await
+        self.volume_service().import(name, options, stream::into_reader(archive)).await
     }
 }
 

@@ -93,7 +93,7 @@ pub fn what_cannot_be_made_leaves_nothing(host: &TestHost) {
 
     // The name is available again, and no anonymous volume is left.
     host.create("box", "true", json!({}));
-    let volumes = host.block_on(host.engine().volumes_list(DiskUsageQuery::Skip)).unwrap();
+    let volumes = host.block_on(host.engine().volume_service().list(DiskUsageQuery::Skip)).unwrap();
     assert!(volumes.iter().all(|volume| volume.name == "fresh"), "{volumes:?}");
 }
 

@@ -150,7 +150,10 @@ pub fn many_come_and_go_at_once(host: &TestHost) {
 
     host.wait_until("all are gone", || {
         host.block_on(host.engine().list(engine::DiskUsageQuery::Skip)).is_empty()
-            && host.block_on(host.engine().volumes_list(engine::DiskUsageQuery::Skip)).unwrap().is_empty()
+            && host
+                .block_on(host.engine().volume_service().list(engine::DiskUsageQuery::Skip))
+                .unwrap()
+                .is_empty()
     });
 }
 

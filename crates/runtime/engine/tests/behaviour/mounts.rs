@@ -27,7 +27,7 @@ pub fn new_volumes_are_filled_from_the_image(host: &TestHost) {
 
     let logs = wait_for_logs(host, "second");
     assert!(logs.contains("more") && logs.contains("read-only"), "{logs}");
-    let volume = host.block_on(host.engine().volume_inspect("data")).unwrap();
+    let volume = host.block_on(host.engine().volume_service().inspect("data")).unwrap();
     let meta = fs::metadata(&volume.mountpoint).unwrap();
     assert_eq!((meta.uid(), meta.gid(), meta.permissions().mode() & 0o7777), (33, 34, 0o750));
     let inspect = host.inspect("second");
@@ -50,7 +50,7 @@ pub fn nocopy_and_subpath_are_kept_to(host: &TestHost) {
 }
 
 pub fn volumes_without_names_go_with_their_container(host: &TestHost) {
-    let count = || host.block_on(host.engine().volumes_list(DiskUsageQuery::Skip)).unwrap().len();
+    let count = || host.block_on(host.engine().volume_service().list(DiskUsageQuery::Skip)).unwrap().len();
     let config = json!({ "Volumes": { "/store": {} }, "HostConfig": { "Binds": ["named:/named"] } });
     host.create("one", "true", config.clone());
     host.create("two", "true", config.clone());
@@ -66,7 +66,7 @@ pub fn volumes_without_names_go_with_their_container(host: &TestHost) {
     host.run("three", "cat /store/seed", config);
     host.wait_until("it is removed", || host.engine().logs("three", &Default::default()).is_err());
     host.wait_until("its volume is removed", || count() == 2);
-    let pruned = host.block_on(host.engine().volumes_prune(Default::default())).unwrap();
+    let pruned = host.block_on(host.engine().volume_service().prune(Default::default())).unwrap();
     assert_eq!((pruned.volumes_deleted.len(), pruned.space_reclaimed), (1, 5));
     assert_eq!(count(), 1);
 }
@@ -74,17 +74,17 @@ pub fn volumes_without_names_go_with_their_container(host: &TestHost) {
 pub fn volumes_in_use_are_not_removed(host: &TestHost) {
     let id = host.create("box", "true", binds(&["data:/x"]));
 
-    let error = host.block_on(host.engine().volume_remove("data", false)).unwrap_err();
+    let error = host.block_on(host.engine().volume_service().remove("data", false)).unwrap_err();
 
     assert_eq!(
         (error.kind(), error.message()),
         (ErrorKind::Conflict, &*format!("remove data: volume is in use - [{id}]"))
     );
     host.remove("box");
-    host.block_on(host.engine().volume_remove("data", false)).unwrap();
-    let error = host.block_on(host.engine().volume_remove("data", false)).unwrap_err();
+    host.block_on(host.engine().volume_service().remove("data", false)).unwrap();
+    let error = host.block_on(host.engine().volume_service().remove("data", false)).unwrap_err();
     assert_eq!((error.kind(), error.message()), (ErrorKind::NotFound, "get data: no such volume"));
-    host.block_on(host.engine().volume_remove("data", true)).unwrap();
+    host.block_on(host.engine().volume_service().remove("data", true)).unwrap();
 }
 
 pub fn containers_share_the_volumes_of_another(host: &TestHost) {
@@ -102,7 +102,7 @@ pub fn containers_share_the_volumes_of_another(host: &TestHost) {
     host.remove("writer");
     assert_eq!(host.inspect("reader").mounts.len(), 1);
     host.remove("reader");
-    assert!(host.block_on(host.engine().volumes_list(DiskUsageQuery::Skip)).unwrap().is_empty());
+    assert!(host.block_on(host.engine().volume_service().list(DiskUsageQuery::Skip)).unwrap().is_empty());
 }
 
 pub fn directories_of_the_host_are_bound_and_made(host: &TestHost) {
@@ -120,7 +120,7 @@ pub fn directories_of_the_host_are_bound_and_made(host: &TestHost) {
 
     assert!(wait_for_logs(host, "box").contains("read-only"));
     assert_eq!(fs::read_to_string(dir.join("file")).unwrap(), "in\n");
-    assert!(host.block_on(host.engine().volumes_list(DiskUsageQuery::Skip)).unwrap().is_empty());
+    assert!(host.block_on(host.engine().volume_service().list(DiskUsageQuery::Skip)).unwrap().is_empty());
 }
 
 pub fn volumes_travel_as_archives(host: &TestHost) {
@@ -129,7 +129,7 @@ pub fn volumes_travel_as_archives(host: &TestHost) {
     wait_for_logs(host, "box");
 
     let archive = host.block_on(async {
-        let mut chunks = engine.volume_export("from").await.unwrap();
+        let mut chunks = engine.volume_service().export("from").await.unwrap();
         let mut archive = Vec::new();
         while let Some(chunk) = chunks.recv().await {
             archive.extend(chunk.unwrap());
@@ -137,11 +137,11 @@ pub fn volumes_travel_as_archives(host: &TestHost) {
         archive
     });
     let options = volume::ImportOptions::default();
-    host.block_on(engine.volume_import("to", options, std::io::Cursor::new(archive))).unwrap();
+    host.block_on(engine.volume_service().import("to", options, std::io::Cursor::new(archive))).unwrap();
 
-    let imported = host.block_on(engine.volume_inspect("to")).unwrap();
+    let imported = host.block_on(engine.volume_service().inspect("to")).unwrap();
     assert_eq!(fs::read_to_string(format!("{}/file", imported.mountpoint)).unwrap(), "kept\n");
-    let list = host.block_on(engine.volumes_list(DiskUsageQuery::Compute)).unwrap();
+    let list = host.block_on(engine.volume_service().list(DiskUsageQuery::Compute)).unwrap();
     let usage: Vec<_> = list.iter().map(|volume| volume.usage_data.clone().unwrap()).collect();
     assert_eq!(usage.iter().map(|usage| (usage.ref_count, usage.size)).collect::<Vec<_>>(), [(1, 5), (0, 5)]);
 }

@@ -41,7 +41,7 @@ pub fn half_made_and_half_removed_containers_go(host: &TestHost) {
     let list = host.block_on(host.engine().list(DiskUsageQuery::Skip));
     assert_eq!(list.iter().map(|summary| summary.id.as_str()).collect::<Vec<_>>(), [complete.as_str()]);
     assert_eq!(host.dependencies().containers.list().len(), 1);
-    let volumes = host.block_on(host.engine().volumes_list(DiskUsageQuery::Skip)).unwrap();
+    let volumes = host.block_on(host.engine().volume_service().list(DiskUsageQuery::Skip)).unwrap();
     assert_eq!(volumes.len(), 2, "those of `whole` and `keeping`: {volumes:?}");
     for name in ["making", "going", "lost"] {
         host.create(name, "true", json!({}));
@@ -68,7 +68,7 @@ pub fn volumes_of_a_half_removed_container_stay_with_those_that_share_them(host:
 
     let list = host.block_on(host.engine().list(DiskUsageQuery::Skip));
     assert_eq!(list.len(), pairs.len());
-    let volumes = host.block_on(host.engine().volumes_list(DiskUsageQuery::Skip)).unwrap();
+    let volumes = host.block_on(host.engine().volume_service().list(DiskUsageQuery::Skip)).unwrap();
     assert_eq!(volumes.len(), pairs.len(), "{volumes:?}");
 }
 
@@ -90,7 +90,7 @@ pub fn running_containers_are_kept_with_all_they_have(host: &TestHost) {
     assert_eq!(before.network_settings, after.network_settings);
     assert_eq!((before.created, before.state.started_at), (after.created, after.state.started_at));
     host.wait_until("its exit code is kept", || host.inspect("short").state.exit_code == 9);
-    let error = host.block_on(host.engine().volume_remove("data", false)).unwrap_err();
+    let error = host.block_on(host.engine().volume_service().remove("data", false)).unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Conflict);
     host.stop("box");
     assert!(host.dependencies().network.attached().is_empty());
@@ -127,10 +127,10 @@ pub fn containers_that_cannot_be_read_are_shown_and_kept(host: &TestHost) {
     }
     assert!(container_dir(&unrecorded).join("upper/file").exists());
     assert!(host.block_on(host.engine().prune(Default::default())).unwrap().containers_deleted.is_empty());
-    let error = host.block_on(host.engine().volume_remove("data", false)).unwrap_err();
+    let error = host.block_on(host.engine().volume_service().remove("data", false)).unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Conflict);
     let all = engine_json::Filters::parse(r#"{"all":["1"]}"#).unwrap();
-    let pruned = host.block_on(host.engine().volumes_prune(all)).unwrap();
+    let pruned = host.block_on(host.engine().volume_service().prune(all)).unwrap();
     assert!(pruned.volumes_deleted.is_empty(), "{pruned:?}");
 
     fs::write(record(host, &record_lost), text).unwrap();

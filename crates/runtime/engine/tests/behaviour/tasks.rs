@@ -128,7 +128,7 @@ pub fn task_without_its_bound_copy_creates_nothing(host: &TestHost) {
         error.message().starts_with("the replica's data is missing here, and nothing was started"),
         "{error}"
     );
-    assert!(host.block_on(engine.volumes_list(DiskUsageQuery::Skip)).unwrap().is_empty());
+    assert!(host.block_on(engine.volume_service().list(DiskUsageQuery::Skip)).unwrap().is_empty());
     assert!(host.block_on(engine.list(DiskUsageQuery::Skip)).is_empty());
 }
 

@@ -10,7 +10,7 @@ use network::{DEFAULT_NETWORK, Ipv4Net, Ipv6Net};
 use crate::events::EventSubject;
 use crate::inspect::NETWORK_IDS;
 use crate::overlays::{AttachableNetwork, attach_error};
-use crate::{Engine, Error, ErrorKind};
+use crate::{Error, ErrorKind, NetworkService};
 
 /// A network that containers can be connected to.
 pub(crate) struct ContainerNetwork {
@@ -124,7 +124,7 @@ impl ContainerNetwork {
     }
 }
 
-impl Engine {
+impl NetworkService {
     /// Returns a network by a container's endpoint: by the network ID in `settings` or else by name. Cluster networks
     /// are found only among `overlays`.
     pub(crate) fn find_known_network(
@@ -145,9 +145,8 @@ impl Engine {
         {
             return Ok(ContainerNetwork::cluster(overlay.clone()));
         }
-        let definition = network_id
-            .and_then(|id| self.local_networks().find(id))
-            .or_else(|| self.local_networks().find(name));
+        let definition =
+            network_id.and_then(|id| self.local_networks.find(id)).or_else(|| self.local_networks.find(name));
         definition.map(ContainerNetwork::local).ok_or_else(|| not_found(name))
     }
 
@@ -158,7 +157,7 @@ impl Engine {
         if local_match.as_ref().is_ok_and(|network| network.name == name || network.id == name) {
             return local_match;
         }
-        match self.cluster_networks().find(name).await {
+        match self.cluster_networks.find(name).await {
             Ok(overlay) => Ok(ContainerNetwork::cluster(overlay)),
             Err(error) if error.kind() == ErrorKind::NotFound => local_match,
             Err(error) => local_match.map_err(|_| attach_error(name, error)),

@@ -8,56 +8,56 @@ use network::{Bridge, Ipv4Net, Ipv6Subnet};
 use crate::events::{Action, EventSubject, PrunedObjects};
 use crate::inspect::NETWORK_IDS;
 use crate::prune::parse_until;
-use crate::{Engine, Error, ErrorKind};
+use crate::{Error, ErrorKind, NetworkService};
 
-impl Engine {
+impl NetworkService {
     /// Returns all networks of this host, without their containers, starting with `bridge`, `host` and `none`.
-    pub fn networks_list(&self) -> Vec<NetworkInspect> {
-        let bridge = self.network().address_on(Bridge::Open);
+    pub fn list(&self) -> Vec<NetworkInspect> {
+        let bridge = self.network.address_on(Bridge::Open);
         let predefined = NETWORK_IDS
             .iter()
-            .map(|(name, id)| predefined_network(name, id, bridge, self.network().default_ipv6_subnet()));
-        let created = self.local_networks().all().into_iter().map(|definition| definition.inspect.clone());
+            .map(|(name, id)| predefined_network(name, id, bridge, self.network.default_ipv6_subnet()));
+        let created = self.local_networks.all().into_iter().map(|definition| definition.inspect.clone());
         predefined.chain(created).collect()
     }
 
     /// Creates a network.
-    pub async fn network_create(&self, body: NetworkCreate) -> Result<NetworkCreated, Error> {
-        let created = self.local_networks().create(body).await.map_err(|error| self.network_error(&error))?;
+    pub async fn create(&self, body: NetworkCreate) -> Result<NetworkCreated, Error> {
+        let created = self.local_networks.create(body).await.map_err(|error| self.network_error(&error))?;
         self.publish_network_event(&created, Action::Create);
         Ok(NetworkCreated { id: created.inspect.id.clone(), warning: created.warning() })
     }
 
     /// Removes a network by its complete ID. It must not have containers.
-    pub async fn network_remove(&self, id: &str) -> Result<(), Error> {
-        let removed = self.local_networks().remove(id).await.map_err(|error| self.network_error(&error))?;
+    pub async fn remove(&self, id: &str) -> Result<(), Error> {
+        let removed = self.local_networks.remove(id).await.map_err(|error| self.network_error(&error))?;
         self.publish_network_event(&removed, Action::Destroy);
         Ok(())
     }
 
     /// Removes the networks without containers that match the filters `until`, `label` and `label!`. Returns their
     /// names.
-    pub async fn networks_prune(&self, filters: Filters) -> Result<Vec<String>, Error> {
+    pub async fn prune(&self, filters: Filters) -> Result<Vec<String>, Error> {
         let until = parse_until(&filters)?;
         let mut pruned = Vec::new();
-        for definition in self.local_networks().all() {
+        for definition in self.local_networks.all() {
             let network = &definition.inspect;
             let is_kept = filters.has("label!") && filters.has_labels("label!", &network.labels);
             let is_selected = until.is_none_or(|until| network.created < until)
                 && filters.has_labels("label", &network.labels);
             // Networks that are in use, or were removed meanwhile, are skipped.
-            if is_selected && !is_kept && self.network_remove(&network.id).await.is_ok() {
+            if is_selected && !is_kept && self.remove(&network.id).await.is_ok() {
                 pruned.push(network.name.clone());
             }
         }
         let attributes = [("reclaimed", "0".to_owned())];
-        self.events().publish(EventSubject::pruned(PrunedObjects::Networks), Action::Prune, attributes);
+        self.events.publish(EventSubject::pruned(PrunedObjects::Networks), Action::Prune, attributes);
         Ok(pruned)
     }
 
     fn publish_network_event(&self, definition: &NetworkDefinition, action: Action) {
         let NetworkInspect { id, name, driver, .. } = &definition.inspect;
-        self.events().publish(EventSubject::network(id, name, driver), action, []);
+        self.events.publish(EventSubject::network(id, name, driver), action, []);
     }
 
     /// Converts an error, and adds the names of the containers to that of a network in use.
@@ -73,9 +73,9 @@ impl Engine {
         let local_network::Error::InUse { network, containers } = error else {
             return Error::new(kind, error.to_string());
         };
-        let id = self.local_networks().find(network).map(|definition| definition.inspect.id.clone());
+        let id = self.local_networks.find(network).map(|definition| definition.inspect.id.clone());
         let endpoint = |container: &String| {
-            let name = self.name_of(container).unwrap_or_default();
+            let name = self.table.find(container).map(|entry| entry.name()).unwrap_or_default();
             let endpoint = endpoint_id(container, id.as_deref().unwrap_or_default());
             format!("name:\"{name}\" id:\"{}\"", format::short_id(&endpoint))
         };
