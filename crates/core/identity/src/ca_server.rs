@@ -7,8 +7,8 @@ use tonic::{Request, Response, Status, async_trait};
 use wire::pb;
 
 use crate::base36;
+use crate::caller::{require_certificate, require_node};
 use crate::node::{self, NodeIdentity, SigningRequest};
-use crate::peer::{require_certificate, require_node};
 use crate::role::Role;
 use crate::root::{self, RootCa, Subject};
 use crate::token::JoinToken;

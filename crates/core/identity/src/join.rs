@@ -7,9 +7,9 @@ use tonic::{Code, Status};
 use wire::pb;
 use wire::pb::ca_client::CaClient;
 
+use crate::caller::NODE_REMOVED_DETAILS;
 use crate::channel::connect_with;
 use crate::node::{self, NodeIdentity, SigningRequest};
-use crate::peer::NODE_REMOVED_DETAILS;
 use crate::root::{self, RootCa};
 use crate::tls::joining_node_config;
 use crate::token::JoinToken;

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime};
 
 use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
 use rustls::RootCertStore;
@@ -14,10 +14,9 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use sha2::{Digest, Sha256};
 
 use crate::certificate::{self, CertificateFields, Issuer};
+use crate::chain::{self, to_unix_time};
 use crate::key_store::KeyStore;
 use crate::role::Role;
-use crate::token::JoinToken;
-use crate::verify;
 
 /// An error of a node's identity.
 #[derive(Debug, thiserror::Error)]
@@ -103,7 +102,7 @@ impl NodeIdentity {
         let anchors = certificate::read_pem(root_pem)?;
         let signer = signer_of(&chain[0], &anchors, to_unix_time(fields.not_before)).map_err(unknown_root)?;
         let issuer = Issuer::of(signer)?;
-        let roots = verify::roots(&anchors).map_err(unknown_root)?;
+        let roots = chain::roots(&anchors).map_err(unknown_root)?;
         let key = PrivateKeyDer::from_pem_slice(key_pem.as_bytes()).map_err(Error::Key)?;
         let certified_key =
             CertifiedKey::from_der(chain, key, &default_provider()).map_err(Error::Mismatch)?;
@@ -182,10 +181,10 @@ impl NodeIdentity {
         split_after(&self.root_pem, "CERTIFICATE").0
     }
 
-    /// Returns `true` if a join token has the digest of a trusted root, so that it is of this node's cluster.
-    pub fn trusts(&self, token: &JoinToken) -> bool {
+    /// Returns `true` if a trusted root has this digest, as in the join tokens of this node's cluster.
+    pub fn trusts(&self, root_digest: &[u8; 32]) -> bool {
         let roots = certificate::read_pem(&self.root_pem).unwrap_or_default();
-        roots.iter().any(|root| Sha256::digest(root)[..] == *token.root_digest())
+        roots.iter().any(|root| Sha256::digest(root)[..] == *root_digest)
     }
 
     /// Returns the issuer of the node's certificate.
@@ -233,8 +232,8 @@ fn signer_of<'a>(
 ) -> Result<&'a CertificateDer<'static>, rustls::Error> {
     let mut last_error = rustls::Error::General("no root is trusted".to_owned());
     for root in roots {
-        let anchor = verify::roots(std::slice::from_ref(root))?;
-        match verify::verify_chain(certificate, &[], &anchor, time) {
+        let anchor = chain::roots(std::slice::from_ref(root))?;
+        match chain::verify_chain(certificate, &[], &anchor, time) {
             Ok(()) => return Ok(root),
             Err(error) => last_error = error,
         }
@@ -248,9 +247,4 @@ fn split_after<'a>(text: &'a str, kind: &str) -> (&'a str, &'a str) {
     let block_end =
         text.find("-----END ").and_then(|start| Some(start + text[start..].find(&end)? + end.len()));
     text.split_at(block_end.unwrap_or(0))
-}
-
-/// Converts a time for verifying certificates.
-pub(crate) fn to_unix_time(time: SystemTime) -> UnixTime {
-    UnixTime::since_unix_epoch(time.duration_since(UNIX_EPOCH).unwrap_or_default())
 }

@@ -14,8 +14,8 @@ use rustls_pki_types::CertificateDer;
 use sha2::{Digest, Sha256};
 
 use crate::certificate;
+use crate::chain;
 use crate::role::Role;
-use crate::verify;
 
 /// The default validity of a node's certificate.
 pub const VALIDITY_DEFAULT: Duration = Duration::from_secs(90 * 24 * 3600);
@@ -120,7 +120,7 @@ impl RootCa {
 
     /// Returns the root as a set of trust anchors.
     pub(crate) fn anchors(&self) -> Result<RootCertStore, Error> {
-        verify::roots(std::slice::from_ref(&self.certificate)).map_err(Error::Anchor)
+        chain::roots(std::slice::from_ref(&self.certificate)).map_err(Error::Anchor)
     }
 
     /// Signs a certificate for the key in a signing request (CSR) and returns it as PEM.

@@ -19,7 +19,8 @@ use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic::transport::server::Connected;
 
-use crate::peer::{Caller, Peer};
+use crate::caller::Caller;
+use crate::peer::Peer;
 use crate::tcp::{Listener, Stream};
 use crate::tls::Tls;
 use unauthenticated::{Slot, UnauthenticatedConnections};

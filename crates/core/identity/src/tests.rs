@@ -580,7 +580,7 @@ async fn client_without_tls_1_3_is_refused() {
                 .unwrap(),
         )
         .unwrap();
-    let config = rustls::ClientConfig::builder_with_provider(crate::verify::provider())
+    let config = rustls::ClientConfig::builder_with_provider(crate::chain::provider())
         .with_protocol_versions(&[&rustls::version::TLS12])
         .unwrap()
         .with_root_certificates(roots)

@@ -11,10 +11,12 @@ use rustls::version::TLS13;
 use rustls::{ClientConfig, RootCertStore, ServerConfig, SignatureScheme};
 use tokio::sync::watch;
 
+use crate::chain::provider;
 use crate::node::NodeIdentity;
 use crate::peer::Peer;
 use crate::role::Role;
-use crate::verify::{ClientVerifier, ServerVerifier, provider};
+use crate::tls_state::TlsState;
+use crate::verify::{ClientVerifier, ServerVerifier};
 
 const ALPN: &[u8] = b"h2";
 /// The time in which a removed worker is told so over its open calls. A manager's connections are closed at
@@ -27,13 +29,6 @@ pub struct Tls {
     state: Arc<TlsState>,
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
-}
-
-/// The state that handshakes read.
-#[derive(Debug)]
-pub(crate) struct TlsState {
-    identity: watch::Sender<Arc<NodeIdentity>>,
-    revoked: watch::Sender<BTreeSet<String>>,
 }
 
 impl Tls {
@@ -109,16 +104,6 @@ impl Tls {
     pub(crate) fn node_client_config(&self, node_id: &str) -> Arc<ClientConfig> {
         let verifier = ServerVerifier::Node { tls_state: self.state.clone(), node_id: node_id.to_owned() };
         Arc::new(client_config(verifier, Some(self.state.clone())))
-    }
-}
-
-impl TlsState {
-    pub(crate) fn identity(&self) -> Arc<NodeIdentity> {
-        self.identity.borrow().clone()
-    }
-
-    pub(crate) fn is_revoked(&self, node_id: &str) -> bool {
-        self.revoked.borrow().contains(node_id)
     }
 }
 

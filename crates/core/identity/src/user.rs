@@ -17,8 +17,8 @@ use tokio_rustls::server::TlsStream;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::certificate::read_pem;
+use crate::chain::{self, provider};
 use crate::root::{Error, RootCa};
-use crate::verify::{self, provider};
 
 /// The organizational unit in the certificates of users, which no node has.
 const USER_UNIT: &str = "drover-user";
@@ -102,7 +102,7 @@ fn server_config(
     }];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
     let (certificate, key) = root.issue_with_new_key(params, SERVER_VALIDITY, SystemTime::now())?;
-    let roots = verify::roots(&read_pem(trusted_roots_pem)?)?;
+    let roots = chain::roots(&read_pem(trusted_roots_pem)?)?;
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider()).build()?;
     let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(key.serialize_der()));
     let config = ServerConfig::builder_with_provider(provider())

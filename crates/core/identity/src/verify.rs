@@ -6,21 +6,16 @@
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::verify_server_cert_signed_by_trust_anchor;
-use rustls::crypto::{
-    CryptoProvider, WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature,
-};
+use rustls::crypto::{verify_tls12_signature, verify_tls13_signature};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{
-    DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme,
-    server::ParsedCertificate,
-};
+use rustls::{DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
 use crate::certificate::CertificateFields;
+use crate::chain::{algorithms, provider, to_unix_time, verify_chain};
 use crate::role::Role;
-use crate::tls::TlsState;
+use crate::tls_state::TlsState;
 
 /// A verifier of server certificates.
 #[derive(Debug)]
@@ -33,33 +28,6 @@ pub(crate) enum ServerVerifier {
     FixedRoots(RootCertStore),
     /// Accepts any server. Only for fetching a root certificate, whose digest is verified afterwards.
     AnyServer,
-}
-
-/// Creates a store of trusted roots.
-pub(crate) fn roots(certificates: &[CertificateDer<'static>]) -> Result<RootCertStore, Error> {
-    let mut roots = RootCertStore::empty();
-    certificates.iter().try_for_each(|certificate| roots.add(certificate.clone()))?;
-    Ok(roots)
-}
-
-/// Verifies that one of `roots` signed a node's certificate and that it is valid at `now`.
-pub(crate) fn verify_chain(
-    certificate: &CertificateDer<'_>,
-    intermediates: &[CertificateDer<'_>],
-    roots: &RootCertStore,
-    now: UnixTime,
-) -> Result<(), Error> {
-    let parsed = ParsedCertificate::try_from(certificate)?;
-    verify_server_cert_signed_by_trust_anchor(&parsed, roots, intermediates, now, algorithms().all)
-}
-
-/// Returns the cryptography provider of all TLS connections.
-pub(crate) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
-}
-
-fn algorithms() -> WebPkiSupportedAlgorithms {
-    ring::default_provider().signature_verification_algorithms
 }
 
 fn verify_manager(
@@ -174,7 +142,7 @@ impl ClientCertVerifier for ClientVerifier {
     ) -> Result<ClientCertVerified, Error> {
         let fields = CertificateFields::of(end_entity).map_err(|error| Error::General(error.to_string()))?;
         // An expired certificate still identifies the node. Each call decides whether that is enough.
-        let now = now.min(crate::node::to_unix_time(fields.not_after));
+        let now = now.min(to_unix_time(fields.not_after));
         let roots = self.0.identity().roots().clone();
         let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider())
             .build()

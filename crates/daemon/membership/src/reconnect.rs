@@ -42,7 +42,7 @@ impl Member {
         request: Reconnect<'_>,
     ) -> Result<(), ApiError> {
         let identity = NodeIdentity::load(self.state_dir.key_store()).ok();
-        let Some(identity) = identity.filter(|identity| identity.trusts(request.token)) else {
+        let Some(identity) = identity.filter(|identity| identity.trusts(request.token.root_digest())) else {
             return self.check_not_in_cluster(active.as_ref());
         };
         if request.availability != Availability::Active {

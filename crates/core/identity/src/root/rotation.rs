@@ -12,9 +12,9 @@ use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};
 
 use super::{Error, ROOT_VALIDITY, RootCa, Subject};
 use crate::certificate;
-use crate::node::{SigningRequest, to_unix_time};
+use crate::chain::{self, to_unix_time};
+use crate::node::SigningRequest;
 use crate::role::Role;
-use crate::verify;
 
 /// The time by which the start of the validity lies in the past: before any certificate of the new root, even
 /// if the clocks of managers differ.
@@ -71,8 +71,8 @@ impl RootCa {
         let signed = new_root.issue(&request.request_pem, subject, BACKDATE, now)?;
         let signed = certificate::read_pem(&signed)?.remove(0);
         let (old_anchors, new_anchors) = (self.anchors()?, new_root.anchors()?);
-        verify::verify_chain(&signed, std::slice::from_ref(cross_signed), &old_anchors, to_unix_time(now))
-            .and_then(|()| verify::verify_chain(&signed, &[], &new_anchors, to_unix_time(now)))
+        chain::verify_chain(&signed, std::slice::from_ref(cross_signed), &old_anchors, to_unix_time(now))
+            .and_then(|()| chain::verify_chain(&signed, &[], &new_anchors, to_unix_time(now)))
             .map_err(|error| {
                 Error::UnsuitableRoot(format!("the certificates that it signs are rejected: {error}"))
             })

@@ -4,8 +4,8 @@ use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 
 use super::*;
+use crate::chain::{provider, roots};
 use crate::peer::Peer;
-use crate::verify::{provider, roots};
 
 /// Connects with a client certificate to a server of this cluster. Returns the user that the server sees.
 async fn connect(
