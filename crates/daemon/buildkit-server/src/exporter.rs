@@ -3,7 +3,7 @@
 use builder::Reference;
 
 use crate::Error;
-use crate::options::{Component, Options, parse};
+use crate::options::{Options, TransferSpec, parse};
 
 /// The exporter that stores an image in the daemon.
 pub(crate) const IMAGE_EXPORTER: &str = "moby";
@@ -30,15 +30,19 @@ pub(crate) struct Exporter {
 
 impl Exporter {
     /// Parses exporters. Images also get the names of the request, which afterwards has those of all images.
-    pub fn parse_all(outputs: Vec<Component>, options: &mut Options) -> Result<Vec<Self>, Error> {
+    pub fn parse_all(outputs: Vec<TransferSpec>, options: &mut Options) -> Result<Vec<Self>, Error> {
         let parse = |output| Self::parse(output, &options.request.names, &mut options.warnings);
         let exporters: Vec<Self> = outputs.into_iter().map(parse).collect::<Result<_, _>>()?;
         options.request.names = exporters.iter().flat_map(Self::names).cloned().collect();
         Ok(exporters)
     }
 
-    fn parse(component: Component, names: &[Reference], warnings: &mut Vec<String>) -> Result<Self, Error> {
-        let Component { kind, attributes } = component;
+    fn parse(
+        component: TransferSpec,
+        names: &[Reference],
+        warnings: &mut Vec<String>,
+    ) -> Result<Self, Error> {
+        let TransferSpec { kind, attributes } = component;
         let mut destination = match kind.as_str() {
             IMAGE_EXPORTER | "image" => Destination::Image { names: names.to_vec(), rewrites_times: false },
             "local" => Destination::Directory,
@@ -103,7 +107,10 @@ mod tests {
         let attributes =
             Some(pairs.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect());
         let mut warnings = Vec::new();
-        Ok((Exporter::parse(Component { kind: kind.to_owned(), attributes }, &[], &mut warnings)?, warnings))
+        Ok((
+            Exporter::parse(TransferSpec { kind: kind.to_owned(), attributes }, &[], &mut warnings)?,
+            warnings,
+        ))
     }
 
     #[test]

@@ -18,9 +18,9 @@ use tokio_util::sync::CancellationToken;
 use crate::classic::{Output, TextPrinter};
 use crate::export::Export;
 use crate::exporter::{Exporter, IMAGE_EXPORTER};
-use crate::options::{Component, Options};
+use crate::options::{Options, TransferSpec};
 use crate::progress::Progress;
-use crate::solve::Solving;
+use crate::solve::RunningBuild;
 use crate::{Error, Owner, Server};
 
 /// The values of `remote` for a context in the session, and for one in the body of a second request.
@@ -40,7 +40,7 @@ pub struct HttpBuild {
     /// Empty for none.
     pub session_id: String,
     /// Empty for an image.
-    pub outputs: Vec<Component>,
+    pub outputs: Vec<TransferSpec>,
     pub frontend_options: BTreeMap<String, String>,
     pub entitlements: Vec<String>,
 }
@@ -76,7 +76,7 @@ impl Server {
         options.allow(&entitlements)?;
         options.apply(&frontend_options)?;
         if outputs.is_empty() {
-            outputs.push(Component { kind: IMAGE_EXPORTER.to_owned(), attributes: None });
+            outputs.push(TransferSpec { kind: IMAGE_EXPORTER.to_owned(), attributes: None });
         }
         let exporters = Exporter::parse_all(outputs, &mut options)?;
         let canceled = CancellationToken::new();
@@ -179,7 +179,7 @@ impl BuildTask {
         Ok(context)
     }
 
-    async fn print(&self, Solving { mut events, task }: Solving) -> Result<BuildResult, Error> {
+    async fn print(&self, RunningBuild { mut events, task }: RunningBuild) -> Result<BuildResult, Error> {
         let mut printer = TextPrinter::default();
         while let Some(event) = events.recv().await {
             self.send_text(printer.push(event)).await;

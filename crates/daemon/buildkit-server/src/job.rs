@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 use crate::caller::{Caller, OpenRecord};
 use crate::export::Export;
 use crate::exporter::Exporter;
-use crate::options::{Component, Options};
+use crate::options::{Options, TransferSpec};
 use crate::progress::Progress;
 use crate::rendezvous::Registration;
 use crate::{Error, Owner, Server, definition};
@@ -140,7 +140,7 @@ impl Job {
         if self.offers_policy {
             options.decline_policy()?;
         }
-        options.import_cache(cache_imports.into_iter().map(Component::from))?;
+        options.import_cache(cache_imports.into_iter().map(TransferSpec::from))?;
         for (name, key) in std::mem::take(&mut options.inputs) {
             let id = frontend_inputs.get(&key).and_then(definition::result_id);
             let id = id.ok_or_else(|| Error::invalid("a context", &key, "the request has no such input"))?;
@@ -206,10 +206,10 @@ fn parse_request(request: &SolveRequest) -> Result<(Options, Vec<Exporter>), Err
             "push the image, and name it in --cache-from",
         ));
     }
-    options.import_cache(cache.imports.into_iter().map(Component::from))?;
-    let mut outputs: Vec<Component> = request.exporters.iter().cloned().map(Component::from).collect();
+    options.import_cache(cache.imports.into_iter().map(TransferSpec::from))?;
+    let mut outputs: Vec<TransferSpec> = request.exporters.iter().cloned().map(TransferSpec::from).collect();
     if outputs.is_empty() && !request.exporter.is_empty() {
-        outputs.push(Component {
+        outputs.push(TransferSpec {
             kind: request.exporter.clone(),
             attributes: Some(request.exporter_attributes.clone()),
         });

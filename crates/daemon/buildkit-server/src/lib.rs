@@ -36,6 +36,6 @@ pub use caller::{AuditEnd, AuditLog, Owner};
 pub use classic::Output;
 pub use error::Error;
 pub use http_build::{BuildRecord, HttpBuild};
-pub use options::Component;
-pub use server::{Host, Server};
+pub use options::TransferSpec;
+pub use server::{BuildEnvironment, Server};
 pub use session::SessionHeaders;

@@ -13,14 +13,14 @@ const HOST_NETWORK: &str = "network.host";
 
 /// An exporter, or a source of the cache.
 #[derive(Debug, Clone, Default, Deserialize)]
-pub struct Component {
+pub struct TransferSpec {
     #[serde(rename = "Type")]
     pub(crate) kind: String,
     #[serde(rename = "Attrs")]
     pub(crate) attributes: Option<BTreeMap<String, String>>,
 }
 
-impl From<buildkit_wire::Component> for Component {
+impl From<buildkit_wire::Component> for TransferSpec {
     fn from(buildkit_wire::Component { kind, attributes }: buildkit_wire::Component) -> Self {
         Self { kind, attributes: Some(attributes) }
     }
@@ -59,8 +59,8 @@ impl Options {
         })
     }
 
-    pub fn import_cache(&mut self, sources: impl IntoIterator<Item = Component>) -> Result<(), Error> {
-        for Component { kind, attributes } in sources {
+    pub fn import_cache(&mut self, sources: impl IntoIterator<Item = TransferSpec>) -> Result<(), Error> {
+        for TransferSpec { kind, attributes } in sources {
             match attributes.unwrap_or_default().get("ref") {
                 Some(image) if kind == "registry" => {
                     self.request.cache_from.push(parse("--cache-from", image)?)
@@ -134,7 +134,7 @@ impl Options {
                 request.cache_from.extend(list.map(|image| parse(key, image)).collect::<Result<Vec<_>, _>>()?)
             }
             ("cache-imports", _) => {
-                let sources = serde_json::from_str::<Vec<Component>>(value);
+                let sources = serde_json::from_str::<Vec<TransferSpec>>(value);
                 // The value is not repeated, since it may have access keys.
                 self.import_cache(sources.map_err(|error| Error::invalid(key, "...", error))?)?;
             }

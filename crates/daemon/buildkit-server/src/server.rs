@@ -38,7 +38,7 @@ const HOST_GATEWAY_LABEL: &str = "org.mobyproject.buildkit.worker.moby.host-gate
 const BUILDKIT_VERSION: &str = concat!("v0.20.0+drover.", env!("CARGO_PKG_VERSION"));
 
 /// What builds need from the daemon.
-pub trait Host: Send + Sync + 'static {
+pub trait BuildEnvironment: Send + Sync + 'static {
     /// Returns the id of the daemon.
     fn id(&self) -> String;
 
@@ -53,7 +53,7 @@ pub trait Host: Send + Sync + 'static {
 pub struct Server {
     pub(crate) builder: Builder,
     pub(crate) images: ImageStore,
-    pub(crate) host: Box<dyn Host>,
+    pub(crate) host: Box<dyn BuildEnvironment>,
     pub(crate) contexts: Arc<ContextCache>,
     pub(crate) sessions: Rendezvous<Session>,
     pub(crate) jobs: Rendezvous<Arc<Job>>,
@@ -65,7 +65,12 @@ pub struct Server {
 
 impl Server {
     /// Creates a server that keeps copies of contexts in a directory. Those of an earlier process are removed.
-    pub fn new(builder: Builder, images: ImageStore, host: Box<dyn Host>, directory: PathBuf) -> Arc<Self> {
+    pub fn new(
+        builder: Builder,
+        images: ImageStore,
+        host: Box<dyn BuildEnvironment>,
+        directory: PathBuf,
+    ) -> Arc<Self> {
         Arc::new(Self {
             builder,
             images,

@@ -21,12 +21,12 @@ const EVENTS_MAX: usize = 64;
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// A running build. Dropping `events` cancels it; the task then removes its containers.
-pub(crate) struct Solving {
+pub(crate) struct RunningBuild {
     pub events: mpsc::Receiver<Event>,
     pub task: JoinHandle<Result<BuildResult, builder::Error>>,
 }
 
-impl Solving {
+impl RunningBuild {
     /// Reports the steps, and returns the result.
     pub async fn report(self, progress: &Progress) -> Result<BuildResult, Error> {
         progress.relay(self.events).await;
@@ -42,7 +42,7 @@ impl Server {
         session: Option<Session>,
         mut options: Options,
         context: ContextSource,
-    ) -> Result<Solving, Error> {
+    ) -> Result<RunningBuild, Error> {
         options.deduplicate();
         let context = choose_context(&options.request.remote, context, session.as_ref())?;
         let project = options.project();
@@ -71,7 +71,7 @@ impl Server {
             server.host.collect_garbage();
             result
         });
-        Ok(Solving { events, task })
+        Ok(RunningBuild { events, task })
     }
 }
 

@@ -8,7 +8,7 @@
 
 mod addresses;
 mod autolock;
-mod host;
+mod environment;
 mod init;
 mod join;
 mod leave;
@@ -45,12 +45,12 @@ use role_controller::{ManagerStatus, RoleController};
 use state_dir::{NodeRecord, StateDir, Stored};
 use worker::Worker;
 
-pub use host::{BackgroundWork, Disconnect, Host, WorkerHost};
+pub use environment::{BackgroundWork, Disconnect, NodeEnvironment, WorkerEnvironment};
 pub use parts::NodeParts;
 
 /// The cluster membership of this host.
 pub struct Member {
-    host: Arc<dyn Host>,
+    host: Arc<dyn NodeEnvironment>,
     state_dir: StateDir,
     /// Locked during a whole change, so that changes are serialized.
     active: Mutex<Option<ActiveNode>>,
@@ -109,7 +109,11 @@ impl MemberStatus {
 impl Member {
     /// Resumes the membership that this host had before, if any. Standalone containers do not depend on it: a failure
     /// is part of the status, and [`supervise`](Self::supervise) retries.
-    pub async fn open(host: Arc<dyn Host>, file_system: Arc<dyn FileSystem>, data_root: &Path) -> Arc<Self> {
+    pub async fn open(
+        host: Arc<dyn NodeEnvironment>,
+        file_system: Arc<dyn FileSystem>,
+        data_root: &Path,
+    ) -> Arc<Self> {
         let member = Arc::new(Self {
             state_dir: StateDir::new(file_system, data_root),
             host,

@@ -1,4 +1,4 @@
-//! The [`Host`] of the daemon: its real containers, images and networks.
+//! The [`NodeEnvironment`] of the daemon: its real containers, images and networks.
 
 use std::convert::Infallible;
 use std::net::IpAddr;
@@ -19,7 +19,7 @@ use task_runtime::{Cluster, ClusterAccess, DnsServer, Networks, Overlays, Pressu
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-use super::host::{BackgroundWork, Disconnect, Host, WorkerHost};
+use super::environment::{BackgroundWork, Disconnect, NodeEnvironment, WorkerEnvironment};
 
 /// Number of containers that are created or started concurrently, per CPU. Creating one mostly waits for the kernel.
 const STARTS_PER_CPU: u64 = 32;
@@ -61,7 +61,7 @@ struct WorkerParts {
 }
 
 #[tonic::async_trait]
-impl Host for NodeParts {
+impl NodeEnvironment for NodeParts {
     async fn describe(&self) -> anyhow::Result<NodeDescription> {
         let host_networks = self.network.list_host_networks().await.context("list this host's networks")?;
         Ok(self.host.description_with_networks(&host_networks))
@@ -79,7 +79,7 @@ impl Host for NodeParts {
         self.api_connections.clone()
     }
 
-    fn for_worker(&self, node: NodeId, manager_port: u16) -> Arc<dyn WorkerHost> {
+    fn for_worker(&self, node: NodeId, manager_port: u16) -> Arc<dyn WorkerEnvironment> {
         let mut host = self.host.clone();
         host.ports.reserved.insert(manager_port);
         let networks = Networks::new(self.network.clone(), self.dns_server.clone(), self.dataplane.clone())
@@ -98,7 +98,7 @@ impl Host for NodeParts {
 }
 
 #[tonic::async_trait]
-impl WorkerHost for WorkerParts {
+impl WorkerEnvironment for WorkerParts {
     fn runtime(&self) -> Arc<dyn agent::Runtime> {
         self.runtime.clone()
     }

@@ -13,7 +13,7 @@ use task_runtime::clock;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use super::host::{Disconnect, Host, WorkerHost};
+use super::environment::{Disconnect, NodeEnvironment, WorkerEnvironment};
 use super::state_dir::{NodeRecord, StateDir};
 
 /// The pause after the managers could not be saved.
@@ -29,7 +29,7 @@ pub struct Worker {
     pub desired_certificate: watch::Receiver<Option<DesiredCertificate>>,
     /// The reasons why the agent has no session.
     pub connection_error: watch::Receiver<String>,
-    host: Arc<dyn WorkerHost>,
+    host: Arc<dyn WorkerEnvironment>,
     stop: watch::Sender<bool>,
     running: JoinHandle<()>,
 }
@@ -37,7 +37,7 @@ pub struct Worker {
 impl Worker {
     /// Starts the agent, which tries `managers` first, given as `host:port`.
     pub async fn start(
-        host: &dyn Host,
+        host: &dyn NodeEnvironment,
         state_dir: &StateDir,
         node: NodeId,
         tls: &Tls,
@@ -84,7 +84,7 @@ impl Worker {
     }
 
     /// Removes all tasks of a node that is locked or cannot start.
-    pub async fn leave_stopped(host: &dyn Host) {
+    pub async fn leave_stopped(host: &dyn NodeEnvironment) {
         // The id may be unreadable, and only new containers need it.
         let host = host.for_worker(NodeId::from_bits(0), model::DaemonPorts::MANAGER_DEFAULT);
         host.disconnect(Disconnect::Leave);
@@ -101,7 +101,7 @@ impl Worker {
 }
 
 /// Removes the containers of all tasks, and the networks of the cluster.
-async fn remove_tasks(host: &dyn WorkerHost) {
+async fn remove_tasks(host: &dyn WorkerEnvironment) {
     let runtime = host.runtime();
     let containers = runtime.list_containers().await.unwrap_or_default();
     containers.iter().for_each(|container| runtime.mark_stopping(container.task));

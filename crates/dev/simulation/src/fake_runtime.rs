@@ -11,7 +11,7 @@ use agent::{
 };
 use bytes::Bytes;
 use identity::{Tls, Tunnel};
-use membership::{BackgroundWork, Disconnect, WorkerHost};
+use membership::{BackgroundWork, Disconnect, WorkerEnvironment};
 use model::{FormatVersion, NodeDescription, NodeId, Plugin, TaskId};
 use rand::Rng;
 use tokio::sync::{Notify, mpsc, watch};
@@ -216,7 +216,7 @@ impl agent::Runtime for FakeRuntime {
 pub struct FakeHost(pub Arc<FakeRuntime>);
 
 #[tonic::async_trait]
-impl membership::Host for FakeHost {
+impl membership::NodeEnvironment for FakeHost {
     async fn describe(&self) -> anyhow::Result<NodeDescription> {
         Ok(agent::Runtime::description(&*self.0))
     }
@@ -233,13 +233,13 @@ impl membership::Host for FakeHost {
         mpsc::channel(1).0
     }
 
-    fn for_worker(&self, _node: NodeId, _manager_port: u16) -> Arc<dyn WorkerHost> {
+    fn for_worker(&self, _node: NodeId, _manager_port: u16) -> Arc<dyn WorkerEnvironment> {
         Arc::new(self.clone())
     }
 }
 
 #[tonic::async_trait]
-impl WorkerHost for FakeHost {
+impl WorkerEnvironment for FakeHost {
     fn runtime(&self) -> Arc<dyn agent::Runtime> {
         self.0.clone()
     }

@@ -32,7 +32,7 @@ pub struct BuildHost {
     pub image_gc: Arc<ImageGc>,
 }
 
-impl buildkit_server::Host for BuildHost {
+impl buildkit_server::BuildEnvironment for BuildHost {
     fn id(&self) -> String {
         self.id.clone()
     }

@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 
 /// The containers, images and networks of a host, which exist in a cluster or not.
 #[tonic::async_trait]
-pub trait Host: Send + Sync {
+pub trait NodeEnvironment: Send + Sync {
     /// Returns the description of this host for the first entry of a new cluster's log.
     async fn describe(&self) -> anyhow::Result<NodeDescription>;
 
@@ -26,12 +26,12 @@ pub trait Host: Send + Sync {
     fn api_connections(&self) -> mpsc::Sender<Tunnel>;
 
     /// Returns the part of this host that a worker uses. `manager_port` is where the node listens while it is a manager.
-    fn for_worker(&self, node: NodeId, manager_port: u16) -> Arc<dyn WorkerHost>;
+    fn for_worker(&self, node: NodeId, manager_port: u16) -> Arc<dyn WorkerEnvironment>;
 }
 
 /// The part of a host that exists while it has a worker.
 #[tonic::async_trait]
-pub trait WorkerHost: Send + Sync {
+pub trait WorkerEnvironment: Send + Sync {
     /// Returns the runtime of tasks.
     fn runtime(&self) -> Arc<dyn agent::Runtime>;
 
