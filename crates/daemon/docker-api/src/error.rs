@@ -102,6 +102,19 @@ impl From<engine::Error> for ApiError {
     }
 }
 
+impl From<membership::Error> for ApiError {
+    fn from(error: membership::Error) -> Self {
+        let status = match error.kind() {
+            membership::ErrorKind::Invalid => Status::BadRequest,
+            membership::ErrorKind::Unauthorized => Status::Unauthorized,
+            membership::ErrorKind::Conflict => Status::Conflict,
+            membership::ErrorKind::Unavailable => Status::Unavailable,
+            membership::ErrorKind::Internal => Status::Internal,
+        };
+        Self::new(status, format::error_chain(&error))
+    }
+}
+
 impl From<model::Invalid> for ApiError {
     fn from(invalid: model::Invalid) -> Self {
         Self::bad_request(invalid.to_string())

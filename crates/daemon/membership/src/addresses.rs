@@ -2,9 +2,9 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs, UdpSocket};
 
-use docker_api::ApiError;
 use serde::{Deserialize, Serialize};
 
+use super::error::AddressError;
 use super::state_dir::UnknownFields;
 
 /// The default port of managers, as in Swarm.
@@ -43,7 +43,7 @@ pub struct AddressOptions<'a> {
 
 impl Addresses {
     /// Chooses addresses from the user's request and the interfaces of this host.
-    pub fn choose(options: AddressOptions<'_>) -> Result<Self, ApiError> {
+    pub fn choose(options: AddressOptions<'_>) -> Result<Self, AddressError> {
         let interfaces = interfaces();
         let listen = if options.listen.is_empty() { LISTEN_DEFAULT } else { options.listen };
         let listen = resolve(listen, PORT_DEFAULT, &interfaces, "listen")?;
@@ -55,26 +55,24 @@ impl Addresses {
             SocketAddr::new(default_advertise_address(options.remote, &interfaces)?, listen.port())
         };
         if advertise.ip().is_unspecified() {
-            return Err(ApiError::bad_request("advertise address must be a non-zero IP address"));
+            return Err(AddressError::Unspecified { purpose: "advertise" });
         }
         let data_path = match options.data_path {
             "" => advertise.ip(),
             text => resolve(text, 0, &interfaces, "data path")?.ip(),
         };
         if data_path.is_unspecified() {
-            return Err(ApiError::bad_request("data path address must be a non-zero IP address"));
+            return Err(AddressError::Unspecified { purpose: "data path" });
         }
         if !is_on_host(data_path) {
-            return Err(ApiError::bad_request(format!(
-                "data path address {data_path} is not an address of this host: specify one of its own with --data-path-addr"
-            )));
+            return Err(AddressError::NotOnHost(data_path));
         }
         Ok(Self { listen, advertise, data_path, unknown: UnknownFields::default() })
     }
 
     /// Chooses addresses for a manager that is restarted at another location. Addresses that the user does not give
     /// stay as they are, unless this host no longer has them.
-    pub fn with_changes(&self, options: AddressOptions<'_>) -> Result<Self, ApiError> {
+    pub fn with_changes(&self, options: AddressOptions<'_>) -> Result<Self, AddressError> {
         let has_it = is_on_host(self.data_path);
         let is_separate = self.advertise.ip() != self.data_path;
         let listen = match options.listen {
@@ -164,7 +162,12 @@ pub fn interfaces() -> Vec<Interface> {
 }
 
 /// Parses `ADDRESS[:PORT]` or `INTERFACE[:PORT]`.
-fn resolve(text: &str, port: u16, interfaces: &[Interface], purpose: &str) -> Result<SocketAddr, ApiError> {
+fn resolve(
+    text: &str,
+    port: u16,
+    interfaces: &[Interface],
+    purpose: &'static str,
+) -> Result<SocketAddr, AddressError> {
     if let Ok(address) = text.parse::<SocketAddr>() {
         return Ok(address);
     }
@@ -173,8 +176,10 @@ fn resolve(text: &str, port: u16, interfaces: &[Interface], purpose: &str) -> Re
     }
     let (name, port) = match text.rsplit_once(':') {
         Some((name, digits)) => {
-            let port = digits.parse().map_err(|_| {
-                ApiError::bad_request(format!("invalid {purpose} address {text:?}: {digits:?} is not a port"))
+            let port = digits.parse().map_err(|_| AddressError::InvalidPort {
+                purpose,
+                text: text.to_owned(),
+                port: digits.to_owned(),
             })?;
             (name, port)
         }
@@ -184,17 +189,13 @@ fn resolve(text: &str, port: u16, interfaces: &[Interface], purpose: &str) -> Re
         interfaces.iter().filter(|(interface, _)| interface == name).map(|(_, address)| *address);
     match (addresses.next(), addresses.next()) {
         (Some(address), None) => Ok(SocketAddr::new(address, port)),
-        (Some(_), Some(_)) => Err(ApiError::bad_request(format!(
-            "interface {name} has more than one IPv4 address: name the {purpose} address itself"
-        ))),
-        (None, _) => Err(ApiError::bad_request(format!(
-            "{purpose} address {text:?} is neither an IP address nor an interface of this host"
-        ))),
+        (Some(_), Some(_)) => Err(AddressError::AmbiguousInterface { purpose, name: name.to_owned() }),
+        (None, _) => Err(AddressError::Unknown { purpose, text: text.to_owned() }),
     }
 }
 
 /// Chooses the address to advertise: the source address of the route to `remote`, or the only candidate.
-fn default_advertise_address(remote: Option<&str>, interfaces: &[Interface]) -> Result<IpAddr, ApiError> {
+fn default_advertise_address(remote: Option<&str>, interfaces: &[Interface]) -> Result<IpAddr, AddressError> {
     if let Some(address) = remote.and_then(|remote| source_to(Ipv4Addr::UNSPECIFIED.into(), remote)) {
         return Ok(address);
     }
@@ -202,16 +203,11 @@ fn default_advertise_address(remote: Option<&str>, interfaces: &[Interface]) -> 
         interfaces.iter().filter(|(name, _)| !CONTAINER_BRIDGES.contains(&name.as_str())).collect();
     match candidates[..] {
         [(_, address)] => Ok(*address),
-        [] => Err(ApiError::bad_request(
-            "could not find the system's IP address - specify one with --advertise-addr",
-        )),
+        [] => Err(AddressError::NoCandidate),
         ref several => {
             let choices: Vec<String> =
                 several.iter().map(|(name, address)| format!("{address} on {name}")).collect();
-            Err(ApiError::bad_request(format!(
-                "could not choose an IP address to advertise since this system has multiple addresses on different interfaces ({}) - specify one with --advertise-addr",
-                choices.join(" and ")
-            )))
+            Err(AddressError::SeveralCandidates(choices))
         }
     }
 }
@@ -338,7 +334,7 @@ mod tests {
     fn a_data_path_address_of_another_host_is_refused() {
         let choose = |data_path| {
             let options = AddressOptions { listen: "", advertise: "192.0.2.1", data_path, remote: None };
-            Addresses::choose(options).map_err(|error| error.message)
+            Addresses::choose(options).map_err(|error| error.to_string())
         };
 
         assert_eq!(choose("127.0.0.1").unwrap().advertise, "192.0.2.1:2377".parse().unwrap());
@@ -353,7 +349,7 @@ mod tests {
     fn several_addresses_are_listed_when_none_can_be_chosen() {
         let error = default_advertise_address(None, &interfaces()).unwrap_err();
 
-        assert!(error.message.contains("192.0.2.7 on eth0 and 198.51.100.7 on eth1"), "{error}");
+        assert!(error.to_string().contains("192.0.2.7 on eth0 and 198.51.100.7 on eth1"), "{error}");
     }
 
     #[test]

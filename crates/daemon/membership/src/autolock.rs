@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use anyhow::Context;
 use atomic_file::SyncMode;
 use consensus::Proposer;
-use docker_api::{ApiError, LocalState, Status};
 use file_system::ignore_not_found;
 use identity::UnlockKey;
 
 use super::Member;
+use super::error::{Error, NodeError, StateError};
 use super::state_dir::{NodeRecord, StateDir};
+use super::status::LocalState;
 
 /// The file in the directory of the log with the digest of the unlock key for which its data key was generated.
 const KEY_DIGEST_FILE: &str = "unlock-key.sha256";
@@ -28,27 +28,25 @@ pub enum LogState {
 
 impl Member {
     /// Starts a locked manager with the cluster's unlock key.
-    pub async fn unlock(&self, key: &str) -> Result<(), ApiError> {
+    pub async fn unlock(&self, key: &str) -> Result<(), Error> {
         let mut active = self.active.lock().await;
         match self.membership().state {
             LocalState::Locked => {}
             LocalState::Inactive => {
-                return Err(ApiError::new(Status::Unavailable, "This node is not part of a swarm"));
+                return Err(Error::NotInCluster);
             }
             LocalState::Pending | LocalState::Active | LocalState::Error => {
-                return Err(ApiError::new(Status::Conflict, "swarm is not locked"));
+                return Err(Error::NotLocked);
             }
         }
-        let failed = |error: std::io::Error| ApiError::internal(format!("unlock this manager: {error}"));
-        let key: UnlockKey = key.trim().parse().map_err(|error| ApiError::bad_request(format!("{error}")))?;
-        if !self.state_dir.key_store().unlock(&key).map_err(failed)? {
-            let message = "swarm could not be unlocked: invalid key provided";
-            return Err(ApiError::new(Status::Unauthorized, message));
+        let key: UnlockKey = key.trim().parse()?;
+        if !self.state_dir.key_store().unlock(&key).map_err(StateError::Unlock)? {
+            return Err(Error::WrongUnlockKey);
         }
         self.restore(&mut active).await;
         let membership = self.membership();
         if membership.state == LocalState::Error {
-            return Err(ApiError::internal(membership.error));
+            return Err(Error::NotRunning { status: membership.error });
         }
         tracing::info!("this manager was unlocked");
         Ok(())
@@ -72,7 +70,7 @@ pub async fn keep_secrets_encrypted(
         if unlock_key.is_some() && unlock_key != current_key {
             let key = unlock_key.as_ref().and_then(|key| key.0.parse::<UnlockKey>().ok());
             if let Err(error) = apply_unlock_key(&proposer, &state_dir, &record, key.as_ref()).await {
-                let error = format!("{error:#}");
+                let error = format::error_chain(&error);
                 tracing::error!(error, "cannot update the encryption of this manager's secrets; retrying");
                 // The last attempt may have changed some files.
                 current_key = None;
@@ -94,20 +92,20 @@ async fn apply_unlock_key(
     state_dir: &StateDir,
     record: &NodeRecord,
     key: Option<&UnlockKey>,
-) -> anyhow::Result<()> {
+) -> Result<(), NodeError> {
     let (file_system, path) = (state_dir.file_system(), state_dir.log_dir(record).join(KEY_DIGEST_FILE));
     if key.is_none() {
-        ignore_not_found(file_system.remove_file(&path))
-            .with_context(|| format!("remove {}", path.display()))?;
+        ignore_not_found(file_system.remove_file(&path)).map_err(StateError::file("remove", &path))?;
     }
     // It blocks, so that a shutdown cannot interrupt it. It only writes a few small files, and rarely.
-    state_dir.encrypt_secrets(record, key).context("write the keys")?;
+    state_dir.encrypt_secrets(record, key).map_err(StateError::WriteKeys)?;
     let Some(digest) = key.map(UnlockKey::digest) else { return Ok(()) };
     if file_system.read(&path).is_ok_and(|stored| stored == digest) {
         return Ok(());
     }
-    proposer.raft().replace_data_key().await.context("replace the data key")?;
-    atomic_file::replace_in(&**file_system, &path, &digest, 0o600, SyncMode::FileAndDirectory)?;
+    proposer.raft().replace_data_key().await.map_err(NodeError::DataKey)?;
+    atomic_file::replace_in(&**file_system, &path, &digest, 0o600, SyncMode::FileAndDirectory)
+        .map_err(StateError::Replace)?;
     tracing::info!("the log of this manager has a new data key");
     Ok(())
 }

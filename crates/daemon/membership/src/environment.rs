@@ -14,10 +14,10 @@ use tokio::sync::mpsc;
 #[tonic::async_trait]
 pub trait NodeEnvironment: Send + Sync {
     /// Returns the description of this host for the first entry of a new cluster's log.
-    async fn describe(&self) -> anyhow::Result<NodeDescription>;
+    async fn describe(&self) -> Result<NodeDescription, EnvironmentError>;
 
     /// Sets the address at which other nodes reach the containers of this host.
-    async fn set_underlay(&self, address: IpAddr) -> anyhow::Result<()>;
+    async fn set_underlay(&self, address: IpAddr) -> Result<(), EnvironmentError>;
 
     /// Returns the maximum number of containers that are created or started concurrently.
     fn start_concurrency(&self) -> usize;
@@ -44,6 +44,9 @@ pub trait WorkerEnvironment: Send + Sync {
     /// Removes the networks of the cluster, after the last task.
     async fn remove_networks(&self);
 }
+
+/// An error of the networks of a host. Its type depends on the implementation.
+pub type EnvironmentError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Work that runs until it is dropped.
 pub type BackgroundWork = Pin<Box<dyn Future<Output = Infallible> + Send>>;

@@ -3,16 +3,16 @@
 use std::ops::RangeInclusive;
 use std::time::SystemTime;
 
-use anyhow::Context;
 use consensus::Start;
 use control::InitialCluster;
-use docker_api::{ApiError, LocalState, Status};
 use engine_json::InitRequest;
 use identity::{JoinToken, NodeIdentity, RootCa, SigningRequest, Subject};
-use model::{Cluster, ClusterId, ClusterSpec, Invalid, JoinTokens, NetworkId, NodeId, Subnet};
+use model::{Cluster, ClusterId, ClusterSpec, JoinTokens, NetworkId, NodeId, Subnet};
 
 use super::addresses::{AddressOptions, Addresses};
+use super::error::{Error, NodeError, StateError};
 use super::state_dir::{NodeRecord, Stored};
+use super::status::LocalState;
 use super::{ActiveNode, Member, MemberStatus, StartMode, listen};
 
 /// The ports that are neither privileged nor dynamic (RFC 6335), as in Docker.
@@ -23,7 +23,7 @@ const SUBNET_PREFIX_DEFAULT: u32 = 24;
 
 impl Member {
     /// Initializes a cluster with this host as its first manager.
-    pub async fn init(&self, request: InitRequest) -> Result<NodeId, ApiError> {
+    pub async fn init(&self, request: InitRequest) -> Result<NodeId, Error> {
         let mut active = self.active.lock().await;
         if request.force_new_cluster {
             return self.force_new_cluster(&mut active, &request).await;
@@ -31,7 +31,7 @@ impl Member {
         self.check_not_in_cluster(active.as_ref())?;
         let request = ValidatedInit::validate(request)?;
         let node = NodeId::from_bits(rand::random());
-        let started = self.create_cluster(node, request).await;
+        let started = self.create_cluster(node, request).await.map_err(Error::from);
         self.activate_or_discard(&mut active, started)
     }
 
@@ -39,8 +39,8 @@ impl Member {
     pub(super) fn activate_or_discard(
         &self,
         active: &mut Option<ActiveNode>,
-        started: anyhow::Result<ActiveNode>,
-    ) -> Result<NodeId, ApiError> {
+        started: Result<ActiveNode, Error>,
+    ) -> Result<NodeId, Error> {
         match started {
             Ok(started) => {
                 let node = started.node;
@@ -51,16 +51,16 @@ impl Member {
                 if let Err(error) = self.state_dir.remove() {
                     tracing::warn!(%error, "cannot remove the incomplete state of a cluster");
                 }
-                Err(ApiError::internal(format!("{error:#}")))
+                Err(error)
             }
         }
     }
 
-    async fn create_cluster(&self, node: NodeId, request: ValidatedInit) -> anyhow::Result<ActiveNode> {
+    async fn create_cluster(&self, node: NodeId, request: ValidatedInit) -> Result<ActiveNode, NodeError> {
         let listener = listen(&request.addresses).await?;
-        self.state_dir.begin().with_context(|| format!("make {}", self.state_dir.path().display()))?;
+        self.state_dir.begin().map_err(StateError::file("make", self.state_dir.path()))?;
         let NewCluster { identity, record, mut initial_cluster } = NewCluster::generate(node, request)?;
-        initial_cluster.description = Some(self.host.describe().await?);
+        initial_cluster.description = Some(self.host.describe().await.map_err(NodeError::Describe)?);
         let mode = StartMode {
             start: Start::Bootstrap,
             listener: Some(listener),
@@ -75,13 +75,13 @@ impl Member {
         identity: NodeIdentity,
         record: NodeRecord,
         mode: StartMode,
-    ) -> anyhow::Result<ActiveNode> {
+    ) -> Result<ActiveNode, NodeError> {
         identity.save(self.state_dir.key_store())?;
-        self.state_dir.write(&record).context("write the state of this node")?;
+        self.state_dir.write(&record).map_err(StateError::WriteRecord)?;
         let started = self.start(identity, record, mode).await?;
         if let Err(error) = self.state_dir.mark_complete() {
             started.leave().await;
-            return Err(error).context("complete the state of this node");
+            return Err(StateError::MarkComplete(error).into());
         }
         Ok(started)
     }
@@ -92,14 +92,14 @@ impl Member {
         &self,
         active: &mut Option<ActiveNode>,
         request: &InitRequest,
-    ) -> Result<NodeId, ApiError> {
+    ) -> Result<NodeId, Error> {
         let (identity, record) = self.load_recovery_state(request)?;
         if let Some(running) = active.take() {
             running.stop().await;
         }
-        let started = match self.state_dir.write(&record).context("write the state of this node") {
+        let started = match self.state_dir.write(&record).map_err(StateError::WriteRecord) {
             Ok(()) => self.start(identity, record, StartMode::new(Start::ForceNewCluster)).await,
-            Err(error) => Err(error),
+            Err(error) => Err(error.into()),
         };
         match started {
             Ok(started) => {
@@ -108,18 +108,16 @@ impl Member {
                 Ok(node)
             }
             Err(error) => {
-                let error = format!("{error:#}");
-                self.set_status(MemberStatus::stopped(LocalState::Error, &error));
-                Err(ApiError::internal(error))
+                self.set_status(MemberStatus::stopped(LocalState::Error, &format::error_chain(&error)));
+                Err(error.into())
             }
         }
     }
 
     /// Returns the identity and the record of the manager to recover. Nothing is changed before both are loaded.
-    fn load_recovery_state(&self, request: &InitRequest) -> Result<(NodeIdentity, NodeRecord), ApiError> {
-        if self.state_dir.is_locked().map_err(|error| ApiError::internal(format!("{error:#}")))? {
-            let message = "Swarm is encrypted and needs to be unlocked before a new cluster can be made of it. Please use \"docker swarm unlock\" to unlock it.";
-            return Err(ApiError::new(Status::Unavailable, message));
+    fn load_recovery_state(&self, request: &InitRequest) -> Result<(NodeIdentity, NodeRecord), Error> {
+        if self.state_dir.is_locked()? {
+            return Err(Error::Locked);
         }
         let options = AddressOptions {
             listen: &request.listen_addr,
@@ -131,22 +129,16 @@ impl Member {
             Ok(Stored::Complete(record)) => {
                 NodeRecord { addresses: record.addresses.with_changes(options)?, ..record }
             }
-            Ok(Stored::Absent | Stored::Incomplete) => {
-                let message = "this node is not part of a swarm: there is nothing to recover";
-                return Err(ApiError::bad_request(message));
-            }
+            Ok(Stored::Absent | Stored::Incomplete) => return Err(Error::NothingToRecover),
             Err(error) => {
                 let record = self.state_dir.recover_record(Addresses::choose(options)?);
-                record.ok_or_else(|| ApiError::internal(format!("{error:#}")))?
+                record.ok_or(error)?
             }
         };
-        let failed = |error: anyhow::Error| ApiError::internal(format!("{error:#}"));
-        let identity =
-            NodeIdentity::load(self.state_dir.key_store()).map_err(|error| failed(error.into()))?;
+        let identity = NodeIdentity::load(self.state_dir.key_store()).map_err(NodeError::from)?;
         let log = self.state_dir.log_dir(&record);
-        if !consensus::has_joined(self.state_dir.file_system(), &log).map_err(|error| failed(error.into()))? {
-            let message = "This node is not a swarm manager: only a manager has the state from which a new cluster can be made. Run this command on one, or leave the swarm and join again.";
-            return Err(ApiError::new(Status::Unavailable, message));
+        if !consensus::has_joined(self.state_dir.file_system(), &log).map_err(NodeError::from)? {
+            return Err(Error::NotManager);
         }
         Ok((identity, record))
     }
@@ -162,7 +154,7 @@ pub struct NewCluster {
 
 impl NewCluster {
     /// Generates the root certificate, the join tokens and the keys of a new cluster.
-    pub fn generate(node: NodeId, request: ValidatedInit) -> anyhow::Result<Self> {
+    pub fn generate(node: NodeId, request: ValidatedInit) -> Result<Self, NodeError> {
         let id = ClusterId::from_bits(rand::random());
         let root = RootCa::generate(SystemTime::now())?;
         let identity = first_identity(&root, node, id, &request.spec)?;
@@ -200,7 +192,7 @@ fn first_identity(
     node: NodeId,
     cluster: ClusterId,
     spec: &ClusterSpec,
-) -> anyhow::Result<NodeIdentity> {
+) -> Result<NodeIdentity, NodeError> {
     let request = SigningRequest::generate()?;
     let (node_id, cluster_id) = (node.to_string(), cluster.to_string());
     let subject = Subject { node_id: &node_id, role: identity::Role::Manager, cluster_id: &cluster_id };
@@ -221,7 +213,7 @@ pub struct ValidatedInit {
 
 impl ValidatedInit {
     /// Validates a request, and sets the defaults.
-    pub fn validate(request: InitRequest) -> Result<Self, ApiError> {
+    pub fn validate(request: InitRequest) -> Result<Self, Error> {
         let addresses = Addresses::choose(AddressOptions {
             listen: &request.listen_addr,
             advertise: &request.advertise_addr,
@@ -241,20 +233,16 @@ impl ValidatedInit {
         let data_path_port = data_path_port(request.data_path_port)?;
         let mut spec = request.spec.apply_to(ClusterSpec::default())?;
         spec.autolock |= request.auto_lock_managers;
-        spec.validate().map_err(|invalid: Invalid| ApiError::from(invalid))?;
+        spec.validate()?;
         Ok(Self { addresses, spec, availability, address_pools, subnet_prefix, data_path_port })
     }
 }
 
 /// Validates the requested UDP port of VXLAN; 0 selects the default.
-fn data_path_port(requested: u32) -> Result<u16, ApiError> {
+fn data_path_port(requested: u32) -> Result<u16, Error> {
     match u16::try_from(requested) {
         Ok(0) => Ok(Cluster::DATA_PATH_PORT_DEFAULT),
         Ok(port) if DATA_PATH_PORTS.contains(&port) => Ok(port),
-        Ok(_) | Err(_) => Err(ApiError::bad_request(format!(
-            "invalid data path port {requested}: it must be from {} to {}",
-            DATA_PATH_PORTS.start(),
-            DATA_PATH_PORTS.end()
-        ))),
+        Ok(_) | Err(_) => Err(Error::DataPathPort { requested, allowed: DATA_PATH_PORTS }),
     }
 }

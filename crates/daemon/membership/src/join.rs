@@ -1,13 +1,12 @@
 //! Joining a cluster (`swarm join`).
 
-use anyhow::{Context, bail};
 use consensus::Start;
-use docker_api::{ApiError, Status};
 use engine_json::JoinRequest;
 use identity::{JoinToken, Joined, Role, Tls};
 use tokio::sync::watch;
 
 use super::addresses::{AddressOptions, Addresses, PORT_DEFAULT};
+use super::error::{Error, NodeError, StateError};
 use super::reconnect::Reconnect;
 use super::role_controller::ManagerStatus;
 use super::state_dir::NodeRecord;
@@ -15,18 +14,17 @@ use super::{ActiveNode, Member, StartMode};
 
 impl Member {
     /// Joins this host to a cluster, or reconnects a node that reports an error to its own.
-    pub async fn join(&self, request: JoinRequest) -> Result<(), ApiError> {
+    pub async fn join(&self, request: JoinRequest) -> Result<(), Error> {
         let mut active = self.active.lock().await;
         let has_error = !self.membership().error.is_empty();
         if !has_error {
             self.check_not_in_cluster(active.as_ref())?;
         }
         let availability = request.availability()?;
-        let token: JoinToken =
-            request.join_token.parse().map_err(|_| ApiError::bad_request("invalid join token"))?;
+        let token: JoinToken = request.join_token.parse()?;
         let remotes: Vec<String> = request.remote_addrs.iter().map(|remote| with_port(remote)).collect();
         let Some(first) = remotes.first() else {
-            return Err(ApiError::bad_request("at least 1 RemoteAddr is required to join"));
+            return Err(Error::NoRemoteAddress);
         };
         let addresses = AddressOptions {
             listen: &request.listen_addr,
@@ -50,8 +48,7 @@ impl Member {
                 if let Err(error) = self.state_dir.remove() {
                     tracing::warn!(%error, "cannot remove the incomplete state of a cluster");
                 }
-                let advice = cancel_join(&tls, &managers).await.err().unwrap_or_default();
-                Err(ApiError::internal(format!("{error:#}{advice}")))
+                Err(cancel_join(&tls, &managers, error).await)
             }
         }
     }
@@ -63,14 +60,14 @@ impl Member {
         Joined { identity, managers }: Joined,
         addresses: Addresses,
         remotes: Vec<String>,
-    ) -> anyhow::Result<ActiveNode> {
-        self.state_dir.begin().with_context(|| format!("make {}", self.state_dir.path().display()))?;
+    ) -> Result<ActiveNode, NodeError> {
+        self.state_dir.begin().map_err(StateError::file("make", self.state_dir.path()))?;
         identity.save(self.state_dir.key_store())?;
-        self.state_dir.save_known_managers(&managers).context("save the addresses of the managers")?;
+        self.state_dir.save_known_managers(&managers).map_err(StateError::SaveManagers)?;
         let record = NodeRecord::new(addresses, remotes);
-        self.state_dir.write(&record).context("write the state of this node")?;
+        self.state_dir.write(&record).map_err(StateError::WriteRecord)?;
         if !mutant::is_active("join-saved-late") {
-            self.state_dir.mark_complete().context("complete the state of this node")?;
+            self.state_dir.mark_complete().map_err(StateError::MarkComplete)?;
         }
         let joined = self.start(identity, record, StartMode::new(Start::Resume)).await?;
         if let Err(error) = has_role(joined.role_controller.watch_status()).await {
@@ -78,36 +75,33 @@ impl Member {
             return Err(error);
         }
         if mutant::is_active("join-saved-late") {
-            self.state_dir.mark_complete()?;
+            self.state_dir.mark_complete().map_err(StateError::MarkComplete)?;
         }
         Ok(joined)
     }
 }
 
-/// Asks each manager in turn to remove the node of a failed join. The error is the advice for the user.
-async fn cancel_join(tls: &Tls, managers: &[String]) -> Result<(), String> {
+/// Asks each manager in turn to remove the node of a failed join, and returns the error for the user.
+async fn cancel_join(tls: &Tls, managers: &[String], cause: NodeError) -> Error {
     let mut reason = None;
     for manager in managers {
         match identity::cancel_join(identity::channel(manager, tls)).await {
-            Ok(()) => return Ok(()),
+            Ok(()) => return cause.into(),
             Err(status) => reason = reason.or(Some(status.message().to_owned())),
         }
     }
     let (node, reason) = (tls.identity().node_id().to_owned(), reason.unwrap_or_default());
-    Err(format!(
-        ". The cluster may still list this host as node {node} ({reason}): remove it with `drover node demote` and \
-         `drover node rm`"
-    ))
+    Error::JoinNotCancelled { cause: Box::new(cause), node, reason }
 }
 
 /// Waits until the node has the role that its certificate grants, or cannot have it at once. It may be demoted
 /// meanwhile.
-async fn has_role(mut statuses: watch::Receiver<ManagerStatus>) -> anyhow::Result<()> {
+async fn has_role(mut statuses: watch::Receiver<ManagerStatus>) -> Result<(), NodeError> {
     let has_role = |status: &ManagerStatus| status.role == Role::Worker || status.handle.is_some();
     let decided = statuses.wait_for(|status| has_role(status) || !status.error.is_empty()).await;
-    let status = decided.context("this daemon is ending")?;
+    let status = decided.map_err(NodeError::ShuttingDown)?;
     if !has_role(&status) {
-        bail!("{}", status.error);
+        return Err(NodeError::RoleNotReached { status: status.error.clone() });
     }
     Ok(())
 }
@@ -117,7 +111,7 @@ async fn request_certificate(
     remotes: &[String],
     token: &JoinToken,
     availability: &str,
-) -> Result<Joined, ApiError> {
+) -> Result<Joined, Error> {
     let mut last = None;
     for remote in remotes {
         match identity::join(remote, token, availability).await {
@@ -125,8 +119,7 @@ async fn request_certificate(
             Err(error) => last = Some(error),
         }
     }
-    let error = last.map(|error| format!("{:#}", anyhow::Error::from(error))).unwrap_or_default();
-    Err(ApiError::new(Status::Internal, error))
+    Err(last.map_or(Error::NoRemoteAddress, Error::Join))
 }
 
 fn with_port(remote: &str) -> String {

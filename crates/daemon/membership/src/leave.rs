@@ -1,35 +1,34 @@
 //! Leaving a cluster (`swarm leave`).
 
-use docker_api::{ApiError, LocalState, Status};
 use identity::Role;
 
+use super::error::{Error, StateError};
 use super::role_controller::ManagerStatus;
 use super::state_dir::StateDir;
+use super::status::LocalState;
 use super::worker::Worker;
 use super::{ActiveNode, Member, MemberStatus};
 
 impl Member {
     /// Removes this host from its cluster: stops its tasks, and deletes all state of the cluster.
-    pub async fn leave(&self, force: bool) -> Result<(), ApiError> {
+    pub async fn leave(&self, force: bool) -> Result<(), Error> {
         let mut active = self.active.lock().await;
         let state = self.membership().state;
         if active.is_none() && state == LocalState::Inactive {
-            return Err(ApiError::new(Status::Unavailable, "This node is not part of a swarm"));
+            return Err(Error::NotInCluster);
         }
         let status = active.as_ref().map(|active| active.role_controller.status());
         if let Some(loss) = loss_of(state, status.as_ref(), &self.state_dir)
             && !force
         {
-            return Err(ApiError::new(Status::Unavailable, loss));
+            return Err(Error::NeedsForce { consequence: loss });
         }
         match active.take() {
             Some(node) => node.leave().await,
             None => Worker::leave_stopped(&*self.host).await,
         }
         self.set_status(MemberStatus::stopped(LocalState::Inactive, ""));
-        self.state_dir.remove().map_err(|error| {
-            ApiError::internal(format!("remove {}: {error}", self.state_dir.path().display()))
-        })
+        Ok(self.state_dir.remove().map_err(StateError::file("remove", self.state_dir.path()))?)
     }
 }
 

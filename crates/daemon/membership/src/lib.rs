@@ -9,6 +9,7 @@
 mod addresses;
 mod autolock;
 mod environment;
+mod error;
 mod init;
 mod join;
 mod leave;
@@ -19,6 +20,7 @@ mod restore;
 mod role;
 mod role_controller;
 mod state_dir;
+mod status;
 mod supervision;
 #[cfg(test)]
 mod tests;
@@ -30,9 +32,7 @@ use std::sync::Arc;
 use std::sync::Mutex as StdMutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use anyhow::Context;
 use consensus::Start;
-use docker_api::{ApiError, LocalState, Membership};
 use file_system::FileSystem;
 use identity::tcp::Listener;
 use identity::{NodeIdentity, Role, Tls};
@@ -45,8 +45,11 @@ use role_controller::{ManagerStatus, RoleController};
 use state_dir::{NodeRecord, StateDir, Stored};
 use worker::Worker;
 
-pub use environment::{BackgroundWork, Disconnect, NodeEnvironment, WorkerEnvironment};
+pub use environment::{BackgroundWork, Disconnect, EnvironmentError, NodeEnvironment, WorkerEnvironment};
+pub use error::{AddressError, Error, ErrorKind, NodeError, StateError};
 pub use parts::NodeParts;
+pub use restore::RestoreRequest;
+pub use status::{LocalState, Membership};
 
 /// The cluster membership of this host.
 pub struct Member {
@@ -209,14 +212,14 @@ impl Member {
     }
 
     /// Starts the node in the state directory, if there is one.
-    async fn load_and_start(&self) -> anyhow::Result<Option<ActiveNode>> {
+    async fn load_and_start(&self) -> Result<Option<ActiveNode>, NodeError> {
         let record = match self.state_dir.read()? {
             Stored::Absent => return Ok(None),
             Stored::Incomplete => {
                 tracing::warn!(
                     "the daemon stopped while this host initialized or joined a cluster: it is not part of one"
                 );
-                self.state_dir.remove().context("remove the incomplete state of a cluster")?;
+                self.state_dir.remove().map_err(StateError::RemoveIncomplete)?;
                 return Ok(None);
             }
             Stored::Complete(record) => record,
@@ -229,8 +232,8 @@ impl Member {
     }
 
     /// Sets the status to an error; the same error is logged once.
-    fn set_error(&self, error: &anyhow::Error) {
-        let error = format!("{error:#}");
+    fn set_error(&self, error: &dyn std::error::Error) {
+        let error = format::error_chain(error);
         if self.membership().error != error {
             tracing::error!(%error, "this node cannot start; retrying");
         }
@@ -238,14 +241,11 @@ impl Member {
     }
 
     /// Returns an error if this host is part of a cluster already, even if its node cannot run.
-    fn check_not_in_cluster(&self, active: Option<&ActiveNode>) -> Result<(), ApiError> {
+    fn check_not_in_cluster(&self, active: Option<&ActiveNode>) -> Result<(), Error> {
         if active.is_none() && self.membership().state == LocalState::Inactive {
             return Ok(());
         }
-        Err(ApiError::new(
-            docker_api::Status::Unavailable,
-            "This node is already part of a swarm. Use \"docker swarm leave\" to leave this swarm and join another one.",
-        ))
+        Err(Error::AlreadyInCluster)
     }
 
     /// Starts the worker and, if the node has that role, the manager.
@@ -254,14 +254,11 @@ impl Member {
         identity: NodeIdentity,
         record: NodeRecord,
         mode: StartMode,
-    ) -> anyhow::Result<ActiveNode> {
-        let node: NodeId = identity.node_id().parse().context("the certificate names no node id")?;
+    ) -> Result<ActiveNode, NodeError> {
+        let node: NodeId = identity.node_id().parse().map_err(NodeError::NodeId)?;
         let tls = Tls::new(identity);
         // Comes first: other nodes would send traffic to a node whose network lacks its address.
-        self.host
-            .set_underlay(record.addresses.data_path)
-            .await
-            .context("give this host's network the node's address")?;
+        self.host.set_underlay(record.addresses.data_path).await.map_err(NodeError::Underlay)?;
         let manager = match tls.identity().role() {
             Role::Worker => Ok(None),
             // The worker does not depend on the log of this host, and the role controller tries again.
@@ -306,7 +303,7 @@ impl Member {
         tls: &Tls,
         record: &NodeRecord,
         mode: StartMode,
-    ) -> anyhow::Result<Option<Manager>> {
+    ) -> Result<Option<Manager>, NodeError> {
         let StartMode { start, listener, initial_cluster } = mode;
         if matches!(start, Start::Resume)
             && !consensus::has_joined(self.state_dir.file_system(), &self.state_dir.log_dir(record))?
@@ -331,7 +328,7 @@ impl Member {
                 manager.handle.control.proposer().propose(control::initial_changes(initial_cluster)).await;
             if let Err(error) = first {
                 manager.stop().await;
-                return Err(error).context("write the first entry of the log");
+                return Err(NodeError::FirstEntry(error));
             }
         }
         Ok(Some(manager))
@@ -379,7 +376,7 @@ impl ActiveNode {
 async fn managers_to_try(
     role: Role,
     record: &NodeRecord,
-    manager: &anyhow::Result<Option<Manager>>,
+    manager: &Result<Option<Manager>, NodeError>,
     known_managers: Vec<String>,
 ) -> Vec<String> {
     let own_address = record.addresses.advertise.to_string();
@@ -416,6 +413,8 @@ fn managers_of_agent(
 }
 
 /// Binds the port of the manager.
-async fn listen(addresses: &Addresses) -> anyhow::Result<Box<dyn Listener>> {
-    identity::tcp::listen(addresses.listen).await.with_context(|| format!("listen on {}", addresses.listen))
+async fn listen(addresses: &Addresses) -> Result<Box<dyn Listener>, NodeError> {
+    identity::tcp::listen(addresses.listen)
+        .await
+        .map_err(|source| NodeError::Listen { address: addresses.listen, source })
 }

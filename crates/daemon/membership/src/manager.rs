@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, anyhow, bail};
 use consensus::{ClusterState, Proposer, Raft, Role, Start, StopReason};
 use content_tracker::ContentTracker;
 use control::{Admission, Attachments, Control, ImageRegistry};
@@ -17,6 +16,7 @@ use tokio::task::JoinSet;
 use tonic::service::Routes;
 
 use super::autolock::{self, LogState};
+use super::error::NodeError;
 use super::state_dir::{NodeRecord, StateDir};
 
 /// Timeout for a manager to find its own node in the log after a start.
@@ -62,7 +62,7 @@ pub fn raft_id(node: NodeId, record: &NodeRecord) -> u64 {
 
 impl Manager {
     /// Starts all components.
-    pub async fn start(options: ManagerOptions<'_>) -> anyhow::Result<Self> {
+    pub async fn start(options: ManagerOptions<'_>) -> Result<Self, NodeError> {
         let config = consensus::Config {
             dir: options.state_dir.log_dir(options.record),
             key_store: options.state_dir.key_store().clone(),
@@ -78,7 +78,7 @@ impl Manager {
         let log_clock = state.clock();
         let raft = Raft::start(config, state, options.start, options.tls.clone())
             .await
-            .context("start the cluster's log")?;
+            .map_err(NodeError::StartLog)?;
         let proposer = Proposer::new(raft, clock::now, entry_bytes_max).with_log_clock(log_clock);
         let (stop, stopped) = watch::channel(false);
         let (managers_in, managers) = watch::channel(ManagerAddresses::new());
@@ -114,34 +114,32 @@ impl Manager {
 
     /// Waits until this manager is a voter and knows the leader. From then on the cluster can lose the manager that
     /// admitted it, and the agent finds its own node in the log.
-    pub async fn wait_until_voter(&self) -> anyhow::Result<()> {
+    pub async fn wait_until_voter(&self) -> Result<(), NodeError> {
         let mut statuses = self.handle.raft().status();
         let status = statuses.wait_for(|status| match status.role {
             Role::Leader | Role::Follower | Role::Candidate => status.leader.is_some(),
             Role::Learner => false,
             Role::Removed => true,
         });
-        let status = status.await.context("the cluster's log stopped")?;
+        let status = status.await.map_err(NodeError::LogStopped)?;
         if status.role == Role::Removed {
-            bail!("this node was removed from the cluster while it joined");
+            return Err(NodeError::RemovedWhileJoining);
         }
         Ok(())
     }
 
     /// Issues a certificate to this node with the root key in the log, without another manager.
-    pub async fn certify_self(&self, node: NodeId) -> anyhow::Result<NodeIdentity> {
+    pub async fn certify_self(&self, node: NodeId) -> Result<NodeIdentity, NodeError> {
         let mut views = self.handle.control.proposer().views();
         // After a start, entries of the log are still being applied.
         let node_view = views.wait_for(|view| view.node(node).is_some());
         let node_view = tokio::time::timeout(LOG_TIMEOUT, node_view).await;
-        let view =
-            node_view.context("the cluster's log does not know this node")?.context("the log ended")?.clone();
+        let view = node_view.map_err(NodeError::NotInLog)?.map_err(NodeError::LogEnded)?.clone();
         let role = match view.node(node).map(|node| node.role) {
             Some(model::Role::Manager) => identity::Role::Manager,
             Some(model::Role::Worker) | None => identity::Role::Worker,
         };
-        let authority =
-            control::authority_from_view(&view).map_err(|status| anyhow!("{}", status.message()))?;
+        let authority = control::authority_from_view(&view).map_err(NodeError::Authority)?;
         Ok(authority.certify_self(&node.to_string(), role)?)
     }
 

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent::Agent;
-use anyhow::Context;
 use content_exchange::{ContentExchange, ContentProvider, Exchange, ImageToKeep};
 use dataplane::Dataplane;
 use engine::Engine;
@@ -19,7 +18,7 @@ use task_runtime::{Cluster, ClusterAccess, DnsServer, Networks, Overlays, Pressu
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-use super::environment::{BackgroundWork, Disconnect, NodeEnvironment, WorkerEnvironment};
+use super::environment::{BackgroundWork, Disconnect, EnvironmentError, NodeEnvironment, WorkerEnvironment};
 
 /// Number of containers that are created or started concurrently, per CPU. Creating one mostly waits for the kernel.
 const STARTS_PER_CPU: u64 = 32;
@@ -62,12 +61,12 @@ struct WorkerParts {
 
 #[tonic::async_trait]
 impl NodeEnvironment for NodeParts {
-    async fn describe(&self) -> anyhow::Result<NodeDescription> {
-        let host_networks = self.network.list_host_networks().await.context("list this host's networks")?;
+    async fn describe(&self) -> Result<NodeDescription, EnvironmentError> {
+        let host_networks = self.network.list_host_networks().await?;
         Ok(self.host.description_with_networks(&host_networks))
     }
 
-    async fn set_underlay(&self, address: IpAddr) -> anyhow::Result<()> {
+    async fn set_underlay(&self, address: IpAddr) -> Result<(), EnvironmentError> {
         Ok(self.network.set_underlay(Some(address)).await?)
     }
 

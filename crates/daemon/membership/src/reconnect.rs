@@ -1,13 +1,14 @@
 //! `swarm join` on a node that is part of the cluster already, but has lost contact with it. The node gets the address
 //! of a manager, or a new one of its own, and keeps its identity and its containers.
 
-use docker_api::{ApiError, LocalState};
 use identity::{JoinToken, NodeIdentity, Tls};
 use model::Availability;
 
 use super::addresses::{AddressOptions, Addresses};
+use super::error::{Error, StateError};
 use super::role_controller::request_renewal;
 use super::state_dir::{NodeRecord, Stored};
+use super::status::LocalState;
 use super::{ActiveNode, Member};
 
 /// The error of a running node whose host lacks its address.
@@ -40,17 +41,15 @@ impl Member {
         &self,
         active: &mut Option<ActiveNode>,
         request: Reconnect<'_>,
-    ) -> Result<(), ApiError> {
+    ) -> Result<(), Error> {
         let identity = NodeIdentity::load(self.state_dir.key_store()).ok();
         let Some(identity) = identity.filter(|identity| identity.trusts(request.token.root_digest())) else {
             return self.check_not_in_cluster(active.as_ref());
         };
         if request.availability != Availability::Active {
-            return Err(ApiError::bad_request(
-                "this node is part of the cluster already: change its availability with `drover node update`",
-            ));
+            return Err(Error::AvailabilityOfMember);
         }
-        self.state_dir.check_record_version().map_err(|error| ApiError::internal(format!("{error:#}")))?;
+        self.state_dir.check_record_version()?;
         let addresses = match self.stored_record() {
             Some(record) => record.addresses.with_changes(request.addresses)?,
             None => Addresses::choose(request.addresses)?,
@@ -67,9 +66,13 @@ impl Member {
             None => NodeRecord::new(addresses, managers),
         });
         self.restore(active).await;
-        saved.map_err(|error| ApiError::internal(format!("write the state of this node: {error}")))?;
+        saved.map_err(StateError::WriteRecord)?;
         let membership = self.membership();
-        if membership.state == LocalState::Error { Err(ApiError::internal(membership.error)) } else { Ok(()) }
+        if membership.state == LocalState::Error {
+            Err(Error::NotRunning { status: membership.error })
+        } else {
+            Ok(())
+        }
     }
 
     fn stored_record(&self) -> Option<NodeRecord> {
@@ -82,7 +85,7 @@ impl Member {
 
 /// Returns an error unless one of the managers is of this node's cluster, and knows the node. A renewal shows both,
 /// even with an expired certificate, and changes nothing in the cluster. The role controller does the real one.
-async fn check_accepted(identity: NodeIdentity, managers: &[String]) -> Result<(), ApiError> {
+async fn check_accepted(identity: NodeIdentity, managers: &[String]) -> Result<(), Error> {
     let renewed = request_renewal(&Tls::new(identity), managers).await;
-    renewed.map(drop).map_err(|error| ApiError::internal(format!("reconnect this node: {error:#}")))
+    renewed.map(drop).map_err(Error::Reconnect)
 }

@@ -4,7 +4,6 @@
 use std::time::{Duration, SystemTime};
 
 use agent::DesiredCertificate;
-use anyhow::{Context, anyhow};
 use consensus::{Start, StartError, StopReason};
 use identity::{NodeIdentity, Role, Tls};
 use model::NodeId;
@@ -12,6 +11,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::error::{NodeError, StateError, StepError};
 use super::listen;
 use super::manager::{self, Manager, ManagerHandle};
 use super::role::{ManagerState, RoleStatus, Step, next_step};
@@ -67,11 +67,11 @@ pub struct RoleOptions {
 
 impl RoleController {
     /// Starts the control loop, with the manager if the node has one, or with the reason why it could not be started.
-    pub fn start(options: RoleOptions, manager: anyhow::Result<Option<Manager>>) -> Self {
+    pub fn start(options: RoleOptions, manager: Result<Option<Manager>, NodeError>) -> Self {
         let has_failed = manager.is_err();
         let (manager, error) = match manager {
             Ok(manager) => (manager, String::new()),
-            Err(error) => (None, format!("{error:#}")),
+            Err(error) => (None, format::error_chain(&error)),
         };
         let handle = manager.as_ref().map(|manager| manager.handle.clone());
         let role = options.tls.identity().role();
@@ -177,17 +177,17 @@ impl ControlLoop {
             Step::Idle if !self.status.borrow().error.is_empty() => Ok(()),
             Step::Idle => return self.wait_for_change(manager.as_ref()).await,
             Step::Renew if self.has_expired() => {
-                self.renew(manager.as_ref()).await.context("renew this node's expired certificate")
+                self.renew(manager.as_ref()).await.map_err(StepError::RenewExpired)
             }
-            Step::Renew => self.renew(manager.as_ref()).await.context("renew this node's certificate"),
-            Step::Promote => self.promote(manager).await.context("make this node a manager"),
-            Step::Restart => self.restart(manager).await.context("restart this manager"),
-            Step::Demote => self.demote(manager).await.context("make this manager a worker"),
+            Step::Renew => self.renew(manager.as_ref()).await.map_err(StepError::Renew),
+            Step::Promote => self.promote(manager).await.map_err(StepError::Promote),
+            Step::Restart => self.restart(manager).await.map_err(StepError::Restart),
+            Step::Demote => self.demote(manager).await.map_err(StepError::Demote),
         };
         if step == Step::Restart && result.is_err() && status.is_renewal_due {
             self.renew_without_log().await;
         }
-        let error = result.err().map(|error| format!("{error:#}")).unwrap_or_default();
+        let error = result.err().map(|error| format::error_chain(&error)).unwrap_or_default();
         self.publish(manager.as_ref(), &error);
         if error.is_empty() {
             // A restarted log may stop again soon, so the backoff is kept.
@@ -269,7 +269,7 @@ impl ControlLoop {
     }
 
     /// Requests a certificate from each manager in turn; from this node last, since it may no longer be a manager.
-    async fn renew(&mut self, manager: Option<&Manager>) -> anyhow::Result<()> {
+    async fn renew(&mut self, manager: Option<&Manager>) -> Result<(), NodeError> {
         if let (Some(manager), true) = (manager, self.has_expired() && !mutant::is_active("no-self-renewal"))
         {
             // Other managers reject an expired certificate, and theirs may have expired at the same time.
@@ -287,12 +287,12 @@ impl ControlLoop {
     /// certificate too, and a rotation of the root CA waits for it.
     async fn renew_without_log(&mut self) {
         if let Err(error) = self.renew(None).await {
-            let error = format!("{error:#}");
+            let error = format::error_chain(&error);
             tracing::warn!(error, "cannot renew this node's certificate while its manager does not run");
         }
     }
 
-    fn replace(&mut self, identity: NodeIdentity) -> anyhow::Result<()> {
+    fn replace(&mut self, identity: NodeIdentity) -> Result<(), NodeError> {
         identity.save(self.options.state_dir.key_store())?;
         self.options.tls.replace(identity);
         self.renew_at = renewal_time(&self.options.tls);
@@ -302,10 +302,10 @@ impl ControlLoop {
 
     /// Joins the Raft group, or resumes the join after a restart. It fails if the node was removed from the group
     /// since.
-    async fn promote(&mut self, manager: &mut Option<Manager>) -> anyhow::Result<()> {
+    async fn promote(&mut self, manager: &mut Option<Manager>) -> Result<(), NodeError> {
         let mut started = self.start_manager(Start::Join { via: self.other_managers() }).await;
         let RoleOptions { state_dir, record, .. } = &self.options;
-        if started.as_ref().is_err_and(|error| matches!(error.downcast_ref(), Some(StartError::Join { .. })))
+        if matches!(started, Err(NodeError::StartLog(StartError::Join { .. })))
             && consensus::has_joined(state_dir.file_system(), &state_dir.log_dir(record))?
         {
             // An earlier attempt may have made it a voter, without which the others cannot elect a leader.
@@ -315,7 +315,7 @@ impl ControlLoop {
             Ok(started) => started,
             Err(error) => {
                 // The node was added and removed again before it was notified: the next attempt uses another Raft id.
-                if let Some(StartError::Refused(_)) = error.downcast_ref() {
+                if let NodeError::StartLog(StartError::Refused(_)) = error {
                     self.remove_manager_state()?;
                 } else {
                     // The node may have been added although the response was lost.
@@ -337,10 +337,7 @@ impl ControlLoop {
             Ok(Err(error)) => Some(error),
             // The group already counts on this vote: without it there might be no quorum.
             Err(_) if started.is_voter() => None,
-            Err(_) => {
-                let seconds = JOIN_TIMEOUT.as_secs();
-                Some(anyhow!("the other managers did not give it a vote within {seconds} s"))
-            }
+            Err(_) => Some(NodeError::NoVote(JOIN_TIMEOUT)),
         };
         if let Some(error) = failure {
             // Before its log stops: the node may become a voter at this moment, and then its removal needs its vote.
@@ -353,7 +350,7 @@ impl ControlLoop {
         Ok(())
     }
 
-    async fn start_manager(&self, start: Start) -> anyhow::Result<Manager> {
+    async fn start_manager(&self, start: Start) -> Result<Manager, NodeError> {
         let RoleOptions { node, tls, state_dir, record, .. } = &self.options;
         let listener = listen(&record.addresses).await?;
         Manager::start(manager::ManagerOptions {
@@ -392,7 +389,7 @@ impl ControlLoop {
     }
 
     /// Stops a manager whose log has stopped, and restarts it from its directory after a backoff.
-    async fn restart(&mut self, manager: &mut Option<Manager>) -> anyhow::Result<()> {
+    async fn restart(&mut self, manager: &mut Option<Manager>) -> Result<(), NodeError> {
         if let Some(failed) = manager.take() {
             return Err(self.stop_failed(failed).await);
         }
@@ -411,17 +408,17 @@ impl ControlLoop {
     }
 
     /// Stops a manager whose log has stopped, and returns the reason.
-    async fn stop_failed(&mut self, failed: Manager) -> anyhow::Error {
+    async fn stop_failed(&mut self, failed: Manager) -> NodeError {
         let reason = failed.failure();
         self.has_failed = true;
         self.is_unusable = matches!(reason, Some(StopReason::Unusable(_)));
-        let text = reason.map(|reason| reason.to_string()).unwrap_or_default();
-        self.publish(None, &text);
+        let error = NodeError::LogFailed(reason);
+        self.publish(None, &error.to_string());
         failed.stop().await;
-        anyhow!(text)
+        error
     }
 
-    async fn demote(&mut self, manager: &mut Option<Manager>) -> anyhow::Result<()> {
+    async fn demote(&mut self, manager: &mut Option<Manager>) -> Result<(), NodeError> {
         self.has_failed = false;
         self.is_unusable = false;
         self.publish(None, "");
@@ -435,7 +432,7 @@ impl ControlLoop {
     }
 
     /// Removes the log, unless it must be kept, and records the demotion.
-    fn remove_manager_state(&mut self) -> anyhow::Result<()> {
+    fn remove_manager_state(&mut self) -> Result<(), NodeError> {
         let RoleOptions { state_dir, record, .. } = &self.options;
         let log = state_dir.log_dir(record);
         let mut new_record = NodeRecord {
@@ -450,15 +447,15 @@ impl ControlLoop {
         let lock = state_dir.key_store().encrypted_key_path();
         let lock_copy = log.join(lock.file_name().unwrap_or_default());
         let is_encrypted =
-            self.keeps_log && state_dir.file_system().exists(&lock_copy).context("inspect the log")?;
+            self.keeps_log && state_dir.file_system().exists(&lock_copy).map_err(StateError::InspectLog)?;
         let to_decrypt = if is_encrypted { &new_record } else { record };
-        state_dir.encrypt_secrets(to_decrypt, None).context("decrypt the secrets of the manager")?;
-        state_dir.write(&new_record).context("write the state of this node")?;
+        state_dir.encrypt_secrets(to_decrypt, None).map_err(StateError::Decrypt)?;
+        state_dir.write(&new_record).map_err(StateError::WriteRecord)?;
         self.options.record = new_record;
         if std::mem::take(&mut self.keeps_log) {
             return Ok(());
         }
-        self.options.state_dir.remove_all(&log).with_context(|| format!("remove {}", log.display()))
+        Ok(self.options.state_dir.remove_all(&log).map_err(StateError::file("remove", &log))?)
     }
 
     /// Returns the other managers: those that the agent knows or, until it has started, those in the record.
@@ -474,15 +471,15 @@ impl ControlLoop {
 
 /// Requests a certificate from each manager in turn. The error has the reason of each: one that refuses the node must
 /// not be hidden by another that is down.
-pub async fn request_renewal(tls: &Tls, managers: &[String]) -> anyhow::Result<NodeIdentity> {
+pub async fn request_renewal(tls: &Tls, managers: &[String]) -> Result<NodeIdentity, NodeError> {
     let mut errors = Vec::new();
     for manager in managers {
         match identity::renew(identity::channel(manager, tls), &tls.identity()).await {
             Ok(identity) => return Ok(identity),
-            Err(error) => errors.push(format!("{manager}: {:#}", anyhow::Error::from(error))),
+            Err(error) => errors.push((manager.clone(), error)),
         }
     }
-    Err(if errors.is_empty() { anyhow!("no manager is known") } else { anyhow!(errors.join("; ")) })
+    Err(if errors.is_empty() { NodeError::NoManager } else { NodeError::Renewal(errors) })
 }
 
 /// Returns the pause after a failed step.

@@ -4,13 +4,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::{Context, bail};
 use atomic_file::SyncMode;
 use file_system::{FileSystem, OpenMode, ignore_not_found};
 use identity::{KeyStore, NodeIdentity, UnlockKey};
 use serde::{Deserialize, Serialize};
 
 use super::addresses::Addresses;
+use super::error::StateError;
 
 /// Fields of a file that this version does not know. It keeps them as they are.
 pub type UnknownFields = serde_json::Map<String, serde_json::Value>;
@@ -52,10 +52,6 @@ pub enum Stored {
     /// The host is a node of a cluster.
     Complete(NodeRecord),
 }
-
-/// The advice for a missing or damaged record.
-const RECOVERY_HINT: &str = "put it back from a backup, or run `drover swarm join` without leaving first; on the only \
-                      manager, run `drover swarm init --force-new-cluster`";
 
 /// The file that marks the state as incomplete, until other nodes may rely on this one.
 const INCOMPLETE: &str = "unfinished";
@@ -105,18 +101,14 @@ impl StateDir {
     }
 
     /// Returns `true` if the manager's secrets can only be read with the unlock key.
-    pub fn is_locked(&self) -> anyhow::Result<bool> {
-        if !self
-            .0
-            .is_locked()
-            .with_context(|| format!("inspect {}", self.0.encrypted_key_path().display()))?
-        {
+    pub fn is_locked(&self) -> Result<bool, StateError> {
+        if !self.0.is_locked().map_err(StateError::file("inspect", &self.0.encrypted_key_path()))? {
             return Ok(false);
         }
         // A crash while the secrets were decrypted may have left the file that says so.
         let Ok(Stored::Complete(record)) = self.read() else { return Ok(true) };
         for file in self.secrets(&record) {
-            if self.0.is_encrypted(&file).with_context(|| format!("read {}", file.display()))? {
+            if self.0.is_encrypted(&file).map_err(StateError::file("read", &file))? {
                 return Ok(true);
             }
         }
@@ -164,28 +156,27 @@ impl StateDir {
     }
 
     /// Reads the state. Unreadable files are not removed.
-    pub fn read(&self) -> anyhow::Result<Stored> {
+    pub fn read(&self) -> Result<Stored, StateError> {
         let marker = self.path().join(INCOMPLETE);
-        if self.file_system().exists(&marker).with_context(|| format!("inspect {}", marker.display()))? {
+        if self.file_system().exists(&marker).map_err(StateError::file("inspect", &marker))? {
             return Ok(Stored::Incomplete);
         }
         let file = self.record_path();
         let bytes = match self.file_system().read(&file) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                let leftovers = self.names()?;
+                let leftovers = self.names().map_err(StateError::List)?;
                 if leftovers.is_empty() {
                     return Ok(Stored::Absent);
                 }
-                bail!("{} is missing beside {}: {RECOVERY_HINT}", file.display(), leftovers.join(", "));
+                return Err(StateError::MissingRecord { path: file, leftovers });
             }
-            Err(error) => return Err(error).with_context(|| format!("read {}", file.display())),
+            Err(error) => return Err(StateError::file("read", &file)(error)),
         };
-        format_version::record::check(&bytes).with_context(|| format!("read {}", file.display()))?;
+        format_version::record::check(&bytes)
+            .map_err(|source| StateError::NewerFormat { path: file.clone(), source })?;
         let record = serde_json::from_slice(&bytes);
-        Ok(Stored::Complete(
-            record.with_context(|| format!("{} is damaged: {RECOVERY_HINT}", file.display()))?,
-        ))
+        record.map(Stored::Complete).map_err(|source| StateError::DamagedRecord { path: file, source })
     }
 
     /// Reconstructs the record of a manager from the logs in the directory, unless a later release has written it.
@@ -196,10 +187,11 @@ impl StateDir {
     }
 
     /// Returns an error if a later release has written the record, which must not be replaced then.
-    pub fn check_record_version(&self) -> anyhow::Result<()> {
+    pub fn check_record_version(&self) -> Result<(), StateError> {
         let file = self.record_path();
         let bytes = self.file_system().read(&file).unwrap_or_default();
-        format_version::record::check(&bytes).with_context(|| format!("read {}", file.display()))
+        format_version::record::check(&bytes)
+            .map_err(|source| StateError::NewerFormat { path: file.clone(), source })
     }
 
     /// Returns `true` if the directory contains the log of a manager, or cannot be read.
@@ -358,7 +350,7 @@ mod tests {
         std::fs::write(state_dir.record_path(), WRITTEN.replacen('{', r#"{"format_version": 99,"#, 1))
             .unwrap();
 
-        let message = format!("{:#}", state_dir.read().unwrap_err());
+        let message = format::error_chain(&state_dir.read().unwrap_err());
 
         assert!(message.contains("requires format version 99") && !message.contains("damaged"), "{message}");
         let NodeRecord { addresses, .. } = serde_json::from_str(WRITTEN).unwrap();

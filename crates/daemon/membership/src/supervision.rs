@@ -3,10 +3,9 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use docker_api::LocalState;
-
 use super::addresses::{Addresses, Interface, interfaces};
 use super::state_dir::{NodeRecord, Stored};
+use super::status::LocalState;
 use super::{ActiveNode, Member};
 
 /// Interval between checks of the node's address. Two checks and a restart must take less time than the heartbeat

@@ -11,6 +11,7 @@ use model::NodeId;
 use tokio::sync::watch;
 
 use super::addresses::{AddressOptions, Addresses};
+use super::error::NodeError;
 use super::init::{NewCluster, ValidatedInit};
 use super::manager::{self, Manager};
 use super::role_controller::{ManagerStatus, RoleController, RoleOptions};
@@ -72,14 +73,14 @@ impl TestNode {
         loop {
             match self.try_manager(node, tls, start.clone()).await {
                 Ok(manager) => return manager,
-                Err(error) => assert!(started_at.elapsed() < TIMEOUT, "{error:#}"),
+                Err(error) => assert!(started_at.elapsed() < TIMEOUT, "{error:?}"),
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
 
-    async fn try_manager(&self, node: NodeId, tls: &Tls, start: Start) -> anyhow::Result<Manager> {
-        let listener = identity::tcp::listen(self.record.addresses.listen).await?;
+    async fn try_manager(&self, node: NodeId, tls: &Tls, start: Start) -> Result<Manager, NodeError> {
+        let listener = super::listen(&self.record.addresses).await?;
         let (tls, state_dir, record) = (tls.clone(), &self.state_dir, &self.record);
         Manager::start(manager::ManagerOptions { node, tls, state_dir, record, listener, start }).await
     }
@@ -257,8 +258,7 @@ async fn a_manager_whose_log_cannot_be_opened_renews_its_certificate() {
     let identity = issue(&leader.handle.control.view(), joined.node_id(), SystemTime::now() - 80 * DAY);
     let expiry = identity.not_after();
 
-    let controller =
-        RoleController::start(second.role_options(identity), Err(anyhow::anyhow!("the log is damaged")));
+    let controller = RoleController::start(second.role_options(identity), Err(NodeError::LogFailed(None)));
 
     let start = Instant::now();
     while NodeIdentity::load(second.state_dir.key_store()).map_or(true, |saved| saved.not_after() <= expiry) {

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent::{Agent, Connection, DesiredCertificate};
-use anyhow::Context;
 use dispatcher::ManagerAddresses;
 use identity::Tls;
 use model::NodeId;
@@ -14,6 +13,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::environment::{Disconnect, NodeEnvironment, WorkerEnvironment};
+use super::error::NodeError;
 use super::state_dir::{NodeRecord, StateDir};
 
 /// The pause after the managers could not be saved.
@@ -43,7 +43,7 @@ impl Worker {
         tls: &Tls,
         record: &NodeRecord,
         managers: Vec<String>,
-    ) -> anyhow::Result<Self> {
+    ) -> Result<Self, NodeError> {
         let config = agent::Config {
             node,
             dir: state_dir.path().to_owned(),
@@ -53,7 +53,7 @@ impl Worker {
             api_connections: host.api_connections(),
         };
         let host = host.for_worker(node, record.addresses.listen.port());
-        let mut agent = Agent::open(config, host.runtime()).await.context("start the agent")?;
+        let mut agent = Agent::open(config, host.runtime()).await.map_err(NodeError::Agent)?;
         let data_path = record.addresses.data_path;
         let connection = Connection { tls: tls.clone(), address: data_path.to_string(), managers };
         let background_work = host.connect(&mut agent, tls, data_path).await;

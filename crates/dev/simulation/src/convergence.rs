@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use docker_api::LocalState;
+use membership::LocalState;
 use model::{Mode, NodeState, PublishMode, Role, Service, TaskId, TaskState};
 use store::View;
 

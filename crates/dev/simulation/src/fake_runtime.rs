@@ -11,7 +11,7 @@ use agent::{
 };
 use bytes::Bytes;
 use identity::{Tls, Tunnel};
-use membership::{BackgroundWork, Disconnect, WorkerEnvironment};
+use membership::{BackgroundWork, Disconnect, EnvironmentError, WorkerEnvironment};
 use model::{FormatVersion, NodeDescription, NodeId, Plugin, TaskId};
 use rand::Rng;
 use tokio::sync::{Notify, mpsc, watch};
@@ -217,11 +217,11 @@ pub struct FakeHost(pub Arc<FakeRuntime>);
 
 #[tonic::async_trait]
 impl membership::NodeEnvironment for FakeHost {
-    async fn describe(&self) -> anyhow::Result<NodeDescription> {
+    async fn describe(&self) -> Result<NodeDescription, EnvironmentError> {
         Ok(agent::Runtime::description(&*self.0))
     }
 
-    async fn set_underlay(&self, _address: IpAddr) -> anyhow::Result<()> {
+    async fn set_underlay(&self, _address: IpAddr) -> Result<(), EnvironmentError> {
         Ok(())
     }
 

@@ -10,9 +10,8 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use control::Control;
-use docker_api::{LocalState, Membership};
 use file_system::SimulatedFileSystem;
-use membership::Member;
+use membership::{LocalState, Member, Membership};
 use model::NodeId;
 use tokio::runtime::Runtime;
 

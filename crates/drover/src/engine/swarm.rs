@@ -26,23 +26,23 @@ impl Swarm for Engine {
     }
 
     async fn swarm_init(&self, request: json::InitRequest) -> Result<NodeId, ApiError> {
-        self.member.init(request).await
+        Ok(self.member.init(request).await?)
     }
 
     async fn swarm_restore(&self, request: RestoreRequest) -> Result<NodeId, ApiError> {
-        self.member.restore_backup(request).await
+        Ok(self.member.restore_backup(request).await?)
     }
 
     async fn swarm_join(&self, request: json::JoinRequest) -> Result<(), ApiError> {
-        self.member.join(request).await
+        Ok(self.member.join(request).await?)
     }
 
     async fn swarm_leave(&self, force: bool) -> Result<(), ApiError> {
-        self.member.leave(force).await
+        Ok(self.member.leave(force).await?)
     }
 
     async fn swarm_unlock(&self, key: &str) -> Result<(), ApiError> {
-        self.member.unlock(key).await
+        Ok(self.member.unlock(key).await?)
     }
 
     fn new_unlock_key(&self) -> String {
