@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use consensus::{Member, Proposer, UpdateError};
+use consensus::{Member, MemberError, Proposer, UpdateError};
 use model::{Node, NodeId, Role};
 use store::{Change, View};
 
@@ -24,6 +24,14 @@ enum RoleChange {
     Grant(Node),
 }
 
+#[derive(Debug, thiserror::Error)]
+enum RoleChangeError {
+    #[error(transparent)]
+    Leave(#[from] MemberError),
+    #[error(transparent)]
+    Grant(#[from] UpdateError),
+}
+
 /// Reconciles roles while this manager is the leader, until Raft has stopped.
 pub async fn reconcile_roles(proposer: Proposer) {
     let (mut views, mut statuses) = (proposer.views(), proposer.statuses());
@@ -38,7 +46,7 @@ pub async fn reconcile_roles(proposer: Proposer) {
         let mut failed = String::new();
         for step in due {
             if let Err(error) = apply(&proposer, step).await {
-                failed = error;
+                failed = error.to_string();
             }
         }
         let pause = if failed.is_empty() { CHECK_INTERVAL } else { RETRY_BACKOFF };
@@ -76,10 +84,10 @@ fn with_desired_role(node: &Node) -> Node {
     Node { role: node.spec.role, ..node.clone() }
 }
 
-async fn apply(proposer: &Proposer, step: RoleChange) -> Result<(), String> {
+async fn apply(proposer: &Proposer, step: RoleChange) -> Result<(), RoleChangeError> {
     match step {
         RoleChange::Leave { node, raft_id } => {
-            proposer.raft().remove_member(raft_id).await.map_err(|error| error.to_string())?;
+            proposer.raft().remove_member(raft_id).await?;
             tracing::info!(node = %node.id, "removed from the Raft group");
             // Granted immediately, since the removed node asks for its new role as soon as it notices.
             grant(proposer, node).await
@@ -88,13 +96,13 @@ async fn apply(proposer: &Proposer, step: RoleChange) -> Result<(), String> {
     }
 }
 
-async fn grant(proposer: &Proposer, node: Node) -> Result<(), String> {
+async fn grant(proposer: &Proposer, node: Node) -> Result<(), RoleChangeError> {
     let (id, role) = (node.id, node.role.as_str());
     match proposer.propose(vec![Change::Put(node.into())]).await {
         Ok(_) => tracing::info!(node = %id, role, "changed the role of a node"),
         // The node was written concurrently; the next iteration uses the new view.
         Err(UpdateError::Conflict(_)) => {}
-        Err(error) => return Err(error.to_string()),
+        Err(error) => return Err(error.into()),
     }
     Ok(())
 }
