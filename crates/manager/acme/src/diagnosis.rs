@@ -2,23 +2,18 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::time::Duration;
 
 use store::View;
 
+use crate::connector::Connector;
 use crate::error::Error;
 
-const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
-
 /// Returns the message for a failed order.
-pub(crate) async fn explain(error: &Error, host: &str, view: &View) -> String {
+pub(crate) async fn explain(error: &Error, host: &str, view: &View, connector: &dyn Connector) -> String {
     if !matches!(error, Error::Validation(_)) {
         return error.to_string();
     }
-    let resolved = match tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host((host, 0))).await {
-        Ok(Ok(addresses)) => addresses.map(|address| address.ip()).collect(),
-        Ok(Err(_)) | Err(_) => BTreeSet::new(),
-    };
+    let resolved = connector.resolve(host).await;
     let nodes = view.nodes().filter_map(|node| node.status.address).collect();
     format!("{}; {error}", compare(host, &resolved, &nodes))
 }

@@ -9,6 +9,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod account;
+mod connector;
 mod diagnosis;
 mod error;
 mod order;
@@ -26,6 +27,7 @@ use model::{Certificate, CertificateId};
 use store::{Change, Key};
 use tokio::sync::{Mutex, watch};
 
+pub use crate::connector::{Connector, HttpClient, HttpError, HttpsConnector};
 use crate::plan::{OrderRequest, Plan};
 
 /// Many routes at once must not exceed the request rate that a server allows.
@@ -37,15 +39,12 @@ const SLEEP_MAX: Duration = Duration::from_secs(60);
 /// The pause after a result that could not be stored.
 const STORE_BACKOFF: Duration = Duration::from_secs(2);
 
-/// Creates an HTTP client that also trusts the certificates in a PEM text.
-pub type ClientFactory = Arc<dyn Fn(&str) -> reqwest::ClientBuilder + Send + Sync>;
-
 /// Keeps a valid certificate for each host of a route.
 pub struct CertificateController {
     proposer: Proposer,
     /// The log index up to which all live nodes have applied their assignments.
     applied_by_all: watch::Receiver<u64>,
-    client_factory: ClientFactory,
+    connector: Arc<dyn Connector>,
     /// Keeps concurrent orders from each registering an account.
     account_lock: Mutex<()>,
 }
@@ -54,9 +53,9 @@ impl CertificateController {
     pub fn new(
         proposer: Proposer,
         applied_by_all: watch::Receiver<u64>,
-        client_factory: ClientFactory,
+        connector: Arc<dyn Connector>,
     ) -> Self {
-        Self { proposer, applied_by_all, client_factory, account_lock: Mutex::default() }
+        Self { proposer, applied_by_all, connector, account_lock: Mutex::default() }
     }
 
     /// Runs until the manager stops.
@@ -116,7 +115,7 @@ impl CertificateController {
         let result = match order::place(self, &request).await {
             Ok(issued) => Ok(issued),
             Err(error) => {
-                let message = diagnosis::explain(&error, host, &self.proposer.view()).await;
+                let message = diagnosis::explain(&error, host, &self.proposer.view(), &*self.connector).await;
                 tracing::warn!(host, error = message, "cannot get a certificate");
                 Err(error.to_failure(&request, message, self.proposer.now()))
             }

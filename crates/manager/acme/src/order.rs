@@ -25,7 +25,7 @@ pub(crate) async fn place(
     controller: &CertificateController,
     request: &OrderRequest,
 ) -> Result<IssuedCertificate, Error> {
-    let transport = Transport::new((controller.client_factory)(&request.settings.ca_pem))?;
+    let transport = Transport::new(&*controller.connector, &request.settings.ca_pem)?;
     let signing_request = signing_request(&request.host)?;
     let mut progress = OrderProgress {
         controller,

@@ -1,29 +1,26 @@
-//! The HTTP client of `instant-acme`, with the proxies and trusted certificates of the daemon.
+//! The HTTP client of `instant-acme`, on top of a [`Connector`].
 
-use std::error::Error as StdError;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use http::header::RETRY_AFTER;
-use http_body_util::{BodyExt, Limited};
-use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient};
+use http_body_util::{BodyExt, Full};
+use instant_acme::{BodyWrapper, BytesResponse, Error};
 
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
-/// A chain of certificates has a few kilobytes.
-const RESPONSE_BYTES_MAX: usize = 256 * 1024;
+use crate::connector::{Connector, HttpClient};
 
 #[derive(Clone)]
 pub(crate) struct Transport {
-    client: reqwest::Client,
+    client: Arc<dyn HttpClient>,
     /// The `Retry-After` of the last response, which errors of the library lack.
     retry_after: Arc<Mutex<Option<Duration>>>,
 }
 
 impl Transport {
-    pub fn new(builder: reqwest::ClientBuilder) -> Result<Self, Error> {
-        let client = builder.timeout(REQUEST_TIMEOUT).https_only(true).build().map_err(other)?;
+    pub fn new(connector: &dyn Connector, ca_pem: &str) -> Result<Self, Error> {
+        let client = connector.client(ca_pem).map_err(Error::Other)?;
         Ok(Self { client, retry_after: Arc::default() })
     }
 
@@ -34,26 +31,22 @@ impl Transport {
     async fn send(self, request: http::Request<BodyWrapper<Bytes>>) -> Result<BytesResponse, Error> {
         let (head, body) = request.into_parts();
         let Ok(body) = body.collect().await;
-        let request = http::Request::from_parts(head, body.to_bytes()).try_into().map_err(other)?;
-        let response = http::Response::from(self.client.execute(request).await.map_err(other)?);
+        let request = http::Request::from_parts(head, body.to_bytes());
+        let response = self.client.send(request).await.map_err(Error::Other)?;
         let retry_after = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok());
         *self.retry_after.lock().unwrap_or_else(PoisonError::into_inner) =
             retry_after.and_then(|text| parse_retry_after(text, SystemTime::now()));
-        Ok(response.map(|body| Limited::new(body, RESPONSE_BYTES_MAX)).into())
+        Ok(response.map(Full::new).into())
     }
 }
 
-impl HttpClient for Transport {
+impl instant_acme::HttpClient for Transport {
     fn request(
         &self,
         request: http::Request<BodyWrapper<Bytes>>,
     ) -> Pin<Box<dyn Future<Output = Result<BytesResponse, Error>> + Send>> {
         Box::pin(self.clone().send(request))
     }
-}
-
-fn other(error: impl StdError + Send + Sync + 'static) -> Error {
-    Error::Other(Box::new(error))
 }
 
 fn parse_retry_after(text: &str, now: SystemTime) -> Option<Duration> {
