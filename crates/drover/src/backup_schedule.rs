@@ -104,7 +104,7 @@ impl BackupSchedule {
             _ => control.linearizable_view().await.context("read the cluster state")?,
         };
         let cluster = view.cluster().context("this manager does not know its cluster yet")?;
-        let directory = Directory::new(&self.config.dir, cluster.id);
+        let directory = Directory::new(file_system::real(), &self.config.dir, cluster.id);
         let listed = directory.clone();
         *newest = spawn_blocking(move || listed.newest(Time::now())).await??;
         if !time_until_due(*newest, self.config.interval, Time::now()).is_zero() {
@@ -151,7 +151,7 @@ impl BackupSchedule {
 fn save(backup: &Backup, directory: &Directory, config: &BackupConfig) -> anyhow::Result<()> {
     let passphrase = Passphrase::read(&config.passphrase_file)
         .with_context(|| format!("read the passphrase file {}", config.passphrase_file.display()))?;
-    let path = directory.add(backup, &passphrase)?;
+    let path = directory.add(&backup::EncryptedBackup::new(backup, &passphrase), &passphrase)?;
     tracing::info!(path = %path.display(), "backup written and verified");
     if let Err(error) = directory.prune(backup.created_at, config.keep) {
         tracing::warn!(error = format!("{:#}", anyhow!(error)), "cannot remove old backups");

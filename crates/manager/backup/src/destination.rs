@@ -5,6 +5,7 @@ use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
 use atomic_file::SyncMode;
+use file_system::{FileSystem, RealFileSystem};
 
 use crate::format::MAGIC;
 use crate::{Backup, EncryptedBackup, Passphrase, SaveError};
@@ -38,14 +39,24 @@ impl Destination {
     /// Opens a backup, writes it atomically for its owner only, and reads it back. An earlier file is replaced only by one
     /// that opens.
     pub fn save(&self, encrypted: &EncryptedBackup, passphrase: &Passphrase) -> Result<Backup, SaveError> {
-        let backup = encrypted.open(passphrase).map_err(SaveError::Verify)?;
-        atomic_file::replace(&self.0, encrypted.as_bytes(), 0o600, SyncMode::FileAndDirectory)
-            .map_err(|error| SaveError::file("write", error.path)(error.source))?;
-        if fs::read(&self.0).map_err(SaveError::file("read", &self.0))? != encrypted.as_bytes() {
-            return Err(SaveError::Differs(self.0.clone()));
-        }
-        Ok(backup)
+        save(&RealFileSystem, &self.0, encrypted, passphrase)
     }
+}
+
+/// Does the work of [`Destination::save`] in any file system.
+pub(crate) fn save(
+    file_system: &dyn FileSystem,
+    path: &Path,
+    encrypted: &EncryptedBackup,
+    passphrase: &Passphrase,
+) -> Result<Backup, SaveError> {
+    let backup = encrypted.open(passphrase).map_err(SaveError::Verify)?;
+    atomic_file::replace_in(file_system, path, encrypted.as_bytes(), 0o600, SyncMode::FileAndDirectory)
+        .map_err(|error| SaveError::file("write", error.path)(error.source))?;
+    if file_system.read(path).map_err(SaveError::file("read", path))? != encrypted.as_bytes() {
+        return Err(SaveError::Differs(path.to_owned()));
+    }
+    Ok(backup)
 }
 
 fn starts_like_backup(path: &Path) -> std::io::Result<bool> {

@@ -3,20 +3,20 @@
 //! The names of its files are the only state of the schedule, which therefore survives restarts and restores. Files with
 //! a time in the future, from a clock that was wrong, neither delay a backup nor displace one.
 
-use std::fs::{self, DirBuilder};
 use std::io::ErrorKind;
 use std::num::NonZeroUsize;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use engine_json::Time;
+use file_system::FileSystem;
 use model::ClusterId;
 use time::format_description::BorrowedFormatItem;
 use time::macros::format_description;
 use time::{OffsetDateTime, PrimitiveDateTime};
 
-use crate::{Backup, Destination, EncryptedBackup, Passphrase, SaveError};
+use crate::{EncryptedBackup, Passphrase, SaveError, destination};
 
 /// The time in the name of a file, in UTC. It has no colons, which some file systems and `scp` do not accept.
 const TIME_FORMAT: &[BorrowedFormatItem<'_>] =
@@ -26,13 +26,14 @@ const EXTENSION: &str = ".backup";
 /// The backups of one cluster in a directory, named `drover-CLUSTER-TIME.backup`. Other files are left alone.
 #[derive(Debug, Clone)]
 pub struct Directory {
+    file_system: Arc<dyn FileSystem>,
     path: PathBuf,
     prefix: String,
 }
 
 impl Directory {
-    pub fn new(path: &Path, cluster: ClusterId) -> Self {
-        Self { path: path.to_owned(), prefix: format!("drover-{cluster}-") }
+    pub fn new(file_system: Arc<dyn FileSystem>, path: &Path, cluster: ClusterId) -> Self {
+        Self { file_system, path: path.to_owned(), prefix: format!("drover-{cluster}-") }
     }
 
     /// Returns the time of the newest backup.
@@ -42,17 +43,16 @@ impl Directory {
 
     /// Saves and verifies a backup, and returns its path. The directory is created, but not its parent, which may be on
     /// a disk that is not mounted.
-    pub fn add(&self, backup: &Backup, passphrase: &Passphrase) -> Result<PathBuf, SaveError> {
-        if let Err(error) = DirBuilder::new().mode(0o700).create(&self.path)
-            && error.kind() != ErrorKind::AlreadyExists
-        {
-            return Err(SaveError::file("create the directory", &self.path)(error));
-        }
-        let path = self.path.join(self.name(backup.created_at));
-        let saved = Destination::new(&path)?.save(&EncryptedBackup::new(backup, passphrase), passphrase);
+    pub fn add(&self, backup: &EncryptedBackup, passphrase: &Passphrase) -> Result<PathBuf, SaveError> {
+        let parent = self.file_system.metadata(self.path.parent().unwrap_or(&self.path));
+        parent
+            .and_then(|_| self.file_system.create_dir_all(&self.path, 0o700))
+            .map_err(SaveError::file("create the directory", &self.path))?;
+        let path = self.path.join(self.name(backup.created_at()));
+        let saved = destination::save(&*self.file_system, &path, backup, passphrase);
         if saved.is_err() {
             // It would count as a backup. The first error is the one to report.
-            let _ = fs::remove_file(&path);
+            let _ = self.file_system.remove_file(&path);
         }
         saved.map(|_| path)
     }
@@ -63,7 +63,7 @@ impl Directory {
         for name in self.obsolete(self.names()?, newest, keep) {
             let path = self.path.join(name);
             // Another manager may use the same directory.
-            if let Err(error) = fs::remove_file(&path)
+            if let Err(error) = self.file_system.remove_file(&path)
                 && error.kind() != ErrorKind::NotFound
             {
                 result = result.and(Err(SaveError::file("remove", path)(error)));
@@ -83,12 +83,11 @@ impl Directory {
     }
 
     fn names(&self) -> Result<Vec<String>, SaveError> {
-        let entries = match fs::read_dir(&self.path) {
+        let entries = match self.file_system.list(&self.path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-            entries => entries.and_then(Iterator::collect::<Result<Vec<_>, _>>),
+            entries => entries.map_err(SaveError::file("read the directory", &self.path))?,
         };
-        let entries = entries.map_err(SaveError::file("read the directory", &self.path))?;
-        Ok(entries.into_iter().filter_map(|entry| entry.file_name().into_string().ok()).collect())
+        Ok(entries.into_iter().filter_map(|name| name.into_string().ok()).collect())
     }
 
     fn name(&self, time: Time) -> String {
@@ -112,7 +111,7 @@ pub fn time_until_due(newest: Option<Time>, interval: Duration, now: Time) -> Du
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::samples::{backup, passphrase};
+    use crate::samples::{backup, encrypted, passphrase};
 
     const CLUSTER: ClusterId = ClusterId::from_bits(1);
 
@@ -132,13 +131,14 @@ mod tests {
     #[test]
     fn only_old_backups_of_the_cluster_are_removed() {
         let dir = tempfile::tempdir().unwrap();
-        let directory = Directory::new(dir.path(), CLUSTER);
+        let directory = Directory::new(file_system::real(), dir.path(), CLUSTER);
         let name = |number| directory.name(day(number));
-        let other_cluster = Directory::new(dir.path(), ClusterId::from_bits(2)).name(day(1));
+        let other_cluster =
+            Directory::new(file_system::real(), dir.path(), ClusterId::from_bits(2)).name(day(1));
         let mut kept = [name(3), name(4), name(30), other_cluster, name(1) + ".keep", "notes".into()];
         let leftover = atomic_file::temporary_path(Path::new(&name(2))).display().to_string();
         for name in kept.iter().chain(&[name(1), name(2), leftover]) {
-            fs::write(dir.path().join(name), "").unwrap();
+            std::fs::write(dir.path().join(name), "").unwrap();
         }
 
         directory.prune(day(4), NonZeroUsize::new(2).unwrap()).unwrap();
@@ -153,15 +153,15 @@ mod tests {
     #[test]
     fn the_directory_is_created_but_not_its_parent() {
         let dir = tempfile::tempdir().unwrap();
-        let directory = Directory::new(&dir.path().join("backups"), CLUSTER);
-        let unmounted = Directory::new(&dir.path().join("disk/backups"), CLUSTER);
+        let directory = Directory::new(file_system::real(), &dir.path().join("backups"), CLUSTER);
+        let unmounted = Directory::new(file_system::real(), &dir.path().join("disk/backups"), CLUSTER);
         assert_eq!(directory.newest(day(9)).unwrap(), None);
 
-        let path = directory.add(&backup(), &passphrase()).unwrap();
+        let path = directory.add(&encrypted(), &passphrase()).unwrap();
 
         assert!(path.ends_with(format!("backups/drover-{CLUSTER}-20260301T040506Z.backup")), "{path:?}");
         assert_eq!(directory.newest(day(9)).unwrap(), Some(backup().created_at));
-        let error = unmounted.add(&backup(), &passphrase()).unwrap_err();
+        let error = unmounted.add(&encrypted(), &passphrase()).unwrap_err();
         assert!(error.to_string().starts_with("create the directory"), "{error}");
     }
 }

@@ -61,6 +61,17 @@ impl EncryptedBackup {
         Self::with_parameters(backup, passphrase, KdfParameters::generate())
     }
 
+    /// Encrypts a backup with a key that is fast to derive, and therefore easy to guess.
+    #[cfg(any(test, feature = "simulation"))]
+    pub fn with_weak_key(backup: &Backup, passphrase: &Passphrase) -> Self {
+        let cheapest = KdfParameters { memory_kib: 8, iterations: 1, lanes: 1, salt: "saltsalt".into() };
+        Self::with_parameters(backup, passphrase, cheapest)
+    }
+
+    pub(crate) fn created_at(&self) -> Time {
+        self.header.created_at
+    }
+
     pub(crate) fn with_parameters(backup: &Backup, passphrase: &Passphrase, argon2id: KdfParameters) -> Self {
         let key = argon2id.derive_key(passphrase).expect("our own parameters are valid");
         let Backup { created_at, version, state } = backup;

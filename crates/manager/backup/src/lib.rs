@@ -45,7 +45,6 @@ impl Backup {
 #[cfg(test)]
 mod samples {
     use super::*;
-    use crate::encryption::KdfParameters;
 
     pub fn passphrase() -> Passphrase {
         Passphrase::parse(b"correct horse").unwrap()
@@ -58,7 +57,6 @@ mod samples {
 
     /// Returns [`backup`] with a key that is fast to derive.
     pub fn encrypted() -> EncryptedBackup {
-        let cheapest = KdfParameters { memory_kib: 8, iterations: 1, lanes: 1, salt: "saltsalt".into() };
-        EncryptedBackup::with_parameters(&backup(), &passphrase(), cheapest)
+        EncryptedBackup::with_weak_key(&backup(), &passphrase())
     }
 }
