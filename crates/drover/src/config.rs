@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
+use backup_schedule::BackupConfig;
 use container_config::DaemonDefaults;
 use image::Watermark;
 use model::GenericResource;
@@ -24,7 +25,6 @@ use crate::docker_socket;
 use api::ApiArgs;
 pub use api::{ApiConfig, Listen, SOCKET_DEFAULT, Tls, TlsFiles};
 use backups::BackupArgs;
-pub use backups::BackupConfig;
 use containers::ContainerArgs;
 pub use directories::LOCK_FILE;
 use directories::{Directories, DirectoryArgs};
@@ -158,7 +158,7 @@ impl Config {
             watermark: watermark.with_context(|| file.locate("image-gc-high-threshold"))?,
             allows_remote_upgrade: file.value("remote-upgrade", args.remote_upgrade)?.unwrap_or(true),
             monitoring: MonitoringConfig::read(args.monitoring, &mut file, dockerd, registries.proxies())?,
-            backups: BackupConfig::read(args.backups, &mut file)?,
+            backups: backups::read(args.backups, &mut file)?,
             container_defaults: containers::read(args.containers, &mut file)?,
             runtime: RuntimeConfig::read(args.runtime, &mut file)?,
             networks: NetworkConfig::read(args.networks, &mut file)?,

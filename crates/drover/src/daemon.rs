@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
+use backup_schedule::BackupSchedule;
 use builder::Builder;
 use container::Containers;
 use content_exchange::{ContentExchange, ContentProvider};
@@ -18,7 +19,7 @@ use identity::Tunnel;
 use image::ImageStore;
 use kernel_check::{Kernel, TooOld};
 use local_network::LocalNetworks;
-use membership::{Member, NodeParts};
+use membership::{ControllerResources, Member, NodeParts};
 use network::Network;
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
@@ -35,7 +36,6 @@ use tokio_stream::wrappers::ReceiverStream;
 use volume::Volumes;
 
 use crate::audit::AuditLog;
-use crate::backup_schedule::BackupSchedule;
 use crate::config::{Config, LOCK_FILE, Listen};
 use crate::engine::{BuildHost, Engine};
 use crate::listeners::{Listeners, SocketStore};
@@ -212,7 +212,6 @@ fn monitor(config: &Config, engine: Arc<Engine>) -> anyhow::Result<impl Future<O
         config.monitoring.traces.as_ref().map(|traces| TraceExporter::new(&traces.endpoint, hostname));
     let exporter = exporter.transpose().context("create the client for traces")?;
     let dataplane = dataplane_handle(config, DATAPLANE_SOCKET, 1)?;
-    let proxies = config.registries.proxies().clone();
     Ok(async move {
         let export = async {
             match &exporter {
@@ -222,10 +221,7 @@ fn monitor(config: &Config, engine: Arc<Engine>) -> anyhow::Result<impl Future<O
         };
         tokio::select! {
             never = engine.node_metrics.sample() => match never {},
-            never = engine.record_state_history() => match never {},
-            never = engine.make_scheduled_backups() => match never {},
-            never = engine.order_certificates(proxies) => match never {},
-            () = export => {}
+                        () = export => {}
         }
     })
 }
@@ -319,7 +315,9 @@ async fn assemble(
         overlays: overlays.clone(),
         dataplane,
     };
-    let member = Member::open(Arc::new(parts), file_system::real(), &config.data_root).await;
+    let member =
+        Member::open(Arc::new(parts), controller_resources(config), file_system::real(), &config.data_root)
+            .await;
     cluster.set_member(&member);
     overlays.set_inactive_if_unknown();
     let audit_log = Arc::new(AuditLog::new(config.data_root.join("audit.log")));
@@ -339,12 +337,18 @@ async fn assemble(
         updater: reexec::updater(config)?,
         audit_log,
         node_metrics,
-        state_history: Arc::default(),
-        backups: config.backups.clone().map(BackupSchedule::new),
         member,
         overlays,
     };
     Ok((engine, network, registry))
+}
+
+fn controller_resources(config: &Config) -> ControllerResources {
+    ControllerResources {
+        acme: Arc::new(acme::HttpsConnector { proxies: config.registries.proxies().clone() }),
+        backups: config.backups.clone().map(BackupSchedule::new),
+        state_history: Arc::default(),
+    }
 }
 
 async fn open_engine(

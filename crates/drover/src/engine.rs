@@ -3,7 +3,6 @@
 mod audit;
 mod binary;
 mod build;
-mod certificates;
 mod connection;
 mod disk_space;
 mod image;
@@ -18,7 +17,6 @@ mod volume;
 use std::sync::Arc;
 
 use ::image::ImageStore;
-use cluster_monitoring::StateHistory;
 use docker_api::backend::ContainerEngine;
 use docker_api::{ApiError, Backend, Status};
 
@@ -28,7 +26,6 @@ use task_runtime::host::HostProperties;
 use task_runtime::image_gc::ImageGc;
 
 use crate::audit::AuditLog;
-use crate::backup_schedule::BackupSchedule;
 use crate::tcp_endpoint::MissingAddresses;
 pub use build::BuildHost;
 
@@ -53,9 +50,6 @@ pub struct Engine {
     pub updater: self_update::Updater,
     pub audit_log: Arc<AuditLog>,
     pub node_metrics: Arc<NodeMetrics>,
-    /// Empty unless this host is a manager.
-    pub state_history: Arc<StateHistory>,
-    pub backups: Option<BackupSchedule>,
     /// The cluster membership of this host.
     pub member: Arc<Member>,
     /// The networks of the cluster that are in use on this host.

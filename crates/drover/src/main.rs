@@ -1,7 +1,6 @@
 //! The only binary of Drover: the daemon of a host, the command line, the shim of each container, and the lab.
 
 mod audit;
-mod backup_schedule;
 mod config;
 mod daemon;
 mod daemon_ports;

@@ -2,12 +2,15 @@
 //!
 //! [`Member`] starts the node in its state directory. Each node has a worker, which runs tasks, and some have a
 //! manager, which is a part of the control plane. The node follows the role that the cluster assigns: it renews its
-//! certificate, and starts or stops the manager while the worker keeps running.
+//! certificate, and starts or stops the manager while the worker keeps running. [`CONTROLLERS`] lists the loops of a
+//! manager.
 //!
 //! It neither schedules tasks nor runs them: that is done by the crates of managers, and by `agent` and `task-runtime`.
 
 mod addresses;
 mod autolock;
+mod clock;
+mod controllers;
 mod environment;
 mod error;
 mod init;
@@ -32,6 +35,7 @@ use std::sync::Arc;
 use std::sync::Mutex as StdMutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use backup_schedule::ManagerState;
 use consensus::Start;
 use file_system::FileSystem;
 use identity::tcp::Listener;
@@ -45,6 +49,7 @@ use role_controller::{ManagerStatus, RoleController};
 use state_dir::{NodeRecord, StateDir, Stored};
 use worker::Worker;
 
+pub use controllers::{CONTROLLERS, Controller, ControllerResources};
 pub use environment::{BackgroundWork, Disconnect, EnvironmentError, NodeEnvironment, WorkerEnvironment};
 pub use error::{AddressError, Error, ErrorKind, NodeError, StateError};
 pub use parts::NodeParts;
@@ -54,6 +59,7 @@ pub use status::{LocalState, Membership};
 /// The cluster membership of this host.
 pub struct Member {
     host: Arc<dyn NodeEnvironment>,
+    resources: ControllerResources,
     state_dir: StateDir,
     /// Locked during a whole change, so that changes are serialized.
     active: Mutex<Option<ActiveNode>>,
@@ -114,12 +120,14 @@ impl Member {
     /// is part of the status, and [`supervise`](Self::supervise) retries.
     pub async fn open(
         host: Arc<dyn NodeEnvironment>,
+        resources: ControllerResources,
         file_system: Arc<dyn FileSystem>,
         data_root: &Path,
     ) -> Arc<Self> {
         let member = Arc::new(Self {
             state_dir: StateDir::new(file_system, data_root),
             host,
+            resources,
             active: Mutex::new(None),
             status: StdMutex::new(MemberStatus::stopped(LocalState::Inactive, "")),
             is_address_missing: AtomicBool::new(false),
@@ -175,6 +183,25 @@ impl Member {
                 }
             }
         }
+    }
+
+    /// Returns the recent changes of the cluster state, which only managers record.
+    pub fn state_history(&self) -> &Arc<cluster_monitoring::StateHistory> {
+        &self.resources.state_history
+    }
+
+    /// Returns the status of scheduled backups, if there are any and this host is a manager.
+    pub fn backup_status(&self) -> Option<backup_schedule::Status> {
+        let schedule = self.resources.backups.as_ref()?;
+        let Membership { state, error, control, .. } = self.membership();
+        schedule.status(match state {
+            _ if control.is_some() => ManagerState::Running,
+            LocalState::Locked => ManagerState::Locked,
+            LocalState::Error if self.state_dir.has_log() => ManagerState::Failed { reason: &error },
+            LocalState::Error | LocalState::Inactive | LocalState::Pending | LocalState::Active => {
+                return None;
+            }
+        })
     }
 
     /// Returns the dispatcher, which has the logs of tasks, if the node is a manager.
@@ -291,6 +318,7 @@ impl Member {
             record,
             managers,
             desired_certificate,
+            resources: self.resources.clone(),
         };
         Ok(ActiveNode { node, addresses, worker, role_controller: RoleController::start(options, manager) })
     }
@@ -321,6 +349,7 @@ impl Member {
             record,
             listener,
             start,
+            resources: self.resources.clone(),
         };
         let manager = Manager::start(options).await?;
         if let Some(initial_cluster) = initial_cluster {

@@ -1,4 +1,4 @@
-//! The manager of a node: log, certificate authority, dispatcher, and the leader's loops.
+//! The manager of a node: log, certificate authority, dispatcher, and controllers.
 
 use std::time::Duration;
 
@@ -10,12 +10,13 @@ use identity::tcp::Listener;
 use identity::{CaServer, NodeIdentity, Tls};
 use model::NodeId;
 use store::View;
-use task_runtime::clock;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tonic::service::Routes;
 
-use super::autolock::{self, LogState};
+use super::autolock::LogState;
+use super::clock;
+use super::controllers::{self, ControllerResources};
 use super::error::NodeError;
 use super::state_dir::{NodeRecord, StateDir};
 
@@ -53,6 +54,7 @@ pub struct ManagerOptions<'a> {
     pub listener: Box<dyn Listener>,
     /// The way in which the manager joins the Raft group.
     pub start: Start,
+    pub resources: ControllerResources,
 }
 
 /// Returns the present Raft id of a node.
@@ -61,7 +63,7 @@ pub fn raft_id(node: NodeId, record: &NodeRecord) -> u64 {
 }
 
 impl Manager {
-    /// Starts all components.
+    /// Starts the log, the controllers and the gRPC services.
     pub async fn start(options: ManagerOptions<'_>) -> Result<Self, NodeError> {
         let config = consensus::Config {
             dir: options.state_dir.log_dir(options.record),
@@ -92,24 +94,21 @@ impl Manager {
         routes.add_service(ImageRegistry::new(proposer.clone()).service());
         let (content_tracker, tracking_content) = ContentTracker::new(proposer.clone());
         routes.add_service(content_tracker.service());
-        let mut loops = JoinSet::new();
-        loops.spawn(tracking_content);
-        loops.spawn(dispatching);
-        loops.spawn(leader::run(proposer.clone()));
-        loops.spawn(leader::reconcile_roles(proposer.clone()));
-        loops.spawn(leader::finish_ca_rotations(proposer.clone()));
-        loops.spawn(autolock::keep_secrets_encrypted(
-            proposer.clone(),
-            options.state_dir.clone(),
-            options.record.clone(),
-            log_state,
-        ));
-        loops.spawn(update_managers(proposer.clone(), managers_in));
-        loops.spawn(serve(options.listener, options.tls, routes.routes(), stopped));
         let control = Control::new(proposer, clock::now);
-        loops.spawn(control.clone().remove_former_nodes());
+        let mut tasks = controllers::start(controllers::Context {
+            control: control.clone(),
+            dispatcher: dispatcher.clone(),
+            resources: options.resources,
+            state_dir: options.state_dir.clone(),
+            record: options.record.clone(),
+            log_state,
+            managers: managers_in,
+            dispatcher_loop: Some(Box::pin(dispatching)),
+            content_tracker_loop: Some(Box::pin(tracking_content)),
+        });
+        tasks.spawn(serve(options.listener, options.tls, routes.routes(), stopped));
         let handle = ManagerHandle { control, dispatcher, managers };
-        Ok(Self { handle, stop, tasks: loops })
+        Ok(Self { handle, stop, tasks })
     }
 
     /// Waits until this manager is a voter and knows the leader. From then on the cluster can lose the manager that
@@ -197,7 +196,7 @@ impl Manager {
     /// Stops all components. Everything acknowledged is on disk. Returns the reason why the log has stopped.
     pub async fn stop(mut self) -> Option<StopReason> {
         self.stop.send_replace(true);
-        // The server completes running calls for a moment; the other loops have nothing to complete.
+        // The server completes running calls for a moment; controllers have nothing to complete.
         let _either = tokio::time::timeout(Duration::from_millis(500), self.tasks.join_next()).await;
         self.tasks.shutdown().await;
         self.handle.raft().shutdown().await;
@@ -219,26 +218,5 @@ async fn serve(listener: Box<dyn Listener>, tls: Tls, routes: Routes, mut stoppe
     };
     if let Err(error) = identity::serve(listener, tls, routes, stop).await {
         tracing::error!(%error, "this manager no longer serves other nodes");
-    }
-}
-
-/// Keeps the list of managers equal to the members of the Raft group.
-async fn update_managers(proposer: Proposer, managers: watch::Sender<ManagerAddresses>) {
-    let mut statuses = proposer.statuses();
-    loop {
-        let members: ManagerAddresses = statuses
-            .borrow_and_update()
-            .members
-            .iter()
-            .filter_map(|member| Some((member.node_id.parse().ok()?, member.address.clone())))
-            .collect();
-        managers.send_if_modified(|current| {
-            let differs = *current != members;
-            *current = members;
-            differs
-        });
-        if statuses.changed().await.is_err() {
-            return;
-        }
     }
 }

@@ -5,9 +5,9 @@ use control::NewManager;
 use identity::{Role, UnlockKey};
 use model::{Availability, NodeId};
 use store::View;
-use task_runtime::clock;
 
 use super::addresses::{AddressOptions, Addresses};
+use super::clock;
 use super::error::{Error, NodeError, StateError};
 use super::state_dir::NodeRecord;
 use super::{ActiveNode, Member, StartMode, listen};

@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::controllers::ControllerResources;
 use super::error::{NodeError, StateError, StepError};
 use super::listen;
 use super::manager::{self, Manager, ManagerHandle};
@@ -59,6 +60,7 @@ pub struct RoleOptions {
     pub tls: Tls,
     pub state_dir: StateDir,
     pub record: NodeRecord,
+    pub resources: ControllerResources,
     /// The managers that the agent knows, as `host:port`.
     pub managers: watch::Receiver<Vec<String>>,
     /// The certificate that managers expect this node to have.
@@ -360,6 +362,7 @@ impl ControlLoop {
             record,
             listener,
             start,
+            resources: self.options.resources.clone(),
         })
         .await
     }

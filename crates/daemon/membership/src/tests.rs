@@ -1,6 +1,7 @@
 //! Tests of managers and the control of their roles, over real TLS on loopback and real directories. Workers are left
 //! out, since they change the kernel's state.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use agent::DesiredCertificate;
@@ -11,6 +12,7 @@ use model::NodeId;
 use tokio::sync::watch;
 
 use super::addresses::{AddressOptions, Addresses};
+use super::controllers::ControllerResources;
 use super::error::NodeError;
 use super::init::{NewCluster, ValidatedInit};
 use super::manager::{self, Manager};
@@ -61,6 +63,7 @@ impl TestNode {
             tls: Tls::new(identity),
             state_dir: self.state_dir.clone(),
             record: self.record.clone(),
+            resources: resources(),
             // The agent has not started yet.
             managers: watch::channel(Vec::new()).1,
             desired_certificate: watch::channel(None).1,
@@ -82,7 +85,24 @@ impl TestNode {
     async fn try_manager(&self, node: NodeId, tls: &Tls, start: Start) -> Result<Manager, NodeError> {
         let listener = super::listen(&self.record.addresses).await?;
         let (tls, state_dir, record) = (tls.clone(), &self.state_dir, &self.record);
-        Manager::start(manager::ManagerOptions { node, tls, state_dir, record, listener, start }).await
+        Manager::start(manager::ManagerOptions {
+            node,
+            tls,
+            state_dir,
+            record,
+            listener,
+            start,
+            resources: resources(),
+        })
+        .await
+    }
+}
+
+fn resources() -> ControllerResources {
+    ControllerResources {
+        acme: Arc::new(acme::HttpsConnector::default()),
+        backups: None,
+        state_history: Arc::default(),
     }
 }
 

@@ -8,10 +8,10 @@ use agent::{Agent, Connection, DesiredCertificate};
 use dispatcher::ManagerAddresses;
 use identity::Tls;
 use model::NodeId;
-use task_runtime::clock;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+use super::clock;
 use super::environment::{Disconnect, NodeEnvironment, WorkerEnvironment};
 use super::error::NodeError;
 use super::state_dir::{NodeRecord, StateDir};

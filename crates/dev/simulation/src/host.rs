@@ -163,9 +163,19 @@ impl Host {
             builder.enable_all().on_thread_unpark(end_step_if_idle).build().expect("a runtime can be built");
         let member = Arc::new(OnceLock::new());
         let (opened, host, disk) = (member.clone(), self.runtime.clone(), self.disk.handle());
+        let resources = membership::ControllerResources {
+            acme: Arc::new(acme::HttpsConnector::default()),
+            backups: None,
+            state_history: Arc::default(),
+        };
         runtime.spawn(async move {
-            let member =
-                Member::open(Arc::new(crate::fake_runtime::FakeHost(host)), disk, Path::new(DATA_ROOT)).await;
+            let member = Member::open(
+                Arc::new(crate::fake_runtime::FakeHost(host)),
+                resources,
+                disk,
+                Path::new(DATA_ROOT),
+            )
+            .await;
             opened.get_or_init(|| member).supervise().await;
         });
         Daemon { runtime, member, wake_at: None }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
+use backup_schedule::BackupConfig;
 
 use super::ConfigFile;
 
@@ -30,37 +31,26 @@ pub struct BackupArgs {
     backup_keep: Option<usize>,
 }
 
-/// Settings for scheduled backups.
-#[derive(Debug, Clone, PartialEq)]
-pub struct BackupConfig {
-    pub dir: PathBuf,
-    pub passphrase_file: PathBuf,
-    pub interval: Duration,
-    pub keep: NonZeroUsize,
-}
-
-impl BackupConfig {
-    /// Returns `None` if no backups are scheduled. The paths need not exist: containers must not depend on a backup disk.
-    pub fn read(args: BackupArgs, file: &mut ConfigFile) -> anyhow::Result<Option<Self>> {
-        let dir = file.parse("backup-dir", args.backup_dir, absolute)?;
-        let passphrase_file = file.parse("backup-passphrase-file", args.backup_passphrase_file, absolute)?;
-        let interval = file.parse("backup-interval", args.backup_interval, |text| interval(&text))?;
-        let keep = file.parse("backup-keep", args.backup_keep, |count| {
-            NonZeroUsize::new(count).context("0 cannot be used: at least one backup is kept")
-        })?;
-        match (dir, passphrase_file) {
-            (Some(dir), Some(passphrase_file)) => Ok(Some(Self {
-                dir,
-                passphrase_file,
-                interval: interval.unwrap_or(INTERVAL_DEFAULT),
-                keep: keep.unwrap_or(KEEP_DEFAULT),
-            })),
-            (None, None) if interval.is_none() && keep.is_none() => Ok(None),
-            (Some(_), None) => {
-                bail!("\"backup-dir\" needs \"backup-passphrase-file\": backups are encrypted")
-            }
-            (None, _) => bail!("scheduled backups need \"backup-dir\", the directory for them"),
+/// Returns `None` if no backups are scheduled. The paths need not exist: containers must not depend on a backup disk.
+pub fn read(args: BackupArgs, file: &mut ConfigFile) -> anyhow::Result<Option<BackupConfig>> {
+    let dir = file.parse("backup-dir", args.backup_dir, absolute)?;
+    let passphrase_file = file.parse("backup-passphrase-file", args.backup_passphrase_file, absolute)?;
+    let interval = file.parse("backup-interval", args.backup_interval, |text| interval(&text))?;
+    let keep = file.parse("backup-keep", args.backup_keep, |count| {
+        NonZeroUsize::new(count).context("0 cannot be used: at least one backup is kept")
+    })?;
+    match (dir, passphrase_file) {
+        (Some(dir), Some(passphrase_file)) => Ok(Some(BackupConfig {
+            dir,
+            passphrase_file,
+            interval: interval.unwrap_or(INTERVAL_DEFAULT),
+            keep: keep.unwrap_or(KEEP_DEFAULT),
+        })),
+        (None, None) if interval.is_none() && keep.is_none() => Ok(None),
+        (Some(_), None) => {
+            bail!("\"backup-dir\" needs \"backup-passphrase-file\": backups are encrypted")
         }
+        (None, _) => bail!("scheduled backups need \"backup-dir\", the directory for them"),
     }
 }
 
@@ -84,7 +74,7 @@ mod tests {
 
     fn read(keys: &str) -> Result<Option<BackupConfig>, String> {
         let mut file = ConfigFile::from_json(&format!("{{{keys}}}"));
-        BackupConfig::read(BackupArgs::default(), &mut file).map_err(|error| format!("{error:#}"))
+        super::read(BackupArgs::default(), &mut file).map_err(|error| format!("{error:#}"))
     }
 
     #[test]

@@ -9,16 +9,6 @@ use model::NodeId;
 
 use super::Engine;
 
-impl Engine {
-    /// Makes the scheduled backups, if there are any, forever.
-    pub async fn make_scheduled_backups(&self) -> std::convert::Infallible {
-        match &self.backups {
-            Some(backups) => backups.run(&self.member).await,
-            None => std::future::pending().await,
-        }
-    }
-}
-
 #[async_trait]
 impl Swarm for Engine {
     fn membership(&self) -> Membership {

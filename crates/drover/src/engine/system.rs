@@ -149,7 +149,7 @@ impl System for Engine {
 
 impl Engine {
     fn current_warnings(&self, of_devices: &[String]) -> Vec<String> {
-        let backups = self.backups.as_ref().and_then(|backups| backups.warning());
+        let backups = self.member.backup_status().and_then(|backups| backups.warning());
         let (missing_addresses, disk) = (self.missing_addresses.warnings(), self.disk_warning());
         let warnings =
             self.warnings.iter().chain(&missing_addresses).chain(of_devices).chain(&backups).chain(&disk);

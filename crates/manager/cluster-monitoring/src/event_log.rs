@@ -37,15 +37,25 @@ struct Entry {
     is_initial: bool,
 }
 
+/// Forgets the last view when a recording ends: the next manager may continue from a backup, at a lower index.
+struct ViewGuard<'a>(&'a EventLog);
+
+impl Drop for ViewGuard<'_> {
+    fn drop(&mut self) {
+        *self.0.view() = None;
+    }
+}
+
 impl EventLog {
     /// Records the events of a manager until it ends.
     pub async fn record(&self, mut views: watch::Receiver<View>, clock: fn() -> Timestamp) {
+        // The manager aborts this task when it stops.
+        let _guard = ViewGuard(self);
         views.mark_changed();
         while views.changed().await.is_ok() {
             let view = views.borrow_and_update().clone();
             self.advance_to(&view, clock());
         }
-        *self.view() = None;
     }
 
     /// Adds the events up to a view, unless a later one was seen. The first view of a cluster replaces all events.

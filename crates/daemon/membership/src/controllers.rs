@@ -1,0 +1,139 @@
+//! The controllers of a manager: all loops that run as long as it does.
+//!
+//! Each runs on every manager, and is aborted when that stops. Those that change the cluster state act only on the leader.
+
+use std::sync::Arc;
+
+use acme::CertificateController;
+use backup_schedule::BackupSchedule;
+use cluster_monitoring::StateHistory;
+use consensus::Proposer;
+use control::Control;
+use dispatcher::{Dispatcher, ManagerAddresses};
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use super::autolock::{self, LogState};
+use super::clock;
+use super::state_dir::{NodeRecord, StateDir};
+
+/// The controllers that each manager starts.
+pub const CONTROLLERS: &[Controller] = &[
+    Controller { name: "dispatcher", create: |context| take(&mut context.dispatcher_loop) },
+    Controller { name: "content-tracker", create: |context| take(&mut context.content_tracker_loop) },
+    Controller { name: "planner", create: |context| leader::run(context.proposer()).boxed() },
+    Controller { name: "roles", create: |context| leader::reconcile_roles(context.proposer()).boxed() },
+    Controller {
+        name: "ca-rotation",
+        create: |context| leader::finish_ca_rotations(context.proposer()).boxed(),
+    },
+    Controller {
+        name: "former-nodes",
+        create: |context| context.control.clone().remove_former_nodes().boxed(),
+    },
+    Controller { name: "manager-addresses", create: manager_addresses },
+    Controller { name: "autolock", create: autolock },
+    Controller { name: "certificates", create: certificates },
+    Controller { name: "backups", create: backups },
+    Controller { name: "state-history", create: state_history },
+];
+
+type Loop = BoxFuture<'static, ()>;
+
+/// A loop of managers.
+pub struct Controller {
+    /// The name, which is also that of a mutant that omits the controller. The simulation has to detect each of them.
+    pub name: &'static str,
+    create: fn(&mut Context) -> Loop,
+}
+
+/// What controllers get from the daemon. It outlives a manager.
+#[derive(Clone)]
+pub struct ControllerResources {
+    pub acme: Arc<dyn acme::Connector>,
+    /// `None` if no backups are scheduled.
+    pub backups: Option<BackupSchedule>,
+    pub state_history: Arc<StateHistory>,
+}
+
+/// Everything from which controllers are created.
+pub struct Context {
+    pub control: Control,
+    pub dispatcher: Dispatcher,
+    pub resources: ControllerResources,
+    pub state_dir: StateDir,
+    pub record: NodeRecord,
+    pub log_state: LogState,
+    pub managers: watch::Sender<ManagerAddresses>,
+    /// The loops that are created together with their gRPC services.
+    pub dispatcher_loop: Option<Loop>,
+    pub content_tracker_loop: Option<Loop>,
+}
+
+impl Context {
+    fn proposer(&self) -> Proposer {
+        self.control.proposer().clone()
+    }
+}
+
+/// Starts each controller in a task of its own.
+pub fn start(mut context: Context) -> JoinSet<()> {
+    let controllers = CONTROLLERS.iter().filter(|controller| !mutant::is_active(controller.name));
+    controllers.map(|controller| (controller.create)(&mut context)).collect()
+}
+
+fn take(created: &mut Option<Loop>) -> Loop {
+    created.take().expect("each controller is listed once")
+}
+
+fn manager_addresses(context: &mut Context) -> Loop {
+    update_managers(context.proposer(), context.managers.clone()).boxed()
+}
+
+fn autolock(context: &mut Context) -> Loop {
+    let (state_dir, record) = (context.state_dir.clone(), context.record.clone());
+    autolock::keep_secrets_encrypted(context.proposer(), state_dir, record, context.log_state).boxed()
+}
+
+fn certificates(context: &mut Context) -> Loop {
+    let applied = context.dispatcher.applied_by_all_nodes();
+    CertificateController::new(context.proposer(), applied, context.resources.acme.clone()).run().boxed()
+}
+
+fn backups(context: &mut Context) -> Loop {
+    match context.resources.backups.clone() {
+        Some(schedule) => schedule.run(context.control.clone()).boxed(),
+        // `Manager::stop` takes the end of a controller for the end of the log.
+        None => std::future::pending().boxed(),
+    }
+}
+
+fn state_history(context: &mut Context) -> Loop {
+    // An object that is created and removed between two views has no events.
+    let views = context.proposer().raft().unthrottled_views();
+    let history = context.resources.state_history.clone();
+    async move { history.record(views, clock::now).await }.boxed()
+}
+
+/// Keeps the list of managers equal to the members of the Raft group.
+async fn update_managers(proposer: Proposer, managers: watch::Sender<ManagerAddresses>) {
+    let mut statuses = proposer.statuses();
+    loop {
+        let members: ManagerAddresses = statuses
+            .borrow_and_update()
+            .members
+            .iter()
+            .filter_map(|member| Some((member.node_id.parse().ok()?, member.address.clone())))
+            .collect();
+        managers.send_if_modified(|current| {
+            let differs = *current != members;
+            *current = members;
+            differs
+        });
+        if statuses.changed().await.is_err() {
+            return;
+        }
+    }
+}
