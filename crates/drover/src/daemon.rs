@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
+use audit_log::AuditLog;
 use backup_schedule::BackupSchedule;
 use builder::Builder;
 use container::Containers;
@@ -35,7 +36,6 @@ use tokio::task::JoinSet;
 use tokio_stream::wrappers::ReceiverStream;
 use volume::Volumes;
 
-use crate::audit::AuditLog;
 use crate::config::{Config, LOCK_FILE, Listen};
 use crate::engine::{BuildHost, Engine};
 use crate::listeners::{Listeners, SocketStore};

@@ -20,12 +20,12 @@ use ::image::ImageStore;
 use docker_api::backend::ContainerEngine;
 use docker_api::{ApiError, Backend, Status};
 
+use audit_log::AuditLog;
 use membership::Member;
 use node_metrics::NodeMetrics;
 use task_runtime::host::HostProperties;
 use task_runtime::image_gc::ImageGc;
 
-use crate::audit::AuditLog;
 use crate::tcp_endpoint::MissingAddresses;
 pub use build::BuildHost;
 

@@ -1,6 +1,5 @@
 //! The only binary of Drover: the daemon of a host, the command line, the shim of each container, and the lab.
 
-mod audit;
 mod config;
 mod daemon;
 mod daemon_ports;

@@ -1,6 +1,10 @@
 //! The audit log: a file with one JSON object per line, which starts anew before it becomes too large.
 //!
 //! The records of the oldest file then move to an archive per user, so that only their own records displace them.
+//!
+//! [`AuditLog`] writes and reads records. It does not decide which operations get one.
+
+#![cfg_attr(test, allow(clippy::unwrap_used))]
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::{self, File, OpenOptions};
