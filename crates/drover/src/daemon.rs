@@ -1,10 +1,8 @@
 //! The daemon of one host: connects its components, serves the Engine API, and shuts down on a signal.
 
-use std::fs::File;
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use audit_log::AuditLog;
@@ -12,6 +10,7 @@ use backup_schedule::BackupSchedule;
 use builder::Builder;
 use container::Containers;
 use content_exchange::{ContentExchange, ContentProvider};
+use data_root::{engine_id, lock_directory};
 use dataplane::Dataplane;
 use docker_api::backend::Connection;
 use docker_api::{Access, Listener};
@@ -22,8 +21,6 @@ use kernel_check::{Kernel, TooOld};
 use local_network::LocalNetworks;
 use membership::{ControllerResources, Member, NodeParts};
 use network::Network;
-use nix::errno::Errno;
-use nix::fcntl::{Flock, FlockArg};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use node_metrics::NodeMetrics;
 use node_metrics::trace_export::TraceExporter;
@@ -42,11 +39,8 @@ use crate::listeners::{Listeners, SocketStore};
 use crate::reexec::{self, InheritedState, Reexec};
 use crate::registry::{self, ClusterLink, NodeRegistry};
 use crate::tcp_endpoint::{MissingAddresses, TcpEndpoint, TcpService};
-use crate::{data_root_format, engine_id, service_manager, unauthenticated_api};
+use crate::{service_manager, unauthenticated_api};
 
-/// Timeout for the lock of a directory that another daemon holds.
-const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
-const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// The number of connections of managers that wait to be served.
 const CONNECTIONS_CAPACITY: usize = 64;
 
@@ -55,10 +49,6 @@ pub const DATAPLANE_SOCKET: &str = "dataplane.sock";
 pub const SOCKET_STORE_SOCKET: &str = "listeners.sock";
 /// The file in the run directory that the daemon with the stored sockets locks.
 const SOCKET_STORE_LOCK: &str = "listeners.lock";
-
-/// The directories in the data root and in the run directory that only root may access.
-const PRIVATE_DATA_DIRS: &[&str] = &["containers", "engine", "images", "networks", "registry", "volumes"];
-const PRIVATE_RUN_DIRS: &[&str] = &["c", "net"];
 
 /// Runs the daemon until it gets a stop signal. Containers keep running without it.
 pub async fn run(mut config: Config) -> anyhow::Result<()> {
@@ -70,14 +60,17 @@ pub async fn run(mut config: Config) -> anyhow::Result<()> {
     for warning in &config.warnings {
         tracing::warn!("{warning}");
     }
-    data_root_format::check(&config.data_root)?;
-    create_data_root(&config)?;
+    data_root::version::check(&config.data_root)?;
+    let sockets = config.api.listen.iter().filter_map(|address| match address {
+        Listen::Unix(path) => Some(path.as_path()),
+        Listen::Tcp(_) => None,
+    });
+    data_root::create(&config.data_root, config.data_root_target.as_deref(), &sockets.collect::<Vec<_>>())?;
     let _lock = lock_directory(&config.data_root, LOCK_FILE, "--data-root").await?;
-    data_root_format::record(&config.data_root);
+    data_root::version::record(&config.data_root);
     unauthenticated_api::record(&config.api.unconfirmed_addresses, &config.data_root)?;
     let engine_id = engine_id::read_or_create(&config.data_root);
-    // The directory may be shared with other programs, so that its own mode is not changed.
-    create_private_dirs(&config.exec_root, PRIVATE_RUN_DIRS)?;
+    data_root::create_run_directory(&config.exec_root)?;
     let mut terminate = signal(SignalKind::terminate()).context("listen for the stop signal")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("listen for the interrupt signal")?;
     let store_lock = lock_directory(&config.exec_root, SOCKET_STORE_LOCK, "--exec-root").await;
@@ -186,24 +179,6 @@ pub fn check_kernel(config: &Config) -> Result<Vec<String>, TooOld> {
     Kernel::read(config.data_root_target.as_ref().unwrap_or(&config.data_root)).check()
 }
 
-fn create_data_root(config: &Config) -> anyhow::Result<()> {
-    let data_root = &config.data_root;
-    if let Some(target) = &config.data_root_target {
-        std::fs::create_dir_all(target).with_context(|| format!("make {}", target.display()))?;
-        std::os::unix::fs::symlink(target, data_root)
-            .with_context(|| format!("link {} to {}", data_root.display(), target.display()))?;
-    }
-    if let (Ok(target), false) = (std::fs::read_link(data_root), data_root.exists()) {
-        bail!(
-            "the data root {} is a link to {}, which is missing: mount its disk",
-            data_root.display(),
-            target.display()
-        );
-    }
-    create_private_dirs(data_root, PRIVATE_DATA_DIRS)?;
-    set_mode(data_root, data_root_mode(data_root, &config.api.listen))
-}
-
 /// Records resource usage and the cluster state, makes scheduled backups, orders certificates, and exports traces,
 /// until it is dropped.
 fn monitor(config: &Config, engine: Arc<Engine>) -> anyhow::Result<impl Future<Output = ()> + use<>> {
@@ -224,50 +199,6 @@ fn monitor(config: &Config, engine: Arc<Engine>) -> anyhow::Result<impl Future<O
                         () = export => {}
         }
     })
-}
-
-/// Creates directories that only root can access, and restricts existing ones.
-///
-/// They hold the environment variables of containers, the files of volumes, and setuid programs of images.
-fn create_private_dirs(parent: &Path, names: &[&str]) -> anyhow::Result<()> {
-    for dir in names.iter().map(|name| parent.join(name)) {
-        std::fs::create_dir_all(&dir).with_context(|| format!("make {}", dir.display()))?;
-        set_mode(&dir, 0o700)?;
-    }
-    Ok(())
-}
-
-/// Returns the mode of the data root: only root can access it, unless it contains a socket of the Engine API.
-fn data_root_mode(data_root: &Path, listen: &[Listen]) -> u32 {
-    let is_inside = |address: &Listen| matches!(address, Listen::Unix(path) if path.starts_with(data_root));
-    if listen.iter().any(is_inside) { 0o711 } else { 0o700 }
-}
-
-fn set_mode(path: &Path, mode: u32) -> anyhow::Result<()> {
-    std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode))
-        .with_context(|| format!("set the mode of {}", path.display()))
-}
-
-/// Locks a directory for this daemon, and creates it if it is missing.
-///
-/// Children of a killed daemon inherit its lock until they execute their program, so that the lock may be held for a
-/// moment longer.
-pub async fn lock_directory(dir: &Path, name: &str, flag: &str) -> anyhow::Result<Flock<File>> {
-    std::fs::create_dir_all(dir).with_context(|| format!("make {}", dir.display()))?;
-    let path = dir.join(name);
-    let mut file = File::create(&path).with_context(|| format!("make {}", path.display()))?;
-    let deadline = Instant::now() + LOCK_TIMEOUT;
-    loop {
-        match Flock::lock(file, FlockArg::LockExclusiveNonblock) {
-            Ok(lock) => return Ok(lock),
-            Err((unlocked, Errno::EWOULDBLOCK)) if Instant::now() < deadline => file = unlocked,
-            Err((_, Errno::EWOULDBLOCK)) => {
-                bail!("another daemon works on {}: stop it, or give this one its own {flag}", dir.display())
-            }
-            Err((_, errno)) => bail!("lock {}: {errno}", path.display()),
-        }
-        tokio::time::sleep(LOCK_RETRY_INTERVAL).await;
-    }
 }
 
 async fn assemble(
@@ -441,31 +372,4 @@ pub async fn open_network_and_volumes(config: &Config) -> anyhow::Result<(Networ
         anyhow::Ok((network, volumes))
     });
     result.await.context("open this host's network and volumes")?
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn folders_of_earlier_versions_are_closed() {
-        let root = tempfile::tempdir().unwrap();
-        let dir = root.path().join("volumes");
-        std::fs::create_dir(&dir).unwrap();
-        set_mode(&dir, 0o755).unwrap();
-
-        create_private_dirs(root.path(), PRIVATE_DATA_DIRS).unwrap();
-
-        for name in PRIVATE_DATA_DIRS {
-            let mode = std::fs::metadata(root.path().join(name)).unwrap().mode();
-            assert_eq!(mode & 0o7777, 0o700, "{name}");
-        }
-    }
-
-    #[test]
-    fn data_root_lets_others_pass_to_the_socket_of_the_api_alone() {
-        let mode = |socket: &str| data_root_mode(Path::new("/data"), &[Listen::Unix(socket.into())]);
-
-        assert_eq!((mode("/run/drover.sock"), mode("/data/api.sock")), (0o700, 0o711));
-    }
 }

@@ -3,10 +3,8 @@
 mod config;
 mod daemon;
 mod daemon_ports;
-mod data_root_format;
 mod docker_socket;
 mod engine;
-mod engine_id;
 mod lab_command;
 mod listeners;
 mod manual;
@@ -130,7 +128,7 @@ fn with_config(args: config::Args, run: impl FnOnce(Config) -> anyhow::Result<()
 }
 
 fn validate(config: Config) -> anyhow::Result<()> {
-    data_root_format::check(&config.data_root)?;
+    data_root::version::check(&config.data_root)?;
     if let Tls::Files(files) = &config.api.tls {
         tls_connections::acceptor(files)?;
     }

@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use local_network::LocalNetworks;
 
 use crate::config::{Config, LOCK_FILE, Listen};
-use crate::{daemon, data_root_format, docker_socket, listeners};
+use crate::{daemon, docker_socket, listeners};
 
 /// The time that containers have after their stop signal, as at the shutdown of dockerd.
 const STOP_GRACE: Duration = Duration::from_secs(15);
@@ -23,8 +23,8 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
     if !data_root.join(LOCK_FILE).exists() {
         return Ok(());
     }
-    data_root_format::check(data_root)?;
-    let _lock = daemon::lock_directory(data_root, LOCK_FILE, "--data-root").await?;
+    data_root::version::check(data_root)?;
+    let _lock = data_root::lock_directory(data_root, LOCK_FILE, "--data-root").await?;
     let results = [
         stop_containers(&config).await,
         stop_dataplanes(&config),

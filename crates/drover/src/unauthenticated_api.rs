@@ -6,8 +6,7 @@ use std::path::Path;
 
 use anyhow::{Context, bail};
 use atomic_file::SyncMode;
-
-use crate::engine_id;
+use data_root::engine_id;
 
 /// The file in the data root with the allowed addresses, one per line.
 const FILE: &str = "unauthenticated-addresses";

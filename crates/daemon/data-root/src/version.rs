@@ -3,18 +3,19 @@
 use std::io::ErrorKind;
 use std::path::Path;
 
-use anyhow::Context;
 use atomic_file::SyncMode;
 use format_version::FormatVersion;
+
+use crate::error::Error;
 
 const FILE: &str = "format-version";
 /// The version that every data root of this binary requires. Raising it ends rollbacks to earlier releases.
 const REQUIRED: FormatVersion = FormatVersion::V2;
 
 /// Refuses a data root that a later release has converted. It changes nothing.
-pub fn check(data_root: &Path) -> anyhow::Result<()> {
+pub fn check(data_root: &Path) -> Result<(), Error> {
     let version = read(data_root)?.check();
-    version.map(drop).with_context(|| format!("open the data root {}", data_root.display()))
+    version.map(drop).map_err(|source| Error::NewerFormat { path: data_root.to_owned(), source })
 }
 
 /// Records the version that this binary's data requires. A failure, as on a full disk, only postpones it.
@@ -31,12 +32,14 @@ pub fn record(data_root: &Path) {
     }
 }
 
-fn read(data_root: &Path) -> anyhow::Result<FormatVersion> {
+fn read(data_root: &Path) -> Result<FormatVersion, Error> {
     let path = data_root.join(FILE);
     match std::fs::read_to_string(&path) {
-        Ok(text) => text.trim().parse().map(FormatVersion::new).with_context(|| {
-            format!("{} is damaged: delete it if no later release of Drover has run here", path.display())
-        }),
+        Ok(text) => text
+            .trim()
+            .parse()
+            .map(FormatVersion::new)
+            .map_err(|source| Error::DamagedVersion { path, source }),
         // Users other than root may validate the configuration.
         Err(error)
             if matches!(
@@ -46,7 +49,7 @@ fn read(data_root: &Path) -> anyhow::Result<FormatVersion> {
         {
             Ok(FormatVersion::V1)
         }
-        Err(error) => Err(error).with_context(|| format!("read {}", path.display())),
+        Err(error) => Err(Error::file("read", &path)(error)),
     }
 }
 
@@ -66,7 +69,7 @@ mod tests {
             std::fs::write(&file, text).unwrap();
             record(root.path());
 
-            let message = format!("{:#}", check(root.path()).unwrap_err());
+            let message = format::error_chain(&check(root.path()).unwrap_err());
             assert!(message.contains(expected), "{message}");
             assert_eq!(std::fs::read_to_string(&file).unwrap(), text);
         }
