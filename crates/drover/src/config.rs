@@ -9,6 +9,7 @@ mod docker_keys;
 mod file;
 mod monitoring;
 mod networks;
+mod ports;
 mod registries;
 mod runtime;
 
@@ -18,12 +19,11 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail};
 use backup_schedule::BackupConfig;
 use container_config::DaemonDefaults;
+use daemon::{ApiConfig, SOCKET_DEFAULT, docker_socket};
 use image::Watermark;
 use model::GenericResource;
 
-use crate::docker_socket;
 use api::ApiArgs;
-pub use api::{ApiConfig, Listen, SOCKET_DEFAULT, Tls, TlsFiles};
 use backups::BackupArgs;
 use containers::ContainerArgs;
 pub use directories::LOCK_FILE;
@@ -143,7 +143,7 @@ impl Config {
         let labels = file.parse_list("labels", args.labels, |label| parse_key_value(&label))?;
         let registry_port = file.value("registry-port", args.registry_port)?.unwrap_or(REGISTRY_PORT_DEFAULT);
         let registries = RegistryConfig::read(args.registries, &mut file)?;
-        let api = ApiConfig::read(args.api, &mut file, dockerd)?;
+        let api = api::read(args.api, &mut file, dockerd)?;
         crate::unauthenticated_api::check(&api.unconfirmed_addresses, &data_root)?;
         Ok(Self {
             file: source.map(|(path, _)| path),

@@ -1,24 +1,16 @@
 //! The only binary of Drover: the daemon of a host, the command line, the shim of each container, and the lab.
 
 mod config;
-mod daemon;
-mod daemon_ports;
-mod docker_socket;
-mod engine;
+mod daemon_command;
 mod lab_command;
-mod listeners;
 mod manual;
 mod reexec;
-mod registry;
-mod registry_audit;
 mod runtime;
 mod service_manager;
-mod socket_group;
-mod tcp_endpoint;
 mod teardown;
-mod tls_connections;
 mod unauthenticated_api;
 mod whoami;
+mod wiring;
 
 use std::ffi::OsStr;
 use std::path::PathBuf;
@@ -26,7 +18,7 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
-use config::{Config, Tls};
+use config::Config;
 
 /// The exit status for an invalid configuration or an old kernel, after which systemd does not restart the daemon.
 const EXIT_CONFIG: u8 = 64;
@@ -90,7 +82,7 @@ fn main() -> ExitCode {
         Command::Client(command) => run_client(command, program.host.as_deref()),
         Command::Daemon { validate: true, args } => with_config(args, validate),
         Command::Daemon { validate: false, args } => {
-            with_config(args, |config| run_on_host(config, daemon::run))
+            with_config(args, |config| run_on_host(config, daemon_command::run))
         }
         Command::Teardown(args) => with_config(args, |config| run_on_host(config, teardown::run)),
         Command::Manual(args) => exit_code(manual::run(args, Program::command())),
@@ -129,10 +121,10 @@ fn with_config(args: config::Args, run: impl FnOnce(Config) -> anyhow::Result<()
 
 fn validate(config: Config) -> anyhow::Result<()> {
     data_root::version::check(&config.data_root)?;
-    if let Tls::Files(files) = &config.api.tls {
-        tls_connections::acceptor(files)?;
+    if let daemon::Tls::Files(files) = &config.api.tls {
+        daemon::tls_acceptor(files)?;
     }
-    for warning in config.warnings.iter().chain(&daemon::check_kernel(&config)?) {
+    for warning in config.warnings.iter().chain(&daemon_command::check_kernel(&config)?) {
         eprintln!("WARNING: {warning}");
     }
     println!("configuration OK");

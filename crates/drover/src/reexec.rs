@@ -11,6 +11,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::Context;
+use daemon::Daemon;
 use docker_api::LocalState;
 use docker_api::backend::Swarm;
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
@@ -19,7 +20,6 @@ use nix::unistd::Pid;
 use self_update::Updater;
 
 use crate::config::Config;
-use crate::engine::Engine;
 
 /// The variable with the id of the process that has executed a new binary. Other processes that inherit it ignore it.
 const PID_VARIABLE: &str = "DROVER_REEXEC_PID";
@@ -45,11 +45,11 @@ pub struct Reexec {
 
 impl Reexec {
     /// Waits until a new binary is installed.
-    pub async fn wait(engine: &Engine) -> Self {
-        let binary = engine.updater.installed().await;
+    pub async fn wait(daemon: &Daemon) -> Self {
+        let binary = daemon.updater.installed().await;
         tokio::time::sleep(RESPONSE_DELAY).await;
         // A release that does not read the key would leave it to its child processes.
-        let control = engine.membership().control.filter(|_| binary.supports_upgrade);
+        let control = daemon.membership().control.filter(|_| binary.supports_upgrade);
         let key = control.and_then(|control| Some(control.view().cluster()?.unlock_key.0.clone()));
         Self { unlock_key: key.unwrap_or_default() }
     }
@@ -90,11 +90,11 @@ impl InheritedState {
     }
 
     /// Unlocks the manager with the inherited key, if it is locked. An error is logged.
-    pub async fn unlock(&mut self, engine: &Engine) {
+    pub async fn unlock(&mut self, daemon: &Daemon) {
         let key = std::mem::take(&mut self.unlock_key);
         if !key.is_empty()
-            && engine.membership().state == LocalState::Locked
-            && let Err(error) = engine.swarm_unlock(&key).await
+            && daemon.membership().state == LocalState::Locked
+            && let Err(error) = daemon.swarm_unlock(&key).await
         {
             tracing::warn!(%error, "cannot unlock this manager after its upgrade");
         }

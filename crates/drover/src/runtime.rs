@@ -1,8 +1,5 @@
 //! Prepares the host for containers.
 
-use container::RuntimeOptions;
-use container_config::DaemonDefaults;
-
 use crate::config::Config;
 
 const SELINUX_ENFORCE: &str = "/sys/fs/selinux/enforce";
@@ -25,16 +22,4 @@ pub fn prepare_host(config: &mut Config) {
             .warnings
             .push("SELinux is enforcing, but does not confine containers: they get no labels".into());
     }
-}
-
-/// Returns the security features of containers, as `docker info` lists them.
-pub fn security_options(options: &RuntimeOptions, defaults: &DaemonDefaults) -> Vec<String> {
-    let profile = defaults.seccomp_profile.as_ref().map_or("builtin", |profile| &profile.name);
-    let seccomp = format!("name=seccomp,profile={profile}");
-    let features = [
-        ("name=apparmor", options.has_apparmor),
-        (seccomp.as_str(), true),
-        ("name=cgroupns", options.has_private_cgroup_namespaces()),
-    ];
-    features.into_iter().filter(|(_, is_used)| *is_used).map(|(name, _)| name.to_owned()).collect()
 }

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use container::Containers;
+use daemon::{Listen, docker_socket, listeners};
 use futures_util::future::join_all;
 use local_network::LocalNetworks;
 
-use crate::config::{Config, LOCK_FILE, Listen};
-use crate::{daemon, docker_socket, listeners};
+use crate::config::{Config, LOCK_FILE};
+use crate::{daemon_command, wiring};
 
 /// The time that containers have after their stop signal, as at the shutdown of dockerd.
 const STOP_GRACE: Duration = Duration::from_secs(15);
@@ -18,7 +19,7 @@ const STOP_GRACE: Duration = Duration::from_secs(15);
 /// Stops all containers and the processes beside the daemon, and removes networks, firewall rules, mounts and sockets.
 /// A failed step does not prevent the others.
 pub async fn run(config: Config) -> anyhow::Result<()> {
-    daemon::require_root()?;
+    daemon_command::require_root()?;
     let data_root = &config.data_root;
     if !data_root.join(LOCK_FILE).exists() {
         return Ok(());
@@ -40,7 +41,7 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
 }
 
 async fn stop_containers(config: &Config) -> anyhow::Result<()> {
-    let containers = daemon::open_containers(config).await?;
+    let containers = wiring::open_containers(config).await?;
     let statuses = containers.list();
     join_all(statuses.iter().map(|status| stop(&containers, &status.id))).await.into_iter().collect()
 }
@@ -55,14 +56,14 @@ async fn stop(containers: &Containers, id: &str) -> anyhow::Result<()> {
 }
 
 fn stop_dataplanes(config: &Config) -> anyhow::Result<()> {
-    for socket in [daemon::DATAPLANE_SOCKET, daemon::SOCKET_STORE_SOCKET] {
-        daemon::dataplane_handle(config, socket, 1)?.stop();
+    for socket in [wiring::DATAPLANE_SOCKET, wiring::SOCKET_STORE_SOCKET] {
+        wiring::dataplane_handle(config, socket, 1)?.stop();
     }
     Ok(())
 }
 
 async fn remove_networks_and_mounts(config: &Config) -> anyhow::Result<()> {
-    let (network, volumes) = daemon::open_network_and_volumes(config).await?;
+    let (network, volumes) = wiring::open_network_and_volumes(config).await?;
     let unmounted = volumes.unmount_unused().context("unmount the volumes");
     // The bridges of local networks are known from their definitions.
     let opened = LocalNetworks::open(config.data_root.join("networks"), network.clone()).await;

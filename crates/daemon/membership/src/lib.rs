@@ -17,7 +17,6 @@ mod init;
 mod join;
 mod leave;
 mod manager;
-mod parts;
 mod reconnect;
 mod restore;
 mod role;
@@ -52,7 +51,6 @@ use worker::Worker;
 pub use controllers::{CONTROLLERS, Controller, ControllerResources};
 pub use environment::{BackgroundWork, Disconnect, EnvironmentError, NodeEnvironment, WorkerEnvironment};
 pub use error::{AddressError, Error, ErrorKind, NodeError, StateError};
-pub use parts::NodeParts;
 pub use restore::RestoreRequest;
 pub use status::{LocalState, Membership};
 

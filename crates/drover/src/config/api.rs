@@ -4,14 +4,13 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
+use daemon::docker_socket::{self, Dockerd};
+use daemon::{ApiConfig, Listen, SOCKET_DEFAULT, Tls, TlsFiles};
 
 use super::file::Owner;
 use super::{ConfigFile, with_host};
-use crate::docker_socket::{self, Dockerd};
 use crate::unauthenticated_api;
 
-/// The socket at which clients look by default.
-pub const SOCKET_DEFAULT: &str = "/run/drover.sock";
 const PORT_DEFAULT: u16 = 2375;
 const TLS_PORT_DEFAULT: u16 = 2376;
 
@@ -42,106 +41,64 @@ pub struct ApiArgs {
     docker_socket: Option<bool>,
 }
 
-/// Settings of the Engine API.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ApiConfig {
-    pub listen: Vec<Listen>,
-    pub tls: Tls,
-    /// The addresses beyond loopback without TLS, unless that is confirmed.
-    pub unconfirmed_addresses: Vec<String>,
-    /// The group of the Unix sockets, by name or number.
-    pub group: Option<String>,
-    /// Serves the socket of Docker too.
-    pub docker_socket: bool,
-}
-
-/// An address at which the Engine API is served.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Listen {
-    Unix(PathBuf),
-    /// A TCP address, `HOST:PORT`.
-    Tcp(String),
-}
-
-/// The protection of TCP addresses.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Tls {
-    Off,
-    /// Clients are users of the cluster, with its certificates and their roles.
-    Cluster,
-    /// As in Docker: certificates of the operator, and full access.
-    Files(TlsFiles),
-}
-
-/// PEM files for TLS.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TlsFiles {
-    pub certificate: PathBuf,
-    pub key: PathBuf,
-    /// The CA of clients; without one, they are not authenticated.
-    pub client_ca: Option<PathBuf>,
-}
-
-impl ApiConfig {
-    pub fn read(args: ApiArgs, file: &mut ConfigFile, dockerd: Dockerd) -> anyhow::Result<Self> {
-        let chosen_tls = read_tls(&args, file)?;
-        let is_exposed = |address: &str| chosen_tls.is_none() && !is_loopback(address);
-        let tls = chosen_tls.clone().unwrap_or(Tls::Off);
-        let port = if tls == Tls::Off { PORT_DEFAULT } else { TLS_PORT_DEFAULT };
-        let is_of_file = args.listen.is_empty();
-        let mut listen = file.parse_list("hosts", args.listen, |address| parse_listen(&address, port))?;
-        let default_socket = Listen::Unix(SOCKET_DEFAULT.into());
-        let is_docker_socket =
-            |address: &Listen| matches!(address, Listen::Unix(path) if docker_socket::is_path(path));
-        if is_of_file && file.owner() == Owner::Docker {
-            listen.retain(|address| !is_docker_socket(address) && *address != default_socket);
-            if dockerd == Dockerd::Present && !listen.is_empty() {
-                file.warn("hosts", "not used, since dockerd serves these addresses");
-                listen.clear();
+pub fn read(args: ApiArgs, file: &mut ConfigFile, dockerd: Dockerd) -> anyhow::Result<ApiConfig> {
+    let chosen_tls = read_tls(&args, file)?;
+    let is_exposed = |address: &str| chosen_tls.is_none() && !is_loopback(address);
+    let tls = chosen_tls.clone().unwrap_or(Tls::Off);
+    let port = if tls == Tls::Off { PORT_DEFAULT } else { TLS_PORT_DEFAULT };
+    let is_of_file = args.listen.is_empty();
+    let mut listen = file.parse_list("hosts", args.listen, |address| parse_listen(&address, port))?;
+    let default_socket = Listen::Unix(SOCKET_DEFAULT.into());
+    let is_docker_socket =
+        |address: &Listen| matches!(address, Listen::Unix(path) if docker_socket::is_path(path));
+    if is_of_file && file.owner() == Owner::Docker {
+        listen.retain(|address| !is_docker_socket(address) && *address != default_socket);
+        if dockerd == Dockerd::Present && !listen.is_empty() {
+            file.warn("hosts", "not used, since dockerd serves these addresses");
+            listen.clear();
+        }
+        listen.retain(|address| match address {
+            Listen::Tcp(address) if is_exposed(address) => {
+                file.warn("hosts", &unauthenticated_api::refusal(address));
+                false
             }
-            listen.retain(|address| match address {
-                Listen::Tcp(address) if is_exposed(address) => {
-                    file.warn("hosts", &unauthenticated_api::refusal(address));
-                    false
-                }
-                Listen::Tcp(_) | Listen::Unix(_) => true,
-            });
-            listen.insert(0, default_socket.clone());
-        }
-        if listen.is_empty() {
-            listen.push(default_socket.clone());
-        }
-        if !file.take::<Vec<String>>("authorization-plugins")?.unwrap_or_default().is_empty() {
-            file.warn("authorization-plugins", "not supported: only Unix sockets are served, for root");
-            listen.retain(|address| matches!(address, Listen::Unix(_)));
-            file.take::<String>("group")?;
-            let docker_socket = file.value("docker-socket", args.docker_socket)? == Some(true);
-            listen.extend(listen.is_empty().then_some(default_socket));
-            return Ok(Self {
-                listen,
-                tls,
-                unconfirmed_addresses: Vec::new(),
-                group: Some("0".to_owned()),
-                docker_socket,
-            });
-        }
-        let docker_socket = file.value("docker-socket", args.docker_socket)?.unwrap_or(true)
-            && dockerd == Dockerd::Absent
-            && listen.contains(&default_socket)
-            && !listen.iter().any(is_docker_socket);
-        let unconfirmed_addresses = listen.iter().filter_map(|address| match address {
-            Listen::Tcp(address) => is_exposed(address).then(|| address.clone()),
-            Listen::Unix(_) => None,
+            Listen::Tcp(_) | Listen::Unix(_) => true,
         });
-        let unconfirmed_addresses = unconfirmed_addresses.collect();
-        Ok(Self {
+        listen.insert(0, default_socket.clone());
+    }
+    if listen.is_empty() {
+        listen.push(default_socket.clone());
+    }
+    if !file.take::<Vec<String>>("authorization-plugins")?.unwrap_or_default().is_empty() {
+        file.warn("authorization-plugins", "not supported: only Unix sockets are served, for root");
+        listen.retain(|address| matches!(address, Listen::Unix(_)));
+        file.take::<String>("group")?;
+        let docker_socket = file.value("docker-socket", args.docker_socket)? == Some(true);
+        listen.extend(listen.is_empty().then_some(default_socket));
+        return Ok(ApiConfig {
             listen,
             tls,
-            unconfirmed_addresses,
-            group: file.value("group", args.group)?,
+            unconfirmed_addresses: Vec::new(),
+            group: Some("0".to_owned()),
             docker_socket,
-        })
+        });
     }
+    let docker_socket = file.value("docker-socket", args.docker_socket)?.unwrap_or(true)
+        && dockerd == Dockerd::Absent
+        && listen.contains(&default_socket)
+        && !listen.iter().any(is_docker_socket);
+    let unconfirmed_addresses = listen.iter().filter_map(|address| match address {
+        Listen::Tcp(address) => is_exposed(address).then(|| address.clone()),
+        Listen::Unix(_) => None,
+    });
+    let unconfirmed_addresses = unconfirmed_addresses.collect();
+    Ok(ApiConfig {
+        listen,
+        tls,
+        unconfirmed_addresses,
+        group: file.value("group", args.group)?,
+        docker_socket,
+    })
 }
 
 /// As in Docker, TLS verifies clients unless `tlsverify` is `false`. Certificates alone enable it too: the flag for it
@@ -207,7 +164,7 @@ mod tests {
 
     fn read(json: &str, owner: Owner, dockerd: Dockerd) -> Result<ApiConfig, String> {
         let mut file = ConfigFile::from_json(json).with_owner(owner);
-        ApiConfig::read(ApiArgs::default(), &mut file, dockerd).map_err(|error| format!("{error:#}"))
+        super::read(ApiArgs::default(), &mut file, dockerd).map_err(|error| format!("{error:#}"))
     }
 
     fn unix(path: &str) -> Listen {

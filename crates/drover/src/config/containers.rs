@@ -203,7 +203,7 @@ mod tests {
 
         let (accepted, _) = with_action("SCMP_ACT_ERRNO").unwrap();
 
-        let shown = crate::runtime::security_options(&container::RuntimeOptions::default(), &accepted);
+        let shown = daemon::security_options(&container::RuntimeOptions::default(), &accepted);
         assert_eq!(shown[0], format!("name=seccomp,profile={}", file.path().display()));
         assert!(with_action("SCMP_ACT_NONSENSE").unwrap_err().contains("SCMP_ACT_NONSENSE"));
     }

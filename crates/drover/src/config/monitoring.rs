@@ -1,13 +1,13 @@
 //! Settings for the log of the daemon, metrics and traces.
 
 use anyhow::{Context, bail, ensure};
+use daemon::docker_socket::Dockerd;
 use http_client::Proxies;
 use node_metrics::trace_export::Endpoint;
 use tracing_subscriber::EnvFilter;
 
 use super::file::Owner;
 use super::{ConfigFile, with_host};
-use crate::docker_socket::Dockerd;
 
 /// The usual variable of programs that send traces.
 const OTLP_ENDPOINT_VARIABLE: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";

@@ -28,9 +28,10 @@ use task_runtime::image_gc::ImageGc;
 
 use crate::tcp_endpoint::MissingAddresses;
 pub use build::BuildHost;
+pub use system::security_options;
 
-/// The operations of this host, for the Engine API.
-pub struct Engine {
+/// The components of this host, on which the Engine API operates.
+pub struct Daemon {
     pub id: String,
     pub host: HostProperties,
     /// The data directory, as shown by `docker info`.
@@ -56,14 +57,14 @@ pub struct Engine {
     pub overlays: task_runtime::Overlays,
 }
 
-impl Engine {
+impl Daemon {
     fn dispatcher(&self) -> Result<dispatcher::Dispatcher, ApiError> {
         let not_a_manager = || ApiError::new(Status::Unavailable, "this node is no longer a manager");
         self.member.dispatcher().ok_or_else(not_a_manager)
     }
 }
 
-impl Backend for Engine {
+impl Backend for Daemon {
     fn container_engine(self: Arc<Self>) -> Arc<dyn ContainerEngine> {
         Arc::new(self.engine.clone())
     }

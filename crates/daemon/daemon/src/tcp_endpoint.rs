@@ -11,7 +11,7 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 
-use crate::engine::Engine;
+use crate::backend::Daemon;
 use crate::tls_connections;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -51,30 +51,30 @@ impl TcpEndpoint {
     }
 
     /// Reports a missing address at once, and returns the task that serves the address until the daemon stops.
-    pub fn serve(self, engine: Arc<Engine>, mut stopped: watch::Receiver<bool>) -> impl Future<Output = ()> {
+    pub fn serve(self, daemon: Arc<Daemon>, mut stopped: watch::Receiver<bool>) -> impl Future<Output = ()> {
         let Self { address, service, listener } = self;
         if let Err(error) = &listener {
-            engine.missing_addresses.report(&address, &service, error);
+            daemon.missing_addresses.report(&address, &service, error);
         }
         async move {
             let listener = match listener {
                 Ok(listener) => listener,
                 Err(_reported) => tokio::select! {
-                    listener = engine.missing_addresses.retry(&address, &service) => listener,
+                    listener = daemon.missing_addresses.retry(&address, &service) => listener,
                     _ = stopped.wait_for(|is_over| *is_over) => return,
                 },
             };
             let (listener, access) = match service {
                 TcpService::Plain => (Listener::Tcp(listener), Access::Full),
                 TcpService::Users => {
-                    (Listener::Users(tls_connections::accept_users(listener, engine.clone())), Access::User)
+                    (Listener::Users(tls_connections::accept_users(listener, daemon.clone())), Access::User)
                 }
                 TcpService::Tls(acceptor) => {
                     (Listener::Tls(tls_connections::accept_clients(listener, acceptor)), Access::Full)
                 }
                 TcpService::Metrics => (Listener::Tcp(listener), Access::Metrics),
             };
-            docker_api::serve(listener, access, engine, stopped).await;
+            docker_api::serve(listener, access, daemon, stopped).await;
         }
     }
 }

@@ -11,7 +11,7 @@ use engine::{Action, EventSubject, PrunedObjects};
 use engine_json as json;
 use time::OffsetDateTime;
 
-use super::Engine;
+use super::Daemon;
 use task_runtime::image_gc::publish_removed;
 use transfer::Transfer;
 
@@ -19,7 +19,7 @@ pub use responses::list_with_usage;
 pub use transfer::progress;
 
 #[async_trait]
-impl Images for Engine {
+impl Images for Daemon {
     async fn images(&self) -> Result<Vec<json::ImageSummary>, ApiError> {
         Ok(responses::list(&self.images, &self.engine.images_in_use()))
     }
@@ -116,7 +116,7 @@ impl Images for Engine {
     }
 }
 
-impl Engine {
+impl Daemon {
     fn transfer(&self) -> Transfer {
         let (images, events) = (self.images.clone(), self.engine.events().clone());
         Transfer { images, events, image_gc: self.image_gc.clone() }

@@ -7,10 +7,10 @@ use docker_api::{ApiError, Status};
 use engine::ImportMode;
 use futures_util::StreamExt;
 
-use super::Engine;
+use super::Daemon;
 
 #[async_trait]
-impl RemoteVolumes for Engine {
+impl RemoteVolumes for Daemon {
     async fn export_remote_volume(&self, volume: &RemoteVolume) -> Result<ByteStream, ApiError> {
         let RemoteVolume { name, node, .. } = volume;
         let exported = self.dispatcher()?.export_volume(identity::random_id(), *node, name).await;

@@ -8,10 +8,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use anyhow::Context;
 use async_trait::async_trait;
 use content_exchange::{ContentExchange, ContentProvider};
 use docker_api::backend::{AuditLog, LocalState};
+use format::error_chain;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use identity::AnyManager;
@@ -23,10 +23,19 @@ use task_runtime::image_gc::ClusterServices;
 use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::watch;
 
-use crate::config::Config;
+use crate::error::{ListenError, RegistryError};
 use crate::registry_audit::RegistryAudit;
 
 const GARBAGE_COLLECTION_INTERVAL: Duration = Duration::from_secs(60 * 60);
+
+/// The settings of the registry.
+pub struct RegistryOptions {
+    pub root: PathBuf,
+    /// The size limit of the image store, whose layers the registry has to accept.
+    pub layer_bytes_max: u64,
+    /// Where the registry is served, unless that is disabled.
+    pub local: Option<LocalRegistry>,
+}
 
 /// The image registry of this host.
 pub struct NodeRegistry {
@@ -76,40 +85,29 @@ impl ClusterServices for ClusterLink {
     }
 }
 
-/// Returns where the daemon reaches its own registry, unless that is disabled.
-pub fn local_registry(config: &Config, engine_id: &str) -> Option<LocalRegistry> {
-    // Daemons may share the run directory, and the path of a socket has to be short.
-    let suffix: String = engine_id.chars().filter(char::is_ascii_alphanumeric).take(8).collect();
-    let socket = config.exec_root.join(format!("registry-{suffix}.sock"));
-    config.registry_port.map(|port| LocalRegistry { port, socket })
-}
-
 impl NodeRegistry {
     /// Opens the registry.
     ///
     /// After an error, which is logged, there is none: the host can do everything else without it.
     pub async fn open(
-        config: &Config,
-        engine_id: &str,
+        RegistryOptions { root, layer_bytes_max, local }: RegistryOptions,
         cluster: &ClusterLink,
         exchange: &ContentExchange,
         images: &ImageStore,
     ) -> Option<Self> {
-        let root = config.data_root.join("registry");
-        let layer_bytes_max = config.registries.image_config().limits.layer_bytes_max;
         let limits = Limits::default();
         let limits = Limits { blob_bytes_max: limits.blob_bytes_max.max(layer_bytes_max), ..limits };
         let opened = async {
-            let own_tags = FileTags::open(&root.join("tags.json")).await.context("open its tags")?;
+            let own_tags = FileTags::open(&root.join("tags.json")).await?;
             let tags = Arc::new(NodeTags::new(own_tags, cluster.0.clone()));
-            let blobs = BlobStore::open(&root).await.context("open its blobs")?;
+            let blobs = BlobStore::open(&root).await?;
             let peers = OtherNodes { exchange: exchange.clone(), images: images.clone() };
             let registry = Registry::new(blobs.clone(), tags.clone(), Arc::new(peers));
-            let served = local_registry(config, engine_id).map(open_socket).transpose()?;
-            anyhow::Ok(Self { blobs, tags, registry: registry.with_limits(limits), served })
+            let served = local.map(open_socket).transpose()?;
+            Ok(Self { blobs, tags, registry: registry.with_limits(limits), served })
         };
-        let log = |error: &anyhow::Error| {
-            tracing::error!(error = format!("{error:#}"), "the registry of this host is not available");
+        let log = |error: &RegistryError| {
+            tracing::error!(error = error_chain(error), "the registry of this host is not available");
         };
         opened.await.inspect_err(log).ok()
     }
@@ -124,12 +122,12 @@ impl NodeRegistry {
     }
 }
 
-fn open_socket(local: LocalRegistry) -> anyhow::Result<(LocalRegistry, UnixListener)> {
+fn open_socket(local: LocalRegistry) -> Result<(LocalRegistry, UnixListener), ListenError> {
     let path = &local.socket;
     let _none_left = std::fs::remove_file(path);
-    let listener = UnixListener::bind(path).with_context(|| format!("listen on {}", path.display()))?;
+    let listener = UnixListener::bind(path).map_err(ListenError::file("listen on", path))?;
     std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600))
-        .with_context(|| format!("set the mode of {}", path.display()))?;
+        .map_err(ListenError::file("set the mode of", path))?;
     Ok((local, listener))
 }
 
@@ -144,8 +142,8 @@ pub async fn listen(
         release_port(&network).await;
         return None;
     };
-    let log = |error: &anyhow::Error| {
-        tracing::error!(error = format!("{error:#}"), port = local.port, "the registry is not served");
+    let log = |error: &ListenError| {
+        tracing::error!(error = error_chain(error), port = local.port, "the registry is not served");
     };
     let port = listen_on_port(local.port, &network).await.inspect_err(log).ok();
     let registry = registry.with_audit(Arc::new(RegistryAudit(audit_log)));
@@ -183,7 +181,7 @@ async fn release_port(network: &Network) {
 }
 
 /// Listens on a port of localhost, without keeping other programs from using it if the kernel supports that.
-async fn listen_on_port(port: u16, network: &Network) -> anyhow::Result<TcpListener> {
+async fn listen_on_port(port: u16, network: &Network) -> Result<TcpListener, ListenError> {
     match network.listen_on_unused_port(port).await {
         Ok(listener) => {
             tracing::info!(
@@ -194,9 +192,8 @@ async fn listen_on_port(port: u16, network: &Network) -> anyhow::Result<TcpListe
             Ok(TcpListener::from_std(listener)?)
         }
         Err(error) => {
-            let advice = "stop the other program, or choose another --registry-port";
             let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port));
-            let listener = listener.await.with_context(|| format!("listen on localhost:{port}; {advice}"))?;
+            let listener = listener.await.map_err(|source| ListenError::RegistryPort { port, source })?;
             tracing::warn!(
                 error = &error as &dyn std::error::Error,
                 port,

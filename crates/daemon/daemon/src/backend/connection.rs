@@ -5,10 +5,10 @@ use docker_api::backend::{Connection, NodeConnections};
 use docker_api::{ApiError, Status};
 use model::NodeId;
 
-use super::Engine;
+use super::Daemon;
 
 #[async_trait]
-impl NodeConnections for Engine {
+impl NodeConnections for Daemon {
     async fn connect_node(&self, node: NodeId) -> Result<Connection, ApiError> {
         match self.dispatcher()?.connect_node(node).await {
             Ok(tunnel) => Ok(Box::new(tunnel)),

@@ -1,6 +1,8 @@
 //! The daemon and its host, for the Engine API.
 
 use async_trait::async_trait;
+use container::RuntimeOptions;
+use container_config::DaemonDefaults;
 use container_config::spec::LOG_DRIVERS;
 use container_json::DiskUsage;
 use docker_api::ApiError;
@@ -8,7 +10,7 @@ use docker_api::backend::{DiskUsageRequest, System};
 use engine::DiskUsageQuery;
 use engine_json as json;
 
-use super::Engine;
+use super::Daemon;
 use task_runtime::host::VERSION;
 
 /// The name of the only runtime.
@@ -17,7 +19,7 @@ const RUNTIME: &str = "drover";
 const DOCKER_VERSION: &str = "29.5.0";
 
 #[async_trait]
-impl System for Engine {
+impl System for Daemon {
     fn version(&self) -> json::Version {
         let api = (json::ApiVersion::CURRENT.to_string(), json::ApiVersion::MIN.to_string());
         let build_time = build_time().unwrap_or_default();
@@ -113,7 +115,7 @@ impl System for Engine {
             default_address_pools: address_pools(&self.network_settings),
             firewall_backend: Some(json::FirewallBackend { driver: "nftables".into() }),
             warnings: (!warnings.is_empty()).then_some(warnings),
-            security_options: crate::runtime::security_options(runtime, self.engine.defaults()),
+            security_options: security_options(runtime, self.engine.defaults()),
             cdi_spec_dirs: runtime.cdi_spec_dirs.iter().map(|dir| dir.display().to_string()).collect(),
             discovered_devices: cdi.names().map(discovered).collect(),
             ..super::registry_info::describe(self.images.registry_config())
@@ -147,7 +149,7 @@ impl System for Engine {
     }
 }
 
-impl Engine {
+impl Daemon {
     fn current_warnings(&self, of_devices: &[String]) -> Vec<String> {
         let backups = self.member.backup_status().and_then(|backups| backups.warning());
         let (missing_addresses, disk) = (self.missing_addresses.warnings(), self.disk_warning());
@@ -181,4 +183,16 @@ fn architecture() -> &'static str {
         "aarch64" => "arm64",
         other => other,
     }
+}
+
+/// Returns the security features of containers, as `docker info` lists them.
+pub fn security_options(options: &RuntimeOptions, defaults: &DaemonDefaults) -> Vec<String> {
+    let profile = defaults.seccomp_profile.as_ref().map_or("builtin", |profile| &profile.name);
+    let seccomp = format!("name=seccomp,profile={profile}");
+    let features = [
+        ("name=apparmor", options.has_apparmor),
+        (seccomp.as_str(), true),
+        ("name=cgroupns", options.has_private_cgroup_namespaces()),
+    ];
+    features.into_iter().filter(|(_, is_used)| *is_used).map(|(name, _)| name.to_owned()).collect()
 }

@@ -6,12 +6,12 @@ use engine_json as json;
 use model::{TaskId, Timestamp};
 use tokio::sync::mpsc;
 
-use super::Engine;
+use super::Daemon;
 
 /// Capacity of the channel of log lines; a line has at most 16 KiB.
 const LINE_CHANNEL_CAPACITY: usize = 64;
 
-impl TaskLogs for Engine {
+impl TaskLogs for Daemon {
     fn task_logs(&self, tasks: Vec<TaskId>, request: LogsRequest) -> mpsc::Receiver<LogLine> {
         let (lines, receiver) = mpsc::channel(LINE_CHANNEL_CAPACITY);
         if let Some(dispatcher) = self.member.dispatcher() {

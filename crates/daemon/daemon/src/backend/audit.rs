@@ -5,10 +5,10 @@ use docker_api::ApiError;
 use docker_api::backend::AuditLog;
 use engine_json::{AuditRecord, Time};
 
-use super::Engine;
+use super::Daemon;
 
 #[async_trait]
-impl AuditLog for Engine {
+impl AuditLog for Daemon {
     fn record_start(&self, record: &AuditRecord) -> u64 {
         self.audit_log.start(record)
     }

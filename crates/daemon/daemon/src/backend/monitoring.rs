@@ -11,10 +11,10 @@ use node_metrics::UsageQuery;
 use prometheus_text::Encoder;
 use tokio::sync::watch;
 
-use super::Engine;
+use super::Daemon;
 
 #[async_trait]
-impl Monitoring for Engine {
+impl Monitoring for Daemon {
     async fn metrics(&self) -> String {
         let mut encoder = self.node_metrics.write(Encoder::default()).await;
         if let Some(control) = self.membership().control {

@@ -7,10 +7,10 @@ use engine_json as json;
 use identity::{JoinToken, RootCa, UnlockKey};
 use model::NodeId;
 
-use super::Engine;
+use super::Daemon;
 
 #[async_trait]
-impl Swarm for Engine {
+impl Swarm for Daemon {
     fn membership(&self) -> Membership {
         self.member.membership()
     }

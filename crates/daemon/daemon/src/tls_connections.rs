@@ -6,7 +6,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Context;
 use docker_api::ApiUser;
 use docker_api::backend::{Connection, Swarm};
 use futures_util::StreamExt;
@@ -22,8 +21,9 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::config::TlsFiles;
-use crate::engine::Engine;
+use crate::api_config::TlsFiles;
+use crate::backend::Daemon;
+use crate::error::TlsError;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of connections whose handshake may take place at the same time.
@@ -32,10 +32,10 @@ const HANDSHAKES_MAX: usize = 256;
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// Accepts connections of users who have a certificate of the cluster. Only managers can verify it.
-pub fn accept_users(listener: TcpListener, engine: Arc<Engine>) -> BoxStream<'static, (Connection, ApiUser)> {
+pub fn accept_users(listener: TcpListener, daemon: Arc<Daemon>) -> BoxStream<'static, (Connection, ApiUser)> {
     accept(listener, move |stream, address| {
-        let engine = engine.clone();
-        async move { authenticate(stream, address, &engine).await }
+        let daemon = daemon.clone();
+        async move { authenticate(stream, address, &daemon).await }
     })
 }
 
@@ -51,31 +51,35 @@ pub fn accept_clients(
 }
 
 /// Reads the certificates of the operator.
-pub fn acceptor(files: &TlsFiles) -> anyhow::Result<TlsAcceptor> {
+pub fn acceptor(files: &TlsFiles) -> Result<TlsAcceptor, TlsError> {
     let builder = match &files.client_ca {
         None => ServerConfig::builder().with_no_client_auth(),
         Some(path) => {
             let mut roots = RootCertStore::empty();
             roots.add_parsable_certificates(read_certificates("tlscacert", path)?);
             let verifier = WebPkiClientVerifier::builder(roots.into()).build();
-            let verifier =
-                verifier.with_context(|| format!("tlscacert {} has no valid certificate", path.display()))?;
+            let verifier = verifier.map_err(|source| TlsError::ClientCa { path: path.clone(), source })?;
             ServerConfig::builder().with_client_cert_verifier(verifier)
         }
     };
-    let (certificate_path, key_path) = (files.certificate.display(), files.key.display());
     let key = PrivateKeyDer::from_pem_file(&files.key)
-        .with_context(|| format!("read tlskey {key_path}, which must be a PEM key without a passphrase"))?;
+        .map_err(|source| TlsError::Key { path: files.key.clone(), source })?;
     let config = builder.with_single_cert(read_certificates("tlscert", &files.certificate)?, key);
-    let config = config
-        .with_context(|| format!("tlscert {certificate_path} cannot be used with tlskey {key_path}"))?;
+    let config = config.map_err(|source| TlsError::Mismatch {
+        certificate: files.certificate.clone(),
+        key: files.key.clone(),
+        source,
+    })?;
     Ok(TlsAcceptor::from(Arc::new(config)))
 }
 
-fn read_certificates(key: &str, path: &Path) -> anyhow::Result<Vec<CertificateDer<'static>>> {
+fn read_certificates(setting: &'static str, path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let certificates = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    let certificates = certificates.with_context(|| format!("read {key} {}", path.display()))?;
-    anyhow::ensure!(!certificates.is_empty(), "{key} {} has no certificate in PEM format", path.display());
+    let certificates =
+        certificates.map_err(|source| TlsError::Certificates { setting, path: path.to_owned(), source })?;
+    if certificates.is_empty() {
+        return Err(TlsError::NoCertificate { setting, path: path.to_owned() });
+    }
     Ok(certificates)
 }
 
@@ -124,9 +128,9 @@ where
 async fn authenticate(
     stream: TcpStream,
     address: SocketAddr,
-    engine: &Engine,
+    daemon: &Daemon,
 ) -> io::Result<(Connection, ApiUser)> {
-    let control = engine.membership().control;
+    let control = daemon.membership().control;
     let view = control.ok_or_else(|| io::Error::other("this host is not a manager"))?.view();
     let cluster =
         view.cluster().ok_or_else(|| io::Error::other("this manager does not know its cluster yet"))?;

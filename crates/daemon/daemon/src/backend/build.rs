@@ -17,7 +17,7 @@ use network::{Bridge, Network};
 use task_runtime::image_gc::ImageGc;
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::Engine;
+use super::Daemon;
 use super::image::progress;
 
 /// Limit for the output that a quiet build keeps until it has failed.
@@ -47,7 +47,7 @@ impl buildkit_server::BuildEnvironment for BuildHost {
 }
 
 #[async_trait]
-impl Builds for Engine {
+impl Builds for Daemon {
     async fn build_image(
         &self,
         build: HttpBuild,
@@ -91,7 +91,7 @@ impl Builds for Engine {
     }
 }
 
-impl Engine {
+impl Daemon {
     /// Returns the build cache for `system df`.
     pub(super) async fn build_cache_usage(&self) -> Result<Vec<BuildCache>, ApiError> {
         let convert =

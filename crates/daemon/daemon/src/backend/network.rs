@@ -7,11 +7,11 @@ use docker_api::ApiError;
 use docker_api::backend::NodeNetworks;
 use model::{Network, Node};
 
-use super::Engine;
+use super::Daemon;
 use task_runtime::network_report;
 
 #[async_trait]
-impl NodeNetworks for Engine {
+impl NodeNetworks for Daemon {
     fn networks_of_cluster(&self) -> Vec<Network> {
         self.overlays.in_use()
     }

@@ -11,11 +11,11 @@ use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, bail};
 use dataplane::{DaemonSockets, Dataplane, SocketFile};
 use docker_api::{Access, Listener};
 
-use crate::config::{ApiConfig, Listen, SOCKET_DEFAULT, Tls, TlsFiles};
+use crate::api_config::{ApiConfig, Listen, SOCKET_DEFAULT, Tls, TlsFiles};
+use crate::error::ListenError;
 use crate::tcp_endpoint::{TcpEndpoint, TcpService};
 use crate::{docker_socket, socket_group, tls_connections};
 
@@ -46,12 +46,16 @@ pub struct SocketStore {
 impl Listeners {
     /// Listens on the addresses of the configuration, and takes over the sockets that systemd opened. The store is absent
     /// if another daemon has it.
-    pub async fn open(config: &ApiConfig, store: Option<SocketStore>) -> anyhow::Result<Self> {
+    pub async fn open(
+        config: &ApiConfig,
+        activated: Vec<OwnedFd>,
+        store: Option<SocketStore>,
+    ) -> Result<Self, ListenError> {
         let mut listeners = Self::default();
-        listeners.activated = passed_descriptors();
+        listeners.activated = activated;
         let mut activated = activated_sockets(&listeners.activated)?;
         let mut stored = match store.as_ref().map(|store| store.process.clone()) {
-            Some(store) => tokio::task::spawn_blocking(move || store.stored()).await?.unwrap_or_else(|error| {
+            Some(store) => tokio::task::spawn_blocking(move || store.stored()).await.map_err(std::io::Error::from)?.unwrap_or_else(|error| {
                 tracing::warn!(%error, "containers that have the API's socket mounted have to be started again");
                 StoredSockets::new()
             }),
@@ -90,7 +94,7 @@ impl Listeners {
         process.hide_without_daemon(DaemonSockets { lock_file, files });
         tokio::task::spawn_blocking(move || {
             if let Err(error) = process.store_exclusively(sockets) {
-                let error = format!("{:#}", anyhow::Error::from(error));
+                let error = format::error_chain(&error);
                 tracing::warn!(
                     error,
                     "cannot store the socket of the Engine API: containers that have it mounted lose it when this daemon exits"
@@ -100,7 +104,7 @@ impl Listeners {
         Ok(())
     }
 
-    fn add_activated(&mut self, socket: ActivatedSocket, config: &ApiConfig) -> anyhow::Result<()> {
+    fn add_activated(&mut self, socket: ActivatedSocket, config: &ApiConfig) -> Result<(), ListenError> {
         match socket {
             ActivatedSocket::Unix(listener) => self.unix.push((unix_listener(listener)?, Access::Full)),
             ActivatedSocket::Tcp(listener) => {
@@ -141,15 +145,20 @@ impl Listeners {
             let Listen::Unix(path) = address else { continue };
             for (suffix, access) in RESTRICTED {
                 if let Err(error) = self.open_unix(&path_with_suffix(path, suffix), access, stored) {
-                    tracing::warn!(error = format!("{error:#}"), "a socket of the API is missing");
+                    tracing::warn!(error = format::error_chain(&error), "a socket of the API is missing");
                 }
             }
         }
     }
 
-    fn open_unix(&mut self, path: &Path, access: Access, stored: &mut StoredSockets) -> anyhow::Result<()> {
+    fn open_unix(
+        &mut self,
+        path: &Path,
+        access: Access,
+        stored: &mut StoredSockets,
+    ) -> Result<(), ListenError> {
         let listener = listen_unix(path, stored)?;
-        let file = SocketFile::at(path).with_context(|| format!("look at {}", path.display()))?;
+        let file = SocketFile::at(path).map_err(ListenError::file("look at", path))?;
         self.unix_sockets.push((file, listener.try_clone()?.into()));
         self.unix.push((unix_listener(listener)?, access));
         Ok(())
@@ -171,7 +180,7 @@ impl Drop for Listeners {
 }
 
 /// Returns how the API is served at a TCP address, and warns if that is without authentication.
-fn tcp_service(config: &ApiConfig, address: &str) -> anyhow::Result<TcpService> {
+fn tcp_service(config: &ApiConfig, address: &str) -> Result<TcpService, ListenError> {
     if matches!(config.tls, Tls::Off | Tls::Files(TlsFiles { client_ca: None, .. })) {
         tracing::warn!(%address, "the API is served without authentication: whoever reaches this port is root on this host");
     }
@@ -207,32 +216,21 @@ impl ActivatedSocket {
     }
 }
 
-/// Returns the descriptors that systemd opened for this daemon.
-fn passed_descriptors() -> Vec<OwnedFd> {
-    let [pid, count] = ["LISTEN_PID", "LISTEN_FDS"].map(|name| std::env::var(name).unwrap_or_default());
-    network::inherited_sockets(listen_fds(&pid, &count, std::process::id()))
-}
-
 /// Returns duplicates of the descriptors of systemd, as sockets.
-fn activated_sockets(sockets: &[OwnedFd]) -> anyhow::Result<Vec<ActivatedSocket>> {
-    let read = |socket: &OwnedFd| -> anyhow::Result<ActivatedSocket> {
+fn activated_sockets(sockets: &[OwnedFd]) -> Result<Vec<ActivatedSocket>, ListenError> {
+    let read = |socket: &OwnedFd| -> Result<ActivatedSocket, ListenError> {
         let listener = UnixListener::from(socket.try_clone()?);
         match listener.local_addr() {
             Ok(_) => Ok(ActivatedSocket::Unix(listener)),
             // It is of another family.
             Err(_) => {
                 let listener = std::net::TcpListener::from(OwnedFd::from(listener));
-                listener.local_addr().context("use a socket of systemd's: the API needs ListenStream=")?;
+                listener.local_addr().map_err(ListenError::NotStream)?;
                 Ok(ActivatedSocket::Tcp(listener))
             }
         }
     };
     sockets.iter().map(read).collect()
-}
-
-/// Returns how many sockets are for the process with this id, and not for the one that started it.
-fn listen_fds(pid: &str, count: &str, own_pid: u32) -> u16 {
-    if pid.parse() == Ok(own_pid) { count.parse().unwrap_or(0) } else { 0 }
 }
 
 /// Returns all files that the daemon may create for a socket.
@@ -250,7 +248,7 @@ fn path_with_suffix(path: &Path, suffix: &str) -> PathBuf {
 }
 
 /// Listens at a path: with the socket that was served there before if it was stored, or with a new one.
-fn listen_unix(path: &Path, stored: &mut StoredSockets) -> anyhow::Result<UnixListener> {
+fn listen_unix(path: &Path, stored: &mut StoredSockets) -> Result<UnixListener, ListenError> {
     let hidden = SocketFile::hidden_path(path);
     let mut take =
         |file: &Path| stored.remove(&SocketFile::name_of(file, path).ok()?)?.pop().map(UnixListener::from);
@@ -259,30 +257,26 @@ fn listen_unix(path: &Path, stored: &mut StoredSockets) -> anyhow::Result<UnixLi
     }
     let hidden_listener = take(&hidden);
     if UnixStream::connect(path).is_ok() {
-        bail!(
-            "another daemon serves {0}, or will: stop it, or give this one its own --listen; if it is gone for good, \
-             remove {0}",
-            path.display()
-        );
+        return Err(ListenError::InUse(path.to_owned()));
     }
     if let Some(listener) = hidden_listener {
-        std::fs::rename(&hidden, path).with_context(|| format!("restore the socket {}", path.display()))?;
+        std::fs::rename(&hidden, path).map_err(ListenError::file("restore the socket", path))?;
         return Ok(listener);
     }
     if let Some(dir) = path.parent() {
-        std::fs::create_dir_all(dir).with_context(|| format!("make {}", dir.display()))?;
+        std::fs::create_dir_all(dir).map_err(ListenError::file("make", dir))?;
     }
     for stale_path in [path, &hidden] {
         match std::fs::remove_file(stale_path) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                return Err(error).with_context(|| format!("remove the old socket {}", stale_path.display()));
+                return Err(ListenError::file("remove the old socket", stale_path)(error));
             }
             Ok(()) | Err(_) => {}
         }
     }
-    let listener = UnixListener::bind(path).with_context(|| format!("listen on {}", path.display()))?;
+    let listener = UnixListener::bind(path).map_err(ListenError::file("listen on", path))?;
     std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o660))
-        .with_context(|| format!("set the mode of {}", path.display()))?;
+        .map_err(ListenError::file("set the mode of", path))?;
     Ok(listener)
 }
 
@@ -356,12 +350,5 @@ mod tests {
         listen_unix(&path, &mut StoredSockets::new()).unwrap();
 
         assert!(refused.contains("another daemon serves"), "{refused}");
-    }
-
-    #[test]
-    fn sockets_of_systemd_are_for_the_process_that_it_started() {
-        for (pid, count, expected) in [("7", "2", 2), ("8", "2", 0), ("", "", 0), ("7", "x", 0)] {
-            assert_eq!(listen_fds(pid, count, 7), expected, "{pid} {count}");
-        }
     }
 }

@@ -6,19 +6,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent::Agent;
+use async_trait::async_trait;
 use content_exchange::{ContentExchange, ContentProvider, Exchange, ImageToKeep};
 use dataplane::Dataplane;
 use engine::Engine;
 use identity::{AnyManager, Tls, Tunnel};
 use image::ImageStore;
+use membership::{BackgroundWork, Disconnect, EnvironmentError, NodeEnvironment, WorkerEnvironment};
 use model::{NodeDescription, NodeId};
 use network::Network;
 use task_runtime::image_gc::ImageGc;
 use task_runtime::{Cluster, ClusterAccess, DnsServer, Networks, Overlays, PressureMonitor, Runtime};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
-
-use super::environment::{BackgroundWork, Disconnect, EnvironmentError, NodeEnvironment, WorkerEnvironment};
 
 /// Number of containers that are created or started concurrently, per CPU. Creating one mostly waits for the kernel.
 const STARTS_PER_CPU: u64 = 32;
@@ -59,7 +59,7 @@ struct WorkerParts {
     runtime: Arc<Runtime>,
 }
 
-#[tonic::async_trait]
+#[async_trait]
 impl NodeEnvironment for NodeParts {
     async fn describe(&self) -> Result<NodeDescription, EnvironmentError> {
         let host_networks = self.network.list_host_networks().await?;
@@ -96,7 +96,7 @@ impl NodeEnvironment for NodeParts {
     }
 }
 
-#[tonic::async_trait]
+#[async_trait]
 impl WorkerEnvironment for WorkerParts {
     fn runtime(&self) -> Arc<dyn agent::Runtime> {
         self.runtime.clone()

@@ -8,10 +8,10 @@ use image::Digest;
 use self_update::Error;
 use tokio_util::io::StreamReader;
 
-use super::Engine;
+use super::Daemon;
 
 #[async_trait]
-impl Binaries for Engine {
+impl Binaries for Daemon {
     async fn running_binary(&self) -> Result<RunningBinary, ApiError> {
         self.updater.running().await.map_err(api_error)
     }

@@ -1,6 +1,6 @@
 //! The group that may use the Unix sockets of the Engine API.
 
-use crate::config::ApiConfig;
+use crate::api_config::ApiConfig;
 use crate::docker_socket;
 
 /// Returns the id of the group; `None` leaves the sockets to root.

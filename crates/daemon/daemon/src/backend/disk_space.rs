@@ -8,10 +8,10 @@ use image::{PruneFilter, PruneResult, PruneScope};
 use registry_server::{Retention, Usage};
 use task_runtime::image_gc::ProtectedImages;
 
-use super::Engine;
+use super::Daemon;
 use super::image::image_error;
 
-impl Engine {
+impl Daemon {
     /// Removes the images that neither containers nor services use. Returns a warning if a part had to be skipped.
     pub(super) async fn prune_store_and_registry(
         &self,
@@ -26,7 +26,7 @@ impl Engine {
         if let (None, Some(registry), Some(retention)) = (&warning, &self.registry, retention(&filter, now)) {
             match registry.prune(retention, now).await {
                 Ok(removed) => pruned.reclaimed_bytes += removed.size_bytes,
-                Err(error) => warning = Some(format!("prune the registry: {:#}", anyhow::Error::new(error))),
+                Err(error) => warning = Some(format!("prune the registry: {}", format::error_chain(&error))),
             }
         }
         // The docker client does not show it.
@@ -37,7 +37,7 @@ impl Engine {
         let Some(registry) = &self.registry else { return Ok(None) };
         let usage = registry.usage(SystemTime::now()).await;
         let Usage { blobs, size_bytes, reclaimable } =
-            usage.map_err(|error| ApiError::internal(format!("{:#}", anyhow::Error::new(error))))?;
+            usage.map_err(|error| ApiError::internal(format::error_chain(&error)))?;
         Ok((size_bytes > 0).then_some(RegistryUsage {
             total_count: blobs,
             active_count: blobs - reclaimable.count,

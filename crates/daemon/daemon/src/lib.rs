@@ -1,0 +1,29 @@
+//! The daemon of a host: the implementations through which its components use each other, and its sockets.
+//!
+//! * [`Daemon`] has the components, and implements the operations of the Engine API on them.
+//! * [`NodeParts`] are those that a node of a cluster uses.
+//! * [`listeners`] and [`TcpEndpoint`] accept clients of the Engine API, also over TLS.
+//! * [`registry`] serves the image registry of the host.
+//!
+//! It reads no configuration, creates no components and handles no signals: the binary does that.
+
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod api_config;
+mod backend;
+pub mod docker_socket;
+mod error;
+pub mod listeners;
+mod node_parts;
+pub mod registry;
+mod registry_audit;
+mod socket_group;
+mod tcp_endpoint;
+mod tls_connections;
+
+pub use api_config::{ApiConfig, Listen, SOCKET_DEFAULT, Tls, TlsFiles};
+pub use backend::{BuildHost, Daemon, security_options};
+pub use error::{ListenError, TlsError};
+pub use node_parts::NodeParts;
+pub use tcp_endpoint::{MissingAddresses, TcpEndpoint, TcpService};
+pub use tls_connections::acceptor as tls_acceptor;
