@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -18,17 +18,26 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 const STATE: &str = "state.json";
 const OUTPUT: &str = "hook.out";
 
+/// A failure of the hooks of a container.
+#[derive(Debug, thiserror::Error)]
+pub enum HookError {
+    #[error("write the bundle for CDI hooks")]
+    Bundle(#[source] io::Error),
+    #[error("run the CDI hook {path}")]
+    Run { path: PathBuf, source: io::Error },
+}
+
 /// Runs hooks one after the other. The caller must be the container's init process, before it changes its root.
 ///
 /// The directory that contains `rootfs` serves as the bundle, in which hooks look up the root file system.
-pub fn run_hooks(hooks: &[Hook], id: &str, rootfs: &Path) -> Result<(), String> {
+pub fn run_hooks(hooks: &[Hook], id: &str, rootfs: &Path) -> Result<(), HookError> {
     if hooks.is_empty() {
         return Ok(());
     }
     let bundle = rootfs.parent().unwrap_or(rootfs);
-    write_bundle(bundle, id, rootfs).map_err(|error| format!("write the bundle for CDI hooks: {error}"))?;
+    write_bundle(bundle, id, rootfs).map_err(HookError::Bundle)?;
     hooks.iter().try_for_each(|hook| {
-        run(hook, bundle).map_err(|error| format!("run the CDI hook {}: {error}", hook.path.display()))
+        run(hook, bundle).map_err(|source| HookError::Run { path: hook.path.clone(), source })
     })
 }
 
@@ -93,7 +102,8 @@ mod tests {
 
             let result = run_hooks(&[hook], "web", &dir.path().join("rootfs"));
 
-            assert_eq!(result, Err(format!("run the CDI hook /bin/sh: {expected}")));
+            let Err(HookError::Run { path, source }) = result else { panic!("{result:?}") };
+            assert_eq!((path, source.to_string()), ("/bin/sh".into(), expected.to_owned()));
         }
     }
 }

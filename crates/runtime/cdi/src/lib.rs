@@ -12,7 +12,7 @@ mod registry;
 mod specification;
 mod yaml;
 
-pub use hook::run_hooks;
+pub use hook::{HookError, run_hooks};
 pub use registry::{Error, GpuSelection, Registry};
 pub use specification::{ContainerEdits, DeviceNode, Hook, Mount};
 

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::Cgroups;
 use crate::limits::{io_weight, write};
+use crate::{Cgroups, Error};
 
 /// A limit for one block device.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,14 +31,13 @@ pub enum BlockLimitKind {
 }
 
 impl Cgroups {
-    pub(crate) fn set_block_limit(&self, limit: &BlockDeviceLimit) -> Result<(), String> {
+    pub(crate) fn set_block_limit(&self, limit: &BlockDeviceLimit) -> Result<(), Error> {
         let (dir, settings) = match (self.controller_dir("blkio"), self.unified_dir()) {
             (Some(dir), _) => (dir, limit.version_1()),
             (None, Some(dir)) => (dir, limit.version_2()),
-            (None, None) => return Err("this host has no cgroup controller blkio".into()),
+            (None, None) => return Err(Error::MissingController("blkio")),
         };
-        let failed = |cause: String| format!("limit the I/O of {}: {cause}", limit.path.display());
-        let device = device_numbers(&limit.path).map_err(failed)?;
+        let device = device_numbers(&limit.path)?;
         let mut errors = Vec::new();
         for (file, value) in settings {
             match write(&dir.join(file), &format!("{device} {value}")) {
@@ -54,7 +53,11 @@ impl Cgroups {
             | BlockLimitKind::ReadIops
             | BlockLimitKind::WriteIops => "rates need a whole disk, not a partition",
         };
-        Err(failed(format!("{requirement}: {}", errors.swap_remove(0))))
+        Err(Error::BlockLimit {
+            device: limit.path.clone(),
+            requirement,
+            source: Box::new(errors.swap_remove(0)),
+        })
     }
 }
 
@@ -103,10 +106,10 @@ fn number_or(value: u64, unlimited: &str) -> String {
 }
 
 /// Returns `MAJOR:MINOR` of a block device.
-fn device_numbers(path: &Path) -> Result<String, String> {
-    let meta = fs::metadata(path).map_err(|error| error.to_string())?;
+fn device_numbers(path: &Path) -> Result<String, Error> {
+    let meta = fs::metadata(path).map_err(Error::file("limit the I/O of", path))?;
     if !meta.file_type().is_block_device() {
-        return Err("it is not a block device".into());
+        return Err(Error::NotBlockDevice(path.to_owned()));
     }
     Ok(format!("{}:{}", libc::major(meta.rdev()), libc::minor(meta.rdev())))
 }

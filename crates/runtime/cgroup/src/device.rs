@@ -60,11 +60,16 @@ pub struct Rule {
     pub access: Access,
 }
 
+/// A text that is not a device rule.
+#[derive(Debug, thiserror::Error)]
+#[error("invalid device cgroup rule format: '{0}'")]
+pub struct InvalidDeviceRule(String);
+
 impl FromStr for Rule {
-    type Err = String;
+    type Err = InvalidDeviceRule;
 
     /// Parses the syntax of Docker's `--device-cgroup-rule`, such as `c 13:* rw`.
-    fn from_str(text: &str) -> Result<Rule, String> {
+    fn from_str(text: &str) -> Result<Rule, InvalidDeviceRule> {
         let number = |text: &str| match text {
             "*" => Some(None),
             digits if digits.chars().all(|c| c.is_ascii_digit()) => digits.parse().ok().map(Some),
@@ -81,7 +86,7 @@ impl FromStr for Rule {
             let (major, minor) = numbers.split_once(':')?;
             Some(Rule { kind, major: number(major)?, minor: number(minor)?, access: Access::parse(access)? })
         };
-        parsed().ok_or_else(|| format!("invalid device cgroup rule format: '{text}'"))
+        parsed().ok_or_else(|| InvalidDeviceRule(text.to_owned()))
     }
 }
 
@@ -114,7 +119,7 @@ mod tests {
         for text in
             ["c 13:* x", "d 1:1 r", "c 1 r", "c 1:1", "c -1:1 r", "c 1:1 rwmr", "c 1:1 ", "", "c :1 r"]
         {
-            let refused = text.parse::<Rule>().unwrap_err();
+            let refused = text.parse::<Rule>().unwrap_err().to_string();
             assert_eq!(refused, format!("invalid device cgroup rule format: '{text}'"));
         }
     }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use crate::device::DevicePolicy;
 use crate::device_filter;
 use crate::limits::{Apply, write};
-use crate::{Cgroup, Cgroups, Resources};
+use crate::{Cgroup, Cgroups, Error, Resources};
 
 const ALL_DEVICES: &str = "a *:* rwm";
 /// The version 2 controllers that the limits need.
@@ -34,7 +34,7 @@ impl JoinableCgroups {
         cgroups: &Cgroups,
         resources: &Resources,
         devices: &DevicePolicy,
-    ) -> Result<JoinableCgroups, String> {
+    ) -> Result<JoinableCgroups, Error> {
         let mut version_1 = Vec::new();
         let mut version_2 = None;
         for cgroup in cgroups.version_1() {
@@ -55,13 +55,11 @@ impl JoinableCgroups {
         if let Some(cgroup) = cgroups.version_2() {
             enable_controllers(&cgroup, resources)?;
             create_cgroup(cgroup.dir)?;
-            let dir = File::open(cgroup.dir)
-                .map_err(|error| format!("open cgroup {}: {error}", cgroup.dir.display()))?;
+            let dir = File::open(cgroup.dir).map_err(Error::file("open cgroup", cgroup.dir))?;
             version_2 = Some(Version2Cgroup { mount: cgroup.mount.into(), path: cgroup.dir.into(), dir });
             if let (DevicePolicy::Only(rules), None) = (devices, cgroups.controller_dir("devices")) {
-                device_filter::attach(&device_filter::program(rules), cgroup.dir).map_err(|error| {
-                    format!("attach the device filter to {}: {error}", cgroup.dir.display())
-                })?;
+                device_filter::attach(&device_filter::program(rules), cgroup.dir)
+                    .map_err(Error::file("attach the device filter to", cgroup.dir))?;
             }
         }
         cgroups.set_limits(resources, Apply::Create)?;
@@ -90,14 +88,14 @@ impl JoinableCgroups {
     }
 
     /// Moves the calling process into all version 1 cgroups; its later children start there.
-    pub fn enter_version_1(&self) -> Result<(), String> {
+    pub fn enter_version_1(&self) -> Result<(), Error> {
         // The kernel takes PID 0 for the writing process.
         self.version_1.iter().try_for_each(|(path, file)| write_to(path, file, "0"))
     }
 }
 
 /// Enables the controllers that the limits need in `cgroup.subtree_control` of all ancestors.
-fn enable_controllers(cgroup: &Cgroup<'_>, resources: &Resources) -> Result<(), String> {
+fn enable_controllers(cgroup: &Cgroup<'_>, resources: &Resources) -> Result<(), Error> {
     let parent = cgroup.dir.parent().unwrap_or(cgroup.mount);
     create_cgroup(parent)?;
     let ancestors = parent.ancestors().take_while(|dir| dir.starts_with(cgroup.mount)).collect::<Vec<_>>();
@@ -108,17 +106,17 @@ fn enable_controllers(cgroup: &Cgroup<'_>, resources: &Resources) -> Result<(), 
         for name in CONTROLLERS.iter().filter(|name| contains(&available, name) && !contains(&enabled, name))
         {
             // If the controller is missing, setting the limit that needs it fails with its own error.
-            if let Err(reason) = write(&dir.join("cgroup.subtree_control"), &format!("+{name}"))
+            if let Err(error) = write(&dir.join("cgroup.subtree_control"), &format!("+{name}"))
                 && *resources != Resources::default()
             {
-                let _ = writeln!(io::stderr(), "{reason}");
+                let _ = writeln!(io::stderr(), "{}", format::error_chain(&error));
             }
         }
     }
     Ok(())
 }
 
-fn limit_devices(dir: &Path, devices: &DevicePolicy) -> Result<(), String> {
+fn limit_devices(dir: &Path, devices: &DevicePolicy) -> Result<(), Error> {
     let allow = dir.join("devices.allow");
     let rules = match devices {
         DevicePolicy::All => return write(&allow, ALL_DEVICES),
@@ -130,10 +128,10 @@ fn limit_devices(dir: &Path, devices: &DevicePolicy) -> Result<(), String> {
 }
 
 /// Copies the parent's value if a cpuset has none: a cgroup without CPUs or memory nodes accepts no process.
-fn inherit_cpuset(cgroup: &Cgroup<'_>, name: &str) -> Result<(), String> {
+fn inherit_cpuset(cgroup: &Cgroup<'_>, name: &str) -> Result<(), Error> {
     let read = |dir: &Path| {
         let path = dir.join(name);
-        fs::read_to_string(&path).map_err(|error| format!("read {}: {error}", path.display()))
+        fs::read_to_string(&path).map_err(Error::file("read", &path))
     };
     if !read(cgroup.dir)?.trim().is_empty() {
         return Ok(());
@@ -148,17 +146,17 @@ fn inherit_cpuset(cgroup: &Cgroup<'_>, name: &str) -> Result<(), String> {
     Ok(())
 }
 
-pub(crate) fn create_cgroup(dir: &Path) -> Result<(), String> {
-    fs::create_dir_all(dir).map_err(|error| format!("create cgroup {}: {error}", dir.display()))
+pub(crate) fn create_cgroup(dir: &Path) -> Result<(), Error> {
+    fs::create_dir_all(dir).map_err(Error::file("create cgroup", dir))
 }
 
-fn open(path: &Path) -> Result<File, String> {
-    OpenOptions::new().write(true).open(path).map_err(|error| format!("open {}: {error}", path.display()))
+fn open(path: &Path) -> Result<File, Error> {
+    OpenOptions::new().write(true).open(path).map_err(Error::file("open", path))
 }
 
-fn write_to(path: &Path, mut file: &File, value: &str) -> Result<(), String> {
+fn write_to(path: &Path, mut file: &File, value: &str) -> Result<(), Error> {
     let result: io::Result<()> = file.write_all(value.as_bytes());
-    result.map_err(|error| format!("write {value} to {}: {error}", path.display()))
+    result.map_err(Error::write(value, path))
 }
 
 #[cfg(test)]

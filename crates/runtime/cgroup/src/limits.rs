@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
 
-use crate::{Cgroups, Resources};
+use crate::{Cgroups, Error, Resources};
 
 /// The default period of the CPU quota, as in the kernel.
 const PERIOD_US: u64 = 100_000;
@@ -44,7 +44,7 @@ struct Setting {
 
 impl Cgroups {
     /// Sets the limits. An error names the control file that could not be written.
-    pub fn set_limits(&self, resources: &Resources, apply: Apply) -> Result<(), String> {
+    pub fn set_limits(&self, resources: &Resources, apply: Apply) -> Result<(), Error> {
         resources.block_devices.iter().try_for_each(|limit| self.set_block_limit(limit))?;
         let settings_v1 = version_1(resources);
         let mut handled = Vec::new();
@@ -61,13 +61,13 @@ impl Cgroups {
             Some(cgroup) => {
                 set_all(cgroup.dir, remaining.filter(|s| s.exists(cgroup.dir) || s.value.is_some()), apply)
             }
-            None => match remaining
-                .filter(|setting| !setting.is_optional)
-                .find(|setting| setting.value.is_some())
-            {
-                Some(setting) => Err(format!("this host has no cgroup controller {}", setting.controller)),
-                None => Ok(()),
-            },
+            None => {
+                match remaining.filter(|setting| !setting.is_optional).find(|setting| setting.value.is_some())
+                {
+                    Some(setting) => Err(Error::MissingController(setting.controller)),
+                    None => Ok(()),
+                }
+            }
         }
     }
 
@@ -84,8 +84,8 @@ impl Cgroups {
     }
 }
 
-fn set_all<'a>(dir: &Path, settings: impl Iterator<Item = &'a Setting>, apply: Apply) -> Result<(), String> {
-    let mut failed: Option<(&Setting, String)> = None;
+fn set_all<'a>(dir: &Path, settings: impl Iterator<Item = &'a Setting>, apply: Apply) -> Result<(), Error> {
+    let mut failed: Option<(&Setting, Error)> = None;
     for setting in settings {
         if let Err(error) = setting.set(dir, apply) {
             // Two limits can bound each other, such as memory, and memory with swap: the second may have to be
@@ -119,7 +119,7 @@ impl Setting {
         self.files.iter().any(|file| dir.join(file).exists())
     }
 
-    fn set(&self, dir: &Path, apply: Apply) -> Result<(), String> {
+    fn set(&self, dir: &Path, apply: Apply) -> Result<(), Error> {
         let value = match (&self.value, apply, self.unlimited) {
             (Some(value), ..) => value.clone(),
             (None, Apply::Create, _) | (None, _, Unlimited::Kept) => return Ok(()),
@@ -141,13 +141,13 @@ impl Setting {
 }
 
 /// Writes a value to a control file.
-pub(crate) fn write(path: &Path, value: &str) -> Result<(), String> {
+pub(crate) fn write(path: &Path, value: &str) -> Result<(), Error> {
     let write_value = || -> io::Result<()> {
         // An empty value is written as a line feed, which the kernel takes as "none".
         let text = if value.is_empty() { "\n" } else { value };
         fs::OpenOptions::new().write(true).open(path)?.write_all(text.as_bytes())
     };
-    write_value().map_err(|error| format!("write {value} to {}: {error}", path.display()))
+    write_value().map_err(Error::write(value, path))
 }
 
 fn version_1(resources: &Resources) -> Vec<Setting> {
@@ -432,8 +432,9 @@ mod tests {
         let limit = Setting::required("memory", &["memory.max"], Some("1".into()));
         let other = Setting::required("memory", &["memory.gone"], None);
 
-        let refused = set_all(dir.path(), [&limit].into_iter(), Apply::Update).unwrap_err();
-        let retried = set_all(dir.path(), [&limit, &other].into_iter(), Apply::Update).unwrap_err();
+        let refused = set_all(dir.path(), [&limit].into_iter(), Apply::Update).unwrap_err().to_string();
+        let retried =
+            set_all(dir.path(), [&limit, &other].into_iter(), Apply::Update).unwrap_err().to_string();
 
         assert!(refused.starts_with("write 1 to ") && refused.contains("memory.max"), "{refused}");
         assert_eq!(refused, retried);

@@ -42,6 +42,19 @@ pub struct Resources {
     pub pids: Option<u64>,
 }
 
+/// The reason why limits are refused, in Docker's wording.
+#[derive(Debug, thiserror::Error)]
+pub enum InvalidResources {
+    #[error("You should always set the Memory limit when using Memoryswap limit, see usage")]
+    SwapWithoutMemory,
+    #[error("Minimum memoryswap limit should be larger than memory limit, see usage")]
+    SwapBelowMemory,
+    #[error("Invalid value: {0}, valid memory swappiness range is 0-100")]
+    Swappiness(u64),
+    #[error("Range of blkio weight is from 10 to 1000")]
+    BlkioWeight,
+}
+
 impl Resources {
     /// Returns these limits, with entries that remove the device limits of `previous` which they do not have.
     pub fn replacing(&self, previous: &Resources) -> Resources {
@@ -53,25 +66,23 @@ impl Resources {
         Resources { block_devices: removed.chain(self.block_devices.clone()).collect(), ..self.clone() }
     }
 
-    /// Validates the limits; errors have Docker's wording.
-    pub fn check(&self) -> Result<(), String> {
+    /// Validates the limits.
+    pub fn check(&self) -> Result<(), InvalidResources> {
         let memory = self.memory_bytes.filter(|bytes| *bytes != 0);
         match (memory, self.memory_swap_bytes.filter(|bytes| *bytes > 0)) {
             (None, Some(_)) => {
-                return Err(
-                    "You should always set the Memory limit when using Memoryswap limit, see usage".into()
-                );
+                return Err(InvalidResources::SwapWithoutMemory);
             }
             (Some(memory), Some(both)) if both.unsigned_abs() < memory => {
-                return Err("Minimum memoryswap limit should be larger than memory limit, see usage".into());
+                return Err(InvalidResources::SwapBelowMemory);
             }
             _ => {}
         }
         if let Some(value) = self.memory_swappiness.filter(|value| *value > 100) {
-            return Err(format!("Invalid value: {value}, valid memory swappiness range is 0-100"));
+            return Err(InvalidResources::Swappiness(value));
         }
         if self.blkio_weight.is_some_and(|weight| weight != 0 && !(10..=1000).contains(&weight)) {
-            return Err("Range of blkio weight is from 10 to 1000".into());
+            return Err(InvalidResources::BlkioWeight);
         }
         Ok(())
     }

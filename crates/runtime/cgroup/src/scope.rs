@@ -13,7 +13,7 @@ use crate::dbus::Value;
 use crate::join::create_cgroup;
 use crate::limits::{cpu_weight, io_weight, write};
 use crate::systemd::{self, PendingCall};
-use crate::{Cgroups, Resources};
+use crate::{Cgroups, Error, Resources};
 
 const UNIT_PREFIX: &str = "drover-";
 const UNIT_SUFFIX: &str = ".scope";
@@ -91,13 +91,11 @@ impl Scope {
     }
 
     /// Updates the properties of the running scope.
-    pub fn update(&self, resources: &Resources) -> Result<(), String> {
+    pub fn update(&self, resources: &Resources) -> Result<(), Error> {
         let is_runtime_only = Value::Bool(true);
         let arguments = [text(&self.unit), is_runtime_only, property_list(relative_properties(resources))];
         let reply = PendingCall::send("SetUnitProperties", &arguments).and_then(|mut call| call.wait_reply());
-        reply
-            .map(drop)
-            .map_err(|error| format!("set the properties of the systemd unit {}: {error}", self.unit))
+        reply.map(drop).map_err(|source| Error::UpdateScope { unit: self.unit.clone(), source })
     }
 
     fn contains_caller(&self) -> bool {
@@ -108,14 +106,12 @@ impl Scope {
 impl PendingScope {
     /// Waits until the calling process is in the scope, and moves it to the child `shim`: a cgroup with processes cannot
     /// enable controllers for its children.
-    pub fn enter(self, container: &Cgroups) -> Result<(), String> {
+    pub fn enter(self, container: &Cgroups) -> Result<(), Error> {
         let PendingScope { scope, arguments, mut call } = self;
-        let failed =
-            |cause: String| format!("start the systemd unit {} in {}: {cause}", scope.unit, scope.slice);
         let deadline = Instant::now() + systemd::TIMEOUT;
         while let Err(error) = call.and_then(PendingCall::wait_job) {
             if !systemd::is_transient(&error) || Instant::now() >= deadline {
-                return Err(failed(error.to_string()));
+                return Err(Error::StartScope { unit: scope.unit, slice: scope.slice, source: error });
             }
             // Only the reply may have been lost.
             if scope.contains_caller() {
@@ -125,10 +121,8 @@ impl PendingScope {
             call = start_unit(&arguments);
         }
         let Some(dir) = container.unified_dir().filter(|_| scope.contains_caller()) else {
-            return Err(failed(format!(
-                "its cgroup is not {}; choose another slice",
-                scope.cgroup.display()
-            )));
+            let Scope { unit, slice, cgroup } = scope;
+            return Err(Error::MisplacedScope { unit, slice, cgroup });
         };
         let shim = dir.with_file_name(SHIM);
         create_cgroup(&shim)?;

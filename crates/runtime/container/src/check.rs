@@ -44,5 +44,5 @@ fn check(spec: &Spec) -> Result<(), Error> {
             return Err(Error::BindSource { path: source.clone() });
         }
     }
-    shim::check(spec).or_else(refuse)
+    shim::check(spec).or_else(|error| refuse(error.to_string()))
 }

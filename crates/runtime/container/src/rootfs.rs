@@ -47,7 +47,7 @@ impl Containers {
             return result
                 .unwrap_or_else(|panic| resume_unwind(panic))
                 .0
-                .map_err(|reason| entry.rootfs_error(reason));
+                .map_err(|error| entry.rootfs_error(format::error_chain(&error)));
         }
     }
 }

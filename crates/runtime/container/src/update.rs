@@ -16,7 +16,7 @@ impl Containers {
         let spec = Spec { resources, ..Spec::clone(&previous) };
         let task = spawn_blocking(move || {
             // The paths are not validated: the source of a bind mount may have been removed since the start.
-            shim::check(&spec).map_err(|reason| Error::InvalidSpec { reason })?;
+            shim::check(&spec).map_err(|error| Error::InvalidSpec { reason: error.to_string() })?;
             let cgroups =
                 Cgroups::find(&entry.cgroup).map_err(Error::io("find the cgroups of", &entry.id))?;
             if cgroups.exist() {
@@ -25,10 +25,10 @@ impl Containers {
                     cgroups.set_limits(&resources.replacing(replaced), Apply::Update)?;
                     scope.as_ref().map_or(Ok(()), |scope| scope.update(resources))
                 };
-                set_limits(&spec.resources, &previous.resources).map_err(|reason| {
+                set_limits(&spec.resources, &previous.resources).map_err(|error| {
                     // The first error is the one to report.
                     let _ = set_limits(&previous.resources, &spec.resources);
-                    Error::Limits { id: entry.id.clone(), reason }
+                    Error::Limits { id: entry.id.clone(), reason: format::error_chain(&error) }
                 })?;
             }
             entry.redefine(spec)

@@ -62,6 +62,11 @@ const DEFAULT: &[&str] = &[
     "AUDIT_WRITE",
 ];
 
+/// A name that no capability has.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("unknown capability {0}")]
+pub struct UnknownCapability(String);
+
 /// A set of capabilities as a bit mask.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CapabilitySet(u64);
@@ -71,8 +76,12 @@ impl CapabilitySet {
     pub const EMPTY: CapabilitySet = CapabilitySet(0);
 
     /// Returns the capabilities of a container: Docker's default set with `add` and without `drop`, or all if it is
-    /// privileged. The error names an unknown capability.
-    pub fn for_container(add: &[String], drop: &[String], privileged: bool) -> Result<CapabilitySet, String> {
+    /// privileged.
+    pub fn for_container(
+        add: &[String],
+        drop: &[String],
+        privileged: bool,
+    ) -> Result<CapabilitySet, UnknownCapability> {
         if privileged {
             return Ok(CapabilitySet::all());
         }
@@ -89,7 +98,7 @@ impl CapabilitySet {
     }
 
     /// Returns the bounding set of this process: no container can have more.
-    fn all() -> CapabilitySet {
+    pub fn all() -> CapabilitySet {
         let known_bits = (1 << NAMES.len()) - 1;
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         let bounding = status.lines().find_map(|line| line.strip_prefix("CapBnd:"));
@@ -119,7 +128,9 @@ impl CapabilitySet {
 }
 
 /// Validates the names of capabilities; the error contains the first that is unknown.
-pub fn check_capability_names<'a>(names: impl IntoIterator<Item = &'a String>) -> Result<(), String> {
+pub fn check_capability_names<'a>(
+    names: impl IntoIterator<Item = &'a String>,
+) -> Result<(), UnknownCapability> {
     names.into_iter().try_for_each(|name| parse(std::slice::from_ref(name)).map(drop))
 }
 
@@ -137,7 +148,7 @@ struct Named {
     all: bool,
 }
 
-fn parse(names: &[String]) -> Result<Named, String> {
+fn parse(names: &[String]) -> Result<Named, UnknownCapability> {
     let mut parsed = Named { set: CapabilitySet::EMPTY, all: false };
     for name in names {
         let upper = name.to_ascii_uppercase();
@@ -145,7 +156,7 @@ fn parse(names: &[String]) -> Result<Named, String> {
         match NAMES.iter().position(|known| *known == short) {
             Some(number) => parsed.set.0 |= 1 << number,
             None if short == "ALL" => parsed.all = true,
-            None => return Err(format!("unknown capability {name}")),
+            None => return Err(UnknownCapability(name.clone())),
         }
     }
     Ok(parsed)
@@ -176,6 +187,6 @@ mod tests {
     fn unknown_capability_is_refused_by_name() {
         let refused = CapabilitySet::for_container(&["SYS_MAGIC".to_owned()], &[], false);
 
-        assert_eq!(refused, Err("unknown capability SYS_MAGIC".to_owned()));
+        assert_eq!(refused.unwrap_err().to_string(), "unknown capability SYS_MAGIC");
     }
 }

@@ -10,4 +10,4 @@ pub mod apparmor;
 pub mod capability;
 mod seccomp;
 
-pub use seccomp::{Seccomp, SocketRestriction};
+pub use seccomp::{Seccomp, SeccompError, SocketRestriction};

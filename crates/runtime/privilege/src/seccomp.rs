@@ -22,6 +22,7 @@ use serde::{Deserialize, Serialize};
 use crate::capability::CapabilitySet;
 use abi::HOST;
 use profile::RuleContext;
+pub use profile::SeccompError;
 
 /// What restricts the address families of a container's sockets, besides seccomp.
 ///
@@ -47,9 +48,8 @@ pub enum Seccomp {
 
 impl Seccomp {
     /// Validates the profile, including the rules that depend on a capability or on its absence.
-    pub fn validate(&self) -> Result<(), String> {
-        let all = CapabilitySet::for_container(&[], &[], true)?;
-        [CapabilitySet::EMPTY, all]
+    pub fn validate(&self) -> Result<(), SeccompError> {
+        [CapabilitySet::EMPTY, CapabilitySet::all()]
             .into_iter()
             .try_for_each(|set| self.filter(set, SocketRestriction::None).map(drop))
     }
@@ -59,15 +59,14 @@ impl Seccomp {
         &self,
         capabilities: CapabilitySet,
         sockets: SocketRestriction,
-    ) -> Result<Option<Vec<sock_filter>>, String> {
+    ) -> Result<Option<Vec<sock_filter>>, SeccompError> {
         match self {
             Seccomp::Unconfined => Ok(None),
             Seccomp::Default => {
                 Ok(Some(program::compile(default_profile::policy(capabilities, sockets), HOST)))
             }
             Seccomp::Profile(text) => {
-                let host = nix::sys::utsname::uname()
-                    .map_err(|errno| format!("read the kernel version: {errno}"))?;
+                let host = nix::sys::utsname::uname().map_err(SeccompError::ReadKernelVersion)?;
                 let kernel = profile::parse_kernel_version(&host.release().to_string_lossy())?;
                 profile::compile(text, RuleContext { capabilities, kernel, architecture: HOST }).map(Some)
             }

@@ -4,6 +4,7 @@ use cgroup::DeviceRule;
 use privilege::apparmor::{self, is_confining};
 use privilege::capability::{CapabilitySet, check_capability_names};
 
+use crate::error::InvalidSpec;
 use crate::prepared_mount::tmpfs_options;
 use crate::{IpcNamespace, MountKind, Spec, Ulimit, UtsNamespace, rlimit};
 
@@ -20,7 +21,7 @@ const OF_IPC: &[&str] = &[
 ];
 
 /// Validates the privileges, limits and options of a spec, but neither its paths nor its image.
-pub fn check(spec: &Spec) -> Result<(), String> {
+pub fn check(spec: &Spec) -> Result<(), InvalidSpec> {
     check_capability_names(spec.capabilities_add.iter().chain(&spec.capabilities_drop))?;
     spec.resources.check()?;
     spec.ulimits.iter().try_for_each(check_ulimit)?;
@@ -32,37 +33,36 @@ pub fn check(spec: &Spec) -> Result<(), String> {
         }
     }
     if let Some(adjust) = spec.oom_score_adj.filter(|adjust| !(-1000..=1000).contains(adjust)) {
-        return Err(format!("Invalid value {adjust}, range for oom score adj is [-1000, 1000]"));
+        return Err(InvalidSpec::OomScoreAdj(adjust));
     }
     if let Some(profile) =
         spec.apparmor.as_deref().filter(|name| is_confining(name) && !apparmor::is_enabled())
     {
-        return Err(format!(
-            "AppArmor profile {profile} cannot be used: this host's kernel has no AppArmor; use apparmor=unconfined"
-        ));
+        return Err(InvalidSpec::NoAppArmor { profile: profile.to_owned() });
     }
     let capabilities =
         CapabilitySet::for_container(&spec.capabilities_add, &spec.capabilities_drop, spec.privileged)?;
-    spec.seccomp_filter(capabilities).map(drop)
+    spec.seccomp_filter(capabilities)?;
+    Ok(())
 }
 
-fn check_ulimit(limit: &Ulimit) -> Result<(), String> {
+fn check_ulimit(limit: &Ulimit) -> Result<(), InvalidSpec> {
     let Ulimit { name, soft, hard } = limit;
     if rlimit::resource(limit).is_none() {
-        return Err(format!("invalid ulimit type: {name}"));
+        return Err(InvalidSpec::UnknownUlimit(name.clone()));
     }
     if soft > hard {
-        return Err(format!("ulimit soft limit must be less than or equal to hard limit: {soft} > {hard}"));
+        return Err(InvalidSpec::SoftAboveHard { soft: *soft, hard: *hard });
     }
     Ok(())
 }
 
 /// Validates a sysctl: only those of the container's own namespaces may be set.
-fn check_sysctl(name: &str, spec: &Spec) -> Result<(), String> {
+fn check_sysctl(name: &str, spec: &Spec) -> Result<(), InvalidSpec> {
     let dotted = name.replace('/', ".");
     if OF_IPC.contains(&dotted.as_str()) || dotted.starts_with("fs.mqueue.") {
         return match spec.ipc {
-            IpcNamespace::Host => Err(format!("sysctl {dotted:?} is not allowed in the hosts ipc namespace")),
+            IpcNamespace::Host => Err(InvalidSpec::HostIpcSysctl(dotted)),
             IpcNamespace::Private
             | IpcNamespace::Shareable
             | IpcNamespace::WithoutShm
@@ -71,16 +71,14 @@ fn check_sysctl(name: &str, spec: &Spec) -> Result<(), String> {
     }
     if dotted.starts_with("net.") {
         return match spec.network_namespace {
-            None => Err(format!("sysctl {dotted:?} not allowed in host network namespace")),
+            None => Err(InvalidSpec::HostNetworkSysctl(dotted)),
             Some(_) => Ok(()),
         };
     }
     match (dotted.as_str(), spec.uts) {
         ("kernel.domainname", UtsNamespace::Private) => Ok(()),
-        ("kernel.hostname", UtsNamespace::Private) => {
-            Err(format!("sysctl {dotted:?} is not allowed as it conflicts with the OCI \"hostname\" field"))
-        }
-        _ => Err(format!("sysctl {dotted:?} is not in a separate kernel namespace")),
+        ("kernel.hostname", UtsNamespace::Private) => Err(InvalidSpec::HostnameSysctl(dotted)),
+        _ => Err(InvalidSpec::GlobalSysctl(dotted)),
     }
 }
 
@@ -90,7 +88,7 @@ mod tests {
     use crate::{Resources, Seccomp};
 
     fn assert_refused(spec: Spec, expected: &str) {
-        let error = check(&spec).unwrap_err();
+        let error = check(&spec).unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
     }
 
@@ -98,7 +96,11 @@ mod tests {
         let mut spec = Spec { network_namespace: Some("/net".into()), ..Spec::default() };
         spec.sysctls = [(name.to_owned(), "1".to_owned())].into();
         change(&mut spec);
-        assert_eq!(check(&spec), expected.map_err(str::to_owned), "{name}");
+        assert_eq!(
+            check(&spec).map_err(|error| error.to_string()),
+            expected.map_err(str::to_owned),
+            "{name}"
+        );
     }
 
     #[test]
@@ -149,7 +151,7 @@ mod tests {
         assert_refused(limited(Resources { blkio_weight: Some(9), ..Resources::default() }), "10 to 1000");
         let unlimited =
             Resources { memory_bytes: memory, memory_swap_bytes: Some(-1), ..Resources::default() };
-        assert_eq!(check(&limited(unlimited)), Ok(()));
+        check(&limited(unlimited)).unwrap();
         assert_refused(Spec { oom_score_adj: Some(1001), ..Spec::default() }, "[-1000, 1000]");
     }
 
@@ -159,12 +161,12 @@ mod tests {
         let limits = |limit| Spec { ulimits: vec![limit], ..Spec::default() };
         assert_refused(limits(limit("nofiles", 1, 1)), "invalid ulimit type: nofiles");
         assert_refused(limits(limit("nofile", 2, 1)), "less than or equal to hard limit: 2 > 1");
-        assert_eq!(check(&limits(limit("rttime", 1, 2))), Ok(()));
+        check(&limits(limit("rttime", 1, 2))).unwrap();
         assert_refused(Spec { device_rules: vec!["c 1".into()], ..Spec::default() }, "device cgroup rule");
         assert_refused(Spec { capabilities_add: vec!["FLY".into()], ..Spec::default() }, "FLY");
         assert_refused(Spec { seccomp: Seccomp::Profile("{".into()), ..Spec::default() }, "seccomp profile");
         let apparmor = |name: &str| Spec { apparmor: Some(name.into()), ..Spec::default() };
-        assert_eq!(check(&apparmor("unconfined")), Ok(()));
+        check(&apparmor("unconfined")).unwrap();
         if !apparmor::is_enabled() {
             assert_refused(apparmor("own"), "own");
         }

@@ -10,6 +10,7 @@ use nix::sys::stat::{Mode, SFlag, makedev, mknodat, umask};
 use nix::unistd::{Gid, Uid, fchownat, symlinkat};
 
 use crate::devices::DeviceNode;
+use crate::error::SetupError;
 use crate::rootfs::make_dir;
 
 /// The name, the major and the minor number of the character devices that every container has.
@@ -32,7 +33,7 @@ const LINKS: &[(&str, &str)] = &[
 const KCORE: &str = "/proc/kcore";
 
 /// Creates the default device nodes, except those that `nodes` replaces, and the given ones.
-pub(crate) fn create(root: &File, nodes: &[DeviceNode]) -> Result<(), String> {
+pub(crate) fn create(root: &File, nodes: &[DeviceNode]) -> Result<(), SetupError> {
     let defaults = DEFAULT_NODES.iter().map(|(target, major, minor)| DeviceNode {
         target: target.into(),
         kind: DeviceKind::Character,
@@ -54,10 +55,10 @@ pub(crate) fn create(root: &File, nodes: &[DeviceNode]) -> Result<(), String> {
     created.and_then(|()| create_links(root))
 }
 
-fn create_node(root: &File, node: &DeviceNode) -> Result<(), String> {
-    let failed = |cause: String| format!("create device {}: {cause}", node.target.display());
+fn create_node(root: &File, node: &DeviceNode) -> Result<(), SetupError> {
+    let failed = |errno| SetupError::syscall(format!("create device {}", node.target.display()), errno);
     let (Some(parent), Some(name)) = (node.target.parent(), node.target.file_name()) else {
-        return Err(failed("the path has no file name".into()));
+        return Err(SetupError::UnnamedDevice(node.target.clone()));
     };
     let parent = make_dir(root, parent)?;
     let kind = match node.kind {
@@ -68,14 +69,13 @@ fn create_node(root: &File, node: &DeviceNode) -> Result<(), String> {
     match mknodat(&parent, Path::new(name), kind, Mode::from_bits_truncate(node.mode), number) {
         // The node exists since an earlier start.
         Ok(()) | Err(Errno::EEXIST) => {}
-        Err(errno) => return Err(failed(errno.to_string())),
+        Err(errno) => return Err(failed(errno)),
     }
     let (uid, gid) = (Some(Uid::from_raw(node.uid)), Some(Gid::from_raw(node.gid)));
-    fchownat(&parent, Path::new(name), uid, gid, AtFlags::AT_SYMLINK_NOFOLLOW)
-        .map_err(|errno| failed(errno.to_string()))
+    fchownat(&parent, Path::new(name), uid, gid, AtFlags::AT_SYMLINK_NOFOLLOW).map_err(failed)
 }
 
-fn create_links(root: &File) -> Result<(), String> {
+fn create_links(root: &File) -> Result<(), SetupError> {
     let dev = make_dir(root, Path::new("/dev"))?;
     // Not every kernel has this file.
     let kcore = Path::new(KCORE).exists().then_some(("core", KCORE));
@@ -83,7 +83,9 @@ fn create_links(root: &File) -> Result<(), String> {
         match symlinkat(target, &dev, name) {
             // A device of the spec has this name.
             Ok(()) | Err(Errno::EEXIST) => {}
-            Err(errno) => return Err(format!("create symbolic link /dev/{name}: {errno}")),
+            Err(errno) => {
+                return Err(SetupError::syscall(format!("create symbolic link /dev/{name}"), errno));
+            }
         }
     }
     Ok(())

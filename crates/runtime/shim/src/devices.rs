@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use cgroup::{Access, DeviceKind as Kind, DevicePolicy, DeviceRule as Rule};
 
+use crate::error::{DeviceError, InvalidSpec, SetupError};
 use crate::user::User;
 use crate::{Device, Spec};
 
@@ -43,7 +44,7 @@ pub(crate) struct DeviceNode {
 }
 
 /// Returns the device nodes that the spec adds to the default ones.
-pub(crate) fn nodes(spec: &Spec, user: &User) -> Result<Vec<DeviceNode>, String> {
+pub(crate) fn nodes(spec: &Spec, user: &User) -> Result<Vec<DeviceNode>, SetupError> {
     let mut nodes = Vec::new();
     if spec.privileged {
         gather(Path::new("/dev"), Path::new("/dev"), Access::ALL, 0, &mut nodes);
@@ -59,7 +60,7 @@ pub(crate) fn nodes(spec: &Spec, user: &User) -> Result<Vec<DeviceNode>, String>
 }
 
 /// Returns the device access of the container.
-pub(crate) fn allowed(spec: &Spec, nodes: &[DeviceNode]) -> Result<DevicePolicy, String> {
+pub(crate) fn allowed(spec: &Spec, nodes: &[DeviceNode]) -> Result<DevicePolicy, InvalidSpec> {
     if spec.privileged {
         return Ok(DevicePolicy::All);
     }
@@ -69,50 +70,48 @@ pub(crate) fn allowed(spec: &Spec, nodes: &[DeviceNode]) -> Result<DevicePolicy,
         Ok(Rule { kind: Some(kind), major: Some(major), minor: Some(minor), access })
     });
     let rules = default_rules.chain(nodes).chain(spec.device_rules.iter().map(|text| text.parse()));
-    Ok(DevicePolicy::Only(rules.collect::<Result<_, String>>()?))
+    Ok(DevicePolicy::Only(rules.collect::<Result<_, _>>()?))
 }
 
 /// Returns the device nodes of an entry in the spec: one, or all those in a directory.
-fn nodes_of_device(device: &Device) -> Result<Vec<DeviceNode>, String> {
+fn nodes_of_device(device: &Device) -> Result<Vec<DeviceNode>, SetupError> {
     let Device { host, target, permissions } = device;
-    let failed = |cause: &str| {
-        format!("error gathering device information while adding custom device {:?}: {cause}", host.display())
-    };
+    let failed = |reason| SetupError::Device { path: host.clone(), reason };
     let access = match permissions.as_str() {
         "" => Access::ALL,
-        text => Access::parse(text).ok_or_else(|| failed(&format!("invalid device mode: {text}")))?,
+        text => Access::parse(text).ok_or_else(|| failed(DeviceError::Mode(text.to_owned())))?,
     };
     let meta = fs::metadata(host).map_err(|error| match error.kind() {
-        std::io::ErrorKind::NotFound => failed("no such file or directory"),
-        _ => failed(&error.to_string()),
+        std::io::ErrorKind::NotFound => failed(DeviceError::NoSuchFile),
+        _ => failed(DeviceError::Io(error)),
     })?;
     if meta.is_dir() {
         let mut nodes = Vec::new();
         gather(host, target, access, 0, &mut nodes);
         return Ok(nodes);
     }
-    node(&meta, target, access).map(|node| vec![node]).ok_or_else(|| failed("not a device node"))
+    node(&meta, target, access).map(|node| vec![node]).ok_or_else(|| failed(DeviceError::NotDeviceNode))
 }
 
 /// Returns a node of a CDI specification. Its numbers default to those of the host's node, its owner to the user.
-fn cdi_node(declared: &cdi::DeviceNode, user: &User) -> Result<DeviceNode, String> {
+fn cdi_node(declared: &cdi::DeviceNode, user: &User) -> Result<DeviceNode, SetupError> {
     let cdi::DeviceNode { path, host_path, kind, major, minor, file_mode, permissions, uid, gid } = declared;
     let host_path = host_path.as_ref().unwrap_or(path);
-    let failed = |cause: &str| format!("add the CDI device node {}: {cause}", host_path.display());
+    let failed = |reason| SetupError::CdiDevice { path: host_path.clone(), reason };
     let access = match permissions.as_str() {
         "" => Access::ALL,
-        text => Access::parse(text).ok_or_else(|| failed(&format!("invalid permissions: {text}")))?,
+        text => Access::parse(text).ok_or_else(|| failed(DeviceError::Permissions(text.to_owned())))?,
     };
     let on_host = fs::metadata(host_path).ok().and_then(|meta| node(&meta, path, access));
     let kind = match kind.as_str() {
         "" => on_host.as_ref().map(|node| node.kind),
         "b" => Some(Kind::Block),
         "c" | "u" => Some(Kind::Character),
-        other => return Err(failed(&format!("the type {other} is not supported"))),
+        other => return Err(failed(DeviceError::UnsupportedType(other.to_owned()))),
     };
     let numbers = major.filter(|major| *major != 0).map(|major| (major, minor.unwrap_or(0)));
     let numbers = numbers.or(on_host.as_ref().map(|node| (node.major, node.minor)));
-    let (kind, (major, minor)) = kind.zip(numbers).ok_or_else(|| failed("the host has no such device"))?;
+    let (kind, (major, minor)) = kind.zip(numbers).ok_or_else(|| failed(DeviceError::NoSuchDevice))?;
     let mode = file_mode.or(on_host.map(|node| node.mode)).unwrap_or(0o666) & 0o7777;
     let (uid, gid) = (uid.unwrap_or(user.uid), gid.unwrap_or(user.gid));
     Ok(DeviceNode { target: path.clone(), kind, major, minor, mode, uid, gid, access })
@@ -195,8 +194,11 @@ mod tests {
 
     #[test]
     fn what_is_no_device_is_refused_in_dockers_words() {
-        let error_for =
-            |device| nodes(&Spec { devices: vec![device], ..Spec::default() }, &User::default()).unwrap_err();
+        let error_for = |device| {
+            nodes(&Spec { devices: vec![device], ..Spec::default() }, &User::default())
+                .unwrap_err()
+                .to_string()
+        };
         let words = "error gathering device information while adding custom device";
 
         assert_eq!(

@@ -50,14 +50,16 @@ impl PendingExec {
         let failed = |doing: &'static str| move |error: io::Error| setup_failure(format!("{doing}: {error}"));
         let root = open_root(*pid).map_err(failed("open the container's root directory"))?;
         let name = if process.user.is_empty() { &launch.spec.user } else { &process.user };
-        let user = user::look_up(&root, name, &process.groups)
-            .map_err(|message| Failure::Command { message, code: CODE_NOT_STARTED })?;
+        let user = user::look_up(&root, name, &process.groups).map_err(|error| Failure::Command {
+            message: format::error_chain(&error),
+            code: CODE_NOT_STARTED,
+        })?;
         let spec = exec_spec(&launch.spec, process);
         check_cwd(&root, &spec.cwd)?;
-        let mut plan = ProcessPlan::new(&spec, user).map_err(setup_failure)?;
+        let mut plan = ProcessPlan::new(&spec, user)?;
         if process.privileged {
             // As in Docker, the seccomp filter of the container remains.
-            let all = CapabilitySet::for_container(&[], &[], true).map_err(setup_failure)?;
+            let all = CapabilitySet::all();
             plan.capabilities = ProcessCapabilities { bounding: all, effective: all };
         }
         let (stdio, child_stdio) = if process.tty {

@@ -6,6 +6,7 @@ use libc::MS_PRIVATE;
 use nix::mount::MsFlags;
 
 use crate::detached_mount::{Depth, DetachedMount, flags};
+use crate::error::SetupError;
 use crate::paths::ContainerPaths;
 use crate::prepared_mount::{self, MountpointType, PreparedMount};
 use crate::{Mount, MountKind, rootfs};
@@ -14,7 +15,10 @@ use crate::{Mount, MountKind, rootfs};
 ///
 /// Unlike bind mounts, images are mounted after the shim has left the host's mount namespace, so the host never sees
 /// them.
-pub(crate) fn mount_images(paths: &ContainerPaths, mounts: &[Mount]) -> Result<Vec<PreparedMount>, String> {
+pub(crate) fn mount_images(
+    paths: &ContainerPaths,
+    mounts: &[Mount],
+) -> Result<Vec<PreparedMount>, SetupError> {
     let mut prepared_mounts = Vec::new();
     for mount in mounts {
         let MountKind::Image { layers, subpath } = &mount.kind else { continue };
@@ -23,11 +27,11 @@ pub(crate) fn mount_images(paths: &ContainerPaths, mounts: &[Mount]) -> Result<V
         let (files, empty) = (dir.join("files"), dir.join("empty"));
         for dir in [&files, &empty] {
             std::fs::create_dir_all(dir)
-                .map_err(|error| format!("create directory {}: {error}", dir.display()))?;
+                .map_err(|error| SetupError::io(format!("create directory {}", dir.display()), error))?;
         }
         let lower: Vec<&Path> = layers.iter().chain([&empty]).map(AsRef::as_ref).collect();
         rootfs::mount_overlay(&files, &lower, "", MsFlags::MS_RDONLY)?;
-        let failed = |error: std::io::Error| format!("mount an image at {}: {error}", mount.target.display());
+        let failed = |error| SetupError::io(format!("mount an image at {}", mount.target.display()), error);
         let opened = prepared_mount::open_source(&files, subpath.as_deref())?;
         let is_dir = opened.metadata().map_err(failed)?.is_dir();
         let tree = DetachedMount::of(&opened, Depth::Top).map_err(failed)?;

@@ -17,6 +17,7 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, execve};
 
 use crate::detached_mount::{Depth, DetachedMount, flags};
+use crate::error::SetupError;
 use crate::prepared_mount::{self, MountpointType, PreparedMount};
 use crate::{diagnostic, kernel};
 
@@ -49,12 +50,12 @@ pub fn init_main(mut args: impl Iterator<Item = OsString>) -> ExitCode {
     ExitCode::from(serve(Pid::from_raw(child)))
 }
 
-/// Takes this binary as something to be placed in a container, if it can be executed there.
-pub(crate) fn init_mount(binary: &Path) -> Result<Option<PreparedMount>, String> {
+/// Prepares the mount of this binary in a container, if it can be executed there.
+pub(crate) fn init_mount(binary: &Path) -> Result<Option<PreparedMount>, SetupError> {
     if !IS_STATIC {
         return Ok(None);
     }
-    let failed = |error: io::Error| format!("place {PATH}: {error}");
+    let failed = |error| SetupError::io(format!("mount {PATH}"), error);
     let tree =
         DetachedMount::of(&prepared_mount::open(binary).map_err(failed)?, Depth::Top).map_err(failed)?;
     tree.set_propagation(libc::MS_PRIVATE, Depth::Top).map_err(failed)?;

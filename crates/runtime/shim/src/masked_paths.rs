@@ -5,10 +5,11 @@ use std::io;
 use std::path::Path;
 
 use crate::detached_mount::{Depth, DetachedMount, flags};
+use crate::error::SetupError;
 use crate::prepared_mount::open;
 
 /// Makes existing paths read-only.
-pub(crate) fn make_read_only(paths: &[&str]) -> Result<(), String> {
+pub(crate) fn make_read_only(paths: &[&str]) -> Result<(), SetupError> {
     let guard = |path: &str| {
         let Some(target) = open_existing(path)? else { return Ok(()) };
         let tree = DetachedMount::of(&target, Depth::Whole)?;
@@ -17,12 +18,12 @@ pub(crate) fn make_read_only(paths: &[&str]) -> Result<(), String> {
         tree.attach(&target)
     };
     paths.iter().try_for_each(|path| {
-        guard(path).map_err(|error: io::Error| format!("make {path} read-only: {error}"))
+        guard(path).map_err(|error| SetupError::io(format!("make {path} read-only"), error))
     })
 }
 
 /// Hides existing files behind `/dev/null`, and existing directories behind an empty one.
-pub(crate) fn mask(paths: &[&str]) -> Result<(), String> {
+pub(crate) fn mask(paths: &[&str]) -> Result<(), SetupError> {
     // The first directory is hidden by a new tmpfs, and the others by further mounts of it.
     let mut empty: Option<File> = None;
     let mut hide = |path: &str| {
@@ -39,7 +40,9 @@ pub(crate) fn mask(paths: &[&str]) -> Result<(), String> {
             }
         }
     };
-    paths.iter().try_for_each(|path| hide(path).map_err(|error: io::Error| format!("mask {path}: {error}")))
+    paths
+        .iter()
+        .try_for_each(|path| hide(path).map_err(|error| SetupError::io(format!("mask {path}"), error)))
 }
 
 /// Returns the directories with the thermal throttling counters of the CPUs in `cpus`; virtual machines have none.

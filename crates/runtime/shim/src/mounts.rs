@@ -16,6 +16,7 @@ use nix::sched::CloneFlags;
 use nix::unistd::symlinkat;
 
 use crate::detached_mount::{Depth, DetachedMount, flags};
+use crate::error::SetupError;
 use crate::kernel::open_in_root;
 use crate::namespaces::{has_own_cgroup_namespace, run_in_namespace};
 use crate::prepared_mount::{self, MountpointType, PreparedMount};
@@ -39,13 +40,12 @@ pub(crate) fn mount_defaults(
     spec: &Spec,
     cgroups: &Cgroups,
     shm: Option<&DetachedMount>,
-) -> Result<(), String> {
+) -> Result<(), SetupError> {
     let has_mount = |target: &str| spec.mounts.iter().any(|mount| mount.target == Path::new(target));
     // A symbolic link of the image could put them below another mount, whose files would then pass for the kernel's.
     for dir in ["/dev", "/proc", "/sys"] {
-        open_in_root(root, Path::new(dir), libc::O_PATH | libc::O_DIRECTORY | libc::O_NOFOLLOW).map_err(
-            |error| format!("{dir} of the image must be a directory, not a symbolic link: {error}"),
-        )?;
+        open_in_root(root, Path::new(dir), libc::O_PATH | libc::O_DIRECTORY | libc::O_NOFOLLOW)
+            .map_err(|source| SetupError::LinkedSystemDirectory { dir, source })?;
     }
     let safe = MsFlags::MS_NOSUID | MsFlags::MS_NOEXEC;
     let flags = MsFlags::MS_NOSUID | MsFlags::MS_STRICTATIME;
@@ -66,19 +66,19 @@ pub(crate) fn mount_defaults(
 }
 
 /// Attaches mounts, which must be sorted by depth.
-pub(crate) fn attach_all(root: &File, prepared_mounts: &[PreparedMount]) -> Result<(), String> {
+pub(crate) fn attach_all(root: &File, prepared_mounts: &[PreparedMount]) -> Result<(), SetupError> {
     prepared_mounts.iter().try_for_each(|PreparedMount { target, mountpoint_type, tree }| {
         prepared_mount::attach(root, target, *mountpoint_type, tree)
     })
 }
 
 /// Returns the `/dev/shm` of the host or of another container if the spec shares it.
-pub(crate) fn shared_memory(ipc: &IpcNamespace) -> Result<Option<DetachedMount>, String> {
+pub(crate) fn shared_memory(ipc: &IpcNamespace) -> Result<Option<DetachedMount>, SetupError> {
     let take = || {
-        let root = File::open("/").map_err(|error| format!("open /: {error}"))?;
+        let root = File::open("/").map_err(|error| SetupError::io("open /", error))?;
         let dir = open_in_root(&root, Path::new(SHM), libc::O_PATH | libc::O_DIRECTORY | libc::O_NOFOLLOW);
         let tree = dir.and_then(|dir| DetachedMount::of(&dir, Depth::Top));
-        tree.map(Some).map_err(|error| format!("share {SHM}: {error}"))
+        tree.map(Some).map_err(|error| SetupError::io(format!("share {SHM}"), error))
     };
     match ipc {
         IpcNamespace::Private | IpcNamespace::Shareable | IpcNamespace::WithoutShm => Ok(None),
@@ -91,15 +91,19 @@ pub(crate) fn shared_memory(ipc: &IpcNamespace) -> Result<Option<DetachedMount>,
 
 /// Mounts the file systems that show the namespaces of the calling process, which must be the container's init
 /// process.
-pub(crate) fn mount_pseudo_file_systems(root: &File, spec: &Spec, cgroups: &Cgroups) -> Result<(), String> {
+pub(crate) fn mount_pseudo_file_systems(
+    root: &File,
+    spec: &Spec,
+    cgroups: &Cgroups,
+) -> Result<(), SetupError> {
     let restricted = flags::NO_SUID | flags::NO_DEV | flags::NO_EXEC;
     // With a symbolic link in the image, the paths to be masked would not be those of this mount.
     let target = open_in_root(root, Path::new("/proc"), libc::O_PATH | libc::O_DIRECTORY | libc::O_NOFOLLOW);
     target
         .and_then(|target| DetachedMount::new(c"proc", "proc", &[], restricted)?.attach(&target))
-        .map_err(|error| format!("mount on /proc: {error}"))?;
+        .map_err(|error| SetupError::io("mount on /proc", error))?;
     let attach = |target: &str, tree: io::Result<DetachedMount>| {
-        let tree = tree.map_err(|error| format!("create a mount for {target}: {error}"))?;
+        let tree = tree.map_err(|error| SetupError::io(format!("create a mount for {target}"), error))?;
         prepared_mount::attach(root, Path::new(target), MountpointType::Directory, &tree)
     };
     attach("/dev/mqueue", DetachedMount::new(c"mqueue", "mqueue", &[], restricted))?;
@@ -117,7 +121,7 @@ fn replaces_cgroups(spec: &Spec) -> bool {
 
 /// Mounts sysfs, which shows the network namespace of the process that mounts it, and the cgroups of the host's cgroup
 /// namespace.
-fn mount_sysfs(root: &File, spec: &Spec, cgroups: &Cgroups) -> Result<(), String> {
+fn mount_sysfs(root: &File, spec: &Spec, cgroups: &Cgroups) -> Result<(), SetupError> {
     let restricted = MsFlags::MS_NOSUID | MsFlags::MS_NOEXEC | MsFlags::MS_NODEV;
     let flags = restricted | access(!spec.privileged);
     let mount_sys = || mount_in_root(root, "/sys", |target| mount_new("sysfs", target, flags, ""));
@@ -140,18 +144,20 @@ fn mount_sysfs(root: &File, spec: &Spec, cgroups: &Cgroups) -> Result<(), String
     }
     mount_in_root(root, CGROUP, |target| mount_new("tmpfs", target, restricted, "mode=755"))?;
     let cgroup_dir = open_in_root(root, Path::new(CGROUP), libc::O_PATH)
-        .map_err(|error| format!("open {CGROUP} of the container: {error}"))?;
+        .map_err(|error| SetupError::io(format!("open {CGROUP} of the container"), error))?;
     for Cgroup { mount, dir, .. } in hierarchies {
         // [`JoinableCgroups::create`](cgroup::JoinableCgroups::create) runs later, and accepts existing cgroups.
-        fs::create_dir_all(dir).map_err(|error| format!("create cgroup {}: {error}", dir.display()))?;
+        fs::create_dir_all(dir)
+            .map_err(|error| SetupError::io(format!("create cgroup {}", dir.display()), error))?;
         let Some(name) = mount.file_name() else { continue };
         bind(&cgroup_dir, Path::new(name), dir, flags)?;
         // Controllers that share a hierarchy, as in `cpu,cpuacct`, are looked for by their own names too.
         for controller in
             name.to_str().filter(|name| name.contains(',')).into_iter().flat_map(|name| name.split(','))
         {
-            symlinkat(name, &cgroup_dir, controller)
-                .map_err(|errno| format!("create symbolic link {CGROUP}/{controller}: {errno}"))?;
+            symlinkat(name, &cgroup_dir, controller).map_err(|errno| {
+                SetupError::syscall(format!("create symbolic link {CGROUP}/{controller}"), errno)
+            })?;
         }
     }
     mount_in_root(root, CGROUP, |target| remount(target, flags))
@@ -161,7 +167,7 @@ fn access(read_only: bool) -> MsFlags {
     if read_only { MsFlags::MS_RDONLY } else { MsFlags::empty() }
 }
 
-fn bind(root: &File, target: &Path, source: &Path, flags: MsFlags) -> Result<(), String> {
+fn bind(root: &File, target: &Path, source: &Path, flags: MsFlags) -> Result<(), SetupError> {
     mount_in_root(root, target, |target| {
         mount(Some(source), target, None::<&str>, MsFlags::MS_BIND, None::<&str>)
     })?;
@@ -182,9 +188,9 @@ fn mount_in_root(
     root: &File,
     target: impl AsRef<OsStr>,
     mounted: impl FnOnce(&Path) -> nix::Result<()>,
-) -> Result<(), String> {
+) -> Result<(), SetupError> {
     let target = Path::new(target.as_ref());
     let mountpoint = make_dir(root, target)?;
     let name = PathBuf::from(format!("/proc/self/fd/{}", mountpoint.as_raw_fd()));
-    mounted(&name).map_err(|errno| format!("mount on {}: {}", target.display(), io::Error::from(errno)))
+    mounted(&name).map_err(|errno| SetupError::io(format!("mount on {}", target.display()), errno.into()))
 }

@@ -8,6 +8,7 @@ use cgroup::Cgroups;
 use nix::sched::{CloneFlags, setns, unshare};
 use nix::unistd::sethostname;
 
+use crate::error::SetupError;
 use crate::{CgroupNamespace, IpcNamespace, PidNamespace, Spec, UtsNamespace, kernel};
 
 /// The namespaces of a container's init process.
@@ -51,16 +52,18 @@ impl Namespaces {
     }
 
     /// Moves the calling process, which was created in the new namespaces, into the others.
-    pub(crate) fn enter_others(&self) -> Result<(), String> {
+    pub(crate) fn enter_others(&self) -> Result<(), SetupError> {
         for (kind, path) in &self.joined {
-            let file = File::open(path)
-                .map_err(|error| format!("open {} namespace {}: {error}", name(*kind), path.display()))?;
-            setns(&file, *kind)
-                .map_err(|errno| format!("join {} namespace {}: {errno}", name(*kind), path.display()))?;
+            let file = File::open(path).map_err(|error| {
+                SetupError::io(format!("open {} namespace {}", name(*kind), path.display()), error)
+            })?;
+            setns(&file, *kind).map_err(|errno| {
+                SetupError::syscall(format!("join {} namespace {}", name(*kind), path.display()), errno)
+            })?;
         }
         if self.new_cgroup {
             unshare(CloneFlags::CLONE_NEWCGROUP)
-                .map_err(|errno| format!("create a cgroup namespace: {errno}"))?;
+                .map_err(|errno| SetupError::syscall("create a cgroup namespace", errno))?;
         }
         Ok(())
     }
@@ -76,19 +79,20 @@ pub(crate) fn has_own_cgroup_namespace(spec: &Spec, cgroups: &Cgroups) -> bool {
 }
 
 /// Sets the host name and the NIS domain name of the UTS namespace of this process.
-pub(crate) fn set_names(host: &str, domain: &str) -> Result<(), String> {
-    sethostname(host).map_err(|errno| format!("set the host name {host:?}: {errno}"))?;
+pub(crate) fn set_names(host: &str, domain: &str) -> Result<(), SetupError> {
+    sethostname(host).map_err(|errno| SetupError::syscall(format!("set the host name {host:?}"), errno))?;
     if domain.is_empty() {
         return Ok(());
     }
-    kernel::set_domain_name(domain).map_err(|error| format!("set the domain name {domain:?}: {error}"))
+    kernel::set_domain_name(domain)
+        .map_err(|error| SetupError::io(format!("set the domain name {domain:?}"), error))
 }
 
 /// Sets kernel parameters of the namespaces of this process.
-pub(crate) fn set_sysctls(sysctls: &BTreeMap<String, String>) -> Result<(), String> {
+pub(crate) fn set_sysctls(sysctls: &BTreeMap<String, String>) -> Result<(), SetupError> {
     sysctls.iter().try_for_each(|(name, value)| {
         fs::write(Path::new("/proc/sys").join(name.replace('.', "/")), value)
-            .map_err(|error| format!("set sysctl {name}={value}: {error}"))
+            .map_err(|error| SetupError::io(format!("set sysctl {name}={value}"), error))
     })
 }
 
@@ -97,14 +101,17 @@ pub(crate) fn set_sysctls(sysctls: &BTreeMap<String, String>) -> Result<(), Stri
 pub(crate) fn run_in_namespace<T>(
     path: &Path,
     kind: CloneFlags,
-    work: impl FnOnce() -> Result<T, String>,
-) -> Result<T, String> {
+    work: impl FnOnce() -> Result<T, SetupError>,
+) -> Result<T, SetupError> {
     let open = |path: &Path| {
-        File::open(path).map_err(|error| format!("open {} namespace {}: {error}", name(kind), path.display()))
+        File::open(path).map_err(|error| {
+            SetupError::io(format!("open {} namespace {}", name(kind), path.display()), error)
+        })
     };
     let join = |file: &File| {
-        setns(file, kind)
-            .map_err(|errno| format!("join {} namespace {}: {errno}", name(kind), path.display()))
+        setns(file, kind).map_err(|errno| {
+            SetupError::syscall(format!("join {} namespace {}", name(kind), path.display()), errno)
+        })
     };
     let own_path = if kind == CloneFlags::CLONE_NEWNET { "/proc/self/ns/net" } else { "/proc/self/ns/mnt" };
     let (own_namespace, target_namespace) = (open(Path::new(own_path))?, open(path)?);

@@ -158,10 +158,6 @@ impl ContainerPaths {
         file.set_len(text.len() as u64)?;
         fs::rename(self.exit_reservation(), self.exit())
     }
-    /// Reads the time of the start and the PID; returns `None` if the container was not started.
-    pub fn read_started(&self) -> Option<Started> {
-        read(&self.started()).ok()
-    }
     /// Reads the exit status; returns `None` if the container has not exited.
     pub fn read_exit(&self) -> Option<Exit> {
         read(&self.exit()).ok()

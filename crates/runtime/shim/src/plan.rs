@@ -6,6 +6,7 @@ use cgroup::Cgroups;
 use libc::sock_filter;
 use privilege::capability::CapabilitySet;
 
+use crate::error::InvalidSpec;
 use crate::namespaces::Namespaces;
 use crate::spec::{MASKED_PATHS, READ_ONLY_PATHS};
 use crate::user::User;
@@ -46,7 +47,7 @@ pub(crate) struct ContainerPlan<'a> {
 }
 
 impl ProcessPlan<'_> {
-    pub(crate) fn new(spec: &Spec, user: User) -> Result<ProcessPlan<'_>, String> {
+    pub(crate) fn new(spec: &Spec, user: User) -> Result<ProcessPlan<'_>, InvalidSpec> {
         let bounding =
             CapabilitySet::for_container(&spec.capabilities_add, &spec.capabilities_drop, spec.privileged)?;
         let effective = if user.uid == 0 { bounding } else { CapabilitySet::EMPTY };

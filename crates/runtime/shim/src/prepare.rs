@@ -46,25 +46,25 @@ pub(crate) fn prepare(launch: &LaunchConfig, binary: &Path) -> Result<PreparedCo
             "create a session keyring: {error}; the sysctl kernel.keys.root_maxkeys limits the keys of root"
         ))
     })?;
-    let mut prepared_mounts = prepared_mount::prepare_mounts(&spec.mounts).map_err(setup_failure)?;
+    let mut prepared_mounts = prepared_mount::prepare_mounts(&spec.mounts)?;
     if spec.init {
-        prepared_mounts.extend(init::init_mount(binary).map_err(setup_failure)?);
+        prepared_mounts.extend(init::init_mount(binary)?);
     }
-    let shm = mounts::shared_memory(&spec.ipc).map_err(setup_failure)?;
-    rootfs::unshare_mounts().map_err(setup_failure)?;
-    rootfs::mount_scratch(&launch.paths, spec).map_err(setup_failure)?;
-    prepared_mounts.extend(image_mount::mount_images(&launch.paths, &spec.mounts).map_err(setup_failure)?);
-    let rootfs = rootfs::mount_root(&launch.paths, &spec.layers).map_err(setup_failure)?;
-    let user =
-        user::look_up(&rootfs, &spec.user, &spec.groups).map_err(|message| Failure::User { message })?;
-    let nodes = devices::nodes(spec, &user).map_err(setup_failure)?;
-    let devices = devices::allowed(spec, &nodes).map_err(setup_failure)?;
-    let files = rootfs::write_files(&launch.paths, spec).map_err(setup_failure)?;
-    prepared_mounts.extend(prepared_mount::prepare_files(spec, &files).map_err(setup_failure)?);
+    let shm = mounts::shared_memory(&spec.ipc)?;
+    rootfs::unshare_mounts()?;
+    rootfs::mount_scratch(&launch.paths, spec)?;
+    prepared_mounts.extend(image_mount::mount_images(&launch.paths, &spec.mounts)?);
+    let rootfs = rootfs::mount_root(&launch.paths, &spec.layers)?;
+    let user = user::look_up(&rootfs, &spec.user, &spec.groups)
+        .map_err(|error| Failure::User { message: format::error_chain(&error) })?;
+    let nodes = devices::nodes(spec, &user)?;
+    let devices = devices::allowed(spec, &nodes)?;
+    let files = rootfs::write_files(&launch.paths, spec)?;
+    prepared_mounts.extend(prepared_mount::prepare_files(spec, &files)?);
     prepared_mount::sort(&mut prepared_mounts);
     let (late, early): (Vec<_>, Vec<_>) =
         prepared_mounts.into_iter().partition(|p| mounts::is_late(&p.target));
-    let mut process = ProcessPlan::new(spec, user).map_err(setup_failure)?;
+    let mut process = ProcessPlan::new(spec, user)?;
     if let Some(path) = &spec.secret_env_file {
         let pairs = std::fs::read_to_string(path);
         let pairs = pairs.map_err(|error| setup_failure(format!("read the secret variables: {error}")))?;
@@ -72,13 +72,13 @@ pub(crate) fn prepare(launch: &LaunchConfig, binary: &Path) -> Result<PreparedCo
     }
     let cgroups =
         Cgroups::find(&launch.cgroup).map_err(|error| setup_failure(format!("find the cgroups: {error}")))?;
-    mounts::mount_defaults(&rootfs, spec, &cgroups, shm.as_ref()).map_err(setup_failure)?;
-    mounts::attach_all(&rootfs, &early).map_err(setup_failure)?;
-    device_nodes::create(&rootfs, &nodes).map_err(setup_failure)?;
-    rootfs::make_dir(&rootfs, spec.cwd.as_ref()).map_err(setup_failure)?;
+    mounts::mount_defaults(&rootfs, spec, &cgroups, shm.as_ref())?;
+    mounts::attach_all(&rootfs, &early)?;
+    device_nodes::create(&rootfs, &nodes)?;
+    rootfs::make_dir(&rootfs, spec.cwd.as_ref())?;
     drop((early, shm));
-    scope.map_or(Ok(()), |scope| scope.enter(&cgroups)).map_err(setup_failure)?;
-    let joinable = JoinableCgroups::create(&cgroups, &spec.resources, &devices).map_err(setup_failure)?;
+    scope.map_or(Ok(()), |scope| scope.enter(&cgroups))?;
+    let joinable = JoinableCgroups::create(&cgroups, &spec.resources, &devices)?;
     create_init(launch, &process, rootfs, late, cgroups, joinable)
 }
 

@@ -11,6 +11,7 @@ use nix::fcntl::{OFlag, OpenHow, ResolveFlag};
 use path_resolution::openat2;
 
 use crate::detached_mount::{Depth, DetachedMount, flags};
+use crate::error::{InvalidSpec, SetupError};
 use crate::rootfs::{make_dir, make_file};
 use crate::{Mount, MountKind, MountRestriction, Propagation, Spec, Submounts};
 
@@ -32,18 +33,18 @@ pub(crate) struct PreparedMount {
 /// Prepares the mounts of a spec, except images.
 pub(crate) fn prepare_mounts<'a>(
     mounts: impl IntoIterator<Item = &'a Mount>,
-) -> Result<Vec<PreparedMount>, String> {
+) -> Result<Vec<PreparedMount>, SetupError> {
     mounts.into_iter().filter_map(|mount| prepare_mount(mount).transpose()).collect()
 }
 
 /// Prepares the inline files of a spec, which were written to `paths`. A mount with the same target takes precedence.
-pub(crate) fn prepare_files(spec: &Spec, paths: &[PathBuf]) -> Result<Vec<PreparedMount>, String> {
+pub(crate) fn prepare_files(spec: &Spec, paths: &[PathBuf]) -> Result<Vec<PreparedMount>, SetupError> {
     let mut prepared_mounts = Vec::with_capacity(paths.len());
     for (file, path) in spec.files.iter().zip(paths) {
         if spec.mounts.iter().any(|mount| mount.target == file.target) {
             continue;
         }
-        let failed = |error: io::Error| format!("mount {}: {error}", file.target.display());
+        let failed = |error| SetupError::io(format!("mount {}", file.target.display()), error);
         let source = open(path).map_err(failed)?;
         let tree = DetachedMount::of(&source, Depth::Top).map_err(failed)?;
         if file.read_only {
@@ -69,17 +70,14 @@ pub(crate) fn attach(
     target: &Path,
     mountpoint_type: MountpointType,
     tree: &DetachedMount,
-) -> Result<(), String> {
+) -> Result<(), SetupError> {
     let mountpoint = match mountpoint_type {
         MountpointType::Directory => make_dir(root, target),
         MountpointType::File => make_file(root, target),
     };
     tree.attach(&mountpoint?).map_err(|error| match error.raw_os_error() {
-        Some(libc::ENOTDIR) => format!(
-            "mount on {}: not a directory: are you trying to mount a directory onto a file (or vice-versa)?",
-            target.display()
-        ),
-        _ => format!("mount on {}: {error}", target.display()),
+        Some(libc::ENOTDIR) => SetupError::MountpointType(target.to_owned()),
+        _ => SetupError::io(format!("mount on {}", target.display()), error),
     })
 }
 
@@ -91,13 +89,13 @@ fn restriction_flag(restriction: MountRestriction) -> u64 {
     }
 }
 
-fn prepare_mount(mount: &Mount) -> Result<Option<PreparedMount>, String> {
+fn prepare_mount(mount: &Mount) -> Result<Option<PreparedMount>, SetupError> {
     let target = mount.target.clone();
     let prepared = match &mount.kind {
         MountKind::Image { .. } => return Ok(None),
         MountKind::Bind { source, subpath, propagation, submounts, restrictions } => {
             let source_file = open_source(source, subpath.as_deref())?;
-            let failed = |error: io::Error| format!("bind {}: {error}", source.display());
+            let failed = |error| SetupError::io(format!("bind {}", source.display()), error);
             let is_dir = source_file.metadata().map_err(failed)?.is_dir();
             let depth = if *submounts == Submounts::Excluded { Depth::Top } else { Depth::Whole };
             let tree = DetachedMount::of(&source_file, depth).map_err(failed)?;
@@ -121,7 +119,7 @@ fn prepare_mount(mount: &Mount) -> Result<Option<PreparedMount>, String> {
             }
         }
         MountKind::InMemoryFile { source } => {
-            let failed = |error: io::Error| format!("mount in-memory file {}: {error}", target.display());
+            let failed = |error| SetupError::io(format!("mount in-memory file {}", target.display()), error);
             let tree = DetachedMount::of(&open(source).map_err(failed)?, Depth::Top).map_err(failed)?;
             tree.set_propagation(MS_PRIVATE, Depth::Top).map_err(failed)?;
             if mount.read_only {
@@ -135,7 +133,7 @@ fn prepare_mount(mount: &Mount) -> Result<Option<PreparedMount>, String> {
                 tmpfs.flags |= flags::READ_ONLY;
             }
             let tree = DetachedMount::tmpfs(&tmpfs.data, tmpfs.flags)
-                .map_err(|error| format!("create a tmpfs for {}: {error}", target.display()))?;
+                .map_err(|error| SetupError::io(format!("create a tmpfs for {}", target.display()), error))?;
             PreparedMount { target, mountpoint_type: MountpointType::Directory, tree }
         }
     };
@@ -144,17 +142,20 @@ fn prepare_mount(mount: &Mount) -> Result<Option<PreparedMount>, String> {
 
 /// Opens the source of a mount. The subpath cannot leave the source, even if symbolic links change concurrently
 /// (`RESOLVE_BENEATH`).
-pub(crate) fn open_source(source: &Path, subpath: Option<&Path>) -> Result<File, String> {
-    let source_file = open(source).map_err(|error| format!("open {}: {error}", source.display()))?;
+pub(crate) fn open_source(source: &Path, subpath: Option<&Path>) -> Result<File, SetupError> {
+    let source_file =
+        open(source).map_err(|error| SetupError::io(format!("open {}", source.display()), error))?;
     let Some(subpath) = subpath else { return Ok(source_file) };
     let how = OpenHow::new()
         .flags(OFlag::O_PATH | OFlag::O_CLOEXEC)
         .resolve(ResolveFlag::RESOLVE_BENEATH | ResolveFlag::RESOLVE_NO_MAGICLINKS);
     openat2(&source_file, subpath, how).map(File::from).map_err(|errno| match errno {
         nix::errno::Errno::EXDEV => {
-            format!("subpath {} leaves {}", subpath.display(), source.display())
+            SetupError::EscapingSubpath { subpath: subpath.to_owned(), root: source.to_owned() }
         }
-        errno => format!("open subpath {} of {}: {errno}", subpath.display(), source.display()),
+        errno => {
+            SetupError::syscall(format!("open subpath {} of {}", subpath.display(), source.display()), errno)
+        }
     })
 }
 
@@ -178,7 +179,7 @@ pub(crate) fn tmpfs_options(
     size_bytes: Option<u64>,
     mode: Option<u32>,
     options: &[String],
-) -> Result<Tmpfs, String> {
+) -> Result<Tmpfs, InvalidSpec> {
     // Option, affected flags, new value of these flags.
     const FLAGS: &[(&str, u64, u64)] = &[
         ("ro", flags::READ_ONLY, flags::READ_ONLY),
@@ -228,7 +229,7 @@ pub(crate) fn tmpfs_options(
         match option.split_once('=') {
             Some((key, value)) if DATA.contains(&key) => set(key, value.to_owned()),
             None if IGNORED.contains(&option.as_str()) => {}
-            _ => return Err(format!("invalid tmpfs option {option:?}")),
+            _ => return Err(InvalidSpec::TmpfsOption(option.clone())),
         }
     }
     Ok(tmpfs)
@@ -243,8 +244,8 @@ mod tests {
     fn check(size_bytes: Option<u64>, mode: Option<u32>, options: &str, expected: Result<(u64, &str), &str>) {
         let options: Vec<String> = options.split(',').filter(|o| !o.is_empty()).map(str::to_owned).collect();
         let made = tmpfs_options(size_bytes, mode, &options).map(|made| (made.flags, made.data.join(",")));
-        let made = made.as_ref().map(|(flags, data)| (*flags, data.as_str())).map_err(String::as_str);
-        assert_eq!(made, expected, "{options:?}");
+        let made = made.as_ref().map(|(flags, data)| (*flags, data.as_str())).map_err(ToString::to_string);
+        assert_eq!(made, expected.map_err(str::to_owned), "{options:?}");
     }
 
     #[test]

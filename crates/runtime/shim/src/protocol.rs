@@ -6,8 +6,10 @@
 //! The data of standard streams has its own connections: [`Request::Attach`] and [`Request::Exec`] pass one end of a
 //! socket pair to the shim (`SCM_RIGHTS`).
 
+use format::error_chain;
 use serde::{Deserialize, Serialize};
 
+use crate::error::{InvalidSpec, SetupError};
 use crate::{ExecStatus, Exit, Process, Signal, Started, Streams, TerminalSize};
 
 /// A request to the shim.
@@ -88,4 +90,45 @@ pub enum Failure {
 
 pub(crate) fn setup_failure(reason: impl Into<String>) -> Failure {
     Failure::Setup { reason: reason.into() }
+}
+
+impl From<SetupError> for Failure {
+    fn from(error: SetupError) -> Failure {
+        setup_failure(error_chain(&error))
+    }
+}
+
+impl From<InvalidSpec> for Failure {
+    fn from(error: InvalidSpec) -> Failure {
+        setup_failure(error_chain(&error))
+    }
+}
+
+impl From<cgroup::Error> for Failure {
+    fn from(error: cgroup::Error) -> Failure {
+        setup_failure(error_chain(&error))
+    }
+}
+
+impl From<cdi::HookError> for Failure {
+    fn from(error: cdi::HookError) -> Failure {
+        setup_failure(error_chain(&error))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn setup_error_is_sent_as_text_with_its_cause() {
+        let error = SetupError::syscall("create a mount namespace", nix::Error::EPERM);
+
+        let sent = serde_json::to_string(&Failure::from(error)).unwrap();
+
+        assert_eq!(
+            sent,
+            r#"{"Setup":{"reason":"create a mount namespace: EPERM: Operation not permitted"}}"#
+        );
+    }
 }

@@ -3,6 +3,7 @@
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
 use crate::Ulimit;
+use crate::error::{InvalidSpec, SetupError};
 
 /// The default soft limit for open files: enough for servers that do not raise it themselves, such as databases, and
 /// small enough for programs that close or allocate memory for every possible descriptor.
@@ -34,18 +35,18 @@ pub(crate) fn resource(limit: &Ulimit) -> Option<Resource> {
 }
 
 /// Sets the limits of the calling process. Those that are not given are the daemon's, except the soft one for open files.
-pub(crate) fn set_all(limits: &[Ulimit]) -> Result<(), String> {
+pub(crate) fn set_all(limits: &[Ulimit]) -> Result<(), SetupError> {
     getrlimit(Resource::RLIMIT_NOFILE)
         .and_then(|(_, hard)| setrlimit(Resource::RLIMIT_NOFILE, OPEN_FILES_SOFT.min(hard), hard))
-        .map_err(|errno| format!("set the default limit for open files: {errno}"))?;
+        .map_err(|errno| SetupError::syscall("set the default limit for open files", errno))?;
     limits.iter().try_for_each(|limit| {
         let Ulimit { name, soft, hard } = limit;
-        let resource = resource(limit).ok_or_else(|| format!("invalid ulimit type: {name}"))?;
+        let resource = resource(limit).ok_or_else(|| InvalidSpec::UnknownUlimit(name.clone()))?;
         setrlimit(resource, *soft, *hard).map_err(|errno| {
             let own = getrlimit(resource).map_or(0, |(_, hard)| hard);
             // `-1` is unlimited.
-            let [soft, hard, own] = [*soft, *hard, own].map(u64::cast_signed);
-            format!("set ulimit {name}={soft}:{hard}: {errno}; values up to the daemon's hard limit, {own}, are possible")
+            let [soft, hard, daemon_hard] = [*soft, *hard, own].map(u64::cast_signed);
+            SetupError::Ulimit { name: name.clone(), soft, hard, daemon_hard, errno }
         })
     })
 }

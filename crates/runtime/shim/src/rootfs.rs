@@ -16,6 +16,7 @@ use nix::sched::{CloneFlags, unshare};
 use nix::sys::stat::{Mode, mkdirat};
 use nix::unistd::{chdir, fchdir, pivot_root};
 
+use crate::error::SetupError;
 use crate::kernel::open_in_root;
 use crate::paths::ContainerPaths;
 use crate::{Spec, init};
@@ -31,24 +32,25 @@ const PAGE_BYTES: usize = 4096;
 const LINKS_MAX: usize = 40;
 
 /// Creates a mount namespace for the shim, into which later mounts of the host still propagate.
-pub(crate) fn unshare_mounts() -> Result<(), String> {
-    unshare(CloneFlags::CLONE_NEWNS).map_err(|errno| format!("create a mount namespace: {errno}"))?;
+pub(crate) fn unshare_mounts() -> Result<(), SetupError> {
+    unshare(CloneFlags::CLONE_NEWNS)
+        .map_err(|errno| SetupError::syscall("create a mount namespace", errno))?;
     mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_SLAVE, None::<&str>)
-        .map_err(|errno| format!("change the propagation of the host's mounts: {errno}"))
+        .map_err(|errno| SetupError::syscall("change the propagation of the host's mounts", errno))
 }
 
 /// Mounts a tmpfs for the shim's temporary files, and creates the lowest layer: the inline files' mount points, and
 /// the files that Docker adds to each container.
 ///
 /// Directories on disk would cost a dozen inodes at each start, and their removal afterwards.
-pub(crate) fn mount_scratch(paths: &ContainerPaths, spec: &Spec) -> Result<(), String> {
+pub(crate) fn mount_scratch(paths: &ContainerPaths, spec: &Spec) -> Result<(), SetupError> {
     let scratch = paths.scratch();
     let contents: usize =
         spec.files.iter().map(|file| file.contents.len().next_multiple_of(PAGE_BYTES)).sum();
     // The container can write to its inline files, so the size of the tmpfs is limited.
     let options = format!("mode=700,size={}", contents + SCRATCH_BYTES);
     mount(Some("tmpfs"), &scratch, Some("tmpfs"), MsFlags::MS_NODEV, Some(options.as_str()))
-        .map_err(|errno| format!("mount a tmpfs on {}: {errno}", scratch.display()))?;
+        .map_err(|errno| SetupError::syscall(format!("mount a tmpfs on {}", scratch.display()), errno))?;
     for dir in [paths.rootfs(), paths.files(), paths.mountpoints()] {
         new_dir(&dir)?;
     }
@@ -70,11 +72,11 @@ pub(crate) fn mount_scratch(paths: &ContainerPaths, spec: &Spec) -> Result<(), S
         return Ok(());
     }
     symlink("/proc/mounts", paths.mountpoints().join(&MTAB[1..]))
-        .map_err(|error| format!("create {MTAB}: {error}"))
+        .map_err(|error| SetupError::io(format!("create {MTAB}"), error))
 }
 
 /// Creates an empty file as a mount point, unless something exists at this path.
-fn create_mountpoint(skeleton: &Path, target: &Path) -> Result<(), String> {
+fn create_mountpoint(skeleton: &Path, target: &Path) -> Result<(), SetupError> {
     let names = target.components().filter(|part| *part != Component::RootDir).collect::<Vec<_>>();
     let is_plain = names.iter().all(|part| matches!(part, Component::Normal(_)));
     let Some((_, parents)) = names.split_last().filter(|_| is_plain) else { return Ok(()) };
@@ -83,16 +85,20 @@ fn create_mountpoint(skeleton: &Path, target: &Path) -> Result<(), String> {
     if dir.ancestors().any(Path::is_file) || path.exists() {
         return Ok(());
     }
-    fs::create_dir_all(&dir).map_err(|error| format!("create directory {}: {error}", dir.display()))?;
-    File::create(&path).map(drop).map_err(|error| format!("create file {}: {error}", path.display()))
+    fs::create_dir_all(&dir)
+        .map_err(|error| SetupError::io(format!("create directory {}", dir.display()), error))?;
+    File::create(&path)
+        .map(drop)
+        .map_err(|error| SetupError::io(format!("create file {}", path.display()), error))
 }
 
-fn new_dir(path: &Path) -> Result<(), String> {
-    fs::create_dir(path).map_err(|error| format!("create directory {}: {error}", path.display()))
+fn new_dir(path: &Path) -> Result<(), SetupError> {
+    fs::create_dir(path)
+        .map_err(|error| SetupError::io(format!("create directory {}", path.display()), error))
 }
 
 /// Mounts the root file system and opens it.
-pub(crate) fn mount_root(paths: &ContainerPaths, layers: &[PathBuf]) -> Result<File, String> {
+pub(crate) fn mount_root(paths: &ContainerPaths, layers: &[PathBuf]) -> Result<File, SetupError> {
     let (skeleton, rootfs) = (paths.mountpoints(), paths.rootfs());
     let lower: Vec<&Path> = layers.iter().chain([&skeleton]).map(AsRef::as_ref).collect();
     let (upper, work) = (open_layer(&paths.upper())?, open_layer(&paths.work())?);
@@ -107,19 +113,22 @@ pub(crate) fn mount_overlay(
     lower: &[&Path],
     extra_options: &str,
     flags: MsFlags,
-) -> Result<(), String> {
+) -> Result<(), SetupError> {
     let lower: Vec<File> = lower.iter().map(|layer| open_layer(layer)).collect::<Result<_, _>>()?;
     let names: Vec<String> = lower.iter().map(fd_path).collect();
     let options = format!("lowerdir={}{extra_options}", names.join(":"));
     mount(Some("overlay"), target, Some("overlay"), flags, Some(options.as_str())).map_err(|errno| {
-        format!("mount {} layers with overlayfs at {}: {errno}", lower.len(), target.display())
+        SetupError::syscall(
+            format!("mount {} layers with overlayfs at {}", lower.len(), target.display()),
+            errno,
+        )
     })
 }
 
-fn open_layer(path: &Path) -> Result<File, String> {
+fn open_layer(path: &Path) -> Result<File, SetupError> {
     let mut options = OpenOptions::new();
     options.read(true).custom_flags(libc::O_PATH | libc::O_DIRECTORY);
-    options.open(path).map_err(|error| format!("open layer {}: {error}", path.display()))
+    options.open(path).map_err(|error| SetupError::io(format!("open layer {}", path.display()), error))
 }
 
 /// Returns a short path to an open layer. The options of `mount(2)` are limited to a page, and in layer names some
@@ -148,8 +157,8 @@ pub(crate) fn share() -> nix::Result<()> {
 }
 
 /// Creates a directory with its parents and opens it. Symbolic links are resolved within the root file system.
-pub(crate) fn make_dir(root: &File, path: &Path) -> Result<File, String> {
-    let failed = |error: io::Error| format!("create directory {}: {error}", path.display());
+pub(crate) fn make_dir(root: &File, path: &Path) -> Result<File, SetupError> {
+    let failed = |error| SetupError::io(format!("create directory {}", path.display()), error);
     let flags = libc::O_PATH | libc::O_DIRECTORY;
     match open_in_root(root, path, flags) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -195,8 +204,8 @@ pub(crate) fn make_dir(root: &File, path: &Path) -> Result<File, String> {
 
 /// Creates an empty file with its parents, unless something exists at this path, and opens it. Symbolic links are
 /// resolved within the root file system.
-pub(crate) fn make_file(root: &File, path: &Path) -> Result<File, String> {
-    let failed = |error: io::Error| format!("create file {}: {error}", path.display());
+pub(crate) fn make_file(root: &File, path: &Path) -> Result<File, SetupError> {
+    let failed = |error| SetupError::io(format!("create file {}", path.display()), error);
     match open_in_root(root, path, libc::O_PATH) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         other => return other.map_err(failed),
@@ -213,14 +222,16 @@ pub(crate) fn make_file(root: &File, path: &Path) -> Result<File, String> {
 }
 
 /// Writes the inline files of a spec, and returns their paths on the host.
-pub(crate) fn write_files(container_paths: &ContainerPaths, spec: &Spec) -> Result<Vec<PathBuf>, String> {
+pub(crate) fn write_files(container_paths: &ContainerPaths, spec: &Spec) -> Result<Vec<PathBuf>, SetupError> {
     let dir = container_paths.files();
     let mut paths = Vec::with_capacity(spec.files.len());
     for (number, file) in spec.files.iter().enumerate() {
         let path = dir.join(number.to_string());
         fs::write(&path, &file.contents)
             .and_then(|()| fs::set_permissions(&path, Permissions::from_mode(file.mode)))
-            .map_err(|error| format!("write {} for {}: {error}", path.display(), file.target.display()))?;
+            .map_err(|error| {
+                SetupError::io(format!("write {} for {}", path.display(), file.target.display()), error)
+            })?;
         paths.push(path);
     }
     Ok(paths)

@@ -63,20 +63,20 @@ fn enter_container(setup: InitSetup<'_>) -> Result<(), Failure> {
     let InitSetup { container, process, cgroups, joinable, rootfs, late_mounts, stdio } = setup;
     let spec = process.spec;
     begin(spec, joinable)?;
-    container.namespaces.enter_others().map_err(setup_failure)?;
+    container.namespaces.enter_others()?;
     if spec.uts == UtsNamespace::Private {
-        namespaces::set_names(&spec.hostname, &spec.domainname).map_err(setup_failure)?;
+        namespaces::set_names(&spec.hostname, &spec.domainname)?;
     }
     let root = File::open(rootfs).map_err(failed("open the root directory"))?;
-    mounts::mount_pseudo_file_systems(&root, spec, cgroups).map_err(setup_failure)?;
+    mounts::mount_pseudo_file_systems(&root, spec, cgroups)?;
     // They need the host's files, and must not inherit the AppArmor profile.
-    cdi::run_hooks(&spec.hooks, &spec.id, rootfs).map_err(setup_failure)?;
+    cdi::run_hooks(&spec.hooks, &spec.id, rootfs)?;
     set_apparmor_profile(spec)?;
     rootfs::enter(rootfs).map_err(failed("enter the root file system"))?;
     if container.is_root_shared {
         rootfs::share().map_err(failed("share the root mount"))?;
     }
-    namespaces::set_sysctls(&spec.sysctls).map_err(setup_failure)?;
+    namespaces::set_sysctls(&spec.sysctls)?;
     let stdio = match stdio {
         ChildStdio::Terminal(slave) => {
             ChildStdio::Terminal(terminal::open_console(&slave).map_err(failed("open the console"))?)
@@ -88,11 +88,11 @@ fn enter_container(setup: InitSetup<'_>) -> Result<(), Failure> {
         set_attributes(&root, flags::READ_ONLY, Depth::Top)
             .map_err(failed("make the root file system read-only"))?;
     }
-    masked_paths::make_read_only(&container.read_only_paths).map_err(setup_failure)?;
+    masked_paths::make_read_only(&container.read_only_paths)?;
     let counters = container.masks_thermal_counters.then(|| masked_paths::thermal_counters(Path::new(CPUS)));
     let masked = container.masked_paths.iter().copied().chain(counters.iter().flatten().map(String::as_str));
-    masked_paths::mask(&masked.collect::<Vec<_>>()).map_err(setup_failure)?;
-    mounts::attach_all(&root, &late_mounts).map_err(setup_failure)
+    masked_paths::mask(&masked.collect::<Vec<_>>())?;
+    mounts::attach_all(&root, &late_mounts).map_err(Failure::from)
 }
 
 /// Moves the calling process into the namespaces of a container's init process, and executes the program in a further
@@ -133,7 +133,7 @@ pub(crate) fn run_exec(
 /// Does what requires the host's files.
 fn begin(spec: &Spec, joinable: &JoinableCgroups) -> Result<(), Failure> {
     kernel::die_with_parent().map_err(failed("set the parent death signal"))?;
-    joinable.enter_version_1().map_err(setup_failure)?;
+    joinable.enter_version_1()?;
     if let Some(adjust) = spec.oom_score_adj {
         fs::write(OOM_SCORE_ADJ, adjust.to_string()).map_err(failed("set oom_score_adj"))?;
     }
@@ -181,7 +181,7 @@ fn restrict_privileges(process: &ProcessPlan<'_>) -> Result<PathBuf, Failure> {
     if spec.no_new_privileges {
         set_no_new_privs().map_err(failed("set no_new_privs"))?;
     }
-    rlimit::set_all(&spec.ulimits).map_err(setup_failure)?;
+    rlimit::set_all(&spec.ulimits)?;
     credentials::switch_user(process).map_err(failed("switch to the user"))?;
     entered.or_else(|_| chdir(cwd)).map_err(failed(&format!("enter the working directory {cwd:?}")))?;
     // In the PID namespace of the host, `/proc/1/root` is its root directory.

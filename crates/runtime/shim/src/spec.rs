@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cgroup::Resources;
 use privilege::capability::CapabilitySet;
-use privilege::{Seccomp, SocketRestriction, apparmor};
+use privilege::{Seccomp, SeccompError, SocketRestriction, apparmor};
 use serde::{Deserialize, Serialize};
 
 use crate::{LogOptions, Signal, TerminalSize};
@@ -131,7 +131,7 @@ impl Spec {
     pub(crate) fn seccomp_filter(
         &self,
         capabilities: CapabilitySet,
-    ) -> Result<Option<Vec<libc::sock_filter>>, String> {
+    ) -> Result<Option<Vec<libc::sock_filter>>, SeccompError> {
         let is_restricted = self.apparmor.as_deref().is_some_and(apparmor::restricts_sockets);
         let sockets = if is_restricted { SocketRestriction::AppArmor } else { SocketRestriction::None };
         if self.privileged { Ok(None) } else { self.seccomp.filter(capabilities, sockets) }

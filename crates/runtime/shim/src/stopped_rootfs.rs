@@ -5,6 +5,7 @@ use std::path::Path;
 
 use nix::mount::{MsFlags, mount};
 
+use crate::error::SetupError;
 use crate::kernel::open_in_root;
 use crate::paths::LaunchConfig;
 use crate::{MountKind, image_mount, mounts, prepared_mount, rootfs};
@@ -14,7 +15,10 @@ use crate::{MountKind, image_mount, mounts, prepared_mount, rootfs};
 ///
 /// Must be called on a thread that exits afterwards: it leaves the host's mount namespace for good, and the kernel
 /// unmounts everything when it exits. The same writable layer must not be mounted elsewhere at the same time.
-pub fn with_stopped_rootfs<T>(launch: &LaunchConfig, visit: impl FnOnce(&File) -> T) -> Result<T, String> {
+pub fn with_stopped_rootfs<T>(
+    launch: &LaunchConfig,
+    visit: impl FnOnce(&File) -> T,
+) -> Result<T, SetupError> {
     let spec = &launch.spec;
     // A tmpfs is empty while the container is stopped, and would only hide the layer below it.
     let bind_mounts = spec.mounts.iter().filter(|mount| matches!(mount.kind, MountKind::Bind { .. }));
@@ -31,9 +35,9 @@ pub fn with_stopped_rootfs<T>(launch: &LaunchConfig, visit: impl FnOnce(&File) -
     if spec.read_only {
         let flags = MsFlags::MS_REMOUNT | MsFlags::MS_BIND | MsFlags::MS_RDONLY;
         mount(None::<&str>, &launch.paths.rootfs(), None::<&str>, flags, None::<&str>)
-            .map_err(|errno| format!("make the root file system read-only: {errno}"))?;
+            .map_err(|errno| SetupError::syscall("make the root file system read-only", errno))?;
     }
     let root_dir = open_in_root(&rootfs, Path::new("."), libc::O_RDONLY | libc::O_DIRECTORY)
-        .map_err(|error| format!("open the root directory: {error}"))?;
+        .map_err(|error| SetupError::io("open the root directory", error))?;
     Ok(visit(&root_dir))
 }

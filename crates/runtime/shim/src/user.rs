@@ -26,10 +26,25 @@ const ID_MAX: u32 = i32::MAX as u32;
 /// Larger files are read only up to this size.
 const DATABASE_BYTES_MAX: u64 = 16 << 20;
 
+/// The reason why a user cannot be resolved, in Docker's wording.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum UserError {
+    #[error("read {path}")]
+    Read { path: &'static str, source: io::Error },
+    #[error("unable to find user {0}: no matching entries in passwd file")]
+    UnknownUser(String),
+    #[error("unable to find group {0}: no matching entries in group file")]
+    UnknownGroup(String),
+    #[error("uids and gids must be in range 0-{ID_MAX}")]
+    IdOutOfRange,
+}
+
 /// Resolves a user and supplementary groups.
-pub(crate) fn look_up(root: &File, user: &str, groups: &[String]) -> Result<User, String> {
-    let passwd = database(root, "/etc/passwd").map_err(|error| format!("read /etc/passwd: {error}"))?;
-    let group = database(root, "/etc/group").map_err(|error| format!("read /etc/group: {error}"))?;
+pub(crate) fn look_up(root: &File, user: &str, groups: &[String]) -> Result<User, UserError> {
+    let passwd =
+        database(root, "/etc/passwd").map_err(|source| UserError::Read { path: "/etc/passwd", source })?;
+    let group =
+        database(root, "/etc/group").map_err(|source| UserError::Read { path: "/etc/group", source })?;
     resolve(user, groups, &passwd, &group)
 }
 
@@ -44,7 +59,7 @@ fn database(root: &File, path: &str) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-fn resolve(user: &str, groups: &[String], passwd: &str, group: &str) -> Result<User, String> {
+fn resolve(user: &str, groups: &[String], passwd: &str, group: &str) -> Result<User, UserError> {
     let (name, group_name) = match user.split_once(':') {
         Some((name, group)) => (name, Some(group)),
         None => (user, None),
@@ -63,7 +78,7 @@ fn resolve(user: &str, groups: &[String], passwd: &str, group: &str) -> Result<U
         (Some((login, uid, gid)), _) => (Some(login), uid, gid),
         (None, Some(uid)) => (None, uid, 0),
         (None, None) => {
-            return Err(format!("unable to find user {name}: no matching entries in passwd file"));
+            return Err(UserError::UnknownUser(name.to_owned()));
         }
     };
     let mut resolved = User { uid, gid: own_gid, groups: Vec::new(), home };
@@ -82,22 +97,21 @@ fn resolve(user: &str, groups: &[String], passwd: &str, group: &str) -> Result<U
 }
 
 /// Fields of group: name, password, GID, members.
-fn gid_of(name: &str, group: &str) -> Result<u32, String> {
+fn gid_of(name: &str, group: &str) -> Result<u32, UserError> {
     if let Some(gid) = parse_number(name)? {
         return Ok(gid);
     }
     let mut rows = group.lines().map(|line| line.split(':').collect::<Vec<_>>());
     let row = rows.find(|row| row.len() >= 3 && row[0] == name);
-    row.and_then(|row| parse_id(row[2]))
-        .ok_or_else(|| format!("unable to find group {name}: no matching entries in group file"))
+    row.and_then(|row| parse_id(row[2])).ok_or_else(|| UserError::UnknownGroup(name.to_owned()))
 }
 
 /// Parses an ID that a user has requested; returns `None` if it is a name.
-fn parse_number(text: &str) -> Result<Option<u32>, String> {
+fn parse_number(text: &str) -> Result<Option<u32>, UserError> {
     if text.parse::<i64>().is_err() {
         return Ok(None);
     }
-    parse_id(text).map(Some).ok_or_else(|| format!("uids and gids must be in range 0-{ID_MAX}"))
+    parse_id(text).map(Some).ok_or(UserError::IdOutOfRange)
 }
 
 fn parse_id(text: &str) -> Option<u32> {
@@ -126,7 +140,11 @@ mod tests {
         let expected = expected
             .map(|(uid, gid, groups, home)| User { uid, gid, groups: groups.to_vec(), home: home.to_owned() })
             .map_err(str::to_owned);
-        assert_eq!(resolve(user, &groups, PASSWD, GROUP), expected, "{user}");
+        assert_eq!(
+            resolve(user, &groups, PASSWD, GROUP).map_err(|error| error.to_string()),
+            expected,
+            "{user}"
+        );
     }
 
     #[test]

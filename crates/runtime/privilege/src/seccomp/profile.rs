@@ -17,6 +17,29 @@ use crate::capability::CapabilitySet;
 const INSTRUCTIONS_MAX: usize = 4096;
 const ARGUMENTS: u32 = 6;
 
+/// The reason why a profile cannot be compiled.
+#[derive(Debug, thiserror::Error)]
+pub enum SeccompError {
+    #[error("decoding seccomp profile failed: {0}")]
+    Decode(serde_json::Error),
+    #[error(
+        "seccomp profile has {instructions} instructions, but the kernel accepts at most {INSTRUCTIONS_MAX}"
+    )]
+    TooLong { instructions: usize },
+    #[error("invalid seccomp profile: action {0:?} is not supported")]
+    UnsupportedAction(String),
+    #[error("invalid seccomp profile: operator {0:?} is not supported")]
+    UnsupportedOperator(String),
+    #[error("invalid seccomp profile: a system call has no argument {0}")]
+    NoSuchArgument(u32),
+    #[error("use either 'name' or 'names'")]
+    NameAndNames,
+    #[error("invalid kernel version {0:?}, expected for example \"4.8\"")]
+    InvalidKernelVersion(String),
+    #[error("read the kernel version: {0}")]
+    ReadKernelVersion(nix::Error),
+}
+
 /// The fields of a profile that this compiler evaluates.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -89,9 +112,8 @@ pub(super) struct RuleContext {
 }
 
 /// Compiles a profile into a BPF program.
-pub(super) fn compile(text: &str, context: RuleContext) -> Result<Vec<sock_filter>, String> {
-    let profile: Profile =
-        serde_json::from_str(text).map_err(|error| format!("decoding seccomp profile failed: {error}"))?;
+pub(super) fn compile(text: &str, context: RuleContext) -> Result<Vec<sock_filter>, SeccompError> {
+    let profile: Profile = serde_json::from_str(text).map_err(SeccompError::Decode)?;
     let errno = profile.default_errno_ret;
     let default = action(&profile.default_action, errno)?;
     let includes_32_bit = includes_32_bit(&profile, context.architecture);
@@ -103,10 +125,7 @@ pub(super) fn compile(text: &str, context: RuleContext) -> Result<Vec<sock_filte
     }
     let program = program::compile(policy, context.architecture);
     if program.len() > INSTRUCTIONS_MAX {
-        let length = program.len();
-        return Err(format!(
-            "seccomp profile has {length} instructions, but the kernel accepts at most {INSTRUCTIONS_MAX}"
-        ));
+        return Err(SeccompError::TooLong { instructions: program.len() });
     }
     Ok(program)
 }
@@ -117,7 +136,7 @@ fn includes_32_bit(profile: &Profile, host: &Architecture) -> bool {
     profile.architectures.iter().flatten().chain(mapped).any(|name| name == host.compat.name)
 }
 
-fn action(name: &str, errno: Option<u32>) -> Result<u32, String> {
+fn action(name: &str, errno: Option<u32>) -> Result<u32, SeccompError> {
     let data = errno.unwrap_or(libc::EPERM as u32) & 0xffff;
     Ok(match name {
         "SCMP_ACT_KILL" | "SCMP_ACT_KILL_THREAD" => 0,
@@ -127,11 +146,11 @@ fn action(name: &str, errno: Option<u32>) -> Result<u32, String> {
         "SCMP_ACT_TRACE" => TRACE | data,
         "SCMP_ACT_LOG" => LOG,
         "SCMP_ACT_ALLOW" => ALLOW,
-        other => return Err(format!("invalid seccomp profile: action {other:?} is not supported")),
+        other => return Err(SeccompError::UnsupportedAction(other.to_owned())),
     })
 }
 
-fn applies(rule: &Rule, context: RuleContext) -> Result<bool, String> {
+fn applies(rule: &Rule, context: RuleContext) -> Result<bool, SeccompError> {
     let capabilities = context.capabilities.names();
     let newer_than = |version: &Option<String>| match version {
         Some(version) => parse_kernel_version(version).map(|minimum| Some(context.kernel >= minimum)),
@@ -155,18 +174,22 @@ fn applies(rule: &Rule, context: RuleContext) -> Result<bool, String> {
 }
 
 /// Parses a kernel version such as `4.8` or `6.1.0-13-amd64`.
-pub(super) fn parse_kernel_version(version: &str) -> Result<(u32, u32), String> {
+pub(super) fn parse_kernel_version(version: &str) -> Result<(u32, u32), SeccompError> {
     let mut parts = version.split(|c: char| !c.is_ascii_digit()).map(str::parse);
     match (parts.next(), parts.next()) {
         (Some(Ok(version)), Some(Ok(revision))) => Ok((version, revision)),
-        _ => Err(format!("invalid kernel version {version:?}, expected for example \"4.8\"")),
+        _ => Err(SeccompError::InvalidKernelVersion(version.to_owned())),
     }
 }
 
-fn add_rule<'a>(rule: &'a Rule, default_errno: Option<u32>, policy: &mut Policy<'a>) -> Result<(), String> {
+fn add_rule<'a>(
+    rule: &'a Rule,
+    default_errno: Option<u32>,
+    policy: &mut Policy<'a>,
+) -> Result<(), SeccompError> {
     let names = rule.names.as_deref().unwrap_or_default();
     if !rule.name.is_empty() && !names.is_empty() {
-        return Err("use either 'name' or 'names'".into());
+        return Err(SeccompError::NameAndNames);
     }
     let action = action(&rule.action, rule.errno_ret.or(default_errno))?;
     let args = rule.args.iter().flatten().map(comparison).collect::<Result<Vec<_>, _>>()?;
@@ -188,10 +211,10 @@ fn add_rule<'a>(rule: &'a Rule, default_errno: Option<u32>, policy: &mut Policy<
     Ok(())
 }
 
-fn comparison(arg: &Argument) -> Result<Comparison, String> {
+fn comparison(arg: &Argument) -> Result<Comparison, SeccompError> {
     let Argument { index, value, value_two, ref op } = *arg;
     if index >= ARGUMENTS {
-        return Err(format!("invalid seccomp profile: a system call has no argument {index}"));
+        return Err(SeccompError::NoSuchArgument(index));
     }
     let (operator, value) = match op.as_str() {
         "SCMP_CMP_EQ" => (Operator::Equal { mask: u64::MAX }, value),
@@ -201,7 +224,7 @@ fn comparison(arg: &Argument) -> Result<Comparison, String> {
         "SCMP_CMP_GE" => (Operator::GreaterOrEqual, value),
         "SCMP_CMP_LT" => (Operator::Less, value),
         "SCMP_CMP_LE" => (Operator::LessOrEqual, value),
-        other => return Err(format!("invalid seccomp profile: operator {other:?} is not supported")),
+        other => return Err(SeccompError::UnsupportedOperator(other.to_owned())),
     };
     Ok(Comparison { index, operator, value })
 }
@@ -392,15 +415,15 @@ mod tests {
                 "argument 6",
             ),
         ] {
-            let error = compile(text, circumstances()).unwrap_err();
+            let error = compile(text, circumstances()).unwrap_err().to_string();
             assert!(error.contains(words), "{text}: {error}");
         }
     }
 
     #[test]
     fn versions_of_kernels_are_read() {
-        assert_eq!(parse_kernel_version("6.18.44-fc"), Ok((6, 18)));
-        assert_eq!(parse_kernel_version("4.8"), Ok((4, 8)));
+        assert_eq!(parse_kernel_version("6.18.44-fc").unwrap(), (6, 18));
+        assert_eq!(parse_kernel_version("4.8").unwrap(), (4, 8));
         assert!(parse_kernel_version("new").is_err());
     }
 
@@ -414,7 +437,7 @@ mod tests {
         let rules = (0..2000).map(rule).collect::<Vec<_>>().join(",");
         let text = format!(r#"{{"defaultAction":"SCMP_ACT_ERRNO","syscalls":[{rules}]}}"#);
 
-        let error = compile(&text, circumstances()).map(drop).unwrap_err();
+        let error = compile(&text, circumstances()).map(drop).unwrap_err().to_string();
 
         assert!(error.ends_with("the kernel accepts at most 4096"), "{error}");
     }
