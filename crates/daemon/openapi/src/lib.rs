@@ -6,9 +6,8 @@
 //!
 //! It does not serve the document, and does not know the routes; tests of `docker-api` compare both.
 
-mod yaml;
-
 use serde_json::{Map, Value, json};
+use yaml_json::Dialect;
 
 macro_rules! files {
     ($($area:literal),* $(,)?) => {
@@ -44,9 +43,19 @@ const FILES: &[(&str, &str)] = files![
     "volumes",
 ];
 
+/// A mistake in the file of an area.
+#[derive(Debug, thiserror::Error)]
+enum Error {
+    #[error("document/{area}.yaml: {reason}")]
+    Yaml { area: &'static str, reason: yaml_json::Error },
+    #[error("document/{area}.yaml: {location} is defined in another file too")]
+    Duplicate { area: &'static str, location: String },
+}
+
 /// Returns the document.
 pub fn document() -> Value {
-    assemble(FILES).expect("the files are part of the program, and tests assemble them")
+    // The files are part of the program, and tests assemble them.
+    assemble(FILES).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// Returns the operations of a document, or of a part of it, with their method in upper case and their path.
@@ -58,15 +67,15 @@ pub fn operations(document: &mut Value) -> impl Iterator<Item = (String, &str, &
     })
 }
 
-fn assemble(files: &[(&str, &str)]) -> Result<Value, String> {
+fn assemble(files: &[(&'static str, &str)]) -> Result<Value, Error> {
     let mut document = Value::Object(Map::new());
     for (area, text) in files {
-        let in_file = |problem| format!("document/{area}.yaml: {problem}");
-        let mut part = yaml::parse(text).map_err(in_file)?;
+        let mut part =
+            yaml_json::parse(text, Dialect::Strict).map_err(|reason| Error::Yaml { area, reason })?;
         for (_, path, operation) in operations(&mut part) {
             complete(operation, area, path);
         }
-        merge(&mut document, part, "").map_err(in_file)?;
+        merge(&mut document, part, area, "")?;
     }
     Ok(document)
 }
@@ -82,13 +91,13 @@ fn complete(operation: &mut Value, area: &str, path: &str) {
 }
 
 /// Adds a part to the document. Parts may share objects, but no other values.
-fn merge(target: &mut Value, part: Value, location: &str) -> Result<(), String> {
+fn merge(target: &mut Value, part: Value, area: &'static str, location: &str) -> Result<(), Error> {
     let (Value::Object(target), Value::Object(part)) = (target, part) else {
-        return Err(format!("{location} is defined in another file too"));
+        return Err(Error::Duplicate { area, location: location.to_owned() });
     };
     for (key, value) in part {
         match target.get_mut(&key) {
-            Some(existing) => merge(existing, value, &format!("{location}/{key}"))?,
+            Some(existing) => merge(existing, value, area, &format!("{location}/{key}"))?,
             None => drop(target.insert(key, value)),
         }
     }
@@ -165,7 +174,7 @@ mod tests {
     fn schema_in_two_files_is_refused() {
         let text = "components: {schemas: {Node: {type: object}}}";
 
-        let error = assemble(&[("a", text), ("b", text)]).unwrap_err();
+        let error = assemble(&[("a", text), ("b", text)]).unwrap_err().to_string();
 
         assert_eq!(error, "document/b.yaml: /components/schemas/Node/type is defined in another file too");
     }

@@ -10,7 +10,6 @@
 mod hook;
 mod registry;
 mod specification;
-mod yaml;
 
 pub use hook::{HookError, run_hooks};
 pub use registry::{Error, GpuSelection, Registry};

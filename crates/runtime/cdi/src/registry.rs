@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::ContainerEdits;
-use crate::specification::Specification;
+use crate::specification::{Specification, SpecificationError};
 
 /// The name of the device that stands for all of its kind.
 const ALL: &str = "all";
@@ -64,7 +64,7 @@ impl Registry {
                 file.extension().is_some_and(|ending| ending == "json" || ending == "yaml" || ending == "yml")
             };
             for file in files.filter(is_specification).collect::<BTreeSet<_>>() {
-                let text = fs::read_to_string(&file).map_err(|error| error.to_string());
+                let text = fs::read_to_string(&file).map_err(SpecificationError::Read);
                 match text.and_then(|text| Specification::parse(&text)) {
                     Ok(specification) => registry.add(&file, specification),
                     Err(reason) => registry

@@ -5,8 +5,7 @@ use std::path::PathBuf;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
-
-use crate::yaml;
+use yaml_json::Dialect;
 
 /// The only stage at which hooks run.
 const CREATE_CONTAINER: &str = "createContainer";
@@ -102,16 +101,30 @@ pub struct Hook {
     pub timeout_seconds: Option<u32>,
 }
 
+/// The reason why the file of a specification cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SpecificationError {
+    #[error(transparent)]
+    Read(std::io::Error),
+    #[error(transparent)]
+    Syntax(#[from] yaml_json::Error),
+    #[error(transparent)]
+    Schema(#[from] serde_json::Error),
+    #[error("the kind {0:?} is not VENDOR/CLASS")]
+    Kind(String),
+    #[error("{0} is not a number")]
+    Number(String),
+}
+
 impl Specification {
     /// Parses JSON or YAML.
-    pub(crate) fn parse(text: &str) -> Result<Specification, String> {
+    pub(crate) fn parse(text: &str) -> Result<Specification, SpecificationError> {
         let text = text.trim_start_matches('\u{feff}');
-        let value = serde_json::from_str(text).or_else(|_| yaml::parse(text))?;
-        let specification =
-            Specification::deserialize::<Value>(without_nulls(value)).map_err(|error| error.to_string())?;
+        let value = serde_json::from_str(text).or_else(|_| yaml_json::parse(text, Dialect::Untyped))?;
+        let specification = Specification::deserialize::<Value>(without_nulls(value))?;
         match specification.kind.split_once('/') {
             Some((vendor, class)) if !vendor.is_empty() && !class.is_empty() => Ok(specification),
-            Some(_) | None => Err(format!("the kind {:?} is not VENDOR/CLASS", specification.kind)),
+            Some(_) | None => Err(SpecificationError::Kind(specification.kind)),
         }
     }
 }
@@ -165,8 +178,8 @@ fn numbers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u32>, D::Er
 }
 
 /// Parses a number of JSON, or a scalar of YAML, which is octal with a leading zero, as in `0666`.
-fn parse_number(value: Value) -> Result<u32, String> {
+fn parse_number(value: Value) -> Result<u32, SpecificationError> {
     let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let radix = if text.starts_with('0') { 8 } else { 10 };
-    u32::from_str_radix(text.trim_start_matches("0o"), radix).map_err(|_| format!("{text} is not a number"))
+    u32::from_str_radix(text.trim_start_matches("0o"), radix).map_err(|_| SpecificationError::Number(text))
 }
