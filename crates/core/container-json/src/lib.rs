@@ -44,6 +44,7 @@ pub use endpoint::{
 pub use exec::{ExecBody, ExecCreated, ExecInspect, ExecProcess, ExecStart};
 pub use host_config::{HostConfig, LogConfig, PortBinding, RestartPolicy};
 pub use inspect::Inspect;
+pub use log_details::InvalidLogExpression;
 pub use mount_point::MountPoint;
 pub use network_report::{NetworkReport, NetworkReportItem};
 pub use path_stat::{InvalidPathStat, PathStat};

@@ -7,6 +7,15 @@ use regex_lite::Regex;
 
 use crate::LogConfig;
 
+/// A log option whose value is not a regular expression.
+#[derive(Debug, thiserror::Error)]
+#[error("invalid value for '{key}': {text}: {reason}")]
+pub struct InvalidLogExpression {
+    key: &'static str,
+    text: String,
+    reason: regex_lite::Error,
+}
+
 impl LogConfig {
     /// Returns the labels and environment variables that the options `labels`, `env`, `labels-regex` and `env-regex`
     /// select. An invalid expression selects nothing.
@@ -21,10 +30,14 @@ impl LogConfig {
     }
 
     /// Validates the options `labels-regex` and `env-regex`.
-    pub fn validate_expressions(&self) -> Result<(), String> {
+    pub fn validate_expressions(&self) -> Result<(), InvalidLogExpression> {
         ["labels-regex", "env-regex"].iter().try_for_each(|key| {
             let text = self.option(key);
-            Regex::new(text).map(drop).map_err(|error| format!("invalid value for '{key}': {text}: {error}"))
+            Regex::new(text).map(drop).map_err(|reason| InvalidLogExpression {
+                key,
+                text: text.to_owned(),
+                reason,
+            })
         })
     }
 

@@ -1,12 +1,27 @@
 //! Errors of checkouts.
 
+/// The reason why an option of a URL is refused.
+#[derive(Debug, thiserror::Error)]
+pub enum OptionError {
+    #[error("it is the hash of a commit, or its first digits")]
+    Checksum,
+    #[error("the options are ref, branch, tag, subdir, checksum, commit, keep-git-dir and submodules")]
+    Unknown,
+    #[error("it is the name of a branch or tag, or a commit")]
+    Reference,
+    #[error("it is true or false")]
+    Boolean,
+    #[error("it contradicts another option")]
+    Conflict,
+}
+
 /// An error of a checkout. No message has the credentials of a URL.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("invalid git URL: {0}")]
     InvalidUrl(&'static str),
     #[error("invalid option {name:?} of a git source: {reason}")]
-    InvalidOption { name: String, reason: &'static str },
+    InvalidOption { name: String, reason: OptionError },
     #[error("git sources need the program git on the host of the daemon: install the package git")]
     NotInstalled,
     #[error("a repository over SSH needs the agent of the client: build with --ssh default")]

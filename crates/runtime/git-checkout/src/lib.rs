@@ -15,5 +15,5 @@ mod source;
 
 pub use access::{RemoteAccess, token_authorization};
 pub use checkout::{Checkout, checkout};
-pub use error::Error;
+pub use error::{Error, OptionError};
 pub use source::{Source, is_repository};

@@ -4,8 +4,8 @@ use std::str::FromStr;
 
 use percent_encoding::percent_decode_str;
 
-use crate::Error;
 use crate::access::basic_authorization;
+use crate::{Error, OptionError};
 
 /// A repository, and what to check out of it.
 #[derive(Clone, Default)]
@@ -64,12 +64,10 @@ impl Source {
             "checksum" | "commit" if is_hexadecimal(value) => {
                 assign(&mut self.checksum, Ok(value.to_ascii_lowercase()))
             }
-            "checksum" | "commit" => Err("it is the hash of a commit, or its first digits"),
+            "checksum" | "commit" => Err(OptionError::Checksum),
             "keep-git-dir" => assign(&mut self.keeps_git_dir, boolean(value)),
             "submodules" => assign(&mut self.has_submodules, boolean(value)),
-            _ => {
-                Err("the options are ref, branch, tag, subdir, checksum, commit, keep-git-dir and submodules")
-            }
+            _ => Err(OptionError::Unknown),
         };
         result.map_err(|reason| Error::InvalidOption { name: name.to_owned(), reason })
     }
@@ -137,23 +135,23 @@ fn is_name(text: &str, punctuation: &str) -> bool {
 }
 
 /// Refuses what git would read as an option, a pattern, a refspec or an expression.
-pub(crate) fn reference(text: &str) -> Result<String, &'static str> {
+pub(crate) fn reference(text: &str) -> Result<String, OptionError> {
     let is_valid = !text.is_empty() && is_name(text, "/.-_+@=,#%&!()") && !text.contains("..");
-    if is_valid { Ok(text.to_owned()) } else { Err("it is the name of a branch or tag, or a commit") }
+    if is_valid { Ok(text.to_owned()) } else { Err(OptionError::Reference) }
 }
 
-fn boolean(text: &str) -> Result<bool, &'static str> {
+fn boolean(text: &str) -> Result<bool, OptionError> {
     match text.to_ascii_lowercase().as_str() {
         "" | "1" | "true" => Ok(true),
         "0" | "false" => Ok(false),
-        _ => Err("it is true or false"),
+        _ => Err(OptionError::Boolean),
     }
 }
 
-fn assign<T: PartialEq>(field: &mut Option<T>, value: Result<T, &'static str>) -> Result<(), &'static str> {
+fn assign<T: PartialEq>(field: &mut Option<T>, value: Result<T, OptionError>) -> Result<(), OptionError> {
     let value = value?;
     if field.as_ref().is_some_and(|earlier| *earlier != value) {
-        return Err("it contradicts another option");
+        return Err(OptionError::Conflict);
     }
     *field = Some(value);
     Ok(())

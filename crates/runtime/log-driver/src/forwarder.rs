@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::buffer::Buffer;
 use crate::message::Sequencer;
-use crate::sender::{Sender, dropped_notice, notify, random};
-use crate::{Driver, Options, Source};
+use crate::sender::{ConnectError, Sender, dropped_notice, notify, random};
+use crate::{Driver, InvalidOption, Options, Source};
 
 /// The configuration of a forwarder, which is stored with its container.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,25 +30,39 @@ impl ForwarderConfig {
     }
 }
 
+/// The reason why the forwarder exits with a failure.
+#[derive(Debug, thiserror::Error)]
+enum ForwarderError {
+    #[error("read the configuration of the log forwarder")]
+    Config(#[source] serde_json::Error),
+    #[error(transparent)]
+    Options(#[from] InvalidOption),
+    #[error(transparent)]
+    Connect(#[from] ConnectError),
+    #[error("start a thread of the log forwarder")]
+    Thread(#[source] io::Error),
+    #[error("{}", dropped_notice(*.0))]
+    Undelivered(usize),
+}
+
 /// Runs the forwarder, until the shim closes its standard input.
 pub fn forwarder_main(mut args: impl Iterator<Item = OsString>) -> ExitCode {
     // For `ps` and the journal, which would show `exe`.
     let _ = std::fs::write("/proc/self/comm", "drover");
     match run(args.next().is_some_and(|arg| arg == RESTARTED)) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(reason) => {
-            notify(&reason);
+        Err(error) => {
+            notify(&format::error_chain(&error));
             ExitCode::FAILURE
         }
     }
 }
 
-fn run(is_restarted: bool) -> Result<(), String> {
+fn run(is_restarted: bool) -> Result<(), ForwarderError> {
     let mut lines = io::stdin().lock().split(b'\n').map_while(Result::ok);
     let ForwarderConfig { driver, options, source } =
-        serde_json::from_slice(&lines.next().unwrap_or_default())
-            .map_err(|error| format!("read the configuration of the log forwarder: {error}"))?;
-    let driver = Driver::parse(&driver, &mut Options::new(&options)).map_err(|error| error.to_string())?;
+        serde_json::from_slice(&lines.next().unwrap_or_default()).map_err(ForwarderError::Config)?;
+    let driver = Driver::parse(&driver, &mut Options::new(&options))?;
     let buffer = Arc::new(Buffer::new(&driver.delivery));
     let requires_connection = driver.delivery.requires_connection && !is_restarted;
     let mut sender = Sender::new(driver, source);
@@ -60,9 +74,7 @@ fn run(is_restarted: bool) -> Result<(), String> {
         sender.run(&shared_buffer);
         drop(done);
     };
-    std::thread::Builder::new()
-        .spawn(send)
-        .map_err(|error| format!("start a thread of the log forwarder: {error}"))?;
+    std::thread::Builder::new().spawn(send).map_err(ForwarderError::Thread)?;
     notify("");
 
     let mut sequencer = Sequencer::new(random());
@@ -74,6 +86,6 @@ fn run(is_restarted: bool) -> Result<(), String> {
     let _ = wait_done.recv_timeout(DRAIN_TIMEOUT);
     match buffer.undelivered() {
         0 => Ok(()),
-        count => Err(dropped_notice(count)),
+        count => Err(ForwarderError::Undelivered(count)),
     }
 }

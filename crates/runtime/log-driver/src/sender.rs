@@ -35,6 +35,14 @@ enum Outcome {
     Abandoned,
 }
 
+/// A failure of the first connection to the collector.
+#[derive(Debug, thiserror::Error)]
+#[error("connect to {address}: {}", describe(.cause))]
+pub(crate) struct ConnectError {
+    address: String,
+    cause: io::Error,
+}
+
 impl Sender {
     pub(crate) fn new(driver: Driver, source: Source) -> Sender {
         let zone = tz::TimeZone::local().unwrap_or_else(|_| tz::TimeZone::utc());
@@ -42,12 +50,9 @@ impl Sender {
     }
 
     /// Opens the first connection.
-    pub(crate) fn connect(&mut self) -> Result<(), String> {
-        let connection = Connection::open(&self.driver);
-        self.connection = Some(
-            connection
-                .map_err(|error| format!("connect to {}: {}", self.driver.address, describe(&error)))?,
-        );
+    pub(crate) fn connect(&mut self) -> Result<(), ConnectError> {
+        let failed = |cause| ConnectError { address: self.driver.address.to_string(), cause };
+        self.connection = Some(Connection::open(&self.driver).map_err(failed)?);
         Ok(())
     }
 

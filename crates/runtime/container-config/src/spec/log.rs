@@ -60,7 +60,7 @@ impl LogSettings {
             (rotation(&mut remaining, "", LogOptions { compress, ..defaults })?, driver == NONE)
         } else {
             Driver::parse(driver, &mut remaining)?;
-            config.validate_expressions().map_err(Error::invalid)?;
+            config.validate_expressions().map_err(|error| Error::invalid(error.to_string()))?;
             let compress = remaining.switch("cache-compress")?;
             (
                 rotation(&mut remaining, "cache-", LogOptions { compress, ..local })?,
@@ -83,7 +83,7 @@ impl LogSettings {
         options.switch("compress")?;
         options.size("max-buffer-size")?;
         Mode::parse(&mut options)?;
-        config.validate_expressions().map_err(Error::invalid)?;
+        config.validate_expressions().map_err(|error| Error::invalid(error.to_string()))?;
         tag(&source(input), input).map(drop)
     }
 }
