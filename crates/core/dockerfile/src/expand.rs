@@ -159,8 +159,34 @@ pub(crate) fn expand(
     Expander::new(word, scope, variables, escape).run(Context::Word).map_err(|reason| failed(word, reason))
 }
 
-fn failed(word: &str, reason: String) -> ErrorKind {
-    ErrorKind::Expansion { word: format::ellipsize(&mask_credentials(word), SHOWN_CHARACTERS_MAX), reason }
+/// The reason why a word cannot be expanded.
+#[derive(Debug, thiserror::Error)]
+enum ExpansionError {
+    #[error(transparent)]
+    Budget(ErrorKind),
+    #[error("unexpected end of statement while looking for matching double-quote")]
+    UnclosedDoubleQuote,
+    #[error("unexpected end of statement while looking for matching single-quote")]
+    UnclosedSingleQuote,
+    #[error("syntax error: missing '}}'")]
+    UnclosedBrace,
+    #[error("syntax error: bad substitution")]
+    BadSubstitution,
+    #[error("variables are nested deeper than {DEPTH_MAX}")]
+    TooDeep,
+    #[error("unsupported modifier ({0}) in substitution")]
+    Modifier(String),
+    #[error("{0}: not allowed to be empty")]
+    Empty(String),
+    #[error("{name}: {message}")]
+    Required { name: String, message: String },
+}
+
+fn failed(word: &str, reason: ExpansionError) -> ErrorKind {
+    ErrorKind::Expansion {
+        word: format::ellipsize(&mask_credentials(word), SHOWN_CHARACTERS_MAX),
+        reason: reason.to_string(),
+    }
 }
 
 /// The variables of a scope that a word can use.
@@ -200,12 +226,12 @@ impl<'a> Expander<'a> {
         Self { letters: text.chars().peekable(), scope, variables, escape, depth: 0 }
     }
 
-    fn deduct(&self, resource: Resource, amount: usize) -> Result<(), String> {
-        self.scope.budget.deduct(resource, amount).map_err(|error| error.to_string())
+    fn deduct(&self, resource: Resource, amount: usize) -> Result<(), ExpansionError> {
+        self.scope.budget.deduct(resource, amount).map_err(ExpansionError::Budget)
     }
 
     /// Expands the text up to the end of its context.
-    fn run(&mut self, context: Context) -> Result<String, String> {
+    fn run(&mut self, context: Context) -> Result<String, ExpansionError> {
         let mut result = String::new();
         loop {
             if context == Context::Search && matches!(self.letters.peek(), Some('/' | '}')) {
@@ -214,11 +240,9 @@ impl<'a> Expander<'a> {
             let Some(letter) = self.letters.next() else {
                 return match context {
                     Context::Word | Context::Document => Ok(result),
-                    Context::Quoted => {
-                        Err("unexpected end of statement while looking for matching double-quote".to_owned())
-                    }
+                    Context::Quoted => Err(ExpansionError::UnclosedDoubleQuote),
                     Context::Braces | Context::Pattern | Context::Search => {
-                        Err("syntax error: missing '}'".to_owned())
+                        Err(ExpansionError::UnclosedBrace)
                     }
                 };
             };
@@ -241,15 +265,13 @@ impl<'a> Expander<'a> {
         }
     }
 
-    fn single_quoted(&mut self, result: &mut String) -> Result<(), String> {
+    fn single_quoted(&mut self, result: &mut String) -> Result<(), ExpansionError> {
         loop {
             match self.letters.next() {
                 Some('\'') => return Ok(()),
                 Some(letter) => result.push(letter),
                 None => {
-                    return Err(
-                        "unexpected end of statement while looking for matching single-quote".to_owned()
-                    );
+                    return Err(ExpansionError::UnclosedSingleQuote);
                 }
             }
         }
@@ -272,7 +294,7 @@ impl<'a> Expander<'a> {
         result.push(letter);
     }
 
-    fn variable(&mut self) -> Result<String, String> {
+    fn variable(&mut self) -> Result<String, ExpansionError> {
         if self.letters.next_if_eq(&'{').is_some() {
             return self.braces();
         }
@@ -294,7 +316,7 @@ impl<'a> Expander<'a> {
         std::iter::from_fn(|| self.letters.next_if(is_part)).collect()
     }
 
-    fn value(&self, name: &str) -> Result<Option<String>, String> {
+    fn value(&self, name: &str) -> Result<Option<String>, ExpansionError> {
         let value = match self.variables {
             Variables::Current => self.scope.get(name),
             Variables::Global => self.scope.get_global(name),
@@ -304,7 +326,7 @@ impl<'a> Expander<'a> {
     }
 
     /// Deducts the cost of translating a pattern, and of comparing it with a value.
-    fn deduct_pattern(&self, pattern: &str, value: &str) -> Result<(), String> {
+    fn deduct_pattern(&self, pattern: &str, value: &str) -> Result<(), ExpansionError> {
         self.deduct(Resource::PatternSteps, (pattern.len() + 1).saturating_mul(pattern.len() + value.len()))
     }
 
@@ -314,7 +336,7 @@ impl<'a> Expander<'a> {
         value: &str,
         (pattern, replacement): (&str, &str),
         is_global: bool,
-    ) -> Result<String, String> {
+    ) -> Result<String, ExpansionError> {
         self.deduct_pattern(pattern, value)?;
         let Some(regex) = pattern::compile(&pattern::to_regex(pattern, Wildcard::Text, false)) else {
             return Ok(value.to_owned());
@@ -325,17 +347,17 @@ impl<'a> Expander<'a> {
     }
 
     /// Expands `${name}`, optionally with an operator and a word, after the opening brace.
-    fn braces(&mut self) -> Result<String, String> {
+    fn braces(&mut self) -> Result<String, ExpansionError> {
         let name = self.name();
         if name.is_empty() {
-            return Err("syntax error: bad substitution".to_owned());
+            return Err(ExpansionError::BadSubstitution);
         }
         self.depth += 1;
         if self.depth > DEPTH_MAX {
-            return Err(format!("variables are nested deeper than {DEPTH_MAX}"));
+            return Err(ExpansionError::TooDeep);
         }
         let value = self.value(&name)?;
-        let operator = self.letters.next().ok_or("syntax error: missing '}'")?;
+        let operator = self.letters.next().ok_or(ExpansionError::UnclosedBrace)?;
         let result = match operator {
             '}' => value.unwrap_or_default(),
             ':' => {
@@ -357,22 +379,27 @@ impl<'a> Expander<'a> {
                 let replacement = self.run(Context::Braces)?;
                 self.replace(&value.unwrap_or_default(), (&pattern, &replacement), is_global)?
             }
-            other => return Err(format!("unsupported modifier ({other}) in substitution")),
+            other => return Err(ExpansionError::Modifier(other.to_string())),
         };
         self.depth -= 1;
         Ok(result)
     }
 
-    fn default_value(&mut self, operator: char, name: &str, value: Option<String>) -> Result<String, String> {
+    fn default_value(
+        &mut self,
+        operator: char,
+        name: &str,
+        value: Option<String>,
+    ) -> Result<String, ExpansionError> {
         let word = self.run(Context::Braces)?;
         match (operator, value) {
             ('-', value) => Ok(value.unwrap_or(word)),
             ('+', Some(_)) => Ok(word),
             ('+', None) => Ok(String::new()),
             ('?', Some(value)) => Ok(value),
-            ('?', None) if word.is_empty() => Err(format!("{name}: not allowed to be empty")),
-            ('?', None) => Err(format!("{name}: {word}")),
-            (other, _) => Err(format!("unsupported modifier (:{other}) in substitution")),
+            ('?', None) if word.is_empty() => Err(ExpansionError::Empty(name.to_owned())),
+            ('?', None) => Err(ExpansionError::Required { name: name.to_owned(), message: word }),
+            (other, _) => Err(ExpansionError::Modifier(format!(":{other}"))),
         }
     }
 }

@@ -41,8 +41,8 @@ pub(crate) fn split(text: &str) -> Result<(Vec<LogicalLine>, Directives), Error>
             text.push_str(part);
             is_complete = is_last;
         }
-        let here_documents = read_here_documents(&text, escape, &mut source)
-            .map_err(|name| Error { line: number, kind: ErrorKind::UnterminatedHereDocument(name) })?;
+        let here_documents =
+            read_here_documents(&text, escape, &mut source).map_err(|kind| Error { line: number, kind })?;
         lines.push(LogicalLine { number, text: text.trim_end().to_owned(), here_documents });
     }
     Ok((lines, directives))
@@ -62,12 +62,12 @@ fn strip_continuation(line: &str, escape: char) -> (&str, bool) {
     }
 }
 
-/// Reads the here-documents that an instruction announces. Returns the name of one that does not end.
+/// Reads the here-documents that an instruction announces.
 fn read_here_documents<'a>(
     text: &str,
     escape: char,
     source: &mut impl Iterator<Item = (usize, &'a str)>,
-) -> Result<Vec<HereDocument>, String> {
+) -> Result<Vec<HereDocument>, ErrorKind> {
     let (mut instruction, mut rest) = words::split_first(text);
     if instruction.eq_ignore_ascii_case("ONBUILD") {
         (instruction, rest) = words::split_first(rest);
@@ -82,7 +82,7 @@ fn read_here_documents<'a>(
 fn read_here_document<'a>(
     mut document: HereDocument,
     source: &mut impl Iterator<Item = (usize, &'a str)>,
-) -> Result<HereDocument, String> {
+) -> Result<HereDocument, ErrorKind> {
     for (_, line) in source {
         let line = if document.strips_tabs { line.trim_start_matches('\t') } else { line };
         if line.trim_end_matches('\r') == document.name {
@@ -91,7 +91,7 @@ fn read_here_document<'a>(
         document.content.push_str(line);
         document.content.push('\n');
     }
-    Err(document.name)
+    Err(ErrorKind::UnterminatedHereDocument(document.name))
 }
 
 /// Splits arguments into words, of which `<< NAME` is one, without its space. Each has the here-document that it

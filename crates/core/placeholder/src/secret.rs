@@ -51,9 +51,7 @@ impl Placeholders {
             budget.deduct_bytes(all.len())?;
             let found = secret_text(kind, target, all);
             holds_secrets.set(holds_secrets.get() || kind == SecretKind::Secret);
-            found
-                .inspect_err(|error| *missing.borrow_mut() = Some(error.clone()))
-                .map_err(format::Error::Invalid)
+            found.map_err(|error| format::Error::Invalid(missing.borrow_mut().insert(error).to_string()))
         };
         let functions = |name: &str, arguments: &[&Value]| {
             let [Value::String(target)] = arguments else { return None };
@@ -66,7 +64,7 @@ impl Placeholders {
         };
         self.expand(text, &functions, budget).map(String::into_bytes).map_err(|error| {
             let why = match missing.take() {
-                Some(why) => why,
+                Some(error) => error.to_string(),
                 None if holds_secrets.get() && matches!(error, format::Error::Invalid(_)) => {
                     REDACTED_ERROR.to_owned()
                 }
@@ -88,10 +86,21 @@ fn env_var<'a>(container: &'a ContainerSpec, name: &str) -> &'a str {
         .unwrap_or("")
 }
 
+/// The reason why a template cannot include another secret or config. It quotes none of their data.
+#[derive(Debug, thiserror::Error)]
+enum TargetError {
+    #[error("{kind} target {target} not found")]
+    NotFound { kind: SecretKind, target: String },
+    #[error("{kind} target {target} is not text in UTF-8")]
+    NotText { kind: SecretKind, target: String },
+}
+
 /// Returns the text of a secret or config, whose own placeholders are not expanded.
-fn secret_text(kind: SecretKind, target: &str, all: &MountedSecrets<'_>) -> Result<Value, String> {
+fn secret_text(kind: SecretKind, target: &str, all: &MountedSecrets<'_>) -> Result<Value, TargetError> {
     let found = all.iter().find(|(reference, _)| reference.kind == kind && reference.target == target);
-    let Some((_, secret)) = found else { return Err(format!("{kind} target {target} not found")) };
+    let Some((_, secret)) = found else {
+        return Err(TargetError::NotFound { kind, target: target.to_owned() });
+    };
     let text = String::from_utf8(secret.spec.data.0.clone());
-    text.map(Value::from).map_err(|_| format!("{kind} target {target} is not text in UTF-8"))
+    text.map(Value::from).map_err(|_| TargetError::NotText { kind, target: target.to_owned() })
 }
