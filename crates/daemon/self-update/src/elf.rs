@@ -12,13 +12,26 @@ const DEBIAN_PACKAGE: &[u8] = b"!<arch>\ndebian";
 /// The values of `e_machine`, with the names of `std::env::consts::ARCH`.
 const MACHINES: [(u64, &str); 2] = [(62, "x86_64"), (183, "aarch64")];
 
+/// The reason why a node cannot execute a file.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum ElfError {
+    #[error("the file is a Debian package: `dpkg-deb --extract` unpacks its usr/bin/drover")]
+    DebianPackage,
+    #[error("the file is not an executable for 64-bit Linux")]
+    NotExecutable,
+    #[error("the file is for {file}, and the node is {node}")]
+    Architecture { file: &'static str, node: String },
+    #[error("the file is truncated: it has {size_bytes} of {expected_bytes} bytes")]
+    Truncated { size_bytes: u64, expected_bytes: u64 },
+}
+
 /// Checks that a file of this size, which begins with `header`, is a complete executable for an architecture.
-pub(crate) fn check(header: &[u8], size_bytes: u64, architecture: &str) -> Result<(), String> {
+pub(crate) fn check(header: &[u8], size_bytes: u64, architecture: &str) -> Result<(), ElfError> {
     if header.starts_with(DEBIAN_PACKAGE) {
-        return Err("the file is a Debian package: `dpkg-deb --extract` unpacks its usr/bin/drover".into());
+        return Err(ElfError::DebianPackage);
     }
     if !header.starts_with(IDENTIFICATION) || header.len() < HEADER_BYTES {
-        return Err("the file is not an executable for 64-bit Linux".into());
+        return Err(ElfError::NotExecutable);
     }
     let field = |offset: usize, length: usize| {
         header[offset..offset + length].iter().rev().fold(0, |value, byte| value << 8 | u64::from(*byte))
@@ -26,12 +39,12 @@ pub(crate) fn check(header: &[u8], size_bytes: u64, architecture: &str) -> Resul
     let machine = MACHINES.iter().find(|(number, _)| *number == field(18, 2));
     let machine = machine.map_or("another processor", |(_, name)| name);
     if machine != architecture {
-        return Err(format!("the file is for {machine}, and the node is {architecture}"));
+        return Err(ElfError::Architecture { file: machine, node: architecture.to_owned() });
     }
     let (table_offset, entry_bytes, entries) = (field(40, 8), field(58, 2), field(60, 2));
     let expected_bytes = table_offset.saturating_add(entry_bytes * entries);
     if size_bytes < expected_bytes {
-        return Err(format!("the file is truncated: it has {size_bytes} of {expected_bytes} bytes"));
+        return Err(ElfError::Truncated { size_bytes, expected_bytes });
     }
     Ok(())
 }
@@ -56,7 +69,8 @@ mod tests {
     #[test]
     fn only_a_complete_executable_for_this_processor_is_accepted() {
         let (header, size) = own_file();
-        let reason = |header: &[u8], size, architecture| check(header, size, architecture).unwrap_err();
+        let reason =
+            |header: &[u8], size, architecture| check(header, size, architecture).unwrap_err().to_string();
 
         assert_eq!(check(&header, size, ARCH), Ok(()));
         assert!(reason(&header, size - 1, ARCH).contains("truncated"));

@@ -107,7 +107,8 @@ impl Updater {
         if received != digest {
             return Err(Error::Unsuitable(format!("the node has received {received} instead of {digest}")));
         }
-        elf::check(&header, size_bytes, std::env::consts::ARCH).map_err(Error::Unsuitable)?;
+        elf::check(&header, size_bytes, std::env::consts::ARCH)
+            .map_err(|error| Error::Unsuitable(error.to_string()))?;
         let binary = probe::probe(&files.staged, &config.args).await?;
         std::mem::forget(cleanup);
         *staged = Some((digest, binary.clone()));
