@@ -19,6 +19,7 @@ struct Counter(u64);
 
 impl StateMachine for Counter {
     type View = u64;
+    type RestoreError = std::array::TryFromSliceError;
 
     fn apply(&mut self, _index: u64, _entry: &[u8]) -> Vec<u8> {
         self.0 += 1;
@@ -34,8 +35,8 @@ impl StateMachine for Counter {
         Box::new(move || count.to_le_bytes().to_vec())
     }
 
-    fn restore(&mut self, data: &[u8]) -> Result<(), String> {
-        self.0 = u64::from_le_bytes(data.try_into().map_err(|_| "not eight bytes")?);
+    fn restore(&mut self, data: &[u8]) -> Result<(), Self::RestoreError> {
+        self.0 = u64::from_le_bytes(data.try_into()?);
         Ok(())
     }
 }

@@ -1,5 +1,6 @@
 //! The cluster's state as the replicated state machine.
 
+use format_version::NewerFormat;
 use model::TaskState;
 use store::{Change, Object, View};
 
@@ -26,9 +27,10 @@ impl ClusterState {
 
 impl StateMachine for ClusterState {
     type View = View;
+    type RestoreError = wire::Error;
 
-    fn check(&self, entry: &[u8]) -> Result<(), String> {
-        wire::entry::check_format(entry).map_err(|newer| newer.to_string())
+    fn check(&self, entry: &[u8]) -> Result<(), NewerFormat> {
+        wire::entry::check_format(entry)
     }
 
     /// The leader plans all services in one entry, so that one such change is enough.
@@ -68,8 +70,8 @@ impl StateMachine for ClusterState {
         Box::new(move || wire::snapshot::encode(&view))
     }
 
-    fn restore(&mut self, data: &[u8]) -> Result<(), String> {
-        self.view = wire::snapshot::decode(data).map_err(|error| error.to_string())?;
+    fn restore(&mut self, data: &[u8]) -> Result<(), Self::RestoreError> {
+        self.view = wire::snapshot::decode(data)?;
         let latest = self.view.objects().map(|object| object.meta().updated_at).max();
         self.clock.observe(latest.unwrap_or_default());
         Ok(())

@@ -7,7 +7,7 @@ use tokio::time::{Instant, timeout};
 use wire::pb;
 
 use crate::config::Config;
-use crate::error::StartError;
+use crate::error::{MemberError, StartError};
 use crate::forward::add_request;
 use crate::member::Peer;
 use crate::transport::client;
@@ -82,16 +82,16 @@ async fn ask(config: &Config, address: &str, tls: &identity::Tls) -> JoinOutcome
 
 /// Checks that this manager can connect to one that wants to join. A cluster of two with a member that nobody reaches
 /// would have no quorum.
-pub(crate) async fn check_reachable(address: &str) -> Result<(), String> {
+pub(crate) async fn check_reachable(address: &str) -> Result<(), MemberError> {
     let reason = match timeout(REACHABLE_TIMEOUT, identity::tcp::connect(address)).await {
         Ok(Ok(_)) => return Ok(()),
         Ok(Err(error)) => error.to_string(),
         Err(_) => format!("no answer within {} s", REACHABLE_TIMEOUT.as_secs()),
     };
-    Err(format!(
+    Err(MemberError::Refused(format!(
         "the leader cannot connect to {address}, where the new manager says it is reached ({reason}): check its \
          --advertise-addr and the firewalls between them"
-    ))
+    )))
 }
 
 fn is_final(status: &tonic::Status) -> bool {

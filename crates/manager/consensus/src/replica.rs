@@ -482,7 +482,9 @@ pub(crate) fn apply_entry(
     entry: &Entry,
 ) -> Result<Vec<u8>, ReplicaError> {
     let index = entry.index;
-    state_machine.check(&entry.data).map_err(|reason| ReplicaError::NewerEntry { index, reason })?;
+    state_machine
+        .check(&entry.data)
+        .map_err(|newer| ReplicaError::NewerEntry { index, reason: newer.to_string() })?;
     Ok(state_machine.apply(index, &entry.data))
 }
 

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::{Duration, Instant};
 
+use format::error_chain;
 use raft::StateRole;
 use raft::eraftpb::{Entry, HardState, Message};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -433,17 +434,6 @@ impl PendingRequest {
 /// Sends a reply. The receiver may have stopped waiting.
 fn answer<T>(reply: oneshot::Sender<T>, value: T) {
     let _ = reply.send(value);
-}
-
-fn error_chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        text.push_str(": ");
-        text.push_str(&cause.to_string());
-        source = cause.source();
-    }
-    text
 }
 
 /// A disk that retries writes while there is no space: what raft has accepted cannot be rejected any more.

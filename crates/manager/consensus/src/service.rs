@@ -235,9 +235,7 @@ impl<V: Clone + Send + Sync + 'static> raft_server::Raft for Service<V> {
             )));
         }
         let done = match leads.then_some(check_reachable(&address)) {
-            Some(check) => {
-                check.await.map_err(|reason| LocalChangeError::Failed(MemberError::Refused(reason)))
-            }
+            Some(check) => check.await.map_err(LocalChangeError::Failed),
             None => Ok(()),
         };
         let done = match done {

@@ -11,12 +11,14 @@ mod host;
 mod invariants;
 #[cfg(test)]
 mod tests;
+mod violation;
 
 use std::ops::AddAssign;
 use std::panic::catch_unwind;
 
 use faults::FaultMix;
 use group::Group;
+pub use violation::Violation;
 
 /// The mutants of the storage and of the replica, each with its name and a description. [`run`] detects each of them with one
 /// of the first 1,000 seeds.
@@ -79,10 +81,10 @@ impl AddAssign for Statistics {
     }
 }
 
-/// Runs the simulation with a seed. The error describes the violated invariant, or the panic.
-pub fn run(seed: u64) -> Result<Statistics, String> {
+/// Runs the simulation with a seed.
+pub fn run(seed: u64) -> Result<Statistics, Violation> {
     catch_unwind(|| Group::new(seed, FaultMix::choose).run()).unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref().copied());
-        Err(format!("panic: {}", text.unwrap_or("without a message")))
+        Err(Violation::Panic(text.unwrap_or("without a message").to_owned()))
     })
 }

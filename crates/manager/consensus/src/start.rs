@@ -113,7 +113,7 @@ fn check_joined(config: &Config, log: &Log) -> Result<(), StartError> {
 
 fn restore<S: StateMachine>(state_machine: &mut S, log: &Log, state: &[u8]) -> Result<(), ReplicaError> {
     let index = log.snapshot.as_ref().map_or(0, |meta| meta.position.index);
-    state_machine.restore(state).map_err(|reason| ReplicaError::Restore { index, reason })
+    state_machine.restore(state).map_err(|error| ReplicaError::Restore { index, reason: error.to_string() })
 }
 
 /// Applies all entries of the log and makes this manager the only member. Any entry that was acknowledged by

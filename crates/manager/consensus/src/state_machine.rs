@@ -1,13 +1,17 @@
 //! The interface between the log and the replicated state.
 
+use format_version::NewerFormat;
+
 /// A deterministic state machine that the log drives.
 pub trait StateMachine: Send + 'static {
     /// An immutable snapshot of the state that is cheap to clone.
     type View: Clone + Send + Sync + 'static;
+    /// The reason why a snapshot cannot be decoded.
+    type RestoreError: std::error::Error;
 
     /// Returns an error if an entry requires a later release. The manager then stops before that entry: others apply
     /// it, so that skipping it would make their states differ.
-    fn check(&self, _entry: &[u8]) -> Result<(), String> {
+    fn check(&self, _entry: &[u8]) -> Result<(), NewerFormat> {
         Ok(())
     }
 
@@ -27,7 +31,7 @@ pub trait StateMachine: Send + 'static {
     fn snapshot(&self) -> Box<dyn FnOnce() -> Vec<u8> + Send>;
 
     /// Replaces the state with an encoded snapshot.
-    fn restore(&mut self, data: &[u8]) -> Result<(), String>;
+    fn restore(&mut self, data: &[u8]) -> Result<(), Self::RestoreError>;
 
     /// Returns the snapshot settings if the replicated state has them. Otherwise those of
     /// [`Config`](crate::Config) apply.

@@ -302,6 +302,7 @@ struct Writes(Vec<Vec<u8>>);
 
 impl StateMachine for Writes {
     type View = Vec<Vec<u8>>;
+    type RestoreError = std::convert::Infallible;
 
     fn apply(&mut self, _index: u64, entry: &[u8]) -> Vec<u8> {
         self.0.push(entry.to_vec());
@@ -316,7 +317,7 @@ impl StateMachine for Writes {
         Box::new(Vec::new)
     }
 
-    fn restore(&mut self, _data: &[u8]) -> Result<(), String> {
+    fn restore(&mut self, _data: &[u8]) -> Result<(), Self::RestoreError> {
         Ok(())
     }
 }

@@ -57,8 +57,8 @@ fn reencrypt_segment(dir: &Directory, path: &Path, key: &DataKey) -> Result<(), 
     if !dir.exists(path)? {
         return Ok(());
     }
-    let Content { frames, end, tail, key_age } =
-        segment::read(&dir.read(path)?, key).map_err(|damage| Error::damaged_log(path, damage))?;
+    let Content { frames, end, tail, key_age } = segment::read(&dir.read(path)?, key)
+        .map_err(|damage| Error::damaged_log(path, damage.to_string()))?;
     if key_age == KeyVersion::Current {
         return Ok(());
     }

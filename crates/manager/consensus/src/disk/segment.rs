@@ -119,23 +119,34 @@ pub(crate) enum Tail {
     Damaged(String),
 }
 
+/// Damage that makes a whole segment unreadable.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SegmentDamage {
+    #[error("the header is not that of a log")]
+    Header,
+    #[error("frame {0} is out of sequence")]
+    Sequence(u64),
+    #[error("the first frame cannot be decrypted")]
+    FirstFrame,
+}
+
 /// Reads a whole segment.
-pub(crate) fn read(bytes: &[u8], data_key: &DataKey) -> Result<Content, String> {
+pub(crate) fn read(bytes: &[u8], data_key: &DataKey) -> Result<Content, SegmentDamage> {
     let salt = bytes
         .strip_prefix(MAGIC.as_slice())
         .and_then(|rest| rest.first_chunk::<SALT_BYTES>())
-        .ok_or("the header is not that of a log")?;
+        .ok_or(SegmentDamage::Header)?;
     let (key, key_age) = data_key.for_existing_file(salt, |key| frame(&bytes[HEADER_BYTES..], key).is_some());
     let mut frames = Vec::new();
     let mut at = HEADER_BYTES;
     while let Some((sequence, plain, length)) = frame(&bytes[at..], &key) {
         if frames.last().is_some_and(|(before, _)| sequence != before + 1) {
-            return Err(format!("frame {sequence} is out of sequence"));
+            return Err(SegmentDamage::Sequence(sequence));
         }
         frames.push((sequence, plain));
         at += length;
     }
-    let last = frames.last().map(|(sequence, _)| *sequence).ok_or("the first frame cannot be decrypted")?;
+    let last = frames.last().map(|(sequence, _)| *sequence).ok_or(SegmentDamage::FirstFrame)?;
     Ok(Content { tail: tail(bytes, at, last, &key), frames, end: at, key_age })
 }
 

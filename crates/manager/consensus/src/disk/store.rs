@@ -105,7 +105,7 @@ impl Store {
     fn reconcile(&mut self, log: Log, hard: HardState, meta: Option<SnapshotMeta>) -> Result<Log, Error> {
         let dir = &self.snapshots.dir.path;
         let (log, alignment) =
-            align_with_snapshot(log, hard, meta).map_err(|damage| Error::damaged(dir, damage))?;
+            align_with_snapshot(log, hard, meta).map_err(|damage| Error::damaged(dir, damage.to_string()))?;
         match alignment {
             LogAlignment::AsIs => {}
             LogAlignment::StartAgain => self.wal.reset(&log.hard_state, log.base())?,
@@ -184,27 +184,35 @@ enum LogAlignment {
     StartAgain,
 }
 
+/// Entries that neither the log nor the newest snapshot has.
+#[derive(Debug, thiserror::Error)]
+enum LogGap {
+    #[error("the snapshot that its log builds on is gone")]
+    NoSnapshot,
+    #[error("its log starts after entry {base} but its newest snapshot ends at {snapshot}")]
+    AfterSnapshot { base: u64, snapshot: u64 },
+    #[error("entry {commit} was committed but the log ends at {last}")]
+    Committed { commit: u64, last: u64 },
+}
+
 /// Matches the log with the newest snapshot: a crash may have happened between writing the snapshot and
 /// resetting the log.
 fn align_with_snapshot(
     mut log: Log,
     mut hard: HardState,
     meta: Option<SnapshotMeta>,
-) -> Result<(Log, LogAlignment), String> {
+) -> Result<(Log, LogAlignment), LogGap> {
     let Some(meta) = meta else {
         log.hard_state = hard;
         return match log.base().index {
             0 => Ok((log, LogAlignment::AsIs)),
-            _ => Err("the snapshot that its log builds on is gone".into()),
+            _ => Err(LogGap::NoSnapshot),
         };
     };
     let position = meta.position;
     let base = log.base().index;
     if base > position.index {
-        return Err(format!(
-            "its log starts after entry {base} but its newest snapshot ends at {}",
-            position.index
-        ));
+        return Err(LogGap::AfterSnapshot { base, snapshot: position.index });
     }
     hard.term = hard.term.max(position.term);
     hard.commit = hard.commit.max(position.index);
@@ -214,7 +222,7 @@ fn align_with_snapshot(
     }
     let last = log.last().index;
     if hard.commit > last {
-        return Err(format!("entry {} was committed but the log ends at {last}", hard.commit));
+        return Err(LogGap::Committed { commit: hard.commit, last });
     }
     log.hard_state = hard;
     log.conf_state = meta.membership.conf_state.clone();

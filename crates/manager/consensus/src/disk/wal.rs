@@ -252,7 +252,8 @@ pub(super) fn replay(dir: &Directory, raft_id: u64, key: &DataKey) -> Result<Rep
 
 fn read(dir: &Directory, path: &Path, key: &DataKey, is_newest: bool) -> Result<Content, Error> {
     let bytes = dir.read(path)?;
-    let content = segment::read(&bytes, key).map_err(|damage| Error::damaged_log(path, damage))?;
+    let content =
+        segment::read(&bytes, key).map_err(|damage| Error::damaged_log(path, damage.to_string()))?;
     match (&content.tail, is_newest) {
         (Tail::None, _) | (Tail::Zeros, true) => {}
         (Tail::Torn, true) => tracing::warn!(

@@ -87,7 +87,7 @@ impl<S: StateMachine> Replica<S> {
         if meta.position != (Position { index: metadata.index, term: metadata.term }) {
             return Err(refused("its metadata belongs to another snapshot".into()));
         }
-        self.state_machine.restore(state).map_err(refused)?;
+        self.state_machine.restore(state).map_err(|error| refused(error.to_string()))?;
         self.hard_state.commit = self.hard_state.commit.max(metadata.index);
         disk.install(&self.hard_state, &meta, state)?;
         self.persisted_hard_state = self.hard_state.clone();

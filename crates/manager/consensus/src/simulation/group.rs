@@ -13,6 +13,7 @@ use super::faults::{Fault, FaultMix};
 use super::history::{History, encode_write};
 use super::host::{Command, DiskFullAction, Failure, Host, NO_TOKEN, Output, peer};
 use super::invariants::{CheckResult, Invariants};
+use super::violation::Violation;
 use crate::DiskError;
 use crate::config::{Config, Start};
 use crate::log::Position;
@@ -169,12 +170,10 @@ impl Group {
                     )
                 };
                 let states: Vec<String> = self.replicas().map(state).collect();
-                return Err(format!(
-                    "the group has not recovered after {RECOVERY_MS} ms: {}",
-                    states.join("; ")
-                ));
+                return Err(Violation::NotRecovered { limit_ms: RECOVERY_MS, states: states.join("; ") });
             }
-            self.handle(event).map_err(|violation| format!("at {now} ms: {violation}"))?;
+            self.handle(event)
+                .map_err(|violation| Violation::At { time_ms: now, violation: Box::new(violation) })?;
         }
         self.hosts.values().try_for_each(Host::check_files)?;
         self.statistics.leaders = self.invariants.leader_count();
@@ -250,7 +249,7 @@ impl Group {
         let has_crashed = host.disk.has_crashed();
         let has_fault = host.is_full || was_failure_pending && !host.disk.is_failure_pending();
         match result {
-            Err(Failure::Violation(violation)) => return Err(format!("node {id}: {violation}")),
+            Err(Failure::Violation(violation)) => return Err(violation.of_node(id)),
             Ok(_) | Err(Failure::Disk(_)) if has_crashed => self.crash(id),
             Ok(value) => return Ok(Some(value)),
             Err(Failure::Disk(_)) if has_fault => {
@@ -258,7 +257,7 @@ impl Group {
                 self.host(id).stop();
                 self.schedule(10..300, Event::Start(id));
             }
-            Err(Failure::Disk(error)) => return Err(format!("node {id} failed without a fault: {error}")),
+            Err(Failure::Disk(error)) => return Err(Violation::FailureWithoutFault { id, error }),
         }
         Ok(None)
     }
@@ -280,7 +279,7 @@ impl Group {
             if self.chance(70) { DiskFullAction::SpaceIsFreed } else { DiskFullAction::ProcessIsStopped };
         let mut outputs = Vec::new();
         self.attempt(id, |host| host.round(while_full, &mut outputs))?;
-        let of_node = |violation| format!("node {id}: {violation}");
+        let of_node = |violation: Violation| violation.of_node(id);
         for output in outputs {
             match output {
                 Output::Send(message) => self.send(id, message)?,
@@ -330,10 +329,7 @@ impl Group {
     }
 
     fn send(&mut self, id: u64, mut message: Box<Message>) -> CheckResult {
-        self.host(id)
-            .acknowledged_state
-            .check_sent(&message)
-            .map_err(|violation| format!("node {id}: {violation}"))?;
+        self.host(id).acknowledged_state.check_sent(&message).map_err(|violation| violation.of_node(id))?;
         let is_unreliable = self.faults.has(Fault::UnreliableNetwork);
         let mut is_lost = is_unreliable && self.chance(5) || self.partitions.contains(&(id, message.to));
         if message.msg_type == MessageType::MsgSnapshot {

@@ -22,6 +22,7 @@ fn decode_number(bytes: &[u8]) -> u64 {
 
 impl StateMachine for History {
     type View = Writes;
+    type RestoreError = std::convert::Infallible;
 
     fn apply(&mut self, index: u64, entry: &[u8]) -> Vec<u8> {
         Arc::make_mut(&mut self.0).push((index, decode_number(entry)));
@@ -44,7 +45,7 @@ impl StateMachine for History {
         })
     }
 
-    fn restore(&mut self, data: &[u8]) -> Result<(), String> {
+    fn restore(&mut self, data: &[u8]) -> Result<(), Self::RestoreError> {
         self.0 =
             Arc::new(data.chunks(16).map(|pair| (decode_number(pair), decode_number(&pair[8..]))).collect());
         Ok(())

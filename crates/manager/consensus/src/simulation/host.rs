@@ -8,6 +8,7 @@ use raft::eraftpb::{Entry, HardState, Message};
 
 use super::history::{History, Writes};
 use super::invariants::{AcknowledgedState, CheckResult};
+use super::violation::Violation;
 use crate::config::{Config, Start};
 use crate::disk::encryption::KEY_FILES;
 use crate::disk::store::Store;
@@ -75,7 +76,7 @@ pub(super) enum Output {
 pub(super) enum Failure {
     /// An error that an injected fault can explain.
     Disk(String),
-    Violation(String),
+    Violation(Violation),
 }
 
 /// What happens while a write waits for space.
@@ -242,7 +243,7 @@ impl From<ReplicaError> for Failure {
                 Self::Disk(format!("{action} {}: {source}", path.display()))
             }
             ReplicaError::Disk(Error::Full { .. }) => Self::Disk(error.to_string()),
-            other => Self::Violation(other.to_string()),
+            other => Self::Violation(Violation::Replica(other.to_string())),
         }
     }
 }
@@ -251,7 +252,7 @@ impl From<StartError> for Failure {
     fn from(error: StartError) -> Self {
         match error {
             StartError::Disk(error) => ReplicaError::from(error).into(),
-            other => Self::Violation(other.to_string()),
+            other => Self::Violation(Violation::Replica(other.to_string())),
         }
     }
 }

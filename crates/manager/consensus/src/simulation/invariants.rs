@@ -6,14 +6,15 @@ use std::path::PathBuf;
 use raft::eraftpb::{Message, MessageType};
 use ring::aead::NONCE_LEN;
 
+use super::violation::Violation;
 use crate::disk::segment::{FRAME_HEAD_BYTES, HEADER_BYTES};
 use crate::disk::wal;
 use crate::log::Log;
 use crate::member::Membership;
 use crate::replica::Token;
 
-/// The result of a check. The error describes the violation.
-pub(super) type CheckResult<T = ()> = Result<T, String>;
+/// The result of a check.
+pub(super) type CheckResult<T = ()> = Result<T, Violation>;
 
 /// The invariants of the whole group. The token of a write is also its content.
 #[derive(Default)]
@@ -39,18 +40,18 @@ impl Invariants {
     pub fn check_leader(&mut self, id: u64, term: u64) -> CheckResult {
         match *self.leaders.entry(term).or_insert(id) {
             leader if leader == id => Ok(()),
-            other => Err(format!("it leads term {term}, which node {other} has led")),
+            other => Err(Violation::SecondLeader { term, other }),
         }
     }
 
     /// State machine safety: all members apply the same writes at the same indexes, each once. So none is lost.
     pub fn check_applied(&mut self, writes: &[(u64, Token)]) -> CheckResult {
         if let Some((own, other)) = writes.iter().zip(&self.applied).find(|(own, other)| own != other) {
-            return Err(format!("it applied (index, write) {own:?}, where {other:?} was applied before"));
+            return Err(Violation::Diverged { own: *own, other: *other });
         }
         for (index, token) in writes.iter().skip(self.applied.len()) {
             if self.indexes.insert(*token, *index).is_some() || self.replaced.contains(token) {
-                return Err(format!("it applied write {token}, which was applied or reported as replaced"));
+                return Err(Violation::RepeatedWrite(*token));
             }
             self.applied.push((*index, *token));
         }
@@ -60,7 +61,7 @@ impl Invariants {
     pub fn check_acknowledged(&mut self, token: Token, index: u64) -> CheckResult {
         self.acknowledged = self.acknowledged.max(index);
         if self.indexes.get(&token) != Some(&index) {
-            return Err(format!("it acknowledged write {token} at index {index}, where it is not applied"));
+            return Err(Violation::LostWrite { token, index });
         }
         Ok(())
     }
@@ -68,7 +69,7 @@ impl Invariants {
     pub fn check_replaced(&mut self, token: Token) -> CheckResult {
         self.replaced.insert(token);
         match self.indexes.get(&token) {
-            Some(index) => Err(format!("it reported write {token} as replaced, which is applied at {index}")),
+            Some(index) => Err(Violation::NotReplaced { token, index: *index }),
             None => Ok(()),
         }
     }
@@ -79,12 +80,10 @@ impl Invariants {
 
     /// Linearizability: a read sees every write that was acknowledged before it started.
     pub fn check_read(&mut self, token: Token, writes: &[(u64, Token)]) -> CheckResult {
-        let least = self.reads.remove(&token).ok_or("it completed a read twice")?;
+        let least = self.reads.remove(&token).ok_or(Violation::RepeatedRead)?;
         let index = writes.last().map_or(0, |(index, _)| *index);
         if index < least {
-            return Err(format!(
-                "it served a read at index {index}, although {least} was acknowledged before"
-            ));
+            return Err(Violation::StaleRead { index, least });
         }
         Ok(())
     }
@@ -116,7 +115,7 @@ impl AcknowledgedState {
         };
         let (term, earlier) = std::mem::replace(&mut self.vote, (message.term, candidate));
         if term == message.term && earlier != candidate {
-            return Err(format!("it voted for {earlier} and {candidate} in term {term}"));
+            return Err(Violation::SecondVote { earlier, candidate, term });
         }
         Ok(())
     }
@@ -128,7 +127,7 @@ impl AcknowledgedState {
         let version =
             membership.peers.len() + membership.conf_state.voters.len() + 3 * membership.removed.len();
         if version < std::mem::replace(&mut self.membership_version, version) {
-            return Err("it has forgotten a membership change that it had applied".into());
+            return Err(Violation::LostMembershipChange);
         }
         Ok(())
     }
@@ -138,18 +137,15 @@ impl AcknowledgedState {
         let (hard, last) = (&log.hard_state, log.last().index);
         let (term, candidate) = self.vote;
         if hard.term < term || hard.term == term && hard.vote != candidate {
-            return Err(format!("it has forgotten its vote for {candidate} in term {term}"));
+            return Err(Violation::LostVote { candidate, term });
         }
         // The leader of a later term may have truncated the log.
         let (term, index) = self.confirmed;
         if (hard.term, last) < (term, index) {
-            return Err(format!(
-                "it had confirmed entry {index} in term {term}, but restarts with {last} in term {}",
-                hard.term
-            ));
+            return Err(Violation::LostConfirmedEntry { index, term, last, restored_term: hard.term });
         }
         if last < self.applied {
-            return Err(format!("it had applied entry {}, but its log ends at {last}", self.applied));
+            return Err(Violation::LostAppliedEntry { applied: self.applied, last });
         }
         Ok(())
     }
@@ -166,7 +162,7 @@ pub(super) fn check_nonces(files: &BTreeMap<PathBuf, Vec<u8>>) -> CheckResult {
                 break;
             }
             if !nonces.insert(&head[FRAME_HEAD_BYTES..]) {
-                return Err(format!("two frames of {} have the same nonce", path.display()));
+                return Err(Violation::RepeatedNonce(path.clone()));
             }
             offset += FRAME_HEAD_BYTES + length;
         }

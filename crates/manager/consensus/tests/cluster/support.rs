@@ -21,6 +21,7 @@ pub struct Journal(pub BTreeMap<u64, Vec<u8>>);
 
 impl StateMachine for Journal {
     type View = BTreeMap<u64, Vec<u8>>;
+    type RestoreError = std::convert::Infallible;
 
     fn apply(&mut self, index: u64, entry: &[u8]) -> Vec<u8> {
         self.0.insert(index, entry.to_vec());
@@ -44,11 +45,11 @@ impl StateMachine for Journal {
         })
     }
 
-    fn restore(&mut self, mut data: &[u8]) -> Result<(), String> {
+    fn restore(&mut self, mut data: &[u8]) -> Result<(), Self::RestoreError> {
         self.0.clear();
         while !data.is_empty() {
-            let (index, rest) = data.split_first_chunk::<8>().ok_or("short")?;
-            let (length, rest) = rest.split_first_chunk::<8>().ok_or("short")?;
+            let (index, rest) = data.split_first_chunk::<8>().unwrap();
+            let (length, rest) = rest.split_first_chunk::<8>().unwrap();
             let (entry, rest) = rest.split_at(u64::from_le_bytes(*length) as usize);
             self.0.insert(u64::from_le_bytes(*index), entry.to_vec());
             data = rest;
