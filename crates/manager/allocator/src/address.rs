@@ -7,6 +7,7 @@ use model::{Network, NetworkId, ServiceId, Subnet, Task};
 use store::{Draft, View};
 
 use crate::attachment;
+use crate::error::WaitReason;
 
 /// The maximum number of addresses allocated from one network: more than there will be tasks, and few enough
 /// for a small bitmap.
@@ -40,12 +41,13 @@ struct AddressPool {
 
 impl AddressPools {
     /// Allocates a free address of the network.
-    pub(crate) fn allocate(&mut self, view: &View, network: &Network) -> Result<Ipv4Addr, String> {
+    pub(crate) fn allocate(&mut self, view: &View, network: &Network) -> Result<Ipv4Addr, WaitReason> {
         let name = &network.spec.name;
-        let pool = self.open(view, network).ok_or_else(|| format!("network {name} has no subnet"))?;
-        pool.allocate().ok_or_else(|| {
-            let (count, subnet) = (pool.capacity(), pool.subnet);
-            format!("network {name} has no free address: the {count} addresses of {subnet} are used up")
+        let pool = self.open(view, network).ok_or_else(|| WaitReason::NoSubnet { network: name.clone() })?;
+        pool.allocate().ok_or_else(|| WaitReason::NoFreeAddress {
+            network: name.clone(),
+            count: pool.capacity(),
+            subnet: pool.subnet,
         })
     }
 

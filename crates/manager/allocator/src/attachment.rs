@@ -6,6 +6,7 @@ use std::sync::Arc;
 use model::{EndpointSpec, Network, NetworkId, PredefinedNetwork, TaskSpec};
 use store::View;
 
+use crate::error::WaitReason;
 use crate::network::UnallocatedNetworks;
 
 /// Returns the overlay networks on which a task of this spec needs an address: the ingress network if it
@@ -15,18 +16,17 @@ pub(crate) fn networks(
     view: &View,
     task: &TaskSpec,
     endpoint: &EndpointSpec,
-) -> Result<Vec<Arc<Network>>, String> {
+) -> Result<Vec<Arc<Network>>, WaitReason> {
     let mut networks: Vec<Arc<Network>> = Vec::new();
     if endpoint.needs_ingress_network() {
         let ingress = view.ingress_network();
-        networks
-            .push(Arc::clone(ingress.ok_or("published ports need the ingress network, and there is none")?));
+        networks.push(Arc::clone(ingress.ok_or(WaitReason::NoIngressNetwork)?));
     }
     for attachment in
         task.networks.iter().filter(|attachment| PredefinedNetwork::find(&attachment.target).is_none())
     {
         let network = by_id_or_name(view, &attachment.target)
-            .ok_or_else(|| format!("network {} not found", attachment.target))?;
+            .ok_or_else(|| WaitReason::NoSuchNetwork(attachment.target.clone()))?;
         if network.spec.is_overlay() && networks.iter().all(|other| other.id != network.id) {
             networks.push(Arc::clone(network));
         }
@@ -49,9 +49,11 @@ pub(crate) fn possible_networks(
 pub(crate) fn check_ready(
     networks: &[Arc<Network>],
     unallocated: &UnallocatedNetworks,
-) -> Result<(), String> {
-    match networks.iter().find_map(|network| unallocated.get(&network.id)) {
-        Some(reason) => Err(reason.clone()),
+) -> Result<(), WaitReason> {
+    match networks.iter().find_map(|network| Some((network, unallocated.get(&network.id)?))) {
+        Some((network, reason)) => {
+            Err(WaitReason::UnallocatedNetwork { network: network.spec.name.clone(), reason: reason.clone() })
+        }
         None => Ok(()),
     }
 }

@@ -65,7 +65,9 @@ pub fn attach(
         }
         (None, None) => {
             let mut address_pools = AddressPools::default();
-            let address = address_pools.allocate(view, &network).map_err(AttachError::NoFreeAddress)?;
+            let address = address_pools
+                .allocate(view, &network)
+                .map_err(|reason| AttachError::NoFreeAddress(reason.to_string()))?;
             network.last_address = Some(address);
             address
         }

@@ -11,6 +11,7 @@
 mod address;
 mod attachment;
 mod container;
+mod error;
 mod network;
 mod node;
 mod port;
@@ -22,6 +23,7 @@ use store::{Draft, Env, Touched};
 use crate::address::AddressPools;
 
 pub use container::{AttachError, AttachedContainer, attach};
+pub use error::PortConflict;
 pub use network::{AllocationError, check_network};
 pub use port::check_ports;
 

@@ -14,7 +14,7 @@ const VNI_MIN: u32 = 4096;
 const VNI_MAX: u32 = (1 << 24) - 1;
 
 /// The networks without a subnet or VNI, with the reason.
-pub(crate) type UnallocatedNetworks = BTreeMap<NetworkId, String>;
+pub(crate) type UnallocatedNetworks = BTreeMap<NetworkId, AllocationError>;
 
 /// Allocates subnets and VNIs, for the ingress network first, then for older networks first.
 pub(crate) fn plan(draft: &mut Draft) -> UnallocatedNetworks {
@@ -24,7 +24,7 @@ pub(crate) fn plan(draft: &mut Draft) -> UnallocatedNetworks {
     waiting.sort_by_key(|network| (!network.spec.ingress, network.meta.created_at, network.id));
     for network in waiting {
         if let Err(reason) = allocate(draft, &network) {
-            unallocated.insert(network.id, format!("network {} {reason}", network.spec.name));
+            unallocated.insert(network.id, reason);
         }
     }
     unallocated

@@ -9,6 +9,8 @@ use std::ops::RangeInclusive;
 use model::{DaemonPorts, PortSpec, Protocol, PublishMode, PublishedPort, Service, ServiceId};
 use store::View;
 
+use crate::error::{PortConflict, WaitReason};
+
 /// The port range for services that name no published port, as in Swarm.
 const DYNAMIC: RangeInclusive<u16> = 30_000..=32_767;
 
@@ -44,7 +46,7 @@ impl PortTable {
     /// Returns the ports of a service with all published ports filled in, without reserving them.
     ///
     /// A port allocated earlier for the same name, protocol and target is kept.
-    pub(crate) fn choose(&self, service: &Service) -> Result<Vec<PublishedPort>, String> {
+    pub(crate) fn choose(&self, service: &Service) -> Result<Vec<PublishedPort>, WaitReason> {
         let mut ports: Vec<PublishedPort> = service.spec.endpoint.ports.clone();
         for port in ports.iter().filter(|port| is_ingress(port) && port.published != 0) {
             self.check_free(service.id, port)?;
@@ -69,9 +71,10 @@ impl PortTable {
                 None => DYNAMIC
                     .into_iter()
                     .find(|number| is_free(*number) && !self.of_registries.contains(number))
-                    .ok_or_else(|| {
-                        let (from, to) = (DYNAMIC.start(), DYNAMIC.end());
-                        format!("no {} port from {from} to {to} is free", ports[at].protocol.as_str())
+                    .ok_or_else(|| WaitReason::NoFreePort {
+                        protocol: ports[at].protocol,
+                        from: *DYNAMIC.start(),
+                        to: *DYNAMIC.end(),
                     })?,
             };
             ports[at].published = number;
@@ -92,9 +95,9 @@ impl PortTable {
         }
     }
 
-    fn check_free(&self, service: ServiceId, port: &PortSpec) -> Result<(), String> {
+    fn check_free(&self, service: ServiceId, port: &PortSpec) -> Result<(), PortConflict> {
         match self.owners.get(&(port.protocol, port.published)) {
-            Some(owner) if owner.service != service => Err(conflict_text(port, &owner.name, owner.service)),
+            Some(owner) if owner.service != service => Err(conflict_with(port, &owner.name, owner.service)),
             Some(_) | None => Ok(()),
         }
     }
@@ -111,12 +114,16 @@ fn registry_ports(view: &View) -> BTreeSet<u16> {
 
 /// Returns an error if another service than `own` publishes one of the ports or is about to. [`plan`](crate::plan)
 /// refuses those that are taken later.
-pub fn check_ports(view: &View, ports: &[PortSpec], own_service: Option<ServiceId>) -> Result<(), String> {
+pub fn check_ports(
+    view: &View,
+    ports: &[PortSpec],
+    own_service: Option<ServiceId>,
+) -> Result<(), PortConflict> {
     for port in ports.iter().filter(|port| port.published != 0) {
         for other in view.services().filter(|service| Some(service.id) != own_service) {
             let mut published = other.endpoint.ports.iter().chain(&other.spec.endpoint.ports);
             if let Some(conflicting) = published.find(|existing| conflicts(existing, port)) {
-                return Err(conflict_text(conflicting, &other.spec.name, other.id));
+                return Err(conflict_with(conflicting, &other.spec.name, other.id));
             }
         }
     }
@@ -132,12 +139,8 @@ fn conflicts(existing: &PortSpec, requested: &PortSpec) -> bool {
 }
 
 /// Describes a port that a service has, in Swarm's words.
-fn conflict_text(port: &PortSpec, name: &str, id: ServiceId) -> String {
-    let usage = match port.mode {
-        PublishMode::Ingress => "an ingress port",
-        PublishMode::Host => "a host-published port",
-    };
-    format!("port '{}' is already in use by service '{name}' ({id}) as {usage}", port.published)
+fn conflict_with(port: &PortSpec, name: &str, service: ServiceId) -> PortConflict {
+    PortConflict { port: port.published, mode: port.mode, name: name.to_owned(), service }
 }
 
 fn is_ingress(port: &PortSpec) -> bool {

@@ -8,11 +8,12 @@ use store::{Draft, View};
 
 use crate::address::AddressPools;
 use crate::attachment;
+use crate::error::WaitReason;
 use crate::network::UnallocatedNetworks;
 use crate::port::PortTable;
 
 /// The services without the endpoint of their spec, with the reason.
-pub(crate) type WaitingServices = BTreeMap<ServiceId, String>;
+pub(crate) type WaitingServices = BTreeMap<ServiceId, WaitReason>;
 
 /// Allocates the endpoints that differ from their spec. Repeats until no further one succeeds, as a service
 /// may wait for what another releases. A service that cannot get everything keeps its present endpoint.
@@ -78,7 +79,7 @@ fn is_current(view: &View, service: &Service) -> bool {
 }
 
 /// Returns the networks on which the service needs a virtual IP.
-fn vip_networks(view: &View, service: &Service) -> Result<Vec<Arc<Network>>, String> {
+fn vip_networks(view: &View, service: &Service) -> Result<Vec<Arc<Network>>, WaitReason> {
     match service.spec.endpoint.mode {
         EndpointMode::Vip => attachment::networks(view, &service.spec.task, &service.spec.endpoint),
         EndpointMode::Dnsrr => Ok(Vec::new()),
@@ -91,7 +92,7 @@ fn allocate(
     ports: &PortTable,
     address_pools: &mut AddressPools,
     unallocated: &UnallocatedNetworks,
-) -> Result<Endpoint, String> {
+) -> Result<Endpoint, WaitReason> {
     let networks = vip_networks(view, service)?;
     attachment::check_ready(&networks, unallocated)?;
     let ports = ports.choose(service)?;
@@ -105,7 +106,7 @@ fn allocate_addresses(
     service: &Service,
     networks: &[Arc<Network>],
     address_pools: &mut AddressPools,
-) -> Result<Vec<VirtualIp>, String> {
+) -> Result<Vec<VirtualIp>, WaitReason> {
     let mut all = Vec::with_capacity(networks.len());
     let mut new_vips: Vec<VirtualIp> = Vec::new();
     for network in networks {

@@ -7,6 +7,7 @@ use store::{Draft, TaskKey, View};
 
 use crate::address::AddressPools;
 use crate::attachment;
+use crate::error::WaitReason;
 use crate::network::UnallocatedNetworks;
 use crate::service::WaitingServices;
 
@@ -69,6 +70,7 @@ pub(crate) fn write_reasons(
         let networks = networks(draft.view(), task.template_id(), unallocated, waiting);
         if let Err(reason) =
             networks.and_then(|networks| allocate_addresses(draft.view(), &networks, address_pools))
+            && let reason = reason.to_string()
             && task.status.err != *reason
         {
             Arc::make_mut(&mut task).status.err = reason.into();
@@ -83,12 +85,12 @@ fn networks(
     spec: TaskTemplateId,
     unallocated: &UnallocatedNetworks,
     waiting: &WaitingServices,
-) -> Result<Vec<Arc<Network>>, String> {
+) -> Result<Vec<Arc<Network>>, WaitReason> {
     if let Some(reason) = waiting.get(&spec.service) {
         return Err(reason.clone());
     }
-    let missing = || format!("version {} of the service's spec is missing", spec.version.0);
-    let spec = view.spec(spec).ok_or_else(missing)?;
+    let missing = WaitReason::MissingTemplate { version: spec.version.0 };
+    let spec = view.spec(spec).ok_or(missing)?;
     let networks = attachment::networks(view, &spec.task, &spec.endpoint)?;
     attachment::check_ready(&networks, unallocated)?;
     Ok(networks)
@@ -99,7 +101,7 @@ fn allocate_addresses(
     view: &View,
     networks: &[Arc<Network>],
     address_pools: &mut AddressPools,
-) -> Result<Box<[TaskAddress]>, String> {
+) -> Result<Box<[TaskAddress]>, WaitReason> {
     let mut addresses: Vec<TaskAddress> = Vec::with_capacity(networks.len());
     for network in networks {
         match address_pools.allocate(view, network) {

@@ -30,8 +30,8 @@ fn tls_info_of(root: &RootCa, signer: &RootCa) -> TlsInfo {
 /// is replaced, since no node depends on it alone yet.
 pub(crate) fn start_rotation(cluster: &Cluster, new_root: Option<RootCa>) -> Result<RootRotation, Error> {
     let failed = |error: identity::RootError| {
-        let cause = std::error::Error::source(&error).map(|source| format!(": {source}")).unwrap_or_default();
-        Error::new(ErrorKind::Invalid, format!("the root certificate cannot be replaced: {error}{cause}"))
+        let reason = format::error_chain(&error);
+        Error::new(ErrorKind::Invalid, format!("the root certificate cannot be replaced: {reason}"))
     };
     let now = SystemTime::now();
     let RootCa { certificate_pem, key_pem } = &cluster.root_ca;

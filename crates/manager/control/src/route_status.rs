@@ -98,7 +98,10 @@ struct CertificateState {
 fn provided_certificate(view: &View, service: &Service, route: &Route) -> CertificateState {
     let end =
         read_certificate(view, &service.spec, route).map(|read| Timestamp::from_seconds(read.not_after));
-    CertificateState { expires_at: end.as_ref().ok().copied(), problem: end.err() }
+    CertificateState {
+        expires_at: end.as_ref().ok().copied(),
+        problem: end.err().map(|error| error.to_string()),
+    }
 }
 
 fn ordered_certificate(view: &View, host: &Host, now: Timestamp) -> CertificateState {

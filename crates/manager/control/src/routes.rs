@@ -131,30 +131,49 @@ pub(crate) fn describe_conflict(route: &Route, existing: &Route, name: &str) -> 
     })
 }
 
+/// The reason why the secrets of a route cannot serve as its certificate.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CertificateError {
+    #[error("secret {0} not found")]
+    NoSuchSecret(String),
+    #[error(transparent)]
+    Invalid(server_certificate::Error),
+    #[error("it has no subject alternative names, which clients require")]
+    NoNames,
+    #[error("it is for {}, not for {host}", .names.join(", "))]
+    OtherHost { names: Vec<String>, host: String },
+    #[error("it has expired")]
+    Expired,
+}
+
 /// Reads the certificate in the secrets of a route.
 pub(crate) fn read_certificate(
     view: &View,
     spec: &ServiceSpec,
     route: &Route,
-) -> Result<ServerCertificate, String> {
+) -> Result<ServerCertificate, CertificateError> {
     let data = |name: &String| match view.route_secret(spec, name) {
         Some(secret) => Ok(secret.spec.data.0.as_slice()),
-        None => Err(format!("secret {name} not found")),
+        None => Err(CertificateError::NoSuchSecret(name.clone())),
     };
     let files: Vec<&[u8]> = route.certificate_secrets.iter().map(data).collect::<Result<_, _>>()?;
-    ServerCertificate::from_pem(files).map_err(|error| error.to_string())
+    ServerCertificate::from_pem(files).map_err(CertificateError::Invalid)
 }
 
-fn check_certificate(certificate: &ServerCertificate, route: &Route, now: Timestamp) -> Result<(), String> {
+fn check_certificate(
+    certificate: &ServerCertificate,
+    route: &Route,
+    now: Timestamp,
+) -> Result<(), CertificateError> {
     let host = route.host.as_str();
     if host != Host::ANY && !certificate.covers(host) {
         return Err(match certificate.names.as_slice() {
-            [] => "it has no subject alternative names, which clients require".to_owned(),
-            names => format!("it is for {}, not for {host}", names.join(", ")),
+            [] => CertificateError::NoNames,
+            names => CertificateError::OtherHost { names: names.to_vec(), host: host.to_owned() },
         });
     }
     if Timestamp::from_seconds(certificate.not_after) < now {
-        return Err("it has expired".to_owned());
+        return Err(CertificateError::Expired);
     }
     Ok(())
 }

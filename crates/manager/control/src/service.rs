@@ -291,7 +291,7 @@ fn validate(view: &View, mut spec: ServiceSpec, previous: Option<&Service>) -> R
 /// Refuses ports that another service publishes, and ingress ports without an ingress network.
 fn check_ports(view: &View, spec: &ServiceSpec, previous: Option<&Service>) -> Result<(), Error> {
     allocator::check_ports(view, &spec.endpoint.ports, previous.map(|service| service.id))
-        .map_err(|conflict| Error::new(ErrorKind::Invalid, conflict))?;
+        .map_err(|conflict| Error::new(ErrorKind::Invalid, conflict.to_string()))?;
     if spec.endpoint.needs_ingress_network() && view.ingress_network().is_none() {
         return Err(Error::new(
             ErrorKind::FailedPrecondition,

@@ -16,6 +16,15 @@ use crate::request::SchedulingRequest;
 use crate::spread::DecisionTree;
 use crate::volume::{self, Bindings, VolumeRequirement};
 
+/// The reason why a preassigned node does not accept its task.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum UnsuitableNode {
+    #[error("no suitable node (its node was removed)")]
+    Removed,
+    #[error("no suitable node ({reason})")]
+    Filtered { reason: String },
+}
+
 /// Tasks with the same service, spec version and volumes, which are scheduled together.
 pub(crate) struct TaskGroup {
     request: SchedulingRequest,
@@ -64,22 +73,22 @@ impl TaskGroup {
         &self,
         node_set: &mut NodeSet<'_>,
         nodes: &[NodeId],
-    ) -> Vec<Result<NodeId, String>> {
+    ) -> Vec<Result<NodeId, UnsuitableNode>> {
         node_set.begin_group(self.request.service, &self.history);
         let results = nodes.iter().map(|node| self.confirm_node(node_set, *node)).collect();
         node_set.end_group(self.request.service);
         results
     }
 
-    fn confirm_node(&self, node_set: &mut NodeSet<'_>, node: NodeId) -> Result<NodeId, String> {
-        let index = node_set.add_member(node).ok_or("no suitable node (its node was removed)")?;
+    fn confirm_node(&self, node_set: &mut NodeSet<'_>, node: NodeId) -> Result<NodeId, UnsuitableNode> {
+        let index = node_set.add_member(node).ok_or(UnsuitableNode::Removed)?;
         if let Some(assigned) = self.try_assign(node_set, index, FilterState::Unchecked) {
             return Ok(assigned);
         }
         let candidate = node_set.candidate(index);
         let rejecting_filter = self.filters.iter().find(|filter| !filter.check(&self.request, candidate));
         let reason = rejecting_filter.map(|filter| filter.summarize(1)).unwrap_or_default();
-        Err(format!("no suitable node ({reason})"))
+        Err(UnsuitableNode::Filtered { reason })
     }
 
     /// Returns a summary of the reasons why no node accepts another task, the most frequent one first.

@@ -206,7 +206,7 @@ impl<'a> Pass<'a> {
                     let decision = Decision::Assign { node, generic, volumes: Vec::new(), message };
                     self.decisions.push((TaskKey::of(task), decision));
                 }
-                Err(reason) => self.wait(&[task], &reason.into()),
+                Err(reason) => self.wait(&[task], &reason.to_string().into()),
             }
         }
     }

@@ -1,0 +1,43 @@
+//! The reasons why services and tasks wait for ports and addresses.
+
+use model::{Protocol, PublishMode, ServiceId, Subnet};
+
+use crate::network::AllocationError;
+
+/// The reason why a service or a task is not allocated. Its message is the error of the waiting tasks.
+#[derive(Debug, Clone, thiserror::Error)]
+pub(crate) enum WaitReason {
+    #[error("published ports need the ingress network, and there is none")]
+    NoIngressNetwork,
+    #[error("network {0} not found")]
+    NoSuchNetwork(String),
+    #[error("network {network} {reason}")]
+    UnallocatedNetwork { network: String, reason: AllocationError },
+    #[error("network {network} has no subnet")]
+    NoSubnet { network: String },
+    #[error("network {network} has no free address: the {count} addresses of {subnet} are used up")]
+    NoFreeAddress { network: String, count: u64, subnet: Subnet },
+    #[error("no {} port from {from} to {to} is free", .protocol.as_str())]
+    NoFreePort { protocol: Protocol, from: u16, to: u16 },
+    #[error(transparent)]
+    PortConflict(#[from] PortConflict),
+    #[error("version {version} of the service's spec is missing")]
+    MissingTemplate { version: u32 },
+}
+
+/// A port that another service publishes.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("port '{port}' is already in use by service '{name}' ({service}) as {}", usage(*.mode))]
+pub struct PortConflict {
+    pub port: u16,
+    pub mode: PublishMode,
+    pub name: String,
+    pub service: ServiceId,
+}
+
+fn usage(mode: PublishMode) -> &'static str {
+    match mode {
+        PublishMode::Ingress => "an ingress port",
+        PublishMode::Host => "a host-published port",
+    }
+}
