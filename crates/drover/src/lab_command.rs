@@ -6,7 +6,7 @@ use std::process::{Command as Process, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
-use lab::{DaemonCommand, Direction, Host, KillTarget, Lab, LabSpec, Role};
+use lab::{DaemonCommand, Direction, KillTarget, Lab, LabHost, LabSpec, Role};
 
 /// The environment variable of daemons in a lab without egress, and their advice when a pull fails.
 pub const CLOSED_LAB_VARIABLE: &str = "DROVER_CLOSED_LAB";
@@ -288,7 +288,7 @@ fn init_cluster(lab: &Lab) -> anyhow::Result<()> {
 }
 
 /// Waits until all nodes are ready. Before that they have no hostname, and get no tasks.
-fn wait_until_registered(manager: &Host) -> anyhow::Result<()> {
+fn wait_until_registered(manager: &LabHost) -> anyhow::Result<()> {
     let deadline = Instant::now() + REGISTRATION_DEADLINE;
     loop {
         let nodes = run_client(manager, &["node", "ls", "--format", "{{.ID}} {{.Status}}"]);
@@ -303,7 +303,7 @@ fn wait_until_registered(manager: &Host) -> anyhow::Result<()> {
 }
 
 /// Runs a client command of this binary against a host's daemon.
-fn run_client(host: &Host, args: &[&str]) -> anyhow::Result<String> {
+fn run_client(host: &LabHost, args: &[&str]) -> anyhow::Result<String> {
     let program = std::env::current_exe().context("find this program")?;
     let output =
         Process::new(program).arg("--host").arg(host.endpoint()).args(args).stdin(Stdio::null()).output();
@@ -315,7 +315,7 @@ fn run_client(host: &Host, args: &[&str]) -> anyhow::Result<String> {
 }
 
 /// Waits until a host's daemon accepts connections.
-fn wait_until_ready(host: &Host) -> anyhow::Result<()> {
+fn wait_until_ready(host: &LabHost) -> anyhow::Result<()> {
     let deadline = Instant::now() + READY_DEADLINE;
     while std::os::unix::net::UnixStream::connect(host.socket()).is_err() {
         if Instant::now() > deadline {

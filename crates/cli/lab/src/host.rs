@@ -13,7 +13,7 @@ pub(crate) const HOSTS_DIR: &str = "hosts";
 /// A host of a lab.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Host {
+pub struct LabHost {
     /// The name, which is also the hostname: m1, w1 and so on.
     pub name: String,
     pub role: Role,
@@ -26,7 +26,7 @@ pub struct Host {
     pub cgroup: String,
 }
 
-impl Host {
+impl LabHost {
     /// Returns the path of the Unix socket that the daemon should listen on.
     pub fn socket(&self) -> PathBuf {
         self.folder.join("drover.sock")
@@ -94,7 +94,7 @@ impl HostState {
 /// A host with its current state.
 #[derive(Debug, Clone)]
 pub struct HostStatus {
-    pub host: Host,
+    pub host: LabHost,
     pub state: HostState,
     /// The process id of the daemon, if it runs.
     pub pid: Option<i32>,

@@ -10,7 +10,7 @@ use std::process::{Command, ExitStatus, Output, Stdio};
 use crate::cgroup::{self, HostCgroups};
 use crate::egress;
 use crate::error::{Error, Result};
-use crate::host::{self, Host, HostState, HostStatus};
+use crate::host::{self, HostState, HostStatus, LabHost};
 use crate::links;
 use crate::namespace::PinnedNamespaces;
 use crate::partition::{self, Direction};
@@ -33,7 +33,7 @@ pub enum KillTarget {
 pub struct Lab {
     directory: PathBuf,
     name: String,
-    hosts: Vec<Host>,
+    hosts: Vec<LabHost>,
     spawner: HostSpawner,
 }
 
@@ -77,11 +77,11 @@ impl Lab {
     }
 
     /// Returns all hosts, managers first.
-    pub fn hosts(&self) -> &[Host] {
+    pub fn hosts(&self) -> &[LabHost] {
         &self.hosts
     }
 
-    pub fn host(&self, name: &str) -> Result<&Host> {
+    pub fn host(&self, name: &str) -> Result<&LabHost> {
         self.hosts.iter().find(|host| host.name == name).ok_or_else(|| Error::NoHost {
             lab: self.name.clone(),
             host: name.to_owned(),
@@ -92,7 +92,7 @@ impl Lab {
     /// Returns the state of all hosts.
     pub fn status(&self) -> Result<Vec<HostStatus>> {
         let blocked = State::load(&self.directory)?.cuts;
-        let status_of = |host: &Host| {
+        let status_of = |host: &LabHost| {
             let blocked_to = blocked.iter().filter(|(from, _)| *from == host.name).map(|(_, to)| to.clone());
             let daemon = Process::of_daemon(host);
             HostStatus {
@@ -210,7 +210,7 @@ impl Lab {
         state.save(&self.directory)
     }
 
-    fn spawn_locked(&self, host: &Host, daemon: &DaemonCommand) -> Result<i32> {
+    fn spawn_locked(&self, host: &LabHost, daemon: &DaemonCommand) -> Result<i32> {
         let running = Process::of_daemon(host);
         match self.state_of(host, running) {
             HostState::Down => Err(Error::HostDown(host.name.clone())),
@@ -222,7 +222,7 @@ impl Lab {
         }
     }
 
-    fn state_of(&self, host: &Host, daemon: Option<Process>) -> HostState {
+    fn state_of(&self, host: &LabHost, daemon: Option<Process>) -> HostState {
         if !self.spawner.namespaces.has_host(&host.name) {
             return HostState::Down;
         }
@@ -232,7 +232,7 @@ impl Lab {
         if daemon.is_some() { HostState::Running } else { HostState::NoDaemon }
     }
 
-    fn existing_host(&self, host: &str) -> Result<&Host> {
+    fn existing_host(&self, host: &str) -> Result<&LabHost> {
         let host = self.host(host)?;
         if self.spawner.namespaces.has_host(&host.name) {
             Ok(host)
@@ -241,7 +241,7 @@ impl Lab {
         }
     }
 
-    fn running_host(&self, host: &str) -> Result<&Host> {
+    fn running_host(&self, host: &str) -> Result<&LabHost> {
         let host = self.existing_host(host)?;
         if is_paused(host) {
             return Err(Error::HostPaused(host.name.clone()));
@@ -250,12 +250,12 @@ impl Lab {
     }
 }
 
-fn is_paused(host: &Host) -> bool {
+fn is_paused(host: &LabHost) -> bool {
     HostCgroups::find(&host.cgroup).is_ok_and(|cgroups| cgroups.is_frozen())
 }
 
 /// Removes everything of a host except its data, and returns the errors.
-pub(crate) fn power_off(spawner: &HostSpawner, host: &Host) -> Vec<Error> {
+pub(crate) fn power_off(spawner: &HostSpawner, host: &LabHost) -> Vec<Error> {
     let HostSpawner { namespaces } = spawner;
     let cgroups = HostCgroups::find(&host.cgroup);
     let mut errors = Vec::new();
@@ -268,7 +268,7 @@ pub(crate) fn power_off(spawner: &HostSpawner, host: &Host) -> Vec<Error> {
     errors
 }
 
-fn power_on(spawner: &HostSpawner, host: &Host) -> Result<()> {
+fn power_on(spawner: &HostSpawner, host: &LabHost) -> Result<()> {
     let result = create_host(spawner, host);
     if result.is_err() {
         // The first error is the relevant one.
@@ -277,7 +277,7 @@ fn power_on(spawner: &HostSpawner, host: &Host) -> Result<()> {
     result
 }
 
-fn create_host(spawner: &HostSpawner, host: &Host) -> Result<()> {
+fn create_host(spawner: &HostSpawner, host: &LabHost) -> Result<()> {
     // Files of a former run would be mistaken for those of the next one.
     for stale in [host.socket(), host.pid_file()] {
         let _ = fs::remove_file(stale);
@@ -340,9 +340,9 @@ pub(crate) fn link_alias(dir: &Path) -> String {
     format!("drover lab {}", dir.display())
 }
 
-fn hosts(spec: &LabSpec, subnet: u8) -> Vec<Host> {
+fn hosts(spec: &LabSpec, subnet: u8) -> Vec<LabHost> {
     let gateway = spec.relay.is_some().then(|| links::gateway(subnet));
-    let create = |(name, role, byte)| Host {
+    let create = |(name, role, byte)| LabHost {
         gateway,
         ..host(&spec.name, &spec.directory, name, role, links::address(subnet, byte))
     };
@@ -350,8 +350,8 @@ fn hosts(spec: &LabSpec, subnet: u8) -> Vec<Host> {
 }
 
 /// Creates the description of a host. Paths and cgroup are derived from its name.
-pub(crate) fn host(lab: &str, dir: &Path, name: String, role: Role, address: Ipv4Addr) -> Host {
-    Host {
+pub(crate) fn host(lab: &str, dir: &Path, name: String, role: Role, address: Ipv4Addr) -> LabHost {
+    LabHost {
         folder: host::host_dir(dir, &name),
         cgroup: format!("drover-{lab}-{name}"),
         address,
@@ -361,7 +361,7 @@ pub(crate) fn host(lab: &str, dir: &Path, name: String, role: Role, address: Ipv
     }
 }
 
-fn create_directories(host: &Host, names: &str) -> Result<()> {
+fn create_directories(host: &LabHost, names: &str) -> Result<()> {
     let data = host.data_dir();
     fs::create_dir_all(&data).map_err(Error::file("create directory", &data))?;
     let path = host.folder.join("hosts");

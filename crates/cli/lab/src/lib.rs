@@ -3,7 +3,7 @@
 //!
 //! * [`Lab`] is created from a [`LabSpec`], opened again with [`Lab::open`] and removed with [`Lab::down`]. Its state
 //!   is a JSON file in its directory.
-//! * A [`Host`] has an address, a name, a data directory, and the socket and log of a daemon. The caller passes the
+//! * A [`LabHost`] has an address, a name, a data directory, and the socket and log of a daemon. The caller passes the
 //!   daemon's command as a [`DaemonCommand`].
 //! * Hosts can be killed, started, paused, resumed and partitioned.
 //! * Hosts reach only each other and the machine, unless the lab has a relay for egress ([`run_relay`]).
@@ -33,7 +33,7 @@ mod teardown;
 
 pub use egress::run_relay;
 pub use error::{Error, Result};
-pub use host::{Host, HostState, HostStatus};
+pub use host::{HostState, HostStatus, LabHost};
 pub use lab::{KillTarget, Lab};
 pub use partition::Direction;
 pub use process::DaemonCommand;

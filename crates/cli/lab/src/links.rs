@@ -12,7 +12,7 @@ use netlink::route::{self, LinkAddress};
 use netlink::{Batch, Ipv4Net, Mac, Protocol, Socket};
 
 use crate::error::{Error, Result};
-use crate::host::Host;
+use crate::host::LabHost;
 use crate::namespace::{NamespaceKind, PinnedNamespaces};
 
 /// The name of the network namespace that contains the bridge.
@@ -103,8 +103,8 @@ pub(crate) fn disconnect_machine(subnet: Option<u8>, owner: &str) -> Result<()> 
 }
 
 /// Connects a host to the bridge, and configures its address.
-pub(crate) fn connect_host(namespaces: &PinnedNamespaces, host: &Host) -> Result<()> {
-    let Host { name, address, .. } = host;
+pub(crate) fn connect_host(namespaces: &PinnedNamespaces, host: &LabHost) -> Result<()> {
+    let LabHost { name, address, .. } = host;
     connect(namespaces, name, HOST_LINK, *address, &namespaces.path(name, NamespaceKind::Net))?;
     let socket = socket_in(namespaces, name, Protocol::Route)?;
     let index = link_index(&socket, HOST_LINK)?;

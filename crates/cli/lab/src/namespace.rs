@@ -17,7 +17,7 @@ use nix::unistd::{gettid, sethostname};
 
 use crate::egress::resolv_conf;
 use crate::error::{Error, Result};
-use crate::host::Host;
+use crate::host::LabHost;
 
 /// The source of all mounts of a lab, by which they are recognized.
 const MOUNT_SOURCE: &str = "drover-lab";
@@ -116,7 +116,7 @@ impl PinnedNamespaces {
     }
 
     /// Creates and pins the namespaces of a host.
-    pub(crate) fn create_host_namespaces(&self, host: &Host) -> Result<()> {
+    pub(crate) fn create_host_namespaces(&self, host: &LabHost) -> Result<()> {
         self.create(&host.name, &NamespaceKind::ALL, || configure_host(host))
     }
 
@@ -221,7 +221,7 @@ fn unpin(path: &Path) -> Result<()> {
 
 /// Configures the new namespaces of the calling thread: mount propagation, a `/run` of its own, name resolution and the
 /// hostname.
-fn configure_host(host: &Host) -> Result<()> {
+fn configure_host(host: &LabHost) -> Result<()> {
     let none = None::<&str>;
     // Read while the machine's `/run` is visible.
     let resolver = host.gateway.map(resolv_conf::for_host);

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cgroup::HostCgroups;
 use crate::error::{Error, Result};
-use crate::host::Host;
+use crate::host::LabHost;
 use crate::namespace::{NamespaceKind, PinnedNamespaces};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
@@ -49,14 +49,14 @@ impl Process {
     }
 
     /// Returns the process in a host's pid file, or `None` if it has exited.
-    pub(crate) fn of_daemon(host: &Host) -> Option<Self> {
+    pub(crate) fn of_daemon(host: &LabHost) -> Option<Self> {
         let text = fs::read_to_string(host.pid_file()).ok()?;
         let (pid, start_time) = text.trim().split_once(' ')?;
         let recorded = Self { pid: pid.parse().ok()?, start_time: start_time.parse().ok()? };
         (Self::of(recorded.pid)? == recorded).then_some(recorded)
     }
 
-    fn write_pid_file(self, host: &Host) -> Result<()> {
+    fn write_pid_file(self, host: &LabHost) -> Result<()> {
         let path = host.pid_file();
         fs::write(&path, format!("{} {}\n", self.pid, self.start_time)).map_err(Error::file("write", &path))
     }
@@ -85,7 +85,7 @@ pub(crate) struct HostSpawner {
 
 impl HostSpawner {
     /// Starts a host's daemon in a new session, with its output appended to the host's log.
-    pub(crate) fn spawn_daemon(&self, host: &Host, daemon: &DaemonCommand) -> Result<i32> {
+    pub(crate) fn spawn_daemon(&self, host: &LabHost, daemon: &DaemonCommand) -> Result<i32> {
         let path = host.log_file();
         let log =
             OpenOptions::new().create(true).append(true).open(&path).map_err(Error::file("open", &path))?;
@@ -107,7 +107,7 @@ impl HostSpawner {
     /// Starts a command on a host, with the environment of a client of its daemon.
     pub(crate) fn spawn_client(
         &self,
-        host: &Host,
+        host: &LabHost,
         mut command: Command,
         env: &[(OsString, OsString)],
     ) -> Result<Child> {
@@ -116,7 +116,7 @@ impl HostSpawner {
         self.spawn(host, command, Session::Inherited)
     }
 
-    fn spawn(&self, host: &Host, mut command: Command, session: Session) -> Result<Child> {
+    fn spawn(&self, host: &LabHost, mut command: Command, session: Session) -> Result<Child> {
         let procs_file = HostCgroups::find(&host.cgroup)?.open_procs_file()?;
         // SAFETY: between fork and exec only setsid(2) and write(2) are called, both async-signal-safe;
         // the closure owns the open file and allocates nothing.

@@ -10,7 +10,7 @@ use atomic_file::SyncMode;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
-use crate::host::Host;
+use crate::host::LabHost;
 use crate::process::DaemonCommand;
 
 /// The name of the state file.
@@ -27,7 +27,7 @@ pub(crate) struct State {
     pub(crate) name: String,
     /// The third byte of the lab's subnet 10.99.x.0/24, once it is chosen.
     pub(crate) subnet: Option<u8>,
-    pub(crate) hosts: Vec<Host>,
+    pub(crate) hosts: Vec<LabHost>,
     /// The last command of each host's daemon.
     pub(crate) commands: BTreeMap<String, DaemonCommand>,
     /// The pairs of sender and receiver whose traffic is dropped.

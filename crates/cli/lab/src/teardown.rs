@@ -7,7 +7,7 @@ use std::path::Path;
 
 use crate::cgroup;
 use crate::error::{Error, Result};
-use crate::host::{HOSTS_DIR, Host};
+use crate::host::{HOSTS_DIR, LabHost};
 use crate::lab::{self, link_alias, power_off};
 use crate::links;
 use crate::namespace::{NAMESPACES_DIR, PinnedNamespaces};
@@ -46,7 +46,7 @@ pub fn down(name: &str, dir: &Path, progress: &mut dyn FnMut(Progress)) -> Resul
 
 /// Returns the hosts and the subnet of a lab. Without a readable state file, the hosts are found by their
 /// directories.
-fn hosts_and_subnet(name: &str, dir: &Path) -> (Vec<Host>, Option<u8>) {
+fn hosts_and_subnet(name: &str, dir: &Path) -> (Vec<LabHost>, Option<u8>) {
     if let Ok(state) = State::load(dir) {
         return (state.hosts, state.subnet);
     }
