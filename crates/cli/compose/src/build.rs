@@ -6,8 +6,7 @@ use std::path::PathBuf;
 use engine_json::{Labels, Ulimit};
 
 use crate::base_directory::BaseDirectory;
-use crate::load::field;
-use crate::stack::SecretContent;
+use crate::secret_content::SecretContent;
 use crate::yaml::{Map, Node, Value};
 
 /// The prefix of a context that is the image of another service.
@@ -60,14 +59,14 @@ pub struct Build {
 /// Returns the values of a field that is a mapping.
 fn values<'n>(node: &'n mut Node, name: &str) -> impl Iterator<Item = &'n mut Node> + use<'n> {
     let map =
-        if let Some(Node { value: Value::Map(map), .. }) = field(node, name) { Some(map) } else { None };
+        if let Some(Node { value: Value::Map(map), .. }) = node.field_mut(name) { Some(map) } else { None };
     map.into_iter().flat_map(Map::values_mut).map(|entry| &mut entry.node)
 }
 
 /// Returns the `build` sections of a file.
 pub(crate) fn sections(file: &mut Node) -> impl Iterator<Item = &mut Node> {
     values(file, "services")
-        .filter_map(|service| field(service, "build"))
+        .filter_map(|service| service.field_mut("build"))
         .filter(|build| build.value != Value::Null)
 }
 
@@ -81,7 +80,7 @@ pub(crate) fn resolve_paths(build: &mut Node, base_dir: &BaseDirectory<'_>) {
             node.value = base_dir.absolute(node.clone()).value;
         }
     };
-    field(build, "context").into_iter().for_each(resolve);
+    build.field_mut("context").into_iter().for_each(resolve);
     values(build, "additional_contexts").for_each(resolve);
     for node in values(build, "ssh") {
         if let Some(path) = node.as_text().filter(|path| !path.is_empty()) {

@@ -8,15 +8,24 @@ use std::collections::BTreeSet;
 use engine_json::Condition;
 
 use crate::convert::{device_text, limits_of, ports_of};
-use crate::load::take;
+use crate::project::Project;
 use crate::schema::{FILE, Table, ValueSyntax};
-use crate::yaml::{Entry, Map, Node, Value};
+use crate::yaml::{self, DollarEscaping, Entry, Map, Node, Value};
+
+impl Project {
+    /// Returns the project as one equivalent compose file.
+    pub fn to_yaml(&self) -> String {
+        let escaping =
+            if self.request.keeps_variables { DollarEscaping::Unescaped } else { DollarEscaping::Escaped };
+        yaml::write(&canonical(&self.node), escaping)
+    }
+}
 
 /// Returns a project in its canonical form.
-pub(crate) fn canonical(project: &Node) -> Node {
+fn canonical(project: &Node) -> Node {
     let mut project = mapping(project.clone(), &FILE);
     // A version would restrict Docker to the syntax of that version.
-    take(&mut project, "version");
+    project.take("version");
     project
 }
 
@@ -130,7 +139,7 @@ fn single_ports(item: &Node) -> Vec<Node> {
         port.set("mode", item.get("mode").cloned().unwrap_or_else(|| Node::text("ingress", &item.at)));
         port.set("target", Node::unquoted(target, &item.at));
         match published {
-            0 => drop(take(&mut port, "published")),
+            0 => drop(port.take("published")),
             _ => port.set("published", Node::unquoted(published, &item.at)),
         }
         port

@@ -22,7 +22,7 @@ use image_reference::Reference;
 
 use self::validation::Validator;
 use crate::build::BuildMode;
-use crate::load::HostEnvironment;
+use crate::host::HostEnvironment;
 use crate::location::{Diagnostics, Location, Problem, Problems};
 use crate::project::Project;
 use crate::stack::{FileReference, IMAGE_LABEL, NAMESPACE_LABEL, Network, ObjectKind, Service, Stack};
@@ -38,8 +38,14 @@ const NAME_CHARACTERS_MAX: usize = 50;
 /// The protocol of a published port that does not specify it.
 const DEFAULT_PROTOCOL: &str = "tcp";
 
-/// Converts a project to a stack.
-pub(crate) fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -> Result<Stack, Problems> {
+impl Project {
+    /// Converts the project to a stack with this name.
+    pub fn stack(&self, name: &str, host: &dyn HostEnvironment) -> Result<Stack, Problems> {
+        stack(self, name, host)
+    }
+}
+
+fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -> Result<Stack, Problems> {
     let mut diagnostics = Diagnostics::default();
     let file_start = Location::start_of(&project.node.at.file);
     check_name(name, &file_start)?;

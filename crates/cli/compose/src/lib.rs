@@ -12,13 +12,15 @@ mod base_directory;
 mod build;
 mod canonical;
 mod convert;
-mod extends;
+mod host;
 mod load;
 mod merge;
 mod normalize;
 mod port_ranges;
 mod project;
+mod request;
 mod schema;
+mod secret_content;
 mod short_syntax;
 mod stack;
 
@@ -30,10 +32,11 @@ mod tests;
 use compose_syntax::{budget, env_file, interpolation, location, yaml};
 
 pub use build::{Build, BuildMode};
-pub use load::{HostEnvironment, LoadRequest, load};
+pub use host::HostEnvironment;
+pub use load::load;
 pub use location::{Location, Problem, Problems};
 pub use project::Project;
+pub use request::LoadRequest;
 pub use schema::{Key, KeySupport, documentation};
-pub use stack::{
-    FileReference, IMAGE_LABEL, NAMESPACE_LABEL, Network, ObjectKind, Secret, SecretContent, Service, Stack,
-};
+pub use secret_content::SecretContent;
+pub use stack::{FileReference, IMAGE_LABEL, NAMESPACE_LABEL, Network, ObjectKind, Secret, Service, Stack};

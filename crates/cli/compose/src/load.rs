@@ -1,7 +1,8 @@
 //! Loading of a project: its files are parsed, interpolated, normalized and merged.
 
+mod extends;
+
 use std::collections::BTreeMap;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -11,55 +12,23 @@ use crate::base_directory::{BaseDirectory, normalize_path};
 use crate::budget::{Budget, FILE_BYTES_MAX};
 use crate::build::{self, BuildMode};
 use crate::env_file::{self, Assignments, Format};
-use crate::extends::Bases;
+use crate::host::{HostEnvironment, ReferencedAt, check_inside, is_missing, read};
 use crate::interpolation::Interpolation;
 use crate::location::{Diagnostics, Location, Problem, Problems};
 use crate::merge::merge;
 use crate::normalize::normalize;
 use crate::port_ranges;
 use crate::project::Project;
+use crate::request::{LoadRequest, PROJECT_NAME, Scope};
 use crate::schema::{FILE, ValueSyntax};
 use crate::yaml::{self, Node, Value};
+use extends::Bases;
 
 /// The maximum nesting depth of `include`.
 const INCLUDES_MAX: usize = 16;
 
 /// The cost of parsing a byte, relative to copying it: a file may be included a thousand times.
 const PARSE_COST: usize = 8;
-
-/// The variable with the name of the stack.
-const PROJECT_NAME: &str = "COMPOSE_PROJECT_NAME";
-
-/// Access to the host on which a project is loaded.
-pub trait HostEnvironment {
-    /// Reads a file; the result may be truncated after `bytes_max` bytes.
-    fn read(&self, path: &Path, bytes_max: usize) -> io::Result<Vec<u8>>;
-    /// Returns a path with its symbolic links resolved.
-    fn resolve(&self, path: &Path) -> io::Result<PathBuf>;
-    /// Returns the value of an environment variable.
-    fn variable(&self, name: &str) -> Option<String>;
-}
-
-/// The files and the options of a project to load.
-#[derive(Debug, Clone, Default)]
-pub struct LoadRequest {
-    /// The compose files; later ones override earlier ones.
-    pub files: Vec<PathBuf>,
-    /// The directory that `files` and `env_files` are relative to.
-    pub dir: PathBuf,
-    /// Env files, which replace the `.env` beside the first file.
-    pub env_files: Vec<PathBuf>,
-    /// The active profiles.
-    pub profiles: Vec<String>,
-    /// The name of its stack, if it is known.
-    pub name: Option<String>,
-    /// The directory that must contain all files that compose files refer to; by default, the Git work tree of the
-    /// first file, or its directory.
-    pub root: Option<PathBuf>,
-    /// `true` if variables are not interpolated.
-    pub keeps_variables: bool,
-    pub builds: BuildMode,
-}
 
 /// Loads a project.
 pub fn load(request: &LoadRequest, host: &dyn HostEnvironment) -> Result<Project, Problems> {
@@ -104,40 +73,16 @@ fn work_tree<'d>(dir: &'d Path, home: Option<&str>, host: &dyn HostEnvironment) 
     dir.ancestors().take_while(|dir| !contains_home(dir)).find(|dir| host.read(&dir.join(".git"), 0).is_ok())
 }
 
-/// The directory and the variables of a file.
-#[derive(Debug, Clone)]
-pub(crate) struct Scope {
-    pub dir: PathBuf,
-    /// Variables of env files, over which those of the environment take precedence.
-    pub env: Assignments,
-}
-
-impl Scope {
-    /// Returns a variable's value.
-    pub(crate) fn variable(
-        &self,
-        name: &str,
-        request: &LoadRequest,
-        host: &dyn HostEnvironment,
-    ) -> Option<String> {
-        let requested_name = || (name == PROJECT_NAME).then(|| request.name.clone()).flatten();
-        requested_name().or_else(|| host.variable(name)).or_else(|| self.env.get(name).cloned().flatten())
-    }
-}
-
-/// The location at which another file refers to a file, if one does.
-pub(crate) type ReferencedAt<'a> = Option<&'a Location>;
-
-pub(crate) struct Loader<'a> {
+struct Loader<'a> {
     host: &'a dyn HostEnvironment,
     request: &'a LoadRequest,
     root: PathBuf,
     home: Option<String>,
-    pub budget: Budget,
+    budget: Budget,
     /// The ports of all files that have been read.
     ports: PortBudget,
-    pub diagnostics: Diagnostics,
-    pub bases: Bases,
+    diagnostics: Diagnostics,
+    bases: Bases,
 }
 
 impl Loader<'_> {
@@ -180,12 +125,7 @@ impl Loader<'_> {
     }
 
     /// Loads one file, whose YAML documents override each other.
-    pub(crate) fn file(
-        &mut self,
-        path: &Path,
-        scope: &Scope,
-        referenced_at: ReferencedAt<'_>,
-    ) -> Result<Node, Problem> {
+    fn file(&mut self, path: &Path, scope: &Scope, referenced_at: ReferencedAt<'_>) -> Result<Node, Problem> {
         let (name, text) = self.text(path, referenced_at)?;
         let base_dir = BaseDirectory { path: scope.dir.clone(), home: self.home.as_deref() };
         let mut merged: Option<Node> = None;
@@ -231,7 +171,7 @@ impl Loader<'_> {
 
     /// Merges the files that a file includes. As in Compose, it overrides them, and earlier ones override later ones.
     fn include(&mut self, node: &mut Node, scope: &Scope, chain: &mut Vec<PathBuf>) -> Result<(), Problem> {
-        let Some(includes) = take(node, "include") else { return Ok(()) };
+        let Some(includes) = node.take("include") else { return Ok(()) };
         for item in includes.items() {
             let paths = item.get("path").ok_or_else(|| item.problem("an included file needs its `path`"))?;
             let files: Vec<PathBuf> =
@@ -258,7 +198,7 @@ impl Loader<'_> {
             let env = self.environment(&env_files, &dir, scope.env.clone(), Some(&item.at))?;
             let mut included = self.project(&files, &Scope { dir, env }, chain)?;
             self.budget.deduct(included.memory_size(), &item.at)?;
-            take(&mut included, "name");
+            included.take("name");
             let own = std::mem::replace(node, Node::new(Value::Null, &item.at));
             *node = merge(included, own, ValueSyntax::Mapping(&FILE));
         }
@@ -307,13 +247,13 @@ impl Loader<'_> {
 
     /// Adds the variables and labels of `env_file` and `label_file` to the services that refer to them.
     fn variables_of_services(&mut self, node: &mut Node, scope: &Scope) -> Result<(), Problem> {
-        let Some(Value::Map(services)) = field(node, "services").map(|node| &mut node.value) else {
+        let Some(Value::Map(services)) = node.field_mut("services").map(|node| &mut node.value) else {
             return Ok(());
         };
         for entry in services.values_mut() {
             let service = &mut entry.node;
             let mut from_files = Assignments::new();
-            for file in take(service, "env_file").iter().flat_map(Node::items) {
+            for file in service.take("env_file").iter().flat_map(Node::items) {
                 let path = file.get("path").ok_or_else(|| file.problem("an `env_file` needs its `path`"))?;
                 let is_required = file.get("required").map_or(Ok(true), Node::boolean)?;
                 let format = match file.get("format").and_then(Node::as_text) {
@@ -330,17 +270,17 @@ impl Loader<'_> {
             }
             add_missing(service, "environment", from_files);
             let mut labels = Assignments::new();
-            for file in take(service, "label_file").iter().flat_map(Node::items) {
+            for file in service.take("label_file").iter().flat_map(Node::items) {
                 let name = Path::new(file.as_text().unwrap_or_default());
                 labels.extend(
                     self.assignments(name, Format::Compose, true, scope, Some(&file.at))?.unwrap_or_default(),
                 );
             }
             add_missing(service, "labels", labels);
-            self.complete_variables(field(service, "environment"), scope);
+            self.complete_variables(service.field_mut("environment"), scope);
         }
         for build in build::sections(node) {
-            self.complete_variables(field(build, "args"), scope);
+            self.complete_variables(build.field_mut("args"), scope);
             if build.get("context").is_none() {
                 build.set("context", Node::text(scope.dir.to_string_lossy(), &build.at));
             }
@@ -357,44 +297,6 @@ impl Loader<'_> {
             }
         }
     }
-}
-
-/// Reads a file, which must be inside the project if another file refers to it.
-pub(crate) fn read(
-    host: &dyn HostEnvironment,
-    path: &Path,
-    root: &Path,
-    at: &Location,
-    referenced_at: ReferencedAt<'_>,
-) -> Result<Vec<u8>, Problem> {
-    let failed = |error: io::Error| at.problem(format!("cannot read {}: {error}", path.display()));
-    if referenced_at.is_some() {
-        check_inside(path, root, at)?;
-        check_inside(&host.resolve(path).map_err(failed)?, &host.resolve(root).map_err(failed)?, at)?;
-    }
-    host.read(path, FILE_BYTES_MAX + 1).map_err(failed)
-}
-
-/// Returns an error if a path is outside of the project: somebody else's compose file must not include private files
-/// of the user who deploys it.
-pub(crate) fn check_inside(path: &Path, root: &Path, at: &Location) -> Result<(), Problem> {
-    if path.to_string_lossy().contains("://") {
-        return Err(at.problem(format!("{} is not on this machine: fetch it first", path.display())));
-    }
-    if path.starts_with(root) {
-        return Ok(());
-    }
-    let common = root.ancestors().find(|dir| path.starts_with(dir)).unwrap_or(Path::new("/"));
-    Err(at.problem(format!(
-        "{} is outside of the project directory {}: to allow it, use --project-root {}",
-        path.display(),
-        root.display(),
-        common.display()
-    )))
-}
-
-fn is_missing(host: &dyn HostEnvironment, path: &Path) -> bool {
-    host.read(path, 0).is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
 }
 
 /// Interpolates variables in all scalars, except in extension fields (`x-…`).
@@ -440,23 +342,11 @@ fn add_missing(service: &mut Node, name: &str, values: BTreeMap<String, Option<S
     let at = service.at.clone();
     let node =
         |value: Option<String>| value.map_or(Node::new(Value::Null, &at), |value| Node::text(value, &at));
-    if field(service, name).is_none_or(|node| node.fields().is_none()) {
+    if service.field_mut(name).is_none_or(|node| node.fields().is_none()) {
         service.set(name, Node::map([], &at));
     }
-    let Some(Value::Map(variables)) = field(service, name).map(|node| &mut node.value) else { return };
+    let Some(Value::Map(variables)) = service.field_mut(name).map(|node| &mut node.value) else { return };
     for (name, value) in values {
         variables.entry(name).or_insert_with(|| yaml::Entry { at: at.clone(), node: node(value) });
     }
-}
-
-/// Returns a mutable reference to a field.
-pub(crate) fn field<'n>(node: &'n mut Node, name: &str) -> Option<&'n mut Node> {
-    let Value::Map(map) = &mut node.value else { return None };
-    map.get_mut(name).map(|entry| &mut entry.node)
-}
-
-/// Removes a field, and returns it.
-pub(crate) fn take(node: &mut Node, name: &str) -> Option<Node> {
-    let Value::Map(map) = &mut node.value else { return None };
-    map.remove(name).map(|entry| entry.node)
 }

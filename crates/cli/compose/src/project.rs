@@ -4,14 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use crate::build::BuildMode;
-use crate::canonical::canonical;
-use crate::convert;
-use crate::load::{HostEnvironment, LoadRequest, Scope, field};
+use crate::host::HostEnvironment;
 use crate::location::{Diagnostics, Location, Problem, Problems};
 use crate::merge::{apply_resets, identity};
+use crate::request::{LoadRequest, Scope};
 use crate::schema::{FILE, KeySupport, Table, ValueSyntax};
-use crate::stack::Stack;
-use crate::yaml::{self, Map, Node, Value};
+use crate::yaml::{Map, Node, Value};
 
 /// The profile that enables all services.
 const EVERY_PROFILE: &str = "*";
@@ -39,7 +37,7 @@ impl Project {
     ) -> Result<Self, Problems> {
         apply_resets(&mut node);
         for kind in OBJECTS {
-            let Some(Value::Map(objects)) = field(&mut node, kind).map(|node| &mut node.value) else {
+            let Some(Value::Map(objects)) = node.field_mut(kind).map(|node| &mut node.value) else {
                 continue;
             };
             objects.values_mut().for_each(|entry| normalize_external(&mut entry.node));
@@ -47,7 +45,7 @@ impl Project {
         let mut profiles: BTreeSet<String> = request.profiles.iter().cloned().collect();
         let variable = scope.variable("COMPOSE_PROFILES", request, host).unwrap_or_default();
         profiles.extend(variable.split(',').map(|name| name.trim().to_owned()));
-        if let Some(Value::Map(services)) = field(&mut node, "services").map(|node| &mut node.value) {
+        if let Some(Value::Map(services)) = node.field_mut("services").map(|node| &mut node.value) {
             services.retain(|_, entry| {
                 let service_profiles = entry.node.words_of("profiles");
                 service_profiles.is_empty()
@@ -74,21 +72,6 @@ impl Project {
     pub fn warnings(&self) -> &[Problem] {
         &self.warnings
     }
-
-    /// Returns the project as one equivalent compose file.
-    pub fn to_yaml(&self) -> String {
-        let escaping = if self.request.keeps_variables {
-            yaml::DollarEscaping::Unescaped
-        } else {
-            yaml::DollarEscaping::Escaped
-        };
-        yaml::write(&canonical(&self.node), escaping)
-    }
-
-    /// Converts the project to a stack with this name.
-    pub fn stack(&self, name: &str, host: &dyn HostEnvironment) -> Result<Stack, Problems> {
-        convert::stack(self, name, host)
-    }
 }
 
 /// Converts the old syntax of `external`, which contains the name, to the new one.
@@ -104,8 +87,7 @@ fn normalize_external(object: &mut Node) {
 fn remove_missing_dependencies(services: &mut Map, diagnostics: &mut Diagnostics) {
     let names: BTreeSet<String> = services.keys().cloned().collect();
     for service in services.values_mut() {
-        let Some(Value::Map(dependencies)) =
-            field(&mut service.node, "depends_on").map(|node| &mut node.value)
+        let Some(Value::Map(dependencies)) = service.node.field_mut("depends_on").map(|node| &mut node.value)
         else {
             continue;
         };

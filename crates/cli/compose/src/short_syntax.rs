@@ -5,7 +5,6 @@ use std::ops::RangeInclusive;
 use engine_json::{PortConfig, is_cdi_name};
 use flags::service::expand_port_ranges;
 
-use crate::load::take;
 use crate::location::{Diagnostics, Location, Problem};
 use crate::yaml::{Node, Value};
 
@@ -168,7 +167,7 @@ pub(crate) fn mount(text: &str, at: &Location, diagnostics: &mut Diagnostics) ->
     for option in options.split(',').filter(|option| !option.is_empty()) {
         match option {
             "ro" => node.set("read_only", Node::text("true", at)),
-            "rw" => drop(take(&mut node, "read_only")),
+            "rw" => drop(node.take("read_only")),
             "z" | "Z" => diagnostics
                 .warn(at.problem(format!("the volume option `{option}` has no effect: files keep the labels that they have"))),
             "nocopy" | "volume-nocopy" => {

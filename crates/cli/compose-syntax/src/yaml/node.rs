@@ -82,6 +82,18 @@ impl Node {
         (node.value != Value::Null).then_some(node)
     }
 
+    /// Returns a mutable reference to a field, even if it is null.
+    pub fn field_mut(&mut self, name: &str) -> Option<&mut Node> {
+        let Value::Map(map) = &mut self.value else { return None };
+        map.get_mut(name).map(|entry| &mut entry.node)
+    }
+
+    /// Removes a field, and returns it.
+    pub fn take(&mut self, name: &str) -> Option<Node> {
+        let Value::Map(map) = &mut self.value else { return None };
+        map.remove(name).map(|entry| entry.node)
+    }
+
     pub fn fields(&self) -> Option<&Map> {
         match &self.value {
             Value::Map(map) => Some(map),

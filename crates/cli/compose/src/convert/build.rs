@@ -8,10 +8,10 @@ use image_reference::Reference;
 
 use super::{Namespace, container, image, is_external, secret};
 use crate::build::{Build, SERVICE_PREFIX};
-use crate::load::{HostEnvironment, check_inside};
+use crate::host::{HostEnvironment, check_inside};
 use crate::location::{Diagnostics, Problem};
 use crate::project::Project;
-use crate::stack::SecretContent;
+use crate::secret_content::SecretContent;
 use crate::yaml::{Map, Node};
 
 pub(super) struct BuildConverter<'a> {

@@ -6,10 +6,11 @@ use std::path::Path;
 use engine_json::SecretKind;
 
 use super::{Namespace, is_external, validation};
-use crate::load::{HostEnvironment, read};
+use crate::host::{HostEnvironment, read};
 use crate::location::{Diagnostics, Problem};
 use crate::project::Project;
-use crate::stack::{FileReference, Secret, SecretContent};
+use crate::secret_content::SecretContent;
+use crate::stack::{FileReference, Secret};
 use crate::yaml::Node;
 
 /// The default mode of secret and config files, as in Docker: everybody may read them.

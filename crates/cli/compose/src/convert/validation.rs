@@ -9,7 +9,8 @@ use model::{Invalid, LabelFormat};
 use crate::budget::Budget;
 use crate::location::{Location, Problem};
 use crate::port_ranges;
-use crate::stack::{FileReference, SecretContent, Service};
+use crate::secret_content::SecretContent;
+use crate::stack::{FileReference, Service};
 use crate::yaml::{Entry, Node, Value};
 
 /// An id for secrets and configs, which have none yet.

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::load::{Loader, Scope, field, take};
+use super::Loader;
 use crate::location::{Location, Problem};
 use crate::merge::merge;
+use crate::request::Scope;
 use crate::schema::{FILE, ValueSyntax};
 use crate::yaml::{Map, Node, Value};
 
@@ -15,12 +16,12 @@ const CHAIN_MAX: usize = 32;
 
 /// The services of files that other files extend, each loaded once.
 #[derive(Default)]
-pub(crate) struct Bases(BTreeMap<PathBuf, Arc<Map>>);
+pub(super) struct Bases(BTreeMap<PathBuf, Arc<Map>>);
 
 impl Loader<'_> {
     /// Merges services over those that they extend.
-    pub(crate) fn extend(&mut self, node: &mut Node, path: &Path, scope: &Scope) -> Result<(), Problem> {
-        let Some(Value::Map(services)) = field(node, "services").map(|node| &mut node.value) else {
+    pub(super) fn extend(&mut self, node: &mut Node, path: &Path, scope: &Scope) -> Result<(), Problem> {
+        let Some(Value::Map(services)) = node.field_mut("services").map(|node| &mut node.value) else {
             return Ok(());
         };
         let is_extending = |name: &&String| services[*name].node.get("extends").is_some();
@@ -47,8 +48,7 @@ impl Loader<'_> {
     ) -> Result<Node, Problem> {
         let mut service = services[name].node.clone();
         self.budget.deduct(service.memory_size(), &service.at)?;
-        let Some(extends) = take(&mut service, "extends").filter(|extends| extends.value != Value::Null)
-        else {
+        let Some(extends) = service.take("extends").filter(|extends| extends.value != Value::Null) else {
             return Ok(service);
         };
         let Some(base) = extends.get("service").and_then(Node::as_text) else {
@@ -94,7 +94,7 @@ impl Loader<'_> {
         }
         let dir = file.parent().map(Path::to_owned).unwrap_or_default();
         let mut node = self.file(file, &Scope { dir, env: scope.env.clone() }, Some(at))?;
-        let services = match take(&mut node, "services").map(|node| node.value) {
+        let services = match node.take("services").map(|node| node.value) {
             Some(Value::Map(map)) => Arc::new(map),
             _ => Arc::default(),
         };

@@ -1,0 +1,58 @@
+//! Access to the files of the host, within the directory of the project.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use crate::budget::FILE_BYTES_MAX;
+use crate::location::{Location, Problem};
+
+/// Access to the host on which a project is loaded.
+pub trait HostEnvironment {
+    /// Reads a file; the result may be truncated after `bytes_max` bytes.
+    fn read(&self, path: &Path, bytes_max: usize) -> io::Result<Vec<u8>>;
+    /// Returns a path with its symbolic links resolved.
+    fn resolve(&self, path: &Path) -> io::Result<PathBuf>;
+    /// Returns the value of an environment variable.
+    fn variable(&self, name: &str) -> Option<String>;
+}
+
+/// The location at which another file refers to a file, if one does.
+pub(crate) type ReferencedAt<'a> = Option<&'a Location>;
+
+/// Reads a file, which must be inside the project if another file refers to it.
+pub(crate) fn read(
+    host: &dyn HostEnvironment,
+    path: &Path,
+    root: &Path,
+    at: &Location,
+    referenced_at: ReferencedAt<'_>,
+) -> Result<Vec<u8>, Problem> {
+    let failed = |error: io::Error| at.problem(format!("cannot read {}: {error}", path.display()));
+    if referenced_at.is_some() {
+        check_inside(path, root, at)?;
+        check_inside(&host.resolve(path).map_err(failed)?, &host.resolve(root).map_err(failed)?, at)?;
+    }
+    host.read(path, FILE_BYTES_MAX + 1).map_err(failed)
+}
+
+/// Returns an error if a path is outside of the project: somebody else's compose file must not include private files
+/// of the user who deploys it.
+pub(crate) fn check_inside(path: &Path, root: &Path, at: &Location) -> Result<(), Problem> {
+    if path.to_string_lossy().contains("://") {
+        return Err(at.problem(format!("{} is not on this machine: fetch it first", path.display())));
+    }
+    if path.starts_with(root) {
+        return Ok(());
+    }
+    let common = root.ancestors().find(|dir| path.starts_with(dir)).unwrap_or(Path::new("/"));
+    Err(at.problem(format!(
+        "{} is outside of the project directory {}: to allow it, use --project-root {}",
+        path.display(),
+        root.display(),
+        common.display()
+    )))
+}
+
+pub(crate) fn is_missing(host: &dyn HostEnvironment, path: &Path) -> bool {
+    host.read(path, 0).is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
+}
