@@ -108,7 +108,7 @@ async fn fetch(context: &Context, name: &str) -> Result<Service, Error> {
 
 /// Fetches a service, or fails with `no such service`.
 async fn fetch_existing(context: &Context, name: &str) -> Result<Service> {
-    client::or_no_such(fetch(context, name).await, "service", name)
+    Ok(client::or_no_such(fetch(context, name).await, "service", name)?)
 }
 
 /// The kind of update that a spec is submitted for.

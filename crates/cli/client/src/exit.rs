@@ -1,6 +1,9 @@
 //! The results of commands.
 
+use std::error::Error;
 use std::io;
+
+use format::error_chain;
 
 use crate::{Console, Context};
 
@@ -20,35 +23,47 @@ impl ExitError {
     }
 }
 
+/// The messages of the operations of a command that failed, one per line.
+#[derive(Debug, thiserror::Error)]
+#[error("{}", .0.join("\n"))]
+pub struct Failures(Vec<String>);
+
+/// The type in which a command returns errors of any type, such as a boxed [`Error`].
+pub trait CommandError: AsRef<dyn Error + Send + Sync> + From<Failures> {}
+
+impl<E: AsRef<dyn Error + Send + Sync> + From<Failures>> CommandError for E {}
+
 /// Prints the error of a command, if there is one, and returns the exit code.
-pub fn finish(result: anyhow::Result<()>, console: &mut Console) -> u8 {
+pub fn finish(result: Result<(), impl CommandError>, console: &mut Console) -> u8 {
     let Err(error) = result else { return 0 };
+    let error: &dyn Error = error.as_ref();
     let is_closed = |error: &io::Error| error.kind() == io::ErrorKind::BrokenPipe;
-    let text = format!("{error:#}");
+    let text = error_chain(error);
     // EPIPE: the reader, such as `head`, needs no more output.
     if !text.is_empty() && !error.downcast_ref::<io::Error>().is_some_and(is_closed) {
         console.write_error_line(&text);
     }
-    error.downcast_ref::<ExitError>().map_or(1, |exit| exit.code)
+    let mut causes = std::iter::successors(Some(error), |&error| error.source());
+    causes.find_map(|error| error.downcast_ref::<ExitError>()).map_or(1, |exit| exit.code)
 }
 
 /// Performs an action on each of several names. A failure does not stop the others; all failures are returned at the
 /// end.
-pub async fn for_each_name<T>(
+pub async fn for_each_name<T, E: CommandError>(
     context: &mut Context,
     names: &[T],
-    mut operation: impl AsyncFnMut(&mut Context, &T) -> anyhow::Result<()>,
-) -> anyhow::Result<()> {
+    mut operation: impl AsyncFnMut(&mut Context, &T) -> Result<(), E>,
+) -> Result<(), E> {
     let mut failures = Vec::new();
     for name in names {
         if let Err(error) = operation(context, name).await {
-            failures.push(format!("{error:#}"));
+            failures.push(error_chain(error.as_ref()));
         }
     }
     combine_failures(&failures)
 }
 
 /// Returns all failures as one error, if there are any.
-pub fn combine_failures(failures: &[String]) -> anyhow::Result<()> {
-    if failures.is_empty() { Ok(()) } else { Err(anyhow::anyhow!(failures.join("\n"))) }
+pub fn combine_failures<E: From<Failures>>(failures: &[String]) -> Result<(), E> {
+    if failures.is_empty() { Ok(()) } else { Err(Failures(failures.to_vec()).into()) }
 }

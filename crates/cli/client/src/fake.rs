@@ -16,7 +16,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixListener;
 use tokio::task::JoinSet;
 
-use crate::{Console, Context, DaemonHost, EngineClient, finish};
+use crate::{CommandError, Console, Context, DaemonHost, EngineClient, finish};
 
 /// The result of a command.
 pub struct CommandOutput {
@@ -71,11 +71,11 @@ pub fn responses<const N: usize>(pairs: [(&str, Value); N]) -> Responses {
 
 /// Runs a command against a fake daemon with these responses, whose socket is in `dir`. `input` is the standard
 /// input.
-pub async fn run(
+pub async fn run<E: CommandError>(
     dir: &std::path::Path,
     fake_responses: Responses,
     input: &str,
-    command: impl AsyncFnOnce(&mut Context) -> anyhow::Result<()>,
+    command: impl AsyncFnOnce(&mut Context) -> Result<(), E>,
 ) -> CommandOutput {
     let path = dir.join("d.sock");
     let listener = UnixListener::bind(&path).expect("a test's folder takes a socket");

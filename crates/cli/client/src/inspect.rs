@@ -1,19 +1,21 @@
 //! The common part of all `inspect` commands.
 
-use anyhow::Result;
 use bytes::Bytes;
 use format::json;
 use serde_json::Value;
 
-use crate::{Context, combine_failures};
+use crate::{CommandError, Context, combine_failures};
 
 /// Prints objects as JSON, or each one with `template`, and returns the errors of those that could not be fetched.
-pub fn show(context: &mut Context, results: Vec<Result<Bytes>>, template: Option<&str>) -> Result<()> {
+pub fn show<E>(context: &mut Context, results: Vec<Result<Bytes, E>>, template: Option<&str>) -> Result<(), E>
+where
+    E: CommandError + From<std::io::Error> + From<serde_json::Error> + From<format::Error>,
+{
     let (mut objects, mut failures) = (Vec::new(), Vec::new());
     for result in results {
         match result {
             Ok(object) => objects.push(String::from_utf8_lossy(&object).trim().to_owned()),
-            Err(error) => failures.push(format!("{error:#}")),
+            Err(error) => failures.push(format::error_chain(error.as_ref())),
         }
     }
     match template.filter(|template| !template.is_empty()) {

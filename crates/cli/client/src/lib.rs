@@ -31,9 +31,9 @@ pub use engine::{
     EngineClient, Error, Hijacked, ProcessInput, ProcessOutput, ResponseStream, Route, percent_encode,
     percent_encode_path,
 };
-pub use exit::{ExitError, combine_failures, finish, for_each_name};
+pub use exit::{CommandError, ExitError, Failures, combine_failures, finish, for_each_name};
 pub use host::{DaemonHost, InvalidDaemonHost, SshHost};
-pub use query::{or_no_such, parse_filters, parse_timestamp};
+pub use query::{InvalidFilter, LookupError, or_no_such, parse_filters, parse_timestamp};
 
 /// The context in which a command runs.
 pub struct Context {

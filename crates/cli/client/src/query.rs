@@ -1,35 +1,44 @@
 //! Conversion of flags to parameters of the API.
 
-use anyhow::{Result, bail};
-use engine_json::Time;
+use engine_json::{InvalidTime, Time};
 use format::duration;
 
 use crate::Error;
 
+/// A failure to fetch an object by its name.
+#[derive(Debug, thiserror::Error)]
+pub enum LookupError {
+    #[error("no such {kind}: {name}")]
+    NotFound { kind: &'static str, name: String },
+    #[error(transparent)]
+    Request(#[from] Error),
+}
+
+/// A value of `--filter` without `=`.
+#[derive(Debug, thiserror::Error)]
+#[error("invalid argument {0:?} for \"-f, --filter\" flag: filter must be in the form key=value")]
+pub struct InvalidFilter(String);
+
 /// Replaces a 404 response by the error `no such KIND: NAME`.
-pub fn or_no_such<T>(result: Result<T, Error>, kind: &str, name: &str) -> Result<T> {
+pub fn or_no_such<T>(result: Result<T, Error>, kind: &'static str, name: &str) -> Result<T, LookupError> {
     match result {
-        Err(error) if error.is_not_found() => bail!("no such {kind}: {name}"),
+        Err(error) if error.is_not_found() => Err(LookupError::NotFound { kind, name: name.to_owned() }),
         other => Ok(other?),
     }
 }
 
 /// Parses `--filter key=value` flags.
-pub fn parse_filters(flags: &[String]) -> Result<engine_json::Filters> {
+pub fn parse_filters(flags: &[String]) -> Result<engine_json::Filters, InvalidFilter> {
     let mut filters = engine_json::Filters::default();
     for flag in flags {
-        let Some((key, value)) = flag.split_once('=') else {
-            bail!(
-                "invalid argument {flag:?} for \"-f, --filter\" flag: filter must be in the form key=value"
-            );
-        };
+        let (key, value) = flag.split_once('=').ok_or_else(|| InvalidFilter(flag.clone()))?;
         filters.add(key.trim().to_ascii_lowercase(), value.trim());
     }
     Ok(filters)
 }
 
 /// Converts a timestamp to the format of the API. The text is a Unix time, a date, or a duration before `now`.
-pub fn parse_timestamp(text: &str, now: Time) -> Result<String> {
+pub fn parse_timestamp(text: &str, now: Time) -> Result<String, InvalidTime> {
     if text.parse::<f64>().is_ok_and(|number| number >= 0.0) {
         return Ok(text.to_owned());
     }

@@ -22,24 +22,29 @@ async fn a_browser_with_the_link_reaches_the_daemon_and_stores_no_secret() {
         ("GET /info", json!({})),
         ("GET /ui/api.js", json!("await fetch(path, { method })")),
     ]);
-    let output = client::fake::run(dir.path(), responses, "", async |context| {
-        let proxy = UiProxy::bind(([127, 0, 0, 1], 0).into(), context.engine.host().clone()).await?;
-        let (address, link) = (proxy.listener.local_addr()?, proxy.link());
-        let serving = tokio::spawn(proxy.serve());
+    let output = client::fake::run::<Box<dyn std::error::Error + Send + Sync>>(
+        dir.path(),
+        responses,
+        "",
+        async |context| {
+            let proxy = UiProxy::bind(([127, 0, 0, 1], 0).into(), context.engine.host().clone()).await?;
+            let (address, link) = (proxy.listener.local_addr()?, proxy.link());
+            let serving = tokio::spawn(proxy.serve());
 
-        let secret = link.strip_prefix(&format!("http://{address}")).unwrap().strip_suffix(PATH).unwrap();
-        let services = send(address, &format!("{secret}/v1.50/services")).await;
-        let refused = send(address, "/v1.50/services").await;
-        let earlier_script = send(address, &format!("{secret}/v1.50/ui/api.js")).await;
+            let secret = link.strip_prefix(&format!("http://{address}")).unwrap().strip_suffix(PATH).unwrap();
+            let services = send(address, &format!("{secret}/v1.50/services")).await;
+            let refused = send(address, "/v1.50/services").await;
+            let earlier_script = send(address, &format!("{secret}/v1.50/ui/api.js")).await;
 
-        serving.abort();
-        assert!(refused.starts_with("HTTP/1.1 403"), "{refused}");
-        assert!(services.starts_with("HTTP/1.1 200") && services.ends_with("[\"web\"]"), "{services}");
-        assert!(!services.contains(secret) && !services.contains("set-cookie"), "{services}");
-        assert!(services.contains("referrer-policy: no-referrer"), "{services}");
-        assert!(earlier_script.contains("await fetch(`..${path}`, { method })"), "{earlier_script}");
-        Ok(())
-    })
+            serving.abort();
+            assert!(refused.starts_with("HTTP/1.1 403"), "{refused}");
+            assert!(services.starts_with("HTTP/1.1 200") && services.ends_with("[\"web\"]"), "{services}");
+            assert!(!services.contains(secret) && !services.contains("set-cookie"), "{services}");
+            assert!(services.contains("referrer-policy: no-referrer"), "{services}");
+            assert!(earlier_script.contains("await fetch(`..${path}`, { method })"), "{earlier_script}");
+            Ok(())
+        },
+    )
     .await;
 
     assert_eq!(output.code, 0, "{}", output.err);

@@ -35,7 +35,9 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let mut results: Vec<Result<Bytes>> = Vec::new();
     for name in &arguments.nodes {
         results.push(match route(context, name).await {
-            Ok(route) => client::or_no_such(context.engine.get_raw(route).await, "node", name),
+            Ok(route) => {
+                client::or_no_such(context.engine.get_raw(route).await, "node", name).map_err(Into::into)
+            }
             Err(error) => Err(error),
         });
     }

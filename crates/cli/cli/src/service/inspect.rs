@@ -35,7 +35,10 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     }
     let mut results: Vec<Result<Bytes>> = Vec::new();
     for name in &arguments.services {
-        results.push(client::or_no_such(context.engine.get_raw(route(name)).await, "service", name));
+        results.push(
+            client::or_no_such(context.engine.get_raw(route(name)).await, "service", name)
+                .map_err(Into::into),
+        );
     }
     inspect::show(context, results, arguments.format.as_deref())
 }

@@ -10,16 +10,21 @@ async fn a_hijacked_connection_carries_both_directions_and_half_closes() {
     let mut fake_responses = fake::responses([]);
     fake_responses.insert("POST /containers/a/attach".into(), (101, json!("out")));
 
-    let outcome = fake::run(dir.path(), fake_responses, "", async |context| {
-        let mut streams = context.engine.hijack(Route::new("/containers/a/attach"), None::<&()>).await?;
-        streams.input.write(b"typed").await?;
-        streams.input.close().await?;
-        while let Some((channel, chunk)) = streams.output.next().await? {
-            assert_eq!(channel, Channel::Stdout);
-            context.console.write_bytes(&chunk)?;
-        }
-        Ok(())
-    })
+    let outcome = fake::run::<Box<dyn std::error::Error + Send + Sync>>(
+        dir.path(),
+        fake_responses,
+        "",
+        async |context| {
+            let mut streams = context.engine.hijack(Route::new("/containers/a/attach"), None::<&()>).await?;
+            streams.input.write(b"typed").await?;
+            streams.input.close().await?;
+            while let Some((channel, chunk)) = streams.output.next().await? {
+                assert_eq!(channel, Channel::Stdout);
+                context.console.write_bytes(&chunk)?;
+            }
+            Ok(())
+        },
+    )
     .await;
 
     assert_eq!((outcome.out.as_str(), outcome.err.as_str(), outcome.code), ("out", "", 0));
@@ -32,10 +37,15 @@ async fn a_refused_hijack_says_why() {
     let mut fake_responses = fake::responses([]);
     fake_responses.insert("POST /containers/a/attach".into(), (409, json!({"message": "it is paused"})));
 
-    let outcome = fake::run(dir.path(), fake_responses, "", async |context| {
-        context.engine.hijack(Route::new("/containers/a/attach"), None::<&()>).await?;
-        Ok(())
-    })
+    let outcome = fake::run::<Box<dyn std::error::Error + Send + Sync>>(
+        dir.path(),
+        fake_responses,
+        "",
+        async |context| {
+            context.engine.hijack(Route::new("/containers/a/attach"), None::<&()>).await?;
+            Ok(())
+        },
+    )
     .await;
 
     assert_eq!((outcome.err.as_str(), outcome.code), ("Error response from daemon: it is paused\n", 1));
@@ -47,9 +57,12 @@ async fn what_is_already_so_is_no_failure() {
     let mut fake_responses = fake::responses([]);
     fake_responses.insert("POST /containers/a/stop".into(), (304, json!("")));
 
-    let outcome = fake::run(dir.path(), fake_responses, "", async |context| {
-        Ok(context.engine.post_empty(Route::new("/containers/a/stop")).await.map(drop)?)
-    })
+    let outcome = fake::run::<Box<dyn std::error::Error + Send + Sync>>(
+        dir.path(),
+        fake_responses,
+        "",
+        async |context| Ok(context.engine.post_empty(Route::new("/containers/a/stop")).await.map(drop)?),
+    )
     .await;
 
     assert_eq!(outcome.code, 0, "{}", outcome.err);
