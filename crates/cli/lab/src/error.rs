@@ -3,6 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use format::error_chain;
 use nix::errno::Errno;
 
 /// The result of an operation on a lab.
@@ -79,7 +80,7 @@ pub enum Error {
     #[error("waited {seconds} s for {what}")]
     Timeout { what: String, seconds: u64 },
     /// Parts of the lab could not be removed.
-    #[error("the lab was not removed completely: {}", .0.iter().map(printed).collect::<Vec<_>>().join("; "))]
+    #[error("the lab was not removed completely: {}", .0.iter().map(|error| error_chain(error)).collect::<Vec<_>>().join("; "))]
     RemovalIncomplete(Vec<Error>),
 }
 
@@ -95,15 +96,4 @@ impl Error {
         let action = action.into();
         move |source| Self::System { action, source }
     }
-}
-
-/// Formats an error with its sources on one line.
-fn printed(error: &Error) -> String {
-    let mut text = error.to_string();
-    let mut source = std::error::Error::source(error);
-    while let Some(cause) = source {
-        text = format!("{text}: {cause}");
-        source = cause.source();
-    }
-    text
 }

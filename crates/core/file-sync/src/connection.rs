@@ -70,7 +70,10 @@ impl Connection {
             result = future::try_join(working, write(batches, &outgoing).map(Ok)) => result,
             never = reading => never,
         };
-        let report = result.as_ref().err().map(|error| packet(PacketKind::Error, 0, error.message().into()));
+        let report = result
+            .as_ref()
+            .err()
+            .map(|error| packet(PacketKind::Error, 0, format::error_chain(error).into()));
         let closing = async move {
             if let Some(report) = report {
                 let _is_closed = outgoing.send(report).await;

@@ -36,9 +36,4 @@ impl Error {
     pub(crate) fn file<E: Into<io::Error>>(action: &'static str, path: &Path) -> impl Fn(E) -> Self {
         move |source| Self::File { action, path: path.to_owned(), source: source.into() }
     }
-
-    /// Returns the message with its cause.
-    pub(crate) fn message(&self) -> String {
-        std::error::Error::source(self).map_or_else(|| self.to_string(), |source| format!("{self}: {source}"))
-    }
 }

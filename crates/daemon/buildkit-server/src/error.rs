@@ -55,14 +55,7 @@ impl Error {
 
     /// Returns the message with its causes, for users.
     pub fn message(&self) -> String {
-        let mut text = self.to_string();
-        for cause in std::iter::successors(std::error::Error::source(self), |error| error.source()) {
-            let cause = cause.to_string();
-            if !text.ends_with(&cause) {
-                text = format!("{text}: {cause}");
-            }
-        }
-        text
+        format::error_chain(self)
     }
 
     /// Returns the exit code of a failed command.

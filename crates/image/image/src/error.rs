@@ -149,17 +149,7 @@ impl Error {
 
     /// Formats the error with all its causes in one line.
     pub fn error_chain(&self) -> String {
-        let mut text = self.to_string();
-        let mut cause = std::error::Error::source(self);
-        while let Some(error) = cause {
-            let next = error.to_string();
-            if !text.ends_with(&next) {
-                text.push_str(": ");
-                text.push_str(&next);
-            }
-            cause = error.source();
-        }
-        text
+        format::error_chain(self)
     }
 }
 

@@ -1,8 +1,7 @@
 //! Error responses of the distribution specification.
 
-use std::error::Error;
-
 use axum::body::Body;
+use format::error_chain;
 use http::{HeaderName, HeaderValue, Response, StatusCode};
 use image_reference::InvalidName;
 use serde_json::{Value, json};
@@ -109,21 +108,9 @@ impl ApiError {
     }
 }
 
-/// Returns the message of an error with those of its causes.
-fn describe(error: &dyn Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        text.push_str(": ");
-        text.push_str(&error.to_string());
-        cause = error.source();
-    }
-    text
-}
-
 impl From<BlobError> for ApiError {
     fn from(error: BlobError) -> Self {
-        let message = describe(&error);
+        let message = error_chain(&error);
         match error {
             BlobError::UnknownUpload(_) => Self::new(ErrorCode::BlobUploadUnknown, message),
             BlobError::DigestMismatch { .. } => Self::new(ErrorCode::DigestInvalid, message),
@@ -140,7 +127,7 @@ impl From<BlobError> for ApiError {
 impl From<TagsError> for ApiError {
     fn from(error: TagsError) -> Self {
         let code = if error.is_refusal() { ErrorCode::Denied } else { ErrorCode::Unavailable };
-        Self::new(code, describe(&error))
+        Self::new(code, error_chain(&error))
     }
 }
 
@@ -155,6 +142,6 @@ impl From<GarbageCollectionError> for ApiError {
 
 impl From<InvalidName> for ApiError {
     fn from(error: InvalidName) -> Self {
-        Self::new(ErrorCode::NameInvalid, describe(&error))
+        Self::new(ErrorCode::NameInvalid, error_chain(&error))
     }
 }

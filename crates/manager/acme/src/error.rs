@@ -84,10 +84,7 @@ fn describe_client_error(error: &instant_acme::Error) -> String {
     if let instant_acme::Error::Api(problem) = error {
         return format!("the ACME server has refused the order: {}", describe(problem));
     }
-    let causes = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
-    let mut texts: Vec<String> = causes.map(ToString::to_string).collect();
-    texts.dedup_by(|cause, text| text.contains(cause.as_str()));
-    format!("the request to the ACME server failed: {}", sanitize(&texts.join(": ")))
+    format!("the request to the ACME server failed: {}", sanitize(&format::error_chain(error)))
 }
 
 pub(crate) fn describe(problem: &Problem) -> String {

@@ -44,13 +44,7 @@ impl Error {
 
     /// Creates an internal error whose message contains all causes.
     pub(crate) fn internal(action: &str, error: &dyn std::error::Error) -> Error {
-        let mut text = format!("{action}: {error}");
-        let mut cause = error.source();
-        while let Some(next) = cause {
-            text = format!("{text}: {next}");
-            cause = next.source();
-        }
-        Error::new(ErrorKind::Internal, text)
+        Error::new(ErrorKind::Internal, format!("{action}: {}", format::error_chain(error)))
     }
 
     pub fn kind(&self) -> ErrorKind {

@@ -26,7 +26,6 @@ use crate::namespace::{self, NamespaceHandle};
 use crate::overlay::OverlayNamespace;
 use crate::record::AttachmentRecord;
 use crate::report::{ReconcileResult, RepairHistory, Report};
-use crate::unreadable::with_cause;
 use crate::{Bridge, Difference, Error};
 
 /// One in this many checks is a full one, in case a notification was missed.
@@ -410,7 +409,7 @@ fn failed_check(error: &Error) -> Difference {
     Difference {
         item: "the state in the kernel".to_owned(),
         desired: Some("readable".to_owned()),
-        found: Some(format!("unreadable ({})", with_cause(error))),
+        found: Some(format!("unreadable ({})", format::error_chain(error))),
     }
 }
 

@@ -20,7 +20,6 @@ use crate::drift::{Action, CheckResult, CheckScope};
 use crate::namespace::{self, NamespaceHandle};
 use crate::overlay::OverlayNamespace;
 use crate::record::AttachmentRecord;
-use crate::unreadable::with_cause;
 use crate::{Difference, Error, Ipv4Net, mac_of};
 
 /// The routing table, and the priority of its rule.
@@ -33,7 +32,7 @@ pub fn supports_transparent_proxies() -> bool {
         let result =
             std::thread::spawn(probe).join().unwrap_or(Err(Error::Thread { action: "test the kernel" }));
         let explain = |error: &Error| {
-            let error = with_cause(error);
+            let error = format::error_chain(error);
             tracing::info!(
                 error,
                 "tasks see the address of the ingress proxy: that of the client needs Linux 5.16"
@@ -69,7 +68,10 @@ impl ReturnPathState {
     /// Installs a return path. A failure is left to the next check: the proxy falls back to its own address meanwhile.
     pub(crate) fn set(&mut self, desired: ReturnPath, namespace: &NamespaceHandle, netfilter: &Socket) {
         if let Err(error) = install(&desired, namespace, netfilter) {
-            tracing::warn!(error = with_cause(&error), "cannot set up the return path to the ingress proxy");
+            tracing::warn!(
+                error = format::error_chain(&error),
+                "cannot set up the return path to the ingress proxy"
+            );
         }
         *self = ReturnPathState { desired: Some(desired), verified: None };
     }

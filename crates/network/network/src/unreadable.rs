@@ -52,7 +52,7 @@ impl NetworkController {
         namespace: &NamespaceHandle,
         error: &Error,
     ) -> Result<(), Error> {
-        let reason = with_cause(error);
+        let reason = format::error_chain(error);
         tracing::error!(
             container = id,
             reason,
@@ -99,7 +99,7 @@ impl NetworkController {
         namespace: &NamespaceHandle,
         error: &Error,
     ) -> Result<LocalRecord, Error> {
-        let reason = with_cause(error);
+        let reason = format::error_chain(error);
         tracing::warn!(
             container = id,
             reason,
@@ -161,10 +161,4 @@ fn redirects_to(table: &Table, addresses: &[Ipv4Addr]) -> Result<Vec<(PublishedP
     let mut redirects = table.present()?;
     redirects.retain(|(_, end)| addresses.contains(end.ip()));
     Ok(redirects)
-}
-
-/// Returns the message of an error with its cause.
-pub(crate) fn with_cause(error: &Error) -> String {
-    let cause = std::error::Error::source(error);
-    cause.map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"))
 }

@@ -2,6 +2,8 @@
 
 use std::{fmt, io};
 
+use format::error_chain;
+
 /// The kind of an error, from which callers derive the HTTP status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ErrorKind {
@@ -146,20 +148,6 @@ impl From<io::Error> for Error {
 
 fn is_no_space(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
-}
-
-/// Formats an error with its causes in one line. Causes that are already part of the message are omitted.
-fn error_chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(next) = cause {
-        let message = next.to_string();
-        if !text.contains(&message) {
-            text = format!("{text}: {message}");
-        }
-        cause = next.source();
-    }
-    text
 }
 
 #[cfg(test)]
