@@ -90,16 +90,6 @@ impl Progress {
         Self { status: status.into(), ..Self::default() }
     }
 
-    /// Creates a record with the subject `id`.
-    pub fn with_id(id: impl Into<String>, status: impl Into<String>) -> Self {
-        Self {
-            id: id.into(),
-            status: status.into(),
-            progress_detail: Some(ProgressDetail::default()),
-            ..Self::default()
-        }
-    }
-
     /// Creates a record with a plain line of text.
     pub fn stream(line: impl Into<String>) -> Self {
         Self { stream: line.into(), ..Self::default() }
@@ -132,7 +122,11 @@ mod tests {
         let line = |progress: Progress| String::from_utf8(progress.to_line()).unwrap();
 
         assert_eq!(
-            line(Progress::with_id("abc", "Pulling fs layer")),
+            line(Progress {
+                id: "abc".into(),
+                progress_detail: Some(ProgressDetail::default()),
+                ..Progress::status("Pulling fs layer")
+            }),
             "{\"status\":\"Pulling fs layer\",\"progressDetail\":{},\"id\":\"abc\"}\r\n"
         );
         let aux = Aux::Pushed(Pushed { tag: "1".into(), digest: "sha256:ab".into(), size: 527 });

@@ -111,12 +111,6 @@ impl SimulatedFileSystem {
         state.tree.write_back(Unsynced::Kept, &mut state.random);
     }
 
-    /// Ends the process and replaces the disk by an empty one.
-    pub fn wipe(&self) {
-        self.state().tree = Tree::new();
-        self.crash_process();
-    }
-
     /// Lets the process crash after `count` more operations that change something.
     pub fn crash_after(&self, count: usize) {
         self.crash_at(Trigger::after(count));

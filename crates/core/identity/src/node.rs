@@ -192,8 +192,9 @@ impl NodeIdentity {
         &self.issuer
     }
 
-    /// Returns this identity with other trusted roots, as required when the root CA is rotated.
-    pub fn with_roots(&self, root_pem: &str) -> Result<Self, Error> {
+    /// Returns this identity with other trusted roots.
+    #[cfg(test)]
+    pub(crate) fn with_roots(&self, root_pem: &str) -> Result<Self, Error> {
         Self::from_pem(&self.certificate_pem, &self.key_pem, root_pem)
     }
 

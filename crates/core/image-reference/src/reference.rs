@@ -118,11 +118,6 @@ impl Reference {
         format!("{}{}", self.familiar_name(), Suffix(self))
     }
 
-    /// Returns the reference with this digest in addition to its tag: `nginx:latest@sha256:…`.
-    pub fn with_digest(&self, digest: Digest) -> Self {
-        Self { digest: Some(digest), ..self.clone() }
-    }
-
     /// Returns the reference with this digest instead of its tag: `nginx@sha256:…`.
     pub fn by_digest(&self, digest: Digest) -> Self {
         Self { tag: None, digest: Some(digest), ..self.clone() }

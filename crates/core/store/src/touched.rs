@@ -157,7 +157,8 @@ impl Touched {
     }
 
     /// Returns `true` if the node changed.
-    pub fn has_node(&self, id: NodeId) -> bool {
+    #[cfg(test)]
+    fn has_node(&self, id: NodeId) -> bool {
         match self {
             Self::Everything => true,
             Self::Only { nodes, .. } => nodes.contains(&id),

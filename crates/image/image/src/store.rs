@@ -202,11 +202,6 @@ impl ImageStore {
     }
 
     /// Removes unreferenced layers, configurations and manifests. Returns the size of the removed layers.
-    pub async fn remove_unreferenced(&self) -> Result<u64, Error> {
-        let images = self.clone();
-        run_blocking(move || images.remove_unreferenced_blocking()).await
-    }
-
     pub(crate) fn remove_unreferenced_blocking(&self) -> Result<u64, Error> {
         let layers = self.sweep()?;
         Ok(layers.iter().map(|layer| layer.size_bytes).sum())

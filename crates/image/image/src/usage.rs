@@ -24,13 +24,6 @@ pub struct ImageUsage {
     pub shared_bytes: u64,
 }
 
-impl ImageUsage {
-    /// Returns the size of the layers that only this image uses.
-    pub fn unique_bytes(&self) -> u64 {
-        self.size_bytes - self.shared_bytes
-    }
-}
-
 impl ImageStore {
     /// Returns the disk usage of all images.
     pub fn usage(&self) -> Usage {

@@ -286,11 +286,6 @@ impl Network {
         self.controller.attached()
     }
 
-    /// Returns the subnet of [`Bridge::Isolated`].
-    pub fn bridge_subnet(&self) -> Ipv4Net {
-        self.subnet_of(Bridge::Isolated)
-    }
-
     /// Returns the subnet of one of the host's own bridges.
     pub fn subnet_of(&self, bridge: Bridge) -> Ipv4Net {
         self.address_on(bridge).network()

@@ -150,8 +150,6 @@ fn fault_waits_for_its_path() {
 
     assert!(disk.has_crashed());
     assert_eq!((disk.files().len(), disk.sync_count()), (1, 1));
-    disk.wipe();
-    assert!(disk.files().is_empty());
 }
 
 #[test]

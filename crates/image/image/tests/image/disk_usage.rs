@@ -34,7 +34,7 @@ async fn shared_layers_are_counted_once() {
     let of = |name: &str| usage.images[&store.images.inspect(name).unwrap().id];
     assert_eq!(usage.layers_bytes, 1010);
     assert_eq!(
-        (of("web:1").size_bytes, of("web:1").shared_bytes, of("web:1").unique_bytes()),
+        (of("web:1").size_bytes, of("web:1").shared_bytes, of("web:1").size_bytes - of("web:1").shared_bytes),
         (1010, 1000, 10)
     );
     assert_eq!((of("web:2").size_bytes, of("web:2").shared_bytes), (1000, 1000));

@@ -134,7 +134,8 @@ async fn image_with_sha512_digests_is_verified_stored_and_exported() {
     let (config, blob) = (config.to_string().into_bytes(), gzip(&layer("wide")));
     let top = index(&[add(MANIFEST, &manifest(add(CONFIG, &config), &[add(LAYER, &blob)]))]);
     add(INDEX, &top);
-    let pinned = name(&registry).with_digest(algorithm.recompute(&top));
+    let pinned: image_reference::Reference =
+        format!("{}@{}", name(&registry), algorithm.recompute(&top)).parse().unwrap();
 
     // The time in the gzip header differs, which only the digest of the blob shows.
     registry.put(&algorithm.recompute(&blob).to_string(), &[&blob[..4], &[1], &blob[5..]].concat());

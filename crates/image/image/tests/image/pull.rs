@@ -107,7 +107,8 @@ async fn pinned_names_are_pulled_and_found_by_their_digest() {
     let (registry, store) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
     registry.push(&sample("one"), "web:1", &[]);
     let distribution = store.images.inspect_distribution(&name(&registry, "web:1"), None).await.unwrap();
-    let pinned = name(&registry, "web:1").with_digest(distribution.digest);
+    let pinned: image_reference::Reference =
+        format!("{}@{}", name(&registry, "web:1"), distribution.digest).parse().unwrap();
 
     let image = pull(&store, &pinned).await.unwrap();
 
@@ -353,6 +354,6 @@ async fn pull_that_is_given_up_leaves_nothing() {
     assert!(pulling.await.unwrap_err().is_cancelled());
     // A blocking task may start only now. It fails because the channel is closed, and removes its directory.
     let left = |name: &str| fs::read_dir(store.root().join(name)).unwrap().count();
-    store.images.remove_unreferenced().await.unwrap();
+    store.images.prune(&image::PruneFilter::default(), Vec::new()).await.unwrap();
     crate::support::wait_until("nothing is left", || left("tmp") + left("layers") + left("blobs") == 0);
 }

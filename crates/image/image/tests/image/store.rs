@@ -156,6 +156,5 @@ async fn every_operation_may_move_between_threads() {
     assert!(assert_send(images.tag("x", &name)).await.is_err());
     assert!(assert_send(images.remove("x", image::Force::No, Vec::new())).await.is_err());
     assert!(assert_send(images.prune(&image::PruneFilter::default(), Vec::new())).await.is_ok());
-    assert!(assert_send(images.remove_unreferenced()).await.is_ok());
     store.assert_clean(0);
 }

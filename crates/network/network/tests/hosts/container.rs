@@ -27,7 +27,7 @@ fn container_reaches_outside_with_its_hosts_address() {
     let no_egress = wait(one.attach("without", &Attachment::default())).unwrap();
 
     assert_eq!(seen_as(&with.namespace, (SWITCH, 80)), node(1).to_string());
-    assert!(one.bridge_subnet().contains(with.bridge_address.unwrap()));
+    assert!(one.subnet_of(network::Bridge::Isolated).contains(with.bridge_address.unwrap()));
     assert!(!is_reachable(&no_egress.namespace, (SWITCH, 80)));
     assert_eq!(no_egress.bridge_address, None);
 }
@@ -80,7 +80,7 @@ fn container_does_not_reach_the_hosts_loopback() {
     let one = lab.open(1);
     let a = wait(one.attach("a", &with_egress())).unwrap();
     serve(&lab.host(1), 81);
-    let gateway = Ipv4Addr::from(u32::from(one.bridge_subnet().address()) + 1);
+    let gateway = Ipv4Addr::from(u32::from(one.subnet_of(network::Bridge::Isolated).address()) + 1);
     assert!(reaches(&a.namespace, (gateway, 81)));
 
     // Root in the container could do this: send packets to loopback addresses through the gateway.

@@ -194,7 +194,7 @@ fn bridge_avoids_ranges_the_host_has_routes_to() {
 
     let one = lab.open(1);
 
-    assert_eq!(one.bridge_subnet().to_string(), "172.30.0.0/16");
+    assert_eq!(one.subnet_of(network::Bridge::Isolated).to_string(), "172.30.0.0/16");
 }
 
 #[test]

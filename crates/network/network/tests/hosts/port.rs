@@ -18,7 +18,7 @@ fn publish(network: &Network, name: &str, ports: &[HostPort]) -> Result<Attachme
 }
 
 fn one_gateway(network: &Network) -> String {
-    Ipv4Addr::from(u32::from(network.bridge_subnet().address()) + 1).to_string()
+    Ipv4Addr::from(u32::from(network.subnet_of(network::Bridge::Isolated).address()) + 1).to_string()
 }
 
 #[test]
@@ -218,7 +218,8 @@ fn port_that_is_not_published_is_not_reached_by_a_route_either() {
         serve(&attached.namespace, 80);
         serve(&attached.namespace, 81);
     }
-    let subnets = format!("{} {}", one.bridge_subnet(), one.subnet_of(network::Bridge::Open));
+    let subnets =
+        format!("{} {}", one.subnet_of(network::Bridge::Isolated), one.subnet_of(network::Bridge::Open));
     lab.run_on(2, &format!("for net in {subnets}; do ip route add $net via {}; done", node(1)));
 
     for attached in [&web, &task] {

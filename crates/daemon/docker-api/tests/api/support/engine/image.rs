@@ -40,8 +40,7 @@ impl Images for FakeEngine {
         if reference.contains("nowhere") {
             return Err(ApiError::not_found(format!("manifest for {reference} not found")));
         }
-        let progress =
-            [json::Progress::with_id("layer", "Pull complete"), json::Progress::status("Status: Downloaded")];
+        let progress = [layer_progress("Pull complete"), json::Progress::status("Status: Downloaded")];
         Ok(stream::iter(progress).boxed())
     }
 
@@ -86,8 +85,7 @@ impl Images for FakeEngine {
     ) -> Result<ProgressStream, ApiError> {
         self.record(format!("push {reference} {}", auth.username));
         self.found_image(reference)?;
-        let progress =
-            [json::Progress::with_id("layer", "Pushed"), json::Progress::status("1: digest: sha256:0")];
+        let progress = [layer_progress("Pushed"), json::Progress::status("1: digest: sha256:0")];
         Ok(stream::iter(progress).boxed())
     }
 
@@ -131,4 +129,12 @@ impl Images for FakeEngine {
 
 fn text(platform: Option<Platform>) -> String {
     platform.map(|platform| platform.to_string()).unwrap_or_default()
+}
+
+fn layer_progress(status: &str) -> json::Progress {
+    json::Progress {
+        id: "layer".into(),
+        progress_detail: Some(json::ProgressDetail::default()),
+        ..json::Progress::status(status)
+    }
 }
