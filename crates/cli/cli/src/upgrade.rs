@@ -112,7 +112,7 @@ async fn upgrade(
         if let Err(error) = rollout.upgrade(context, target).await {
             requests::discard(&context.engine, lock, &order[index..], &plan.digest).await;
             bail!(
-                "{error}\nUpgraded: {}. Remaining: {}.\nThe same command continues; with the former file, it goes back.",
+                "{error}\nUpgraded: {}. Remaining: {}.\nThe same command continues; with the former file, it rolls back.",
                 names(&order[..index]),
                 names(&order[index + 1..])
             );

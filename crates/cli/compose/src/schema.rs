@@ -125,7 +125,7 @@ const FILE_KEYS: &[Key] = &[
         "",
         "configs, named `STACK_NAME`; changed content creates another version",
     ),
-    unsupported("models", "language models are not run here"),
+    unsupported("models", "language models are not supported"),
 ];
 
 const fn supported(

@@ -169,7 +169,7 @@ pub(crate) fn mount(text: &str, at: &Location, diagnostics: &mut Diagnostics) ->
             "ro" => node.set("read_only", Node::text("true", at)),
             "rw" => drop(node.take("read_only")),
             "z" | "Z" => diagnostics
-                .warn(at.problem(format!("the volume option `{option}` has no effect: files keep the labels that they have"))),
+                .warn(at.problem(format!("the volume option `{option}` has no effect: files are not relabeled"))),
             "nocopy" | "volume-nocopy" => {
                 node.set("volume", Node::map([("nocopy", Node::text("true", at))], at))
             }

@@ -126,7 +126,7 @@ fn parse_pool(config: NetworkIpamConfig, errors: &mut Vec<String>) -> IpamPool {
 fn parse_subnet(label: &str, text: &str, errors: &mut Vec<String>) -> Option<Subnet> {
     let address = text.split_once('/').and_then(|(address, _)| address.parse::<IpAddr>().ok());
     if let Some(IpAddr::V6(_)) = address {
-        errors.push(format!("invalid {label} {text}: networks of the cluster have IPv4 alone"));
+        errors.push(format!("invalid {label} {text}: networks of the cluster have only IPv4"));
         return None;
     }
     let (Some(IpAddr::V4(address)), Ok(subnet)) = (address, text.parse::<Subnet>()) else {
@@ -188,7 +188,7 @@ mod tests {
             (r#""Subnet":"10.9.0.0/33""#, "invalid subnet 10.9.0.0/33: invalid CIDR block notation"),
             (r#""Gateway":"10.9.0.1""#, "invalid subnet : invalid CIDR block notation"),
             (r#""Subnet":"10.9.0.7/24""#, "invalid subnet 10.9.0.7/24: it should be 10.9.0.0/24"),
-            (r#""Subnet":"fd00::/64""#, "invalid subnet fd00::/64: networks of the cluster have IPv4 alone"),
+            (r#""Subnet":"fd00::/64""#, "invalid subnet fd00::/64: networks of the cluster have only IPv4"),
             (
                 r#""Subnet":"10.9.0.0/24","IPRange":"10.9.0.0/16""#,
                 "invalid ip-range 10.9.0.0/16: CIDR block is bigger than its parent subnet 10.9.0.0/24",

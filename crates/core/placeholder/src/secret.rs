@@ -11,8 +11,8 @@ use crate::{Error, Placeholders};
 const FILES_BYTES_MAX: usize = 128 << 20;
 
 /// The error message if the original one could quote a secret.
-const REDACTED_ERROR: &str = "a placeholder is wrong; which one is not told, as that could quote a secret: try a config of the same \
-                      form without anything secret in it";
+const REDACTED_ERROR: &str = "a placeholder is wrong; the details are hidden because they could contain a secret: try a config of the same \
+                      form without secret data";
 
 /// The secrets and configs of a container, each with its mount.
 pub type MountedSecrets<'a> = [(&'a SecretMount, &'a Secret)];

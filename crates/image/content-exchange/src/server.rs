@@ -72,6 +72,6 @@ impl content_store_server::ContentStore for ContentServer {
 
 fn unknown_node(node_id: &str) -> Status {
     Status::permission_denied(format!(
-        "node {node_id} was removed from the cluster, or no manager has told this node of it yet"
+        "node {node_id} was removed from the cluster, or this node has not yet received it from a manager"
     ))
 }

@@ -157,7 +157,7 @@ fn force_new_cluster<S: StateMachine>(
     tracing::warn!(
         entries = position.index,
         dropped = meta.membership.removed.len(),
-        "this manager is now the only one; every other must join anew"
+        "this manager is now the only one; all others must join again"
     );
     let mut log = Log::new(position);
     log.hard_state = hard;

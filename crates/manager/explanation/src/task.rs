@@ -91,7 +91,7 @@ impl<'a> TaskInspector<'a> {
             TaskState::Ready => (self.start_reason(task), String::new()),
             TaskState::Starting => (
                 format!("it was started on {}, and its health check has not succeeded yet", name()),
-                format!("drover service logs {} shows what it says", self.service.spec.name),
+                format!("drover service logs {} shows its output", self.service.spec.name),
             ),
             TaskState::Running
             | TaskState::Complete
@@ -150,7 +150,7 @@ impl<'a> TaskInspector<'a> {
                     "{node} could not create its container: fix the cause on the node, or change the service"
                 ),
             ),
-            _ => ("failed", format!("drover service logs {} shows what it said", self.service.spec.name)),
+            _ => ("failed", format!("drover service logs {} shows its output", self.service.spec.name)),
         };
         let next = self.delayed_starts.get(&last.id).filter(|next| **next > self.now);
         let next = next

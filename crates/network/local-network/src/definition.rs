@@ -73,7 +73,7 @@ impl NetworkDefinition {
         let read = Options::read(&options)?;
         if driver == MACVLAN && read.parent.is_none() {
             return Err(Error::unsupported(
-                "a macvlan network lies on a link of the host: name it with --opt parent=LINK",
+                "a macvlan network needs a parent link on the host: name it with --opt parent=LINK",
             ));
         }
         let mut ipam = ipam.unwrap_or_default();

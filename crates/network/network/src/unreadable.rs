@@ -38,7 +38,7 @@ impl Unreadable {
     fn difference(&self) -> Difference {
         Difference {
             item: "the record of its network".to_owned(),
-            desired: Some("written anew: restart the container".to_owned()),
+            desired: Some("rewritten: restart the container".to_owned()),
             found: Some(format!("unreadable ({})", self.reason)),
         }
     }
@@ -78,7 +78,7 @@ impl NetworkController {
         let Some((_, end)) = redirects.first() else { return PortReservations::default() };
         let ports: Vec<_> = redirects.iter().map(|(from, to)| HostPort::redirected(from, to)).collect();
         self.reserve_same_ports(&ports, *end.ip()).unwrap_or_else(|error| {
-            tracing::warn!(container = id, %error, "a published port was taken while away");
+            tracing::warn!(container = id, %error, "a published port was taken during downtime");
             PortReservations::default()
         })
     }

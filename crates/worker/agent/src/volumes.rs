@@ -63,7 +63,7 @@ async fn transfer(
         pb::VolumeAction::Import => import(runtime, &query.volume, ImportTarget::Empty, &mut incoming).await,
         pb::VolumeAction::Merge => import(runtime, &query.volume, ImportTarget::Any, &mut incoming).await,
         pb::VolumeAction::Unspecified => {
-            let message = "this node's version does not know what is asked for".to_owned();
+            let message = "this node's version does not support the request".to_owned();
             Err(VolumeError { kind: VolumeErrorKind::Failed, message })
         }
     };

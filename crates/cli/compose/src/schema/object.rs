@@ -38,7 +38,7 @@ const NETWORK_KEYS: &[Key] = &[
     supported("labels", ValueSyntax::KeyValues, "{a: b}", "labels"),
     supported("ipam", ValueSyntax::Mapping(&IPAM), "", "address management"),
     ignored("enable_ipv4", "networks of the cluster always have IPv4"),
-    ignored("enable_ipv6", "networks of the cluster have IPv4 alone"),
+    ignored("enable_ipv6", "networks of the cluster have only IPv4"),
 ];
 
 static EXTERNAL_OBJECT: Table =

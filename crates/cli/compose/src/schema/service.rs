@@ -188,7 +188,7 @@ const SERVICE_KEYS: &[Key] = &[
     ignored("cgroup", "the daemon's `default-cgroupns-mode` applies"),
     ignored("cgroupns_mode", "the daemon's `default-cgroupns-mode` applies"),
     ignored("cgroup_parent", "the daemon's `cgroup-parent` applies"),
-    ignored("container_name", "a task is called after its service and slot, since there may be several"),
+    ignored("container_name", "a task is named after its service and slot, since there may be several"),
     ignored("cpu_count", WINDOWS),
     ignored("cpu_percent", WINDOWS),
     ignored("cpu_period", LIMITS),
@@ -199,27 +199,27 @@ const SERVICE_KEYS: &[Key] = &[
     ignored("cpuset", LIMITS),
     ignored("credential_spec", WINDOWS),
     ignored("develop", "it is for `docker compose watch`"),
-    ignored("device_cgroup_rules", "`devices` brings its own rules"),
-    ignored("external_links", "join the network of the other service: its name is known there"),
+    ignored("device_cgroup_rules", "`devices` adds the necessary rules"),
+    ignored("external_links", "join the network of the other service: its name resolves there"),
     ignored("ipc", "each container has an IPC namespace of its own"),
     ignored("isolation", WINDOWS),
-    ignored("mac_address", "containers get addresses that are free"),
+    ignored("mac_address", "addresses are assigned automatically"),
     ignored("oom_kill_disable", "without it a container could stop its whole node"),
     ignored("pid", "each container has a PID namespace of its own"),
-    ignored("pull_policy", "`--resolve-image` says when a tag is looked up anew"),
-    ignored("pull_refresh_after", "a tag is looked up anew with every `stack deploy`"),
+    ignored("pull_policy", "`--resolve-image` determines when a tag is resolved again"),
+    ignored("pull_refresh_after", "a tag is resolved again with every `stack deploy`"),
     ignored("runtime", "there is one runtime"),
-    ignored("storage_opt", "images are stored in one way"),
+    ignored("storage_opt", "the storage driver has no options"),
     ignored("userns_mode", "containers share the user namespace of their node"),
     ignored("uts", "each container has a host name of its own"),
-    unsupported("models", "language models are not run here"),
-    unsupported("post_start", "there is no hook when a container starts: begin with a script of the image"),
+    unsupported("models", "language models are not supported"),
+    unsupported("post_start", "there is no hook when a container starts: use an entry point script"),
     unsupported(
         "pre_start",
         "there are no init containers: make it a service, and wait for `service_completed_successfully` with `depends_on`",
     ),
     unsupported("pre_stop", "there is no hook before a container stops: handle `stop_signal` in the program"),
-    unsupported("provider", "each service is made of containers"),
+    unsupported("provider", "only services that run containers are supported"),
     unsupported("use_api_socket", "mount the daemon's socket with `volumes`"),
     unsupported(
         "volumes_from",
@@ -236,7 +236,7 @@ const DEPENDENCY_KEYS: &[Key] = &[
         "`service_started`, `service_healthy` or `service_completed_successfully`",
     ),
     supported("required", ValueSyntax::Boolean, "false", "if `false`, a missing service causes no warning"),
-    ignored("restart", "a service goes on while another one that it needs is replaced"),
+    ignored("restart", "a service keeps running while its dependencies are updated"),
 ];
 
 static ENV_FILE: Table = Table { keys: ENV_FILE_KEYS, parse_short: Some(short_syntax::path), identity: &[] };
@@ -294,7 +294,7 @@ const PORT_KEYS: &[Key] = &[
         "`http` balances requests individually; others are treated as `tcp`",
     ),
     supported("name", ValueSyntax::Scalar, "web", "the name in SRV records"),
-    ignored("host_ip", "ports answer on all addresses of a node"),
+    ignored("host_ip", "ports are published on all addresses of a node"),
 ];
 
 static ATTACHMENT: Table = table(ATTACHMENT_KEYS);
@@ -307,7 +307,7 @@ const ATTACHMENT_KEYS: &[Key] = &[
     ignored("mac_address", ADDRESSES),
     ignored("interface_name", "interfaces are called `eth0` and so on"),
     ignored("priority", "the order of networks has no meaning"),
-    ignored("gw_priority", "the way out does not lead through overlays"),
+    ignored("gw_priority", "the default route does not use an overlay network"),
 ];
 
 static MOUNT: Table =
@@ -334,7 +334,7 @@ const BIND_KEYS: &[Key] = &[
         "disabled",
         "`enabled`, `disabled`, `writable` or `readonly`: how submounts are mounted",
     ),
-    ignored("selinux", "files keep the labels that they have"),
+    ignored("selinux", "files are not relabeled"),
 ];
 
 static VOLUME: Table = table(VOLUME_KEYS);

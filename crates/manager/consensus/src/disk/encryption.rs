@@ -46,7 +46,7 @@ impl DataKey {
         let path = dir.path.join(KEY_FILE);
         if !dir.exists(&path)? {
             if has_content {
-                let what = "is gone, and what it encrypted cannot be read without it: put it back".into();
+                let what = "is missing, and the log cannot be decrypted without it: restore it".into();
                 return Err(Error::Unsuitable { path, what });
             }
             generate_key(key_store, &path)?;

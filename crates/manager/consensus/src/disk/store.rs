@@ -187,7 +187,7 @@ enum LogAlignment {
 /// Entries that neither the log nor the newest snapshot has.
 #[derive(Debug, thiserror::Error)]
 enum LogGap {
-    #[error("the snapshot that its log builds on is gone")]
+    #[error("the snapshot that precedes its log is missing")]
     NoSnapshot,
     #[error("its log starts after entry {base} but its newest snapshot ends at {snapshot}")]
     AfterSnapshot { base: u64, snapshot: u64 },
@@ -399,7 +399,7 @@ mod tests {
 
         let refused = open(dir.path()).err().unwrap().to_string();
 
-        assert!(refused.contains("the snapshot that its log builds on is gone"), "{refused}");
+        assert!(refused.contains("the snapshot that precedes its log is missing"), "{refused}");
     }
 
     #[test]
@@ -414,7 +414,7 @@ mod tests {
         let missing = open(dir.path()).err().unwrap().to_string();
 
         assert!(public.contains("data.key") && public.contains("chmod 600"), "{public}");
-        assert!(missing.contains("data.key") && missing.contains("is gone"), "{missing}");
+        assert!(missing.contains("data.key") && missing.contains("is missing"), "{missing}");
     }
 
     #[test]

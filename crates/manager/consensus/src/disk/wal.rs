@@ -240,7 +240,7 @@ pub(super) fn replay(dir: &Directory, raft_id: u64, key: &DataKey) -> Result<Rep
         {
             return Err(Error::damaged_log(
                 &path,
-                format!("the file before it, number {}, is gone", number - 1),
+                format!("the file before it, number {}, is missing", number - 1),
             ));
         }
         let content = read(dir, &path, key, newest == Some(number))?;
@@ -574,7 +574,7 @@ mod tests {
         assert!(files.len() > 3);
         fs::remove_file(&files[1]).unwrap();
 
-        assert!(fixture.fails().contains("is gone"), "{}", fixture.fails());
+        assert!(fixture.fails().contains("is missing"), "{}", fixture.fails());
     }
 
     #[test]

@@ -65,7 +65,7 @@ impl<S: StateMachine> Replica<S> {
                 Some(_) => {
                     "it was made a cluster of its own by --force-new-cluster, without entries that this one has"
                 }
-                None => "it does not say why, and no majority does so",
+                None => "it gives no reason, and no majority confirms the removal",
             };
             tracing::warn!(
                 by = %format_args!("{raft_id:x}"), reason,

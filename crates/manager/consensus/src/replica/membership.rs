@@ -43,7 +43,7 @@ impl<S: StateMachine> Replica<S> {
         }
         if self.membership.removed.contains(&raft_id) {
             let reason = format!(
-                "manager {} (raft id {raft_id:x}) was removed from the cluster: it must leave and join anew",
+                "manager {} (raft id {raft_id:x}) was removed from the cluster: it must leave and join again",
                 peer.node_id
             );
             return Err(Refusal::Forbidden(reason));

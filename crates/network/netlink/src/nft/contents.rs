@@ -248,7 +248,7 @@ fn differences(
         match found.chains.get(name) {
             None => all.add_missing(chain(name)),
             Some(found) if !is_within(body, found) => {
-                all.push(chain(name), Some("as it was made".into()), Some("changed".into()));
+                all.push(chain(name), Some("as created".into()), Some("changed".into()));
             }
             Some(_) => rules(&mut all, &chain(name), desired.rules.get(name), found.rules.get(name)),
         }
@@ -289,7 +289,7 @@ fn rules(all: &mut Differences, chain: &str, desired: Option<&Vec<Vec<u8>>>, fou
     for (number, (desired, found)) in desired.iter().zip(found).enumerate() {
         if !is_within(desired, found) {
             let item = format!("rule {} of {chain}", number + 1);
-            all.push(item, Some("as it was made".into()), Some("another".into()));
+            all.push(item, Some("as created".into()), Some("another".into()));
         }
     }
 }
