@@ -56,7 +56,8 @@ fn patch(value: &mut Value, change: &Value) {
 }
 
 /// Returns a description of the difference between a body and docker's, or `None` if they are equivalent.
-pub fn difference(line: &str, docker: &Value, actual: Result<Value, String>) -> Option<String> {
+pub fn difference(line: &str, docker: &Value, actual: Result<Value, impl ToString>) -> Option<String> {
+    let actual = actual.map_err(|error| error.to_string());
     match actual.map(|own| normalized(&own)) {
         Ok(actual) if actual == normalized(docker) => None,
         Ok(actual) => Some(format!("{line}\n  want {}\n  have {actual}", normalized(docker))),
