@@ -12,7 +12,7 @@ use dockerfile::IgnorePatterns;
 use image::join_path;
 
 use crate::files::BuildContext;
-use crate::{Error, message, tar_header};
+use crate::{Error, tar_header};
 
 pub(crate) const IGNORE_FILE: &str = ".dockerignore";
 pub(crate) const DEFAULT_DOCKERFILE: &str = "Dockerfile";
@@ -57,8 +57,10 @@ impl BuildContext {
     /// does not know the patterns of a single Dockerfile.
     pub(crate) fn take_dockerfile(&self, name: &str) -> Result<String, Error> {
         let file = self.root.open_file(Path::new(name));
-        let file =
-            file.map_err(|error| Error::NoDockerfile { name: name.to_owned(), reason: message(&error) })?;
+        let file = file.map_err(|error| Error::NoDockerfile {
+            name: name.to_owned(),
+            reason: format::error_chain(&error),
+        })?;
         let text = read_dockerfile(name, file)?;
         let name = join_path("/", name).trim_start_matches('/').to_owned();
         let own_name = format!("{name}{IGNORE_FILE}");

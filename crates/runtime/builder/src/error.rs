@@ -79,7 +79,7 @@ impl Error {
 
     /// Returns the message with its causes, for users.
     pub fn message(&self) -> String {
-        message(self)
+        format::error_chain(self)
     }
 }
 
@@ -88,23 +88,8 @@ pub(crate) fn instruction_error(
     instruction: &dockerfile::Instruction,
     error: impl Into<Box<dyn std::error::Error>>,
 ) -> Error {
-    let (line, reason) = (instruction.line, message(&*error.into()));
+    let (line, reason) = (instruction.line, format::error_chain(&*error.into()));
     Error::Instruction { instruction: instruction.text.clone(), line, reason }
-}
-
-/// Returns the message of an error with its causes.
-pub(crate) fn message(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        let next = error.to_string();
-        if !text.ends_with(&next) {
-            text.push_str(": ");
-            text.push_str(&next);
-        }
-        cause = error.source();
-    }
-    text
 }
 
 fn excerpt(output: &str) -> String {

@@ -53,7 +53,7 @@ pub use build::Builder;
 pub use cache_directory::CacheMountUsage;
 pub use context::TextError;
 pub use error::Error;
-use error::message;
+
 pub use export::{BuildResult, ExportTimes};
 pub use files::ResultFiles;
 pub use progress::{ClassicEvent, Event, Outcome, StepId};

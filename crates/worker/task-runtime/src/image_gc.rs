@@ -18,7 +18,7 @@ use image::{Digest, ImageStore, Removed, Watermark};
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
 
-use crate::{clock, error_chain};
+use crate::clock;
 use services::ServiceImages;
 
 /// Interval between checks of the disk usage, which also grows without new images. A check is one system call.
@@ -117,7 +117,7 @@ impl ImageGc {
             Err(error) => {
                 let mut ids = self.recorded_images().await;
                 ids.extend(self.images.images_without_registry());
-                ProtectedImages { ids, error: Some(error_chain::format(&*error)) }
+                ProtectedImages { ids, error: Some(format::error_chain(&*error)) }
             }
         }
     }

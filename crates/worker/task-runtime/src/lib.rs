@@ -12,7 +12,6 @@ pub mod clock;
 mod container_spec;
 mod dns_server;
 pub mod embedded_image;
-mod error_chain;
 mod expansion;
 pub mod host;
 pub mod image_gc;
@@ -482,7 +481,7 @@ fn credentials(auth: &RegistryAuth) -> Option<Auth> {
 }
 
 fn runtime_error(error: &dyn std::error::Error) -> RuntimeError {
-    RuntimeError::new(error_chain::format(error))
+    RuntimeError::new(format::error_chain(error))
 }
 
 #[cfg(test)]

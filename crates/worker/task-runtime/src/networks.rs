@@ -17,7 +17,7 @@ use tokio::task::spawn_blocking;
 use super::DnsServer;
 use crate::ingress_table::{self, port_delta, route_delta, service_ports};
 use crate::reserved_ports::ReservedPorts;
-use crate::{NetworkError, clock, error_chain, port_failures};
+use crate::{NetworkError, clock, port_failures};
 
 /// The range of the nodes' own addresses on the ingress network, so that they take none from its subnet. RFC 2544
 /// reserves it for benchmarks, so that it is not in use on the public internet.
@@ -207,7 +207,7 @@ impl Networks {
         match tokio::time::timeout(timeout, idle).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
-                let error = error_chain::format(&error);
+                let error = format::error_chain(&error);
                 tracing::warn!(
                     container = id,
                     error,
@@ -231,7 +231,7 @@ impl Networks {
         if let Err(error) = self.network.detach(id).await {
             tracing::warn!(
                 container = id,
-                error = error_chain::format(&error),
+                error = format::error_chain(&error),
                 "cannot remove the network of a container"
             );
         }
@@ -384,7 +384,7 @@ impl Networks {
         self.cluster_networks.send_replace(Vec::new());
         self.dns_server.set_overlays(&[]);
         if let Err(error) = self.network.leave_cluster().await {
-            tracing::warn!(error = error_chain::format(&error), "cannot remove all networks");
+            tracing::warn!(error = format::error_chain(&error), "cannot remove all networks");
         }
     }
 }

@@ -55,8 +55,7 @@ fn passphrase(headers: &HeaderMap) -> Result<Passphrase, ApiError> {
 }
 
 fn refusal(error: OpenError) -> ApiError {
-    let causes = std::iter::successors(Some(&error as &dyn std::error::Error), |error| error.source());
-    ApiError::bad_request(causes.map(ToString::to_string).collect::<Vec<_>>().join(": "))
+    ApiError::bad_request(format::error_chain(&error))
 }
 
 async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, ApiError> {
