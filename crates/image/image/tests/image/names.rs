@@ -52,7 +52,7 @@ async fn tag_moves_from_image_to_image() {
 
     assert_eq!(store.images.inspect("registry.example/app:prod").unwrap().id, two);
     assert_eq!(store.images.inspect("one:1").unwrap().repo_tags, ["one:1"]);
-    let pinned: image_reference::Reference = format!("{name}@{one}").parse().unwrap();
+    let pinned: image::Reference = format!("{name}@{one}").parse().unwrap();
     assert!(matches!(store.images.tag("one:1", &pinned).await, Err(Error::TagWithDigest)));
 }
 

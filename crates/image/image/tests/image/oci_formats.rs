@@ -134,7 +134,7 @@ async fn image_with_sha512_digests_is_verified_stored_and_exported() {
     let (config, blob) = (config.to_string().into_bytes(), gzip(&layer("wide")));
     let top = index(&[add(MANIFEST, &manifest(add(CONFIG, &config), &[add(LAYER, &blob)]))]);
     add(INDEX, &top);
-    let pinned: image_reference::Reference =
+    let pinned: image::Reference =
         format!("{}@{}", name(&registry), algorithm.recompute(&top)).parse().unwrap();
 
     // The time in the gzip header differs, which only the digest of the blob shows.

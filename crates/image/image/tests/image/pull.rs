@@ -107,7 +107,7 @@ async fn pinned_names_are_pulled_and_found_by_their_digest() {
     let (registry, store) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
     registry.push(&sample("one"), "web:1", &[]);
     let distribution = store.images.inspect_distribution(&name(&registry, "web:1"), None).await.unwrap();
-    let pinned: image_reference::Reference =
+    let pinned: image::Reference =
         format!("{}@{}", name(&registry, "web:1"), distribution.digest).parse().unwrap();
 
     let image = pull(&store, &pinned).await.unwrap();
