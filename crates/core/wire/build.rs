@@ -53,7 +53,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// Returns a line for each field, enum value and call, which `tests/formats.rs` compares with `proto/formats/`.
+/// Returns a line for each field, enum value and call, which `tests/formats` compares with `proto/formats/`.
 fn declarations(descriptors: &FileDescriptorSet) -> String {
     let short = |name: &str| name.trim_start_matches(".drover.v1.").to_owned();
     let mut lines = Vec::new();

@@ -2,11 +2,15 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod comparison;
+
 use std::collections::BTreeMap;
 use std::path::Path;
 
 use format_version::FormatVersion;
 use store::Feature;
+
+use comparison::compare;
 
 /// The fields, enum values and calls of `proto/`, as `build.rs` lists them.
 const DECLARED: &str = include_str!(concat!(env!("OUT_DIR"), "/declarations.txt"));
@@ -44,7 +48,7 @@ fn decisions() -> BTreeMap<String, (FormatVersion, String)> {
 fn each_declaration_has_a_format_version() {
     let decisions = decisions();
 
-    let undecided: Vec<&str> = DECLARED.lines().filter(|line| !decisions.contains_key(*line)).collect();
+    let undecided = compare(decisions.keys().map(String::as_str), DECLARED.lines()).added;
 
     assert!(
         undecided.is_empty(),
@@ -56,12 +60,11 @@ fn each_declaration_has_a_format_version() {
 
 #[test]
 fn no_released_declaration_is_changed_or_removed() {
-    let mut missing = decisions();
-    for line in DECLARED.lines() {
-        missing.remove(line);
-    }
+    let decisions = decisions();
 
-    assert!(missing.is_empty(), "stored data or other nodes may use these: {:#?}", missing.keys());
+    let missing = compare(decisions.keys().map(String::as_str), DECLARED.lines()).removed;
+
+    assert!(missing.is_empty(), "stored data or other nodes may use these: {missing:#?}");
 }
 
 #[test]
