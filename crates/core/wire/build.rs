@@ -40,14 +40,14 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         // Boxed, so that a batch of tasks does not need the memory of as many services.
         .boxed(".drover.v1.Object.kind.cluster")
         .boxed(".drover.v1.Object.kind.service")
-        .boxed(".drover.v1.Object.kind.spec")
+        .boxed(".drover.v1.Object.kind.task_template")
         .boxed(".drover.v1.Service.previous")
         // These messages contain secrets; `redaction.rs` has their `Debug` implementations.
         .skip_debug([
             "drover.v1.RootCa",
             "drover.v1.JoinTokens",
             "drover.v1.RegistryAuth",
-            "drover.v1.Payload",
+            "drover.v1.Secret",
         ])
         .compile_fds(descriptors)?;
     Ok(())

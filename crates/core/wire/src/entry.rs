@@ -90,8 +90,8 @@ mod tests {
     fn what_this_version_does_not_know_is_refused_by_name() {
         let at = "changes[0].put.task";
         check_refused(
-            pb::Task { desired: 7, ..one_task() },
-            &format!("{at}.desired: the value 7 is unknown"),
+            pb::Task { desired_state: 7, ..one_task() },
+            &format!("{at}.desired_state: the value 7 is unknown"),
         );
         let port = pb::PortSpec { target: 70_000, protocol: 1, mode: 1, ..pb::PortSpec::default() };
         let status = |ports| Some(pb::TaskStatus { ports, ..one_task().status.unwrap() });
@@ -142,7 +142,7 @@ mod tests {
     fn secrets_are_not_printed() {
         let root = pb::RootCa { certificate_pem: "public".into(), key_pem: "hidden".into() };
         let tokens = pb::JoinTokens { worker: "hidden".into(), manager: "hidden".into() };
-        let secret = pb::Payload { content: "hidden".into(), ..pb::Payload::default() };
+        let secret = pb::Secret { content: "hidden".into(), ..pb::Secret::default() };
 
         let output = format!("{root:?} {tokens:?} {secret:?}");
 

@@ -42,14 +42,14 @@ pub fn encode_entry(
         status: Some(status.into()),
     };
     entry.statuses = changed_statuses.map(report).collect();
-    let forgotten = written.1.keys().filter(|task| !latest.1.contains_key(*task));
-    entry.forgotten = forgotten.map(|task| (*task).into()).collect();
+    let removed_statuses = written.1.keys().filter(|task| !latest.1.contains_key(*task));
+    entry.removed_statuses = removed_statuses.map(|task| (*task).into()).collect();
     entry.encode_length_delimited_to_vec()
 }
 
 fn redact_credentials(item: &AssignmentItem) -> pb::Item {
     let mut item = pb::Item::from(item);
-    if let Some(pb::item::Kind::Spec(spec)) = &mut item.kind {
+    if let Some(pb::item::Kind::TaskTemplate(spec)) = &mut item.kind {
         spec.registry_auth = None;
     }
     item
@@ -76,8 +76,13 @@ pub fn replay(mut bytes: &[u8]) -> Result<(AssignmentItems, Statuses), Error> {
 
 /// Applies an entry completely, or returns an error without changes.
 fn apply(entry: pb::JournalEntry, items: &mut AssignmentItems, statuses: &mut Statuses) -> Result<(), Error> {
-    let pb::JournalEntry { items: new_items, statuses: new_statuses, removed, forgotten, format_version: _ } =
-        entry;
+    let pb::JournalEntry {
+        items: new_items,
+        statuses: new_statuses,
+        removed,
+        removed_statuses,
+        format_version: _,
+    } = entry;
     let new_items: Vec<AssignmentItem> = convert_list(new_items, "items")?;
     let removed: Vec<ItemKey> = convert_list(removed, "removed")?;
     let reports = new_statuses.into_iter().map(|report| {
@@ -89,7 +94,7 @@ fn apply(entry: pb::JournalEntry, items: &mut AssignmentItems, statuses: &mut St
         items.remove(&key);
     }
     items.extend(new_items.into_iter().map(|item| (item.key(), item)));
-    for task in forgotten {
+    for task in removed_statuses {
         statuses.remove(&TaskId::from(task));
     }
     statuses.extend(reports);

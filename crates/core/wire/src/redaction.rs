@@ -22,8 +22,8 @@ impl fmt::Debug for pb::RegistryAuth {
     }
 }
 
-impl fmt::Debug for pb::Payload {
+impl fmt::Debug for pb::Secret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Payload").field("name", &self.name).finish_non_exhaustive()
+        f.debug_struct("Secret").field("name", &self.name).finish_non_exhaustive()
     }
 }

@@ -42,7 +42,7 @@ pub fn start_foreign_reports(cluster: &mut Cluster) {
 /// Checks that the running manager refuses a node whose removal it has acknowledged.
 pub async fn call_as_removed_node(tls: Tls) {
     let mut client = AttachmentsClient::new(identity::channel(&own_address(), &tls));
-    let response = client.find(pb::NetworkWanted { name: ATTACHABLE_NETWORK.into() }).await;
+    let response = client.find(pb::FindNetworkRequest { name: ATTACHABLE_NETWORK.into() }).await;
     assert!(
         response.is_err(),
         "the certificate of the removed node {} is accepted",

@@ -113,7 +113,7 @@ impl<V: Clone + Send + Sync + 'static> raft_server::Raft for Service<V> {
     async fn step(
         &self,
         request: Request<Streaming<pb::RaftMessage>>,
-    ) -> Result<Response<pb::RaftStepped>, Status> {
+    ) -> Result<Response<pb::StepResponse>, Status> {
         let caller = identity::require_manager(&request);
         let address = request
             .metadata()
@@ -156,13 +156,13 @@ impl<V: Clone + Send + Sync + 'static> raft_server::Raft for Service<V> {
                 }
             }
         }
-        Ok(Response::new(pb::RaftStepped {}))
+        Ok(Response::new(pb::StepResponse {}))
     }
 
     async fn install(
         &self,
         request: Request<Streaming<pb::SnapshotChunk>>,
-    ) -> Result<Response<pb::RaftStepped>, Status> {
+    ) -> Result<Response<pb::StepResponse>, Status> {
         use pb::snapshot_chunk::Part;
         let node_id = identity::require_manager(&request)?.node_id;
         let mut stream = request.into_inner();
@@ -190,7 +190,7 @@ impl<V: Clone + Send + Sync + 'static> raft_server::Raft for Service<V> {
         }
         message.mut_snapshot().data = data.into();
         let _stopped = self.0.commands().send(Command::Step { message, is_disk_full: false }).await;
-        Ok(Response::new(pb::RaftStepped {}))
+        Ok(Response::new(pb::StepResponse {}))
     }
 
     async fn propose(

@@ -136,18 +136,15 @@ impl From<Error> for Status {
 
 #[tonic::async_trait]
 impl attachments_server::Attachments for Attachments {
-    async fn find(&self, request: Request<pb::NetworkWanted>) -> Result<Response<pb::Network>, Status> {
+    async fn find(&self, request: Request<pb::FindNetworkRequest>) -> Result<Response<pb::Network>, Status> {
         calling_node(&request)?;
         let network = self.find(&request.into_inner().name).await?;
         Ok(Response::new((&network).into()))
     }
 
-    async fn attach(
-        &self,
-        request: Request<pb::AttachmentWanted>,
-    ) -> Result<Response<pb::Attachment>, Status> {
+    async fn attach(&self, request: Request<pb::AttachRequest>) -> Result<Response<pb::Attachment>, Status> {
         let node = calling_node(&request)?;
-        let pb::AttachmentWanted { network, id, container, names, address } = request.into_inner();
+        let pb::AttachRequest { network, id, container, names, address } = request.into_inner();
         let missing = || Status::invalid_argument("the request lacks an id");
         let network: NetworkId = network.ok_or_else(missing)?.into();
         let id: AttachmentId = id.ok_or_else(missing)?.into();
@@ -162,11 +159,14 @@ impl attachments_server::Attachments for Attachments {
         Ok(Response::new((&attachment).into()))
     }
 
-    async fn detach(&self, request: Request<pb::AttachmentIds>) -> Result<Response<pb::Detached>, Status> {
+    async fn detach(
+        &self,
+        request: Request<pb::DetachRequest>,
+    ) -> Result<Response<pb::DetachResponse>, Status> {
         let node = calling_node(&request)?;
         let ids: Vec<AttachmentId> = request.into_inner().ids.into_iter().map(AttachmentId::from).collect();
         self.detach(node, &ids).await?;
-        Ok(Response::new(pb::Detached {}))
+        Ok(Response::new(pb::DetachResponse {}))
     }
 }
 

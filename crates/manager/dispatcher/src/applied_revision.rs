@@ -74,7 +74,7 @@ impl AppliedRevisions {
     }
 
     /// Returns the messages for a peer: the current state, then each change.
-    pub fn messages(&self) -> impl Stream<Item = Result<pb::SettledNodes, Status>> + Send + 'static {
+    pub fn messages(&self) -> impl Stream<Item = Result<pb::AppliedByNodes, Status>> + Send + 'static {
         let mut reports = self.own_report.subscribe();
         reports.mark_changed();
         stream::unfold((reports, None), |(mut reports, last_nodes)| async move {
@@ -82,7 +82,7 @@ impl AppliedRevisions {
             let report = reports.borrow_and_update().clone();
             let nodes = (last_nodes.as_ref() != Some(&report.nodes))
                 .then(|| pb::NodeIds { ids: report.nodes.iter().map(|node| (*node).into()).collect() });
-            let message = pb::SettledNodes { revision: report.revision, nodes };
+            let message = pb::AppliedByNodes { revision: report.revision, nodes };
             Some((Ok(message), (reports, Some(report.nodes))))
         })
     }
@@ -219,9 +219,9 @@ async fn receive_reports(
     address: &str,
     reports: &mpsc::UnboundedSender<(String, Option<ManagerReport>)>,
 ) -> Result<(), Status> {
-    let mut messages = client.watch_settled(pb::WatchSettledRequest {}).await?.into_inner();
+    let mut messages = client.watch_settled(pb::WatchAppliedRequest {}).await?.into_inner();
     let mut nodes = Arc::new(BTreeSet::new());
-    while let Some(pb::SettledNodes { revision, nodes: changed }) = messages.message().await? {
+    while let Some(pb::AppliedByNodes { revision, nodes: changed }) = messages.message().await? {
         if let Some(changed) = changed {
             nodes = Arc::new(changed.ids.into_iter().map(NodeId::from).collect());
         }

@@ -259,11 +259,11 @@ type Responses<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 #[tonic::async_trait]
 impl dispatcher_server::Dispatcher for Dispatcher {
     type SessionStream = Responses<pb::ManagerMessage>;
-    type WatchSettledStream = Responses<pb::SettledNodes>;
+    type WatchSettledStream = Responses<pb::AppliedByNodes>;
     type LogsStream = Responses<pb::LogRecord>;
-    type PublishLogsStream = Responses<pb::LogsTaken>;
-    type CarryVolumeStream = Responses<pb::VolumePiece>;
-    type DeliverVolumeStream = Responses<pb::VolumePiece>;
+    type PublishLogsStream = Responses<pb::LogAcknowledgement>;
+    type CarryVolumeStream = Responses<pb::VolumeMessage>;
+    type DeliverVolumeStream = Responses<pb::VolumeMessage>;
     type ConnectNodeStream = Responses<pb::ConnectionData>;
     type AcceptConnectionStream = Responses<pb::ConnectionData>;
 
@@ -323,7 +323,7 @@ impl dispatcher_server::Dispatcher for Dispatcher {
 
     async fn watch_settled(
         &self,
-        request: Request<pb::WatchSettledRequest>,
+        request: Request<pb::WatchAppliedRequest>,
     ) -> Result<Response<Self::WatchSettledStream>, Status> {
         caller::check_manager(&self.proposer, identity::require_manager(&request)?).await?;
         Ok(Response::new(Box::pin(self.applied_revisions.messages())))
@@ -386,17 +386,17 @@ impl dispatcher_server::Dispatcher for Dispatcher {
     async fn report_networks(
         &self,
         request: Request<pb::NetworkReport>,
-    ) -> Result<Response<pb::NetworkReported>, Status> {
+    ) -> Result<Response<pb::ReportNetworksResponse>, Status> {
         let node_id = caller::calling_node(&request)?.to_string();
         if !self.networks.answer(pb::NetworkReport { node_id, ..request.into_inner() }) {
             return Err(Status::not_found("nobody waits for this report"));
         }
-        Ok(Response::new(pb::NetworkReported {}))
+        Ok(Response::new(pb::ReportNetworksResponse {}))
     }
 
     async fn carry_volume(
         &self,
-        request: Request<Streaming<pb::VolumePiece>>,
+        request: Request<Streaming<pb::VolumeMessage>>,
     ) -> Result<Response<Self::CarryVolumeStream>, Status> {
         caller::check_manager(&self.proposer, identity::require_manager(&request)?).await?;
         let mut incoming = request.into_inner();
@@ -414,7 +414,7 @@ impl dispatcher_server::Dispatcher for Dispatcher {
 
     async fn deliver_volume(
         &self,
-        request: Request<Streaming<pb::VolumePiece>>,
+        request: Request<Streaming<pb::VolumeMessage>>,
     ) -> Result<Response<Self::DeliverVolumeStream>, Status> {
         let node = caller::calling_node(&request)?;
         let mut incoming = request.into_inner();

@@ -122,7 +122,7 @@ impl LogBroker {
 pub(crate) async fn forward_records(
     delivery: LogDelivery,
     mut records: Streaming<pb::LogRecord>,
-    acknowledgements: mpsc::Sender<pb::LogsTaken>,
+    acknowledgements: mpsc::Sender<pb::LogAcknowledgement>,
 ) {
     let LogDelivery { node, reader, .. } = &delivery;
     let (mut forwarded_bytes, mut acknowledged_bytes) = (0, 0);
@@ -143,7 +143,7 @@ pub(crate) async fn forward_records(
         if forwarded_bytes - acknowledged_bytes >= ACK_INTERVAL_BYTES {
             acknowledged_bytes = forwarded_bytes;
             // If the node is gone, the next record reports it as lost.
-            let _node_gone = acknowledgements.send(pb::LogsTaken { bytes: forwarded_bytes }).await;
+            let _node_gone = acknowledgements.send(pb::LogAcknowledgement { bytes: forwarded_bytes }).await;
         }
     }
 }

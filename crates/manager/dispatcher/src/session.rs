@@ -96,7 +96,7 @@ impl Session {
                 }
                 revision = wait_for_revision(&mut applied_by_all, sent_state.awaited_revisions.front().copied()) => {
                     sent_state.awaited_revisions.retain(|awaited_revision| *awaited_revision > revision);
-                    self.send(pb::manager_message::Kind::Settled(pb::Settled { revision })).await?;
+                    self.send(pb::manager_message::Kind::AppliedByAll(pb::AppliedByAll { revision })).await?;
                 }
                 Some(read) = lease_reads.join_next() => {
                     sent_state.due_grant = read.ok().flatten();

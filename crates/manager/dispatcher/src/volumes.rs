@@ -12,7 +12,7 @@ use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 use wire::pb;
 use wire::pb::dispatcher_client::DispatcherClient;
-use wire::pb::volume_piece::Kind;
+use wire::pb::volume_message::Kind;
 
 use crate::stream_broker::{MESSAGE_QUEUE_CAPACITY, NodeStream, StreamBroker, open_through_managers};
 
@@ -52,15 +52,17 @@ pub enum VolumeErrorKind {
 }
 
 /// The two directions of a volume stream.
-pub(crate) type VolumeStream = NodeStream<pb::VolumePiece>;
+pub(crate) type VolumeStream = NodeStream<pb::VolumeMessage>;
 
 /// The transfers whose agent has not opened its stream yet.
-pub(crate) type VolumeBroker = StreamBroker<pb::VolumePiece>;
+pub(crate) type VolumeBroker = StreamBroker<pb::VolumeMessage>;
 
 /// Reads the query, which is the first message of a stream.
-pub(crate) async fn read_query(incoming: &mut Streaming<pb::VolumePiece>) -> Result<pb::VolumeQuery, Status> {
+pub(crate) async fn read_query(
+    incoming: &mut Streaming<pb::VolumeMessage>,
+) -> Result<pb::VolumeQuery, Status> {
     match incoming.message().await? {
-        Some(pb::VolumePiece { kind: Some(Kind::Query(query)) }) => Ok(query),
+        Some(pb::VolumeMessage { kind: Some(Kind::Query(query)) }) => Ok(query),
         Some(_) | None => Err(Status::invalid_argument("the call does not begin with a query")),
     }
 }
@@ -78,7 +80,7 @@ pub(crate) async fn open_stream(
 async fn call(mut client: DispatcherClient<Channel>, query: pb::VolumeQuery) -> Result<VolumeStream, Status> {
     let (sender, outgoing) = mpsc::channel(MESSAGE_QUEUE_CAPACITY);
     let sent = sender.try_send(message(Kind::Query(query)));
-    debug_assert!(sent.is_ok(), "a fresh channel takes its first piece");
+    debug_assert!(sent.is_ok(), "a new queue has room for its first message");
     let incoming = client.carry_volume(ReceiverStream::new(outgoing)).await?.into_inner();
     Ok(VolumeStream { incoming, outgoing: sender })
 }
@@ -128,8 +130,8 @@ pub(crate) async fn send_archive(
 /// Sends all chunks, and returns the sender to keep the stream open until the node has answered.
 async fn send_chunks(
     archive: impl Stream<Item = std::io::Result<Bytes>> + Send,
-    sender: mpsc::Sender<pb::VolumePiece>,
-) -> Result<mpsc::Sender<pb::VolumePiece>, VolumeError> {
+    sender: mpsc::Sender<pb::VolumeMessage>,
+) -> Result<mpsc::Sender<pb::VolumeMessage>, VolumeError> {
     tokio::pin!(archive);
     while let Some(bytes) = archive.next().await {
         let interrupted = |error: std::io::Error| VolumeError {
@@ -148,35 +150,35 @@ async fn send_chunks(
 }
 
 /// Returns the next chunk from a node, or `None` at the end marker.
-async fn next_chunk(incoming: &mut Streaming<pb::VolumePiece>) -> Result<Option<Bytes>, VolumeError> {
+async fn next_chunk(incoming: &mut Streaming<pb::VolumeMessage>) -> Result<Option<Bytes>, VolumeError> {
     let interrupted = |cause: &str| VolumeError {
         kind: VolumeErrorKind::Failed,
         message: format!("the connection to the node breaks off{cause}"),
     };
     loop {
-        let piece =
+        let received =
             incoming.message().await.map_err(|status| interrupted(&format!(": {}", status.message())))?;
-        match piece.ok_or_else(|| interrupted(""))?.kind {
+        match received.ok_or_else(|| interrupted(""))?.kind {
             Some(Kind::Archive(bytes)) => return Ok(Some(bytes)),
             Some(Kind::End(_)) => return Ok(None),
-            Some(Kind::Refusal(refusal)) => return Err(to_error(refusal)),
+            Some(Kind::Failure(failure)) => return Err(to_error(failure)),
             Some(Kind::Query(_)) | None => {}
         }
     }
 }
 
-fn to_error(refusal: pb::VolumeRefusal) -> VolumeError {
-    let kind = match refusal.kind() {
-        pb::VolumeRefusalKind::NotFound => VolumeErrorKind::NotFound,
-        pb::VolumeRefusalKind::Conflict => VolumeErrorKind::Conflict,
-        pb::VolumeRefusalKind::Invalid => VolumeErrorKind::Invalid,
-        pb::VolumeRefusalKind::Unspecified => VolumeErrorKind::Failed,
+fn to_error(failure: pb::VolumeFailure) -> VolumeError {
+    let kind = match failure.kind() {
+        pb::VolumeFailureKind::NotFound => VolumeErrorKind::NotFound,
+        pb::VolumeFailureKind::Conflict => VolumeErrorKind::Conflict,
+        pb::VolumeFailureKind::Invalid => VolumeErrorKind::Invalid,
+        pb::VolumeFailureKind::Unspecified => VolumeErrorKind::Failed,
     };
-    VolumeError { kind, message: refusal.message }
+    VolumeError { kind, message: failure.message }
 }
 
-fn message(kind: Kind) -> pb::VolumePiece {
-    pb::VolumePiece { kind: Some(kind) }
+fn message(kind: Kind) -> pb::VolumeMessage {
+    pb::VolumeMessage { kind: Some(kind) }
 }
 
 #[cfg(test)]

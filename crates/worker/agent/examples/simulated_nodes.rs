@@ -148,7 +148,7 @@ fn now() -> Timestamp {
 async fn watch_applied_revision(manager: &str, identity_dir: &Path) -> Result<watch::Receiver<u64>> {
     let tls = Tls::new(NodeIdentity::load(&KeyStore::at(identity_dir))?);
     let mut client = DispatcherClient::new(identity::channel(manager, &tls));
-    let mut messages = client.watch_settled(pb::WatchSettledRequest {}).await?.into_inner();
+    let mut messages = client.watch_settled(pb::WatchAppliedRequest {}).await?.into_inner();
     let (sender, receiver) = watch::channel(0);
     tokio::spawn(async move {
         while let Ok(Some(message)) = messages.message().await {

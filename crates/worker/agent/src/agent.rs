@@ -315,8 +315,8 @@ impl Agent {
                 }
             }
             pb::manager_message::Kind::LogsEnd(end) => self.logs.cancel(&end.id),
-            pb::manager_message::Kind::Settled(settled) => {
-                self.applied_by_all.send_modify(|revision| *revision = settled.revision.max(*revision));
+            pb::manager_message::Kind::AppliedByAll(applied) => {
+                self.applied_by_all.send_modify(|revision| *revision = applied.revision.max(*revision));
             }
         }
     }

@@ -45,7 +45,7 @@ impl Attachments {
 
     /// Returns an attachable network by id, name or id prefix.
     pub async fn find(&self, name: &str) -> Result<Network, AttachError> {
-        let request = pb::NetworkWanted { name: name.to_owned() };
+        let request = pb::FindNetworkRequest { name: name.to_owned() };
         let send = |mut client: AttachmentsClient<Channel>| {
             let request = request.clone();
             async move { client.find(request).await }
@@ -60,7 +60,7 @@ impl Attachments {
         attached: AttachedContainer,
     ) -> Result<Attachment, AttachError> {
         let AttachedContainer { id, container, names, address } = attached;
-        let request = pb::AttachmentWanted {
+        let request = pb::AttachRequest {
             network: Some(network.into()),
             id: Some(id.into()),
             container,
@@ -79,7 +79,7 @@ impl Attachments {
         let ids: Vec<pb::Id> = ids.iter().map(|id| (*id).into()).collect();
         let send = |mut client: AttachmentsClient<Channel>| {
             let ids = ids.clone();
-            async move { client.detach(pb::AttachmentIds { ids }).await }
+            async move { client.detach(pb::DetachRequest { ids }).await }
         };
         self.request(send).await.map(|_| ())
     }

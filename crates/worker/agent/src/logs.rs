@@ -50,7 +50,7 @@ impl LogStreams {
             let send = async {
                 let mut acknowledgements =
                     client.publish_logs(with_flow_control(records, taken_bytes)).await?.into_inner();
-                while let Some(pb::LogsTaken { bytes }) = acknowledgements.message().await? {
+                while let Some(pb::LogAcknowledgement { bytes }) = acknowledgements.message().await? {
                     taken_sender.send_replace(bytes);
                 }
                 Ok::<_, tonic::Status>(())

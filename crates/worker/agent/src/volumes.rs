@@ -11,7 +11,7 @@ use tonic::Streaming;
 use tonic::transport::Channel;
 use wire::pb;
 use wire::pb::dispatcher_client::DispatcherClient;
-use wire::pb::volume_piece::Kind;
+use wire::pb::volume_message::Kind;
 
 use crate::runtime::{Archive, ImportTarget, Runtime, VolumeError, VolumeErrorKind};
 
@@ -37,7 +37,7 @@ impl VolumeTransfers {
             let (sender, outgoing) = mpsc::channel(CHUNK_QUEUE_CAPACITY);
             let first = Kind::Query(pb::VolumeQuery { id: query.id.clone(), ..Default::default() });
             let sent = sender.try_send(message(first));
-            debug_assert!(sent.is_ok(), "a fresh channel takes its first piece");
+            debug_assert!(sent.is_ok(), "a new queue has room for its first message");
             match client.deliver_volume(ReceiverStream::new(outgoing)).await {
                 Ok(response) => transfer(&query, &*runtime, response.into_inner(), sender).await,
                 Err(status) => {
@@ -52,8 +52,8 @@ impl VolumeTransfers {
 async fn transfer(
     query: &pb::VolumeQuery,
     runtime: &dyn Runtime,
-    mut incoming: Streaming<pb::VolumePiece>,
-    sender: mpsc::Sender<pb::VolumePiece>,
+    mut incoming: Streaming<pb::VolumeMessage>,
+    sender: mpsc::Sender<pb::VolumeMessage>,
 ) {
     let result = match query.action() {
         pb::VolumeAction::Export => match runtime.export_volume(&query.volume).await {
@@ -69,7 +69,7 @@ async fn transfer(
     };
     let last = match result {
         Ok(()) => Kind::End(pb::VolumeEnd {}),
-        Err(error) => Kind::Refusal(to_message(error)),
+        Err(error) => Kind::Failure(to_message(error)),
     };
     let _reader_gone = sender.send(message(last)).await;
     drop(sender);
@@ -78,7 +78,7 @@ async fn transfer(
     while let Ok(Some(_)) = incoming.message().await {}
 }
 
-async fn send(mut archive: Archive, sender: &mpsc::Sender<pb::VolumePiece>) -> Result<(), VolumeError> {
+async fn send(mut archive: Archive, sender: &mpsc::Sender<pb::VolumeMessage>) -> Result<(), VolumeError> {
     loop {
         let next = tokio::select! {
             next = archive.next() => next,
@@ -101,7 +101,7 @@ async fn import(
     runtime: &dyn Runtime,
     volume: &str,
     target: ImportTarget,
-    incoming: &mut Streaming<pb::VolumePiece>,
+    incoming: &mut Streaming<pb::VolumeMessage>,
 ) -> Result<(), VolumeError> {
     let (bytes, archive) = mpsc::channel(CHUNK_QUEUE_CAPACITY);
     let imported = runtime.import_volume(volume, target, Box::pin(ReceiverStream::new(archive)));
@@ -110,13 +110,13 @@ async fn import(
 
 /// Forwards the archive from a manager until its end marker or until the importer stops reading. A missing end marker
 /// is an error.
-async fn receive(incoming: &mut Streaming<pb::VolumePiece>, archive: mpsc::Sender<std::io::Result<Bytes>>) {
+async fn receive(incoming: &mut Streaming<pb::VolumeMessage>, archive: mpsc::Sender<std::io::Result<Bytes>>) {
     loop {
-        let piece = tokio::select! {
-            piece = incoming.message() => piece,
+        let received = tokio::select! {
+            received = incoming.message() => received,
             () = archive.closed() => return,
         };
-        let received = match piece.map(|piece| piece.map(|piece| piece.kind)) {
+        let received = match received.map(|received| received.map(|received| received.kind)) {
             // An empty chunk would be read as the end of the archive.
             Ok(Some(Some(Kind::Archive(bytes)))) if !bytes.is_empty() => Ok(bytes),
             Ok(Some(Some(Kind::End(_)))) => return,
@@ -133,18 +133,18 @@ async fn receive(incoming: &mut Streaming<pb::VolumePiece>, archive: mpsc::Sende
     }
 }
 
-fn to_message(error: VolumeError) -> pb::VolumeRefusal {
+fn to_message(error: VolumeError) -> pb::VolumeFailure {
     let kind = match error.kind {
-        VolumeErrorKind::NotFound => pb::VolumeRefusalKind::NotFound,
-        VolumeErrorKind::Conflict => pb::VolumeRefusalKind::Conflict,
-        VolumeErrorKind::Invalid => pb::VolumeRefusalKind::Invalid,
-        VolumeErrorKind::Failed => pb::VolumeRefusalKind::Unspecified,
+        VolumeErrorKind::NotFound => pb::VolumeFailureKind::NotFound,
+        VolumeErrorKind::Conflict => pb::VolumeFailureKind::Conflict,
+        VolumeErrorKind::Invalid => pb::VolumeFailureKind::Invalid,
+        VolumeErrorKind::Failed => pb::VolumeFailureKind::Unspecified,
     };
-    pb::VolumeRefusal { kind: kind.into(), message: error.message }
+    pb::VolumeFailure { kind: kind.into(), message: error.message }
 }
 
-fn message(kind: Kind) -> pb::VolumePiece {
-    pb::VolumePiece { kind: Some(kind) }
+fn message(kind: Kind) -> pb::VolumeMessage {
+    pb::VolumeMessage { kind: Some(kind) }
 }
 
 #[cfg(test)]

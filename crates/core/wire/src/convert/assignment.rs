@@ -46,7 +46,7 @@ impl From<ItemKey> for pb::ItemKey {
         use pb::item_key::Kind;
         let kind = match key {
             ItemKey::Task(id) => Kind::Task(id.into()),
-            ItemKey::TaskTemplate(id) => Kind::Spec(id.into()),
+            ItemKey::TaskTemplate(id) => Kind::TaskTemplate(id.into()),
             ItemKey::Network(id) => Kind::Network(id.into()),
             ItemKey::Endpoint(network, task) => {
                 Kind::Endpoint(pb::EndpointKey { network: Some(network.into()), task: Some(task.into()) })
@@ -59,7 +59,7 @@ impl From<ItemKey> for pb::ItemKey {
             ItemKey::Service(network, service) => {
                 Kind::Service(pb::ServiceKey { network: Some(network.into()), service: Some(service.into()) })
             }
-            ItemKey::Secret(id) => Kind::Payload(id.into()),
+            ItemKey::Secret(id) => Kind::Secret(id.into()),
             ItemKey::Routes(id) => Kind::Routes(id.into()),
             ItemKey::Certificate(id) => Kind::Certificate(id.into()),
         };
@@ -75,7 +75,7 @@ impl TryFrom<pb::ItemKey> for ItemKey {
         let pb::ItemKey { kind } = key;
         Ok(match required(kind, "kind")? {
             Kind::Task(id) => Self::Task(id.into()),
-            Kind::Spec(id) => Self::TaskTemplate(convert_message(id, "spec")?),
+            Kind::TaskTemplate(id) => Self::TaskTemplate(convert_message(id, "task_template")?),
             Kind::Network(id) => Self::Network(id.into()),
             Kind::Endpoint(pb::EndpointKey { network, task }) => Self::Endpoint(
                 convert_required(network, "endpoint.network")?,
@@ -90,7 +90,7 @@ impl TryFrom<pb::ItemKey> for ItemKey {
                 convert_required(network, "service.network")?,
                 convert_required(service, "service.service")?,
             ),
-            Kind::Payload(id) => Self::Secret(id.into()),
+            Kind::Secret(id) => Self::Secret(id.into()),
             Kind::Routes(id) => Self::Routes(id.into()),
             Kind::Certificate(id) => Self::Certificate(id.into()),
         })
@@ -102,13 +102,13 @@ impl From<&AssignmentItem> for pb::Item {
         use pb::item::Kind;
         let kind = match item {
             AssignmentItem::Task(task) => Kind::Task((&**task).into()),
-            AssignmentItem::TaskTemplate(spec) => Kind::Spec((&**spec).into()),
+            AssignmentItem::TaskTemplate(spec) => Kind::TaskTemplate((&**spec).into()),
             AssignmentItem::Network(network) => Kind::Network(network.into()),
             AssignmentItem::Endpoint(endpoint) => Kind::Endpoint(endpoint.into()),
             AssignmentItem::Node(node) => Kind::Node(node.into()),
             AssignmentItem::Port(port) => Kind::Port(port.into()),
             AssignmentItem::Service(service) => Kind::Service(service.into()),
-            AssignmentItem::Secret(secret) => Kind::Payload((&**secret).into()),
+            AssignmentItem::Secret(secret) => Kind::Secret((&**secret).into()),
             AssignmentItem::Routes(routes) => Kind::Routes((&**routes).into()),
             AssignmentItem::Certificate(certificate) => Kind::Certificate((&**certificate).into()),
         };
@@ -124,13 +124,13 @@ impl TryFrom<pb::Item> for AssignmentItem {
         let pb::Item { kind } = item;
         Ok(match required(kind, "kind")? {
             Kind::Task(task) => Self::Task(Arc::new(convert_message(task, "task")?)),
-            Kind::Spec(spec) => Self::TaskTemplate(Arc::new(convert_message(spec, "spec")?)),
+            Kind::TaskTemplate(spec) => Self::TaskTemplate(Arc::new(convert_message(spec, "task_template")?)),
             Kind::Network(network) => Self::Network(convert_message(network, "network")?),
             Kind::Endpoint(endpoint) => Self::Endpoint(convert_message(endpoint, "endpoint")?),
             Kind::Node(node) => Self::Node(convert_message(node, "node")?),
             Kind::Port(port) => Self::Port(convert_message(port, "port")?),
             Kind::Service(service) => Self::Service(convert_message(service, "service")?),
-            Kind::Payload(secret) => Self::Secret(Arc::new(convert_message(secret, "payload")?)),
+            Kind::Secret(secret) => Self::Secret(Arc::new(convert_message(secret, "secret")?)),
             Kind::Routes(routes) => Self::Routes(Arc::new(convert_message(routes, "routes")?)),
             Kind::Certificate(certificate) => Self::Certificate(Arc::new(certificate.into())),
         })

@@ -159,8 +159,8 @@ impl From<&RootRotation> for pb::RootRotation {
         let RootRotation { root_ca, cross_signed_pem, tls_info, join_tokens } = rotation;
         Self {
             root_ca: Some(root_ca.into()),
-            vouched_pem: cross_signed_pem.clone(),
-            trust: Some(tls_info.into()),
+            cross_signed_pem: cross_signed_pem.clone(),
+            tls_info: Some(tls_info.into()),
             join_tokens: Some(join_tokens.into()),
         }
     }
@@ -170,12 +170,11 @@ impl TryFrom<pb::RootRotation> for RootRotation {
     type Error = Error;
 
     fn try_from(rotation: pb::RootRotation) -> Result<Self, Error> {
-        let pb::RootRotation { root_ca, vouched_pem: cross_signed_pem, trust: tls_info, join_tokens } =
-            rotation;
+        let pb::RootRotation { root_ca, cross_signed_pem, tls_info, join_tokens } = rotation;
         Ok(Self {
             root_ca: convert_required(root_ca, "root_ca")?,
             cross_signed_pem,
-            tls_info: convert_required(tls_info, "trust")?,
+            tls_info: convert_required(tls_info, "tls_info")?,
             join_tokens: convert_required(join_tokens, "join_tokens")?,
         })
     }

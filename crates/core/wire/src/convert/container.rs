@@ -67,7 +67,7 @@ impl From<&ContainerSpec> for pb::ContainerSpec {
             capability_drop: capability_drop.clone(),
             ulimits: to_messages(ulimits),
             oom_score_adj: *oom_score_adj,
-            payloads: to_messages(secrets),
+            secrets: to_messages(secrets),
         }
     }
 }
@@ -103,7 +103,7 @@ impl TryFrom<pb::ContainerSpec> for ContainerSpec {
             capability_drop,
             ulimits,
             oom_score_adj,
-            payloads: secrets,
+            secrets,
         } = spec;
         Ok(Self {
             image,
@@ -132,7 +132,7 @@ impl TryFrom<pb::ContainerSpec> for ContainerSpec {
             capability_drop,
             ulimits: convert_list(ulimits, "ulimits")?,
             oom_score_adj,
-            secrets: convert_list(secrets, "payloads")?,
+            secrets: convert_list(secrets, "secrets")?,
         })
     }
 }

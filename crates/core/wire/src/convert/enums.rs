@@ -40,7 +40,7 @@ enums! {
     UpdateState { Updating, Paused, Completed, RollbackStarted, RollbackPaused, RollbackCompleted }
 }
 
-impl From<model::SecretKind> for pb::PayloadKind {
+impl From<model::SecretKind> for pb::SecretKind {
     fn from(kind: model::SecretKind) -> Self {
         match kind {
             model::SecretKind::Secret => Self::Secret,
@@ -51,10 +51,10 @@ impl From<model::SecretKind> for pb::PayloadKind {
 
 impl Choice for model::SecretKind {
     fn from_number(number: i32) -> Option<Self> {
-        match pb::PayloadKind::try_from(number).ok()? {
-            pb::PayloadKind::Unspecified => None,
-            pb::PayloadKind::Secret => Some(Self::Secret),
-            pb::PayloadKind::Config => Some(Self::Config),
+        match pb::SecretKind::try_from(number).ok()? {
+            pb::SecretKind::Unspecified => None,
+            pb::SecretKind::Secret => Some(Self::Secret),
+            pb::SecretKind::Config => Some(Self::Config),
         }
     }
 }

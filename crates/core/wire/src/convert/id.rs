@@ -41,18 +41,18 @@ id!(
     VolumeId
 );
 
-impl From<TaskTemplateId> for pb::SpecId {
+impl From<TaskTemplateId> for pb::TaskTemplateId {
     fn from(id: TaskTemplateId) -> Self {
         let TaskTemplateId { service, version } = id;
         Self { service: Some(service.into()), version: version.0 }
     }
 }
 
-impl TryFrom<pb::SpecId> for TaskTemplateId {
+impl TryFrom<pb::TaskTemplateId> for TaskTemplateId {
     type Error = Error;
 
-    fn try_from(id: pb::SpecId) -> Result<Self, Error> {
-        let pb::SpecId { service, version } = id;
+    fn try_from(id: pb::TaskTemplateId) -> Result<Self, Error> {
+        let pb::TaskTemplateId { service, version } = id;
         Ok(Self { service: convert_required(service, "service")?, version: SpecVersion(version) })
     }
 }
@@ -64,10 +64,10 @@ impl From<Key> for pb::Key {
             Key::Cluster(id) => Kind::Cluster(id.into()),
             Key::Node(id) => Kind::Node(id.into()),
             Key::Service(id) => Kind::Service(id.into()),
-            Key::TaskTemplate(id) => Kind::Spec(id.into()),
+            Key::TaskTemplate(id) => Kind::TaskTemplate(id.into()),
             Key::Task(id) => Kind::Task(id.into()),
             Key::Network(id) => Kind::Network(id.into()),
-            Key::Secret(id) => Kind::Payload(id.into()),
+            Key::Secret(id) => Kind::Secret(id.into()),
             Key::Certificate(id) => Kind::Certificate(id.into()),
             Key::VolumeBinding(id) => Kind::VolumeBinding(id.into()),
             Key::ManifestReference(id) => Kind::ManifestReference(id.into()),
@@ -86,10 +86,10 @@ impl TryFrom<pb::Key> for Key {
             Kind::Cluster(id) => Self::Cluster(id.into()),
             Kind::Node(id) => Self::Node(id.into()),
             Kind::Service(id) => Self::Service(id.into()),
-            Kind::Spec(id) => Self::TaskTemplate(convert_message(id, "spec")?),
+            Kind::TaskTemplate(id) => Self::TaskTemplate(convert_message(id, "task_template")?),
             Kind::Task(id) => Self::Task(id.into()),
             Kind::Network(id) => Self::Network(id.into()),
-            Kind::Payload(id) => Self::Secret(id.into()),
+            Kind::Secret(id) => Self::Secret(id.into()),
             Kind::Certificate(id) => Self::Certificate(id.into()),
             Kind::VolumeBinding(id) => Self::VolumeBinding(id.into()),
             Kind::ManifestReference(id) => Self::ManifestReference(id.into()),

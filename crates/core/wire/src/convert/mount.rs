@@ -71,7 +71,7 @@ impl From<&TmpfsOptions> for pb::TmpfsOptions {
     fn from(options: &TmpfsOptions) -> Self {
         let TmpfsOptions { size_bytes, mode, options } = options;
         let options =
-            options.iter().map(|words| pb::tmpfs_options::Option { words: words.clone() }).collect();
+            options.iter().map(|parts| pb::tmpfs_options::Option { parts: parts.clone() }).collect();
         Self { size_bytes: *size_bytes, mode: *mode, options }
     }
 }
@@ -79,7 +79,7 @@ impl From<&TmpfsOptions> for pb::TmpfsOptions {
 impl From<pb::TmpfsOptions> for TmpfsOptions {
     fn from(options: pb::TmpfsOptions) -> Self {
         let pb::TmpfsOptions { size_bytes, mode, options } = options;
-        let options = options.into_iter().map(|pb::tmpfs_options::Option { words }| words).collect();
+        let options = options.into_iter().map(|pb::tmpfs_options::Option { parts }| parts).collect();
         Self { size_bytes, mode, options }
     }
 }

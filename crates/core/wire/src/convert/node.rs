@@ -102,7 +102,7 @@ impl TryFrom<pb::NodeStatus> for NodeStatus {
     }
 }
 
-impl From<&NodeDescription> for pb::Description {
+impl From<&NodeDescription> for pb::NodeDescription {
     fn from(description: &NodeDescription) -> Self {
         let NodeDescription {
             hostname,
@@ -123,7 +123,7 @@ impl From<&NodeDescription> for pb::Description {
             memory_bytes: *memory_bytes,
             generic: to_messages(generic),
             engine: Some(engine.into()),
-            trust: Some(tls_info.into()),
+            tls_info: Some(tls_info.into()),
             // Managers before format version 4 read only the names.
             volumes: volumes.local().map(|volume| volume.name.clone()).collect(),
             volume_details: to_messages(&volumes.volumes),
@@ -134,18 +134,18 @@ impl From<&NodeDescription> for pb::Description {
     }
 }
 
-impl TryFrom<pb::Description> for NodeDescription {
+impl TryFrom<pb::NodeDescription> for NodeDescription {
     type Error = Error;
 
-    fn try_from(description: pb::Description) -> Result<Self, Error> {
-        let pb::Description {
+    fn try_from(description: pb::NodeDescription) -> Result<Self, Error> {
+        let pb::NodeDescription {
             hostname,
             platform,
             nano_cpus,
             memory_bytes,
             generic,
             engine,
-            trust: tls_info,
+            tls_info,
             volumes,
             port_failures,
             host_networks,
@@ -199,21 +199,21 @@ impl TryFrom<pb::PortFailure> for PortFailure {
     }
 }
 
-impl From<&EngineDescription> for pb::Engine {
+impl From<&EngineDescription> for pb::EngineDescription {
     fn from(engine: &EngineDescription) -> Self {
         let EngineDescription { version, labels, plugins } = engine;
         Self { version: version.clone(), labels: labels.clone(), plugins: to_messages(plugins) }
     }
 }
 
-impl From<pb::Engine> for EngineDescription {
-    fn from(engine: pb::Engine) -> Self {
-        let pb::Engine { version, labels, plugins } = engine;
+impl From<pb::EngineDescription> for EngineDescription {
+    fn from(engine: pb::EngineDescription) -> Self {
+        let pb::EngineDescription { version, labels, plugins } = engine;
         Self { version, labels, plugins: plugins.into_iter().map(Into::into).collect() }
     }
 }
 
-impl From<&TlsInfo> for pb::Trust {
+impl From<&TlsInfo> for pb::TlsInfo {
     fn from(tls_info: &TlsInfo) -> Self {
         let TlsInfo { trust_root_pem: root_pem, issuer_subject, issuer_public_key } = tls_info;
         Self {
@@ -224,9 +224,9 @@ impl From<&TlsInfo> for pb::Trust {
     }
 }
 
-impl From<pb::Trust> for TlsInfo {
-    fn from(tls_info: pb::Trust) -> Self {
-        let pb::Trust { root_pem, issuer_subject, issuer_public_key } = tls_info;
+impl From<pb::TlsInfo> for TlsInfo {
+    fn from(tls_info: pb::TlsInfo) -> Self {
+        let pb::TlsInfo { root_pem, issuer_subject, issuer_public_key } = tls_info;
         Self {
             trust_root_pem: root_pem,
             issuer_subject: issuer_subject.into(),

@@ -13,10 +13,10 @@ impl From<&Object> for pb::Object {
             Object::Cluster(cluster) => Kind::Cluster(Box::new(cluster.as_ref().into())),
             Object::Node(node) => Kind::Node(node.as_ref().into()),
             Object::Service(service) => Kind::Service(Box::new(service.as_ref().into())),
-            Object::TaskTemplate(spec) => Kind::Spec(Box::new(spec.as_ref().into())),
+            Object::TaskTemplate(spec) => Kind::TaskTemplate(Box::new(spec.as_ref().into())),
             Object::Task(task) => Kind::Task(task.as_ref().into()),
             Object::Network(network) => Kind::Network(network.as_ref().into()),
-            Object::Secret(secret) => Kind::Payload(secret.as_ref().into()),
+            Object::Secret(secret) => Kind::Secret(secret.as_ref().into()),
             Object::Certificate(certificate) => Kind::Certificate(certificate.as_ref().into()),
             Object::VolumeBinding(binding) => Kind::VolumeBinding(binding.as_ref().into()),
             Object::ManifestReference(reference) => Kind::ManifestReference(reference.as_ref().into()),
@@ -35,10 +35,10 @@ impl TryFrom<pb::Object> for Object {
             Kind::Cluster(cluster) => convert_message::<_, Cluster>(*cluster, "cluster")?.into(),
             Kind::Node(node) => convert_message::<_, model::Node>(node, "node")?.into(),
             Kind::Service(service) => convert_message::<_, Service>(*service, "service")?.into(),
-            Kind::Spec(spec) => convert_message::<_, TaskTemplate>(*spec, "spec")?.into(),
+            Kind::TaskTemplate(spec) => convert_message::<_, TaskTemplate>(*spec, "task_template")?.into(),
             Kind::Task(task) => convert_message::<_, model::Task>(task, "task")?.into(),
             Kind::Network(network) => convert_message::<_, model::Network>(network, "network")?.into(),
-            Kind::Payload(secret) => convert_message::<_, model::Secret>(secret, "payload")?.into(),
+            Kind::Secret(secret) => convert_message::<_, model::Secret>(secret, "secret")?.into(),
             Kind::Certificate(certificate) => {
                 convert_message::<_, model::Certificate>(certificate, "certificate")?.into()
             }

@@ -6,14 +6,14 @@ use model::{Secret, SecretData, SecretMount, SecretSpec};
 use crate::field::{convert_enum, convert_required};
 use crate::{Error, pb};
 
-impl From<&Secret> for pb::Payload {
+impl From<&Secret> for pb::Secret {
     fn from(secret: &Secret) -> Self {
         let Secret { id, meta, kind, spec } = secret;
         let SecretSpec { name, labels, data: content, is_template } = spec;
         Self {
             id: Some((*id).into()),
             meta: Some(meta.into()),
-            kind: pb::PayloadKind::from(*kind).into(),
+            kind: pb::SecretKind::from(*kind).into(),
             name: name.clone(),
             labels: labels.clone(),
             content: Bytes::copy_from_slice(&content.0),
@@ -22,11 +22,11 @@ impl From<&Secret> for pb::Payload {
     }
 }
 
-impl TryFrom<pb::Payload> for Secret {
+impl TryFrom<pb::Secret> for Secret {
     type Error = Error;
 
-    fn try_from(secret: pb::Payload) -> Result<Self, Error> {
-        let pb::Payload { id, meta, kind, name, labels, content, is_template } = secret;
+    fn try_from(secret: pb::Secret) -> Result<Self, Error> {
+        let pb::Secret { id, meta, kind, name, labels, content, is_template } = secret;
         Ok(Self {
             id: convert_required(id, "id")?,
             meta: convert_required(meta, "meta")?,
@@ -36,11 +36,11 @@ impl TryFrom<pb::Payload> for Secret {
     }
 }
 
-impl From<&SecretMount> for pb::PayloadReference {
+impl From<&SecretMount> for pb::SecretMount {
     fn from(reference: &SecretMount) -> Self {
         let SecretMount { kind, id, name, target, uid, gid, mode } = reference;
         Self {
-            kind: pb::PayloadKind::from(*kind).into(),
+            kind: pb::SecretKind::from(*kind).into(),
             id: Some((*id).into()),
             name: name.clone(),
             target: target.clone(),
@@ -51,11 +51,11 @@ impl From<&SecretMount> for pb::PayloadReference {
     }
 }
 
-impl TryFrom<pb::PayloadReference> for SecretMount {
+impl TryFrom<pb::SecretMount> for SecretMount {
     type Error = Error;
 
-    fn try_from(reference: pb::PayloadReference) -> Result<Self, Error> {
-        let pb::PayloadReference { kind, id, name, target, uid, gid, mode } = reference;
+    fn try_from(reference: pb::SecretMount) -> Result<Self, Error> {
+        let pb::SecretMount { kind, id, name, target, uid, gid, mode } = reference;
         Ok(Self {
             kind: convert_enum(kind, "kind")?,
             id: convert_required(id, "id")?,

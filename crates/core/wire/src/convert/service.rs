@@ -31,7 +31,7 @@ impl From<&Service> for pb::Service {
             spec_version_max: spec_version_max.0,
             endpoint: Some(endpoint.into()),
             update_status: to_optional_message(update_status),
-            held: *is_awaiting_dependencies,
+            is_awaiting_dependencies: *is_awaiting_dependencies,
         }
     }
 }
@@ -50,7 +50,7 @@ impl TryFrom<pb::Service> for Service {
             spec_version_max,
             endpoint,
             update_status,
-            held: is_awaiting_dependencies,
+            is_awaiting_dependencies,
         } = service;
         Ok(Self {
             id: convert_required(id, "id")?,

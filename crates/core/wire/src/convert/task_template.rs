@@ -5,7 +5,7 @@ use model::{RegistryAuth, TaskTemplate};
 use crate::field::{convert_optional, convert_required, to_optional_message};
 use crate::{Error, pb};
 
-impl From<&TaskTemplate> for pb::Spec {
+impl From<&TaskTemplate> for pb::TaskTemplate {
     fn from(spec: &TaskTemplate) -> Self {
         let TaskTemplate { id, meta, service_name, service_labels, task, endpoint, registry_auth } = spec;
         Self {
@@ -20,11 +20,11 @@ impl From<&TaskTemplate> for pb::Spec {
     }
 }
 
-impl TryFrom<pb::Spec> for TaskTemplate {
+impl TryFrom<pb::TaskTemplate> for TaskTemplate {
     type Error = Error;
 
-    fn try_from(spec: pb::Spec) -> Result<Self, Error> {
-        let pb::Spec { id, meta, service_name, service_labels, task, endpoint, registry_auth } = spec;
+    fn try_from(spec: pb::TaskTemplate) -> Result<Self, Error> {
+        let pb::TaskTemplate { id, meta, service_name, service_labels, task, endpoint, registry_auth } = spec;
         Ok(Self {
             id: convert_required(id, "id")?,
             meta: convert_required(meta, "meta")?,

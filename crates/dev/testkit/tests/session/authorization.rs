@@ -19,7 +19,7 @@ async fn manager_call_errors(server: &Server, tls: &Tls, name: &str) -> Vec<Stat
         raft.propose(pb::ProposeRequest { entry: entry.into() }).await.err(),
         raft.add_member(pb::AddMemberRequest { member: Some(member) }).await.err(),
         raft.remove_member(pb::RemoveMemberRequest { raft_id: 1 }).await.err(),
-        dispatcher.watch_settled(pb::WatchSettledRequest {}).await.err(),
+        dispatcher.watch_settled(pb::WatchAppliedRequest {}).await.err(),
         dispatcher.relay(pb::RelayRequest { live: Vec::new() }).await.err(),
         dispatcher.logs(pb::LogQuery::default()).await.err(),
         dispatcher.network_reports(pb::NetworkQuery { id: "1".into() }).await.err(),
@@ -33,7 +33,7 @@ async fn a_removed_manager_is_denied_all_calls() {
     let server = cluster.serve().await;
     let tls = cluster.add_node("m2", Role::Manager).await;
     let mut client = DispatcherClient::new(identity::channel(&server.address, &tls));
-    let mut stream = client.watch_settled(pb::WatchSettledRequest {}).await.unwrap().into_inner();
+    let mut stream = client.watch_settled(pb::WatchAppliedRequest {}).await.unwrap().into_inner();
     assert!(stream.message().await.unwrap().is_some());
 
     cluster.control.remove_node(&node_id("m2").to_string(), true).await.unwrap();

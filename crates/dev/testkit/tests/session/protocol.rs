@@ -63,8 +63,8 @@ impl RawSession {
     async fn next_applied_revision(&mut self, timeout: Duration) -> Option<u64> {
         let next_revision = async {
             loop {
-                if let Down::Settled(settled) = self.receive().await.unwrap() {
-                    return settled.revision;
+                if let Down::AppliedByAll(applied) = self.receive().await.unwrap() {
+                    return applied.revision;
                 }
             }
         };
@@ -297,7 +297,7 @@ async fn a_node_may_stop_a_task_once_all_ready_nodes_have_applied_the_revision()
         "the other has not said so"
     );
     other_session.send(Up::Applied(pb::Applied { revision })).await;
-    assert!(owner_session.next_applied_revision(TIMEOUT).await.is_some_and(|settled| settled >= revision));
+    assert!(owner_session.next_applied_revision(TIMEOUT).await.is_some_and(|applied| applied >= revision));
     assert_eq!(
         other_session.next_applied_revision(Duration::from_millis(100)).await,
         None,
@@ -337,10 +337,10 @@ async fn a_later_stop_does_not_delay_an_earlier_one() {
     owner_session.send(Up::Applied(pb::Applied { revision: revisions[1] })).await;
     other_session.send(Up::Applied(pb::Applied { revision: revisions[0] })).await;
 
-    let settled = owner_session.next_applied_revision(TIMEOUT).await;
+    let applied = owner_session.next_applied_revision(TIMEOUT).await;
     assert!(
-        settled.is_some_and(|settled| (revisions[0]..revisions[1]).contains(&settled)),
-        "{settled:?} {revisions:?}"
+        applied.is_some_and(|applied| (revisions[0]..revisions[1]).contains(&applied)),
+        "{applied:?} {revisions:?}"
     );
 }
 

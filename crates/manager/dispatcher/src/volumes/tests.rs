@@ -27,11 +27,11 @@ type Responses<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 #[tonic::async_trait]
 impl dispatcher_server::Dispatcher for Manager {
     type SessionStream = Responses<pb::ManagerMessage>;
-    type WatchSettledStream = Responses<pb::SettledNodes>;
+    type WatchSettledStream = Responses<pb::AppliedByNodes>;
     type LogsStream = Responses<pb::LogRecord>;
-    type PublishLogsStream = Responses<pb::LogsTaken>;
-    type CarryVolumeStream = Responses<pb::VolumePiece>;
-    type DeliverVolumeStream = Responses<pb::VolumePiece>;
+    type PublishLogsStream = Responses<pb::LogAcknowledgement>;
+    type CarryVolumeStream = Responses<pb::VolumeMessage>;
+    type DeliverVolumeStream = Responses<pb::VolumeMessage>;
     type ConnectNodeStream = Responses<pb::ConnectionData>;
     type AcceptConnectionStream = Responses<pb::ConnectionData>;
 
@@ -51,7 +51,7 @@ impl dispatcher_server::Dispatcher for Manager {
 
     async fn carry_volume(
         &self,
-        request: Request<Streaming<pb::VolumePiece>>,
+        request: Request<Streaming<pb::VolumeMessage>>,
     ) -> Result<Response<Self::CarryVolumeStream>, Status> {
         let mut incoming = request.into_inner();
         let query = read_query(&mut incoming).await?;
@@ -65,7 +65,7 @@ impl dispatcher_server::Dispatcher for Manager {
 
     async fn deliver_volume(
         &self,
-        request: Request<Streaming<pb::VolumePiece>>,
+        request: Request<Streaming<pb::VolumeMessage>>,
     ) -> Result<Response<Self::DeliverVolumeStream>, Status> {
         let mut incoming = request.into_inner();
         let query = read_query(&mut incoming).await?;
@@ -82,7 +82,7 @@ impl dispatcher_server::Dispatcher for Manager {
 
     async fn watch_settled(
         &self,
-        _: Request<pb::WatchSettledRequest>,
+        _: Request<pb::WatchAppliedRequest>,
     ) -> Result<Response<Self::WatchSettledStream>, Status> {
         Err(Status::unimplemented("no revisions here"))
     }
@@ -97,7 +97,7 @@ impl dispatcher_server::Dispatcher for Manager {
     async fn report_networks(
         &self,
         _: Request<pb::NetworkReport>,
-    ) -> Result<Response<pb::NetworkReported>, Status> {
+    ) -> Result<Response<pb::ReportNetworksResponse>, Status> {
         Err(Status::unimplemented("no networks here"))
     }
 
@@ -143,7 +143,7 @@ async fn fixture(delivering: NodeId) -> Fixture {
 
 impl Fixture {
     /// Opens a stream to a volume. The agent at the other end sends these messages and then records what it receives.
-    async fn open(&mut self, messages: Vec<Kind>) -> (VolumeStream, JoinSet<Vec<pb::VolumePiece>>) {
+    async fn open(&mut self, messages: Vec<Kind>) -> (VolumeStream, JoinSet<Vec<pb::VolumeMessage>>) {
         let mut agents = JoinSet::new();
         let calling = tokio::spawn(call(self.client.clone(), query()));
         let Some(RequestKind::Volume(volume_query)) = self.agent_messages.recv().await.unwrap().kind else {
@@ -159,9 +159,9 @@ impl Fixture {
             let mut incoming =
                 client.deliver_volume(ReceiverStream::new(outgoing)).await.unwrap().into_inner();
             let mut received = Vec::new();
-            while let Ok(Some(piece)) = incoming.message().await {
-                let is_last = matches!(piece.kind, Some(Kind::End(_)));
-                received.push(piece);
+            while let Ok(Some(received)) = incoming.message().await {
+                let is_last = matches!(received.kind, Some(Kind::End(_)));
+                received.push(received);
                 if is_last {
                     sender.send(self::message(Kind::End(pb::VolumeEnd {}))).await.unwrap();
                 }
@@ -184,15 +184,15 @@ fn end() -> Kind {
     Kind::End(pb::VolumeEnd {})
 }
 
-fn refusal(kind: pb::VolumeRefusalKind) -> Kind {
-    Kind::Refusal(pb::VolumeRefusal { kind: kind.into(), message: "no such volume".into() })
+fn failure(kind: pb::VolumeFailureKind) -> Kind {
+    Kind::Failure(pb::VolumeFailure { kind: kind.into(), message: "no such volume".into() })
 }
 
 async fn exported(messages: Vec<Kind>) -> Result<Vec<Result<Bytes, VolumeErrorKind>>, VolumeErrorKind> {
     let mut fixture = fixture(NODE).await;
     let (stream, _agent) = fixture.open(messages).await;
     let archive = receive_archive(stream).await.map_err(|error| error.kind)?;
-    Ok(archive.map(|piece| piece.map_err(|error| error.kind)).collect().await)
+    Ok(archive.map(|received| received.map_err(|error| error.kind)).collect().await)
 }
 
 #[tokio::test]
@@ -206,8 +206,8 @@ async fn archive_comes_as_it_was_packed() {
 
 #[tokio::test]
 async fn refusals_are_told_at_once_and_later_ones_break_the_archive_off() {
-    let not_found = refusal(pb::VolumeRefusalKind::NotFound);
-    let failed = refusal(pb::VolumeRefusalKind::Unspecified);
+    let not_found = failure(pb::VolumeFailureKind::NotFound);
+    let failed = failure(pb::VolumeFailureKind::Unspecified);
 
     assert_eq!(exported(vec![not_found, end()]).await, Err(VolumeErrorKind::NotFound));
     let chunks = exported(vec![bytes("half"), failed]).await.unwrap();
@@ -237,7 +237,7 @@ async fn archive_reaches_the_node_in_small_pieces() {
     send_archive(stream, futures_util::stream::iter([Ok(large_chunk.clone())])).await.unwrap();
 
     let received = agent.join_next().await.unwrap().unwrap();
-    let parts = received.into_iter().filter_map(|piece| match piece.kind {
+    let parts = received.into_iter().filter_map(|received| match received.kind {
         Some(Kind::Archive(bytes)) => Some(bytes),
         Some(Kind::End(_)) => None,
         other => panic!("{other:?}"),
@@ -250,7 +250,7 @@ async fn archive_reaches_the_node_in_small_pieces() {
 #[tokio::test]
 async fn node_may_refuse_before_it_has_everything() {
     let mut fixture = fixture(NODE).await;
-    let (stream, _agent) = fixture.open(vec![refusal(pb::VolumeRefusalKind::Conflict)]).await;
+    let (stream, _agent) = fixture.open(vec![failure(pb::VolumeFailureKind::Conflict)]).await;
 
     let endless = futures_util::stream::repeat_with(|| Ok(Bytes::from_static(b"more")));
     let refused = send_archive(stream, endless).await.unwrap_err();
@@ -269,7 +269,7 @@ async fn archive_that_breaks_off_has_no_end_for_the_node() {
 
     let received = agent.join_next().await.unwrap().unwrap();
     assert_eq!(failed.kind, VolumeErrorKind::Invalid);
-    assert!(!received.iter().any(|piece| matches!(piece.kind, Some(Kind::End(_)))), "{received:?}");
+    assert!(!received.iter().any(|received| matches!(received.kind, Some(Kind::End(_)))), "{received:?}");
 }
 
 #[tokio::test]

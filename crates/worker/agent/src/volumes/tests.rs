@@ -23,11 +23,11 @@ type Responses<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 #[tonic::async_trait]
 impl Dispatcher for Manager {
     type SessionStream = Responses<pb::ManagerMessage>;
-    type WatchSettledStream = Responses<pb::SettledNodes>;
+    type WatchSettledStream = Responses<pb::AppliedByNodes>;
     type LogsStream = Responses<pb::LogRecord>;
-    type PublishLogsStream = Responses<pb::LogsTaken>;
-    type CarryVolumeStream = Responses<pb::VolumePiece>;
-    type DeliverVolumeStream = Responses<pb::VolumePiece>;
+    type PublishLogsStream = Responses<pb::LogAcknowledgement>;
+    type CarryVolumeStream = Responses<pb::VolumeMessage>;
+    type DeliverVolumeStream = Responses<pb::VolumeMessage>;
     type ConnectNodeStream = Responses<pb::ConnectionData>;
     type AcceptConnectionStream = Responses<pb::ConnectionData>;
 
@@ -47,12 +47,12 @@ impl Dispatcher for Manager {
 
     async fn deliver_volume(
         &self,
-        request: Request<Streaming<pb::VolumePiece>>,
+        request: Request<Streaming<pb::VolumeMessage>>,
     ) -> Result<Response<Self::DeliverVolumeStream>, Status> {
         let (manager, mut incoming) = (self.clone(), request.into_inner());
         drop(tokio::spawn(async move {
-            while let Ok(Some(piece)) = incoming.message().await {
-                manager.received.lock().unwrap().extend(piece.kind);
+            while let Ok(Some(received)) = incoming.message().await {
+                manager.received.lock().unwrap().extend(received.kind);
             }
             let _test_over = manager.finished.send(()).await;
         }));
@@ -62,7 +62,7 @@ impl Dispatcher for Manager {
 
     async fn carry_volume(
         &self,
-        _: Request<Streaming<pb::VolumePiece>>,
+        _: Request<Streaming<pb::VolumeMessage>>,
     ) -> Result<Response<Self::CarryVolumeStream>, Status> {
         Err(Status::unimplemented("this manager has one agent"))
     }
@@ -76,7 +76,7 @@ impl Dispatcher for Manager {
 
     async fn watch_settled(
         &self,
-        _: Request<pb::WatchSettledRequest>,
+        _: Request<pb::WatchAppliedRequest>,
     ) -> Result<Response<Self::WatchSettledStream>, Status> {
         Err(Status::unimplemented("no other managers here"))
     }
@@ -91,7 +91,7 @@ impl Dispatcher for Manager {
     async fn report_networks(
         &self,
         _: Request<pb::NetworkReport>,
-    ) -> Result<Response<pb::NetworkReported>, Status> {
+    ) -> Result<Response<pb::ReportNetworksResponse>, Status> {
         Err(Status::unimplemented("no networks here"))
     }
 
@@ -153,7 +153,7 @@ fn describe(kind: &Kind) -> String {
         Kind::Query(query) => format!("for {}", query.id),
         Kind::Archive(bytes) => String::from_utf8(bytes.to_vec()).unwrap(),
         Kind::End(_) => "end".into(),
-        Kind::Refusal(refusal) => format!("{:?}: {}", refusal.kind(), refusal.message),
+        Kind::Failure(failure) => format!("{:?}: {}", failure.kind(), failure.message),
     }
 }
 
