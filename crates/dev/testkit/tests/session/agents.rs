@@ -5,14 +5,14 @@ use std::time::{Duration, SystemTime};
 use identity::{Role, RootCa};
 use model::{NodeState, TaskState, Timestamp};
 
-use crate::cluster::{Cluster, node_id, now, start_agent, tls as identity_of, wait_until};
+use crate::cluster::{Cluster, node_id, now, start_agent, wait_until};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_task_lives_from_assignment_to_removal() {
     let cluster = Cluster::bootstrap().await;
     let server = cluster.serve().await;
     let worker = cluster.start_worker("w1", &[&server]).await;
-    cluster.propose_notation("web : 1→w1 assigned to-ready").await;
+    cluster.put_words("web : 1→w1 assigned to-ready").await;
 
     cluster.wait_for_task_state(1, TaskState::Ready).await;
     let task = cluster.tasks()[0].id;
@@ -43,7 +43,7 @@ async fn a_node_reports_the_issuer_of_each_of_its_certificates() {
     wait_until("the first is known", || reported_tls().as_ref() == Some(&first)).await;
 
     let new_root = RootCa::generate(SystemTime::now()).unwrap();
-    tls.replace((*identity_of(&new_root, node_id("w1"), Role::Worker).identity()).clone());
+    tls.replace((*test_manager::tls(&new_root, node_id("w1"), Role::Worker).identity()).clone());
 
     wait_until("the other is known", || {
         reported_tls().is_some_and(|info| info.trust_root_pem == new_root.certificate_pem())
@@ -74,7 +74,7 @@ async fn an_agent_switches_managers_and_receives_missed_changes() {
     let cluster = Cluster::bootstrap().await;
     let (first, second) = (cluster.serve().await, cluster.serve().await);
     let worker = cluster.start_worker("w1", &[&first, &second]).await;
-    cluster.propose_notation("web : 1→w1 assigned, 2→w1 assigned").await;
+    cluster.put_words("web : 1→w1 assigned, 2→w1 assigned").await;
     cluster.wait_for_task_state(1, TaskState::Running).await;
     cluster.wait_for_task_state(2, TaskState::Running).await;
     let tasks = cluster.tasks();
@@ -97,7 +97,7 @@ async fn an_agent_switches_to_a_manager_that_it_has_learned_of() {
     cluster.wait_for_node_state("w1", NodeState::Ready).await;
 
     cluster.managers.send_replace([(node_id("m1"), second.address.clone())].into());
-    cluster.propose_notation("web : 1→w1 assigned").await;
+    cluster.put_words("web : 1→w1 assigned").await;
     cluster.wait_for_task_state(1, TaskState::Running).await;
     first.stop().await;
 
@@ -127,7 +127,7 @@ async fn a_restarted_agent_adopts_its_containers() {
     let cluster = Cluster::bootstrap().await;
     let server = cluster.serve().await;
     let worker = cluster.start_worker("w1", &[&server]).await;
-    cluster.propose_notation("web : 1→w1 assigned").await;
+    cluster.put_words("web : 1→w1 assigned").await;
     cluster.wait_for_task_state(1, TaskState::Running).await;
     let task = cluster.tasks()[0].id;
 

@@ -1,20 +1,18 @@
 //! A cluster with one manager, which can be served at several addresses. The leader's planning stages do not run.
 
-use std::net::Ipv4Addr;
+use std::ops::Deref;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use agent::{Agent, Connection};
 use consensus::{ClusterState, Config, Proposer, Raft, Start};
-use control::{Control, InitialCluster};
+use control::Control;
 use dispatcher::{Dispatcher, ManagerAddresses};
-use identity::{JoinToken, NodeIdentity, Role, RootCa, SigningRequest, Subject, Tls, VALIDITY_DEFAULT};
-use model::{
-    Availability, ClusterId, ClusterSpec, JoinTokens, Meta, NetworkId, Node, NodeId, NodeState, Subnet, Task,
-    TaskId, TaskState, Timestamp,
-};
-use store::{Change, Object, View};
+use identity::{Role, Tls};
+use model::{Meta, Node, NodeId, NodeState, Task, TaskId, TaskState, Timestamp};
+use store::Change;
 use tempfile::TempDir;
+use test_manager::{TestManager, raft_config, tls};
 use testkit::notation;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
@@ -44,15 +42,12 @@ pub fn node_id(name: &str) -> NodeId {
 }
 
 pub struct Cluster {
-    pub control: Control,
     pub dispatcher: Dispatcher,
     pub managers: watch::Sender<ManagerAddresses>,
-    root: RootCa,
-    tls: Tls,
     /// The address for other managers.
     address: String,
     _background_tasks: JoinSet<()>,
-    _dir: TempDir,
+    manager: TestManager,
 }
 
 /// A second manager, without agents' sessions.
@@ -79,6 +74,14 @@ pub struct Worker {
     pub dir: TempDir,
 }
 
+impl Deref for Cluster {
+    type Target = TestManager;
+
+    fn deref(&self) -> &TestManager {
+        &self.manager
+    }
+}
+
 impl Cluster {
     pub async fn bootstrap() -> Self {
         Self::bootstrap_with_clock(now).await
@@ -91,38 +94,17 @@ impl Cluster {
 
     /// Creates a cluster with this Raft tick. The election timeout is at least ten ticks.
     pub async fn bootstrap_with_tick(clock: fn() -> Timestamp, tick: Duration) -> Self {
-        let dir = tempfile::tempdir().unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let root = RootCa::generate(SystemTime::now()).unwrap();
-        let manager = node_id("m1");
-        let config = config(&dir, 1, manager, &address, tick);
-        let entry_bytes_max = config.entry_bytes_max;
-        let tls = tls(&root, manager, Role::Manager);
-        let raft = Raft::start(config, ClusterState::default(), Start::Bootstrap, tls.clone()).await.unwrap();
-        let mut status = raft.status();
-        let leadership = tokio::time::timeout(TIMEOUT, status.wait_for(|status| status.is_leader())).await;
-        drop(leadership.expect("a manager alone leads soon").unwrap());
-        let proposer = Proposer::new(raft, clock, entry_bytes_max);
+        let manager = TestManager::start(node_id("m1"), clock, config(&address, tick)).await;
+        let (proposer, tls) = (manager.control.proposer().clone(), manager.tls.clone());
         let managers = watch::channel(ManagerAddresses::new()).0;
         let (dispatcher, dispatching) =
             Dispatcher::new(clock, proposer.clone(), tls.clone(), managers.subscribe());
         let mut background_tasks = JoinSet::new();
         background_tasks.spawn(dispatching);
-        let control = Control::new(proposer, clock);
-        background_tasks.spawn(serve_raft(listener, tls.clone(), control.proposer().clone()));
-        let cluster = Self {
-            control,
-            dispatcher,
-            managers,
-            root,
-            tls,
-            address,
-            _background_tasks: background_tasks,
-            _dir: dir,
-        };
-        cluster.propose(control::initial_changes(initial_cluster(&cluster.root, manager))).await;
-        cluster
+        background_tasks.spawn(serve_raft(listener, tls, proposer));
+        Self { dispatcher, managers, address, _background_tasks: background_tasks, manager }
     }
 
     /// Starts a second manager, and waits until it is a voter.
@@ -130,7 +112,12 @@ impl Cluster {
         let tls = self.add_node(name, Role::Manager).await;
         let dir = tempfile::tempdir().unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let config = config(&dir, 2, node_id(name), &listener.local_addr().unwrap().to_string(), tick);
+        let config = Config {
+            dir: dir.path().join("raft"),
+            raft_id: 2,
+            node_id: node_id(name).to_string(),
+            ..config(&listener.local_addr().unwrap().to_string(), tick)
+        };
         let entry_bytes_max = config.entry_bytes_max;
         let start = Start::Join { via: vec![self.address.clone()] };
         let raft = Raft::start(config, ClusterState::default(), start, tls.clone()).await.unwrap();
@@ -173,7 +160,7 @@ impl Cluster {
             Role::Manager => model::Role::Manager,
         };
         node.spec.role = node.role;
-        self.propose(vec![Change::Put(node.into())]).await;
+        self.put(vec![Change::Put(node.into())]).await;
         self.identity_as(name, role)
     }
 
@@ -192,22 +179,6 @@ impl Cluster {
         let tls = self.add_worker_node(name).await;
         let managers = servers.iter().map(|server| server.address.clone()).collect();
         start_agent(node_id(name), tls, managers, Arc::default(), tempfile::tempdir().unwrap()).await
-    }
-
-    pub fn view(&self) -> View {
-        self.control.view()
-    }
-
-    pub async fn propose(&self, changes: Vec<Change>) {
-        self.control.proposer().propose_in_parts(changes).await.unwrap();
-    }
-
-    /// Adds the services, specs and tasks of a notation as new objects.
-    pub async fn propose_notation(&self, notation_text: &str) {
-        let view = notation::parse(notation_text);
-        let objects = view.objects().filter(|object| !matches!(object, Object::Cluster(_)));
-        let changes = objects.map(|object| Change::Put(object.with_meta(Meta::default())));
-        self.propose(changes.collect()).await;
     }
 
     /// Changes the desired state of a task.
@@ -289,45 +260,11 @@ pub async fn start_agent(
     Worker { host, managers, assigned_managers, stop, running, dir }
 }
 
-fn config(dir: &TempDir, raft_id: u64, node: NodeId, address: &str, tick: Duration) -> Config {
-    Config {
-        dir: dir.path().join("raft"),
-        raft_id,
-        node_id: node.to_string(),
-        address: address.into(),
-        tick,
-        leader_timeout: Duration::from_secs(2),
-        ..Config::default()
-    }
+fn config(address: &str, tick: Duration) -> Config {
+    Config { tick, leader_timeout: Duration::from_secs(2), ..raft_config(address) }
 }
 
 async fn serve_raft(listener: TcpListener, tls: Tls, proposer: Proposer) {
     let routes = Routes::new(proposer.service());
     identity::serve(listener, tls, routes, std::future::pending()).await.unwrap();
-}
-
-pub fn tls(root: &RootCa, node: NodeId, role: Role) -> Tls {
-    let request = SigningRequest::generate().unwrap();
-    let subject = Subject { node_id: &node.to_string(), role, cluster_id: "cluster" };
-    let certificate = root.issue(&request.request_pem, subject, VALIDITY_DEFAULT, SystemTime::now()).unwrap();
-    Tls::new(NodeIdentity::from_pem(&certificate, &request.key_pem, root.certificate_pem()).unwrap())
-}
-
-fn initial_cluster(root: &RootCa, node: NodeId) -> InitialCluster {
-    let (certificate_pem, key_pem) = (root.certificate_pem().to_owned(), root.key_pem().unwrap().to_owned());
-    let token = || JoinToken::generate(root).to_string();
-    InitialCluster {
-        id: ClusterId::from_bits(7),
-        spec: ClusterSpec::default(),
-        root_ca: model::RootCa { certificate_pem, key_pem },
-        join_tokens: JoinTokens { worker: token(), manager: token() },
-        unlock_key: model::UnlockKey::default(),
-        address_pools: vec![Subnet { base: Ipv4Addr::new(10, 0, 0, 0), prefix: 8 }],
-        subnet_prefix: 24,
-        data_path_port: 4789,
-        description: None,
-        node,
-        availability: Availability::Active,
-        ingress: NetworkId::from_bits(9),
-    }
 }

@@ -26,7 +26,7 @@ async fn next_record(records: &mut tokio::sync::mpsc::Receiver<LogRecord>) -> Op
 async fn the_lines_of_a_task_come_from_its_node_and_end() {
     let (cluster, server) = cluster().await;
     let _worker = cluster.start_worker("w1", &[&server]).await;
-    cluster.propose_notation("web : 1→w1 assigned").await;
+    cluster.put_words("web : 1→w1 assigned").await;
     cluster.wait_for_task_state(1, TaskState::Running).await;
     let task = cluster.tasks()[0].id;
 
@@ -44,7 +44,7 @@ async fn the_lines_of_a_task_come_from_its_node_and_end() {
 async fn a_followed_log_goes_on_until_nobody_reads_it() {
     let (cluster, server) = cluster().await;
     let worker = cluster.start_worker("w1", &[&server]).await;
-    cluster.propose_notation("web : 1→w1 assigned").await;
+    cluster.put_words("web : 1→w1 assigned").await;
     cluster.wait_for_task_state(1, TaskState::Running).await;
     let task = cluster.tasks()[0].id;
 
@@ -66,7 +66,7 @@ async fn a_followed_log_goes_on_where_it_was_when_its_node_is_back() {
     let (cluster, server) = cluster().await;
     let worker = cluster.start_worker("w1", &[&server]).await;
     let _other = cluster.start_worker("w2", &[&server]).await;
-    cluster.propose_notation("web : 1→w1 assigned, 2→w2 assigned").await;
+    cluster.put_words("web : 1→w1 assigned, 2→w2 assigned").await;
     cluster.wait_for_task_state(1, TaskState::Running).await;
     cluster.wait_for_task_state(2, TaskState::Running).await;
     let tasks = cluster.tasks().iter().map(|task| task.id).collect();
@@ -87,7 +87,7 @@ async fn a_followed_log_goes_on_where_it_was_when_its_node_is_back() {
 async fn a_node_that_is_not_there_is_named() {
     let (cluster, _server) = cluster().await;
     cluster.add_worker_node("w1").await;
-    cluster.propose_notation("web : 1→w1 running").await;
+    cluster.put_words("web : 1→w1 running").await;
     let task: TaskId = cluster.tasks()[0].id;
 
     let mut records = cluster.dispatcher.logs(vec![task], log_options(false));
@@ -106,7 +106,7 @@ async fn a_node_that_is_not_there_is_named() {
 async fn a_container_without_a_log_says_so() {
     let (cluster, server) = cluster().await;
     let worker = cluster.start_worker("w1", &[&server]).await;
-    cluster.propose_notation("web : 1→w1 assigned").await;
+    cluster.put_words("web : 1→w1 assigned").await;
     cluster.wait_for_task_state(1, TaskState::Running).await;
     let task = cluster.tasks()[0].id;
     worker.host.containers().clear();

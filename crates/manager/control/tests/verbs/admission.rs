@@ -121,7 +121,7 @@ async fn only_a_node_that_has_just_been_admitted_can_cancel_its_join() {
     let later = Admission::new(consensus::Proposer::new(raft, an_hour_later, 1 << 20));
 
     admission(&cluster).cancel_join(&recent.to_string()).await.unwrap();
-    let member = admission(&cluster).cancel_join(&cluster.manager.to_string()).await.unwrap_err();
+    let member = admission(&cluster).cancel_join(&cluster.node.to_string()).await.unwrap_err();
     let late = later.cancel_join(&earlier.to_string()).await.unwrap_err();
 
     let view = cluster.view();

@@ -23,7 +23,7 @@ async fn nodes_find_networks_that_containers_may_join() {
     let shut = attachments.find("shut").await.unwrap_err();
     let none = attachments.find("nope").await.unwrap_err();
     let shut_id = cluster.view().network_by_name("shut").unwrap().id;
-    let joined = attachments.attach(shut_id, guest(1, cluster.manager)).await.unwrap_err();
+    let joined = attachments.attach(shut_id, guest(1, cluster.node)).await.unwrap_err();
 
     assert_eq!(open.spec.name, "open");
     assert_eq!(
@@ -45,19 +45,19 @@ async fn a_network_stays_as_long_as_a_container_is_on_it() {
     let attachments = Attachments::new(cluster.control.proposer().clone());
     let network = attachments.find("open").await.unwrap().id;
 
-    let given = attachments.attach(network, guest(1, cluster.manager)).await.unwrap();
-    let again = attachments.attach(network, guest(1, cluster.manager)).await.unwrap();
+    let given = attachments.attach(network, guest(1, cluster.node)).await.unwrap();
+    let again = attachments.attach(network, guest(1, cluster.node)).await.unwrap();
     let in_use = cluster.control.remove_network("open").await.unwrap_err();
     let stranger = attachments.attach(network, guest(2, NodeId::from_bits(77))).await.unwrap_err();
     attachments.detach(NodeId::from_bits(77), &[given.id]).await.unwrap();
     assert_eq!(cluster.view().network(network).unwrap().attachments.len(), 1, "it is another node's");
-    attachments.detach(cluster.manager, &[given.id, AttachmentId::from_bits(9)]).await.unwrap();
+    attachments.detach(cluster.node, &[given.id, AttachmentId::from_bits(9)]).await.unwrap();
     cluster.control.remove_network("open").await.unwrap();
 
     assert_eq!((given.address.to_string().as_str(), &given), ("10.0.1.2", &again));
     assert_eq!(stranger.kind, ErrorKind::NotFound);
     assert!(in_use.message.starts_with("network open is in use by container box1 on node "), "{in_use}");
-    let gone = attachments.attach(network, guest(1, cluster.manager)).await.unwrap_err();
+    let gone = attachments.attach(network, guest(1, cluster.node)).await.unwrap_err();
     assert_eq!(gone.kind, ErrorKind::NotFound);
 }
 
@@ -69,7 +69,7 @@ async fn those_who_come_at_the_same_time_get_different_addresses() {
     let network = attachments.find("open").await.unwrap().id;
 
     let joining = (1..=6).map(|number| {
-        let (attachments, guest) = (attachments.clone(), guest(number, cluster.manager));
+        let (attachments, guest) = (attachments.clone(), guest(number, cluster.node));
         tokio::spawn(async move { attachments.attach(network, guest).await })
     });
     let mut given = Vec::new();

@@ -40,7 +40,7 @@ async fn a_worker_is_promoted_and_the_last_manager_stays_one() {
     };
 
     update(id("w1"), Role::Manager).await.unwrap();
-    let refused = update(cluster.manager, Role::Worker).await.unwrap_err();
+    let refused = update(cluster.node, Role::Worker).await.unwrap_err();
 
     let node = (**cluster.view().node(id("w1")).unwrap()).clone();
     assert_eq!((node.spec.role, node.role), (Role::Manager, Role::Worker), "the role is granted later");
@@ -77,7 +77,7 @@ async fn a_node_that_is_there_is_removed_by_force_alone() {
 async fn a_manager_is_not_removed() {
     let cluster = Cluster::new().await;
 
-    let error = cluster.control.remove_node(&cluster.manager.to_string(), true).await.unwrap_err();
+    let error = cluster.control.remove_node(&cluster.node.to_string(), true).await.unwrap_err();
 
     assert_eq!(error.kind, ErrorKind::FailedPrecondition);
     assert!(error.message.contains("is a cluster manager"), "{error}");
@@ -86,7 +86,7 @@ async fn a_manager_is_not_removed() {
 #[tokio::test]
 async fn the_refusal_for_a_manager_names_its_namesake_that_is_down() {
     let cluster = Cluster::new().await;
-    let mut manager = (**cluster.view().node(cluster.manager).unwrap()).clone();
+    let mut manager = (**cluster.view().node(cluster.node).unwrap()).clone();
     manager.spec.name = "m1".into();
     manager.status.state = model::NodeState::Ready;
     cluster.put(vec![Change::Put(manager.into())]).await;

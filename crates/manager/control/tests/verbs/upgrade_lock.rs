@@ -14,7 +14,7 @@ fn client(id: &str) -> UpgradeHolder {
 async fn only_one_upgrade_has_the_lock() {
     let cluster = Cluster::new().await;
     let (control, clients) = (&cluster.control, [client("a"), client("b")]);
-    let installation = UpgradeHolder::Installation { node: cluster.manager, digest: "sha256:0".into() };
+    let installation = UpgradeHolder::Installation { node: cluster.node, digest: "sha256:0".into() };
 
     let (first, second) = tokio::join!(control.lock_upgrade(&clients[0]), control.lock_upgrade(&clients[1]));
 

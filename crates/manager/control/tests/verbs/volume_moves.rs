@@ -195,7 +195,7 @@ async fn the_bound_copy_of_another_replica_is_not_to_be_removed() {
 async fn a_node_or_manager_of_the_previous_release_is_named() {
     for is_manager in [false, true] {
         let nodes = Nodes::new("node a volume=data | node b").await;
-        let (old, name) = if is_manager { (nodes.cluster.manager, "m") } else { (id("b"), "b") };
+        let (old, name) = if is_manager { (nodes.cluster.node, "m") } else { (id("b"), "b") };
         let plugins = vec![model::Plugin::format(model::FormatVersion::V3)];
         nodes
             .change_node(old, |node| node.description.as_mut().unwrap().engine.plugins = plugins.clone())

@@ -2,66 +2,40 @@
 //! write their results.
 
 use std::net::Ipv4Addr;
-use std::time::{Duration, SystemTime};
+use std::ops::Deref;
 
-use consensus::{ClusterState, Config, Proposer, Raft, Start};
-use control::{Control, InitialCluster};
 use engine_json::Time;
-use identity::{JoinToken, NodeIdentity, RootCa, SigningRequest, Subject, Tls, VALIDITY_DEFAULT};
 use model::{
-    Availability, ClusterId, ClusterSpec, ContainerStatus, EngineDescription, JoinTokens, Meta, NetworkId,
-    NodeDescription, NodeId, NodeState, Platform, Service, Subnet, Task, TaskId, TaskState, TaskStatus,
-    Timestamp,
+    ContainerStatus, EngineDescription, Meta, NodeDescription, NodeId, NodeState, Platform, Task, TaskId,
+    TaskState, TaskStatus, Timestamp,
 };
-use store::{Change, View};
-use tempfile::TempDir;
-
-use super::TIMEOUT;
+use store::Change;
+use test_manager::{TestManager, raft_config};
 
 /// A running manager.
 pub struct Cluster {
-    pub control: Control,
-    pub node: NodeId,
-    _dir: TempDir,
+    manager: TestManager,
 }
 
 pub fn now() -> Timestamp {
     Time::now().into()
 }
 
+impl Deref for Cluster {
+    type Target = TestManager;
+
+    fn deref(&self) -> &TestManager {
+        &self.manager
+    }
+}
+
 impl Cluster {
     /// Initializes a cluster, whose only node has the hostname `m1`.
     pub async fn initialize() -> Self {
-        let dir = tempfile::tempdir().unwrap();
         let node = NodeId::from_bits(0x1234_5678_9abc);
-        let root = RootCa::generate(SystemTime::now()).unwrap();
-        let config = Config {
-            dir: dir.path().join("raft"),
-            raft_id: 1,
-            node_id: node.to_string(),
-            address: "10.1.1.1:2377".into(),
-            tick: Duration::from_millis(10),
-            ..Config::default()
-        };
-        let entry_bytes_max = config.entry_bytes_max;
-        let tls = tls(&root, &node.to_string());
-        let raft = Raft::start(config, ClusterState::default(), Start::Bootstrap, tls).await.unwrap();
-        let mut status = raft.status();
-        let led = tokio::time::timeout(TIMEOUT, status.wait_for(|status| status.is_leader())).await;
-        drop(led.expect("one manager alone leads soon").unwrap());
-        let control = Control::new(Proposer::new(raft, now, entry_bytes_max), now);
-        let cluster = Self { control, node, _dir: dir };
-        cluster.put(control::initial_changes(initial_cluster(&root, node))).await;
+        let cluster = Self { manager: TestManager::start(node, now, raft_config("10.1.1.1:2377")).await };
         cluster.describe_node().await;
         cluster
-    }
-
-    pub fn view(&self) -> View {
-        self.control.view()
-    }
-
-    pub async fn put(&self, changes: Vec<Change>) {
-        self.control.proposer().propose(changes).await.unwrap();
     }
 
     /// Writes the description that the node's agent would report.
@@ -99,10 +73,6 @@ impl Cluster {
         id
     }
 
-    pub fn service(&self, name: &str) -> Service {
-        (**self.view().service_by_name(name).unwrap()).clone()
-    }
-
     /// Writes a task as the orchestrator, the scheduler and an agent would.
     pub async fn put_task(&self, service: &str, slot: u32, desired: TaskState, state: TaskState) -> TaskId {
         let service = self.service(service);
@@ -127,30 +97,4 @@ impl Cluster {
         self.put(vec![Change::Put(task.into())]).await;
         id
     }
-}
-
-fn initial_cluster(root: &RootCa, node: NodeId) -> InitialCluster {
-    let (certificate_pem, key_pem) = (root.certificate_pem().to_owned(), root.key_pem().unwrap().to_owned());
-    let token = || JoinToken::generate(root).to_string();
-    InitialCluster {
-        id: ClusterId::from_bits(7),
-        spec: ClusterSpec::default(),
-        root_ca: model::RootCa { certificate_pem, key_pem },
-        join_tokens: JoinTokens { worker: token(), manager: token() },
-        unlock_key: model::UnlockKey::default(),
-        address_pools: vec![Subnet { base: Ipv4Addr::new(10, 0, 0, 0), prefix: 8 }],
-        subnet_prefix: 24,
-        data_path_port: 4789,
-        description: None,
-        node,
-        availability: Availability::Active,
-        ingress: NetworkId::from_bits(9),
-    }
-}
-
-fn tls(root: &RootCa, node_id: &str) -> Tls {
-    let request = SigningRequest::generate().unwrap();
-    let subject = Subject { node_id, role: identity::Role::Manager, cluster_id: "cluster" };
-    let certificate = root.issue(&request.request_pem, subject, VALIDITY_DEFAULT, SystemTime::now()).unwrap();
-    Tls::new(NodeIdentity::from_pem(&certificate, &request.key_pem, root.certificate_pem()).unwrap())
 }
