@@ -8,6 +8,7 @@ use identity::{Issuer, NodeIdentity, Tls};
 use model::{NodeDescription, PortFailure, TlsInfo};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::Streaming;
 use wire::pb;
 use wire::pb::dispatcher_client::DispatcherClient;
 
@@ -96,17 +97,15 @@ impl SessionLoop {
         let channel = identity::channel(address, &self.tls);
         let mut client = DispatcherClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let (outbox, outgoing) = mpsc::channel(OUTBOX_CAPACITY);
-        let (mut identities, mut volumes) = (self.tls.watch(), self.runtime.volumes());
-        let mut port_failures = self.runtime.port_failures();
-        let mut description = self.runtime.description();
-        let sent = outbox.try_send(self.hello(&mut identities, &mut volumes, &mut port_failures));
+        let mut description = DescriptionWatch::new(self);
+        let sent = outbox.try_send(description.hello());
         debug_assert!(sent.is_ok(), "a new queue has room for its first message");
         let opened = tokio::time::timeout(OPEN_TIMEOUT, async {
             let mut incoming = client.session(ReceiverStream::new(outgoing)).await?.into_inner();
             let first = incoming.message().await?;
             Ok::<_, tonic::Status>((incoming, first))
         });
-        let (mut incoming, first) = opened
+        let (incoming, first) = opened
             .await
             .map_err(|_| tonic::Status::deadline_exceeded("the manager did not answer in time"))??;
         let Some(pb::manager_message::Kind::Welcome(welcome)) = first.and_then(|first| first.kind) else {
@@ -114,54 +113,57 @@ impl SessionLoop {
         };
         tracing::info!(manager = %address, "session opened");
         self.connection_error.send_replace(String::new());
-        let (session_guard, mut dropped) = oneshot::channel();
+        let (session_guard, dropped) = oneshot::channel();
         // The connection is established when it is first used.
         let bulk = DispatcherClient::new(identity::channel(address, &self.tls));
         let clients = Box::new(ManagerClients { client, bulk });
-        let mut heartbeat = heartbeat_interval(&welcome);
-        let mut has_new_description = false;
+        let heartbeat = heartbeat_interval(&welcome);
         let welcome = SessionEvent::Message(pb::manager_message::Kind::Welcome(welcome));
         for event in [SessionEvent::Opened { outbox: outbox.clone(), clients, session_guard }, welcome] {
             if self.events.send(event).await.is_err() {
                 return Ok(());
             }
         }
+        tokio::select! {
+            ended = self.exchange_messages(incoming, &outbox, heartbeat, description) => {
+                if let Err(status) = ended {
+                    tracing::info!(manager = %address, %status, "session lost");
+                }
+            }
+            _ = dropped => {}
+        }
+        Ok(())
+    }
+
+    /// Passes the manager's messages to the agent and sends heartbeats, until either side ends the session.
+    async fn exchange_messages(
+        &self,
+        mut incoming: Streaming<pb::ManagerMessage>,
+        outbox: &mpsc::Sender<pb::AgentMessage>,
+        mut heartbeat: tokio::time::Interval,
+        mut description: DescriptionWatch<'_>,
+    ) -> Result<(), tonic::Status> {
+        let mut has_new_description = false;
         loop {
             tokio::select! {
-                received = incoming.message() => match received {
-                    Ok(Some(pb::ManagerMessage { kind: Some(kind) })) => {
-                        if let pb::manager_message::Kind::Welcome(welcome) = &kind {
-                            heartbeat = heartbeat_interval(welcome);
-                        }
-                        if self.events.send(SessionEvent::Message(kind)).await.is_err() {
-                            return Ok(());
-                        }
+                received = incoming.message() => {
+                    let Some(received) = received? else { return Ok(()) };
+                    let Some(kind) = received.kind else { continue };
+                    if let pb::manager_message::Kind::Welcome(welcome) = &kind {
+                        heartbeat = heartbeat_interval(welcome);
                     }
-                    Ok(Some(pb::ManagerMessage { kind: None })) => {}
-                    Ok(None) => return Ok(()),
-                    Err(status) => {
-                        tracing::info!(manager = %address, %status, "session lost");
+                    if self.events.send(SessionEvent::Message(kind)).await.is_err() {
                         return Ok(());
                     }
-                },
-                _ = &mut dropped => return Ok(()),
-                Ok(()) = identities.changed() => {
-                    has_new_description = true;
-                    heartbeat.reset_immediately();
                 }
-                Ok(()) = volumes.changed() => {
-                    has_new_description = true;
-                    heartbeat.reset_immediately();
-                }
-                Ok(()) = port_failures.changed() => {
+                () = description.changed() => {
                     has_new_description = true;
                     heartbeat.reset_immediately();
                 }
                 _ = heartbeat.tick() => {
-                    let previous = std::mem::replace(&mut description, self.runtime.description());
-                    has_new_description |= description != previous;
+                    has_new_description |= description.refresh_host();
                     let beat = match has_new_description {
-                        true => self.hello(&mut identities, &mut volumes, &mut port_failures),
+                        true => description.hello(),
                         false => message(pb::agent_message::Kind::Heartbeat(pb::Heartbeat {})),
                     };
                     match outbox.try_send(beat) {
@@ -174,15 +176,49 @@ impl SessionLoop {
             }
         }
     }
+}
 
-    /// Returns the description of this node, which is sent at the start of a session and after each change.
-    fn hello(
-        &self,
-        identities: &mut watch::Receiver<Arc<NodeIdentity>>,
-        volumes: &mut watch::Receiver<model::VolumeInventory>,
-        port_failures: &mut watch::Receiver<Vec<PortFailure>>,
-    ) -> pb::AgentMessage {
-        let identity = identities.borrow_and_update().clone();
+/// The parts of this node's description.
+struct DescriptionWatch<'a> {
+    session_loop: &'a SessionLoop,
+    identities: watch::Receiver<Arc<NodeIdentity>>,
+    volumes: watch::Receiver<model::VolumeInventory>,
+    port_failures: watch::Receiver<Vec<PortFailure>>,
+    /// The part that has to be polled.
+    host: NodeDescription,
+}
+
+impl<'a> DescriptionWatch<'a> {
+    fn new(session_loop: &'a SessionLoop) -> Self {
+        let SessionLoop { tls, runtime, .. } = session_loop;
+        Self {
+            session_loop,
+            identities: tls.watch(),
+            volumes: runtime.volumes(),
+            port_failures: runtime.port_failures(),
+            host: runtime.description(),
+        }
+    }
+
+    /// Waits for a change of a part that is not polled.
+    async fn changed(&mut self) {
+        tokio::select! {
+            Ok(()) = self.identities.changed() => {}
+            Ok(()) = self.volumes.changed() => {}
+            Ok(()) = self.port_failures.changed() => {}
+            else => std::future::pending().await,
+        }
+    }
+
+    /// Reads the description of the host again, and returns `true` if it has changed.
+    fn refresh_host(&mut self) -> bool {
+        let previous = std::mem::replace(&mut self.host, self.session_loop.runtime.description());
+        self.host != previous
+    }
+
+    /// Returns the description, which is sent at the start of a session and after each change.
+    fn hello(&mut self) -> pb::AgentMessage {
+        let identity = self.identities.borrow_and_update().clone();
         let Issuer { subject, public_key } = identity.issuer().clone();
         let tls_info = TlsInfo {
             trust_root_pem: identity.first_root_pem().to_owned(),
@@ -191,13 +227,13 @@ impl SessionLoop {
         };
         let description = NodeDescription {
             tls_info,
-            volumes: volumes.borrow_and_update().clone(),
-            port_failures: port_failures.borrow_and_update().clone(),
-            ..self.runtime.description()
+            volumes: self.volumes.borrow_and_update().clone(),
+            port_failures: self.port_failures.borrow_and_update().clone(),
+            ..self.host.clone()
         };
         message(pb::agent_message::Kind::Hello(pb::Hello {
             description: Some((&description).into()),
-            address: self.address.clone(),
+            address: self.session_loop.address.clone(),
         }))
     }
 }
