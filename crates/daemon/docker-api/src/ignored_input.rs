@@ -3,12 +3,7 @@
 //! Each becomes a `Warning` header. Those about the body are also added to the warnings in the body of the response, if
 //! it has any, since clients print these.
 //!
-//! * `rules` lists the fields of Docker's API that are ignored or refused, by the type of the request.
-//! * `fields` finds them in a body, and those that its type does not have.
-//! * Query parameters are ignored if the handler has not read them.
-
-mod fields;
-mod rules;
+//! The crate `ignored-fields` finds the fields. Query parameters are ignored if the handler has not read them.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,14 +15,12 @@ use axum::response::{IntoResponse, Response};
 use engine_json::ApiVersion;
 use http::header;
 use http_body_util::BodyExt;
+use ignored_fields::{Handling, IgnoredField, RequestBody, WARNINGS_MAX, WarningsField, shorten};
 use serde_json::Value;
 
 use crate::error::{ApiError, Status};
 use crate::request::Query;
 use crate::respond;
-use fields::{IgnoredField, WARNINGS_MAX, shorten};
-pub(crate) use rules::RequestBody;
-use rules::{Handling, WarningsField};
 
 /// The values with which clients send query parameters that the user has not set.
 const UNSET_VALUES: [&str; 7] = ["", "0", "false", "False", "null", "[]", "{}"];
@@ -58,14 +51,14 @@ impl IgnoredInput {
         version: ApiVersion,
     ) -> Result<(), ApiError> {
         let sent = serde_json::from_slice(sent).unwrap_or_default();
-        let ignored_fields = fields::find(body, &sent, version);
+        let fields = ignored_fields::find(body, &sent, version);
         if let Some(IgnoredField { path, reason, .. }) =
-            ignored_fields.iter().find(|it| it.handling == Handling::Refuse)
+            fields.iter().find(|it| it.handling == Handling::Refuse)
         {
             return Err(ApiError::new(Status::NotImplemented, format!("{path} is not supported: {reason}")));
         }
         let mut state = self.lock();
-        state.fields = ignored_fields;
+        state.fields = fields;
         state.label_warnings = body.label_warnings();
         state.label_warnings.truncate(WARNINGS_MAX);
         state.warnings_field = T::WARNINGS_FIELD;
@@ -94,7 +87,7 @@ pub(crate) async fn report(mut request: Request, next: Next) -> Response {
     let State { unread_parameters, fields, label_warnings, warnings_field } =
         std::mem::take(&mut *input.lock());
     for name in unread_parameters.iter().take(WARNINGS_MAX) {
-        let reason = rules::parameter_reason(uri.path(), name);
+        let reason = ignored_fields::parameter_reason(uri.path(), name);
         respond::add_warning(&mut response, &format!("the parameter {} is ignored: {reason}", shorten(name)));
     }
     label_warnings.iter().for_each(|warning| respond::add_warning(&mut response, warning));

@@ -15,12 +15,13 @@ use futures_util::{StreamExt, stream};
 use http::request::Parts;
 use http::{HeaderMap, Uri, header};
 use http_body_util::{BodyExt, Limited};
+use ignored_fields::RequestBody;
 use tokio::runtime::Handle;
 
 use crate::backend::{Backend, ByteStream, ContainerEngine, LocalState};
 use crate::error::{ApiError, Status};
 use crate::forward::NodeClient;
-use crate::ignored_input::{IgnoredInput, RequestBody};
+use crate::ignored_input::IgnoredInput;
 use crate::shared_body::DRAIN_TIMEOUT;
 
 /// Limit of a JSON body. A service's spec fits a log entry of 1 MiB; twice that leaves room for white space.

@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 /// The type of a JSON body.
-pub(crate) trait RequestBody: Serialize + DeserializeOwned {
+pub trait RequestBody: Serialize + DeserializeOwned {
     const RULES: &[&[Rule]] = &[];
     /// The field of the response for warnings.
     const WARNINGS_FIELD: Option<WarningsField> = None;
@@ -38,15 +38,16 @@ pub(crate) trait RequestBody: Serialize + DeserializeOwned {
 
 /// A field without effect.
 #[derive(Debug)]
-pub(crate) struct Rule {
+pub struct Rule {
     /// The end of its path. `*` stands for any key or index, and `$` for the root of the body.
     pub field: &'static str,
     pub handling: Handling,
     pub reason: &'static str,
 }
 
+/// The reaction to a field without effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Handling {
+pub enum Handling {
     /// Clients send the field on their own, so a warning would not help their users.
     HeaderOnly,
     Warn,
@@ -54,8 +55,9 @@ pub(crate) enum Handling {
     Refuse,
 }
 
+/// The field of a response that has its warnings.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum WarningsField {
+pub enum WarningsField {
     /// `Warnings`, a list.
     List,
     /// `Warning`, a text.
@@ -302,7 +304,7 @@ const PARAMETERS: &[(&str, &str, &str)] = &[
 ];
 
 /// Returns why a parameter that was not read has no effect.
-pub(super) fn parameter_reason(path: &str, name: &str) -> &'static str {
+pub fn parameter_reason(path: &str, name: &str) -> &'static str {
     let listed = PARAMETERS.iter().find(|(end, parameter, _)| path.ends_with(end) && *parameter == name);
     listed.map_or("this request does not use it", |(_, _, reason)| reason)
 }

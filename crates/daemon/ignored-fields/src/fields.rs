@@ -3,16 +3,16 @@
 use engine_json::ApiVersion;
 use serde_json::Value;
 
-use super::rules::{Handling, RequestBody, Rule};
+use crate::rules::{Handling, RequestBody, Rule};
 
 /// The maximum number of warnings of one kind. Clients limit the size of headers.
-pub(super) const WARNINGS_MAX: usize = 20;
+pub const WARNINGS_MAX: usize = 20;
 /// The length to which names are shortened in warnings.
 const NAME_CHARS_MAX: usize = 64;
 
 /// A field without effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct IgnoredField {
+pub struct IgnoredField {
     /// The names from the root of the body to the field, such as `HostConfig.Mounts.0.Consistency`.
     pub path: String,
     pub handling: Handling,
@@ -20,7 +20,7 @@ pub(super) struct IgnoredField {
 }
 
 /// Returns the fields of `sent` that are set and have no effect. `body` is its decoded form.
-pub(super) fn find<T: RequestBody>(body: &T, sent: &Value, version: ApiVersion) -> Vec<IgnoredField> {
+pub fn find<T: RequestBody>(body: &T, sent: &Value, version: ApiVersion) -> Vec<IgnoredField> {
     let decoded = body.to_json();
     let mut comparison =
         Comparison { rules: T::RULES, missing: "the field is unknown", path: Vec::new(), found: Vec::new() };
@@ -34,7 +34,7 @@ pub(super) fn find<T: RequestBody>(body: &T, sent: &Value, version: ApiVersion) 
 }
 
 /// Returns a name of the client's choice as it is shown in a warning.
-pub(super) fn shorten(name: &str) -> String {
+pub fn shorten(name: &str) -> String {
     name.chars().take(NAME_CHARS_MAX).flat_map(char::escape_default).collect()
 }
 
