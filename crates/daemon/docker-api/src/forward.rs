@@ -30,9 +30,9 @@ use model::{FormatVersion, NodeId};
 
 use crate::access::Access;
 use crate::backend::{Backend, ContainerEngine};
-use crate::error::{ApiError, Status};
 use crate::hijack::{UpgradeTask, relay};
 use crate::request::Version;
+use crate::{ApiError, Status};
 pub(crate) use client::NodeClient;
 use cluster::GetRequest;
 use location::{Location, find_container};

@@ -19,8 +19,8 @@ use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 
+use crate::ApiError;
 use crate::backend::{Connection, Duplex};
-use crate::error::ApiError;
 use crate::request::{RouteResult, Version};
 use crate::respond;
 

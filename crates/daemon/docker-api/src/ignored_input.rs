@@ -18,9 +18,9 @@ use http_body_util::BodyExt;
 use ignored_fields::{Handling, IgnoredField, RequestBody, WARNINGS_MAX, WarningsField, shorten};
 use serde_json::Value;
 
-use crate::error::{ApiError, Status};
 use crate::request::Query;
 use crate::respond;
+use crate::{ApiError, Status};
 
 /// The values with which clients send query parameters that the user has not set.
 const UNSET_VALUES: [&str; 7] = ["", "0", "false", "False", "null", "[]", "{}"];

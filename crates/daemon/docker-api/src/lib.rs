@@ -12,8 +12,6 @@
 
 mod access;
 mod audit;
-pub mod backend;
-mod error;
 mod forward;
 mod hijack;
 mod ignored_input;
@@ -29,7 +27,6 @@ mod server;
 mod shared_body;
 
 pub use access::Access;
+pub use api_backend::{self as backend, ApiError, Backend, LocalState, Membership, Status};
 pub use audit::ApiUser;
-pub use backend::{Backend, LocalState, Membership};
-pub use error::{ApiError, Status};
 pub use server::{Listener, serve};

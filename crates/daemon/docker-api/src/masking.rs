@@ -13,7 +13,7 @@ use model::{STACK_LABEL, Service, User, is_confidential_label};
 use serde_json::Value;
 use store::View;
 
-use crate::error::ApiError;
+use crate::ApiError;
 use crate::forward::TASK_LABEL;
 use crate::json_array::{self, StreamedArray};
 use crate::permission::{Content, Permission};

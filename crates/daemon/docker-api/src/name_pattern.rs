@@ -3,7 +3,7 @@
 use engine_json::Filters;
 use regex_lite::{Regex, RegexBuilder};
 
-use crate::error::ApiError;
+use crate::ApiError;
 
 /// Limit for the compiled patterns of one filter together: about 8,000 states. The time of a match is at most
 /// proportional to their number times the length of the name.

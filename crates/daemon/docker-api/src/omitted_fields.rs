@@ -8,7 +8,7 @@ use serde::de::{MapAccess, Visitor};
 use serde::{Deserializer, Serialize, Serializer};
 use serde_json::value::{RawValue, to_raw_value};
 
-use crate::error::ApiError;
+use crate::ApiError;
 use crate::respond;
 
 /// A rule for the fields of an object.

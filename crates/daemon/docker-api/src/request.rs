@@ -19,10 +19,10 @@ use ignored_fields::RequestBody;
 use tokio::runtime::Handle;
 
 use crate::backend::{Backend, ByteStream, ContainerEngine, LocalState};
-use crate::error::{ApiError, Status};
 use crate::forward::NodeClient;
 use crate::ignored_input::IgnoredInput;
 use crate::shared_body::DRAIN_TIMEOUT;
+use crate::{ApiError, Status};
 
 /// Limit of a JSON body. A service's spec fits a log entry of 1 MiB; twice that leaves room for white space.
 const JSON_BYTES_MAX: usize = 2 << 20;

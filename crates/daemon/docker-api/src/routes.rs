@@ -54,7 +54,7 @@ mod web_ui;
 
 use axum::{Router, middleware};
 
-use crate::error::ApiError;
+use crate::ApiError;
 use crate::ignored_input;
 use crate::request::App;
 

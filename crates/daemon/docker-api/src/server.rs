@@ -25,10 +25,10 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tower::ServiceExt;
 
+use crate::ApiError;
 use crate::access::Access;
 use crate::audit::{ApiUser, Client};
 use crate::backend::{Backend, Connection};
-use crate::error::ApiError;
 use crate::forward::{Forwarder, NodeClient};
 use crate::hijack::UpgradeTask;
 use crate::request::{App, Version};

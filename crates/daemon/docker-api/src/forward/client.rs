@@ -16,8 +16,8 @@ use hyper_util::client::legacy::connect::{Connected, Connection as ClientConnect
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use model::NodeId;
 
+use crate::ApiError;
 use crate::backend::{Backend, Connection};
-use crate::error::ApiError;
 
 /// The time after which an unused connection is closed. Commands such as `exec` send several requests in a row.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -50,7 +50,7 @@ impl NodeClient {
 }
 
 fn unreachable_error(reason: String) -> ApiError {
-    ApiError::new(crate::error::Status::Unavailable, format!("the connection to the node failed: {reason}"))
+    ApiError::new(crate::Status::Unavailable, format!("the connection to the node failed: {reason}"))
 }
 
 #[derive(Clone)]

@@ -20,9 +20,9 @@ use tower::ServiceExt;
 use super::lists::List;
 use super::location::Location;
 use super::{Forwarder, container_list};
-use crate::error::{ApiError, Status};
 use crate::request::Version;
 use crate::respond;
+use crate::{ApiError, Status};
 
 /// The time after which a node is left out.
 const NODE_TIMEOUT: Duration = Duration::from_secs(1);

@@ -15,8 +15,8 @@ use serde_json::Value;
 use store::View;
 
 use super::Forwarder;
-use crate::error::{ApiError, Status};
 use crate::respond;
+use crate::{ApiError, Status};
 
 /// The time that a node has to delete its layers.
 const NODE_TIMEOUT: Duration = Duration::from_secs(10 * 60);

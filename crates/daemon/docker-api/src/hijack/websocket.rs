@@ -12,7 +12,7 @@ use http::request::Parts;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::oneshot;
 
-use crate::error::ApiError;
+use crate::ApiError;
 use crate::hijack::UpgradeTask;
 
 /// The maximum size of a message from the client: more than anyone pastes.

@@ -7,7 +7,7 @@ use engine::ExtractOptions;
 use http::{HeaderName, HeaderValue};
 
 use super::route_table::Routes;
-use crate::error::ApiError;
+use crate::ApiError;
 use crate::permission::Permission;
 use crate::request::{App, Name, Query, RouteResult, body_stream};
 use crate::respond;

@@ -4,7 +4,7 @@ use engine::{AttachOptions, Framing};
 use engine_json::ApiVersion;
 
 use super::route_table::Routes;
-use crate::error::ApiError;
+use crate::ApiError;
 use crate::hijack::Hijack;
 use crate::hijack::websocket::{self, MessageKind, WebSocketRequest};
 use crate::permission::Permission;

@@ -8,8 +8,8 @@ use tokio_util::io::{StreamReader, SyncIoBridge};
 
 use super::route_table::Routes;
 use super::swarm::run_to_completion;
+use crate::ApiError;
 use crate::backend::RestoreRequest;
-use crate::error::ApiError;
 use crate::permission::Permission;
 use crate::request::{App, Query, RouteResult, body_stream};
 use crate::respond;

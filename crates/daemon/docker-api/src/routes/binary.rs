@@ -19,10 +19,10 @@ use image_reference::Digest;
 use model::{Node, NodeId, Role, UpgradeHolder};
 
 use super::route_table::Routes;
-use crate::error::{ApiError, Status};
 use crate::permission::Permission;
 use crate::request::{App, Name, Query, RouteResult, body_stream};
 use crate::respond;
+use crate::{ApiError, Status};
 
 const THIS_HOST: &str = "self";
 /// The time limit for asking a node whether it is back.

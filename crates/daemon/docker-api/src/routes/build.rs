@@ -15,8 +15,8 @@ use http::{HeaderMap, StatusCode};
 use serde::de::DeserializeOwned;
 
 use super::route_table::Routes;
+use crate::ApiError;
 use crate::audit::Client;
-use crate::error::ApiError;
 use crate::permission::Permission;
 use crate::request::{App, OptionalJson, Query, RouteResult, body_stream};
 use crate::respond;

@@ -8,11 +8,11 @@ use http::HeaderMap;
 
 use super::route_table::Routes;
 use crate::audit::{CallLog, Client};
-use crate::error::{ApiError, Status};
 use crate::hijack::Hijack;
 use crate::permission::Permission;
 use crate::request::{App, Query, RouteResult};
 use crate::respond;
+use crate::{ApiError, Status};
 
 pub(super) fn routes() -> Routes {
     Routes::default()

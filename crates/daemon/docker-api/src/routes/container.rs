@@ -8,7 +8,7 @@ use http::StatusCode;
 
 use super::image::platform;
 use super::route_table::Routes;
-use crate::error::ApiError;
+use crate::ApiError;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Json, Name, Query, RouteResult, Version};
 use crate::{omitted_fields, respond};

@@ -8,7 +8,7 @@ use engine_json as json;
 use image_reference::familiar_name;
 
 use super::route_table::Routes;
-use crate::error::ApiError;
+use crate::ApiError;
 use crate::name_pattern::NamePatterns;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Query, RouteResult, Version};

@@ -4,7 +4,7 @@ use container_json::{ExecBody, ExecStart};
 use http::StatusCode;
 
 use super::route_table::Routes;
-use crate::error::ApiError;
+use crate::ApiError;
 use crate::hijack::Hijack;
 use crate::permission::Permission;
 use crate::request::{App, Json, Name, Query, RouteResult};

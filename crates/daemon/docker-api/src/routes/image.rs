@@ -6,8 +6,8 @@ use axum::body::Body;
 use http::{Method, StatusCode, Uri};
 
 use super::route_table::Routes;
+use crate::ApiError;
 use crate::backend::{ImageRemoveRequest, ImportRequest, ProgressStream};
-use crate::error::ApiError;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Auth, Name, Query, RouteResult, Version, body_stream};
 use crate::routes::unsupported::no_route_error;

@@ -10,10 +10,10 @@ use super::network_lookup::{self, FoundNetwork, is_predefined};
 use super::network_status::{NetworkWithStatus, allocated_addresses};
 use super::route_table::Routes;
 use super::{network_list, network_usage};
-use crate::error::{ApiError, Status};
 use crate::permission::{Content, Permission};
 use crate::request::{App, Json, Name, Query, RouteResult, Version};
 use crate::respond;
+use crate::{ApiError, Status};
 
 /// The label with the service name of a task's container.
 const SERVICE_LABEL: &str = "com.docker.swarm.service.name";

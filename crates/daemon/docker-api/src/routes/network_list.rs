@@ -7,7 +7,7 @@ use engine_json as json;
 
 use super::network_lookup::is_predefined;
 use super::network_usage;
-use crate::error::ApiError;
+use crate::ApiError;
 use crate::name_pattern::NamePatterns;
 use crate::request::{App, Query, RouteResult};
 use crate::respond;

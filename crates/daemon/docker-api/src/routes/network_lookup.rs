@@ -6,7 +6,7 @@ use engine_json as json;
 use model::PredefinedNetwork;
 use store::View;
 
-use crate::error::ApiError;
+use crate::ApiError;
 use crate::request::App;
 
 /// The result of a lookup.

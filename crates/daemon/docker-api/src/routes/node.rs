@@ -7,7 +7,7 @@ use engine_json as json;
 use model::NodeId;
 
 use super::route_table::Routes;
-use crate::error::ApiError;
+use crate::ApiError;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Json, Name, Query, RouteResult};
 use crate::respond;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use http::Method;
 
 use super::unsupported::{REFUSED, matches_path, no_route_error};
-use crate::error::Status;
+use crate::Status;
 
 const DOCKER_TABLE: &str = include_str!("../../tests/docker-operations.txt");
 

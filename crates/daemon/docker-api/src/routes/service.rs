@@ -11,10 +11,10 @@ use store::View;
 use super::network_lookup::{self, FoundNetwork, is_predefined};
 use super::route_table::Routes;
 use super::service_image;
-use crate::error::{ApiError, Status};
 use crate::permission::{Content, Permission};
 use crate::request::{App, Auth, EncodedAuth, Json, Name, Query, RouteResult, Version};
 use crate::respond;
+use crate::{ApiError, Status};
 
 pub(super) fn routes() -> Routes {
     Routes::default()

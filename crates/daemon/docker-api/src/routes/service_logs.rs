@@ -18,8 +18,8 @@ use tokio::sync::watch;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::route_table::Routes;
+use crate::ApiError;
 use crate::backend::{LogLine, LogsRequest};
-use crate::error::ApiError;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Name, Query, RouteResult, Version};
 use crate::respond;

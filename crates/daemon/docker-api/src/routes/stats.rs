@@ -8,7 +8,7 @@ use engine_json::{ApiVersion, Time};
 use futures_util::stream;
 
 use super::route_table::Routes;
-use crate::error::ApiError;
+use crate::ApiError;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Name, Query, RouteResult, Version};
 use crate::respond;

@@ -4,7 +4,7 @@ use control::Rotation;
 use engine_json as json;
 
 use super::route_table::Routes;
-use crate::error::ApiError;
+use crate::ApiError;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Json, Query, RouteResult, Version};
 use crate::respond;

@@ -6,8 +6,8 @@ use engine_json as json;
 use http::{HeaderName, HeaderValue, header};
 
 use super::route_table::Routes;
+use crate::ApiError;
 use crate::backend::{DiskUsageRequest, LocalState, Membership};
-use crate::error::ApiError;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Json, Query, RouteResult, Version};
 use crate::respond;

@@ -9,7 +9,7 @@ use model::{ServiceId, Task, TaskState, TaskTemplate};
 use store::View;
 
 use super::route_table::Routes;
-use crate::error::ApiError;
+use crate::ApiError;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Name, Query, RouteResult};
 use crate::{json_array, respond};

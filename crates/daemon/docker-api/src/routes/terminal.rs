@@ -11,7 +11,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::Instant;
 
 use super::route_table::Routes;
-use crate::error::ApiError;
+use crate::ApiError;
 use crate::hijack::websocket::WebSocketRequest;
 use crate::permission::Permission;
 use crate::request::{App, Name, Query, RouteResult};

@@ -4,10 +4,10 @@
 use http::{Method, Uri};
 
 use super::route_table::Routes;
-use crate::error::{ApiError, Status};
 use crate::permission::{Content, Permission};
 use crate::request::Name;
 use crate::respond;
+use crate::{ApiError, Status};
 
 const CHECKPOINTS: &str = "checkpoints are not supported";
 const CLUSTER_VOLUMES: &str = "cluster volumes are not supported: a volume belongs to its host";

@@ -15,7 +15,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use store::View;
 
 use super::route_table::Routes;
-use crate::error::ApiError;
+use crate::ApiError;
 use crate::forward::find_task;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Query, RouteResult};

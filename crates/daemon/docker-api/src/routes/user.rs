@@ -7,7 +7,7 @@ use http::StatusCode;
 use model::UserRole;
 
 use super::route_table::Routes;
-use crate::error::ApiError;
+use crate::ApiError;
 use crate::permission::Permission;
 use crate::request::{App, Json, Name, RouteResult};
 use crate::respond;

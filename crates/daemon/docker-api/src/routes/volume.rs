@@ -9,7 +9,7 @@ use http::StatusCode;
 use model::VolumeId;
 
 use super::route_table::Routes;
-use crate::error::ApiError;
+use crate::ApiError;
 use crate::name_pattern::NamePatterns;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Json, Name, Query, RouteResult, Version};

@@ -17,10 +17,10 @@ use super::route_table::Routes;
 use super::volume::parse_id;
 use super::volume_choice;
 use crate::backend::RemoteVolume;
-use crate::error::{ApiError, Status};
 use crate::permission::Permission;
 use crate::request::{App, Name, Query, RouteResult, body_stream};
 use crate::respond;
+use crate::{ApiError, Status};
 
 /// The header of an export with a warning for the user.
 const WARNING_HEADER: &str = "Drover-Warning";

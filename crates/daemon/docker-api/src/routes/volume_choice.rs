@@ -3,7 +3,7 @@
 use model::{Node, NodeId};
 use store::View;
 
-use crate::error::{ApiError, Status};
+use crate::{ApiError, Status};
 
 /// Returns the node to export from, for a manager that lacks the volume: that of the bound copy, or of the only one.
 pub(super) fn locate<'a>(view: &'a View, name: &str, own: NodeId) -> Result<Option<&'a Node>, ApiError> {

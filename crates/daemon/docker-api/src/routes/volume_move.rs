@@ -4,7 +4,7 @@ use control::MoveRequest;
 
 use super::route_table::Routes;
 use super::volume_nodes::{VolumeClient, api_error};
-use crate::error::ApiError;
+use crate::ApiError;
 use crate::permission::Permission;
 use crate::request::{App, Name, Query, RouteResult};
 use crate::respond;

@@ -14,9 +14,9 @@ use model::{NodeId, VolumeId};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 
-use crate::error::{ApiError, Status};
 use crate::forward::{NodeClient, TASK_LABEL};
 use crate::request::App;
+use crate::{ApiError, Status};
 
 /// The deadline of requests whose duration does not depend on the size of a volume.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);

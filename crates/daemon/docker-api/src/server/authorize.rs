@@ -13,11 +13,11 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use store::View;
 
 use super::Api;
-use crate::error::{ApiError, Status};
 use crate::forward::{find_task, set_path};
 use crate::permission::{Content, Permission};
 use crate::request::{Query, read_json_body};
 use crate::routes::MatchedRoute;
+use crate::{ApiError, Status};
 
 /// The arguments of `ps` that print no environment variables.
 const PS_ARGUMENTS: [&str; 6] = ["", "-ef", "aux", "-aux", "auxww", "waux"];

@@ -6,7 +6,7 @@ use axum::extract::Request;
 use http::uri::Authority;
 use http::{Method, header};
 
-use crate::error::{ApiError, Status};
+use crate::{ApiError, Status};
 
 /// How clients reach a listener.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use builder::Platform;
 use engine_json::OciPlatform;
 
-use crate::error::ApiError;
+use crate::ApiError;
 use crate::request::{App, Query};
 
 /// Operating systems, which a single word may name instead of an architecture.
@@ -89,7 +89,7 @@ pub(crate) fn check_creation(app: &App, image: &str, query: &Query) -> Result<Op
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::error::Status;
+    use crate::Status;
 
     #[test]
     fn platforms_are_a_text_or_json() {

@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use extension_json::{RunningBinary, StagedBinary};
 use image_reference::Digest;
 
-use crate::backend::ByteStream;
+use crate::ByteStream;
 use crate::error::ApiError;
 
 /// Operations that replace the binary of this host's daemon.

@@ -2,12 +2,15 @@
 //!
 //! [`engine::Engine`] implements those of [`ContainerEngine`], with its own types. They are traits since a container
 //! engine needs root privileges and the kernel, which the tests of requests and responses do without.
+//!
+//! The daemon implements [`Backend`], and fails with an [`ApiError`]. The routes are in `docker-api`.
 
 mod archive;
 mod audit;
 mod binary;
 mod build;
 mod container;
+mod error;
 mod event;
 mod exec;
 mod image;
@@ -27,6 +30,7 @@ pub use audit::AuditLog;
 pub use binary::Binaries;
 pub use build::Builds;
 pub use container::{Containers, LogOutput};
+pub use error::{ApiError, Status};
 pub use event::EventSource;
 pub use exec::Execs;
 pub use image::{ImageRemoveRequest, Images, ImportRequest};

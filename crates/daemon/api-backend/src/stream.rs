@@ -26,11 +26,11 @@ pub trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 
 /// Streams an archive while it is packed.
-pub(super) fn from_chunks(chunks: ArchiveChunks) -> ByteStream {
+pub(crate) fn from_chunks(chunks: ArchiveChunks) -> ByteStream {
     ReceiverStream::new(chunks).map(|chunk| chunk.map(Bytes::from)).boxed()
 }
 
 /// Returns a blocking reader of a streamed body. Must be called within the tokio runtime.
-pub(super) fn into_reader(body: ByteStream) -> impl Read + Send + 'static {
+pub(crate) fn into_reader(body: ByteStream) -> impl Read + Send + 'static {
     SyncIoBridge::new(StreamReader::new(body))
 }

@@ -4,8 +4,8 @@ use async_trait::async_trait;
 use builder::Platform;
 use engine_json as json;
 
-use crate::backend::{ByteStream, ProgressStream};
 use crate::error::ApiError;
+use crate::{ByteStream, ProgressStream};
 
 /// Operations on images on this host and in registries.
 #[async_trait]

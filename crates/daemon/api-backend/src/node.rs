@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use model::NodeId;
 
-use crate::backend::Connection;
+use crate::Connection;
 use crate::error::ApiError;
 
 /// Access to the Engine APIs of the cluster's nodes, for managers.

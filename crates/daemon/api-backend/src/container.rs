@@ -14,8 +14,8 @@ use engine_json::Filters;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream, StreamExt};
 
-use crate::backend::stream::from_chunks;
-use crate::backend::{ByteStream, Connection};
+use crate::stream::from_chunks;
+use crate::{ByteStream, Connection};
 
 /// Operations on the containers of this host, including those of tasks.
 #[async_trait]

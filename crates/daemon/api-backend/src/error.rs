@@ -4,8 +4,6 @@ use axum::response::{IntoResponse, Response};
 use control::ErrorKind;
 use engine_json::ErrorBody;
 
-use crate::respond;
-
 /// The HTTP status of an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Status {
@@ -136,7 +134,7 @@ impl From<engine_json::DecodeError> for ApiError {
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         let status = match self.status {
-            Status::NotModified => return respond::bare(http::StatusCode::NOT_MODIFIED),
+            Status::NotModified => return http::StatusCode::NOT_MODIFIED.into_response(),
             Status::BadRequest => http::StatusCode::BAD_REQUEST,
             Status::Unauthorized => http::StatusCode::UNAUTHORIZED,
             Status::Forbidden => http::StatusCode::FORBIDDEN,
@@ -146,6 +144,8 @@ impl IntoResponse for ApiError {
             Status::NotImplemented => http::StatusCode::NOT_IMPLEMENTED,
             Status::Unavailable => http::StatusCode::SERVICE_UNAVAILABLE,
         };
-        respond::json(status, &ErrorBody::new(self.message))
+        let body = serde_json::to_string(&ErrorBody::new(self.message)).expect("a string is valid JSON");
+        // The Go client reads the message only with exactly this content type.
+        (status, [(http::header::CONTENT_TYPE, "application/json")], body + "\n").into_response()
     }
 }

@@ -3,7 +3,7 @@
 use engine_json::Time;
 use futures_util::stream::{self, StreamExt};
 
-use crate::backend::EventStream;
+use crate::EventStream;
 
 /// The events of this host's containers, images, networks and volumes.
 pub trait EventSource: Send + Sync + 'static {

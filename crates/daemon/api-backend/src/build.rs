@@ -8,8 +8,8 @@ use container_json::BuildCachePruned;
 use engine::CommitOptions;
 use engine_json as json;
 
-use crate::backend::{ByteStream, ProgressStream};
 use crate::error::ApiError;
+use crate::{ByteStream, ProgressStream};
 
 /// Operations that create images on this host.
 #[async_trait]

@@ -6,8 +6,8 @@ use engine::{DiskUsageQuery, Error, ImportMode, ImportOptions, RemovalCondition}
 use engine_json::Filters;
 use model::NodeId;
 
-use crate::backend::stream::{self, ByteStream};
 use crate::error::ApiError;
+use crate::stream::{self, ByteStream};
 
 /// Operations on the volumes of this host.
 #[async_trait]

@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use container_json::PathStat;
 use engine::{Error, ExtractOptions};
 
-use crate::backend::stream::{self, ByteStream};
+use crate::stream::{self, ByteStream};
 
 /// Operations on the files of containers, running or not.
 #[async_trait]
