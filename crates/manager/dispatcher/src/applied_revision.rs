@@ -151,7 +151,7 @@ impl SessionTracker {
     /// Records an event of the session.
     pub fn update(&mut self, event: impl FnOnce(&mut AssignmentProgress)) {
         event(&mut self.progress);
-        let applied = self.progress.settled();
+        let applied = self.progress.applied_revision();
         self.applied_revisions.with_sessions(|sessions| {
             if let Some((_, revision)) = sessions.active.get_mut(&self.number) {
                 *revision = applied;

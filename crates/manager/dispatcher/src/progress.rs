@@ -31,7 +31,7 @@ impl AssignmentProgress {
     }
 
     /// Returns the revision up to which the node has applied all changes that concern it.
-    pub fn settled(&self) -> u64 {
+    pub fn applied_revision(&self) -> u64 {
         self.unacknowledged.front().map_or(self.sent_revision, |(_, before)| *before)
     }
 }
@@ -43,23 +43,27 @@ mod tests {
     #[test]
     fn what_is_told_counts_when_it_is_in_force() {
         let mut progress = AssignmentProgress::default();
-        assert_eq!(progress.settled(), 0);
+        assert_eq!(progress.applied_revision(), 0);
 
         progress.assignment_sent(5);
         progress.all_sent(5);
-        assert_eq!(progress.settled(), 0, "nothing is known of a node before it has its first set in force");
+        assert_eq!(
+            progress.applied_revision(),
+            0,
+            "nothing is known of a node before it has its first set in force"
+        );
         progress.applied(5);
-        assert_eq!(progress.settled(), 5);
+        assert_eq!(progress.applied_revision(), 5);
 
         progress.all_sent(8);
-        assert_eq!(progress.settled(), 8, "nothing of it concerned the node");
+        assert_eq!(progress.applied_revision(), 8, "nothing of it concerned the node");
         progress.assignment_sent(9);
         progress.assignment_sent(12);
         progress.all_sent(14);
-        assert_eq!(progress.settled(), 8);
+        assert_eq!(progress.applied_revision(), 8);
         progress.applied(9);
-        assert_eq!(progress.settled(), 8);
+        assert_eq!(progress.applied_revision(), 8);
         progress.applied(12);
-        assert_eq!(progress.settled(), 14);
+        assert_eq!(progress.applied_revision(), 14);
     }
 }

@@ -7,8 +7,8 @@ use crate::pb;
 macro_rules! enums {
     ($($name:ident { $($variant:ident),* $(,)? })*) => {$(
         impl From<model::$name> for pb::$name {
-            fn from(word: model::$name) -> Self {
-                match word {
+            fn from(value: model::$name) -> Self {
+                match value {
                     $(model::$name::$variant => Self::$variant),*
                 }
             }
@@ -35,28 +35,10 @@ enums! {
     PublishMode { Ingress, Host }
     RestartCondition { None, OnFailure, Any }
     Role { Worker, Manager }
+    SecretKind { Secret, Config }
     UserRole { View, Deploy, Admin }
     UpdateOrder { StopFirst, StartFirst }
     UpdateState { Updating, Paused, Completed, RollbackStarted, RollbackPaused, RollbackCompleted }
-}
-
-impl From<model::SecretKind> for pb::SecretKind {
-    fn from(kind: model::SecretKind) -> Self {
-        match kind {
-            model::SecretKind::Secret => Self::Secret,
-            model::SecretKind::Config => Self::Config,
-        }
-    }
-}
-
-impl Choice for model::SecretKind {
-    fn from_number(number: i32) -> Option<Self> {
-        match pb::SecretKind::try_from(number).ok()? {
-            pb::SecretKind::Unspecified => None,
-            pb::SecretKind::Secret => Some(Self::Secret),
-            pb::SecretKind::Config => Some(Self::Config),
-        }
-    }
 }
 
 impl From<model::TaskState> for pb::TaskState {
