@@ -12,7 +12,7 @@ mod watch;
 
 pub use upgrade::{RunningBinary, StagedBinary};
 pub use usage::{
-    INTERVAL_SECONDS, IngressPoint, IngressSeries, ObjectKind, ObjectUsage, SLOTS_MAX, UsagePoint,
-    UsageReport, UsageSeries,
+    INTERVAL_SECONDS, IngressPoint, IngressSeries, ObjectKind, ObjectUsage, SLOTS_MAX, SeriesSubject,
+    UsagePoint, UsageQuery, UsageReport, UsageSeries,
 };
 pub use watch::{NodeEntry, PortEntry, ServiceEntry, TaskEntry, WatchEvent};

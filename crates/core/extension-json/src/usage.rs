@@ -9,6 +9,24 @@ pub const INTERVAL_SECONDS: u64 = 10;
 /// The number of points of a series: an hour.
 pub const SLOTS_MAX: usize = 360;
 
+/// Selects past usage.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct UsageQuery {
+    pub series_of: Option<SeriesSubject>,
+}
+
+/// The object whose past usage is requested.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SeriesSubject {
+    Node,
+    Task(String),
+    /// The sum over the tasks of a service on this node, and the traffic of its published ports.
+    Service {
+        id: String,
+        name: String,
+    },
+}
+
 /// Current and past resource usage.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]

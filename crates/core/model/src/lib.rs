@@ -39,6 +39,7 @@ mod update;
 mod user;
 mod volume;
 mod volume_binding;
+mod volume_import;
 
 pub use address_pool::check_pools;
 pub use attachment::Attachment;
@@ -91,3 +92,4 @@ pub use update::{FailureAction, UpdateConfig, UpdateOrder, UpdateState, UpdateSt
 pub use user::{User, UserRole};
 pub use volume::{NodeVolume, VolumeContent, VolumeInventory};
 pub use volume_binding::{BoundCopy, CopyState, Replicas, TaskVolume, VolumeBinding};
+pub use volume_import::{ImportMode, ImportOptions};

@@ -16,6 +16,7 @@ pub mod entry;
 mod error;
 mod field;
 pub mod journal;
+pub mod legacy;
 pub mod outcome;
 mod redaction;
 #[cfg(test)]

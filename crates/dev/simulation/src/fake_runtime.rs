@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use agent::{
-    Agent, Archive, ContainerPhase, Exit, ImportTarget, LogOptions, LogStream, NetworkChange, NetworkState,
+    Agent, Archive, ContainerPhase, Exit, ImportMode, LogOptions, LogStream, NetworkChange, NetworkState,
     RuntimeError, StartedContainer, TaskAssignment, TaskContainer, VolumeError, VolumeErrorKind,
 };
 use bytes::Bytes;
@@ -173,7 +173,7 @@ impl agent::Runtime for FakeRuntime {
         Err(VolumeError { kind: VolumeErrorKind::Failed, message: "simulated users export nothing".into() })
     }
 
-    async fn import_volume(&self, name: &str, _: ImportTarget, archive: Archive) -> Result<(), VolumeError> {
+    async fn import_volume(&self, name: &str, _: ImportMode, archive: Archive) -> Result<(), VolumeError> {
         volume::import(self.host, name, archive).await
     }
 

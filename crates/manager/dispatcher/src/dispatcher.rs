@@ -31,7 +31,7 @@ use crate::report_batcher::{ReportBatcher, ReportSender};
 use crate::revocation::Revocation;
 use crate::session::{self, Session};
 use crate::stream_broker::{self, MESSAGE_QUEUE_CAPACITY, NodeStream, StreamBroker};
-use crate::volumes::{self, ImportTarget, VolumeBroker, VolumeError, VolumeStream};
+use crate::volumes::{self, ImportMode, VolumeBroker, VolumeError, VolumeStream};
 
 /// The maximum number of queued messages to an agent. When the queue is full, the session waits.
 const OUTBOX_CAPACITY: usize = 256;
@@ -170,12 +170,12 @@ impl Dispatcher {
         id: String,
         node: NodeId,
         volume: &str,
-        target: ImportTarget,
+        target: ImportMode,
         archive: impl Stream<Item = std::io::Result<Bytes>> + Send,
     ) -> Result<(), VolumeError> {
         let action = match target {
-            ImportTarget::Empty => pb::VolumeAction::Import,
-            ImportTarget::Any => pb::VolumeAction::Merge,
+            ImportMode::EmptyOnly => pb::VolumeAction::Import,
+            ImportMode::Merge => pb::VolumeAction::Merge,
         };
         volumes::send_archive(self.open_volume(id, node, volume, action).await?, archive).await?;
         // The next task with this volume is scheduled on its node.

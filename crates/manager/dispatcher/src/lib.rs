@@ -31,4 +31,4 @@ pub use assignment::{complete, difference};
 pub use dispatcher::{Dispatcher, LogOptions};
 pub use liveness::Liveness;
 pub use network_report::NetworkReports;
-pub use volumes::{ImportTarget, VolumeError, VolumeErrorKind};
+pub use volumes::{ImportMode, VolumeError, VolumeErrorKind};

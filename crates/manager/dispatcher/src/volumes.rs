@@ -6,10 +6,12 @@
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use identity::Tls;
+pub use model::ImportMode;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Status, Streaming};
+pub use wire::legacy::{VolumeError, VolumeErrorKind};
 use wire::pb;
 use wire::pb::dispatcher_client::DispatcherClient;
 use wire::pb::volume_message::Kind;
@@ -18,38 +20,6 @@ use crate::stream_broker::{MESSAGE_QUEUE_CAPACITY, NodeStream, StreamBroker, ope
 
 /// The maximum size of a chunk, well below the limit of a message.
 const CHUNK_BYTES_MAX: usize = 256 << 10;
-
-/// The allowed state of a volume before an import.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ImportTarget {
-    /// Only an empty volume.
-    Empty,
-    /// Any volume; existing files are merged with those of the archive.
-    Any,
-}
-
-/// An error of a volume transfer, with a message for the user.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{message}")]
-pub struct VolumeError {
-    pub kind: VolumeErrorKind,
-    pub message: String,
-}
-
-/// The kind of a [`VolumeError`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum VolumeErrorKind {
-    /// The volume does not exist.
-    NotFound,
-    /// The contents of the volume do not allow the operation.
-    Conflict,
-    /// The request or the archive is invalid.
-    Invalid,
-    /// The node is temporarily unreachable.
-    Unavailable,
-    /// An unexpected failure.
-    Failed,
-}
 
 /// The two directions of a volume stream.
 pub(crate) type VolumeStream = NodeStream<pb::VolumeMessage>;
@@ -161,20 +131,10 @@ async fn next_chunk(incoming: &mut Streaming<pb::VolumeMessage>) -> Result<Optio
         match received.ok_or_else(|| interrupted(""))?.kind {
             Some(Kind::Archive(bytes)) => return Ok(Some(bytes)),
             Some(Kind::End(_)) => return Ok(None),
-            Some(Kind::Failure(failure)) => return Err(to_error(failure)),
+            Some(Kind::Failure(failure)) => return Err(failure.into()),
             Some(Kind::Query(_)) | None => {}
         }
     }
-}
-
-fn to_error(failure: pb::VolumeFailure) -> VolumeError {
-    let kind = match failure.kind() {
-        pb::VolumeFailureKind::NotFound => VolumeErrorKind::NotFound,
-        pb::VolumeFailureKind::Conflict => VolumeErrorKind::Conflict,
-        pb::VolumeFailureKind::Invalid => VolumeErrorKind::Invalid,
-        pb::VolumeFailureKind::Unspecified => VolumeErrorKind::Failed,
-    };
-    VolumeError { kind, message: failure.message }
 }
 
 fn message(kind: Kind) -> pb::VolumeMessage {

@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use agent::{
-    Agent, Archive, Connection, ContainerPhase, Exit, ImportTarget, LogOptions, LogStream, NetworkChange,
+    Agent, Archive, Connection, ContainerPhase, Exit, ImportMode, LogOptions, LogStream, NetworkChange,
     NetworkState, Runtime, RuntimeError, StartedContainer, TaskAssignment, TaskContainer, VolumeError,
     VolumeErrorKind,
 };
@@ -287,7 +287,7 @@ impl Runtime for SimulatedHost {
     async fn import_volume(
         &self,
         _name: &str,
-        _target: ImportTarget,
+        _target: ImportMode,
         _archive: Archive,
     ) -> std::result::Result<(), VolumeError> {
         Err(no_volumes())

@@ -12,7 +12,7 @@ use model::{EngineDescription, Mount, NodeDescription, Platform, TaskId, TlsInfo
 use tokio::sync::watch;
 
 use crate::runtime::{
-    Archive, ContainerPhase, Error, Exit, ImportTarget, LogOptions, LogStream, Runtime, StartedContainer,
+    Archive, ContainerPhase, Error, Exit, ImportMode, LogOptions, LogStream, Runtime, StartedContainer,
     TaskAssignment, TaskContainer, VolumeError, VolumeErrorKind, VolumeUser,
 };
 use crate::{NetworkChange, NetworkState, backoff};
@@ -270,7 +270,7 @@ impl Runtime for FakeRuntime {
     async fn import_volume(
         &self,
         name: &str,
-        target: ImportTarget,
+        target: ImportMode,
         mut archive: Archive,
     ) -> Result<(), VolumeError> {
         let mut contents = Vec::new();
@@ -281,7 +281,7 @@ impl Runtime for FakeRuntime {
             };
             contents.extend_from_slice(&chunk.map_err(failed)?);
         }
-        if target == ImportTarget::Empty && self.state().volumes.contains_key(name) {
+        if target == ImportMode::EmptyOnly && self.state().volumes.contains_key(name) {
             let message = format!("import {name}: the volume is not empty");
             return Err(VolumeError { kind: VolumeErrorKind::Conflict, message });
         }

@@ -41,7 +41,7 @@ pub use network_state::{
     Backend, NamedService, NetworkState, Overlay, Peer, PublishedPort, Routing, ServiceEndpoint,
 };
 pub use runtime::{
-    Archive, ContainerPhase, Error as RuntimeError, Exit, ImportTarget, LogLine, LogOptions, LogStream,
+    Archive, ContainerPhase, Error as RuntimeError, Exit, ImportMode, LogLine, LogOptions, LogStream,
     Runtime, StartedContainer, TaskAssignment, TaskContainer, VolumeError, VolumeErrorKind, VolumeUser,
 };
 pub use step::{RunnerStep, next_step};

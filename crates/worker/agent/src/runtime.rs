@@ -6,8 +6,10 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::Stream;
+pub use model::ImportMode;
 use model::{NodeDescription, PortFailure, PublishedPort, Secret, Task, TaskId, TaskTemplate, Timestamp};
 use tokio::sync::watch;
+pub use wire::legacy::{VolumeError, VolumeErrorKind};
 
 use crate::{NetworkChange, NetworkState};
 
@@ -62,7 +64,7 @@ pub trait Runtime: Send + Sync + 'static {
     async fn import_volume(
         &self,
         name: &str,
-        target: ImportTarget,
+        target: ImportMode,
         archive: Archive,
     ) -> Result<(), VolumeError>;
 
@@ -195,37 +197,6 @@ pub type LogStream = Pin<Box<dyn Stream<Item = Result<LogLine, Error>> + Send>>;
 
 /// An archive as a stream of chunks, which ends after an error.
 pub type Archive = Pin<Box<dyn Stream<Item = std::io::Result<Bytes>> + Send>>;
-
-/// The allowed state of a volume before an import.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ImportTarget {
-    /// Only an empty volume.
-    Empty,
-    /// Any volume; existing files are merged with those of the archive.
-    Any,
-}
-
-/// An error of a volume transfer, with a message for the user.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{message}")]
-pub struct VolumeError {
-    pub kind: VolumeErrorKind,
-    /// Includes the causes.
-    pub message: String,
-}
-
-/// The kind of a [`VolumeError`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum VolumeErrorKind {
-    /// The volume does not exist.
-    NotFound,
-    /// The contents of the volume do not allow the operation.
-    Conflict,
-    /// The request or the archive is invalid.
-    Invalid,
-    /// An unexpected failure.
-    Failed,
-}
 
 /// An error of the host, with a message for the user.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

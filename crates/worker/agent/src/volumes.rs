@@ -13,7 +13,7 @@ use wire::pb;
 use wire::pb::dispatcher_client::DispatcherClient;
 use wire::pb::volume_message::Kind;
 
-use crate::runtime::{Archive, ImportTarget, Runtime, VolumeError, VolumeErrorKind};
+use crate::runtime::{Archive, ImportMode, Runtime, VolumeError, VolumeErrorKind};
 
 /// The capacity of the queue of chunks. The archiver waits when it is full (backpressure).
 const CHUNK_QUEUE_CAPACITY: usize = 8;
@@ -60,8 +60,10 @@ async fn transfer(
             Ok(archive) => send(archive, &sender).await,
             Err(error) => Err(error),
         },
-        pb::VolumeAction::Import => import(runtime, &query.volume, ImportTarget::Empty, &mut incoming).await,
-        pb::VolumeAction::Merge => import(runtime, &query.volume, ImportTarget::Any, &mut incoming).await,
+        pb::VolumeAction::Import => {
+            import(runtime, &query.volume, ImportMode::EmptyOnly, &mut incoming).await
+        }
+        pb::VolumeAction::Merge => import(runtime, &query.volume, ImportMode::Merge, &mut incoming).await,
         pb::VolumeAction::Unspecified => {
             let message = "this node's version does not support the request".to_owned();
             Err(VolumeError { kind: VolumeErrorKind::Failed, message })
@@ -69,7 +71,7 @@ async fn transfer(
     };
     let last = match result {
         Ok(()) => Kind::End(pb::VolumeEnd {}),
-        Err(error) => Kind::Failure(to_message(error)),
+        Err(error) => Kind::Failure(error.into()),
     };
     let _reader_gone = sender.send(message(last)).await;
     drop(sender);
@@ -100,7 +102,7 @@ async fn send(mut archive: Archive, sender: &mpsc::Sender<pb::VolumeMessage>) ->
 async fn import(
     runtime: &dyn Runtime,
     volume: &str,
-    target: ImportTarget,
+    target: ImportMode,
     incoming: &mut Streaming<pb::VolumeMessage>,
 ) -> Result<(), VolumeError> {
     let (bytes, archive) = mpsc::channel(CHUNK_QUEUE_CAPACITY);
@@ -131,16 +133,6 @@ async fn receive(incoming: &mut Streaming<pb::VolumeMessage>, archive: mpsc::Sen
             return;
         }
     }
-}
-
-fn to_message(error: VolumeError) -> pb::VolumeFailure {
-    let kind = match error.kind {
-        VolumeErrorKind::NotFound => pb::VolumeFailureKind::NotFound,
-        VolumeErrorKind::Conflict => pb::VolumeFailureKind::Conflict,
-        VolumeErrorKind::Invalid => pb::VolumeFailureKind::Invalid,
-        VolumeErrorKind::Failed => pb::VolumeFailureKind::Unspecified,
-    };
-    pb::VolumeFailure { kind: kind.into(), message: error.message }
 }
 
 fn message(kind: Kind) -> pb::VolumeMessage {

@@ -3,29 +3,12 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use extension_json::{INTERVAL_SECONDS, IngressPoint, IngressSeries, SLOTS_MAX, UsagePoint, UsageSeries};
+pub use extension_json::{SeriesSubject, UsageQuery};
 
 use crate::reading::{Subject, UsageBetween};
 
 /// The number of tasks whose usage is stored. Those of former tasks expire.
 const SUBJECTS_MAX: usize = 5000;
-
-/// Selects past usage.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct UsageQuery {
-    pub series_of: Option<SeriesSubject>,
-}
-
-/// The object whose past usage is requested.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum SeriesSubject {
-    Node,
-    Task(String),
-    /// The sum over the tasks of a service on this node, and the traffic of its published ports.
-    Service {
-        id: String,
-        name: String,
-    },
-}
 
 /// A stored point. An hour of a task takes 7 KiB.
 #[derive(Debug, Clone, Copy)]

@@ -228,7 +228,7 @@ impl agent::Runtime for Runtime {
     async fn import_volume(
         &self,
         name: &str,
-        target: agent::ImportTarget,
+        target: agent::ImportMode,
         archive: agent::Archive,
     ) -> Result<(), agent::VolumeError> {
         volumes::import(&self.engine, name, target, archive).await

@@ -1,6 +1,6 @@
 //! Export and import of this host's volumes, for other nodes.
 
-use agent::{Archive, ImportTarget, VolumeError, VolumeErrorKind};
+use agent::{Archive, ImportMode, VolumeError, VolumeErrorKind};
 use engine::{Engine, ErrorKind};
 
 use crate::archive_stream::{ArchiveReader, byte_stream};
@@ -14,13 +14,9 @@ pub async fn export(engine: &Engine, name: &str) -> Result<Archive, VolumeError>
 pub async fn import(
     engine: &Engine,
     name: &str,
-    target: ImportTarget,
+    mode: ImportMode,
     archive: Archive,
 ) -> Result<(), VolumeError> {
-    let mode = match target {
-        ImportTarget::Empty => volume::ImportMode::EmptyOnly,
-        ImportTarget::Any => volume::ImportMode::Merge,
-    };
     let imported = engine.volume_service().import(name, mode.into(), ArchiveReader::new(archive)).await;
     imported.map(drop).map_err(|error| volume_error(&error))
 }

@@ -1,7 +1,7 @@
 //! Archives of volumes on other nodes, for the Engine API.
 
 use async_trait::async_trait;
-use dispatcher::{ImportTarget, VolumeError, VolumeErrorKind};
+use dispatcher::{VolumeError, VolumeErrorKind};
 use docker_api::backend::{ByteStream, RemoteVolume, RemoteVolumes};
 use docker_api::{ApiError, Status};
 use engine::ImportMode;
@@ -26,13 +26,9 @@ impl RemoteVolumes for Daemon {
         mode: ImportMode,
         archive: ByteStream,
     ) -> Result<(), ApiError> {
-        let target = match mode {
-            ImportMode::EmptyOnly => ImportTarget::Empty,
-            ImportMode::Merge => ImportTarget::Any,
-        };
         let RemoteVolume { name, node, .. } = volume;
         let imported =
-            self.dispatcher()?.import_volume(identity::random_id(), *node, name, target, archive).await;
+            self.dispatcher()?.import_volume(identity::random_id(), *node, name, mode, archive).await;
         imported.map_err(|error| remote_error(error, volume))
     }
 }

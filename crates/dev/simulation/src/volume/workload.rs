@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use control::{BindRequest, Control, MoveRequest};
-use dispatcher::ImportTarget;
+use dispatcher::ImportMode;
 use model::{Labels, MountKind, NodeId, ServiceSpec, VolumeOptions};
 use rand::Rng;
 use rand::seq::{IndexedRandom, IteratorRandom};
@@ -163,7 +163,7 @@ fn start_import(cluster: &mut Cluster, name: &'static str, node: NodeId) {
             Ok(Bytes::copy_from_slice(&write.to_be_bytes()))
         });
         let import =
-            dispatcher.import_volume(identity::random_id(), node, name, ImportTarget::Empty, archive);
+            dispatcher.import_volume(identity::random_id(), node, name, ImportMode::EmptyOnly, archive);
         let result = tokio::time::timeout(time_limit, import).await;
         tracing::info!(name, %node, ?result, "simulation: volume import");
     });

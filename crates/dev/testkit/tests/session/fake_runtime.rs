@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard};
 
 use agent::{
-    Archive, ContainerPhase, Exit, ImportTarget, LogLine, LogOptions, LogStream, NetworkChange, NetworkState,
+    Archive, ContainerPhase, Exit, ImportMode, LogLine, LogOptions, LogStream, NetworkChange, NetworkState,
     Runtime, RuntimeError, StartedContainer, TaskAssignment, TaskContainer, VolumeError, VolumeErrorKind,
 };
 use async_trait::async_trait;
@@ -118,7 +118,7 @@ impl Runtime for FakeRuntime {
     async fn import_volume(
         &self,
         name: &str,
-        _target: ImportTarget,
+        _target: ImportMode,
         _archive: Archive,
     ) -> Result<(), VolumeError> {
         Err(volume_not_found(name))
