@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
-use std::time::Duration;
 
 use bytes::Bytes;
 use consensus::Proposer;
@@ -23,23 +22,19 @@ use crate::applied_revision::AppliedRevisions;
 use crate::assignment::ManagerAddresses;
 use crate::caller;
 use crate::heartbeats::{self, HeartbeatSender};
+use crate::legacy;
 use crate::liveness_monitor::LivenessMonitor;
 use crate::log_broker::{self, LogBroker};
 use crate::log_collector::{LINE_QUEUE_CAPACITY, LogClient, LogCollector, STREAM_STARTED};
-use crate::network_report::{self, NetworkBroker, NetworkReports};
 use crate::report_batcher::{ReportBatcher, ReportSender};
 use crate::revocation::Revocation;
 use crate::session::{self, Session};
-use crate::stream_broker::{self, MESSAGE_QUEUE_CAPACITY, NodeStream, StreamBroker};
-use crate::volumes::{self, ImportMode, VolumeBroker, VolumeError, VolumeStream};
+use crate::stream_broker::{self, ConnectError, MESSAGE_QUEUE_CAPACITY, NodeStream, StreamBroker};
 
 /// The maximum number of queued messages to an agent. When the queue is full, the session waits.
 const OUTBOX_CAPACITY: usize = 256;
 /// The maximum size of a message from an agent: a batch of 100,000 statuses of about 150 bytes.
 const MESSAGE_BYTES_MAX: usize = 16 << 20;
-
-/// The time within which a node reports a new volume. Volumes with mount options are not reported.
-const VOLUME_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Selects lines of task logs.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -69,8 +64,8 @@ pub struct Dispatcher {
     heartbeats: HeartbeatSender,
     applied_revisions: AppliedRevisions,
     logs: LogBroker,
-    volumes: VolumeBroker,
-    networks: NetworkBroker,
+    volumes: legacy::VolumeBroker,
+    networks: legacy::NetworkBroker,
     connections: StreamBroker<pb::ConnectionData>,
 }
 
@@ -108,8 +103,8 @@ impl Dispatcher {
                 heartbeats,
                 applied_revisions,
                 logs: LogBroker::default(),
-                volumes: VolumeBroker::default(),
-                networks: NetworkBroker::default(),
+                volumes: legacy::VolumeBroker::default(),
+                networks: legacy::NetworkBroker::default(),
                 connections: StreamBroker::default(),
             },
             loops,
@@ -153,54 +148,25 @@ impl Dispatcher {
         receiver
     }
 
-    /// Exports the contents of a volume on a node as an archive. `id` identifies the query in the cluster.
-    pub async fn export_volume(
-        &self,
-        id: String,
-        node: NodeId,
-        volume: &str,
-    ) -> Result<impl Stream<Item = Result<Bytes, VolumeError>> + Send + 'static, VolumeError> {
-        let stream = self.open_volume(id, node, volume, pb::VolumeAction::Export).await?;
-        volumes::receive_archive(stream).await
+    /// Returns the state of the cluster on this manager, now and after each change.
+    pub fn views(&self) -> watch::Receiver<View> {
+        self.proposer.views()
     }
 
-    /// Imports an archive into a volume on a node, and creates the volume if it does not exist.
-    pub async fn import_volume(
-        &self,
-        id: String,
-        node: NodeId,
-        volume: &str,
-        target: ImportMode,
-        archive: impl Stream<Item = std::io::Result<Bytes>> + Send,
-    ) -> Result<(), VolumeError> {
-        let action = match target {
-            ImportMode::EmptyOnly => pb::VolumeAction::Import,
-            ImportMode::Merge => pb::VolumeAction::Merge,
-        };
-        volumes::send_archive(self.open_volume(id, node, volume, action).await?, archive).await?;
-        // The next task with this volume is scheduled on its node.
-        let mut views = self.proposer.views();
-        let has_volume = |view: &View| view.node(node).is_some_and(|node| node.has_volume(volume));
-        let _unreported = tokio::time::timeout(VOLUME_REPORT_TIMEOUT, views.wait_for(has_volume)).await;
-        Ok(())
+    /// Returns the calls for nodes of format versions 1 to 3.
+    pub fn legacy_client(&self) -> legacy::Client {
+        legacy::Client { managers: self.managers.borrow().values().cloned().collect(), tls: self.tls.clone() }
     }
 
-    /// Collects reports on the state of networks from all nodes. Nodes without a session on any manager are missing.
-    /// `id` identifies the query in the cluster.
-    pub async fn network_reports(&self, id: String) -> NetworkReports {
-        let managers = self.managers.borrow().values().cloned().collect();
-        network_report::ask_all_managers(managers, &self.tls, id).await
-    }
-
-    /// Connects to the Engine API of a node. The error says why the node cannot be reached.
-    pub async fn connect_node(&self, node: NodeId) -> Result<Tunnel, String> {
+    /// Connects to the Engine API of a node. The crate `node-client` sends requests over such connections.
+    pub async fn connect_node(&self, node: NodeId) -> Result<Tunnel, ConnectError> {
         let request = pb::ConnectionRequest { id: identity::random_id(), node_id: node.to_string() };
         let NodeStream { incoming, outgoing } = match self.logs.outbox_of(node) {
             Some(agent) => {
                 let id = request.id.clone();
                 let opened =
                     self.connections.request_stream(node, &agent, &id, MessageKind::Connection(request));
-                opened.await.map_err(|status| status.message().to_owned())?
+                opened.await.map_err(ConnectError::Call)?
             }
             None => {
                 let managers = self.managers.borrow().values().cloned().collect();
@@ -209,18 +175,6 @@ impl Dispatcher {
             }
         };
         Ok(Tunnel::new(incoming, outgoing))
-    }
-
-    async fn open_volume(
-        &self,
-        id: String,
-        node: NodeId,
-        volume: &str,
-        action: pb::VolumeAction,
-    ) -> Result<VolumeStream, VolumeError> {
-        let (node_id, volume, action) = (node.to_string(), volume.to_owned(), action.into());
-        let managers = self.managers.borrow().values().cloned().collect();
-        volumes::open_stream(managers, &self.tls, pb::VolumeQuery { id, node_id, volume, action }).await
     }
 }
 
@@ -400,12 +354,12 @@ impl dispatcher_server::Dispatcher for Dispatcher {
     ) -> Result<Response<Self::CarryVolumeStream>, Status> {
         caller::check_manager(&self.proposer, identity::require_manager(&request)?).await?;
         let mut incoming = request.into_inner();
-        let query = volumes::read_query(&mut incoming).await?;
+        let query = legacy::read_query(&mut incoming).await?;
         let node: NodeId =
             query.node_id.parse().map_err(|_| Status::invalid_argument("the query names no node"))?;
         let agent = self.logs.outbox_of(node);
         let agent = agent.ok_or_else(|| Status::not_found("the node is not connected to this manager"))?;
-        let VolumeStream { incoming: from_agent, outgoing: to_agent } =
+        let NodeStream { incoming: from_agent, outgoing: to_agent } =
             self.volumes.request_stream(node, &agent, &query.id.clone(), MessageKind::Volume(query)).await?;
         // Ends with either side.
         drop(tokio::spawn(stream_broker::forward(incoming, to_agent)));
@@ -418,7 +372,7 @@ impl dispatcher_server::Dispatcher for Dispatcher {
     ) -> Result<Response<Self::DeliverVolumeStream>, Status> {
         let node = caller::calling_node(&request)?;
         let mut incoming = request.into_inner();
-        let query = volumes::read_query(&mut incoming).await?;
+        let query = legacy::read_query(&mut incoming).await?;
         let outgoing = self.volumes.accept_stream(node, &query.id, incoming)?;
         Ok(Response::new(Box::pin(outgoing.map(Ok))))
     }

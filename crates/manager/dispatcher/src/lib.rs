@@ -1,6 +1,6 @@
 //! The dispatcher, which runs on every manager and serves the sessions of agents. It sends each node its assignments
 //! and proposes the statuses that nodes report. Before a task stops, it waits until no live node routes traffic to
-//! the task. It also relays task logs and volumes from nodes.
+//! the task. It also relays task logs, and connections to the Engine APIs of nodes.
 //!
 //! * [`Dispatcher`] serves the sessions and runs the associated background loops.
 //! * [`complete`] and [`difference`] compute the assignments of a node.
@@ -13,22 +13,20 @@ mod assignment;
 mod caller;
 mod dispatcher;
 mod heartbeats;
+pub mod legacy;
 mod liveness;
 mod liveness_monitor;
 mod log_broker;
 mod log_collector;
 mod log_cursor;
-mod network_report;
 mod progress;
 mod report_batcher;
 mod revocation;
 mod session;
 mod stream_broker;
-mod volumes;
 
 pub use assignment::{AssignmentInput, ManagerAddresses};
 pub use assignment::{complete, difference};
 pub use dispatcher::{Dispatcher, LogOptions};
 pub use liveness::Liveness;
-pub use network_report::NetworkReports;
-pub use volumes::{ImportMode, VolumeError, VolumeErrorKind};
+pub use stream_broker::ConnectError;

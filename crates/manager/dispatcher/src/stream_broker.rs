@@ -20,6 +20,16 @@ pub(crate) const MESSAGE_QUEUE_CAPACITY: usize = 8;
 /// The timeout for the agent's stream; the agent only has to connect.
 const STREAM_OPEN_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 10 });
 
+/// The reason why no stream to a node can be opened.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum ConnectError {
+    #[error("the node is not connected to any manager")]
+    NoSession,
+    /// A manager or the agent has failed.
+    #[error("{}", .0.message())]
+    Call(Status),
+}
+
 /// The two directions of a stream.
 #[derive(Debug)]
 pub(crate) struct NodeStream<M> {
@@ -125,13 +135,12 @@ pub(crate) async fn forward<M>(mut incoming: Streaming<M>, outgoing: mpsc::Sende
     }
 }
 
-/// Opens a stream to a node through the manager with which it has its session, by asking all managers. The error says
-/// why the node cannot be reached.
+/// Opens a stream to a node through the manager with which it has its session, by asking all managers.
 pub(crate) async fn open_through_managers<M, F>(
     managers: Vec<String>,
     tls: &Tls,
     open: impl Fn(DispatcherClient<Channel>) -> F,
-) -> Result<NodeStream<M>, String>
+) -> Result<NodeStream<M>, ConnectError>
 where
     M: Send + 'static,
     F: Future<Output = Result<NodeStream<M>, Status>> + Send + 'static,
@@ -151,9 +160,9 @@ where
             Ok(Ok(stream)) => return Ok(stream),
             // All managers but one answer that they do not have the node; other errors are more useful.
             Ok(Err(status)) if status.code() == tonic::Code::NotFound => {}
-            Ok(Err(status)) => failure = Some(status.message().to_owned()),
-            Err(error) => failure = Some(error.to_string()),
+            Ok(Err(status)) => failure = Some(status),
+            Err(error) => failure = Some(Status::internal(error.to_string())),
         }
     }
-    Err(failure.unwrap_or_else(|| "the node is not connected to any manager".to_owned()))
+    Err(failure.map_or(ConnectError::NoSession, ConnectError::Call))
 }

@@ -17,9 +17,9 @@ use crate::config::{Config, Connection, DesiredCertificate};
 use crate::connections::Connections;
 use crate::journal::{self, AgentState, Journal};
 use crate::lease::Leases;
+use crate::legacy::{NetworkReports, VolumeTransfers};
 use crate::logs::LogStreams;
 use crate::network_reconciler::{self, NetworkSnapshot};
-use crate::network_report::NetworkReports;
 use crate::network_state::JOURNAL_REVISION;
 use crate::recovery::recover_status;
 use crate::runner::{self, Runner, StatusReport};
@@ -28,7 +28,6 @@ use crate::session::{SessionEvent, SessionLoop};
 use crate::session_sender::SessionSender;
 use crate::task_assignment::{desired_tasks, task_assignment, update_assignment};
 use crate::volume_gate::VolumeGate;
-use crate::volumes::VolumeTransfers;
 
 /// The minimum interval between writes of the journal. The first change is written immediately, since a restarted
 /// agent uses the journal until a manager has sent the complete assignments.

@@ -56,11 +56,11 @@ pub trait Runtime: Send + Sync + 'static {
     /// Returns the log lines of a task's container.
     async fn logs(&self, task: TaskId, options: LogOptions) -> Result<LogStream, Error>;
 
-    /// Exports the contents of a volume as an archive.
+    /// Exports the contents of a volume as an archive. Only `legacy` uses this.
     async fn export_volume(&self, name: &str) -> Result<Archive, VolumeError>;
 
     /// Imports an archive into a volume, and creates the volume if it does not exist. A truncated archive is an
-    /// error.
+    /// error. Only `legacy` uses this.
     async fn import_volume(
         &self,
         name: &str,
@@ -75,7 +75,7 @@ pub trait Runtime: Send + Sync + 'static {
     /// has to be applied.
     async fn change_networks(&self, change: NetworkChange) -> Result<(), Error>;
 
-    /// Returns a report on the state of this host's networks, which is forwarded unchanged.
+    /// Returns a report on the state of this host's networks, which is forwarded unchanged. Only `legacy` uses this.
     async fn report_networks(&self) -> Result<Bytes, Error>;
 
     /// Returns the description of this host, without its volumes and port failures.

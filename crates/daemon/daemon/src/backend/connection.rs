@@ -12,7 +12,7 @@ impl NodeConnections for Daemon {
     async fn connect_node(&self, node: NodeId) -> Result<Connection, ApiError> {
         match self.dispatcher()?.connect_node(node).await {
             Ok(tunnel) => Ok(Box::new(tunnel)),
-            Err(reason) => Err(ApiError::new(Status::Unavailable, reason)),
+            Err(reason) => Err(ApiError::new(Status::Unavailable, reason.to_string())),
         }
     }
 }

@@ -24,7 +24,7 @@ impl NodeNetworks for Daemon {
                     .await;
             return Ok(vec![own_report.map_err(|error| ApiError::internal(format::error_chain(&error)))?]);
         };
-        let responses = dispatcher.network_reports(identity::random_id()).await;
+        let responses = dispatcher.legacy_client().network_reports().await;
         let view = control.view();
         let report = |node: &Node| {
             let mut report = report_of(node, responses.get(&node.id));
@@ -60,7 +60,10 @@ fn add_overlap(report: &mut NetworkReport, node: &Node, network: &Network) {
 }
 
 /// Decodes the report of a node, or returns one with the error.
-fn report_of(node: &Node, response: Option<&Result<Bytes, String>>) -> NetworkReport {
+fn report_of(
+    node: &Node,
+    response: Option<&Result<Bytes, dispatcher::legacy::ReportError>>,
+) -> NetworkReport {
     let name = node
         .description
         .as_ref()
@@ -70,7 +73,7 @@ fn report_of(node: &Node, response: Option<&Result<Bytes, String>>) -> NetworkRe
     match response {
         Some(Ok(report)) => serde_json::from_slice(report)
             .unwrap_or_else(|error| error_report(format!("the node's version has another format: {error}"))),
-        Some(Err(error)) => error_report(error.clone()),
+        Some(Err(error)) => error_report(error.to_string()),
         None => error_report("the node is not connected to any manager".to_owned()),
     }
 }

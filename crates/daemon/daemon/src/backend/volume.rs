@@ -1,7 +1,7 @@
 //! Archives of volumes on other nodes, for the Engine API.
 
 use async_trait::async_trait;
-use dispatcher::{VolumeError, VolumeErrorKind};
+use dispatcher::legacy::{VolumeError, VolumeErrorKind};
 use docker_api::backend::{ByteStream, RemoteVolume, RemoteVolumes};
 use docker_api::{ApiError, Status};
 use engine::ImportMode;
@@ -13,7 +13,7 @@ use super::Daemon;
 impl RemoteVolumes for Daemon {
     async fn export_remote_volume(&self, volume: &RemoteVolume) -> Result<ByteStream, ApiError> {
         let RemoteVolume { name, node, .. } = volume;
-        let exported = self.dispatcher()?.export_volume(identity::random_id(), *node, name).await;
+        let exported = self.dispatcher()?.legacy_client().export_volume(*node, name).await;
         let archive = exported.map_err(|error| remote_error(error, volume))?;
         let volume = volume.clone();
         let failed = move |error| std::io::Error::other(remote_error(error, &volume).message);
@@ -27,8 +27,7 @@ impl RemoteVolumes for Daemon {
         archive: ByteStream,
     ) -> Result<(), ApiError> {
         let RemoteVolume { name, node, .. } = volume;
-        let imported =
-            self.dispatcher()?.import_volume(identity::random_id(), *node, name, mode, archive).await;
+        let imported = self.dispatcher()?.legacy_client().import_volume(*node, name, mode, archive).await;
         imported.map_err(|error| remote_error(error, volume))
     }
 }

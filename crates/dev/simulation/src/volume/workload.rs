@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use agent::ImportMode;
 use bytes::Bytes;
 use control::{BindRequest, Control, MoveRequest};
-use dispatcher::ImportMode;
 use model::{Labels, MountKind, NodeId, ServiceSpec, VolumeOptions};
 use rand::Rng;
 use rand::seq::{IndexedRandom, IteratorRandom};
@@ -162,8 +162,7 @@ fn start_import(cluster: &mut Cluster, name: &'static str, node: NodeId) {
             tokio::time::sleep(interval).await;
             Ok(Bytes::copy_from_slice(&write.to_be_bytes()))
         });
-        let import =
-            dispatcher.import_volume(identity::random_id(), node, name, ImportMode::EmptyOnly, archive);
+        let import = dispatcher.legacy_client().import_volume(node, name, ImportMode::EmptyOnly, archive);
         let result = tokio::time::timeout(time_limit, import).await;
         tracing::info!(name, %node, ?result, "simulation: volume import");
     });

@@ -356,7 +356,7 @@ async fn all_nodes_report_the_state_of_their_networks() {
     })
     .await;
 
-    let reports = cluster.dispatcher.network_reports("query".into()).await;
+    let reports = cluster.dispatcher.legacy_client().network_reports().await;
 
     let is_healthy = |name: &str| {
         reports.get(&node_id(name)).and_then(|report| report.as_deref().ok()) == Some(b"all is well")

@@ -19,7 +19,14 @@ const NODE_TIMEOUT: Duration = Duration::from_millis(if cfg!(test) { 200 } else 
 const MANAGER_TIMEOUT: Duration = Duration::from_secs(14);
 
 /// The reports by node, or the reason why there is none.
-pub type NetworkReports = BTreeMap<NodeId, Result<Bytes, String>>;
+pub type NetworkReports = BTreeMap<NodeId, Result<Bytes, ReportError>>;
+
+/// The reason for a missing report. The protocol has only its text.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct ReportError {
+    pub message: String,
+}
 
 /// The open queries to the agents of this manager.
 #[derive(Clone, Default)]
@@ -111,7 +118,11 @@ pub(crate) async fn ask_all_managers(managers: Vec<String>, tls: &Tls, id: Strin
     let mut reports = NetworkReports::new();
     for report in requests.join_all().await.into_iter().flatten() {
         let Ok(node) = report.node_id.parse() else { continue };
-        let result = if report.error.is_empty() { Ok(report.report) } else { Err(report.error) };
+        let result = if report.error.is_empty() {
+            Ok(report.report)
+        } else {
+            Err(ReportError { message: report.error })
+        };
         let known_result = reports.entry(node).or_insert_with(|| result.clone());
         if known_result.is_err() {
             *known_result = result;

@@ -6,12 +6,11 @@
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use identity::Tls;
-pub use model::ImportMode;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Status, Streaming};
-pub use wire::legacy::{VolumeError, VolumeErrorKind};
+use wire::legacy::{VolumeError, VolumeErrorKind};
 use wire::pb;
 use wire::pb::dispatcher_client::DispatcherClient;
 use wire::pb::volume_message::Kind;
@@ -44,7 +43,7 @@ pub(crate) async fn open_stream(
     query: pb::VolumeQuery,
 ) -> Result<VolumeStream, VolumeError> {
     let opened = open_through_managers(managers, tls, |client| call(client, query.clone())).await;
-    opened.map_err(|message| VolumeError { kind: VolumeErrorKind::Unavailable, message })
+    opened.map_err(|error| VolumeError { kind: VolumeErrorKind::Unavailable, message: error.to_string() })
 }
 
 async fn call(mut client: DispatcherClient<Channel>, query: pb::VolumeQuery) -> Result<VolumeStream, Status> {
