@@ -62,3 +62,6 @@ pub use usage_summary::UsageSummary;
 pub use volume::{Volume, VolumeBody, VolumeImported, VolumeList, VolumeState, VolumeUsage};
 pub use volume_copy::{VolumeCopy, VolumeCopyList};
 pub use wait::{WaitError, WaitResponse};
+
+/// The label of a container that has the id of its task.
+pub const TASK_LABEL: &str = "com.docker.swarm.task.id";

@@ -113,6 +113,30 @@ impl From<membership::Error> for ApiError {
     }
 }
 
+impl From<node_client::Error> for ApiError {
+    fn from(error: node_client::Error) -> Self {
+        use node_client::Error;
+        let status = match &error {
+            Error::NotManager | Error::Connect(_) | Error::Interrupted { .. } | Error::Timeout(_) => {
+                Status::Unavailable
+            }
+            Error::InvalidPath | Error::Upload { .. } => Status::BadRequest,
+            Error::ImportOptionsUnsupported => Status::Conflict,
+            Error::InvalidResponse { .. } => Status::Internal,
+            Error::Refused { status, .. } => match status.as_u16() {
+                400 => Status::BadRequest,
+                403 => Status::Forbidden,
+                404 => Status::NotFound,
+                409 => Status::Conflict,
+                501 => Status::NotImplemented,
+                503 => Status::Unavailable,
+                _ => Status::Internal,
+            },
+        };
+        Self::new(status, error.to_string())
+    }
+}
+
 impl From<model::Invalid> for ApiError {
     fn from(invalid: model::Invalid) -> Self {
         Self::bad_request(invalid.to_string())

@@ -1,14 +1,9 @@
 //! Connections to the Engine APIs of other nodes.
 
-use async_trait::async_trait;
-use model::NodeId;
+use dispatcher::Dispatcher;
 
-use crate::Connection;
-use crate::error::ApiError;
-
-/// Access to the Engine APIs of the cluster's nodes, for managers.
-#[async_trait]
+/// Access to the Engine APIs of the cluster's nodes.
 pub trait NodeConnections: Send + Sync + 'static {
-    /// Connects to the Engine API of a node. The error says why the node cannot be reached.
-    async fn connect_node(&self, node: NodeId) -> Result<Connection, ApiError>;
+    /// Returns the dispatcher through which nodes are called, while this host is a manager.
+    fn node_dispatcher(&self) -> Option<Dispatcher>;
 }

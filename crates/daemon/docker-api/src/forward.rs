@@ -4,7 +4,6 @@
 //! standalone container is known on its own node alone: scripts remove and create containers by name, and must not reach
 //! those of other nodes. [`Access::Cluster`] covers these too.
 
-mod client;
 mod cluster;
 mod container_list;
 mod image_prune;
@@ -27,16 +26,16 @@ use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use model::{FormatVersion, NodeId};
+use node_client::NodeClient;
 
 use crate::access::Access;
 use crate::backend::{Backend, ContainerEngine};
 use crate::hijack::{UpgradeTask, relay};
 use crate::request::Version;
 use crate::{ApiError, Status};
-pub(crate) use client::NodeClient;
 use cluster::GetRequest;
+pub(crate) use location::find_task;
 use location::{Location, find_container};
-pub(crate) use location::{TASK_LABEL, find_task};
 
 /// The maximum number of exec processes whose node is remembered. Clients use them right after their creation.
 const EXECS_MAX: usize = 10_000;
@@ -84,7 +83,7 @@ enum Target {
 impl Forwarder {
     pub fn new(backend: Arc<dyn Backend>, router: Router, access: Access) -> Self {
         let engine = backend.clone().container_engine();
-        let client = NodeClient::new(backend.clone());
+        let client = node_client(backend.clone());
         Self { backend, engine, client, execs: Arc::default(), access, router }
     }
 
@@ -228,6 +227,11 @@ impl Forwarder {
         let name = name.unwrap_or_else(|| node.to_string());
         ApiError::new(Status::Unavailable, format!("the container is on node {name}: {}", error.message))
     }
+}
+
+/// Returns a client with connections of its own, which works whenever this host is a manager.
+pub(crate) fn node_client(backend: Arc<dyn Backend>) -> NodeClient {
+    NodeClient::from_fn(move || backend.node_dispatcher())
 }
 
 /// Returns the latest API version that a node serves. Clients have negotiated theirs with the manager.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::response::Response;
 use bytes::Bytes;
+use container_json::TASK_LABEL;
 use engine_json::container_id;
 use futures_util::StreamExt;
 use http::header;
@@ -14,7 +15,6 @@ use serde_json::Value;
 use store::View;
 
 use crate::ApiError;
-use crate::forward::TASK_LABEL;
 use crate::json_array::{self, StreamedArray};
 use crate::permission::{Content, Permission};
 use crate::routes::MatchedRoute;

@@ -16,10 +16,10 @@ use http::request::Parts;
 use http::{HeaderMap, Uri, header};
 use http_body_util::{BodyExt, Limited};
 use ignored_fields::RequestBody;
+use node_client::NodeClient;
 use tokio::runtime::Handle;
 
 use crate::backend::{Backend, ByteStream, ContainerEngine, LocalState};
-use crate::forward::NodeClient;
 use crate::ignored_input::IgnoredInput;
 use crate::shared_body::DRAIN_TIMEOUT;
 use crate::{ApiError, Status};

@@ -48,7 +48,6 @@ mod volume_archive;
 mod volume_binding;
 mod volume_choice;
 mod volume_move;
-mod volume_nodes;
 mod watch;
 mod web_ui;
 

@@ -29,7 +29,7 @@ use crate::ApiError;
 use crate::access::Access;
 use crate::audit::{ApiUser, Client};
 use crate::backend::{Backend, Connection};
-use crate::forward::{Forwarder, NodeClient};
+use crate::forward::{Forwarder, node_client};
 use crate::hijack::UpgradeTask;
 use crate::request::{App, Version};
 use crate::routes::{ClientRole, MatchedRoute, RouteTable};
@@ -75,7 +75,7 @@ pub async fn serve(
     backend: Arc<dyn Backend>,
     mut stop: watch::Receiver<bool>,
 ) {
-    let nodes = NodeClient::new(backend.clone());
+    let nodes = node_client(backend.clone());
     let app =
         App { engine: backend.clone().container_engine(), backend: backend.clone(), nodes, principal: None };
     let (router, routes) = routes::router(app);

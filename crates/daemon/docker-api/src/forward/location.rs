@@ -6,8 +6,6 @@ use engine_json::container_id;
 use model::{NodeId, Task, TaskState};
 use store::View;
 
-/// The label of a container with the id of its task.
-pub(crate) const TASK_LABEL: &str = "com.docker.swarm.task.id";
 /// The shortest prefix of a container's id that is searched. Clients show twelve digits.
 const ID_PREFIX_LENGTH_MIN: usize = 4;
 

@@ -126,7 +126,7 @@ impl ContainerFilter {
         (self.include_exited || is_alive)
             && self
                 .tasks
-                .is_none_or(|expected| expected == container.labels.contains_key("com.docker.swarm.task.id"))
+                .is_none_or(|expected| expected == container.labels.contains_key(container_json::TASK_LABEL))
             && self.filters.is_prefix("id", &container.id)
             && self.filters.is_exactly("status", &container.state)
             && self.filters.is_any("isolation", |value| matches!(value, "" | "default"))

@@ -1,17 +1,11 @@
 //! The route for the resource usage of nodes and tasks, now and in the last hour.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
-use axum::body::Body;
-use axum::extract::Request;
 use control::find;
-use extension_json::{ObjectKind, UsageReport};
-use futures_util::future::join_all;
-use http_body_util::BodyExt;
+use extension_json::{ObjectKind, SeriesSubject, UsageQuery, UsageReport};
 use model::{NodeId, NodeState};
-use node_metrics::{SeriesSubject, UsageQuery};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use node_client::USAGE_TIMEOUT;
 use store::View;
 
 use super::route_table::Routes;
@@ -20,9 +14,6 @@ use crate::forward::find_task;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Query, RouteResult};
 use crate::respond;
-
-/// The time after which a node is left out.
-const NODE_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) fn routes() -> Routes {
     Routes::default().get(Permission::Read(Content::Shared), "/drover/usage", cluster_usage).get(
@@ -47,10 +38,10 @@ async fn node_usage(app: App, query: Query) -> RouteResult {
     Ok(respond::ok(&app.backend.usage(UsageQuery { series_of }).await))
 }
 
-/// What a client has asked for: the nodes to ask, their query, and the tasks to return.
+/// What a client has asked for: the nodes to ask, the subject of past usage, and the tasks to return.
 struct Selection {
     nodes: Vec<NodeId>,
-    query: String,
+    series_of: Option<SeriesSubject>,
     /// `None` means all.
     tasks: Option<BTreeSet<String>>,
 }
@@ -59,18 +50,21 @@ struct Selection {
 async fn cluster_usage(app: App, query: Query) -> RouteResult {
     let view = app.control()?.view();
     let selection = select(&view, &query)?;
-    let reports = selection.nodes.iter().map(|node| async {
-        let answer = tokio::time::timeout(NODE_TIMEOUT, ask(&app, *node, &selection.query)).await;
-        match answer {
-            Ok(Ok(report)) => report,
-            Ok(Err(_)) | Err(_) => {
-                let name = view.node(*node).map_or_else(|| node.to_string(), |node| node.name());
-                UsageReport { missing_nodes: vec![name], ..UsageReport::default() }
-            }
-        }
-    });
+    let query = UsageQuery { series_of: selection.series_of };
+    // This node is asked directly, which needs no session of its agent.
+    let own = app.backend.membership().node.filter(|own| selection.nodes.contains(own));
+    let others: Vec<NodeId> = selection.nodes.iter().copied().filter(|node| Some(*node) != own).collect();
+    let own_report = async {
+        Some((own?, Ok(tokio::time::timeout(USAGE_TIMEOUT, app.backend.usage(query.clone())).await.ok()?)))
+    };
+    let (own_report, mut reports) = tokio::join!(own_report, app.nodes.usage(&others, &query));
+    reports.extend(own_report);
     let mut merged = UsageReport::default();
-    for mut report in join_all(reports).await {
+    for node in selection.nodes {
+        let mut report = reports.remove(&node).and_then(Result::ok).unwrap_or_else(|| {
+            let name = view.node(node).map_or_else(|| node.to_string(), |node| node.name());
+            UsageReport { missing_nodes: vec![name], ..UsageReport::default() }
+        });
         if let Some(tasks) = &selection.tasks {
             report.objects.retain(|object| object.kind == ObjectKind::Node || tasks.contains(&object.id));
         }
@@ -84,16 +78,16 @@ fn select(view: &View, query: &Query) -> Result<Selection, ApiError> {
     let all_nodes = || view.nodes().filter(is_up).map(|node| node.id).collect();
     if !query.text("node").is_empty() {
         let node = find::node(view, query.text("node"))?;
-        return Ok(Selection { nodes: vec![node.id], query: "?series=node".into(), tasks: None });
+        return Ok(Selection { nodes: vec![node.id], series_of: Some(SeriesSubject::Node), tasks: None });
     }
     if !query.text("service").is_empty() {
         let service = find::service(view, query.text("service"))?;
-        let name = utf8_percent_encode(&service.spec.name, NON_ALPHANUMERIC);
+        let name = service.spec.name.clone();
         let tasks = view.tasks_of_service(service.id).map(|task| task.id.to_string());
         // Every node serves the published ports.
         return Ok(Selection {
             nodes: all_nodes(),
-            query: format!("?series=service&id={}&name={name}", service.id),
+            series_of: Some(SeriesSubject::Service { id: service.id.to_string(), name }),
             tasks: Some(tasks.collect()),
         });
     }
@@ -104,33 +98,9 @@ fn select(view: &View, query: &Query) -> Result<Selection, ApiError> {
         let id = task.id.to_string();
         return Ok(Selection {
             nodes: task.node.into_iter().collect(),
-            query: format!("?series=task&id={id}"),
+            series_of: Some(SeriesSubject::Task(id.clone())),
             tasks: Some([id].into()),
         });
     }
-    Ok(Selection { nodes: all_nodes(), query: String::new(), tasks: None })
-}
-
-/// Returns the report of a node, which may be this one.
-async fn ask(app: &App, node: NodeId, query: &str) -> Result<UsageReport, ApiError> {
-    let uri = format!("/drover/usage/node{query}").parse();
-    let uri = uri.map_err(|_invalid| ApiError::internal("invalid query"))?;
-    if app.backend.membership().node == Some(node) {
-        let query = Query::from_uri(&uri)?;
-        let response = node_usage(app.clone(), query).await?;
-        return decode(response.into_body()).await;
-    }
-    let mut request = Request::new(Body::empty());
-    *request.uri_mut() = uri;
-    let response = app.nodes.send(node, request).await?;
-    if !response.status().is_success() {
-        return Err(ApiError::internal(format!("the node responded with {}", response.status())));
-    }
-    decode(Body::new(response.into_body())).await
-}
-
-async fn decode(body: Body) -> Result<UsageReport, ApiError> {
-    let body = body.collect().await.map_err(|error| ApiError::internal(error.to_string()))?.to_bytes();
-    serde_json::from_slice(&body)
-        .map_err(|error| ApiError::internal(format!("the response of a node: {error}")))
+    Ok(Selection { nodes: all_nodes(), series_of: None, tasks: None })
 }

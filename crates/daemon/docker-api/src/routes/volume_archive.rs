@@ -3,15 +3,11 @@
 use std::collections::BTreeMap;
 
 use axum::body::Body;
-use axum::extract::Request;
-use axum::response::Response;
 use container_json::VolumeImported;
 use control::find;
 use engine::{ErrorKind, ImportMode, ImportOptions};
-use http::{HeaderValue, Method};
-use http_body_util::BodyExt;
+use http::HeaderValue;
 use model::{FormatVersion, Node};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::route_table::Routes;
 use super::volume::parse_id;
@@ -79,11 +75,7 @@ async fn import(app: App, Name(name): Name, query: Query, body: Body) -> RouteRe
         }
         Some(remote) => {
             check_node_version(current_node().map(|(node, _)| node).as_deref(), &remote)?;
-            let response = forward_import(&app, &remote, &options, body).await?;
-            if !response.status().is_success() {
-                return Ok(response);
-            }
-            read_imported(response).await?
+            app.nodes.import_volume(remote.node, &name, &options, body_stream(body)).await?
         }
     };
     // A replica may have been bound during the import. A node that is a manager has added the same warning.
@@ -118,30 +110,6 @@ fn check_node_version(node: Option<&Node>, remote: &RemoteVolume) -> Result<(), 
          `drover volume create --label` there first"
     );
     Err(ApiError::new(Status::Conflict, message))
-}
-
-/// Sends an import to the Engine API of a node. The volume stream of the agent has no labels and no id.
-async fn forward_import(
-    app: &App,
-    remote: &RemoteVolume,
-    options: &ImportOptions,
-    body: Body,
-) -> RouteResult {
-    let encode = |text: &str| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string();
-    let ImportOptions { mode, labels, id } = options;
-    let (name, labels) = (encode(&remote.name), encode(&serde_json::json!(labels).to_string()));
-    let id = id.map(|id| format!("&id={id}")).unwrap_or_default();
-    let path =
-        format!("/drover/volumes/{name}/import?merge={}&labels={labels}{id}", *mode == ImportMode::Merge);
-    let request = Request::builder().method(Method::POST).uri(path).body(body);
-    let request = request.map_err(|error| ApiError::bad_request(error.to_string()))?;
-    Ok(app.nodes.send(remote.node, request).await?.map(Body::new))
-}
-
-async fn read_imported(response: Response) -> Result<VolumeImported, ApiError> {
-    let invalid = |error: String| ApiError::internal(format!("the response of the node: {error}"));
-    let body = response.into_body().collect().await.map_err(|error| invalid(error.to_string()))?;
-    serde_json::from_slice(&body.to_bytes()).map_err(|error| invalid(error.to_string()))
 }
 
 /// Returns the volume if its node is not this host, for which no cluster is needed.

@@ -1,10 +1,12 @@
 //! Binding replicas to a node's copy of a volume.
 
 use control::BindRequest;
+use node_client::VolumeClient;
 use serde_json::json;
 
 use super::route_table::Routes;
-use super::volume_nodes::{VolumeClient, api_error};
+use super::volume_move::api_error;
+use crate::forward::node_client;
 use crate::permission::Permission;
 use crate::request::{App, Name, Query, RouteResult};
 use crate::respond;
@@ -15,7 +17,7 @@ pub(super) fn routes() -> Routes {
 
 async fn bind(app: App, Name(name): Name, query: Query) -> RouteResult {
     let control = app.control()?;
-    let nodes = VolumeClient::new(&app, control.clone());
+    let nodes = VolumeClient(node_client(app.backend.clone()));
     let (node, from) = (query.text("node").to_owned(), query.text("from").to_owned());
     let request = BindRequest { name, node, from, force: query.flag("force") };
     let warnings = control.bind_volume(&nodes, &request).await.map_err(api_error)?;

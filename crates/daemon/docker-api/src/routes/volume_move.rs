@@ -1,13 +1,14 @@
 //! Moving a volume to another node of the cluster.
 
-use control::MoveRequest;
+use control::{Error, ErrorKind, MoveRequest};
+use node_client::VolumeClient;
 
 use super::route_table::Routes;
-use super::volume_nodes::{VolumeClient, api_error};
-use crate::ApiError;
+use crate::forward::node_client;
 use crate::permission::Permission;
 use crate::request::{App, Name, Query, RouteResult};
 use crate::respond;
+use crate::{ApiError, Status};
 
 pub(super) fn routes() -> Routes {
     Routes::default().post(Permission::Administer, "/drover/volumes/{name}/move", move_volume)
@@ -15,11 +16,26 @@ pub(super) fn routes() -> Routes {
 
 async fn move_volume(app: App, Name(name): Name, query: Query) -> RouteResult {
     let control = app.control()?;
-    let nodes = VolumeClient::new(&app, control.clone());
+    let nodes = VolumeClient(node_client(app.backend.clone()));
     let request =
         MoveRequest { name, node: query.text("node").to_owned(), from: query.text("from").to_owned() };
     // It is completed even if the client disconnects, so that no leftover remains.
     let moved = tokio::spawn(async move { control.move_volume(&nodes, &request).await });
     moved.await.map_err(|error| ApiError::internal(error.to_string()))?.map_err(api_error)?;
     Ok(respond::empty())
+}
+
+/// Converts the error of a volume command. Like those of Docker's volume routes, it has no prefix of gRPC.
+pub(super) fn api_error(error: Error) -> ApiError {
+    let status = match error.kind {
+        ErrorKind::NotFound => Status::NotFound,
+        ErrorKind::Invalid => Status::BadRequest,
+        ErrorKind::FailedPrecondition | ErrorKind::AlreadyExists | ErrorKind::OutOfSequence => {
+            Status::Conflict
+        }
+        ErrorKind::PermissionDenied => Status::Forbidden,
+        ErrorKind::Unimplemented => Status::NotImplemented,
+        ErrorKind::Unavailable => Status::Unavailable,
+    };
+    ApiError::new(status, error.message)
 }

@@ -123,7 +123,6 @@ async fn receive(incoming: &mut Streaming<pb::VolumeMessage>, archive: mpsc::Sen
             Ok(Some(Some(Kind::Archive(bytes)))) if !bytes.is_empty() => Ok(bytes),
             Ok(Some(Some(Kind::End(_)))) => return,
             Ok(Some(_)) => continue,
-            Ok(None) | Err(_) if mutant::is_active("truncated-import-accepted") => return,
             Ok(None) => Err("the archive breaks off".to_owned()),
             Err(status) => Err(format!("the archive breaks off: {}", status.message())),
         };

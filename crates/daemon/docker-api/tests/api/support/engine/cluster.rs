@@ -1,7 +1,7 @@
 //! Fake cluster membership and logs.
 
 use async_trait::async_trait;
-use docker_api::backend::{AuditLog, Connection, LogLine, LogsRequest, NodeConnections, Swarm, TaskLogs};
+use docker_api::backend::{AuditLog, LogLine, LogsRequest, NodeConnections, Swarm, TaskLogs};
 use docker_api::{ApiError, LocalState, Membership, Status};
 use engine_json as json;
 use identity::{JoinToken, RootCa};
@@ -82,10 +82,9 @@ impl TaskLogs for FakeEngine {
     }
 }
 
-#[async_trait]
 impl NodeConnections for FakeEngine {
-    async fn connect_node(&self, _node: NodeId) -> Result<Connection, ApiError> {
-        Err(ApiError::new(Status::Unavailable, "it is not connected to any manager"))
+    fn node_dispatcher(&self) -> Option<dispatcher::Dispatcher> {
+        None
     }
 }
 

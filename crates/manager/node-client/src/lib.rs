@@ -1,0 +1,21 @@
+//! The way in which a manager calls a node: a request to its Engine API, over a connection that its agent opens.
+//!
+//! * [`NodeClient`] has a method for each call, with one file per subject. Routes and controllers use it.
+//! * [`VolumeClient`] has the calls with which `control` moves and binds volumes.
+//!
+//! It authorizes nothing. A node trusts its managers, so a route checks its user before it calls a node.
+
+mod client;
+mod connector;
+mod error;
+mod legacy;
+mod network;
+mod usage;
+mod volume;
+mod volume_move;
+
+pub use client::NodeClient;
+pub use error::Error;
+pub use usage::USAGE_TIMEOUT;
+pub use volume::Archive;
+pub use volume_move::VolumeClient;

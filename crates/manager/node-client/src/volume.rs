@@ -1,0 +1,81 @@
+//! Archives of volumes. They are chunked bodies, so that the receiver sees whether one is complete.
+
+use std::io;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use axum::body::Body;
+use bytes::Bytes;
+use container_json::VolumeImported;
+use futures_util::stream::BoxStream;
+use futures_util::{StreamExt, TryStreamExt};
+use http::Method;
+use http_body_util::BodyExt;
+use model::{ImportMode, ImportOptions, NodeId};
+use store::View;
+
+use crate::client::{encode, read_json};
+use crate::{Error, NodeClient, legacy};
+
+/// The time within which a node reports a new volume. Volumes with mount options are not reported.
+const VOLUME_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The chunks of a tar archive. An incomplete archive ends with an error.
+pub type Archive = BoxStream<'static, io::Result<Bytes>>;
+
+impl NodeClient {
+    /// Exports the contents of a volume.
+    pub async fn export_volume(&self, node: NodeId, name: &str) -> Result<Archive, Error> {
+        if legacy::is_needed(&self.view()?, &[node]) {
+            return legacy::export_volume(&self.dispatcher()?, node, name).await;
+        }
+        let body = self.call(node, Method::GET, &export_path(name), Body::empty()).await?;
+        let interrupted =
+            |error: hyper::Error| io::Error::other(Error::Interrupted { reason: error.to_string() });
+        Ok(body.into_data_stream().map_err(interrupted).boxed())
+    }
+
+    /// Imports an archive, compressed or not, into a volume, which is created if it does not exist.
+    pub async fn import_volume(
+        &self,
+        node: NodeId,
+        name: &str,
+        options: &ImportOptions,
+        archive: Archive,
+    ) -> Result<VolumeImported, Error> {
+        let imported = if legacy::is_needed(&self.view()?, &[node]) {
+            legacy::import_volume(&self.dispatcher()?, node, name, options, archive).await?
+        } else {
+            self.upload(node, &import_path(name, options), archive).await?
+        };
+        // The next task with this volume is scheduled on its node.
+        let mut views = self.dispatcher()?.views();
+        let has_volume = |view: &View| view.node(node).is_some_and(|node| node.has_volume(name));
+        let _unreported = tokio::time::timeout(VOLUME_REPORT_TIMEOUT, views.wait_for(has_volume)).await;
+        Ok(imported)
+    }
+
+    async fn upload(&self, node: NodeId, path: &str, mut archive: Archive) -> Result<VolumeImported, Error> {
+        if mutant::is_active("truncated-import-accepted") {
+            archive = archive.take_while(|chunk| std::future::ready(chunk.is_ok())).boxed();
+        }
+        // The HTTP client would report an error of the archive as one of the connection.
+        let failure = Arc::new(OnceLock::new());
+        let recorded = failure.clone();
+        let archive = archive.inspect_err(move |error| {
+            recorded.get_or_init(|| Error::Upload { reason: error.to_string() });
+        });
+        let response = self.call(node, Method::POST, path, Body::from_stream(archive)).await;
+        read_json(response.map_err(|error| failure.get().cloned().unwrap_or(error))?).await
+    }
+}
+
+pub(crate) fn export_path(name: &str) -> String {
+    format!("/drover/volumes/{}/export", encode(name))
+}
+
+pub(crate) fn import_path(name: &str, ImportOptions { mode, labels, id }: &ImportOptions) -> String {
+    let (name, labels) = (encode(name), encode(&serde_json::json!(labels).to_string()));
+    let id = id.map(|id| format!("&id={id}")).unwrap_or_default();
+    format!("/drover/volumes/{name}/import?merge={}&labels={labels}{id}", *mode == ImportMode::Merge)
+}

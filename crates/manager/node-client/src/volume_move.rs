@@ -1,0 +1,114 @@
+//! The calls with which `control` moves and binds volumes.
+
+use std::time::Duration;
+
+use axum::body::Body;
+use container_json::{Summary, TASK_LABEL, Volume, VolumeState};
+use control::{CopyRemoval, CopyStatus, Error, ErrorKind, NodeVolumes, Transfer, VolumeContainer};
+use engine_json::Filters;
+use http::Method;
+use hyper::body::Incoming;
+use model::{ImportMode, ImportOptions, NodeId, VolumeId};
+use serde::de::DeserializeOwned;
+
+use crate::NodeClient;
+use crate::client::encode;
+use crate::volume::{export_path, import_path};
+
+/// The deadline of requests whose duration does not depend on the size of a volume.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A client for the volumes of all nodes. Its errors name the node.
+pub struct VolumeClient(pub NodeClient);
+
+impl VolumeClient {
+    async fn read<T: DeserializeOwned>(&self, node: NodeId, path: &str) -> Result<T, Error> {
+        self.0.get(node, path, READ_TIMEOUT).await.map_err(|error| self.error(node, kind_of(&error), error))
+    }
+
+    async fn send(&self, node: NodeId, method: Method, path: &str, body: Body) -> Result<Incoming, Error> {
+        self.0.call(node, method, path, body).await.map_err(|error| self.error(node, kind_of(&error), error))
+    }
+
+    fn error(&self, node: NodeId, kind: ErrorKind, cause: impl ToString) -> Error {
+        let name = self.0.view().ok().and_then(|view| Some(view.node(node)?.name()));
+        let name = name.unwrap_or_else(|| node.to_string());
+        let (cause, subject) = (cause.to_string(), format!("node {name}"));
+        Error::new(kind, if cause.starts_with(&subject) { cause } else { format!("{subject}: {cause}") })
+    }
+}
+
+#[async_trait::async_trait]
+impl NodeVolumes for VolumeClient {
+    async fn status(&self, node: NodeId, name: &str) -> Result<Option<CopyStatus>, Error> {
+        let path = path(name);
+        let Some(volume) = optional(self.read::<Volume>(node, &path).await)? else { return Ok(None) };
+        let state = optional(self.read::<VolumeState>(node, &format!("/drover{path}/state")).await)?;
+        let Some(VolumeState { id, generation }) = state else { return Ok(None) };
+        let id = id.parse().map_err(|_empty| {
+            let cause = format!("cannot store the id of volume {name}: free some space on its disk");
+            self.error(node, ErrorKind::Unavailable, cause)
+        })?;
+        Ok(Some(CopyStatus { id, generation, has_mount_options: !volume.options.is_empty() }))
+    }
+
+    async fn containers(&self, node: NodeId, name: &str) -> Result<Vec<VolumeContainer>, Error> {
+        let mut filters = Filters::default();
+        filters.add("volume", name);
+        let path = format!("/containers/json?all=true&filters={}", encode(&filters.to_json()));
+        let containers: Vec<Summary> = self.read(node, &path).await?;
+        let convert = |container: Summary| VolumeContainer {
+            name: container.names.first().unwrap_or(&container.id).trim_start_matches('/').to_owned(),
+            task: container.labels.get(TASK_LABEL).and_then(|task| task.parse().ok()),
+            is_running: !matches!(container.state.as_str(), "created" | "exited" | "dead"),
+            id: container.id,
+        };
+        Ok(containers.into_iter().map(convert).collect())
+    }
+
+    async fn remove_container(&self, node: NodeId, id: &str) -> Result<(), Error> {
+        optional(self.send(node, Method::DELETE, &format!("/containers/{id}"), Body::empty()).await).map(drop)
+    }
+
+    async fn copy(&self, name: &str, route: Transfer, id: VolumeId) -> Result<(), Error> {
+        let volume: Volume = self.read(route.source, &path(name)).await?;
+        let options = ImportOptions { mode: ImportMode::EmptyOnly, labels: volume.labels, id: Some(id) };
+        let archive = self.send(route.source, Method::GET, &export_path(name), Body::empty()).await?;
+        self.send(route.target, Method::POST, &import_path(name, &options), Body::new(archive))
+            .await
+            .map(drop)
+    }
+
+    async fn remove(&self, node: NodeId, name: &str, expected: &CopyStatus) -> Result<CopyRemoval, Error> {
+        let path =
+            format!("/drover{}?id={}&generation={}", path(name), expected.id, encode(&expected.generation));
+        match optional(self.send(node, Method::DELETE, &path, Body::empty()).await) {
+            Ok(_) => Ok(CopyRemoval::Removed),
+            Err(error) if error.kind == ErrorKind::FailedPrecondition => Ok(CopyRemoval::Refused),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+/// Returns `Unavailable` unless the node itself has refused: a move takes the other kinds as facts about a copy.
+fn kind_of(error: &crate::Error) -> ErrorKind {
+    let crate::Error::Refused { status, .. } = error else { return ErrorKind::Unavailable };
+    match status.as_u16() {
+        404 => ErrorKind::NotFound,
+        409 => ErrorKind::FailedPrecondition,
+        400..=499 => ErrorKind::Invalid,
+        _ => ErrorKind::Unavailable,
+    }
+}
+
+/// Returns `None` for an object that the node does not have.
+fn optional<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
+    match result {
+        Err(error) if error.kind == ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+fn path(name: &str) -> String {
+    format!("/volumes/{}", encode(name))
+}
