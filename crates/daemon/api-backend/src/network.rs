@@ -69,6 +69,9 @@ pub trait NodeNetworks: Send + Sync + 'static {
     /// Returns the networks of the cluster that are in use on this host, which it also knows as a worker.
     fn networks_of_cluster(&self) -> Vec<Network>;
 
+    /// Reports on the networks of this host.
+    async fn report_own_networks(&self) -> Result<NetworkReport, ApiError>;
+
     /// Reports on the networks of all nodes that are connected to managers; only on those of this host if it is not a
     /// manager.
     async fn report_networks(&self) -> Result<Vec<NetworkReport>, ApiError>;

@@ -19,6 +19,7 @@ use ignored_fields::RequestBody;
 use node_client::NodeClient;
 use tokio::runtime::Handle;
 
+use crate::access::Access;
 use crate::backend::{Backend, ByteStream, ContainerEngine, LocalState};
 use crate::ignored_input::IgnoredInput;
 use crate::shared_body::DRAIN_TIMEOUT;
@@ -35,6 +36,8 @@ pub(crate) struct App {
     pub backend: Arc<dyn Backend>,
     /// The Engine APIs of other nodes.
     pub nodes: NodeClient,
+    /// The access of the listener.
+    pub access: Access,
     /// Absent for a client with full access.
     pub principal: Option<Principal>,
 }

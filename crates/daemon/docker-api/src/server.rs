@@ -76,8 +76,13 @@ pub async fn serve(
     mut stop: watch::Receiver<bool>,
 ) {
     let nodes = node_client(backend.clone());
-    let app =
-        App { engine: backend.clone().container_engine(), backend: backend.clone(), nodes, principal: None };
+    let app = App {
+        engine: backend.clone().container_engine(),
+        backend: backend.clone(),
+        nodes,
+        access,
+        principal: None,
+    };
     let (router, routes) = routes::router(app);
     let forwarder = (!matches!(access, Access::Forwarded | Access::Metrics))
         .then(|| Forwarder::new(backend.clone(), router.clone(), access));

@@ -230,7 +230,7 @@ impl membership::NodeEnvironment for FakeHost {
     }
 
     fn api_connections(&self) -> mpsc::Sender<Tunnel> {
-        mpsc::channel(1).0
+        volume::api::serve(self.0.host)
     }
 
     fn for_worker(&self, _node: NodeId, _manager_port: u16) -> Arc<dyn WorkerEnvironment> {

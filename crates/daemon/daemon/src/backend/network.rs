@@ -1,11 +1,11 @@
 //! The cluster's networks on its nodes, for the Engine API.
 
 use async_trait::async_trait;
-use bytes::Bytes;
 use container_json::{NetworkReport, NetworkReportItem};
 use docker_api::ApiError;
 use docker_api::backend::NodeNetworks;
 use model::{Network, Node};
+use node_client::NodeClient;
 
 use super::Daemon;
 use task_runtime::network_report;
@@ -16,15 +16,18 @@ impl NodeNetworks for Daemon {
         self.overlays.in_use()
     }
 
+    async fn report_own_networks(&self) -> Result<NetworkReport, ApiError> {
+        let own_report =
+            network_report::report(&self.host.hostname, &self.engine, &self.overlays.port_failures()).await;
+        own_report.map_err(|error| ApiError::internal(format::error_chain(&error)))
+    }
+
     async fn report_networks(&self) -> Result<Vec<NetworkReport>, ApiError> {
         let (Some(dispatcher), Some(control)) = (self.member.dispatcher(), self.member.membership().control)
         else {
-            let own_report =
-                network_report::report(&self.host.hostname, &self.engine, &self.overlays.port_failures())
-                    .await;
-            return Ok(vec![own_report.map_err(|error| ApiError::internal(format::error_chain(&error)))?]);
+            return Ok(vec![self.report_own_networks().await?]);
         };
-        let responses = dispatcher.legacy_client().network_reports().await;
+        let responses = NodeClient::new(dispatcher).network_reports().await?;
         let view = control.view();
         let report = |node: &Node| {
             let mut report = report_of(node, responses.get(&node.id));
@@ -59,11 +62,8 @@ fn add_overlap(report: &mut NetworkReport, node: &Node, network: &Network) {
     }
 }
 
-/// Decodes the report of a node, or returns one with the error.
-fn report_of(
-    node: &Node,
-    response: Option<&Result<Bytes, dispatcher::legacy::ReportError>>,
-) -> NetworkReport {
+/// Returns the report of a node, or one with the error.
+fn report_of(node: &Node, response: Option<&Result<NetworkReport, node_client::Error>>) -> NetworkReport {
     let name = node
         .description
         .as_ref()
@@ -71,8 +71,7 @@ fn report_of(
     let error_report =
         |error: String| NetworkReport { node: name.clone(), error, ..NetworkReport::default() };
     match response {
-        Some(Ok(report)) => serde_json::from_slice(report)
-            .unwrap_or_else(|error| error_report(format!("the node's version has another format: {error}"))),
+        Some(Ok(report)) => report.clone(),
         Some(Err(error)) => error_report(error.to_string()),
         None => error_report("the node is not connected to any manager".to_owned()),
     }

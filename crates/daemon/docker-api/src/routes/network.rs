@@ -10,6 +10,7 @@ use super::network_lookup::{self, FoundNetwork, is_predefined};
 use super::network_status::{NetworkWithStatus, allocated_addresses};
 use super::route_table::Routes;
 use super::{network_list, network_usage};
+use crate::access::Access;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Json, Name, Query, RouteResult, Version};
 use crate::respond;
@@ -53,6 +54,10 @@ async fn inspect(app: App, Name(id): Name, query: Query, Version(version): Versi
 }
 
 async fn report(app: App) -> RouteResult {
+    // A manager that collects the reports asks each node itself, including the other managers.
+    if app.access == Access::Forwarded {
+        return Ok(respond::ok(&vec![app.backend.report_own_networks().await?]));
+    }
     Ok(respond::ok(&app.backend.report_networks().await?))
 }
 

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use agent::ImportMode;
 use bytes::Bytes;
 use control::{BindRequest, Control, MoveRequest};
-use model::{Labels, MountKind, NodeId, ServiceSpec, VolumeOptions};
+use model::{ImportOptions, Labels, MountKind, NodeId, ServiceSpec, VolumeOptions};
+use node_client::NodeClient;
 use rand::Rng;
 use rand::seq::{IndexedRandom, IteratorRandom};
 use store::View;
@@ -158,11 +158,15 @@ fn start_import(cluster: &mut Cluster, name: &'static str, node: NodeId) {
     let (interval, time_limit) = (cluster.millis(1..100), cluster.millis(0..600));
     cluster.host(id).spawn(|member| async move {
         let Some(dispatcher) = member.dispatcher() else { return };
-        let archive = tokio_stream::iter(writes).then(|write| async move {
+        let archive = tokio_stream::iter(writes).then(move |write| async move {
             tokio::time::sleep(interval).await;
+            if rand::rng().random_ratio(1, 8) {
+                return Err(std::io::Error::other("the client has disconnected"));
+            }
             Ok(Bytes::copy_from_slice(&write.to_be_bytes()))
         });
-        let import = dispatcher.legacy_client().import_volume(node, name, ImportMode::EmptyOnly, archive);
+        let (nodes, options) = (NodeClient::new(dispatcher), ImportOptions::default());
+        let import = nodes.import_volume(node, name, &options, Box::pin(archive));
         let result = tokio::time::timeout(time_limit, import).await;
         tracing::info!(name, %node, ?result, "simulation: volume import");
     });

@@ -72,6 +72,10 @@ impl NodeNetworks for FakeEngine {
         self.inner.lock().unwrap().networks_of_cluster.clone()
     }
 
+    async fn report_own_networks(&self) -> Result<NetworkReport, ApiError> {
+        Ok(NetworkReport { node: "own".into(), ..NetworkReport::default() })
+    }
+
     async fn report_networks(&self) -> Result<Vec<NetworkReport>, ApiError> {
         let host = NetworkReportItem { kind: "host".into(), repairs: 1, ..NetworkReportItem::default() };
         let error = String::new();
