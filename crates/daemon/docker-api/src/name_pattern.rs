@@ -18,6 +18,18 @@ struct Pattern {
     regex: Option<Regex>,
 }
 
+#[derive(Debug, thiserror::Error)]
+enum PatternError {
+    #[error("the patterns are too complex: use fewer, or smaller repetition counts")]
+    TooComplex,
+    #[error("Unicode classes are not supported: use a class such as [a-z]")]
+    UnicodeClass,
+    #[error("close each [ with ], and end with no backslash")]
+    IncompleteGlob,
+    #[error(transparent)]
+    Regex(regex_lite::Error),
+}
+
 impl NamePatterns {
     /// Compiles regular expressions, which match a part of a name. As in Docker, an invalid one matches only the name that
     /// equals it.
@@ -27,13 +39,9 @@ impl NamePatterns {
             let expression = escape_quotations(text);
             match RegexBuilder::new(&expression).size_limit(size_limit).build() {
                 Ok(regex) => Ok(Some(regex)),
-                Err(error) if too_large.as_ref() == Some(&error) => {
-                    Err("the patterns are too complex: use fewer, or smaller repetition counts".to_owned())
-                }
+                Err(error) if too_large.as_ref() == Some(&error) => Err(PatternError::TooComplex),
                 // These are valid for Docker, so that an empty list would be a wrong answer.
-                Err(_) if text.contains(r"\p") || text.contains(r"\P") => {
-                    Err("Unicode classes are not supported: use a class such as [a-z]".to_owned())
-                }
+                Err(_) if text.contains(r"\p") || text.contains(r"\P") => Err(PatternError::UnicodeClass),
                 Err(_) => Ok(None),
             }
         })
@@ -42,16 +50,16 @@ impl NamePatterns {
     /// Compiles globs, which match a whole name: `*` and `?` for characters other than `/`, and classes such as `[a-z]`.
     pub fn globs(filters: &Filters, key: &str) -> Result<Self, ApiError> {
         Self::new(filters, key, |text, size_limit| {
-            let expression = glob_to_regex(text).ok_or("close each [ with ], and end with no backslash")?;
+            let expression = glob_to_regex(text).ok_or(PatternError::IncompleteGlob)?;
             let regex = RegexBuilder::new(&expression).size_limit(size_limit).build();
-            regex.map(Some).map_err(|error| error.to_string())
+            regex.map(Some).map_err(PatternError::Regex)
         })
     }
 
     fn new(
         filters: &Filters,
         key: &str,
-        compile: impl Fn(&str, usize) -> Result<Option<Regex>, String>,
+        compile: impl Fn(&str, usize) -> Result<Option<Regex>, PatternError>,
     ) -> Result<Self, ApiError> {
         let values = filters.values(key);
         let patterns = values.iter().map(|text| {

@@ -110,16 +110,21 @@ impl Forwarder {
         &self,
         view: &View,
         request: &GetRequest,
-    ) -> Vec<(String, Result<(Parts, Bytes), String>)> {
+    ) -> Vec<(String, Result<(Parts, Bytes), ApiError>)> {
         let asked = view.nodes().filter(|node| node.status.state != NodeState::Down).map(|node| async {
             let answer = async {
-                let response =
-                    self.ask(node.id, request.to_request()).await.map_err(|error| error.message)?;
+                let response = self.ask(node.id, request.to_request()).await?;
                 let (parts, body) = response.into_parts();
-                let body = body.collect().await.map_err(|error| error.to_string())?.to_bytes();
+                let body =
+                    body.collect().await.map_err(|error| ApiError::internal(error.to_string()))?.to_bytes();
                 Ok((parts, body))
             };
-            let no_answer = || Err(format!("no answer within {} s", NODE_TIMEOUT.as_secs()));
+            let no_answer = || {
+                Err(ApiError::new(
+                    Status::Unavailable,
+                    format!("no answer within {} s", NODE_TIMEOUT.as_secs()),
+                ))
+            };
             (node.name(), tokio::time::timeout(NODE_TIMEOUT, answer).await.unwrap_or_else(|_| no_answer()))
         });
         join_all(asked).await
