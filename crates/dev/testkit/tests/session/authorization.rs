@@ -21,6 +21,8 @@ async fn manager_call_errors(server: &Server, tls: &Tls, name: &str) -> Vec<Stat
         raft.remove_member(pb::RemoveMemberRequest { raft_id: 1 }).await.err(),
         dispatcher.watch_settled(pb::WatchAppliedRequest {}).await.err(),
         dispatcher.relay(pb::RelayRequest { live: Vec::new() }).await.err(),
+        dispatcher.connect_node(tokio_stream::once(pb::ConnectionData::default())).await.err(),
+        dispatcher.carry_volume(tokio_stream::once(pb::VolumeMessage::default())).await.err(),
         dispatcher.logs(pb::LogQuery::default()).await.err(),
         dispatcher.network_reports(pb::NetworkQuery { id: "1".into() }).await.err(),
     ];

@@ -8,7 +8,7 @@ use agent::{Agent, Connection};
 use consensus::{ClusterState, Config, Proposer, Raft, Start};
 use control::Control;
 use dispatcher::{Dispatcher, ManagerAddresses};
-use identity::{Role, Tls};
+use identity::{Role, Tls, Tunnel};
 use model::{Meta, Node, NodeId, NodeState, Task, TaskId, TaskState, Timestamp};
 use store::Change;
 use tempfile::TempDir;
@@ -67,6 +67,8 @@ pub struct Server {
 /// A running agent.
 pub struct Worker {
     pub host: Arc<FakeRuntime>,
+    /// The connections of managers to its Engine API.
+    pub connections: mpsc::Receiver<Tunnel>,
     pub managers: watch::Receiver<Vec<String>>,
     pub assigned_managers: watch::Receiver<Vec<String>>,
     stop: watch::Sender<bool>,
@@ -244,20 +246,21 @@ pub async fn start_agent(
     host: Arc<FakeRuntime>,
     dir: TempDir,
 ) -> Worker {
+    let (api_connections, connections) = mpsc::channel(1);
     let config = agent::Config {
         node,
         file_system: file_system::real(),
         dir: dir.path().to_owned(),
         concurrency: 8,
         clock: now,
-        api_connections: mpsc::channel(1).0,
+        api_connections,
     };
     let agent = Agent::open(config, host.clone()).await.unwrap();
     let (stop, stopped) = watch::channel(false);
     let connection = Connection { tls, address: "127.0.0.9".into(), managers };
     let (managers, assigned_managers) = (agent.managers(), agent.assigned_managers());
     let running = tokio::spawn(agent.run(connection, stopped));
-    Worker { host, managers, assigned_managers, stop, running, dir }
+    Worker { host, connections, managers, assigned_managers, stop, running, dir }
 }
 
 fn config(address: &str, tick: Duration) -> Config {

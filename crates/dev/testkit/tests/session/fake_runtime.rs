@@ -11,7 +11,9 @@ use agent::{
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
-use model::{EngineDescription, NodeDescription, Platform, TaskId, Timestamp, TlsInfo};
+use model::{
+    EngineDescription, FormatVersion, NodeDescription, Platform, Plugin, TaskId, Timestamp, TlsInfo,
+};
 use tokio::sync::watch;
 
 /// The log lines of each container, with their timestamps.
@@ -20,6 +22,7 @@ const LINES: [(i64, &str); 3] = [(3, "one\n"), (3, "two\n"), (4, "three\n")];
 pub struct FakeRuntime {
     containers: Mutex<BTreeMap<TaskId, ContainerPhase>>,
     changed: tokio::sync::Notify,
+    plugins: Vec<Plugin>,
     pub created_count: AtomicUsize,
     /// The number of lines that each container has logged.
     pub logged_lines: AtomicUsize,
@@ -28,11 +31,21 @@ pub struct FakeRuntime {
 impl Default for FakeRuntime {
     fn default() -> Self {
         let (containers, changed) = (Mutex::default(), tokio::sync::Notify::new());
-        Self { containers, changed, created_count: AtomicUsize::new(0), logged_lines: AtomicUsize::new(2) }
+        Self {
+            containers,
+            changed,
+            plugins: Vec::new(),
+            created_count: AtomicUsize::new(0),
+            logged_lines: AtomicUsize::new(2),
+        }
     }
 }
 
 impl FakeRuntime {
+    pub fn with_format(version: FormatVersion) -> Self {
+        Self { plugins: vec![Plugin::format(version)], ..Self::default() }
+    }
+
     pub fn containers(&self) -> MutexGuard<'_, BTreeMap<TaskId, ContainerPhase>> {
         self.containers.lock().unwrap()
     }
@@ -125,7 +138,7 @@ impl Runtime for FakeRuntime {
     }
 
     async fn report_networks(&self) -> Result<Bytes, RuntimeError> {
-        Ok(Bytes::from_static(b"all is well"))
+        Ok(Bytes::from_static(br#"{"Node": "legacy"}"#))
     }
 
     async fn apply_networks(&self, _state: NetworkState) -> Result<(), RuntimeError> {
@@ -143,7 +156,7 @@ impl Runtime for FakeRuntime {
             nano_cpus: 1_000_000_000,
             memory_bytes: 1 << 30,
             generic: Vec::new(),
-            engine: EngineDescription::default(),
+            engine: EngineDescription { plugins: self.plugins.clone(), ..EngineDescription::default() },
             tls_info: TlsInfo::default(),
             volumes: model::VolumeInventory::default(),
             port_failures: Vec::new(),

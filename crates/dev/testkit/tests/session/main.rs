@@ -9,5 +9,6 @@ mod cluster;
 mod fake_runtime;
 mod linearizable_reads;
 mod logs;
+mod node_calls;
 mod protocol;
 mod sustained_writes;

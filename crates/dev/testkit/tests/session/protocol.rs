@@ -359,7 +359,8 @@ async fn all_nodes_report_the_state_of_their_networks() {
     let reports = cluster.dispatcher.legacy_client().network_reports().await;
 
     let is_healthy = |name: &str| {
-        reports.get(&node_id(name)).and_then(|report| report.as_deref().ok()) == Some(b"all is well")
+        reports.get(&node_id(name)).and_then(|report| report.as_deref().ok())
+            == Some(br#"{"Node": "legacy"}"#)
     };
     assert!(reports.len() == 2 && is_healthy("w1") && is_healthy("w2"), "{reports:?}");
 }
