@@ -159,9 +159,9 @@ impl Fixture {
             let mut incoming =
                 client.deliver_volume(ReceiverStream::new(outgoing)).await.unwrap().into_inner();
             let mut received = Vec::new();
-            while let Ok(Some(received)) = incoming.message().await {
-                let is_last = matches!(received.kind, Some(Kind::End(_)));
-                received.push(received);
+            while let Ok(Some(next)) = incoming.message().await {
+                let is_last = matches!(next.kind, Some(Kind::End(_)));
+                received.push(next);
                 if is_last {
                     sender.send(self::message(Kind::End(pb::VolumeEnd {}))).await.unwrap();
                 }
@@ -192,7 +192,7 @@ async fn exported(messages: Vec<Kind>) -> Result<Vec<Result<Bytes, VolumeErrorKi
     let mut fixture = fixture(NODE).await;
     let (stream, _agent) = fixture.open(messages).await;
     let archive = receive_archive(stream).await.map_err(|error| error.kind)?;
-    Ok(archive.map(|received| received.map_err(|error| error.kind)).collect().await)
+    Ok(archive.map(|next| next.map_err(|error| error.kind)).collect().await)
 }
 
 #[tokio::test]
@@ -237,7 +237,7 @@ async fn archive_reaches_the_node_in_small_pieces() {
     send_archive(stream, futures_util::stream::iter([Ok(large_chunk.clone())])).await.unwrap();
 
     let received = agent.join_next().await.unwrap().unwrap();
-    let parts = received.into_iter().filter_map(|received| match received.kind {
+    let parts = received.into_iter().filter_map(|next| match next.kind {
         Some(Kind::Archive(bytes)) => Some(bytes),
         Some(Kind::End(_)) => None,
         other => panic!("{other:?}"),
@@ -269,7 +269,7 @@ async fn archive_that_breaks_off_has_no_end_for_the_node() {
 
     let received = agent.join_next().await.unwrap().unwrap();
     assert_eq!(failed.kind, VolumeErrorKind::Invalid);
-    assert!(!received.iter().any(|received| matches!(received.kind, Some(Kind::End(_)))), "{received:?}");
+    assert!(!received.iter().any(|next| matches!(next.kind, Some(Kind::End(_)))), "{received:?}");
 }
 
 #[tokio::test]
