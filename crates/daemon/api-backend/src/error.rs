@@ -1,6 +1,7 @@
 //! Error responses.
 
 use axum::response::{IntoResponse, Response};
+use builder::Platform;
 use control::ErrorKind;
 use engine_json::ErrorBody;
 
@@ -53,6 +54,13 @@ impl ApiError {
     /// Creates the error for an unsupported operation. The message says what to do instead.
     pub fn not_supported(message: impl Into<String>) -> Self {
         Self::new(Status::NotImplemented, message)
+    }
+
+    /// Creates the error for an image of another platform. It has the status 404, after which clients pull the image.
+    pub fn other_platform(name: &str, actual: &Platform, requested: &Platform) -> Self {
+        Self::not_found(format!(
+            "image with reference {name} was found but its platform ({actual}) does not match the specified platform ({requested})"
+        ))
     }
 
     /// Creates the error for an internal failure.
@@ -134,6 +142,27 @@ impl From<node_client::Error> for ApiError {
             },
         };
         Self::new(status, error.to_string())
+    }
+}
+
+impl From<buildkit_server::Error> for ApiError {
+    fn from(error: buildkit_server::Error) -> Self {
+        use buildkit_server::Error;
+        let message = error.message();
+        match error {
+            Error::Invalid { .. } | Error::HostNetwork | Error::NoSession(_) => Self::bad_request(message),
+            Error::Unsupported { .. } => Self::not_supported(message),
+            Error::NotFound { .. } => Self::not_found(message),
+            Error::Duplicate { .. } => Self::new(Status::Conflict, message),
+            Error::Client { .. }
+            | Error::Connection(_)
+            | Error::Transfer(_)
+            | Error::Archive(_)
+            | Error::Build(_)
+            | Error::Image(_)
+            | Error::Task(_)
+            | Error::Canceled => Self::internal(message),
+        }
     }
 }
 

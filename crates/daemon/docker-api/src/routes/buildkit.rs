@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use axum::Extension;
-use buildkit_server::{Error, SessionHeaders};
+use buildkit_server::SessionHeaders;
 use http::HeaderMap;
 
 use super::route_table::Routes;
+use crate::ApiError;
 use crate::audit::{CallLog, Client};
 use crate::hijack::Hijack;
 use crate::permission::Permission;
 use crate::request::{App, Query, RouteResult};
 use crate::respond;
-use crate::{ApiError, Status};
 
 pub(super) fn routes() -> Routes {
     Routes::default()
@@ -45,24 +45,4 @@ async fn cancel(app: App, Extension(client): Extension<Arc<Client>>, query: Quer
         id => app.backend.buildkit()?.cancel(&client.owner(), id),
     }
     Ok(respond::empty())
-}
-
-impl From<Error> for ApiError {
-    fn from(error: Error) -> Self {
-        let message = error.message();
-        match error {
-            Error::Invalid { .. } | Error::HostNetwork | Error::NoSession(_) => Self::bad_request(message),
-            Error::Unsupported { .. } => Self::not_supported(message),
-            Error::NotFound { .. } => Self::not_found(message),
-            Error::Duplicate { .. } => Self::new(Status::Conflict, message),
-            Error::Client { .. }
-            | Error::Connection(_)
-            | Error::Transfer(_)
-            | Error::Archive(_)
-            | Error::Build(_)
-            | Error::Image(_)
-            | Error::Task(_)
-            | Error::Canceled => Self::internal(message),
-        }
-    }
 }

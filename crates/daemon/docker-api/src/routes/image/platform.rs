@@ -25,15 +25,6 @@ impl Query {
     }
 }
 
-impl ApiError {
-    /// Creates the error for an image of another platform. It has the status 404, after which clients pull the image.
-    pub fn other_platform(name: &str, actual: &Platform, requested: &Platform) -> Self {
-        Self::not_found(format!(
-            "image with reference {name} was found but its platform ({actual}) does not match the specified platform ({requested})"
-        ))
-    }
-}
-
 /// Parses `os/architecture[/variant]`, one of the first two parts alone, or the JSON of an OCI platform.
 fn parse(text: &str) -> Result<Platform, ApiError> {
     let text = if text.starts_with('{') {
