@@ -15,7 +15,6 @@ mod labels;
 mod layers;
 mod links;
 mod machine_paths;
-mod managers_and_workers;
 mod output;
 mod pure_core;
 mod repository;
@@ -53,7 +52,6 @@ enum Severity {
 
 const RULES: &[Rule] = &[
     pure_core::RULE,
-    managers_and_workers::RULE,
     layers::RULE,
     external_crates::RULE,
     environment::RULE,
@@ -166,8 +164,8 @@ mod tests {
         let cases: &[(Rule, &str, &str, usize)] = &[
             (pure_core::RULE, "crates/core/store/src/a.rs", "//! A.\nuse tokio::sync;\n", 2),
             (pure_core::RULE, "crates/core/model/Cargo.toml", "MANIFEST tokio.workspace = true", 4),
-            (managers_and_workers::RULE, "crates/worker/agent/Cargo.toml", agent, 4),
-            (layers::RULE, "crates/core/model/Cargo.toml", "MANIFEST store.workspace = true", 4),
+            (layers::RULE, "crates/worker/agent/Cargo.toml", agent, 4),
+            (layers::RULE, "crates/core/model/Cargo.toml", "MANIFEST agent.workspace = true", 4),
             (external_crates::RULE, "crates/core/model/Cargo.toml", "MANIFEST nix.workspace = true", 4),
             (environment::RULE, "crates/worker/agent/src/a.rs", "fn f() {\n    std::env::var(X);\n}\n", 2),
             (unsafe_code::RULE, "crates/worker/agent/src/a.rs", "fn f() {\n    unsafe { g() }\n}\n", 2),

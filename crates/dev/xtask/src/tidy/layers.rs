@@ -1,394 +1,60 @@
-//! Restricts dependencies between our crates: they point downwards, and each is listed.
+//! Checks the order of the folders in `crates/`. Within a folder, cargo excludes cycles.
 
-use super::repository::{Kind, Repository};
+use super::repository::{Crate, Kind, Repository};
 use super::{Rule, Severity, Violation};
 
 pub const RULE: Rule = Rule {
     name: "layers",
-    description: "a crate depends on crates below it, and only on those that the table in tidy/layers.rs lists; \
-           a new dependency is a separate commit with the reason",
+    description: "a crate depends only on crates of its own folder and of the folders below it (ARCHITECTURE.md); its \
+                  tests may also use crates/dev",
     severity: Severity::Error,
     check,
 };
 
-/// All crates from bottom to top, with the crates of ours that they may depend on.
-const TABLE: &[(&str, &[&str])] = &[
-    ("mutant", &[]),
-    ("image-reference", &[]),
-    ("file-system", &[]),
-    ("atomic-file", &["file-system"]),
-    ("prometheus-text", &[]),
-    ("format-version", &[]),
-    ("route", &[]),
-    ("server-certificate", &[]),
-    ("model", &["format-version", "image-reference", "route"]),
-    ("store", &["image-reference", "model"]),
-    ("format", &[]),
-    ("placeholder", &["model", "format"]),
-    ("orchestrator", &["mutant", "model", "store"]),
-    ("allocator", &["mutant", "model", "store"]),
-    ("scheduler", &["mutant", "model", "store", "placeholder"]),
-    ("explanation", &["model", "store", "orchestrator", "scheduler"]),
-    ("authorization", &["image-reference", "route", "model", "store", "placeholder"]),
-    ("wire", &["format-version", "image-reference", "model", "store"]),
-    ("buildkit-wire", &[]),
-    ("identity", &["format-version", "mutant", "file-system", "atomic-file", "wire"]),
-    ("dockerfile", &["format"]),
-    ("engine-json", &["model", "format"]),
-    ("container-json", &["engine-json"]),
-    ("extension-json", &[]),
-    ("backup", &["atomic-file", "model", "store", "wire", "engine-json"]),
-    ("consensus", &["mutant", "file-system", "prometheus-text", "model", "store", "wire", "identity"]),
-    (
-        "control",
-        &[
-            "authorization",
-            "route",
-            "server-certificate",
-            "mutant",
-            "image-reference",
-            "model",
-            "store",
-            "allocator",
-            "wire",
-            "identity",
-            "placeholder",
-            "consensus",
-        ],
-    ),
-    ("dispatcher", &["mutant", "model", "store", "wire", "identity", "placeholder", "consensus"]),
-    ("acme", &["route", "server-certificate", "model", "store", "consensus"]),
-    ("content-tracker", &["image-reference", "model", "store", "wire", "identity", "consensus"]),
-    ("leader", &["prometheus-text", "model", "store", "orchestrator", "allocator", "scheduler", "consensus"]),
-    (
-        "cluster-monitoring",
-        &[
-            "control",
-            "prometheus-text",
-            "model",
-            "store",
-            "engine-json",
-            "extension-json",
-            "consensus",
-            "leader",
-        ],
-    ),
-    ("agent", &["mutant", "file-system", "atomic-file", "model", "wire", "identity"]),
-    ("http-client", &[]),
-    ("disk-space", &["atomic-file"]),
-    ("registry-client", &["image-reference", "dockerfile", "http-client"]),
-    ("registry-server", &["image-reference", "disk-space", "model", "wire", "identity", "registry-client"]),
-    ("path-resolution", &[]),
-    ("kernel-check", &[]),
-    ("self-update", &["image-reference", "extension-json"]),
-    ("archive", &["path-resolution"]),
-    (
-        "image",
-        &["format-version", "disk-space", "atomic-file", "registry-client", "path-resolution", "archive"],
-    ),
-    ("content-exchange", &["wire", "identity", "image"]),
-    ("file-sync", &["buildkit-wire", "dockerfile", "path-resolution", "archive"]),
-    ("git-checkout", &["format", "dockerfile"]),
-    ("cgroup", &[]),
-    ("privilege", &[]),
-    ("cdi", &[]),
-    ("container-log", &[]),
-    ("log-driver", &["format", "http-client", "container-log"]),
-    (
-        "shim",
-        &["format-version", "atomic-file", "path-resolution", "cgroup", "privilege", "cdi", "container-log"],
-    ),
-    ("container", &["path-resolution", "cgroup", "container-log", "shim"]),
-    ("volume", &["format-version", "model", "atomic-file", "archive"]),
-    ("netlink", &[]),
-    ("packet-filter", &["netlink"]),
-    ("network", &["atomic-file", "netlink", "packet-filter"]),
-    ("local-network", &["format-version", "atomic-file", "model", "engine-json", "network"]),
-    ("dns", &[]),
-    ("http1", &[]),
-    ("router", &["http1", "route", "server-certificate"]),
-    ("ingress", &["route", "router", "prometheus-text", "http1"]),
-    ("dataplane", &["ingress"]),
-    (
-        "container-config",
-        &[
-            "model",
-            "format",
-            "engine-json",
-            "container-json",
-            "image",
-            "cdi",
-            "log-driver",
-            "container",
-            "network",
-        ],
-    ),
-    (
-        "engine",
-        &[
-            "format-version",
-            "atomic-file",
-            "engine-json",
-            "container-json",
-            "image",
-            "cdi",
-            "container",
-            "archive",
-            "volume",
-            "network",
-            "local-network",
-            "container-config",
-        ],
-    ),
-    (
-        "builder",
-        &[
-            "format",
-            "dockerfile",
-            "engine-json",
-            "container-json",
-            "git-checkout",
-            "image",
-            "archive",
-            "engine",
-        ],
-    ),
-    (
-        "task-runtime",
-        &[
-            "disk-space",
-            "route",
-            "atomic-file",
-            "model",
-            "engine-json",
-            "container-json",
-            "placeholder",
-            "agent",
-            "image",
-            "container",
-            "container-config",
-            "volume",
-            "network",
-            "dns",
-            "ingress",
-            "dataplane",
-            "engine",
-        ],
-    ),
-    (
-        "node-metrics",
-        &[
-            "http-client",
-            "prometheus-text",
-            "engine-json",
-            "container-json",
-            "extension-json",
-            "ingress",
-            "dataplane",
-            "engine",
-        ],
-    ),
-    ("terminal-screen", &[]),
-    ("web-ui", &[]),
-    ("openapi", &[]),
-    ("buildkit-server", &["buildkit-wire", "engine-json", "archive", "image", "builder", "file-sync"]),
-    (
-        "docker-api",
-        &[
-            "authorization",
-            "route",
-            "prometheus-text",
-            "extension-json",
-            "consensus",
-            "cluster-monitoring",
-            "node-metrics",
-            "terminal-screen",
-            "web-ui",
-            "extension-json",
-            "openapi",
-            "backup",
-            "image-reference",
-            "model",
-            "store",
-            "explanation",
-            "engine-json",
-            "container-json",
-            "control",
-            "leader",
-            "engine",
-            "builder",
-            "buildkit-server",
-        ],
-    ),
-    (
-        "membership",
-        &[
-            "format-version",
-            "mutant",
-            "file-system",
-            "atomic-file",
-            "model",
-            "store",
-            "identity",
-            "engine-json",
-            "consensus",
-            "content-tracker",
-            "control",
-            "dispatcher",
-            "leader",
-            "agent",
-            "image",
-            "content-exchange",
-            "network",
-            "dataplane",
-            "engine",
-            "task-runtime",
-            "docker-api",
-        ],
-    ),
-    ("flags", &["route", "image-reference", "engine-json", "container-json", "format"]),
-    ("compose-syntax", &["format"]),
-    (
-        "compose",
-        &["route", "image-reference", "model", "placeholder", "engine-json", "flags", "compose-syntax"],
-    ),
-    ("client", &["image-reference", "atomic-file", "engine-json", "format"]),
-    (
-        "container-cli",
-        &["image-reference", "engine-json", "container-json", "archive", "format", "flags", "client"],
-    ),
-    (
-        "build-cli",
-        &[
-            "image-reference",
-            "buildkit-wire",
-            "engine-json",
-            "dockerfile",
-            "archive",
-            "file-sync",
-            "format",
-            "flags",
-            "compose",
-            "client",
-            "container-cli",
-        ],
-    ),
-    ("ui-proxy", &["engine-json", "client"]),
-    ("top", &["engine-json", "extension-json", "client"]),
-    (
-        "cli",
-        &[
-            "route",
-            "ui-proxy",
-            "top",
-            "extension-json",
-            "backup",
-            "image-reference",
-            "engine-json",
-            "container-json",
-            "format",
-            "flags",
-            "compose",
-            "client",
-            "container-cli",
-            "build-cli",
-        ],
-    ),
-    ("lab", &["atomic-file", "cgroup", "netlink"]),
-    ("testkit", &["model", "store"]),
-    ("harness", &[]),
-    (
-        "simulation",
-        &[
-            "mutant",
-            "file-system",
-            "model",
-            "store",
-            "wire",
-            "identity",
-            "engine-json",
-            "consensus",
-            "control",
-            "dispatcher",
-            "agent",
-            "docker-api",
-            "membership",
-            "testkit",
-        ],
-    ),
-    ("xtask", &[]),
-    ("drover", ALL),
-    ("tests", &[]),
+/// The folder of tools and test support.
+const DEV: &str = "dev";
+
+/// The folders from top to bottom, each with those directly below it.
+const FOLDERS: &[(&str, &[&str])] = &[
+    (DEV, &["cli", "daemon"]),
+    ("drover", &["cli", "daemon"]),
+    ("cli", &["core"]),
+    ("daemon", &["manager", "worker"]),
+    ("manager", &["core"]),
+    ("worker", &["runtime", "proxy"]),
+    ("runtime", &["image", "network"]),
+    ("image", &["core"]),
+    ("network", &["core"]),
+    ("proxy", &["core"]),
+    ("core", &[]),
 ];
-/// The binary may use all crates that it contains.
-const ALL: &[&str] = &[
-    "format-version",
-    "file-system",
-    "atomic-file",
-    "prometheus-text",
-    "extension-json",
-    "cluster-monitoring",
-    "node-metrics",
-    "model",
-    "store",
-    "identity",
-    "engine-json",
-    "container-json",
-    "backup",
-    "consensus",
-    "control",
-    "dispatcher",
-    "leader",
-    "acme",
-    "agent",
-    "http-client",
-    "registry-client",
-    "registry-server",
-    "image",
-    "git-checkout",
-    "content-exchange",
-    "cdi",
-    "log-driver",
-    "shim",
-    "container",
-    "archive",
-    "volume",
-    "network",
-    "local-network",
-    "dns",
-    "ingress",
-    "dataplane",
-    "engine",
-    "builder",
-    "buildkit-server",
-    "task-runtime",
-    "docker-api",
-    "membership",
-    "kernel-check",
-    "self-update",
-    "container-config",
-    "format",
-    "flags",
-    "cli",
-    "lab",
-];
+
+fn folder(krate: &Crate) -> &str {
+    // The end-to-end tests are outside of `crates/`.
+    krate.directory.iter().nth(1).and_then(|name| name.to_str()).unwrap_or(DEV)
+}
+
+fn directly_below(folder: &str) -> Option<&'static [&'static str]> {
+    FOLDERS.iter().find(|(name, _)| *name == folder).map(|(_, below)| *below)
+}
+
+fn may_use(user: &str, used: &str) -> bool {
+    user == used || directly_below(user).unwrap_or_default().iter().any(|below| may_use(below, used))
+}
+
 fn check(repository: &Repository) -> Vec<Violation> {
     let mut violations = Vec::new();
     for krate in &repository.crates {
-        let Some((_, allowed)) = TABLE.iter().find(|(name, _)| *name == krate.name) else {
-            let message = format!("crate `{}` is not in the table of layers", krate.name);
-            violations.push(Violation::of_file(&krate.manifest(), message));
-            continue;
-        };
-        let is_known = |name: &str| TABLE.iter().any(|(known, _)| *known == name);
-        for dependency in
-            krate.dependencies.iter().filter(|dependency| repository.has_crate(&dependency.name))
-        {
-            let name = dependency.name.as_str();
-            // Tests may depend on any crate; cargo excludes cycles.
-            let is_for_tests = dependency.kind == Kind::Dev && is_known(name);
-            if !allowed.contains(&name) && !is_for_tests {
-                let message = format!("`{}` may not depend on `{name}`", krate.name);
+        let user = folder(krate);
+        if directly_below(user).is_none() {
+            violations.push(Violation::of_file(&krate.manifest(), format!("folder `{user}` is not a layer")));
+        }
+        for dependency in &krate.dependencies {
+            let target = repository.crates.iter().find(|other| other.name == dependency.name);
+            let Some(used) = target.map(folder) else { continue };
+            let is_test_support = dependency.kind == Kind::Dev && used == DEV;
+            if !may_use(user, used) && !is_test_support {
+                let message = format!("`{}` is in `{used}`, which is not below `{user}`", dependency.name);
                 violations.push(Violation { file: krate.manifest(), line: dependency.line, message });
             }
         }
@@ -401,12 +67,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_table_points_downwards() {
-        for (index, (name, allowed)) in TABLE.iter().enumerate() {
-            for used in *allowed {
-                let below = TABLE[..index].iter().any(|(below, _)| below == used);
-                assert!(below, "`{name}` uses `{used}`, which is not below it");
+    fn folders_are_listed_from_top_to_bottom() {
+        for (index, (name, below)) in FOLDERS.iter().enumerate() {
+            for used in *below {
+                assert!(FOLDERS[index + 1..].iter().any(|(later, _)| later == used), "{name} uses {used}");
             }
+        }
+    }
+
+    #[test]
+    fn managers_workers_and_clients_share_only_core() {
+        for (one, other) in [("manager", "worker"), ("cli", "daemon")] {
+            let folders = FOLDERS.iter().map(|(name, _)| *name);
+
+            let shared: Vec<_> = folders.filter(|used| may_use(one, used) && may_use(other, used)).collect();
+
+            assert_eq!(shared, ["core"]);
         }
     }
 }

@@ -99,11 +99,6 @@ impl Repository {
     pub fn crates_named<'a>(&'a self, names: &'a [&str]) -> impl Iterator<Item = &'a Crate> {
         self.crates.iter().filter(move |krate| names.contains(&krate.name.as_str()))
     }
-
-    /// Returns `true` if a crate of the workspace has this name.
-    pub fn has_crate(&self, name: &str) -> bool {
-        self.crates.iter().any(|krate| krate.name == name)
-    }
 }
 
 impl Crate {
