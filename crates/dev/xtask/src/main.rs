@@ -1,25 +1,9 @@
-//! The tasks of this repository, run as `cargo xtask COMMAND`: checks of its rules, release builds, packages, the demo, test
-//! images, tests and benchmarks.
-//!
-//! It has few dependencies, so that it is built in seconds, and links no crate that it checks: it runs the `drover`
-//! binary as a user would.
-
-mod bench;
-mod demo;
-mod dist;
-mod http;
-mod image;
-mod package;
-mod program;
-mod sim;
-mod test;
-mod tidy;
-mod vm;
-mod workspace;
+//! The command line of `cargo xtask`.
 
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+use xtask::{bench, demo, dist, image, package, sim, test, tidy, vm, workspace};
 
 #[derive(Debug, Parser)]
 #[command(name = "cargo xtask", about = "Checks, builds, tests and demonstrates this repository")]
@@ -47,8 +31,7 @@ enum Command {
     /// Simulate clusters with faults, deterministically
     Sim(sim::Arguments),
     /// Run benchmarks, mostly against other software on this machine
-    #[command(subcommand)]
-    Bench(bench::Bench),
+    Bench(bench::Arguments),
 }
 
 fn main() -> ExitCode {
@@ -61,7 +44,7 @@ fn main() -> ExitCode {
         Command::Image(arguments) => image::run(arguments),
         Command::Test(arguments) => test::run(&arguments),
         Command::Sim(arguments) => sim::run(&arguments),
-        Command::Bench(bench) => bench::run(bench),
+        Command::Bench(arguments) => bench::run(&arguments),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,

@@ -53,10 +53,20 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
     (&["x509-parser"], &["identity", "server-certificate", "http-client"]),
     (&["axum"], &["docker-api", "registry-server"]),
     (&["imbl"], &["store", "wire"]),
-    (&["clap"], &["flags", "build-cli", "container-cli", "cli", "drover", "xtask", "simulation"]),
+    (&["clap"], &["flags", "build-cli", "container-cli", "cli", "drover", "xtask", "bench", "simulation"]),
     (
         &["anyhow"],
-        &["cli", "membership", "drover", "client", "build-cli", "container-cli", "xtask", "simulation"],
+        &[
+            "cli",
+            "membership",
+            "drover",
+            "client",
+            "build-cli",
+            "container-cli",
+            "xtask",
+            "bench",
+            "simulation",
+        ],
     ),
 ];
 

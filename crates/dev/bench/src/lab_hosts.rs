@@ -1,0 +1,75 @@
+//! The hosts of a benchmark: a lab that is taken down when it is dropped.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result};
+
+use xtask::demo::cluster::Cluster;
+use xtask::program;
+
+/// The hosts of a lab.
+pub struct LabHosts {
+    pub cluster: Cluster,
+}
+
+impl Drop for LabHosts {
+    fn drop(&mut self) {
+        if let Err(error) = program::output(&mut self.cluster.lab_command("down")) {
+            eprintln!("error: {error:#}");
+            return;
+        }
+        // What a benchmark has put beside the hosts is left.
+        match fs::remove_dir_all(self.directory()) {
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                eprintln!("error: remove {}: {error}", self.directory().display());
+            }
+            Ok(()) | Err(_) => {}
+        }
+    }
+}
+
+impl LabHosts {
+    /// Starts a lab, instead of one that an interrupted benchmark has left. `flags` are those of `lab up`.
+    pub fn up(drover: PathBuf, name: &str, flags: &[&str]) -> Result<Self> {
+        let mut cluster = Cluster::new(drover, name.to_owned());
+        if program::output(&mut cluster.lab_command("ps")).is_ok() {
+            program::output(&mut cluster.lab_command("down"))?;
+        }
+        program::output(cluster.lab_command("up").args(["--log-level", "warn"]).args(flags))?;
+        cluster.find_hosts()?;
+        Ok(Self { cluster })
+    }
+
+    /// Returns the directory of the lab, which is removed with it.
+    pub fn directory(&self) -> PathBuf {
+        Path::new("/var/lib/drover-lab").join(self.cluster.name())
+    }
+
+    /// Runs a `drover` command on a host, and returns its output.
+    pub fn run_on(&self, host: &str, args: &[&str]) -> Result<String> {
+        program::output(&mut self.cluster.command_on(host, args))
+    }
+
+    /// Runs a line of shell on a host, and returns its output.
+    pub fn sh(&self, host: &str, line: &str) -> Result<String> {
+        program::output(self.cluster.lab_command("exec").args([host, "--", "sh", "-c", line]))
+    }
+
+    pub fn address(&self, host: &str) -> Result<String> {
+        let address = self.cluster.hosts.get(host).with_context(|| format!("the lab has no host {host}"))?;
+        Ok(address.to_string())
+    }
+
+    pub fn workers(&self) -> impl Iterator<Item = &str> {
+        self.cluster.hosts.keys().map(String::as_str).filter(|host| host.starts_with('w'))
+    }
+
+    /// Limits the rate at which a host sends, in Mbit/s.
+    pub fn limit_link(&self, host: &str, megabits: u32) -> Result<()> {
+        let link = format!("$(ip -o -4 address show to {} | cut -d ' ' -f 2)", self.address(host)?);
+        let rate = format!("rate {megabits}mbit burst 1mb latency 50ms");
+        self.sh(host, &format!("tc qdisc add dev {link} root tbf {rate}")).map(drop)
+    }
+}

@@ -1,0 +1,228 @@
+//! Benchmarks against Docker Swarm (start of containers and replicas, memory), etcd (replicated writes), and HAProxy, nginx
+//! and plain kernel networking (throughput and latency).
+//!
+//! They are run by hand, and measure the peer in the same run, since times depend on the machine. Docker and Drover each
+//! get their own network and mount namespaces, data directory and cgroup, and serve the same image and the same API
+//! requests.
+
+mod api;
+mod build;
+mod cgroup;
+mod cluster;
+mod container;
+mod distribution;
+mod drover;
+mod engine_client;
+mod idle_memory;
+mod lab_hosts;
+mod memory;
+mod monitoring;
+mod net;
+mod raft;
+mod remote;
+mod report;
+mod scaling;
+mod side;
+mod simulated_nodes;
+mod stack;
+mod swarm;
+mod work_dir;
+
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+
+use anyhow::{Context, Result, bail};
+use clap::Parser;
+
+use scaling::ScalingOptions;
+use work_dir::WorkDir;
+use xtask::demo::require_root;
+use xtask::{dist, program, workspace};
+
+/// `true` once the parent process has ended.
+static HAS_PARENT_EXITED: AtomicBool = AtomicBool::new(false);
+
+/// Run benchmarks, mostly against other software on this machine
+#[derive(Debug, Parser)]
+#[command(bin_name = "cargo xtask bench")]
+enum Bench {
+    /// Start and stop many replicas on one node
+    Start(Start),
+    /// Run containers from the command line, and pull an image
+    Container(container::Arguments),
+    /// Build an image of ten steps, cold and cached
+    Build(build::Arguments),
+    /// Load the Engine API: writes beside disk I/O, 5,000 event streams, a list of 100,000 tasks
+    Api(api::Arguments),
+    /// Compare replicated writes and failover of three managers with etcd
+    Raft(raft::Arguments),
+    /// Deploy stacks from compose files
+    Stack(stack::Arguments),
+    /// Compare published ports with HAProxy and nginx, virtual IPs and overlays with plain kernel networking
+    Net(net::Arguments),
+    /// Measure how fast a new replica becomes known to all nodes of a large cluster
+    Cluster(cluster::Arguments),
+    /// Start a large image on five nodes, each for itself and as a cluster
+    Distribution(distribution::Arguments),
+    /// Access containers of other nodes, and list those of a hundred
+    Remote(remote::Arguments),
+    /// Measure the cost of metrics and of the web interface, with 100 containers and with 10,000 tasks
+    Monitoring(monitoring::Arguments),
+    /// Measure planning in a cluster of ten thousand nodes and a million tasks
+    Plan,
+    /// Run a helper process of another benchmark
+    #[command(subcommand, hide = true)]
+    Role(net::Role),
+}
+
+/// The scale of the benchmark.
+#[derive(Debug, clap::Args)]
+pub struct Start {
+    /// How many replicas to start
+    #[arg(long, default_value_t = 50)]
+    replicas: usize,
+    /// Number of rounds; medians are printed
+    #[arg(long, default_value_t = 3)]
+    rounds: usize,
+    /// How many services without replicas to create
+    #[arg(long, default_value_t = 200)]
+    creates: usize,
+    #[command(flatten)]
+    setting: CommonArguments,
+}
+
+/// Flags that all benchmarks against Docker share.
+#[derive(Debug, Clone, clap::Args)]
+pub struct CommonArguments {
+    /// A drover binary to use; by default the release binary is built
+    #[arg(long, value_name = "FILE")]
+    drover: Option<PathBuf>,
+    /// Measure Drover only, without Docker
+    #[arg(long)]
+    alone: bool,
+    /// The working directory, set by the parent process
+    #[arg(long = "work-dir", hide = true)]
+    work_dir: Option<PathBuf>,
+}
+
+fn main() -> Result<()> {
+    match Bench::parse() {
+        Bench::Start(arguments) => {
+            run_in_child(&arguments.setting, |environment| start(&arguments, environment))
+        }
+        Bench::Container(arguments) => {
+            run_in_child(&arguments.setting, |environment| container::run(&arguments, environment))
+        }
+        Bench::Build(arguments) => {
+            run_in_child(&arguments.setting, |environment| build::run(&arguments, environment))
+        }
+        Bench::Api(arguments) => {
+            run_in_child(&arguments.setting, |environment| api::run(&arguments, environment))
+        }
+        Bench::Stack(arguments) => {
+            run_in_child(&arguments.setting, |environment| stack::run(&arguments, environment))
+        }
+        Bench::Raft(arguments) => raft::run(&arguments),
+        Bench::Net(arguments) => net::run(&arguments),
+        Bench::Cluster(arguments) => cluster::run(&arguments),
+        Bench::Distribution(arguments) => distribution::run(&arguments),
+        Bench::Remote(arguments) => remote::run(&arguments),
+        Bench::Monitoring(arguments) => monitoring::run(&arguments),
+        Bench::Plan => plan(),
+        Bench::Role(role) => net::play(&role),
+    }
+}
+
+/// Runs the benchmark `plan` of the crate `leader`.
+fn plan() -> Result<()> {
+    program::run(workspace::cargo().args(["bench", "--quiet", "--package", "leader", "--bench", "plan"]))
+}
+
+/// The environment of a benchmark.
+pub struct Environment<'a> {
+    work_dir: WorkDir,
+    drover: &'a Path,
+    is_drover_only: bool,
+}
+
+/// Runs a benchmark in a child process. The parent starts this program again with `--work-dir`.
+fn run_in_child(
+    arguments: &CommonArguments,
+    bench: impl FnOnce(&Environment<'_>) -> Result<()>,
+) -> Result<()> {
+    let Some(dir) = &arguments.work_dir else { return start_child(arguments) };
+    let drover = arguments.drover.as_deref().context("the parent process passes the binary")?;
+    let environment =
+        Environment { work_dir: WorkDir::at(dir.clone()), drover, is_drover_only: arguments.alone };
+    clean_up_when_stdin_closes(&environment.work_dir, drover);
+    report::warn_about_load();
+    let result = bench(&environment);
+    while HAS_PARENT_EXITED.load(Ordering::SeqCst) {
+        // The cleanup thread ends the process.
+        thread::park();
+    }
+    result
+}
+
+/// Runs this command again in a child process in its own process group, which ctrl-C on the terminal does not reach.
+/// When this process ends, the child's stdin closes, and the child cleans up.
+fn start_child(arguments: &CommonArguments) -> Result<()> {
+    require_root()?;
+    let drover = match &arguments.drover {
+        Some(path) => std::fs::canonicalize(path).with_context(|| format!("find {}", path.display()))?,
+        None => dist::run(dist::Arguments::default())?,
+    };
+    let work_dir = WorkDir::new()?;
+    let mut command = Command::new(std::env::current_exe().context("find this program")?);
+    command.args(std::env::args_os().skip(1)).arg("--work-dir").arg(work_dir.path());
+    if arguments.drover.is_none() {
+        command.arg("--drover").arg(drover);
+    }
+    std::os::unix::process::CommandExt::process_group(&mut command, 0);
+    let mut child = command.stdin(Stdio::piped()).spawn().context("start the benchmark's child process")?;
+    // Kept open until the child has ended: `wait` would close it first.
+    let input = child.stdin.take();
+    let status = child.wait().context("wait for the benchmark")?;
+    drop(input);
+    work_dir.clean_up()?;
+    if status.success() { Ok(()) } else { bail!("the benchmark failed; everything it created was removed") }
+}
+
+fn start(arguments: &Start, environment: &Environment<'_>) -> Result<()> {
+    let Environment { work_dir, drover, is_drover_only } = environment;
+    let plan = ScalingOptions {
+        replicas: arguments.replicas,
+        rounds: arguments.rounds.max(1),
+        creates: arguments.creates.max(1),
+    };
+    let image = work_dir.image(drover)?;
+    let swarm = match is_drover_only {
+        true => None,
+        false => {
+            Some(scaling::measure(swarm::start(work_dir)?, &image, &plan).context("measure Docker Swarm")?)
+        }
+    };
+    let drover_result =
+        scaling::measure(drover::start(work_dir, drover)?, &image, &plan).context("measure Drover")?;
+    let idle_memory = idle_memory::measure(drover).context("measure idle daemons")?;
+    report::print(&plan, swarm.as_ref(), &drover_result, &idle_memory);
+    Ok(())
+}
+
+/// Starts a thread that cleans up and ends this process when stdin closes.
+fn clean_up_when_stdin_closes(work_dir: &WorkDir, drover: &Path) {
+    let (work_dir, drover) = (work_dir.clone(), drover.to_owned());
+    thread::spawn(move || {
+        let _closed = std::io::stdin().read_to_end(&mut Vec::new());
+        HAS_PARENT_EXITED.store(true, Ordering::SeqCst);
+        eprintln!("\ninterrupted; cleaning up");
+        idle_memory::clean_up(&drover);
+        if let Err(error) = work_dir.clean_up() {
+            eprintln!("error: {error:#}");
+        }
+        std::process::exit(130);
+    });
+}

@@ -1,0 +1,134 @@
+//! Scaling a service up and down, creating services, and memory, measured for one side.
+
+use std::path::PathBuf;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail};
+
+use crate::memory::{MemoryUsage, SideMemory};
+use crate::side::Side;
+
+/// The interval at which the API is polled. The requests cost both sides the same.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+const TIMEOUT: Duration = Duration::from_secs(120);
+/// How long a daemon gets no requests before it counts as idle.
+const IDLE_TIME: Duration = Duration::from_secs(3);
+
+/// The scale of the measurement.
+#[derive(Debug, Clone, Copy)]
+pub struct ScalingOptions {
+    pub replicas: usize,
+    pub rounds: usize,
+    pub creates: usize,
+}
+
+/// The results of one side.
+pub struct ScalingResult {
+    pub title: &'static str,
+    pub up: ScaleTimes,
+    pub down: ScaleTimes,
+    pub create_p50: Duration,
+    pub create_p99: Duration,
+    pub idle: MemoryUsage,
+    pub full: SideMemory,
+    pub disk: u64,
+}
+
+/// The duration of one change of scale, and the CPU time that the whole side used for it.
+#[derive(Debug, Clone, Copy)]
+pub struct ScaleTimes {
+    pub wall: Duration,
+    pub cpu: Duration,
+}
+
+/// Measures one side, and stops it.
+pub fn measure(mut side: Side, archive: &[u8], plan: &ScalingOptions) -> Result<ScalingResult> {
+    eprintln!("measuring {} …", side.config.title);
+    side.api.init().context("initialize a cluster")?;
+    side.api.load(archive).context("load the image")?;
+    let image = side.api.image_id()?;
+    thread::sleep(IDLE_TIME);
+    let idle = measure_memory(&side).overhead();
+    let (create_p50, create_p99) = percentiles(&measure_creates(&mut side, &image, plan.creates)?);
+    let id = side.api.create("bench", &image, 1)?;
+    wait_for_replicas(&mut side, &id, 1)?;
+    let (mut scale_ups, mut scale_downs, mut full) = (Vec::new(), Vec::new(), SideMemory::default());
+    for _ in 0..plan.rounds {
+        scale_ups.push(scale(&mut side, &id, plan.replicas)?);
+        full = measure_memory(&side);
+        thread::sleep(IDLE_TIME);
+        scale_downs.push(scale(&mut side, &id, 1)?);
+        thread::sleep(IDLE_TIME);
+    }
+    let disk = |path: &PathBuf| std::fs::metadata(path).map_or(0, |metadata| metadata.len());
+    Ok(ScalingResult {
+        title: side.config.title,
+        up: median(scale_ups),
+        down: median(scale_downs),
+        create_p50,
+        create_p99,
+        idle,
+        full,
+        disk: side.config.programs.iter().map(disk).sum(),
+    })
+}
+
+fn measure_memory(side: &Side) -> SideMemory {
+    SideMemory::measure(&side.config.cgroup.processes(), side.config.shim)
+}
+
+/// Creates services without replicas sequentially, and returns the duration of each, sorted.
+pub fn measure_creates(side: &mut Side, image: &str, count: usize) -> Result<Vec<Duration>> {
+    let mut times = Vec::with_capacity(count);
+    let mut ids = Vec::with_capacity(count);
+    for number in 0..count {
+        let started = Instant::now();
+        ids.push(side.api.create(&format!("empty{number}"), image, 0)?);
+        times.push(started.elapsed());
+    }
+    for id in ids {
+        side.api.remove(&id)?;
+    }
+    times.sort_unstable();
+    Ok(times)
+}
+
+/// Returns the median and the 99th percentile of sorted times.
+pub fn percentiles(times: &[Duration]) -> (Duration, Duration) {
+    (times[times.len() / 2], times[times.len() * 99 / 100])
+}
+
+fn scale(side: &mut Side, id: &str, replicas: usize) -> Result<ScaleTimes> {
+    let service = side.api.service(id)?;
+    let cpu = side.config.cgroup.cpu_time()?;
+    let started = Instant::now();
+    side.api.scale(service, replicas)?;
+    wait_for_replicas(side, id, replicas)?;
+    let wall = started.elapsed();
+    Ok(ScaleTimes { wall, cpu: side.config.cgroup.cpu_time()?.saturating_sub(cpu) })
+}
+
+fn wait_for_replicas(side: &mut Side, id: &str, replicas: usize) -> Result<()> {
+    let started = Instant::now();
+    loop {
+        let running = side.api.count_running_tasks(id)?;
+        if running == replicas {
+            return Ok(());
+        }
+        if started.elapsed() > TIMEOUT {
+            bail!(
+                "{} runs {running} of {replicas} replicas after {} s",
+                side.config.title,
+                TIMEOUT.as_secs()
+            );
+        }
+        thread::sleep(POLL_INTERVAL);
+    }
+}
+
+/// Returns the median by wall time.
+fn median(mut times: Vec<ScaleTimes>) -> ScaleTimes {
+    times.sort_unstable_by_key(|time| time.wall);
+    times[times.len() / 2]
+}
