@@ -6,8 +6,8 @@ use client::Context;
 use engine_json::SecretKind;
 
 use crate::{
-    audit, builder, completion, image, inspect, login, network, node, port_forward, route, secret, service,
-    stack, swarm, system, top, ui, upgrade, user,
+    audit, completion, inspect, login, network, node, port_forward, route, secret, service, stack, swarm,
+    system, top, ui, upgrade, user,
 };
 
 /// A top-level command.
@@ -42,7 +42,7 @@ pub enum Command {
     Network(network::Command),
     /// Manage this node's images
     #[command(subcommand, arg_required_else_help = true)]
-    Image(image::Command),
+    Image(image_cli::Command),
     /// Manage this node's containers
     #[command(subcommand, arg_required_else_help = true)]
     Container(container_cli::Command),
@@ -72,29 +72,29 @@ pub enum Command {
     Build(Box<build_cli::Arguments>),
     /// Build images, and manage the build cache
     #[command(subcommand, arg_required_else_help = true)]
-    Builder(builder::Command),
+    Builder(image_cli::builder::Command),
     /// List images
-    Images(image::ls::Arguments),
+    Images(image_cli::ls::Arguments),
     /// Download an image from a registry
-    Pull(image::pull::Arguments),
+    Pull(image_cli::pull::Arguments),
     /// Upload an image to a registry
-    Push(image::push::Arguments),
+    Push(image_cli::push::Arguments),
     /// Save images to a tar archive
-    Save(image::save::Arguments),
+    Save(image_cli::save::Arguments),
     /// Create an image from a tar archive of a file system
-    Import(image::import::Arguments),
+    Import(image_cli::import::Arguments),
     /// Log in to a registry
     Login(login::Login),
     /// Log out of a registry
     Logout(login::Logout),
     /// Load images from an archive
-    Load(image::load::Arguments),
+    Load(image_cli::load::Arguments),
     /// Create a tag that refers to an image
-    Tag(image::tag::Arguments),
+    Tag(image_cli::tag::Arguments),
     /// Remove images
-    Rmi(image::rm::Arguments),
+    Rmi(image_cli::rm::Arguments),
     /// Show the history of an image
-    History(image::history::Arguments),
+    History(image_cli::history::Arguments),
     /// Display information on the daemon and its host
     Info(system::info::Arguments),
     /// Show the versions of client and daemon
@@ -128,20 +128,20 @@ impl Command {
             Self::User(command) => command.run(context).await,
             Self::Audit(arguments) => audit::run(context, arguments).await,
             Self::Inspect(arguments) => inspect::run(context, arguments).await,
-            Self::Push(arguments) => image::push::run(context, arguments).await,
-            Self::Save(arguments) => image::save::run(context, arguments).await,
-            Self::Import(arguments) => image::import::run(context, arguments).await,
+            Self::Push(arguments) => image_cli::push::run(context, arguments).await,
+            Self::Save(arguments) => image_cli::save::run(context, arguments).await,
+            Self::Import(arguments) => image_cli::import::run(context, arguments).await,
             Self::Login(arguments) => login::login(context, arguments).await,
             Self::Logout(arguments) => login::logout(context, arguments),
             Self::System(command) => command.run(context).await,
             Self::Build(arguments) => build_cli::run(context, *arguments).await,
             Self::Builder(command) => command.run(context).await,
-            Self::Images(arguments) => image::ls::run(context, arguments).await,
-            Self::Pull(arguments) => image::pull::run(context, arguments).await,
-            Self::Load(arguments) => image::load::run(context, arguments).await,
-            Self::Tag(arguments) => image::tag::run(context, arguments).await,
-            Self::Rmi(arguments) => image::rm::run(context, arguments).await,
-            Self::History(arguments) => image::history::run(context, arguments).await,
+            Self::Images(arguments) => image_cli::ls::run(context, arguments).await,
+            Self::Pull(arguments) => image_cli::pull::run(context, arguments).await,
+            Self::Load(arguments) => image_cli::load::run(context, arguments).await,
+            Self::Tag(arguments) => image_cli::tag::run(context, arguments).await,
+            Self::Rmi(arguments) => image_cli::rm::run(context, arguments).await,
+            Self::History(arguments) => image_cli::history::run(context, arguments).await,
             Self::Info(arguments) => system::info::run(context, arguments).await,
             Self::Version(arguments) => system::version::run(context, arguments).await,
             Self::Events(arguments) => system::events::run(context, arguments).await,

@@ -8,10 +8,8 @@
 //! It uses only the daemon's API, so that scripts can do everything that the command line can.
 
 mod audit;
-mod builder;
 mod command;
 mod completion;
-mod image;
 mod inspect;
 mod login;
 mod network;

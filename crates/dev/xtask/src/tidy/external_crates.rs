@@ -53,7 +53,20 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
     (&["x509-parser"], &["identity", "server-certificate", "http-client"]),
     (&["axum"], &["docker-api", "registry-server"]),
     (&["imbl"], &["store", "wire"]),
-    (&["clap"], &["flags", "build-cli", "container-cli", "cli", "drover", "xtask", "bench", "simulation"]),
+    (
+        &["clap"],
+        &[
+            "flags",
+            "build-cli",
+            "container-cli",
+            "image-cli",
+            "cli",
+            "drover",
+            "xtask",
+            "bench",
+            "simulation",
+        ],
+    ),
     (
         &["anyhow"],
         &[
@@ -63,6 +76,7 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
             "client",
             "build-cli",
             "container-cli",
+            "image-cli",
             "xtask",
             "bench",
             "simulation",

@@ -22,7 +22,7 @@ pub struct Arguments {
     platform: Vec<String>,
 }
 
-pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
+pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     for_each_name(context, &arguments.images, async |context, image| {
         let mut route = Route::new(format!("/images/{}", percent_encode_path(image)));
         if arguments.force {

@@ -26,7 +26,7 @@ pub struct Arguments {
     quiet: bool,
 }
 
-pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
+pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let reference = Reference::parse_normalized(&arguments.name)?;
     if reference.digest().is_some() {
         bail!("cannot push a digest reference");

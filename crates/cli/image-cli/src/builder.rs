@@ -33,7 +33,7 @@ pub struct Prune {
 }
 
 impl Command {
-    pub(crate) async fn run(self, context: &mut Context) -> Result<()> {
+    pub async fn run(self, context: &mut Context) -> Result<()> {
         match self {
             Self::Build(arguments) => build_cli::run(context, *arguments).await,
             Self::Prune(arguments) => prune(context, arguments).await,

@@ -21,7 +21,7 @@ pub struct Arguments {
     quiet: bool,
 }
 
-pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
+pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let quiet = arguments.quiet || !context.console.is_terminal();
     let route = Route::new("/images/load").with("quiet", if quiet { "1" } else { "0" });
     let route =

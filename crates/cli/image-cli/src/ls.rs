@@ -36,7 +36,7 @@ pub struct Arguments {
     quiet: bool,
 }
 
-pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
+pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let mut filters = parse_filters(&arguments.filter)?;
     if let Some(reference) = &arguments.reference {
         filters.add("reference", reference);

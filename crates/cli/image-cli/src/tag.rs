@@ -14,7 +14,7 @@ pub struct Arguments {
     target: String,
 }
 
-pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
+pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let target: Reference = arguments.target.parse()?;
     if target.digest().is_some() {
         bail!("refusing to create a tag with a digest reference");

@@ -32,7 +32,7 @@ pub struct Arguments {
     quiet: bool,
 }
 
-pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
+pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let route = Route::new(format!("/images/{}/history", percent_encode_path(&arguments.image)));
     let route = arguments.platform.iter().fold(route, |route, platform| route.with("platform", platform));
     let steps: Vec<ImageHistory> = context.engine.get(route).await?;

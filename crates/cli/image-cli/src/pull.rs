@@ -23,7 +23,7 @@ pub struct Arguments {
     quiet: bool,
 }
 
-pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
+pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let reference = Reference::parse_normalized(&arguments.name)?;
     if arguments.all_tags && !reference.is_name_only() {
         bail!("tag can't be used with --all-tags/-a");

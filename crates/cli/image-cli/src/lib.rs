@@ -1,16 +1,19 @@
-//! `image`: this node's images.
+//! The commands on the images of a node: [`Command`] for `image`, and [`builder::Command`] for the build cache.
+//!
+//! The modules are public for the short forms, such as `rmi`. Builds themselves are in `build-cli`.
 
-pub(crate) mod history;
-pub(crate) mod import;
+pub mod builder;
+pub mod history;
+pub mod import;
 mod inspect;
-pub(crate) mod load;
-pub(crate) mod ls;
-pub(crate) mod prune;
-pub(crate) mod pull;
-pub(crate) mod push;
-pub(crate) mod rm;
-pub(crate) mod save;
-pub(crate) mod tag;
+pub mod load;
+pub mod ls;
+pub mod prune;
+pub mod pull;
+pub mod push;
+pub mod rm;
+pub mod save;
+pub mod tag;
 
 use anyhow::Result;
 use clap::Subcommand;
@@ -48,7 +51,7 @@ pub enum Command {
 }
 
 impl Command {
-    pub(crate) async fn run(self, context: &mut Context) -> Result<()> {
+    pub async fn run(self, context: &mut Context) -> Result<()> {
         match self {
             Self::Build(arguments) => build_cli::run(context, *arguments).await,
             Self::History(arguments) => history::run(context, arguments).await,

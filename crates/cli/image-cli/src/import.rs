@@ -25,7 +25,7 @@ pub struct Arguments {
     platform: Option<String>,
 }
 
-pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
+pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let is_address = ["http://", "https://"].iter().any(|scheme| arguments.source.starts_with(scheme));
     let mut route = Route::new("/images/create");
     for change in &arguments.change {

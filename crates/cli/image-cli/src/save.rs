@@ -21,7 +21,7 @@ pub struct Arguments {
     platform: Option<String>,
 }
 
-pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
+pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     export::refuse_terminal(context, arguments.output.is_some())?;
     let route = Route::new("/images/get");
     let route = arguments.images.iter().fold(route, |route, image| route.with("names", image));

@@ -36,7 +36,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
 }
 
 /// Removes unused images, and returns the number of bytes reclaimed.
-pub(crate) async fn prune(context: &mut Context, mut filters: Filters, all: bool) -> Result<u64> {
+pub async fn prune(context: &mut Context, mut filters: Filters, all: bool) -> Result<u64> {
     filters.add("dangling", if all { "false" } else { "true" });
     let route = Route::new("/images/prune").with_filters(&filters);
     let pruned: ImagesPruned = context.engine.post(route, &serde_json::json!({})).await?;
