@@ -6,7 +6,7 @@ NAME ?= lab
 
 .NOTPARALLEL:
 
-.PHONY: help build package demo test test-clients test-vm test-arm64 test-affected test-pure check fmt clippy tidy deny bench clean-lab root packages-package packages-demo packages-test packages-vm packages-arm64 packages-bench
+.PHONY: help build package demo test test-clients test-vm test-arm64 test-affected test-pure check fmt clippy tidy deny advisories bench clean-lab root packages-package packages-demo packages-test packages-vm packages-arm64 packages-bench
 
 help: ## Show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
@@ -29,7 +29,7 @@ test: root packages-test ## Run every check and test; needs root
 	@$(CARGO) xtask test
 
 test-clients: root packages-test ## Test with current docker, buildx and compose, from the PATH or conda-forge; needs root
-	@./tests/with-clients.sh $(CARGO) xtask test --clients
+	@./tests/with-programs.sh clients $(CARGO) xtask test --clients
 
 test-vm: root packages-vm ## Test the package in an emulated machine with systemd and cgroup v2; needs root
 	@$(CARGO) xtask vm
@@ -53,8 +53,12 @@ bench: root packages-bench ## Compare with Docker, etcd, HAProxy, nginx and Cadd
 	@$(CARGO) xtask bench remote
 	@$(CARGO) xtask bench monitoring
 
-deny: ## Check licences and advisories of what is built in; needs cargo-deny and the network
-	$(CARGO) deny check
+# tidy also needs the entries of deny.toml for other platforms and for tests, which cargo-deny does not see.
+deny: ## Check bans, licences and sources of dependencies, with cargo-deny from the PATH or conda-forge
+	@./tests/with-programs.sh deny cargo-deny --locked check --allow unmatched-skip --allow unnecessary-skip bans licenses sources
+
+advisories: ## Check dependencies against the RustSec database, which it downloads
+	@./tests/with-programs.sh deny cargo-deny --locked check advisories
 
 fmt:
 	$(CARGO) fmt --all --check
