@@ -43,13 +43,10 @@ pub async fn build_stack(
         let architecture = if image.architecture == "arm" { String::new() } else { image.architecture };
         let platform = Platform { architecture, os: image.os };
         for tag in &build.names {
-            // The image of a service takes precedence over the further tags of another.
-            if tag == name || !images.contains_key(tag) {
-                images.insert(
-                    tag.clone(),
-                    BuiltImage { reference: format!("{tag}@{}", image.id), platform: platform.clone() },
-                );
-            }
+            images.insert(
+                tag.clone(),
+                BuiltImage { reference: format!("{tag}@{}", image.id), platform: platform.clone() },
+            );
         }
     }
     Ok(images)

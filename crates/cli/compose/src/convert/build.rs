@@ -24,16 +24,25 @@ impl BuildConverter<'_> {
     /// Returns one build for each image, after those that it needs.
     pub(super) fn all(&self, services: &Map, diagnostics: &mut Diagnostics) -> Vec<Build> {
         let mut pending: BTreeMap<String, (Build, &Node)> = BTreeMap::new();
+        let mut owners = BTreeMap::new();
         for (key, service) in services {
             let Some(node) = service.node.get("build") else { continue };
             let Some(build) = diagnostics.record_error(self.build(key, &service.node, node)) else {
                 continue;
             };
-            let (first, first_node) = pending.entry(build.names[0].clone()).or_insert((build.clone(), node));
-            if *first != build {
-                let text =
-                    format!("the build at {} has the same image: give each its own name", first_node.at);
-                diagnostics.errors.push(node.problem(text));
+            pending.entry(build.names[0].clone()).or_insert((build.clone(), node));
+            // A tag of two builds would stand for whichever ran last.
+            for name in &build.names {
+                let (first, first_node) =
+                    &pending[&*owners.entry(name.clone()).or_insert(build.names[0].clone())];
+                if *first != build {
+                    let text = format!(
+                        "the build at {} has the same image {name}: give each its own name",
+                        first_node.at
+                    );
+                    diagnostics.errors.push(node.problem(text));
+                    break;
+                }
             }
         }
         let mut ordered = Vec::new();
@@ -237,6 +246,8 @@ mod tests {
             ("{cache_to: [a]}", "`cache_to` is not supported"),
             ("{contex: a}", "did you mean"),
             ("a}, b: {image: x, build: b", "has the same image"),
+            ("a}, b: {build: {context: b, tags: [x]}", "has the same image x:latest"),
+            ("{tags: [t]}}, b: {build: {context: b, tags: [t]}", "has the same image t:latest"),
         ] {
             let services = format!("a: {{image: x, build: {build}}}");
 
