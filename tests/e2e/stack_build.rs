@@ -46,7 +46,7 @@ fn stack_is_built_and_runs_on_all_nodes() {
     fs::create_dir(dir.path().join("base")).unwrap();
     let write = |name: &str, text: &str| fs::write(dir.path().join(name), text).unwrap();
     write("compose.yaml", COMPOSE_FILE);
-    write("Dockerfile", DOCKERFILE);
+    write("dockerfile", DOCKERFILE);
     let stack =
         |command: &str| drover.run(&format!("stack {command} -c {}/compose.yaml", dir.path().display()));
     let deploy = |version: &str| {

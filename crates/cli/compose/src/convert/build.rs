@@ -69,7 +69,8 @@ impl BuildConverter<'_> {
         refuse_unsupported(node)?;
         let text = |key| Some(node.text_of(key)).filter(|text| !text.is_empty());
         let context = self.source(node.text_of("context"), node)?;
-        let mut dockerfile = text("dockerfile").unwrap_or_else(|| "Dockerfile".to_owned());
+        let mut dockerfile =
+            text("dockerfile").unwrap_or_else(|| self.default_dockerfile(Path::new(&context)).to_owned());
         if context.starts_with('/') {
             dockerfile = self.source(Path::new(&context).join(dockerfile).to_string_lossy().into(), node)?;
         }
@@ -119,6 +120,11 @@ impl BuildConverter<'_> {
             shm_size_bytes: node.read("shm_size", Node::byte_size)?,
             ulimits: container::ulimits(node)?,
         })
+    }
+
+    fn default_dockerfile(&self, context: &Path) -> &'static str {
+        let exists = |name| context.is_absolute() && self.host.resolve(&context.join(name)).is_ok();
+        if !exists("Dockerfile") && exists("dockerfile") { "dockerfile" } else { "Dockerfile" }
     }
 
     /// Returns a URL, or a path that leads to a place inside the project. Missing files are left to the build.
