@@ -25,7 +25,7 @@ const EXIT_CONFIG: u8 = 64;
 
 /// A container orchestrator for several hosts, in one binary.
 #[derive(Parser)]
-#[command(name = "drover", version, arg_required_else_help = true)]
+#[command(name = "drover", version = version(), arg_required_else_help = true)]
 struct Program {
     /// The daemon to talk to: unix:///PATH, tcp://HOST:PORT or ssh://[USER@]HOST [env: DROVER_HOST, DOCKER_HOST] [default: unix:///run/drover.sock]
     #[arg(short = 'H', long, value_name = "ADDRESS")]
@@ -56,6 +56,11 @@ enum Command {
     Lab(lab_command::Command),
     /// Run an HTTP server that reports which task responds; the program of the embedded image
     Whoami(whoami::Args),
+}
+
+fn version() -> String {
+    let format = format_version::FormatVersion::CURRENT.number();
+    format!("{} (commit {}, format {format})", env!("CARGO_PKG_VERSION"), env!("DROVER_COMMIT"))
 }
 
 fn main() -> ExitCode {
@@ -159,5 +164,14 @@ mod tests {
         assert_eq!(parse("drover -H tcp://a:1 service ls").unwrap().as_deref(), Some("tcp://a:1"));
         assert_eq!(parse("drover service create --host a:1.2.3.4 x").unwrap(), None);
         assert!(parse("drover service ls -H tcp://a:1").is_err());
+    }
+
+    #[test]
+    fn version_names_the_commit_and_the_format_in_one_line() {
+        let text = Program::command().render_version();
+
+        assert!(text.starts_with(concat!("drover ", env!("CARGO_PKG_VERSION"), " (commit ")), "{text}");
+        assert!(text.ends_with(&format!(", format {})\n", format_version::FormatVersion::CURRENT.number())));
+        assert_eq!(text.split_whitespace().count(), 6);
     }
 }

@@ -21,7 +21,7 @@ pub(crate) async fn probe(program: &Path, daemon_args: &[OsString]) -> Result<St
         return Err(Error::Unsuitable(format!("`--version` of the file failed: {}", failure(&output))));
     }
     let text = String::from_utf8_lossy(&output.stdout);
-    let version = text.strip_prefix("drover ").and_then(|rest| rest.lines().next());
+    let version = text.strip_prefix("drover ").and_then(|rest| rest.split_whitespace().next());
     let version = version.ok_or_else(|| Error::Unsuitable("the file is not a binary of Drover".into()))?;
     let args = daemon_args.iter().map(OsString::as_os_str).chain([OsStr::new("--validate")]);
     let output = run(program, args).await?;
