@@ -40,13 +40,13 @@ enum Command {
     Client(cli::Command),
     /// Run the daemon of this host
     Daemon {
-        /// Checks the configuration and the kernel, and exits.
+        /// Check the configuration and the kernel, and exit
         #[arg(long)]
         validate: bool,
         #[command(flatten)]
         args: config::Args,
     },
-    /// Stop all containers of this host and remove its networks, after the daemon was stopped; data is kept
+    /// Stop the containers and remove the networks of a stopped daemon; data is kept
     Teardown(config::Args),
     /// Write the manual pages
     #[command(hide = true)]
@@ -54,8 +54,12 @@ enum Command {
     /// Run a whole cluster on this machine, each host in a network namespace
     #[command(subcommand, arg_required_else_help = true)]
     Lab(lab_command::Command),
-    /// Run an HTTP server that reports which task responds; the program of the embedded image
+    /// Run the HTTP server of the image drover/whoami, which reports the responding task
     Whoami(whoami::Args),
+}
+
+fn definition() -> clap::Command {
+    command_help::add_to(cli::allow_hyphen_values(Program::command()))
 }
 
 fn version() -> String {
@@ -75,7 +79,7 @@ fn main() -> ExitCode {
         Some(dataplane::SUBCOMMAND) => return dataplane::main(args),
         Some(_) | None => {}
     }
-    let matches = match cli::allow_hyphen_values(Program::command()).try_get_matches() {
+    let matches = match definition().try_get_matches() {
         Ok(matches) => matches,
         Err(error) => return cli::print_usage_error(&error),
     };
@@ -90,7 +94,7 @@ fn main() -> ExitCode {
             with_config(args, |config| run_on_host(config, daemon_command::run))
         }
         Command::Teardown(args) => with_config(args, |config| run_on_host(config, teardown::run)),
-        Command::Manual(args) => exit_code(manual::run(args, Program::command())),
+        Command::Manual(args) => exit_code(manual::run(args, definition())),
         Command::Lab(command) => exit_code(lab_command::run(command)),
         Command::Whoami(args) => exit_code(whoami::run(args)),
     }
@@ -173,5 +177,55 @@ mod tests {
         assert!(text.starts_with(concat!("drover ", env!("CARGO_PKG_VERSION"), " (commit ")), "{text}");
         assert!(text.ends_with(&format!(", format {})\n", format_version::FormatVersion::CURRENT.number())));
         assert_eq!(text.split_whitespace().count(), 6);
+    }
+
+    #[test]
+    fn first_page_of_the_help_lists_each_command_once() {
+        let program = definition();
+        let visible = program.get_subcommands().filter(|command| !command.is_hide_set());
+        let mut commands: Vec<&str> = visible.map(clap::Command::get_name).collect();
+        let mut grouped: Vec<&str> =
+            command_help::GROUPS.iter().flat_map(|(_, names)| names.iter().copied()).collect();
+        commands.sort_unstable();
+        grouped.sort_unstable();
+
+        let page = definition().render_help().to_string();
+
+        assert_eq!(grouped, commands);
+        assert!(commands.iter().all(|name| page.contains(&format!("\n  {name} "))), "{page}");
+        assert!(page.lines().all(|line| line.len() <= 100), "{page}");
+    }
+
+    #[test]
+    fn examples_are_valid_and_appear_in_the_help_of_their_commands() {
+        let parse = |line: &str| {
+            definition().try_get_matches_from(line.split(' ')).map(drop).map_err(|error| error.to_string())
+        };
+
+        assert!(command_help::EXAMPLES.len() >= 30);
+        for examples in command_help::EXAMPLES {
+            for (_, line) in examples.lines {
+                let start = line.find(&format!("drover {}", examples.commands[0])).expect(line);
+                assert_eq!(parse(&line[start..]), Ok(()), "{line}");
+                for command in examples.commands {
+                    assert!(
+                        parse(&format!("drover {command} --help")).unwrap_err().contains(line),
+                        "{command}: {line}"
+                    );
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn command_reference_matches_the_help() {
+        let path = "../../docs/reference/commands.md";
+
+        let expected = command_help::reference(definition());
+
+        if std::fs::read_to_string(path).unwrap_or_default() != expected {
+            std::fs::write(path, expected).unwrap();
+            panic!("docs/reference/commands.md was outdated and has been rewritten: review and commit it");
+        }
     }
 }

@@ -13,14 +13,14 @@ use engine_json::SecretKind;
 /// Commands that manage secrets or configs.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Create one from a file or from standard input
+    /// Create a secret or config from a file or from standard input
     Create(create::Arguments),
     /// Display detailed information; the content of a secret is never shown
     Inspect(inspect::Arguments),
-    /// List them
+    /// List secrets or configs
     #[command(visible_alias = "list")]
     Ls(ls::Arguments),
-    /// Remove those that are not in use
+    /// Remove secrets or configs that are not in use
     #[command(visible_alias = "remove")]
     Rm(rm::Arguments),
 }

@@ -52,7 +52,7 @@ pub enum TopLevelCommand {
     Stats(stats::Arguments),
     /// Stop containers
     Stop(lifecycle::Stop),
-    /// Show the processes of a container, or without one the whole cluster with its resource usage
+    /// Show the cluster with its resource usage, or the processes of one container
     Top(top::Arguments),
     /// Unpause all processes in containers
     Unpause(lifecycle::ContainerNames),

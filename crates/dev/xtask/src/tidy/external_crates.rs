@@ -57,6 +57,7 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
         &["clap"],
         &[
             "flags",
+            "command-help",
             "build-cli",
             "container-cli",
             "image-cli",
