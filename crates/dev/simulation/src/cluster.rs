@@ -11,7 +11,7 @@ use rand::{Rng, SeedableRng};
 use crate::clock::{self, Clock};
 use crate::host::{Crash, Host, HostId};
 use crate::invariants::ManagerChecker;
-use crate::{history, network, volume};
+use crate::{Workload, history, network, volume};
 
 const HOST_COUNT: u8 = 5;
 /// The interval at which a condition is checked.
@@ -27,14 +27,14 @@ pub struct Cluster {
 
 impl Cluster {
     /// Creates hosts that are not part of a cluster, whose clocks differ by up to a second and by 2 % in speed.
-    pub fn new(seed: u64) -> Self {
+    pub fn new(seed: u64, workload: Workload) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
         let host = |number| {
             let clock = Clock {
                 rate_ppm: rng.random_range(990_000..=1_010_000),
                 offset_ms: rng.random_range(-500..=500),
             };
-            Host::new(HostId(number), clock, rng.random())
+            Host::new(HostId(number), clock, rng.random(), workload)
         };
         let hosts = (1..=HOST_COUNT).map(host).collect();
         Self { hosts, rng, checkers: BTreeMap::new() }

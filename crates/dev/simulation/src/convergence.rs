@@ -1,6 +1,7 @@
 //! The state that a cluster must reach after its faults have ended. Each check returns what is still missing.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use membership::LocalState;
 use model::{Mode, NodeState, PublishMode, Role, Service, TaskId, TaskState};
@@ -8,7 +9,7 @@ use store::View;
 
 use crate::cluster::Cluster;
 use crate::host::Host;
-use crate::{history, volume};
+use crate::{clock, history, operator, volume};
 
 macro_rules! require {
     ($condition:expr, $($message:tt)*) => {
@@ -16,6 +17,23 @@ macro_rules! require {
             return Err(format!($($message)*));
         }
     };
+}
+
+pub(crate) use require;
+
+/// Runs until the cluster has converged and meets a further condition. The operator cleans up meanwhile, since an
+/// operation from the time of the faults may take effect late.
+pub fn wait(cluster: &mut Cluster, limit: Duration, condition: impl Fn(&Cluster) -> Result<(), String>) {
+    let mut clean_up_at = clock::now();
+    cluster.run_until(limit, |cluster| {
+        if clock::now() >= clean_up_at {
+            clean_up_at += Duration::from_secs(1);
+            operator::clean_up(cluster);
+            volume::workload::clean_up(cluster);
+        }
+        check(cluster)?;
+        condition(cluster)
+    });
 }
 
 pub fn check(cluster: &Cluster) -> Result<(), String> {

@@ -18,7 +18,7 @@ use tokio::runtime::Runtime;
 use crate::clock::{self, Clock};
 use crate::fake_runtime::FakeRuntime;
 use crate::interpose::{self, Wait};
-use crate::{network, volume};
+use crate::{Workload, controllers, network, volume};
 
 const DATA_ROOT: &str = "/data";
 /// The number of times that a daemon may yield while no time passes.
@@ -95,6 +95,7 @@ pub struct Host {
     pub pending_crash: Crash,
     /// The time at which the daemon is started, while there is none.
     pub restart_at: Duration,
+    workload: Workload,
     daemon: Option<Daemon>,
 }
 
@@ -106,7 +107,7 @@ struct Daemon {
 }
 
 impl Host {
-    pub fn new(id: HostId, clock: Clock, disk_seed: u64) -> Self {
+    pub fn new(id: HostId, clock: Clock, disk_seed: u64, workload: Workload) -> Self {
         let disk = SimulatedFileSystem::new(disk_seed);
         disk.install_dir(Path::new(DATA_ROOT));
         Self {
@@ -119,6 +120,7 @@ impl Host {
             paused_until: Duration::ZERO,
             pending_crash: Crash::Process,
             restart_at: Duration::ZERO,
+            workload,
             daemon: None,
         }
     }
@@ -163,11 +165,7 @@ impl Host {
             builder.enable_all().on_thread_unpark(end_step_if_idle).build().expect("a runtime can be built");
         let member = Arc::new(OnceLock::new());
         let (opened, host, disk) = (member.clone(), self.runtime.clone(), self.disk.handle());
-        let resources = membership::ControllerResources {
-            acme: Arc::new(acme::HttpsConnector::default()),
-            backups: None,
-            state_history: Arc::default(),
-        };
+        let resources = controllers::resources(self.workload, disk.clone());
         runtime.spawn(async move {
             let member = Member::open(
                 Arc::new(crate::fake_runtime::FakeHost(host)),
@@ -197,6 +195,9 @@ impl Host {
                 drop((member, entered));
             }
         });
+        if self.workload == Workload::Controllers {
+            controllers::check_backups(self);
+        }
         self.restart_at = clock::now() + downtime;
         volume::with(|volumes| volumes.observe_stall(self.id, self.restart_at));
     }
@@ -212,7 +213,7 @@ impl Host {
         }
     }
 
-    fn member(&self) -> Option<Arc<Member>> {
+    pub fn member(&self) -> Option<Arc<Member>> {
         self.daemon.as_ref()?.member.get().cloned()
     }
 

@@ -10,7 +10,7 @@ use wire::assignment::{AssignmentItem, AssignmentItems, ItemKey};
 
 use crate::history::{self, History};
 use crate::host::Host;
-use crate::volume;
+use crate::{controllers, volume};
 
 /// The message of the statuses that a node reports for tasks of other nodes.
 pub const FOREIGN_STATUS: &str = "reported by another node";
@@ -127,6 +127,7 @@ impl AssignmentChecker {
             self.revision
         );
         self.revision = revision;
+        controllers::observe_assignments(node, items);
         let managers = items.values().filter_map(|item| match item {
             AssignmentItem::Node(node) => node.manager_address.as_ref().map(|_| node.id),
             _ => None,

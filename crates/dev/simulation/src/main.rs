@@ -9,6 +9,7 @@
 mod batch;
 mod clock;
 mod cluster;
+mod controllers;
 mod convergence;
 mod fake_runtime;
 mod faults;
@@ -52,7 +53,7 @@ struct Arguments {
     /// Of several seeds, every Nth runs both models, and the others only `raft`, which is much faster
     #[arg(long, value_name = "N", default_value = "5", conflicts_with = "model")]
     cluster_every: NonZeroU64,
-    /// What users do in the cluster model [default: volumes for every third seed]
+    /// What users do in the cluster model [default: volumes for every third seed, controllers for every sixth]
     #[arg(long)]
     workload: Option<Workload>,
     /// The number of operations and faults in a run of the cluster model
@@ -94,17 +95,24 @@ enum Workload {
     Services,
     /// Services and jobs with volumes
     Volumes,
+    /// Routes with certificates, backups, and rare operations such as the rotation of the CA
+    Controllers,
 }
 
 impl Workload {
     fn of_seed(seed: u64) -> Self {
-        if seed % 3 == 2 { Self::Volumes } else { Self::Services }
+        match seed % 6 {
+            2 | 5 => Self::Volumes,
+            4 => Self::Controllers,
+            _ => Self::Services,
+        }
     }
 
     fn name(self) -> &'static str {
         match self {
             Self::Services => "services",
             Self::Volumes => "volumes",
+            Self::Controllers => "controllers",
         }
     }
 }

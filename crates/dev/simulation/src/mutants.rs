@@ -33,6 +33,12 @@ const VOLUMES: [(&str, &str); 6] = [
     ("move-removes-source-first", "a move removes the original before it is committed"),
 ];
 
+/// The mutants within controllers. Each controller is also a mutant itself, so that none can be added without a check.
+const CONTROLLERS: [(&str, &str); 2] = [
+    ("challenge-not-awaited", "a validation is requested before all nodes have the challenge"),
+    ("backups-not-pruned", "old backups are not removed"),
+];
+
 #[derive(Debug, Clone, Copy)]
 pub struct Mutant {
     pub name: &'static str,
@@ -46,5 +52,15 @@ pub fn all() -> Vec<Mutant> {
     let of = |model, workload| move |&(name, description)| Mutant { name, description, model, workload };
     let storage = consensus::simulation::MUTANTS.iter().map(of(Model::Raft, Workload::Services));
     let services = CLUSTER.iter().map(of(Model::Cluster, Workload::Services));
-    storage.chain(services).chain(VOLUMES.iter().map(of(Model::Cluster, Workload::Volumes))).collect()
+    let volumes = VOLUMES.iter().map(of(Model::Cluster, Workload::Volumes));
+    let omitted = membership::CONTROLLERS
+        .iter()
+        .map(|controller| (controller.name, "managers do not start this controller"));
+    let controllers = omitted.chain(CONTROLLERS).map(|(name, description)| Mutant {
+        name,
+        description,
+        model: Model::Cluster,
+        workload: Workload::Controllers,
+    });
+    storage.chain(services).chain(volumes).chain(controllers).collect()
 }

@@ -10,11 +10,12 @@ use crate::cluster::Cluster;
 use crate::host::{Host, HostId};
 use crate::network::address_of;
 use crate::workload::{log, read};
-use crate::{clock, faults, history, probes, volume};
+use crate::{clock, controllers, faults, history, probes, volume};
 
 /// Initializes the cluster. It takes snapshots often, so that a run has many, and followers need them.
 pub fn init(cluster: &mut Cluster, id: HostId) {
     let mut request = InitRequest { listen_addr: address_of(id).to_string(), ..InitRequest::default() };
+    request.spec.labels.insert(label::ACME_DIRECTORY.name.into(), controllers::ACME_DIRECTORY.into());
     let raft = &mut request.spec.raft;
     raft.snapshot_interval = cluster.rng.random_range(10..100);
     raft.log_entries_for_slow_followers = cluster.rng.random_range(1..30);
@@ -175,7 +176,7 @@ pub fn leave(host: &mut Host) {
     }
 }
 
-async fn update(control: Control, id: NodeId, change: impl FnOnce(&mut NodeSpec)) {
+pub async fn update(control: Control, id: NodeId, change: impl FnOnce(&mut NodeSpec)) {
     let Some(node) = read(&control).await.and_then(|view| view.node(id).cloned()) else { return };
     let mut spec = node.spec.clone();
     change(&mut spec);

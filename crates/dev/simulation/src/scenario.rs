@@ -7,9 +7,11 @@ use model::Role;
 use rand::Rng;
 
 use crate::cluster::Cluster;
+use crate::controllers::Procedure;
 use crate::host::HostId;
 use crate::{
-    Workload, clock, convergence, faults, history, invariants, network, operator, probes, volume, workload,
+    Workload, clock, controllers, convergence, faults, history, invariants, network, operator, probes,
+    volume, workload,
 };
 
 /// The time in which a cluster must converge after the last fault. The longest backoff of a node is a minute.
@@ -42,34 +44,18 @@ impl fmt::Display for Summary {
 
 /// Runs the scenario of a seed with this number of operations during the faults, and panics at a violation.
 pub fn run(seed: u64, workload: Workload, operation_count: u32) -> Summary {
-    let mut cluster = Cluster::new(seed);
+    let mut cluster = Cluster::new(seed, workload);
     let latency_max = cluster.millis(1..20);
     network::with(|network| network.latency_max = latency_max);
     form(&mut cluster, workload);
-    match workload {
-        Workload::Services => {
-            run_without_faults(&mut cluster);
-            run_with_faults(&mut cluster, operation_count, start_service_step);
-        }
+    let convergence = match workload {
+        Workload::Services => run_services(&mut cluster, operation_count),
         Workload::Volumes => {
             volume::workload::create_services(&mut cluster);
-            run_with_faults(&mut cluster, operation_count, start_volume_step);
+            run_with_faults(&mut cluster, operation_count, start_volume_step)
         }
-    }
-    faults::heal(&mut cluster);
-    let healed_at = clock::now();
-    converge(&mut cluster);
-    let convergence = clock::now() - healed_at;
-    match cluster.rng.random_range(0..8) {
-        _ if workload == Workload::Volumes => {}
-        0 => check_stall(&mut cluster),
-        1 | 2 => {
-            probes::start_foreign_reports(&mut cluster);
-            cluster.run_for(Duration::from_millis(500));
-            converge(&mut cluster);
-        }
-        _ => {}
-    }
+        Workload::Controllers => run_controllers(&mut cluster, operation_count),
+    };
     cluster.hosts.iter().for_each(invariants::check_disk);
     let (entries, terms) = history::with(|history| (history.latest_view().index(), history.leaders.len()));
     let (segments, trace_hash) = network::with(|network| (network.delivered_count, network.trace_hash()));
@@ -98,6 +84,36 @@ fn form(cluster: &mut Cluster, workload: Workload) {
     assert!(history::with(|history| history.failed_joins.is_empty()), "a join has failed without a fault");
 }
 
+fn run_services(cluster: &mut Cluster, operation_count: u32) -> Duration {
+    run_without_faults(cluster);
+    let convergence = run_with_faults(cluster, operation_count, start_service_step);
+    match cluster.rng.random_range(0..8) {
+        0 => check_stall(cluster),
+        1 | 2 => {
+            probes::start_foreign_reports(cluster);
+            cluster.run_for(Duration::from_millis(500));
+            converge(cluster);
+        }
+        _ => {}
+    }
+    convergence
+}
+
+/// Has half of the operations, since it also waits for controllers.
+fn run_controllers(cluster: &mut Cluster, operation_count: u32) -> Duration {
+    controllers::run_without_faults(cluster);
+    let procedure = Procedure::choose(cluster);
+    if let Procedure::BeforeFaults(run) = procedure {
+        run(cluster);
+    }
+    let convergence = run_with_faults(cluster, operation_count / 2, controllers::start_step);
+    controllers::check_recovery(cluster);
+    if let Procedure::AfterFaults(run) = procedure {
+        run(cluster);
+    }
+    convergence
+}
+
 fn run_without_faults(cluster: &mut Cluster) {
     history::with(|history| history.is_fault_free = true);
     for _ in 0..4 {
@@ -108,13 +124,18 @@ fn run_without_faults(cluster: &mut Cluster) {
     history::with(|history| history.is_fault_free = false);
 }
 
-fn run_with_faults(cluster: &mut Cluster, operation_count: u32, start_step: fn(&mut Cluster)) {
+/// Runs steps, ends all faults, and returns the time in which the cluster then converges.
+fn run_with_faults(cluster: &mut Cluster, operation_count: u32, start_step: fn(&mut Cluster)) -> Duration {
     for _ in 0..operation_count {
         start_step(cluster);
         // Short pauses let faults hit operations in progress, long ones let timeouts expire.
         let pause = if cluster.rng.random() { cluster.millis(0..40) } else { cluster.millis(0..600) };
         cluster.run_for(pause);
     }
+    faults::heal(cluster);
+    let healed_at = clock::now();
+    converge(cluster);
+    clock::now() - healed_at
 }
 
 fn start_service_step(cluster: &mut Cluster) {
@@ -140,15 +161,7 @@ fn start_volume_step(cluster: &mut Cluster) {
 }
 
 fn converge(cluster: &mut Cluster) {
-    let mut clean_up_at = clock::now();
-    cluster.run_until(CONVERGENCE_LIMIT, |cluster| {
-        if clock::now() >= clean_up_at {
-            clean_up_at += Duration::from_secs(1);
-            operator::clean_up(cluster);
-            volume::workload::clean_up(cluster);
-        }
-        convergence::check(cluster)
-    });
+    convergence::wait(cluster, CONVERGENCE_LIMIT, |_| Ok(()));
 }
 
 /// Checks that there is no election after all hosts have stalled at once, as they do on shared storage.

@@ -25,7 +25,10 @@ fn every_mutant_is_detected() {
     let output = simulate(&["--mutants"]);
 
     println!("{output}");
-    assert!(output.matches(" seed ").count() >= 31, "{output}");
+    assert!(output.matches(" seed ").count() >= 44, "{output}");
+    for controller in membership::CONTROLLERS {
+        assert!(output.contains(&format!("\n{} ", controller.name)), "nothing checks {}", controller.name);
+    }
 }
 
 #[test]

@@ -140,7 +140,7 @@ async fn answer_challenge(
     let mut applied_by_all = controller.applied_by_all.clone();
     let applied =
         tokio::time::timeout(APPLY_TIMEOUT, applied_by_all.wait_for(|applied| *applied >= revision));
-    if !applied.await.is_ok_and(|applied| applied.is_ok()) {
+    if !mutant::is_active("challenge-not-awaited") && !applied.await.is_ok_and(|applied| applied.is_ok()) {
         return Err(Error::ChallengeNotApplied);
     }
     Ok(challenge.set_ready().await?)
