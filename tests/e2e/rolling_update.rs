@@ -93,3 +93,22 @@ fn start_first_makes_room_for_a_host_port_and_a_requested_rollback_succeeds() {
     let (tasks, _) = web.wait_until_running(1);
     assert_eq!(tasks.len(), 1);
 }
+
+#[test]
+fn update_whose_task_exits_before_it_is_healthy_stops_one_replica() {
+    let lab = Lab::start("early-exit", 1, 0);
+    let dir = tempfile::tempdir().unwrap();
+    lab.load_on_all_hosts(&box_archive(dir.path()));
+    let flags = "--replicas 3 --health-cmd true --health-interval 200ms --stop-signal KILL --update-monitor 5m test/box:1 sleep 1000";
+    let web = Service::create(&lab, "m1", "web", flags);
+    web.wait_until_running(3);
+
+    lab.drover(
+        "m1",
+        "service update --detach --health-interval 1h --health-cmd false --args 'sh -c false' web",
+    )
+    .success();
+
+    assert_eq!(wait_for_update(&lab, web, "paused"), 2);
+    assert_eq!(web.tasks().unwrap().iter().filter(|task| task.is_running()).count(), 2);
+}

@@ -41,7 +41,8 @@ pub(crate) fn recover_status(
     let container = Some(ContainerStatus { pid, exit_code: 0 });
     let has_changed = is_further || status.container != container;
     status.container = container;
-    has_changed
+    // A container that has exited may never have been healthy, so that only its exit is reported.
+    has_changed && !(is_further && state == TaskState::Running)
 }
 
 fn fail(status: &mut TaskStatus, err: &str, now: Timestamp) {
@@ -81,7 +82,7 @@ mod tests {
             (Starting, Some(0), Some(ContainerPhase::Running(7)), Starting, true),
             (Running, Some(7), Some(ContainerPhase::Running(7)), Running, false),
             (Running, Some(7), Some(ContainerPhase::Running(8)), Running, true),
-            (Starting, Some(0), Some(exited), Running, true),
+            (Starting, Some(0), Some(exited), Running, false),
             (Failed, Some(0), Some(exited), Failed, false),
         ];
 

@@ -190,16 +190,23 @@ impl Runner {
         }
     }
 
-    /// Waits until a started container is healthy or has to stop.
+    /// Waits until a started container is healthy, has exited or has to stop.
     async fn wait_until_ready(&mut self, task: TaskId) {
         let runtime = self.runtime.clone();
-        let ready = tokio::select! {
-            ready = runtime.wait_until_ready(task) => ready,
+        let early_exit = tokio::select! {
+            biased;
             error = wait_for_expiry(self.lease.as_ref()) => Err(error),
+            ready = runtime.wait_until_ready(task) => ready.map(|()| None),
+            exit = runtime.wait(task) => exit.map(Some),
             () = wait_for_stop(&mut self.assignments) => return,
         };
-        match ready {
-            Ok(()) => self.report(TaskState::Running, "started", ""),
+        match early_exit {
+            Ok(None) => self.report(TaskState::Running, "started", ""),
+            // An update would take `Running` for a success, and stop the next replica.
+            Ok(Some(exit)) => {
+                self.release().await;
+                self.report_exit(Ok(exit));
+            }
             Err(error) => {
                 let _gone_either_way = self.stop_container().await;
                 self.failed_to_start(&error).await;

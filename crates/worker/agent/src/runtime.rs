@@ -24,8 +24,8 @@ pub trait Runtime: Send + Sync + 'static {
     /// Starts the container created by `prepare`. This has no effect on a running container.
     async fn start(&self, task: TaskId) -> Result<StartedContainer, Error>;
 
-    /// Waits until the container is healthy, or has exited. Returns immediately if there is no health check, and an
-    /// error if the container is unhealthy.
+    /// Waits until the container is healthy. Returns immediately if there is no health check, an error if the container is
+    /// unhealthy, and never if it exits first.
     async fn wait_until_ready(&self, task: TaskId) -> Result<(), Error>;
 
     /// Waits until the container has exited. Returns an error if it becomes unhealthy.

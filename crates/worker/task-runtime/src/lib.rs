@@ -113,10 +113,7 @@ impl agent::Runtime for Runtime {
     }
 
     async fn wait_until_ready(&self, task: TaskId) -> Result<(), RuntimeError> {
-        tokio::select! {
-            health = self.wait_for_health(task, &[HealthStatus::None, HealthStatus::Healthy]) => health,
-            _exited = self.wait_for_exit(task) => Ok(()),
-        }
+        self.wait_for_health(task, &[HealthStatus::None, HealthStatus::Healthy]).await
     }
 
     async fn wait(&self, task: TaskId) -> Result<Exit, RuntimeError> {
@@ -279,10 +276,12 @@ impl Runtime {
         let mut health = self.engine.watch_health(&id).map_err(|error| runtime_error(&error))?;
         // An exited container becomes unhealthy too, as in Docker, but its exit code is the better reason.
         let is_decided = |health: &Health| health.is_failing() || accepted.contains(&health.status);
-        match health.wait_for(is_decided).await.map(|health| health.is_failing()) {
+        let is_failing = health.wait_for(is_decided).await.map(|health| health.is_failing());
+        match is_failing {
+            Ok(false) => Ok(()),
             Ok(true) => Err(RuntimeError::new("dockerexec: unhealthy container")),
             // Without further health updates, the container exits, which is handled elsewhere.
-            Ok(_) | Err(_) => Ok(()),
+            Err(_) => std::future::pending().await,
         }
     }
 

@@ -314,6 +314,19 @@ async fn a_task_that_is_not_well_never_ran() {
 }
 
 #[tokio::test]
+async fn task_that_exits_before_it_is_healthy_is_never_running() {
+    for (code, expected) in [(0, "complete finished"), (3, "failed started: task: non-zero exit (3)")] {
+        let mut scenario = Scenario::begin("1→a assigned");
+        scenario.fake.script(|script| script.is_starting = true);
+        scenario.expect_reports(&UP_TO_RUNNING[..UP_TO_RUNNING.len() - 1]).await;
+
+        scenario.fake.exit(scenario.task, code, false);
+
+        scenario.expect_reports(&[expected]).await;
+    }
+}
+
+#[tokio::test]
 async fn a_task_that_is_not_well_yet_can_be_stopped() {
     let mut scenario = Scenario::begin("1→a assigned");
     scenario.fake.script(|script| script.is_starting = true);
