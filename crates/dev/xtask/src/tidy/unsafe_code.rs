@@ -16,7 +16,8 @@ pub const RULE: Rule = Rule {
 };
 
 const ALLOWED_CRATES: &[&str] = &["cgroup", "shim", "container", "network"];
-const ALLOWED_FILES: &[&str] = &["crates/cli/lab/src/process.rs", "crates/dev/simulation/src/interpose.rs"];
+const ALLOWED_FILES: &[&str] =
+    &["crates/daemon/lab/src/process.rs", "crates/dev/simulation/src/interpose.rs"];
 
 fn check(repository: &Repository) -> Vec<Violation> {
     let mut violations = Vec::new();
