@@ -76,7 +76,7 @@ fn init(lab: &Lab, host: &str, flags: &str) -> String {
 }
 
 #[test]
-fn a_thousand_services_and_all_other_objects_are_restored() {
+fn thousand_services_and_all_other_objects_are_restored() {
     let lab = Lab::start_with("restore-all", 2, 0, &["--no-init"]);
     init(&lab, "m1", "--default-addr-pool 10.64.0.0/10 --task-history-limit 3");
     create_objects(&lab);
@@ -109,7 +109,7 @@ fn a_thousand_services_and_all_other_objects_are_restored() {
     let only = |cluster| BTreeMap::from([(String::new(), cluster)]);
     assert_same("/swarm", &only(cluster), &only(get(&lab, "m2", "/swarm")), &["/Version", "/UpdatedAt"]);
     lab.sh("m2", "curl -sSf http://localhost:5000/v2/shop/tags/list").prints(&[r#""tags":["1"]"#]);
-    the_restored_manager_restarts_and_accepts_another(&lab, &before[0]);
+    restored_manager_restarts_and_accepts_another(&lab, &before[0]);
 }
 
 /// Creates objects of each kind. Each service has a task, which no node can run.
@@ -175,7 +175,7 @@ fn assert_same(
     }
 }
 
-fn the_restored_manager_restarts_and_accepts_another(lab: &Lab, services: &BTreeMap<String, Value>) {
+fn restored_manager_restarts_and_accepts_another(lab: &Lab, services: &BTreeMap<String, Value>) {
     lab.write("m2", "new").unwrap();
     lab.run_lab("kill", &["--daemon", "m2"]).success();
     lab.run_lab("start", &["m1", "m2"]).success();
@@ -231,9 +231,9 @@ fn tasks_and_nodes_continue_after_a_restore() {
         tasks.iter().any(|task| task.is_running() && task.node == "m2")
     });
     assert_eq!(lab.drover("m2", "exec reader.1 cat /run/secrets/key").success(), "hidden");
-    a_worker_reconnects_at_the_former_address(&lab);
+    worker_reconnects_at_the_former_address(&lab);
     on_worker.on_host("m2").wait_until_running(1);
-    a_former_manager_stays_out_until_it_joins_again(&lab, &unlock_key);
+    former_manager_stays_out_until_it_joins_again(&lab, &unlock_key);
     lab.run_lab("kill", &["--daemon", "m2"]).success();
     lab.run_lab("start", &["m2"]).success();
     lab.drover("m2", "node ls").fails_with(&["needs to be unlocked"]);
@@ -248,7 +248,7 @@ fn wait_for_status(lab: &Lab, host: &str, expected: &str) {
     });
 }
 
-fn a_worker_reconnects_at_the_former_address(lab: &Lab) {
+fn worker_reconnects_at_the_former_address(lab: &Lab) {
     wait_for_status(lab, "w1", "Down");
     let former = format!("{}/32 dev eth0", lab.address("m1"));
 
@@ -260,7 +260,7 @@ fn a_worker_reconnects_at_the_former_address(lab: &Lab) {
     lab.sh("m2", &format!("ip address del {former}")).success();
 }
 
-fn a_former_manager_stays_out_until_it_joins_again(lab: &Lab, unlock_key: &str) {
+fn former_manager_stays_out_until_it_joins_again(lab: &Lab, unlock_key: &str) {
     // Otherwise the worker trusts both clusters.
     lab.drover("m2", "node rm m1").success();
     lab.drover("m2", "swarm ca --rotate --quiet").success();
@@ -281,7 +281,7 @@ fn a_former_manager_stays_out_until_it_joins_again(lab: &Lab, unlock_key: &str) 
 
 /// The restored manager has the address of a lost one, so that the manager that is left calls it.
 #[test]
-fn a_former_manager_is_refused_and_keeps_its_log() {
+fn former_manager_is_refused_and_keeps_its_log() {
     let lab = Lab::start("restore-former", 2, 0);
     let backup = back_up(&lab, "m2");
     lab.write("m1", "after-the-backup").unwrap();

@@ -31,10 +31,10 @@ fn backups_follow_their_schedule_and_failures_are_visible() {
         if files.len() == 2 && !files.contains(&first[0]) { Ok(()) } else { Err(format!("{files:?}")) }
     });
 
-    a_full_disk_costs_no_backup(&lab, &passphrase);
+    full_disk_leaves_existing_backups_valid(&lab, &passphrase);
 }
 
-fn a_full_disk_costs_no_backup(lab: &Lab, passphrase: &Path) {
+fn full_disk_leaves_existing_backups_valid(lab: &Lab, passphrase: &Path) {
     let dir = lab.host_dir("m1").join("small-disk");
     lab.sh("m1", &format!("mkdir {0} && mount -t tmpfs -o size=256k tmpfs {0}", dir.display())).success();
     restart(lab, &dir, "1s");

@@ -12,7 +12,7 @@ const CONCURRENT_CONTAINERS: usize = 20;
 const ROUNDS: usize = 10;
 
 #[test]
-fn a_daemon_that_dies_at_any_moment_leaves_nothing_behind() {
+fn daemon_that_dies_at_any_moment_leaves_nothing_behind() {
     let lab = Lab::start("faults", 1, 0);
     let [client, _] = Client::both(&lab, "m1");
     client.load("busybox");
@@ -77,7 +77,7 @@ fn two_hundred_containers_leave_nothing_behind() {
 }
 
 #[test]
-fn a_full_disk_refuses_runs_and_leaves_nothing_of_them() {
+fn full_disk_refuses_runs_and_leaves_nothing_of_them() {
     let lab = Lab::start_with("fullrun", 1, 0, &["--no-init"]);
     let (small_disk, socket) = (lab.host_dir("m1").join("small"), lab.host_dir("m1").join("small.sock"));
     std::fs::create_dir_all(&small_disk).unwrap();

@@ -15,10 +15,10 @@ fn containers_keep_running_without_their_daemon_and_without_managers() {
     let before = lab.all_containers();
 
     for signal in ["TERM", "KILL"] {
-        a_worker_daemon_ends(&lab, web, signal);
+        worker_daemon_exit_fails_no_request(&lab, web, signal);
         assert_eq!(lab.all_containers(), before, "no container stopped with SIG{signal}");
     }
-    let killed = a_worker_restarts_without_managers(&lab);
+    let killed = worker_restarts_without_managers(&lab);
     web.wait_until_running(6);
     let after = lab.all_containers();
     let unchanged = before.iter().filter(|(id, pids)| after.get(*id) == Some(pids)).count();
@@ -29,7 +29,7 @@ fn containers_keep_running_without_their_daemon_and_without_managers() {
     eventually(10, "w1 serves", || fetch_from_replicas(lab.address("w1"), PORT, 6));
 }
 
-fn a_worker_daemon_ends(lab: &Lab, web: Service<'_>, signal: &str) {
+fn worker_daemon_exit_fails_no_request(lab: &Lab, web: Service<'_>, signal: &str) {
     let load = Load::start(&lab.addresses(&lab.hosts()), PORT);
     let pid = lab.daemon_pid("w1").unwrap();
     lab.sh("w1", &format!("kill -{signal} {pid}")).success();
@@ -51,7 +51,7 @@ fn a_worker_daemon_ends(lab: &Lab, web: Service<'_>, signal: &str) {
 
 /// Restarts an agent while no manager is reachable, so that its state comes from its journal. One of its containers
 /// is killed meanwhile; returns its id.
-fn a_worker_restarts_without_managers(lab: &Lab) -> String {
+fn worker_restarts_without_managers(lab: &Lab) -> String {
     lab.run_lab("kill", &["--daemon", "m1"]).success();
     let load = Load::start(&lab.addresses(&lab.hosts()), PORT);
     lab.run_lab("kill", &["--daemon", "w1"]).success();

@@ -26,14 +26,14 @@ fn containers_resolve_services_and_use_the_settings_of_the_daemon() {
     eventually(30, "the manager is back", || drover.run(create).into_result());
     drover.run("run -d --name probe --network net busybox sleep 1000").success();
 
-    a_service_without_tasks_resolves_and_refuses_connections(drover);
+    service_without_tasks_resolves_and_refuses_connections(drover);
     tasks_resolve_their_service_at_their_start(&lab, drover);
     services_have_srv_records(drover);
     containers_and_tasks_get_the_defaults(&lab, drover);
     builds_get_the_defaults(&lab);
 }
 
-fn a_service_without_tasks_resolves_and_refuses_connections(drover: Client<'_>) {
+fn service_without_tasks_resolves_and_refuses_connections(drover: Client<'_>) {
     drover.run("service create --detach --name idle --network net --replicas 0 busybox sleep 1000").success();
 
     drover.wait_for_output(20, "exec probe nslookup -type=a idle.", "Address: 10.79.0.");

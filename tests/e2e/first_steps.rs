@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::support::{Lab, Service, eventually, fetch_from_replicas, format_duration};
 
 #[test]
-fn a_service_runs_on_five_hosts_and_is_removed_completely() {
+fn service_runs_on_five_hosts_and_is_removed_completely() {
     let lab = Lab::start_with("steps", 3, 2, &["--no-init"]);
     init_and_join(&lab);
 
@@ -15,7 +15,7 @@ fn a_service_runs_on_five_hosts_and_is_removed_completely() {
     let nodes: BTreeSet<&str> = tasks.iter().map(|task| task.node.as_str()).collect();
     assert_eq!(nodes.len(), 3, "spread over three hosts: {tasks:?}");
     every_host_answers(&lab, 3);
-    logs_tell_of_every_task(&lab);
+    service_logs_include_every_task(&lab);
 
     let scale = lab.command_on("m1", &["drover", "service", "scale", "--detach", "web=10"]).output().unwrap();
     assert!(scale.status.success(), "{scale:?}");
@@ -65,7 +65,7 @@ fn every_host_answers(lab: &Lab, count: usize) {
     }
 }
 
-fn logs_tell_of_every_task(lab: &Lab) {
+fn service_logs_include_every_task(lab: &Lab) {
     let text = lab.drover("m2", "service logs web").success();
     for slot in ["web.1.", "web.2.", "web.3."] {
         assert!(text.contains(slot), "the log names {slot}: {text}");

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::support::{Client, Lab, Service, eventually};
 
 #[test]
-fn each_node_has_one_task_and_labels_say_which_nodes() {
+fn global_service_runs_one_task_on_each_node_with_matching_labels() {
     let lab = Lab::start("global", 1, 2);
     let [drover, docker] = Client::both(&lab, "m1");
     let web = Service::create(&lab, "m1", "web", "--mode global --publish 8080:8080 drover/whoami");
@@ -56,7 +56,7 @@ fn wait_until_running_on(web: Service<'_>, hosts: &[&str]) {
 }
 
 #[test]
-fn a_global_service_without_an_eligible_node_gives_the_reason_and_ends_the_waiting() {
+fn global_service_without_an_eligible_node_reports_the_reason_and_ends_the_wait() {
     let lab = Lab::start("noeligible", 1, 0);
     let [drover, docker] = Client::both(&lab, "m1");
     drover.wait_for_output(30, "node ls", "Ready");

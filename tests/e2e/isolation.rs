@@ -8,14 +8,14 @@ fn containers_are_isolated() {
     let [drover, docker] = Client::both(&lab, "m1");
     drover.load("busybox");
     for client in [drover, docker] {
-        sees_nothing_of_the_host(client);
+        container_is_isolated_from_the_host(client);
         may_not_leave(client);
         writes_nowhere_else(client);
     }
     lab.wait_until_clean();
 }
 
-fn sees_nothing_of_the_host(client: Client<'_>) {
+fn container_is_isolated_from_the_host(client: Client<'_>) {
     let run = |line: &str| client.run(&format!("run --rm busybox sh -c '{line}'")).success();
     assert_eq!(run("echo /proc/[0-9]*"), "/proc/1", "the shell is the only process");
     assert_eq!(run("cat /proc/kcore /proc/keys /proc/timer_list | wc -c"), "0");

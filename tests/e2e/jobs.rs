@@ -5,7 +5,7 @@ use crate::support::{Client, Lab, Service, box_archive};
 const LS: &str = "service ls --format '{{.Name}} {{.Mode}} {{.Replicas}}'";
 
 #[test]
-fn jobs_run_to_their_end() {
+fn jobs_run_to_completion() {
     let lab = Lab::start("jobs", 1, 1);
     let dir = tempfile::tempdir().unwrap();
     lab.load_on_all_hosts(&box_archive(dir.path()));

@@ -115,7 +115,7 @@ fn managers_leave(lab: &Lab) {
 }
 
 #[test]
-fn a_host_that_joins_again_has_one_entry_unless_its_labels_would_be_lost() {
+fn host_that_joins_again_has_one_entry_unless_its_labels_would_be_lost() {
     let lab = Lab::start("rejoin", 1, 1);
     let [drover, docker] = Client::both(&lab, "m1");
     let id_of = |host| lab.drover(host, "info --format '{{.Swarm.NodeID}}'").success();

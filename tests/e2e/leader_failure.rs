@@ -17,12 +17,12 @@ fn killing_the_leader_loses_no_container_no_request_and_no_write() {
     let leader = lab.leader("m1").unwrap();
     let other_manager = *["m1", "m2", "m3"].iter().find(|host| **host != leader).unwrap();
 
-    the_cluster_stays_available(&lab, web, &leader, other_manager);
-    acknowledged_writes_survive_all_managers(&lab, web);
-    a_daemon_that_stays_away_is_replaced(&lab);
+    cluster_stays_available(&lab, web, &leader, other_manager);
+    acknowledged_writes_survive_a_crash_of_all_managers(&lab, web);
+    tasks_of_a_leader_that_stays_down_are_rescheduled(&lab);
 }
 
-fn the_cluster_stays_available(lab: &Lab, web: Service<'_>, leader: &str, other_manager: &str) {
+fn cluster_stays_available(lab: &Lab, web: Service<'_>, leader: &str, other_manager: &str) {
     let before = lab.all_containers();
     let load = Load::start(&lab.addresses(&lab.hosts()), PORT);
 
@@ -48,7 +48,7 @@ fn the_cluster_stays_available(lab: &Lab, web: Service<'_>, leader: &str, other_
     lab.drover(leader, "service rm proof").success();
 }
 
-fn acknowledged_writes_survive_all_managers(lab: &Lab, web: Service<'_>) {
+fn acknowledged_writes_survive_a_crash_of_all_managers(lab: &Lab, web: Service<'_>) {
     let before = lab.all_containers();
     let load = Load::start(&lab.addresses(&lab.hosts()), PORT);
     let names: Vec<String> = (1..=5).map(|n| format!("kept{n}")).collect();
@@ -81,7 +81,7 @@ fn acknowledged_writes_survive_all_managers(lab: &Lab, web: Service<'_>) {
 
 /// The containers of a node that is down keep running without control. They are replaced elsewhere, and stopped when
 /// the node is back.
-fn a_daemon_that_stays_away_is_replaced(lab: &Lab) {
+fn tasks_of_a_leader_that_stays_down_are_rescheduled(lab: &Lab) {
     let leader = lab.leader("m2").unwrap();
     let other_manager = *["m1", "m2", "m3"].iter().find(|host| **host != leader).unwrap();
     let web = Service::named(lab, other_manager, "web");

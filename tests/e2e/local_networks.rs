@@ -12,12 +12,12 @@ fn containers_communicate_on_local_networks() {
     for client in [drover, docker] {
         networks_are_made(client);
         containers_find_each_other(client);
-        networks_are_joined_and_left(client);
+        networks_are_connected_and_disconnected(client);
         addresses_are_chosen(client);
         ports_are_published(client);
         networks_are_removed(client);
     }
-    the_daemon_is_killed(&lab, docker);
+    daemon_is_killed(&lab, docker);
     lab.wait_until_clean();
 }
 
@@ -102,7 +102,7 @@ fn containers_find_each_other(client: Client<'_>) {
         .prints(&["web", "near", &address]);
 }
 
-fn networks_are_joined_and_left(client: Client<'_>) {
+fn networks_are_connected_and_disconnected(client: Client<'_>) {
     client.run("network connect --alias shop back web").success();
     client.wait_until_reachable("far", "shop");
     client.wait_until_reachable("far", "web");
@@ -179,7 +179,7 @@ fn networks_are_removed(client: Client<'_>) {
 }
 
 /// Networks and names survive a restart of the daemon, and containers on them are not interrupted.
-fn the_daemon_is_killed(lab: &Lab, client: Client<'_>) {
+fn daemon_is_killed(lab: &Lab, client: Client<'_>) {
     client.run("network create stays").success();
     client.run(&format!("run -d --name web --network stays -p 8057:80 {SERVER}")).success();
     client.run("run -d --name near --network stays busybox sleep 1000").success();

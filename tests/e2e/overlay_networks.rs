@@ -31,9 +31,9 @@ fn services_communicate_only_on_their_networks() {
 
     let address = names_answer(front_probe);
     every_replica_serves(front_probe, &address);
-    a_gibibyte_arrives_whole(web, front_probe);
+    gibibyte_arrives_whole(web, front_probe);
     scaling_changes_names(web, front_probe, &address);
-    a_dns_query_waits_for_the_next_daemon(front_probe, &address);
+    dns_query_waits_for_the_next_daemon(front_probe, &address);
     other_networks_are_isolated(web, front_probe, back_probe);
     networks_in_use_stay(docker);
     for service in [web, front_probe.0, back_probe.0] {
@@ -122,7 +122,7 @@ fn every_replica_serves(probe: ProbeService<'_>, address: &str) {
 }
 
 /// The transfer is from a replica on another host.
-fn a_gibibyte_arrives_whole(web: Service<'_>, probe: ProbeService<'_>) {
+fn gibibyte_arrives_whole(web: Service<'_>, probe: ProbeService<'_>) {
     let (tasks, _) = web.wait_until_running(3);
     let (probe_tasks, _) = probe.0.wait_until_running(1);
     let remote_task = tasks.iter().find(|task| task.node != probe_tasks.first().unwrap().node).unwrap();
@@ -147,7 +147,7 @@ fn scaling_changes_names(web: Service<'_>, probe: ProbeService<'_>, address: &st
 }
 
 /// Sends a DNS query while the daemon is down.
-fn a_dns_query_waits_for_the_next_daemon(probe: ProbeService<'_>, address: &str) {
+fn dns_query_waits_for_the_next_daemon(probe: ProbeService<'_>, address: &str) {
     let (tasks, _) = probe.0.wait_until_running(1);
     let (host, lab) = (tasks.first().unwrap().node.as_str(), probe.1);
     let id = lab.drover(host, "ps -q --filter label=com.docker.swarm.service.name=near").success();

@@ -3,7 +3,7 @@
 use crate::support::{Lab, Service, eventually, fetch_from_replicas, format_duration};
 
 #[test]
-fn a_minority_accepts_no_writes_and_converges_afterwards() {
+fn minority_accepts_no_writes_and_converges_afterwards() {
     let lab = Lab::start("cut", 3, 2);
     let web = Service::create(&lab, "m1", "web", "--replicas 5 --publish 8080:8080 drover/whoami");
     web.wait_until_running(5);
@@ -14,7 +14,7 @@ fn a_minority_accepts_no_writes_and_converges_afterwards() {
     lab.run_lab("partition", &[&leader, "w1"]).success();
     let (_, time) = eventually(20, "the majority has a leader", || lab.write(other, "large"));
     println!("the majority accepted a write {} after the partition", format_duration(time));
-    the_minority_refuses_writes(&lab, &leader);
+    minority_refuses_writes(&lab, &leader);
     web.on_host(other).wait_until("the tasks of the minority are replaced", |tasks| {
         let running: Vec<_> = tasks.iter().filter(|task| task.is_running()).collect();
         running.len() == 5 && running.iter().all(|task| task.node != "w1" && task.node != leader)
@@ -47,7 +47,7 @@ fn a_minority_accepts_no_writes_and_converges_afterwards() {
     }
 }
 
-fn the_minority_refuses_writes(lab: &Lab, leader: &str) {
+fn minority_refuses_writes(lab: &Lab, leader: &str) {
     eventually(20, "the old leader steps down", || {
         let output = lab.drover(leader, "service create --detach --name small --replicas 0 drover/whoami");
         assert!(!output.is_success(), "a minority accepted a write");

@@ -3,7 +3,7 @@
 use crate::support::{Client, Lab, eventually};
 
 #[test]
-fn a_published_port_in_use_is_reported_until_it_is_free() {
+fn published_port_in_use_is_reported_until_it_is_free() {
     let lab = Lab::start("portinuse", 1, 1);
     let [manager, _] = Client::both(&lab, "m1");
     let worker = Client { host: "w1", ..manager };

@@ -22,8 +22,8 @@ fn published_ports_follow_the_spec_of_their_service() {
 
     requests_contain_the_client_address(&lab);
     connections_contain_the_client_address(&lab);
-    free_ports_are_given_out_and_taken_ones_refused(&lab, docker);
-    the_network_of_ports_is_replaced(&lab, drover, docker);
+    free_ports_are_allocated_and_used_ports_refused(&lab, docker);
+    ingress_network_is_replaced(&lab, drover, docker);
     lab.wait_until_clean();
 }
 
@@ -45,11 +45,11 @@ fn requests_contain_the_client_address(lab: &Lab) {
         if load.requests() >= 50 { Ok(()) } else { Err(load.requests().to_string()) }
     });
     load.stop().assert_no_failures();
-    a_label_sets_a_timeout(lab);
+    label_sets_a_timeout(lab);
     web.remove();
 }
 
-fn a_label_sets_a_timeout(lab: &Lab) {
+fn label_sets_a_timeout(lab: &Lab) {
     let [_, docker] = Client::both(lab, "m1");
     let update = "service update --detach web --label-add drover.port.8080.header_timeout";
     docker.run(&format!("{update}=soon")).fails_with(&["soon", "30s"]);
@@ -89,7 +89,7 @@ fn connections_contain_the_client_address(lab: &Lab) {
     }
 }
 
-fn free_ports_are_given_out_and_taken_ones_refused(lab: &Lab, docker: Client<'_>) {
+fn free_ports_are_allocated_and_used_ports_refused(lab: &Lab, docker: Client<'_>) {
     docker.run("service create --detach --name range --publish 7000-7002:8080-8082 drover/whoami").success();
     docker.run("service create --detach --name any --publish 8080 drover/whoami").success();
     let ports = "{{range .Endpoint.Ports}}{{.PublishedPort}} {{end}}";
@@ -116,7 +116,7 @@ fn free_ports_are_given_out_and_taken_ones_refused(lab: &Lab, docker: Client<'_>
 }
 
 /// Without published ports, the ingress network can be replaced by one with another subnet.
-fn the_network_of_ports_is_replaced(lab: &Lab, drover: Client<'_>, docker: Client<'_>) {
+fn ingress_network_is_replaced(lab: &Lab, drover: Client<'_>, docker: Client<'_>) {
     eventually(20, "the network is not in use", || {
         lab.sh("m1", "echo y | docker network rm ingress").into_result().map(drop)
     });

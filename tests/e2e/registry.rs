@@ -31,7 +31,7 @@ fn every_host_pulls_from_a_registry() {
     service.remove();
 
     unknown_images_are_refused(&lab);
-    images_of_one_name_are_told_apart(&lab, dir.path());
+    images_with_the_same_name_are_distinguished(&lab, dir.path());
     broken_archives_are_refused(&lab, dir.path());
     lab.wait_until_clean();
 }
@@ -88,7 +88,7 @@ fn unknown_images_are_refused(lab: &Lab) {
 
 /// Images that were built on different hosts differ, although they have the same name. A service has that of the manager
 /// on which it was created.
-fn images_of_one_name_are_told_apart(lab: &Lab, dir: &std::path::Path) {
+fn images_with_the_same_name_are_distinguished(lab: &Lab, dir: &std::path::Path) {
     let layer = dir.join("layer.tar");
     let ids = ["w1", "m1"].map(|host| {
         lab.drover(host, &format!("import --message {host} {} own:1", layer.display())).success();

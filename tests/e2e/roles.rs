@@ -16,8 +16,8 @@ fn role_changes_interrupt_neither_containers_nor_requests() {
 
     let worker = under_load(&lab);
     change_roles_of_stopped_daemons(&lab, &worker);
-    a_demotion_replaces_a_damaged_log(&lab);
-    the_last_manager_stays_one(&lab);
+    demotion_replaces_a_damaged_log(&lab);
+    last_manager_cannot_be_demoted(&lab);
 }
 
 /// Repeatedly promotes the only worker and demotes the leader. Returns the worker at the end.
@@ -79,7 +79,7 @@ fn change_roles_of_stopped_daemons(lab: &Lab, worker: &str) {
 }
 
 /// Without its log, a manager still runs its tasks like a worker, and a demotion removes the log.
-fn a_demotion_replaces_a_damaged_log(lab: &Lab) {
+fn demotion_replaces_a_damaged_log(lab: &Lab) {
     let (leader, _) = eventually(20, "there is a leader", || lab.leader("m1"));
     let damaged = lab.hosts_except(&[&leader])[0];
     lab.run_lab("kill", &["--daemon", damaged]).success();
@@ -101,7 +101,7 @@ fn a_demotion_replaces_a_damaged_log(lab: &Lab) {
     until_manager(lab, damaged);
 }
 
-fn the_last_manager_stays_one(lab: &Lab) {
+fn last_manager_cannot_be_demoted(lab: &Lab) {
     let (last, _) = eventually(20, "there is a leader", || lab.leader("m1"));
     for host in lab.hosts_except(&[&last]) {
         lab.drover(&last, &format!("node demote {host}")).success();

@@ -38,7 +38,7 @@ fn updates_replace_one_task_at_a_time() {
     assert!(!output.contains("COLOUR"), "{output}");
 
     image_is_changed(&lab, web);
-    a_failing_update_pauses(&lab, web);
+    failing_update_pauses(&lab, web);
 }
 
 /// Waits until an update ends, and returns the smallest number of running tasks meanwhile.
@@ -64,7 +64,7 @@ fn image_is_changed(lab: &Lab, web: Service<'_>) {
     assert!(tasks.iter().all(|task| task.image.starts_with("test/box:1")), "{tasks:?}");
 }
 
-fn a_failing_update_pauses(lab: &Lab, web: Service<'_>) {
+fn failing_update_pauses(lab: &Lab, web: Service<'_>) {
     lab.drover("m1", "service update --detach --args 'sh -c false' --update-delay 1s web").success();
     wait_for_update(lab, web, "paused");
     let message = "{{.UpdateStatus.Message}}";

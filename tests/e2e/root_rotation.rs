@@ -26,7 +26,7 @@ fn rotating_the_root_ca_fails_no_request_and_excludes_no_node() {
 
     println!("{}", load.stop().assert_no_failures());
     assert_eq!(lab.all_containers(), before, "no container stopped");
-    the_old_token_is_refused(&lab, &token);
+    old_token_is_refused(&lab, &token);
     removing_a_lost_node_ends_the_wait(&lab, &third);
 }
 
@@ -92,7 +92,7 @@ fn check_trusted_roots(lab: &Lab, observer: &str, root: &str, members: &[&str]) 
     Ok(())
 }
 
-fn the_old_token_is_refused(lab: &Lab, old: &str) {
+fn old_token_is_refused(lab: &Lab, old: &str) {
     let remote = format!("{}:2377", lab.address("m1"));
     let join = |token: &str| lab.docker("w2", &format!("swarm join --token {token} {remote}"));
 

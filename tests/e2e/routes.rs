@@ -127,7 +127,7 @@ fn one_order_serves_five_nodes_and_no_request_fails_during_changes() {
 }
 
 #[test]
-fn failed_orders_say_why() {
+fn failed_orders_report_the_reason() {
     let lab = Lab::start("acme-errors", 1, 0);
     let pebble = Pebble::start(&lab, "m1", 86_400);
     let unused_address = Ipv4Addr::from_bits(lab.address("m1").to_bits() & !0xff | 250);

@@ -44,7 +44,7 @@ fn secrets_are_readable_only_by_their_tasks() {
         no_file_holds(&lab.host_dir(host), VALUE);
     }
 
-    a_worker_without_a_manager_keeps_them(&lab);
+    worker_keeps_secrets_without_a_manager(&lab);
     assert_eq!(web.wait_until_running(2).0.len(), 2);
     let ids = |tasks: &std::collections::BTreeSet<crate::support::Task>| {
         tasks.iter().map(|task| task.id.clone()).collect::<Vec<_>>()
@@ -64,7 +64,7 @@ fn secrets_are_readable_only_by_their_tasks() {
 }
 
 /// Kills the only manager, and restarts the worker's daemon. Running containers keep their secrets.
-fn a_worker_without_a_manager_keeps_them(lab: &Lab) {
+fn worker_keeps_secrets_without_a_manager(lab: &Lab) {
     let before = lab.containers("w1");
     lab.run_lab("kill", &["--daemon", "m1"]).success();
     lab.run_lab("kill", &["--daemon", "w1"]).success();

@@ -123,7 +123,7 @@ fn health(lab: &Lab) {
 }
 
 #[test]
-fn the_container_of_a_task_has_endpoint_ids_and_survives_a_refused_restart() {
+fn container_of_a_task_has_endpoint_ids_and_survives_a_refused_restart() {
     let lab = Lab::start("taskcont", 1, 0);
     lab.docker("m1", "network create --driver overlay back").success();
     Service::create(&lab, "m1", "web", "--network back drover/whoami").wait_until_running(1);

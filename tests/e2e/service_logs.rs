@@ -129,7 +129,7 @@ impl FollowedLog {
 }
 
 #[test]
-fn the_tail_of_a_replica_continues_into_its_former_tasks() {
+fn tail_of_a_replica_continues_into_its_former_tasks() {
     let lab = Lab::start("logtail", 1, 0);
     let dir = tempfile::tempdir().unwrap();
     lab.load_on_all_hosts(&box_archive(dir.path()));

@@ -3,7 +3,7 @@
 use crate::support::{Client, Lab, Service, eventually, image_archive, stack_dir};
 
 #[test]
-fn a_stack_starts_in_dependency_order_and_is_removed_in_reverse() {
+fn stack_starts_in_dependency_order_and_is_removed_in_reverse() {
     let lab = Lab::start("order", 1, 1);
     lab.load_on_all_hosts(&image_archive("postgres"));
     let [drover, docker] = Client::both(&lab, "m1");

@@ -47,7 +47,7 @@ impl Drop for Terminal {
 }
 
 #[test]
-fn a_cluster_is_operated_in_a_terminal() {
+fn cluster_is_operated_in_a_terminal() {
     let lab = Lab::start("top", 1, 1);
     for host in lab.hosts() {
         Client { lab: &lab, host, program: "drover" }.load("busybox");

@@ -67,7 +67,7 @@ fn roles_limit_what_users_may_do() {
         let curl = format!("curl -sS --noproxy '*' {tls} --json @{file} --request {method}");
         lab.sh("w1", &format!("{curl} 'https://{address}:2376{target}'")).success()
     };
-    deploy_is_checked_on_what_takes_effect(&lab, &docker, &api);
+    deploy_is_checked_on_its_effective_values(&lab, &docker, &api);
     exports_and_refusals_are_recorded(&lab, &docker, &api);
     revoked_users_are_disconnected(&lab, &docker, &path("viewer"));
 
@@ -91,7 +91,7 @@ type Docker<'a> = &'a dyn Fn(&str, &str) -> CommandOutput;
 /// Sends a request as the user `ci`, and returns the body of the response.
 type Api<'a> = &'a dyn Fn(&str, &str, &Value) -> String;
 
-fn deploy_is_checked_on_what_takes_effect(lab: &Lab, docker: Docker<'_>, api: Api<'_>) {
+fn deploy_is_checked_on_its_effective_values(lab: &Lab, docker: Docker<'_>, api: Api<'_>) {
     let create = "service create -d --no-resolve-image --replicas 0 --label com.docker.stack.namespace=shop";
     let is_refused = |response: String, reason: &str| assert!(response.contains(reason), "{response}");
     let id = docker("ci", &format!("{create} --name create busybox")).success();

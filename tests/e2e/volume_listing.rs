@@ -8,7 +8,7 @@ const STACK: &str = "services: {db: {image: busybox, command: [sleep, \"1000\"],
 volumes: {data: {name: data}}";
 
 #[test]
-fn commands_say_what_happens_to_data() {
+fn commands_explain_their_effect_on_data() {
     let lab = Lab::start("volume-listing", 1, 1);
     Client { lab: &lab, host: "m1", program: "drover" }.load("busybox");
     let file = tempfile::NamedTempFile::new().unwrap();
@@ -25,8 +25,8 @@ fn commands_say_what_happens_to_data() {
     lab.drover("w1", "volume ls --all-nodes").fails_with(&["not a swarm manager"]);
     assert_eq!(lab.drover("m1", "volume ls -q").success(), "");
 
-    a_second_copy_is_reported(&lab);
-    a_drain_names_the_volume(&lab, &stack);
+    second_copy_is_reported(&lab);
+    drain_names_the_volume(&lab, &stack);
     updates_warn_and_refuse(&lab);
 
     lab.run_lab("kill", &["w1"]).success();
@@ -40,7 +40,7 @@ fn wait_for_list(lab: &Lab, expected: &str) {
     });
 }
 
-fn a_second_copy_is_reported(lab: &Lab) {
+fn second_copy_is_reported(lab: &Lab) {
     lab.sh("m1", "tar -c -C /etc hostname | drover volume import data").success();
 
     wait_for_list(lab, "data m1 ready unbound []\ndata w1 ready bound [shop_db.1]");
@@ -55,7 +55,7 @@ fn a_second_copy_is_reported(lab: &Lab) {
     assert_eq!(lab.sh("m1", "drover volume ls --all-nodes -q --filter name=other 2>&1").success(), "");
 }
 
-fn a_drain_names_the_volume(lab: &Lab, stack: &str) {
+fn drain_names_the_volume(lab: &Lab, stack: &str) {
     let warnings = lab.sh("m1", "drover node update --availability drain w1 2>&1 >/dev/null").success();
     let plan = lab.drover("m1", &format!("stack plan {stack}")).success();
 

@@ -46,8 +46,8 @@ fn tasks_follow_their_volume() {
 
     let second = other_worker(&first);
     move_volume(&lab, &service, &first, second);
-    a_killed_move_is_repeated(&lab, &service, second, &first);
-    an_imported_volume_counts(&lab, second);
+    killed_move_is_repeated(&lab, &service, second, &first);
+    task_is_placed_on_the_node_of_an_imported_volume(&lab, second);
     service.remove();
     for (host, volume) in [(first.as_str(), "data"), (second, "imported")] {
         let remove = format!("volume rm {volume}");
@@ -84,7 +84,7 @@ fn assert_moved(lab: &Lab, service: &Service<'_>, from: &str, to: &str) {
 }
 
 /// Kills the daemons of the manager and of the target once the copy has begun.
-fn a_killed_move_is_repeated(lab: &Lab, service: &Service<'_>, from: &str, to: &str) {
+fn killed_move_is_repeated(lab: &Lab, service: &Service<'_>, from: &str, to: &str) {
     let checksum = "exec db.1 md5sum /data/large";
     lab.docker("m1", "exec db.1 dd if=/dev/urandom of=/data/large bs=1M count=32").success();
     let expected = lab.docker("m1", checksum).success();
@@ -106,7 +106,7 @@ fn a_killed_move_is_repeated(lab: &Lab, service: &Service<'_>, from: &str, to: &
 }
 
 /// The volume is known to the scheduler once the command has ended.
-fn an_imported_volume_counts(lab: &Lab, node: &str) {
+fn task_is_placed_on_the_node_of_an_imported_volume(lab: &Lab, node: &str) {
     lab.sh("m1", &format!("tar -c -C /etc hostname | drover volume import --node {node} imported")).success();
     let mount = "--stop-signal KILL --mount type=volume,source=imported,target=/data";
     let service = Service::create(lab, "m1", "reader", &format!("{mount} busybox sleep 1000"));
@@ -117,7 +117,7 @@ fn an_imported_volume_counts(lab: &Lab, node: &str) {
 }
 
 #[test]
-fn a_replica_leaves_its_data_only_by_force() {
+fn replica_leaves_its_data_only_by_force() {
     let lab = start("volume-bind");
     let service = Service::create(&lab, "m1", "db", DATABASE);
     let first = node_of(&service);
@@ -234,7 +234,7 @@ fn volume_of_a_service_without_replicas_is_not_pruned() {
 }
 
 #[test]
-fn a_backup_service_and_its_databases_get_one_node() {
+fn backup_service_and_its_databases_get_one_node() {
     let lab = start("volume-backup");
     let service = |name: &str, volumes: &str| {
         format!(

@@ -25,7 +25,7 @@ fn forward(lab: &Lab, socket: &Path, output: &Path) -> (BackgroundProcess, Strin
 }
 
 #[test]
-fn a_cluster_is_operated_from_a_browser() {
+fn cluster_is_operated_from_a_browser() {
     let lab = Lab::start("web-ui", 1, 2);
     for host in lab.hosts() {
         Client { lab: &lab, host, program: "drover" }.load("busybox");
@@ -206,7 +206,7 @@ fn look_without_permission_to_change(lab: &Lab, browser: &Browser, dir: &Path) {
 }
 
 #[test]
-fn the_interface_survives_the_loss_of_a_manager() {
+fn interface_survives_the_loss_of_a_manager() {
     let lab = Lab::start("web-ui-managers", 3, 1);
     let dir = tempfile::tempdir().unwrap();
     let certificates = dir.path().join("me").display().to_string();

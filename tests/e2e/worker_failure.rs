@@ -38,10 +38,10 @@ fn replicas_of_a_failed_host_are_replaced_and_never_duplicated() {
     });
     println!("afterwards: {}", second_load.stop().assert_no_failures());
 
-    the_host_comes_back(&lab, web);
+    restarted_host_rejoins_without_its_old_containers(&lab, web);
 }
 
-fn the_host_comes_back(lab: &Lab, web: Service<'_>) {
+fn restarted_host_rejoins_without_its_old_containers(lab: &Lab, web: Service<'_>) {
     let started = Instant::now();
     lab.run_lab("start", &["w2"]).success();
     eventually(20, "w2 is ready again", || {

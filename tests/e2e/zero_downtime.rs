@@ -39,8 +39,8 @@ fn no_request_fails_while_services_are_scaled() {
         println!("{}", load.stop().assert_no_failures());
     }
 
-    a_long_request_is_answered(&lab, bytes);
-    a_long_request_is_cut_where_the_service_says_so(&lab);
+    long_request_is_answered(&lab, bytes);
+    long_request_is_aborted_after_the_drain_timeout_of_the_service(&lab);
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn restart_daemon(lab: &Lab, host: &str) {
 }
 
 /// The service is scaled to zero while the request is in flight.
-fn a_long_request_is_answered(lab: &Lab, bytes: Service<'_>) {
+fn long_request_is_answered(lab: &Lab, bytes: Service<'_>) {
     let request = fetch_in_background(lab, TCP_PORT, "/?wait=2000");
     lab.drover("m1", "service scale --detach bytes=0").success();
     request.join().unwrap().unwrap();
@@ -161,7 +161,7 @@ fn a_long_request_is_answered(lab: &Lab, bytes: Service<'_>) {
     bytes.remove();
 }
 
-fn a_long_request_is_cut_where_the_service_says_so(lab: &Lab) {
+fn long_request_is_aborted_after_the_drain_timeout_of_the_service(lab: &Lab) {
     lab.drover("m1", "service update --detach --label-add drover.drain.timeout=0.2s http").success();
     let http = Service::named(lab, "m1", "http");
     let request = fetch_in_background(lab, HTTP_PORT, "/?wait=2500");

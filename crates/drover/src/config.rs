@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_stand_over_the_file_over_defaults() {
+    fn flags_override_the_file_and_the_file_overrides_defaults() {
         let args = Args { hostname: Some("flag".into()), ..Args::default() };
 
         let config = read(r#"{"hostname": "file", "labels": ["rack=a"]}"#, args).unwrap();
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_for_docker_works() {
+    fn file_for_docker_works() {
         let config = |json: &str| read(json, Args::default());
 
         let moved = config(r#"{"storage-driver": "zfs", "iptables": true, "labels": ["a=b"]}"#).unwrap();
@@ -288,14 +288,14 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_key_is_named() {
+    fn unknown_key_is_named_in_the_error() {
         let error = read(r#"{"data-rot": "/x"}"#, Args::default()).unwrap_err();
 
         assert!(format!("{error:#}").contains("data-rot"), "{error:#}");
     }
 
     #[test]
-    fn marks_of_the_disk_are_checked() {
+    fn image_gc_thresholds_are_validated() {
         let thresholds = |json: &str, args: Args| {
             let config = read(json, args).map_err(|error| format!("{error:#}"));
             config.map(|config| (config.watermark.high_percent, config.watermark.low_percent))
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn resources_have_a_number_or_names() {
+    fn generic_resources_are_discrete_or_named() {
         let resources = |texts: &[&str]| {
             let args = texts.iter().map(|text| (*text).to_owned()).collect();
             let config = read("{}", Args { node_generic_resources: args, ..Args::default() });

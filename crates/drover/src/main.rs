@@ -162,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_daemon_is_named_before_the_verb_and_hosts_of_a_service_behind_it() {
+    fn host_flag_selects_the_daemon_only_before_the_subcommand() {
         let parse = |line: &str| Program::try_parse_from(line.split(' ')).map(|program| program.host);
 
         assert_eq!(parse("drover -H tcp://a:1 service ls").unwrap().as_deref(), Some("tcp://a:1"));

@@ -33,13 +33,13 @@ fn nodes_keep_their_identity_and_containers_with_other_addresses() {
     let address = change_address(&lab, "m1", "eth0:1");
     page.set("NEW_ADDRESS", address);
     page.follow("The only manager waits for its former address");
-    a_failed_join_changes_nothing(&lab, &token, address);
+    failed_join_changes_nothing(&lab, &token, address);
     page.follow("Workers cannot find a manager");
     eventually(30, "the only manager reaches the replica", || fetch(address, PORT));
     assert_eq!(identities(), before);
     page.follow("After a planned change");
 
-    a_manager_that_nobody_reaches_is_refused(&lab, address);
+    unreachable_manager_is_refused(&lab, address);
 }
 
 /// Returns an address in the lab's subnet that no host has at its start.
@@ -56,7 +56,7 @@ fn change_address(lab: &Lab, host: &str, label: &str) -> Ipv4Addr {
     new
 }
 
-fn a_failed_join_changes_nothing(lab: &Lab, token: &str, manager: Ipv4Addr) {
+fn failed_join_changes_nothing(lab: &Lab, token: &str, manager: Ipv4Addr) {
     let record = || std::fs::read(lab.host_dir("w1").join("data/swarm/place.json")).unwrap();
     let before = record();
     let join = |arguments: String| lab.drover("w1", &format!("swarm join {arguments}"));
@@ -73,7 +73,7 @@ fn a_failed_join_changes_nothing(lab: &Lab, token: &str, manager: Ipv4Addr) {
     assert_eq!(record(), before);
 }
 
-fn a_manager_that_nobody_reaches_is_refused(lab: &Lab, manager: Ipv4Addr) {
+fn unreachable_manager_is_refused(lab: &Lab, manager: Ipv4Addr) {
     let token = join_token(lab, "manager");
     let (own, unassigned) = (lab.address("m2"), other_address(lab, "m2", 60));
     lab.drover("m2", "swarm leave --force").success();

@@ -5,7 +5,7 @@ use super::{start_daemons, stop_daemons};
 use crate::support::{Lab, Service, eventually, fetch};
 
 #[test]
-fn a_manager_recovers_from_a_full_disk() {
+fn manager_recovers_from_a_full_disk() {
     let lab = Lab::start("full-disk", 1, 0);
     let mut page = Runbook::open(&lab, "full-disk");
     let data = lab.host_dir("m1").join("data").display().to_string();

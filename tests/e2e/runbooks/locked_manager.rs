@@ -5,7 +5,7 @@ use super::{join_token, start_daemons, stop_daemons};
 use crate::support::{CommandOutput, Lab, Service, eventually, fetch_from_replicas};
 
 #[test]
-fn a_manager_asks_for_its_key_after_a_restart() {
+fn manager_needs_its_unlock_key_after_a_restart() {
     let lab = Lab::start("autolock", 3, 0);
     let mut page = Runbook::open(&lab, "locked-manager");
     let web = Service::create(&lab, "m1", "web", "--replicas 3 --publish 8080:8080 drover/whoami");
@@ -30,8 +30,8 @@ fn a_manager_asks_for_its_key_after_a_restart() {
     unlock(&lab, "drover", &first).fails_with(&["swarm is not locked"]);
     web.wait_until_running(3);
 
-    the_former_key_unlocks_a_manager_that_was_off(&lab, &first);
-    a_manager_without_its_key_is_replaced(&lab, &mut page);
+    former_key_unlocks_a_manager_that_was_off(&lab, &first);
+    manager_without_its_key_is_replaced(&lab, &mut page);
 
     wait_until_encrypted(&lab, "m3", true);
     lab.docker("m1", "swarm update --autolock=false").success();
@@ -51,7 +51,7 @@ fn rotate_without_m3(lab: &Lab) -> String {
     lab.drover("m1", "swarm unlock-key -q").success()
 }
 
-fn the_former_key_unlocks_a_manager_that_was_off(lab: &Lab, former_key: &str) {
+fn former_key_unlocks_a_manager_that_was_off(lab: &Lab, former_key: &str) {
     let key = rotate_without_m3(lab);
     assert_ne!(key, former_key);
     unlock(lab, "docker", former_key).success();
@@ -63,7 +63,7 @@ fn the_former_key_unlocks_a_manager_that_was_off(lab: &Lab, former_key: &str) {
     wait_until_ready(lab);
 }
 
-fn a_manager_without_its_key_is_replaced(lab: &Lab, page: &mut Runbook<'_>) {
+fn manager_without_its_key_is_replaced(lab: &Lab, page: &mut Runbook<'_>) {
     page.set("TOKEN", join_token(lab, "manager"));
     page.set("UNLOCK_KEY", rotate_without_m3(lab));
     page.follow("The key is refused");

@@ -5,7 +5,7 @@ use super::stop_daemons;
 use crate::support::{Lab, Service, eventually, fetch};
 
 #[test]
-fn a_cluster_recovers_from_a_lost_quorum() {
+fn cluster_recovers_from_a_lost_quorum() {
     let lab = Lab::start("quorum", 3, 1);
     let mut page = Runbook::open(&lab, "lost-quorum");
     let flags = "--constraint node.role==worker --publish 8080:8080 drover/whoami";

@@ -102,7 +102,7 @@ fn conflicts_with_the_cluster_are_refused_before_anything_is_created() {
 }
 
 #[test]
-fn prune_removes_what_left_the_file_once_no_task_uses_it() {
+fn prune_removes_objects_missing_from_the_file_once_no_task_uses_them() {
     let project = Project::start("prune");
     let lab = &project.lab;
     super::load(lab, "m1", "busybox");

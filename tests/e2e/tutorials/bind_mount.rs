@@ -6,17 +6,17 @@ use std::os::unix::fs::PermissionsExt;
 use crate::support::{Client, Lab};
 
 #[test]
-fn a_directory_of_the_host_is_shared() {
+fn directory_of_the_host_is_shared() {
     let lab = Lab::start("bind", 1, 0);
     let [drover, docker] = Client::both(&lab, "m1");
     drover.load("nginx");
     for client in [drover, docker] {
-        two_servers_over_one_directory(client);
+        two_servers_share_one_directory(client);
     }
     lab.wait_until_clean();
 }
 
-fn two_servers_over_one_directory(client: Client<'_>) {
+fn two_servers_share_one_directory(client: Client<'_>) {
     let dir = tempfile::tempdir().unwrap();
     // The server's worker processes do not run as root.
     fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o755)).unwrap();

@@ -14,7 +14,7 @@ fn data_moves_between_containers_and_hosts() {
     }
     for program in ["drover", "docker"] {
         rows_survive(Client { lab: &lab, host: "m1", program });
-        a_tar_moves_them(&lab, program);
+        tar_archive_moves_volume_data_between_hosts(&lab, program);
     }
     export_and_import(&lab);
     lab.wait_until_clean();
@@ -35,7 +35,7 @@ fn rows_survive(client: Client<'_>) {
     client.run("rm second").success();
 }
 
-fn a_tar_moves_them(lab: &Lab, program: &str) {
+fn tar_archive_moves_volume_data_between_hosts(lab: &Lab, program: &str) {
     let [on_m1, on_w1] = ["m1", "w1"].map(|host| Client { lab, host, program });
     let dir = tempfile::tempdir().unwrap();
     let backup = format!("-v {}:/backup", dir.path().display());

@@ -5,18 +5,18 @@ use std::fs;
 use crate::support::{Client, Lab};
 
 #[test]
-fn a_container_is_stateless() {
+fn container_is_stateless() {
     let lab = Lab::start("stateless", 1, 0);
     let [drover, docker] = Client::both(&lab, "m1");
     drover.load("nginx");
     for client in [drover, docker] {
-        a_page_goes_with_its_container(client);
+        copied_file_is_removed_with_its_container(client);
     }
-    many_containers_share_one_copy(drover);
+    many_containers_share_one_copy_of_the_image(drover);
     lab.wait_until_clean();
 }
 
-fn a_page_goes_with_its_container(client: Client<'_>) {
+fn copied_file_is_removed_with_its_container(client: Client<'_>) {
     let dir = tempfile::tempdir().unwrap();
     let (page, copied_page) = (dir.path().join("index.html"), dir.path().join("back.html"));
     fs::write(&page, "a page of my own\n").unwrap();
@@ -39,7 +39,7 @@ fn a_page_goes_with_its_container(client: Client<'_>) {
     assert_eq!(layers, self::layers(client), "nothing was written to the image");
 }
 
-fn many_containers_share_one_copy(client: Client<'_>) {
+fn many_containers_share_one_copy_of_the_image(client: Client<'_>) {
     let before = used_kib(client);
     let names: Vec<String> = (0..20).map(|number| format!("copy-{number}")).collect();
     for name in &names {

@@ -3,7 +3,7 @@
 use crate::support::{Client, Lab};
 
 #[test]
-fn a_volume_outlives_its_containers() {
+fn volume_outlives_its_containers() {
     let lab = Lab::start("volume", 1, 0);
     let [drover, docker] = Client::both(&lab, "m1");
     for image in ["postgres", "busybox"] {
@@ -11,8 +11,8 @@ fn a_volume_outlives_its_containers() {
     }
     for client in [drover, docker] {
         a_database_survives(client);
-        several_share_and_one_has_several(client);
-        a_new_volume_is_filled(client);
+        containers_share_a_volume_and_mount_several_volumes(client);
+        new_volume_is_populated(client);
     }
     lab.wait_until_clean();
 }
@@ -49,7 +49,7 @@ fn a_database_survives(client: Client<'_>) {
     client.run("volume inspect mydata").fails_with(&["mydata"]);
 }
 
-fn several_share_and_one_has_several(client: Client<'_>) {
+fn containers_share_a_volume_and_mount_several_volumes(client: Client<'_>) {
     client
         .run("run -d --name writer -v shared:/out busybox sh -c 'echo hello >/out/word; sleep 1000'")
         .success();
@@ -69,7 +69,7 @@ fn several_share_and_one_has_several(client: Client<'_>) {
     assert_eq!(client.run("volume ls -q").success(), "");
 }
 
-fn a_new_volume_is_filled(client: Client<'_>) {
+fn new_volume_is_populated(client: Client<'_>) {
     client.run("run --rm -v filled:/etc busybox true").success();
     client.run("run --rm -v filled:/look busybox cat /look/passwd").prints(&["root:x:0:0"]);
     client.run("run --rm -v bare:/etc:nocopy busybox true").success();

@@ -126,7 +126,7 @@ mod tests {
     use crate::fake::{responses, run_with_input};
 
     #[tokio::test]
-    async fn a_password_from_standard_input_is_validated_without_its_line_break() {
+    async fn password_from_standard_input_is_validated_without_its_line_break() {
         let mut fake_responses = responses([]);
         fake_responses.insert("POST /auth".into(), (401, json!({"message": "unauthorized"})));
 

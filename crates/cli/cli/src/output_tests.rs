@@ -82,7 +82,7 @@ fn task(id: &str, slot: u32, states: [&str; 2], ages: [i64; 2], err: &str) -> Va
 }
 
 #[tokio::test]
-async fn tasks_of_a_slot_stand_together_newest_first() {
+async fn tasks_are_grouped_by_slot_newest_first() {
     let mut published = task("t3aaaaaaaaaaaaa", 1, ["running", "running"], [300, 100], "");
     published["Status"]["PortStatus"] =
         json!({"Ports": [{"PublishedPort": 9, "TargetPort": 80, "Protocol": "tcp"}]});
@@ -119,7 +119,7 @@ t2aaaaaaaaaa   web.10      nginx:1   m1        Running         Pending about a m
 }
 
 #[tokio::test]
-async fn a_missing_service_spares_the_others() {
+async fn missing_service_does_not_abort_the_remaining_services() {
     let fake_responses = responses([
         ("GET /services", json!([{"ID": "s1", "Spec": {"Name": "web"}}])),
         ("GET /tasks", json!([])),
@@ -132,7 +132,7 @@ async fn a_missing_service_spares_the_others() {
 }
 
 #[tokio::test]
-async fn nodes_are_listed_with_this_one_marked() {
+async fn node_list_marks_the_current_node() {
     let node = |id: &str, host: &str, state: &str, availability: &str, manager: Value| {
         json!({"ID": id, "Description": {"Hostname": host, "Engine": {"EngineVersion": "0.1.0"}},
             "Spec": {"Availability": availability}, "Status": {"State": state}, "ManagerStatus": manager})
@@ -198,7 +198,7 @@ localhost:5000/a/b   v1        c1c1c1c1c1c1   3 days ago   188MB
 }
 
 #[tokio::test]
-async fn founding_a_cluster_tells_how_to_join() {
+async fn swarm_init_prints_the_join_command() {
     let fake_responses = responses([
         ("POST /swarm/init", json!("\"m1\"")),
         ("GET /nodes/m1", json!({"ID": "m1", "ManagerStatus": {"Leader": true, "Addr": "10.0.0.1:2377"}})),
@@ -226,7 +226,7 @@ To add a manager to this swarm, run 'drover swarm join-token manager' and follow
 }
 
 #[tokio::test]
-async fn joining_tells_as_what() {
+async fn swarm_join_prints_the_node_role() {
     for (control, role) in [(true, "manager"), (false, "worker")] {
         let fake_responses = responses([
             ("POST /swarm/join", json!("")),
@@ -241,7 +241,7 @@ async fn joining_tells_as_what() {
 }
 
 #[tokio::test]
-async fn errors_of_one_name_spare_the_others() {
+async fn error_for_one_name_does_not_abort_the_remaining_names() {
     let fake_responses =
         responses([("DELETE /services/web", json!("")), ("DELETE /services/api", json!(""))]);
 
@@ -252,7 +252,7 @@ async fn errors_of_one_name_spare_the_others() {
 }
 
 #[tokio::test]
-async fn a_pull_shows_its_steps_and_its_failure() {
+async fn pull_shows_its_steps_and_its_failure() {
     let lines = |lines: &[Value]| json!(lines.iter().map(|line| format!("{line}\r\n")).collect::<String>());
     let good = lines(&[
         json!({"status": "Pulling from library/nginx", "id": "latest"}),
@@ -320,7 +320,7 @@ async fn inspecting_keeps_the_daemons_order() {
 }
 
 #[tokio::test]
-async fn logs_say_whose_each_line_is() {
+async fn log_lines_are_prefixed_with_their_task() {
     let frame = |channel: engine_json::Channel, line: &str| {
         let details = "com.docker.swarm.node.id=n1,com.docker.swarm.service.id=s1,com.docker.swarm.task.id=t1aaaaaaaaaaaaa";
         String::from_utf8(
@@ -344,7 +344,7 @@ async fn logs_say_whose_each_line_is() {
 }
 
 #[tokio::test]
-async fn a_dead_daemon_is_named() {
+async fn unreachable_daemon_is_named_in_the_error() {
     let mut context = client::Context {
         engine: client::EngineClient::new("unix:///nowhere/d.sock".parse().unwrap()),
         console: client::Console::stdio(),
@@ -360,7 +360,7 @@ async fn a_dead_daemon_is_named() {
 }
 
 #[tokio::test]
-async fn what_takes_room_is_summed_up() {
+async fn disk_usage_is_summarized() {
     let usage = json!({"LayersSize": 500_000,
         "Images": [{"Id": format!("sha256:{}", "1".repeat(64)), "RepoTags": ["x:1"], "Size": 300_000, "SharedSize": 100,
                 "Containers": 1, "Created": 1_700_000_000},
@@ -400,7 +400,7 @@ Build Cache     0         0         0B        0B
 }
 
 #[tokio::test]
-async fn pruning_asks_first_and_tells_what_went() {
+async fn prune_prompts_and_lists_deleted_objects() {
     let fake_responses = || {
         responses([
             ("POST /containers/prune", json!({"ContainersDeleted": ["abc"], "SpaceReclaimed": 1000})),
@@ -445,7 +445,7 @@ async fn pruning_asks_first_and_tells_what_went() {
 }
 
 #[tokio::test]
-async fn images_go_out_and_come_in() {
+async fn image_transfer_commands_send_the_expected_requests_and_print_the_results() {
     let pushed = [
         json!({"status": "The push refers to repository [localhost:5000/x]"}),
         json!({"status": "Pushed", "progressDetail": {}, "id": "abc"}),

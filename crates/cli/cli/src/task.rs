@@ -182,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn long_errors_are_cut_at_characters() {
+    fn long_errors_are_truncated_at_character_boundaries() {
         assert_eq!(error("", false), "");
         assert_eq!(error("short", false), "\"short\"");
         assert_eq!(error(&"é".repeat(31), false), format!("\"{}…\"", "é".repeat(29)));

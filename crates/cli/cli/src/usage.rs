@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn exit_codes_are_dockers() {
+    fn exit_codes_match_docker() {
         for (line, expected) in [
             ("service ls --nope", 125),
             ("service create -p a:b x", 125),
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_take_words_that_look_like_flags() {
+    fn flag_values_may_start_with_a_hyphen() {
         let parse =
             |line: &str| allow_hyphen_values(Program::command()).try_get_matches_from(line.split(' '));
 
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn help_begins_with_what_the_command_does() {
+    fn help_begins_with_the_command_description() {
         for (line, says) in [
             ("service create", "Create a service"),
             ("service update", "Update a service"),

@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn credentials_are_those_of_the_images_registry() {
+    fn credentials_are_selected_by_the_registry_of_the_image() {
         let config = format!(
             r#"{{"auths":{{"{DOCKER_HUB}":{{"auth":"aHViOnNlY3JldA=="}},"registry.example:5000":{{"auth":"bWU6cGFzczp3b3Jk"}}}}}}"#
         );
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn registries_have_one_name_each() {
+    fn registry_addresses_are_normalized() {
         for (registry, expected) in [
             ("docker.io", DOCKER_HUB),
             ("https://index.docker.io/v1/", DOCKER_HUB),

@@ -157,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hosts_read_and_the_flag_wins() {
+    fn hosts_are_parsed_and_the_flag_takes_precedence() {
         for (text, expected) in [
             ("unix:///run/x.sock", "unix:///run/x.sock"),
             ("tcp://1.2.3.4:5", "tcp://1.2.3.4:5"),

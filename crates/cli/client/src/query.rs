@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_read_in_every_form() {
+    fn times_are_parsed_in_every_format() {
         let now = Time::from_nanoseconds(1_700_000_000_000_000_000);
 
         for (text, expected) in [

@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_are_read_as_compose_reads_them() {
+    fn env_file_parsing_matches_compose() {
         for (text, expected) in [
             ("", ""),
             ("# no\n\n  A=1\r\nexport B = two words # said\n", "A=1|B=two words"),
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_told_with_their_place() {
+    fn syntax_errors_include_their_position() {
         for (text, expected) in [
             ("A=1\nB=\"x", ".env:2:1: the value of B has an unterminated quote"),
             ("  a b", ".env:1:3: \"a b\" is not a variable name: expected NAME=VALUE, NAME or # a comment"),
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn bombs_are_refused() {
+    fn resource_exhausting_input_is_refused() {
         let mut text = format!("A0={}\n", "x".repeat(1_000));
         for level in 1..12 {
             text.push_str(&format!("A{level}={}\n", format!("$A{}", level - 1).repeat(10)));

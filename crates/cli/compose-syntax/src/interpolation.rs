@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn every_form_is_understood() {
+    fn every_interpolation_form_is_supported() {
         for (text, expected) in [
             ("no", "no"),
             ("$A-${A}.$$A", "a-a.$A"),
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_values_are_told() {
+    fn missing_variables_are_reported() {
         assert_eq!(fill("$NO$NO${A:-$NEVER}"), (Ok("a".to_owned()), 1));
         assert_eq!(
             fill("${NO:?set it}").0,
@@ -235,19 +235,19 @@ mod tests {
     }
 
     #[test]
-    fn bombs_are_refused() {
+    fn resource_exhausting_input_is_refused() {
         assert!(fill(&"$LONG".repeat(1_000)).0.unwrap_err().contains("exceeds"));
         assert!(fill(&"${NO:-".repeat(10_000)).0.unwrap_err().contains("levels deep"));
     }
 
     proptest! {
         #[test]
-        fn no_text_is_too_strange(text in "(\\$|\\{|\\}|:|-|\\?|\\+|A|NO|é){0,24}") {
+        fn arbitrary_text_does_not_panic(text in "(\\$|\\{|\\}|:|-|\\?|\\+|A|NO|é){0,24}") {
             let _ = fill(&text);
         }
 
         #[test]
-        fn doubled_dollars_are_dollars(text in "\\PC*") {
+        fn double_dollar_is_a_literal_dollar(text in "\\PC*") {
             prop_assert_eq!(fill(&text.replace('$', "$$")).0, Ok(text));
         }
     }

@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn modes_are_octal_where_they_look_so() {
+    fn quoted_and_prefixed_modes_are_parsed_as_octal() {
         for (text, mode) in [
             ("0440", 0o440),
             ("0o440", 0o440),
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn units_are_read_and_mistakes_told() {
+    fn units_are_parsed_and_invalid_values_reported() {
         assert_eq!(node("1m30s").duration().unwrap(), 90_000_000_000);
         assert_eq!(node("0.5").nano_cpus().unwrap(), 500_000_000);
         assert_eq!(node("1gb").byte_size().unwrap(), 1 << 30);

@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_count_from_their_folder() {
+    fn relative_paths_resolve_against_the_base_directory() {
         let base = BaseDirectory { path: "/srv/shop".into(), home: Some("/root") };
         for (text, expected) in [
             ("a", "/srv/shop/a"),

@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn ports_are_read_one_by_one() {
+    fn short_port_syntax_expands_to_single_ports() {
         for (text, expected) in [
             ("80", "protocol: tcp target: \"80\""),
             ("8080:80/udp", "protocol: udp published: \"8080\" target: \"80\""),
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn devices_keep_their_place_and_access() {
+    fn device_target_and_permissions_are_parsed_with_defaults() {
         assert_eq!(check(device, "/dev/a:r").unwrap(), "permissions: r source: /dev/a target: /dev/a");
         assert_eq!(check(device, "/dev/a:/dev/b").unwrap(), "permissions: rwm source: /dev/a target: /dev/b");
         assert!(check(device, "/dev/a:/dev/b:x").is_err());

@@ -18,7 +18,7 @@ fn check(files: &[(&str, &str)], expected: &str) {
 }
 
 #[test]
-fn later_files_go_before_earlier_ones() {
+fn later_files_override_earlier_files() {
     check(
         &[
             (
@@ -83,7 +83,7 @@ volumes:
 }
 
 #[test]
-fn services_build_on_others() {
+fn services_extend_other_services() {
     check(
         &[
             (
@@ -123,7 +123,7 @@ services:
 }
 
 #[test]
-fn included_files_have_folders_and_variables_of_their_own() {
+fn included_files_have_their_own_directory_and_variables() {
     check(
         &[
             (
@@ -155,7 +155,7 @@ services:
 }
 
 #[test]
-fn mistakes_are_told_with_place_and_advice() {
+fn errors_include_position_and_hint() {
     for (text, expected) in [
         (
             "services: {a: {image: x, comand: y}}",
@@ -208,7 +208,7 @@ fn mistakes_are_told_with_place_and_advice() {
 }
 
 #[test]
-fn what_cannot_be_a_stack_is_told_all_at_once() {
+fn stack_conversion_errors_are_reported_together() {
     let error = stack(&[(
         "compose.yaml",
         "services:
@@ -282,7 +282,7 @@ fn unknown_volume_options_cause_a_warning() {
 }
 
 #[test]
-fn a_dependency_on_a_missing_service_is_dropped_with_a_warning() {
+fn dependency_on_a_missing_service_is_dropped_with_a_warning() {
     let file = "services: {a: {image: x, depends_on: {b: , c: , d: {required: false}}}, c: {image: x}}";
 
     let [warning] = &warnings(file)[..] else { panic!("{:?}", warnings(file)) };
@@ -293,7 +293,7 @@ fn a_dependency_on_a_missing_service_is_dropped_with_a_warning() {
 }
 
 #[test]
-fn the_last_of_mounts_with_one_target_counts() {
+fn last_of_mounts_with_one_target_counts() {
     let file = "services: {a: {image: x, volumes: ['/a:/a', '/a:/a', '/b:/b', '/c:/b/']}}";
 
     let mut stack = stack(&[("compose.yaml", file)]).unwrap();
@@ -344,7 +344,7 @@ services:
 }
 
 #[test]
-fn a_file_overrides_those_that_it_includes() {
+fn file_overrides_those_that_it_includes() {
     check(
         &[
             ("compose.yaml", "include: [a.yaml, b.yaml]\nservices: {web: {user: own}}"),
@@ -452,7 +452,7 @@ services:
 }
 
 #[test]
-fn profiles_say_what_is_left_out() {
+fn profiles_select_services() {
     let files = [("compose.yaml", "services: {a: {image: x}, b: {image: x, profiles: [debug]}}")];
     let names = |profiles: &[&str]| {
         let profiles = profiles.iter().map(|name| (*name).to_owned()).collect();
@@ -468,7 +468,7 @@ fn profiles_say_what_is_left_out() {
 }
 
 #[test]
-fn only_networks_with_services_are_made() {
+fn only_networks_used_by_services_are_created() {
     let converted = stack(&[(
         "compose.yaml",
         "services: {a: {image: x, networks: [one, out]}}\nnetworks: {one: , two: , out: {external: {name: other}}}",
@@ -507,7 +507,7 @@ fn includes_are_limited_in_depth() {
 }
 
 #[test]
-fn bombs_are_refused() {
+fn resource_exhausting_input_is_refused() {
     let wide: String = (0..20_000).map(|at| format!("  s{at}: {{extends: big}}\n")).collect();
     let extended = format!("services:\n  big: {{image: x, labels: {{a: {}}}}}\n{wide}", "x".repeat(100_000));
     let deep: String = (0..10_000).map(|at| format!("  s{at}: {{extends: s{}}}\n", at + 1)).collect();
@@ -530,7 +530,7 @@ fn bombs_are_refused() {
 const RICH: &str = include_str!("../tests/docker/compose.yaml");
 
 #[test]
-fn what_is_written_reads_as_the_same() {
+fn written_project_round_trips() {
     let first = project(&[("compose.yaml", RICH)]).unwrap();
 
     let reparsed = project(&[("compose.yaml", &first.to_yaml())]).unwrap();
@@ -562,7 +562,7 @@ fn sampled(choice: &[usize]) -> String {
 
 proptest! {
     #[test]
-    fn any_project_reads_as_the_same_when_written(choice in proptest::collection::vec(0..1_000_usize, 1..20), value in "(\\PC|\n){0,20}") {
+    fn arbitrary_project_round_trips(choice in proptest::collection::vec(0..1_000_usize, 1..20), value in "(\\PC|\n){0,20}") {
         let value = value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n").replace('$', "$$");
         let text = format!("{}    labels: {{l: \"{value}\"}}\n", sampled(&choice).replace("    labels: [tier=web]\n", ""));
         let shown = LoadRequest { builds: crate::BuildMode::Show, ..request(&["compose.yaml"]) };
@@ -577,7 +577,7 @@ proptest! {
     }
 
     #[test]
-    fn no_file_is_too_strange(
+    fn arbitrary_compose_file_does_not_panic(
         cuts in proptest::collection::vec((0..RICH.len(), 0..40_usize, "[-a-z0-9:{}\\[\\]&*!|>%@`'\",#?$ \n\t]{0,6}"), 0..8),
     ) {
         let mut text = RICH.as_bytes().to_vec();
@@ -591,7 +591,7 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_are_too_strange(text in "\\PC{0,200}") {
+    fn arbitrary_bytes_do_not_panic(text in "\\PC{0,200}") {
         let _ = stack(&[("compose.yaml", &text)]);
     }
 }

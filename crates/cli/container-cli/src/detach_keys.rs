@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_read_as_in_docker() {
+    fn detach_key_parsing_matches_docker() {
         for (text, sequence) in [
             ("", &[16, 17][..]),
             ("ctrl-a", &[1]),
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_whole_sequence_leaves() {
+    fn only_the_complete_key_sequence_detaches() {
         let feed_all = |pieces: &[&[u8]]| {
             let mut keys = DetachKeys::parse("").unwrap();
             let mut all = Vec::new();

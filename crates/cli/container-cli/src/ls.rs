@@ -221,7 +221,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ports_are_shown_as_dockers() {
+    fn port_formatting_matches_docker() {
         let parse_ports = |text: &str| -> Vec<Port> {
             text.split_whitespace()
                 .map(|word| {

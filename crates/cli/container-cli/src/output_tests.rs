@@ -119,7 +119,7 @@ fn runnable(start: (u16, Value)) -> Responses {
 }
 
 #[tokio::test]
-async fn run_attaches_before_it_starts_and_ends_as_the_container() {
+async fn run_attaches_before_start_and_exits_with_the_container_exit_code() {
     let outcome = run_with_input("run -i --name web busybox cat", runnable((204, json!(""))), "typed").await;
 
     assert_eq!(
@@ -178,7 +178,7 @@ async fn run_fails_with_the_codes_of_a_shell() {
 }
 
 #[tokio::test]
-async fn a_missing_image_is_fetched_unless_it_must_not_be() {
+async fn missing_image_is_pulled_unless_the_pull_policy_forbids_it() {
     let fake_responses = || {
         with(
             responses([(
@@ -210,7 +210,7 @@ async fn a_missing_image_is_fetched_unless_it_must_not_be() {
 }
 
 #[tokio::test]
-async fn exec_ends_as_its_command() {
+async fn exec_exits_with_the_code_of_its_command() {
     let fake_responses = || {
         with(
             responses([("GET /exec/e1/json", json!({"ExitCode": 4}))]),
@@ -238,7 +238,7 @@ async fn exec_ends_as_its_command() {
 }
 
 #[tokio::test]
-async fn attach_needs_a_container_that_runs() {
+async fn attach_needs_a_running_container() {
     let state = |state: Value| {
         with(
             responses([
@@ -259,7 +259,7 @@ async fn attach_needs_a_container_that_runs() {
 }
 
 #[tokio::test]
-async fn logs_part_the_streams() {
+async fn logs_separate_stdout_and_stderr() {
     let text = frame(1, "hi\n") + &frame(2, "er\n");
     let fake_responses = || {
         responses([
@@ -278,7 +278,7 @@ async fn logs_part_the_streams() {
 }
 
 #[tokio::test]
-async fn names_that_fail_spare_the_others() {
+async fn failure_for_one_container_does_not_abort_the_rest() {
     let fake_responses = || {
         with(
             Responses::new(),
@@ -310,7 +310,7 @@ async fn names_that_fail_spare_the_others() {
 }
 
 #[tokio::test]
-async fn small_verbs_show_what_docker_shows() {
+async fn output_of_simple_commands_matches_docker() {
     let ports = json!({"80/tcp": [{"HostIp": "0.0.0.0", "HostPort": "8080"}, {"HostIp": "::", "HostPort": "8080"}],
         "443/tcp": null, "53/udp": [{"HostIp": "127.0.0.1", "HostPort": "53"}]});
     let fake_responses = || {
@@ -371,7 +371,7 @@ async fn small_verbs_show_what_docker_shows() {
 }
 
 #[tokio::test]
-async fn figures_are_those_of_docker() {
+async fn stats_output_matches_docker() {
     let stats = json!({"name": "/web", "id": "a".repeat(64), "pids_stats": {"current": 5},
         "blkio_stats": {"io_service_bytes_recursive": [{"op": "Read", "value": 1_500_000},
             {"op": "Write", "value": 2500}, {"op": "read", "value": 10}]},
@@ -399,7 +399,7 @@ aaaaaaaaaaaa   web       20.00%    95.37MiB / 2GiB     4.66%     1MB / 5.68kB   
 }
 
 #[tokio::test]
-async fn volumes_are_made_listed_and_moved() {
+async fn volume_commands_send_the_expected_requests_and_print_the_results() {
     let fake_responses = || {
         with(
             responses([
@@ -473,7 +473,7 @@ fn stat(name: &str, mode: u32) -> Value {
 const DIRECTORY: u32 = 1 << 31 | 0o755;
 
 #[tokio::test]
-async fn cp_refuses_what_docker_refuses() {
+async fn cp_errors_match_docker() {
     let fake_responses = || {
         with(
             Responses::new(),

@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bars_grow_and_fit() {
+    fn progress_bars_advance_and_fit_the_width() {
         let bar = |current, total, width| super::bar(ProgressDetail { current, total }, width);
 
         assert_eq!(bar(0, 0, 200), "");

@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn mounts_read_as_in_docker() {
+    fn mount_parsing_matches_docker() {
         for (text, json) in [
             ("target=/c", r#"{"Type":"volume","Target":"/c"}"#),
             (

@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn commands_are_cut_as_by_a_shell() {
+    fn commands_are_split_as_by_a_shell() {
         for (text, words) in [
             ("sh -c 'echo a b'", vec!["sh", "-c", "echo a b"]),
             ("", vec![]),

@@ -135,13 +135,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_cut_at_commas_outside_quotes() {
+    fn values_are_split_at_commas_outside_quotes() {
         assert_eq!(split_commas("a=1,\"b=2,3\",c").unwrap(), ["a=1", "b=2,3", "c"]);
         assert!(split_commas("\"a").is_err());
     }
 
     #[test]
-    fn capabilities_are_written_as_the_api_has_them() {
+    fn capabilities_are_normalized_to_api_names() {
         assert_eq!(capability("net_admin"), "CAP_NET_ADMIN");
         assert_eq!(capability(" all "), "ALL");
     }

@@ -15,7 +15,7 @@ async fn send(address: SocketAddr, path: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_browser_with_the_link_reaches_the_daemon_and_stores_no_secret() {
+async fn browser_with_the_link_reaches_the_daemon_and_stores_no_secret() {
     let dir = tempfile::tempdir().unwrap();
     let responses = client::fake::responses([
         ("GET /services", json!(["web"])),

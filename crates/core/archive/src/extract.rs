@@ -451,7 +451,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_that_lead_out_are_refused() {
+    fn path_traversal_is_refused() {
         let cases: [(&[u8], Option<&str>); 9] = [
             (b"a/b", Some("a/b")),
             (b"/etc/x", Some("etc/x")),

@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn links_are_followed_inside_alone() {
+    fn symlinks_resolve_only_inside_the_root() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir_all(dir.path().join("a/b")).unwrap();
         for (target, link) in [

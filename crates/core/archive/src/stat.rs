@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn modes_are_those_of_go() {
+    fn file_modes_match_go() {
         let dir = tempfile::tempdir().unwrap();
         let at = |name: &str| dir.path().join(name);
         fs::create_dir(at("d")).unwrap();

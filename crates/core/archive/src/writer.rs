@@ -182,7 +182,7 @@ mod tests {
     use crate::reader::parse_time;
 
     #[test]
-    fn records_count_their_own_digits() {
+    fn pax_record_length_includes_its_own_digits() {
         for (value, expected) in [(1, "6 k=v"), (4, "9 k=v"), (5, "11 k=v"), (93, "99 k=v"), (94, "101 k=v")]
         {
             let mut records = Vec::new();
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn times_are_read_as_they_were_written() {
+    fn timestamps_round_trip() {
         for time in [(0, 0), (12, 500_000_000), (-1, 1), (-2, 750_000_000), (1 << 40, 7), (-5, 0)] {
             assert_eq!(parse_time(&format_time(time.0, time.1)), Some(time), "{time:?}");
         }

@@ -73,7 +73,7 @@ mod tests {
     use crate::samples::{backup, encrypted, passphrase};
 
     #[test]
-    fn an_earlier_backup_is_replaced_by_one_that_opens() {
+    fn earlier_backup_is_replaced_by_one_that_opens() {
         let dir = tempfile::tempdir().unwrap();
         let (path, link) = (dir.path().join("file"), dir.path().join("link"));
         fs::write(&path, MAGIC).unwrap();

@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_is_due_an_interval_after_the_newest() {
+    fn backup_is_due_an_interval_after_the_newest() {
         let days = |count: u64| Duration::from_secs(count * 24 * 3600);
 
         assert_eq!(time_until_due(None, days(7), day(3)), days(0));
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn the_directory_is_created_but_not_its_parent() {
+    fn directory_is_created_but_not_its_parent() {
         let dir = tempfile::tempdir().unwrap();
         let directory = Directory::new(file_system::real(), &dir.path().join("backups"), CLUSTER);
         let unmounted = Directory::new(file_system::real(), &dir.path().join("disk/backups"), CLUSTER);

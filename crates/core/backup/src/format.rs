@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_opens_with_its_passphrase_only() {
+    fn backup_opens_with_its_passphrase_only() {
         let encrypted = EncryptedBackup::new(&backup(), &passphrase());
 
         let wrong = encrypted.open(&Passphrase::parse(b"Correct horse").unwrap());
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_that_ends_early_is_truncated() {
+    fn backup_that_ends_early_is_truncated() {
         let bytes = encrypted().into_bytes();
 
         for length in 1..bytes.len() {
@@ -240,12 +240,12 @@ mod tests {
     }
 
     #[test]
-    fn the_header_is_authenticated() {
+    fn header_is_authenticated() {
         assert!(matches!(open(&with_header("2026-03", "2027-03")), Err(OpenError::WrongPassphrase)));
     }
 
     #[test]
-    fn a_newer_format_names_the_version_that_reads_it() {
+    fn newer_format_names_the_version_that_reads_it() {
         let current = format!(r#""format":1,"version":"{}","created_at""#, backup().version);
 
         let error = open(&with_header(&current, r#""format":2,"version":"7.1.0","other""#)).unwrap_err();
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn the_key_derivation_of_a_file_is_limited() {
+    fn key_derivation_of_a_file_is_limited() {
         for (from, to) in [
             (r#""memory_kib":8"#, r#""memory_kib":4000000000"#),
             (r#""memory_kib":8"#, r#""memory_kib":0"#),
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_above_2_gib_is_refused() {
+    fn backup_above_2_gib_is_refused() {
         // Only the first page is written, so that the others take no memory.
         let mut bytes = vec![0; (2 << 30) + 1];
         bytes[..MAGIC.len()].copy_from_slice(MAGIC);

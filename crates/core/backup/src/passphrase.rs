@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_way_of_saving_a_passphrase_does_not_change_it() {
+    fn way_of_saving_a_passphrase_does_not_change_it() {
         let utf16 = |bytes: fn(u16) -> [u8; 2]| "\u{feff}grün 7\r\n".encode_utf16().flat_map(bytes).collect();
         let texts = ["grün 7", "grün 7\n", "grün 7\r\n", "\u{feff}grün 7\r\n\r\n", " grün 7 \n"];
         let files =
@@ -114,7 +114,7 @@ mod tests {
 
         /// The client and the daemon both parse it.
         #[test]
-        fn a_passphrase_passes_the_api_unchanged(text in "[a\u{e9} \t\r\n\u{feff}]{0,12}") {
+        fn passphrase_passes_the_api_unchanged(text in "[a\u{e9} \t\r\n\u{feff}]{0,12}") {
             if let Ok(passphrase) = Passphrase::parse(text.as_bytes()) {
                 let received = Passphrase::from_header(passphrase.to_header().as_bytes()).unwrap();
                 prop_assert_eq!(received.0, passphrase.0);

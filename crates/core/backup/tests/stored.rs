@@ -21,7 +21,7 @@ use backup::{EncryptedBackup, Passphrase, Summary};
 use model::{SecretKind, TaskState, UserRole};
 
 #[test]
-fn a_backup_of_format_1_opens() {
+fn backup_of_format_1_opens() {
     let file = EncryptedBackup::read(&include_bytes!("stored/format-1.backup")[..]).unwrap();
 
     let backup = file.open(&Passphrase::parse("grünes Pferd\n".as_bytes()).unwrap()).unwrap();

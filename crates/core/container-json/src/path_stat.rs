@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn modes_are_converted_to_those_of_go() {
+    fn modes_are_converted_to_go_file_modes() {
         for (unix, go) in [
             (0o100_644, 0o644),
             (0o040_755, GO_DIRECTORY | 0o755),

@@ -118,7 +118,7 @@ fn pairs_are_written_in_two_ways() {
 }
 
 #[test]
-fn mistakes_are_named_with_their_line() {
+fn errors_name_their_line() {
     for (text, expected) in [
         ("FROM a\n\nRUNN x", "on line 3: unknown instruction: RUNN (did you mean RUN?)"),
         ("FROM a\nCOPPY a b", "on line 2: unknown instruction: COPPY (did you mean COPY?)"),
@@ -165,7 +165,7 @@ fn mistakes_are_named_with_their_line() {
 }
 
 #[test]
-fn ports_and_volumes_belong_to_the_container_alone() {
+fn ports_and_volumes_belong_only_to_the_container() {
     let expand = |text: &str| {
         let file = parse(&format!("FROM a\n{text}"));
         match file.stages[0].instructions[0].expand(&scope(&[("ports", "53/udp 80")]), file.escape) {

@@ -270,7 +270,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_body_makes_it_panic(body in any_json()) {
+        fn arbitrary_body_does_not_panic(body in any_json()) {
             let read = decode::<ServiceSpec>(body.to_string().as_bytes());
 
             if let Ok(spec) = read {
@@ -279,7 +279,7 @@ mod tests {
         }
 
         #[test]
-        fn what_is_written_is_read_back(body in any_json()) {
+        fn encoded_json_round_trips(body in any_json()) {
             if let Ok(spec) = decode::<ServiceSpec>(body.to_string().as_bytes()) {
                 let written = serde_json::to_vec(&spec).unwrap();
 
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_name_the_place() {
+    fn errors_include_the_field_path() {
         for (body, expected) in [
             (r#"{"TaskTemplate":{"ContainerSpec":{"Env":["a",1]}}}"#, "TaskTemplate.ContainerSpec.Env.[1]: "),
             (r#"{"Mode":{"Replicated":{"Replicas":-1}}}"#, "Mode.Replicated.Replicas: "),

@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_encodings_mean_the_same() {
+    fn both_filter_encodings_are_equivalent() {
         let go = Filters::parse(r#"{"name":{"web":true},"label":{"a=b":true,"c":true}}"#).unwrap();
         let python = Filters::parse(r#"{"name":["web"],"label":["a=b","c"]}"#).unwrap();
 
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn names_match_by_prefix_and_labels_all_together() {
+    fn names_match_by_prefix_and_all_labels_must_match() {
         let filters = Filters::parse(r#"{"name":["we","x"],"label":["a=b","c"]}"#).unwrap();
         let labels = |pairs: &[(&str, &str)]| {
             pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect::<Labels>()
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_understood_is_refused() {
+    fn invalid_filters_are_refused() {
         let filters = Filters::parse(r#"{"nope":["1"],"dangling":["maybe"]}"#).unwrap();
 
         assert_eq!(filters.check(&["name"]).unwrap_err().to_string(), "invalid filter 'dangling'");

@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn pools_are_read_as_they_are_written() {
+    fn ipam_pools_round_trip() {
         let ipam = read(
             r#"{"Driver":"default","Options":null,"Config":[{"Subnet":"10.9.0.0/24","IPRange":"10.9.0.128/25",
                 "Gateway":"10.9.0.200","AuxiliaryAddresses":{"printer":"10.9.0.9"}}]}"#,
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_told_in_dockers_words() {
+    fn invalid_requests_are_refused_with_docker_messages() {
         let cases = [
             (r#""Subnet":"10.9.0.0""#, "invalid subnet 10.9.0.0: invalid CIDR block notation"),
             (r#""Subnet":"10.9.0.0/33""#, "invalid subnet 10.9.0.0/33: invalid CIDR block notation"),
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_without_ipv4_is_refused() {
+    fn network_without_ipv4_is_refused() {
         let create: NetworkCreate = decode(br#"{"Name":"net","EnableIPv4":false}"#).unwrap();
 
         let refused = model::NetworkSpec::try_from(create).unwrap_err();

@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_dockers() {
+    fn status_lines_match_docker() {
         let line = |progress: Progress| String::from_utf8(progress.to_line()).unwrap();
 
         assert_eq!(

@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_docker_client_sends_is_read() {
+    fn docker_client_request_is_decoded() {
         let spec =
             read(r#"{"Name":"key","Labels":{"a":"b"},"Data":"aHVudGVyMg==","Templating":{"Name":"golang"}}"#)
                 .unwrap();
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_config_shows_what_it_holds_and_a_secret_does_not() {
+    fn config_data_is_shown_and_secret_data_is_hidden() {
         let spec = read(r#"{"Name":"key","Data":"aHVudGVyMg=="}"#).unwrap();
         let to_json = |kind| {
             let (id, meta) = (model::SecretId::from_bits(1), model::Meta::default());

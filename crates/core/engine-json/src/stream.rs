@@ -63,7 +63,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_make_it_panic(bytes in prop::collection::vec(any::<u8>(), 0..64)) {
+        fn decoding_arbitrary_bytes_does_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..64)) {
             if let Ok(Some((_, end))) = Frame::decode(&bytes) {
                 prop_assert!(end <= bytes.len());
             }
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_survive_any_cut() {
+    fn frames_are_decoded_across_any_split() {
         let frame = Frame { channel: Channel::Stderr, payload: b"line\n" };
         let bytes = frame.encode();
 

@@ -262,7 +262,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_given_stays() {
+    fn omitted_settings_are_unchanged() {
         let swarm_spec = SwarmSpec {
             orchestration: OrchestrationConfig { task_history_retention_limit: Some(-1) },
             ca_config: CaConfig { node_cert_expiry: 7_200_000_000_000, ..CaConfig::default() },
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_done_is_refused() {
+    fn unsupported_settings_are_refused() {
         for spec in [
             SwarmSpec { dispatcher: DispatcherConfig { heartbeat_period: -1 }, ..SwarmSpec::default() },
             SwarmSpec {

@@ -131,7 +131,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_time_comes_back(nanoseconds in any::<i64>()) {
+        fn arbitrary_timestamp_round_trips(nanoseconds in any::<i64>()) {
             let time = Time::from_nanoseconds(nanoseconds);
 
             prop_assert_eq!(time.to_string().parse(), Ok(time));
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn times_of_the_system_come_back() {
+    fn system_time_round_trips() {
         let time = UNIX_EPOCH + Duration::new(1_700_000_000, 120_000_000);
 
         assert_eq!(Time::from(time).to_fixed_width(), "2023-11-14T22:13:20.120000000Z");
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn times_are_written_as_go_does_and_read_back() {
+    fn timestamps_use_the_go_format_and_round_trip() {
         for (nanos, text) in [
             (0, "0001-01-01T00:00:00Z"),
             (1_700_000_000_000_000_000, "2023-11-14T22:13:20Z"),

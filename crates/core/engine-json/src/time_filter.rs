@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn moments_are_read_as_docker_does() {
+    fn time_filter_parsing_matches_docker() {
         let now = Time::from_nanoseconds(10_000 * SECOND_NS);
         let read = |text: &str| Time::from_filter(text, now).map(Time::nanoseconds);
 

@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_read_and_write_as_in_go() {
+    fn durations_are_parsed_and_formatted_as_in_go() {
         for (text, nanoseconds, expected) in [
             ("5s", 5_000_000_000, "5s"),
             ("0", 0, "0s"),
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn lengths_of_time_are_told_as_docker_does() {
+    fn human_readable_durations_match_docker() {
         for (seconds, expected) in [
             (0, "Less than a second"),
             (1, "1 second"),

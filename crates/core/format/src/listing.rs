@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn the_default_table_escapes_control_characters_and_templates_keep_them() {
+    fn default_table_escapes_control_characters_and_templates_keep_them() {
         let listing = listing("a\x1b\t\nb", 1);
 
         assert_eq!(listing.render(None).unwrap(), "NAME           STATE\na\\u001b\\t\\nb   up\n");

@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_count_as_numbers() {
+    fn digit_runs_are_compared_numerically() {
         let mut names = ["web.10", "web.2", "api", "web", "web.1", "w2", "w10", "w1x"];
 
         names.sort_by(|a, b| compare(a, b));

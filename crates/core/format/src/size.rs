@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_are_dockers() {
+    fn size_formatting_matches_docker() {
         for (bytes, expected) in [
             (0, "0B"),
             (5, "5B"),

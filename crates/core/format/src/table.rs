@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_line_up_as_dockers() {
+    fn column_alignment_matches_docker() {
         let rows = ["ID\tNAME\tPORTS", "abcdefghijkl\tweb\t", "x\tü\t*:80->80/tcp"].map(str::to_owned);
 
         assert_eq!(
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cell_may_have_any_length() {
+    fn cell_may_have_any_length() {
         let labels = "x".repeat(70_000);
 
         let table = align_columns(&[format!("{labels}\tweb"), "a\tdb".into()], WIDTH_MIN);
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cell_cannot_start_a_row_or_control_the_terminal() {
+    fn cell_cannot_start_a_row_or_control_the_terminal() {
         let rows = ["a\x1b[2J\nb\tok", "c\tok"].map(str::to_owned);
 
         assert_eq!(align_columns(&rows, 0), "a\\u001b[2J\\nb   ok\nc               ok\n");

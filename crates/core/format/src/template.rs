@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn templates_give_what_go_gives() {
+    fn template_output_matches_go() {
         for (text, expected) in [
             ("plain", "plain"),
             ("{{.Name}}", "web"),
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_told() {
+    fn template_errors_are_reported() {
         for (text, expected_error) in [
             ("{{.Name", "unclosed action"),
             ("{{if .Yes}}", "unexpected EOF"),

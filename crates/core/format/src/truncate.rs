@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_are_cut_at_characters() {
+    fn text_is_truncated_at_character_boundaries() {
         assert_eq!(truncate("äöü", 2), "äö");
         assert_eq!(ellipsize("äöü", 2), "ä…");
         assert_eq!(ellipsize("äöü", 3), "äöü");

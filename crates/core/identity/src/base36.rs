@@ -60,7 +60,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn decoding_undoes_encoding(bytes: [u8; 32]) {
+        fn base36_round_trips(bytes: [u8; 32]) {
             prop_assert_eq!(decode::<32>(&encode(&bytes, 50)), Some(bytes));
         }
     }
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn number_too_large_or_misspelt_is_refused() {
+    fn overflow_and_invalid_digits_are_refused() {
         assert_eq!(decode::<1>("74"), None);
         assert_eq!(decode::<1>("73"), Some([255]));
         assert_eq!(decode::<16>(&"z".repeat(25)), None);

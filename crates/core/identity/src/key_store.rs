@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn sealed_files_ask_for_the_key_after_a_restart() {
+    fn sealed_files_need_the_unlock_key_after_a_restart() {
         let dir = tempfile::tempdir().unwrap();
         let files = ["a.key", "b.key", "none.key"].map(|name| dir.path().join(name));
         let (first, second) = (UnlockKey::generate(), UnlockKey::generate());
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_former_copy_and_its_unlock_key_do_not_decrypt_later_files() {
+    fn former_copy_and_its_unlock_key_do_not_decrypt_later_files() {
         let (dir, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let files = [dir.path().join("a.key")];
         let (key_store, copied) = (KeyStore::at(dir.path()), KeyStore::at(copy.path()));
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unreadable_file_is_an_error_and_no_answer() {
+    fn unreadable_file_is_an_error_and_no_answer() {
         let dir = tempfile::tempdir().unwrap();
         let key_store = KeyStore::at(dir.path());
         let path = key_store.encrypted_key_path();
@@ -230,7 +230,7 @@ mod tests {
 
     /// The crash happens between writing the encrypted node key and the files, or between two files.
     #[test]
-    fn a_crash_in_the_middle_loses_nothing() {
+    fn crash_during_a_key_change_loses_no_data() {
         let dir = tempfile::tempdir().unwrap();
         let files = ["a.key", "b.key"].map(|name| dir.path().join(name));
         let unlock_key = UnlockKey::generate();
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unlock_key_is_read_as_it_is_printed() {
+    fn unlock_key_round_trips() {
         let key = UnlockKey::generate();
         let text = key.to_string();
 

@@ -205,7 +205,7 @@ async fn token_gets_a_certificate_bound_to_id_role_and_cluster() {
 }
 
 #[tokio::test]
-async fn rotated_token_is_refused_with_dockers_words_and_leaves_no_node() {
+async fn rotated_token_is_refused_with_the_docker_message_and_creates_no_node() {
     let cluster = Cluster::generate();
     let manager = Manager::start(&cluster).await;
     let old = cluster.token(Role::Worker);
@@ -218,7 +218,7 @@ async fn rotated_token_is_refused_with_dockers_words_and_leaves_no_node() {
 }
 
 #[tokio::test]
-async fn token_of_another_cluster_is_refused_before_it_is_shown() {
+async fn token_of_another_cluster_is_refused_before_it_is_sent() {
     let cluster = Cluster::generate();
     let manager = Manager::start(&cluster).await;
     let other_cluster = Cluster::generate();
@@ -297,7 +297,7 @@ async fn names_in_a_signing_request_are_ignored() {
 }
 
 #[tokio::test]
-async fn dead_address_is_named_within_seconds() {
+async fn unreachable_address_is_reported_within_seconds() {
     let cluster = Cluster::generate();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -313,7 +313,7 @@ async fn dead_address_is_named_within_seconds() {
 }
 
 #[tokio::test]
-async fn silent_address_is_given_up() {
+async fn unresponsive_address_times_out() {
     let cluster = Cluster::generate();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -324,7 +324,7 @@ async fn silent_address_is_given_up() {
 }
 
 #[tokio::test]
-async fn a_channel_that_is_kept_comes_to_show_the_certificate_of_today() {
+async fn long_lived_channel_presents_the_renewed_certificate() {
     let cluster = Cluster::generate();
     let of_managers = |request: &Request<()>| require_manager(request).map(drop);
     let identity = cluster.identity("manager-1", Role::Manager);
@@ -415,7 +415,7 @@ async fn expired_certificate_is_refused_in_both_directions() {
 }
 
 #[tokio::test]
-async fn a_node_that_was_off_for_long_gets_a_new_certificate() {
+async fn node_that_was_off_for_long_gets_a_new_certificate() {
     let cluster = Cluster::generate();
     let manager = Manager::start(&cluster).await;
     let long_ago = SystemTime::now() - 100 * DAY;
@@ -436,7 +436,7 @@ async fn a_node_that_was_off_for_long_gets_a_new_certificate() {
 }
 
 #[tokio::test]
-async fn a_manager_certifies_itself_with_the_root_key() {
+async fn manager_certifies_itself_with_the_root_key() {
     let cluster = Cluster::generate();
     let authority = cluster.authority().await.unwrap();
 
@@ -469,7 +469,7 @@ async fn certificate_that_expires_on_an_open_connection_is_refused() {
 }
 
 #[tokio::test]
-async fn worker_posing_as_a_manager_is_not_talked_to() {
+async fn client_refuses_a_worker_posing_as_a_manager() {
     let cluster = Cluster::generate();
     let impostor = Manager::start_as(&cluster, cluster.identity("worker-1", Role::Worker), |_| Ok(())).await;
 
@@ -606,7 +606,7 @@ async fn garbage_does_not_disturb_the_server() {
 }
 
 #[tokio::test]
-async fn shutdown_cuts_connections_that_stay_open() {
+async fn shutdown_closes_lingering_connections() {
     let cluster = Cluster::generate();
     let manager = Manager::start(&cluster).await;
     let tls = Tls::new(cluster.identity("worker-1", Role::Worker));

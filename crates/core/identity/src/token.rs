@@ -89,7 +89,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_printed_token_reads_back(digest: [u8; 32], secret: [u8; 16]) {
+        fn token_round_trips(digest: [u8; 32], secret: [u8; 16]) {
             let token = JoinToken::new(digest, secret);
             let text = token.to_string();
 
@@ -103,7 +103,7 @@ mod tests {
         }
 
         #[test]
-        fn one_changed_digit_makes_another_token(secret: [u8; 16], place in 60usize..85) {
+        fn tokens_differing_in_one_digit_are_not_equal(secret: [u8; 16], place in 60usize..85) {
             let token = JoinToken::new([7; 32], secret);
             let mut text = token.to_string().into_bytes();
             text[place] = if text[place] == b'1' { b'0' } else { b'1' };
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_tokens_are_refused_with_dockers_words() {
+    fn malformed_tokens_are_refused_with_the_docker_message() {
         let good = JoinToken::new([9; 32], [3; 16]).to_string();
         let wrong = [
             "".to_owned(),

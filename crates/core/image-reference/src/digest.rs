@@ -184,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn digest_prints_as_it_parses() {
+    fn digest_round_trips() {
         let digest = Digest::of(b"");
 
         assert_eq!(
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_are_refused() {
+    fn invalid_digests_are_refused() {
         for text in ["", "sha256", "sha256:", "sha256:zz", &format!("sha256:{}", "A".repeat(64)), "md5:00"] {
             assert!(matches!(text.parse::<Digest>(), Err(ParseError::Malformed(_))), "{text}");
         }

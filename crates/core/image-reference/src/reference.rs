@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn short_names_are_completed_and_shortened_again() {
+    fn short_names_are_normalized_and_shortened_again() {
         let digest = format!("sha256:{}", "ab".repeat(32));
         let pinned = format!("docker.io/library/nginx:1@{digest}");
         let untagged = format!("docker.io/library/nginx@{digest}");
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_names_are_refused_in_dockers_words() {
+    fn invalid_references_are_refused_with_docker_messages() {
         for text in [
             "",
             ":",
@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn the_default_tag_is_only_for_bare_names() {
+    fn default_tag_is_only_for_bare_names() {
         let digest = format!("sha256:{}", "ab".repeat(32));
         for (text, is_name_only, name) in [
             ("nginx", true, "docker.io/library/nginx"),
@@ -396,7 +396,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_the_grammar_produces_is_parsed(
+        fn input_generated_from_the_grammar_is_parsed(
             domain in DOMAIN, path in PATH, tag in proptest::option::of(TAG), digest in proptest::option::of("[0-9a-f]{64}")
         ) {
             let mut text = format!("{domain}/{path}");
@@ -418,7 +418,7 @@ mod tests {
         }
 
         #[test]
-        fn what_parses_prints_to_the_same_reference(text in "([A-Za-z0-9.-]{1,8}(:[0-9]{1,4})?/)?[a-z0-9._/-]{1,20}(:[a-z.]{1,4})?") {
+        fn parsed_reference_round_trips(text in "([A-Za-z0-9.-]{1,8}(:[0-9]{1,4})?/)?[a-z0-9._/-]{1,20}(:[a-z.]{1,4})?") {
             if let Ok(parsed) = text.parse::<Reference>() {
                 prop_assert_eq!(parsed.to_string().parse::<Reference>(), Ok(parsed.clone()));
                 prop_assert_eq!(parsed.familiar().parse::<Reference>(), Ok(parsed));

@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn the_removed_nodes_fit_into_an_entry_of_the_log() {
+    fn removed_nodes_fit_into_an_entry_of_the_log() {
         let mut cluster = cluster();
         let count = Cluster::REMOVED_NODES_MAX as u32;
         cluster.removed_nodes = (0..count)

@@ -137,7 +137,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn written_and_read_back_is_the_same(bits in any::<u128>()) {
+        fn id_round_trips(bits in any::<u128>()) {
             let id = TaskId::from_bits(bits);
 
             prop_assert_eq!(id.to_string().len(), 25);
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_refused() {
+    fn invalid_ids_are_refused() {
         for text in
             ["", "abc", "zzzzzzzzzzzzzzzzzzzzzzzzz", "ABCDEFGHIJKLMNOPQRSTUVWXY", "000000000000000000000000é"]
         {

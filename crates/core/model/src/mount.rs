@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn mounts_that_no_node_could_make_are_refused() {
+    fn invalid_mounts_are_refused() {
         let bind = || MountKind::Bind(BindOptions::default());
         let volume = || MountKind::Volume(VolumeOptions::default());
         let tmpfs = || MountKind::Tmpfs(TmpfsOptions::default());

@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_follow_swarm() {
+    fn name_validation_matches_swarm() {
         for valid_name in ["web", "a", "a-b", "a__b", "Web1", "1web"] {
             assert_eq!(check_name(valid_name), Ok(()), "{valid_name}");
         }

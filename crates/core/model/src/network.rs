@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn ingress_networks_are_overlays_that_nobody_attaches_to() {
+    fn ingress_networks_must_be_non_attachable_overlays() {
         let ingress = |change: &dyn Fn(&mut NetworkSpec)| {
             let mut spec = NetworkSpec { name: "net".into(), ingress: true, ..NetworkSpec::default() };
             change(&mut spec);
@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn subnets_know_their_addresses() {
+    fn subnet_parsing_containment_and_overlap_are_correct() {
         let subnet: Subnet = "10.0.9.7/24".parse().unwrap();
 
         assert_eq!(subnet.to_string(), "10.0.9.0/24");

@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn containers_are_told_what_they_were_given() {
+    fn assigned_generic_resources_become_environment_variables() {
         let resources = [named("gpu", "card1"), counted("ssd", 2), named("gpu", "card3")];
 
         let variables = GenericResource::env_vars(&resources);

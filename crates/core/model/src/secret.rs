@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn names_and_sizes_are_swarms() {
+    fn name_and_size_limits_match_swarm() {
         for name in ["a", "db.password", "a-_.b", &"a".repeat(64)] {
             assert_eq!(spec(name, 1).validate(SecretKind::Secret), Ok(()), "{name}");
         }
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn files_are_found_where_docker_puts_them() {
+    fn target_paths_match_docker() {
         let path = |kind, target: &str| {
             let (id, name, target) = (SecretId::from_bits(1), "x".to_owned(), target.to_owned());
             SecretMount { kind, id, name, target, uid: 0, gid: 0, mode: 0o444 }.path()

@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_text_comes_back_and_equals_itself_alone() {
+    fn status_text_round_trips_and_equals_only_itself() {
         let texts = INTERNED.into_iter().chain(["no suitable node", "Started", "start"]);
         let texts: Vec<&str> = texts.collect();
 

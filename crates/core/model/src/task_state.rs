@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn advancing_never_goes_back() {
+    fn task_state_advances_monotonically() {
         let mut state = TaskState::Running;
 
         state.advance_to(TaskState::Ready);

@@ -21,7 +21,7 @@ fn placeholders(slot: u32) -> Placeholders {
 }
 
 #[test]
-fn placeholders_are_swarms() {
+fn placeholders_match_swarm() {
     let id = |end: &str| format!("{end:0>25}");
     for (text, expected) in [
         ("plain", "plain".to_owned()),
@@ -46,7 +46,7 @@ fn placeholders_are_swarms() {
 }
 
 #[test]
-fn mistakes_say_where_they_are() {
+fn placeholder_errors_include_their_location() {
     for (text, expected_error) in [
         ("{{.Service.Labels.nope}}", "can't evaluate field nope"),
         ("{{.Nope}}", "can't evaluate field Nope"),
@@ -63,7 +63,7 @@ fn mistakes_say_where_they_are() {
 }
 
 #[test]
-fn host_name_variables_and_mounts_are_filled_in() {
+fn placeholders_are_expanded_in_hostname_environment_and_mounts() {
     let volume = VolumeOptions {
         labels: [("of".to_owned(), "{{.Service.Name}}".to_owned())].into(),
         driver: Some(("local".into(), [("o".to_owned(), "{{.Node.Hostname}}".to_owned())].into())),
@@ -111,7 +111,7 @@ fn secret(kind: SecretKind, name: &str, content: &[u8], is_template: bool) -> (S
 }
 
 #[test]
-fn contents_may_name_variables_secrets_and_configs() {
+fn templates_may_reference_variables_secrets_and_configs() {
     let container =
         ContainerSpec { env: vec!["A=1".into(), "A=2=2".into(), "BARE".into()], ..ContainerSpec::default() };
     let others = [

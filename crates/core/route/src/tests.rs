@@ -208,7 +208,7 @@ fn strict_labels_have_the_priorities_and_booleans_of_traefik() {
 }
 
 #[test]
-fn lenient_labels_mean_what_they_do_in_format_version_3() {
+fn lenient_labels_keep_their_meaning_from_format_version_3() {
     let text = "http.routers.a.rule=Host(`a`) | enable=yes";
 
     let (routes, strict) =
@@ -313,7 +313,7 @@ proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
     #[test]
-    fn a_printed_route_is_read_as_the_same(url in "(http://|tls://)?(\\*\\.)?[a-cA.é]{1,5}(/[a-c./é*]{0,6})?") {
+    fn route_round_trips(url in "(http://|tls://)?(\\*\\.)?[a-cA.é]{1,5}(/[a-c./é*]{0,6})?") {
         if let Ok(routes) = parse(ROUTE_LABEL, &format!("={url}")) {
             prop_assert_eq!(&parse(ROUTE_LABEL, &format!("={}", routes[0])).unwrap(), &routes);
         }

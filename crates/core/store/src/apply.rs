@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn written_objects_carry_where_and_when() {
+    fn written_objects_get_a_version_and_timestamps() {
         let mut view = view_of_objects([node(1).into()]);
         let created_meta = view.node(NodeId::from_bits(1)).unwrap().meta;
         let mut changed = (**view.node(NodeId::from_bits(1)).unwrap()).clone();
@@ -398,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn stale_and_missing_and_existing_are_refused() {
+    fn writes_of_stale_missing_or_duplicate_objects_are_refused() {
         let view = view_of_objects([node(1).into(), service(2, "web").into()]);
         let at = |version| Meta { version: Version(version), ..Meta::default() };
         let key = Key::Node(NodeId::from_bits(1));
@@ -416,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_unique_without_regard_to_case() {
+    fn names_are_unique_ignoring_case() {
         let view = view_of_objects([service(1, "web").into(), network(1, "net").into()]);
 
         check_refused(
@@ -441,7 +441,7 @@ mod tests {
     }
 
     #[test]
-    fn there_is_one_cluster_and_one_ingress_network() {
+    fn cluster_and_ingress_network_are_singletons() {
         let mut ingress = network(1, "ingress");
         ingress.spec.ingress = true;
         let mut other = network(2, "other");
@@ -462,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_free_again_in_the_batch_that_frees_it() {
+    fn name_can_be_reused_in_the_batch_that_frees_it() {
         let mut view = view_of_objects([service(1, "web").into()]);
         let delete_service = Change::Delete(Key::Service(ServiceId::from_bits(1)), Version(5));
 
@@ -472,7 +472,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_is_taken_wholly_or_not_at_all() {
+    fn batch_is_applied_atomically() {
         let view = view_of_objects([service(1, "web").into()]);
         let valid_changes = [put(task(1, 1)), put(node(2)), put(spec(1, 1)), put(network(3, "net"))];
         let mut batch = valid_changes.to_vec();
@@ -482,7 +482,7 @@ mod tests {
     }
 
     #[test]
-    fn tasks_are_found_by_service_node_and_waiting() {
+    fn tasks_are_indexed_by_service_node_and_pending_state() {
         let on_node = |id, service, on| Task { node: Some(NodeId::from_bits(on)), ..task(id, service) };
         let task_on = |id, service, on| {
             let mut task = on_node(id, service, on);
@@ -518,7 +518,7 @@ mod tests {
     }
 
     #[test]
-    fn specs_of_a_service_come_oldest_first() {
+    fn service_specs_are_ordered_oldest_first() {
         let view =
             view_of_objects([spec(2, 1).into(), spec(1, 2).into(), spec(1, 1).into(), spec(0, 9).into()]);
 
@@ -529,7 +529,7 @@ mod tests {
     }
 
     #[test]
-    fn restoring_refuses_two_of_a_kind() {
+    fn restore_refuses_duplicate_ids_and_names() {
         let duplicated = View::restore(3, [node(1).into(), node(1).into()]);
         let same_name = View::restore(3, [service(1, "a").into(), service(2, "A").into()]);
 
@@ -538,7 +538,7 @@ mod tests {
     }
 
     #[test]
-    fn an_index_without_changes_only_moves_forward() {
+    fn advance_to_never_decreases_the_index() {
         let mut view = view_of_objects([]);
 
         view.advance_to(8);
@@ -548,7 +548,7 @@ mod tests {
     }
 
     #[test]
-    fn a_view_can_be_shared_between_threads() {
+    fn view_can_be_shared_between_threads() {
         fn shared<T: Send + Sync + 'static>() {}
         shared::<View>();
         shared::<Change>();
@@ -556,7 +556,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_restored_view_is_the_same_with_all_indexes(random_changes in any_changes()) {
+        fn restored_view_is_the_same_with_all_indexes(random_changes in any_changes()) {
             let view = view_with(&random_changes);
 
             let restored = View::restore(view.index(), view.objects()).map(|mut restored| {
@@ -568,7 +568,7 @@ mod tests {
         }
 
         #[test]
-        fn a_refused_batch_changes_nothing_and_a_taken_one_is_its_parts(
+        fn refused_batch_changes_nothing_and_accepted_batch_equals_sequential_changes(
             random_changes in any_changes(), batch in prop::collection::vec(crate::samples::any_change(), 1..12),
         ) {
             let before = view_with(&random_changes);
@@ -588,7 +588,7 @@ mod tests {
         }
 
         #[test]
-        fn drafting_in_any_state_keeps_the_indexes_right(random_changes in any_changes()) {
+        fn drafting_in_any_state_keeps_indexes_consistent(random_changes in any_changes()) {
             let mut view = View::default();
             for random_change in &random_changes {
                 view.apply_unchecked(&random_change.to_change(&view));
@@ -602,7 +602,7 @@ mod tests {
         }
 
         #[test]
-        fn a_snapshot_never_changes(random_changes in any_changes(), more in any_changes()) {
+        fn snapshot_never_changes(random_changes in any_changes(), more in any_changes()) {
             let mut view = view_with(&random_changes);
             let snapshot = view.clone();
 

@@ -112,7 +112,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn following_the_differences_leads_from_one_view_to_the_other(
+        fn applying_the_diff_yields_the_target_view(
             random_changes in any_changes(), more in any_changes(),
         ) {
             let before = view_with(&random_changes);
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn equal_rows_in_other_places_of_memory_do_not_differ() {
+    fn rows_are_compared_by_value_not_by_pointer() {
         let one = View::restore(1, [task(1, 1).into()]).unwrap();
         let other = View::restore(1, [task(1, 1).into()]).unwrap();
 

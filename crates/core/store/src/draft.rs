@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_change_wins_and_keeps_the_first_base() {
+    fn last_change_wins_and_keeps_the_first_base() {
         let mut draft = Draft::new(with_one_task());
         let mut task = (**draft.view().task(TaskId::from_bits(1)).unwrap()).clone();
         task.slot = 2;
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn writing_what_is_there_is_no_change() {
+    fn writing_an_unchanged_object_is_a_no_op() {
         let mut draft = Draft::new(with_one_task());
         let stored = (**draft.view().task(TaskId::from_bits(1)).unwrap()).clone();
 
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn making_and_removing_comes_to_nothing() {
+    fn create_then_delete_is_a_no_op() {
         let mut draft = Draft::new(View::default());
         draft.put(service(1, "web"));
         draft.put(task(1, 1));
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn removing_and_making_again_is_a_write_of_what_was() {
+    fn delete_then_create_is_an_update_of_the_original_version() {
         let mut draft = Draft::new(with_one_task());
         draft.delete(key());
         assert_eq!(draft.clone().into_plan().changes, [Change::Delete(key(), Version(5))]);
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_refer_to_is_written_first_and_deleted_last() {
+    fn referenced_objects_are_written_first_and_deleted_last() {
         let mut draft = Draft::new(View::restore(1, [spec(1, 1).into(), task(1, 1).into()]).unwrap());
 
         draft.delete(TaskTemplateId { service: ServiceId::from_bits(1), version: SpecVersion(1) });
@@ -194,7 +194,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_plan_holds_each_object_once_and_leads_to_the_drafted_view(
+        fn plan_has_each_object_once_and_yields_the_drafted_view(
             random_changes in any_changes(), more in any_changes(),
         ) {
             let base = view_with(&random_changes);

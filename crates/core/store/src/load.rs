@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_come_lightest_first_and_then_by_id() {
+    fn nodes_are_ordered_by_load_then_by_id() {
         let mut view = View::default();
         for id in [3, 1, 2] {
             view.apply_unchecked(&Change::Put(node(id).into()));
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn tasks_that_ended_or_are_to_stop_do_not_count() {
+    fn terminal_and_stopping_tasks_do_not_count() {
         let mut view = View::default();
         view.apply_unchecked(&Change::Put(node(1).into()));
 
@@ -103,7 +103,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn counts_are_those_of_the_tasks(
+        fn load_counts_match_the_tasks(
             steps in prop::collection::vec((0u128..6, prop::option::of(0u128..4), any::<bool>(), 0u8..4), 0..60)
         ) {
             let mut view = View::default();

@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_service_cannot_come_to_name_a_network_that_is_gone() {
+    fn service_cannot_add_a_reference_to_a_deleted_network() {
         let mut view = view_of_objects(vec![network(7, "a").into()]);
 
         let refused = view.apply(6, Timestamp(60), [Change::Put(on(&[7, 8]).into())]).unwrap_err();
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_that_a_service_names_cannot_go() {
+    fn network_referenced_by_a_service_cannot_be_deleted() {
         let mut view = view_of_objects(vec![network(7, "a").into(), network(8, "b").into(), on(&[7]).into()]);
 
         let refused = view.apply(6, Timestamp(60), [remove(7)]).unwrap_err();
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_and_the_service_that_names_it_go_in_order() {
+    fn secret_is_deleted_only_after_the_service_that_references_it() {
         let mut web = service(1, "web");
         web.spec.task.container.secrets = vec![SecretMount {
             kind: SecretKind::Secret,
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_service_named_before_does_not_keep_it_from_being_written() {
+    fn dangling_reference_from_the_previous_spec_does_not_block_a_write() {
         let mut before = on(&[]);
         before.previous = Some(Box::new((on(&[9]).spec, SpecVersion(1))));
         let mut view = view_of_objects(vec![before.into()]);
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn networks_of_every_node_are_always_there() {
+    fn predefined_networks_can_always_be_referenced() {
         let mut web = on(&[]);
         let targets = ["host".to_owned(), PredefinedNetwork::Bridge.id().to_string()];
         web.spec.task.networks = targets

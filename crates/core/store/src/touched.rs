@@ -220,7 +220,7 @@ mod tests {
     use crate::samples::{any_changes, extend, task, view_with};
 
     #[test]
-    fn a_task_touches_its_service_alone() {
+    fn task_change_touches_only_its_service() {
         let on = |node| Task { node: Some(NodeId::from_bits(node)), ..task(1, 2) };
         let before = View::restore(1, [on(3).into()]).unwrap();
         let after = View::restore(1, [on(4).into()]).unwrap();
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_swallows_the_rest() {
+    fn merge_with_touched_everything_yields_everything() {
         let mut everything = Touched::Everything;
         everything.merge(Touched::empty());
         let mut nothing = Touched::empty();
@@ -275,7 +275,7 @@ mod tests {
         }
 
         #[test]
-        fn merged_steps_cover_the_whole_way(
+        fn merged_touched_sets_cover_the_overall_diff(
             random_changes in any_changes(), more in any_changes(), most in any_changes(),
         ) {
             let first = view_with(&random_changes);

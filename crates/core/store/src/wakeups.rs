@@ -49,7 +49,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_due_is_looked_at_together_and_once() {
+    fn due_wakeups_are_merged_and_fire_once() {
         let mut wakeups = Wakeups::default();
         for (time, id) in [(3, 1), (5, 2), (9, 3)] {
             wakeups.add(Timestamp(time), service(id));

@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn a_difference_turns_one_set_into_the_other() {
+    fn applying_a_delta_yields_the_target_set() {
         let before = items(&[(1, 80), (2, 80), (3, 80)]);
         let after = items(&[(1, 80), (2, 81), (4, 80)]);
 
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn a_complete_set_replaces_what_was_known() {
+    fn complete_set_replaces_previous_assignments() {
         let mut known_items = items(&[(1, 80)]);
 
         Assignment::complete(5, &items(&[(2, 80)])).apply(&mut known_items);
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_of_item_survives_the_wire() {
+    fn every_item_kind_round_trips() {
         let (network, task, node) = (NetworkId::from_bits(1), TaskId::from_bits(2), NodeId::from_bits(3));
         let service = ServiceId::from_bits(4);
         let address = Ipv4Addr::new(10, 0, 0, 9);
@@ -437,7 +437,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
         #[test]
-        fn every_assignment_comes_back_as_it_was(
+        fn every_assignment_round_trips(
             sequence in any::<u64>(), revision in any::<u64>(), put in vec(samples::item(), 0..6),
         ) {
             let removed = put.iter().map(AssignmentItem::key).collect();
@@ -449,7 +449,7 @@ mod tests {
         }
 
         #[test]
-        fn random_sets_follow_their_difference(
+        fn delta_between_random_sets_yields_the_target_set(
             first in vec(samples::item(), 0..8), second in vec(samples::item(), 0..8), kept_count in 0..8usize,
         ) {
             let set = |items: &[AssignmentItem]| items.iter().map(|item| (item.key(), item.clone())).collect::<AssignmentItems>();

@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn what_this_version_does_not_know_is_refused_by_name() {
+    fn unknown_values_are_named_in_the_error() {
         let at = "changes[0].put.task";
         check_refused(
             pb::Task { desired_state: 7, ..one_task() },
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_of_a_later_release_names_its_version_whatever_its_changes_are() {
+    fn entry_of_a_later_release_names_its_version_whatever_its_changes_are() {
         let mut bytes = pb::LogEntry { at: 1, changes: Vec::new(), format_version: 99 }.encode_to_vec();
         assert!(matches!(decode(&bytes), Err(Error::Format(_))));
         // A change that is no valid message.
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn spans_and_subnets_are_checked() {
+    fn durations_and_subnets_are_validated() {
         let invalid_duration =
             std::time::Duration::try_from(pb::Duration { seconds: 1, nanoseconds: 1_000_000_000 });
         let subnet = model::Subnet::try_from(pb::Subnet { base: 0, prefix: 33 });
@@ -151,7 +151,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_entry_comes_back_as_it_was(entry in samples::entry()) {
+        fn every_entry_round_trips(entry in samples::entry()) {
             let bytes = encode(&entry);
 
             prop_assert_eq!(encode(&decode(&bytes).unwrap()), bytes.clone());
@@ -159,7 +159,7 @@ mod tests {
         }
 
         #[test]
-        fn fields_of_later_versions_are_passed_over(task in samples::task()) {
+        fn fields_of_later_versions_are_skipped(task in samples::task()) {
             let mut object = pb::Object::from(&store::Object::from(task.clone())).encode_to_vec();
             object.extend(UNKNOWN_FIELD);
             let mut inner = pb::Task::from(&task).encode_to_vec();
@@ -173,12 +173,12 @@ mod tests {
         }
 
         #[test]
-        fn no_bytes_make_it_panic(bytes in any::<Vec<u8>>()) {
+        fn decoding_arbitrary_bytes_does_not_panic(bytes in any::<Vec<u8>>()) {
             let _ = decode(&bytes);
         }
 
         #[test]
-        fn damaged_bytes_do_not_make_it_panic(
+        fn decoding_corrupt_bytes_does_not_panic(
             entry in samples::entry(), index in any::<prop::sample::Index>(), damage in any::<u8>(),
         ) {
             let mut bytes = encode(&entry);

@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_of_a_later_release_is_not_taken_for_a_torn_end() {
+    fn entry_of_a_later_release_is_not_treated_as_a_torn_tail() {
         let (mut bytes, _) = written(&[Default::default()]);
         let later = pb::JournalEntry { format_version: 99, ..Default::default() };
         bytes.extend(later.encode_length_delimited_to_vec());
@@ -171,7 +171,7 @@ mod tests {
         }
 
         #[test]
-        fn a_journal_comes_to_what_was_written_last(states in vec(state(), 1..4), cut_at in any::<prop::sample::Index>()) {
+        fn journal_replay_yields_the_last_written_state(states in vec(state(), 1..4), cut_at in any::<prop::sample::Index>()) {
             let (bytes, ends) = written(&states);
             let length = cut_at.index(bytes.len() + 1);
             let complete_entries = ends.iter().filter(|end| **end <= length).count();
@@ -185,7 +185,7 @@ mod tests {
         }
 
         #[test]
-        fn no_bytes_make_it_panic(bytes in any::<Vec<u8>>()) {
+        fn decoding_arbitrary_bytes_does_not_panic(bytes in any::<Vec<u8>>()) {
             let _ = replay(&bytes);
         }
     }

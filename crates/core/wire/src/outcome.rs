@@ -42,7 +42,7 @@ mod tests {
     use crate::samples;
 
     #[test]
-    fn an_empty_outcome_is_refused() {
+    fn empty_outcome_is_refused() {
         assert_eq!(
             decode(&[]).unwrap_err().to_string(),
             "kind: is missing, or is of a kind that this version does not know"
@@ -51,12 +51,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_outcome_comes_back_as_it_was(outcome in samples::outcome()) {
+        fn every_outcome_round_trips(outcome in samples::outcome()) {
             prop_assert_eq!(decode(&encode(&outcome)).unwrap(), outcome);
         }
 
         #[test]
-        fn no_bytes_make_it_panic(bytes in any::<Vec<u8>>()) {
+        fn decoding_arbitrary_bytes_does_not_panic(bytes in any::<Vec<u8>>()) {
             let _ = decode(&bytes);
         }
     }

@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_format_says_what_to_do() {
+    fn newer_format_is_refused_with_a_remedy() {
         let header = pb::SnapshotHeader { format: 99, index: 1, object_count: 0, format_version: 99 };
 
         let refused = decode(&framed(&[], header)).unwrap_err().to_string();
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_object_is_named() {
+    fn invalid_object_is_named_in_the_error() {
         let header = pb::SnapshotHeader { format: 1, index: 1, object_count: 1, format_version: 1 };
         let task = pb::Object { kind: Some(pb::object::Kind::Task(pb::Task::default())) };
 
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_not_a_snapshot() {
+    fn empty_input_is_not_a_snapshot() {
         assert!(matches!(decode(&[]), Err(Error::Decode { what: "snapshot header", .. })));
         assert!(matches!(decode(&[0]), Err(Error::Field { .. })));
     }
@@ -167,7 +167,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
         #[test]
-        fn every_view_comes_back_as_it_was(view in any_view()) {
+        fn every_view_round_trips(view in any_view()) {
             let bytes = encode(&view);
 
             let decoded = decode(&bytes).unwrap();
@@ -177,7 +177,7 @@ mod tests {
         }
 
         #[test]
-        fn a_cut_or_doubled_snapshot_is_refused(view in any_view(), index in any::<prop::sample::Index>()) {
+        fn truncated_or_duplicated_snapshot_is_refused(view in any_view(), index in any::<prop::sample::Index>()) {
             let bytes = encode(&view);
             let objects: Vec<pb::Object> = view.objects().map(|object| (&object).into()).collect();
             let header = |object_count| pb::SnapshotHeader { format: 1, index: 1, object_count, format_version: 1 };
@@ -195,7 +195,7 @@ mod tests {
         }
 
         #[test]
-        fn damaged_bytes_do_not_make_it_panic(
+        fn decoding_corrupt_bytes_does_not_panic(
             view in any_view(), index in any::<prop::sample::Index>(), damage in any::<u8>(),
         ) {
             let mut bytes = encode(&view);
@@ -205,7 +205,7 @@ mod tests {
         }
 
         #[test]
-        fn no_bytes_make_it_panic(bytes in any::<Vec<u8>>()) {
+        fn decoding_arbitrary_bytes_does_not_panic(bytes in any::<Vec<u8>>()) {
             let _ = decode(&bytes);
         }
     }

@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_reported_with_their_line() {
+    fn errors_are_reported_with_their_line() {
         for (text, expected) in [
             ("a: 1\na: 2", "line 2: the key a occurs twice"),
             ("a: 1\n200: b", "line 2: the key 200 needs quotes"),

@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_has_become_too_large_is_rotated() {
+    fn file_that_has_become_too_large_is_rotated() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("audit.log");
         File::create(&path).unwrap().set_len(FILE_BYTES_MAX - 1).unwrap();
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_has_a_bounded_size() {
+    fn record_has_a_bounded_size() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("audit.log");
         let text = "é".repeat(1 << 20);

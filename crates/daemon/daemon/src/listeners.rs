@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_failed_start_hides_the_socket_and_disconnects_its_clients() {
+    async fn failed_start_hides_the_socket_and_disconnects_its_clients() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("api.sock");
         let mut listeners = Listeners::default();
@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn sockets_of_others_are_left_and_those_of_nobody_replaced() {
+    fn live_socket_is_kept_and_stale_socket_replaced() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("api.sock");
         let other = UnixListener::bind(&path).unwrap();

@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn data_root_lets_others_pass_to_the_socket_of_the_api_alone() {
+    fn data_root_lets_other_users_reach_only_the_api_socket() {
         let mode = |socket: &str| data_root_mode(Path::new("/data"), &[Path::new(socket)]);
 
         assert_eq!((mode("/run/drover.sock"), mode("/data/api.sock")), (0o700, 0o711));

@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_container_belongs_to_the_stack_of_its_service_whatever_its_labels_say() {
+    async fn container_belongs_to_the_stack_of_its_service_regardless_of_its_labels() {
         let view = testkit::notation::parse("node a | mine stack=own : 1→a running | other : 1→a running");
         let [own, other] = ["mine", "other"].map(|name| testkit::notation::live_task(&view, name, 1));
         let container = |id: String, task: &model::Task| {
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_response_of_another_type_is_withheld() {
+    async fn response_of_another_type_is_withheld() {
         let response = respond::typed(http::StatusCode::OK, "text/plain", Body::from("A=b"));
 
         assert!(mask_response(Some(&route(Content::Shared)), response, None).await.is_err());

@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_the_usual_words_for_no_are_false() {
+    async fn lenient_booleans_are_false_only_for_known_false_values() {
         for (text, expected) in [
             ("", false),
             ("a=", false),
@@ -358,14 +358,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn strict_booleans_are_those_of_go() {
+    async fn strict_booleans_match_go() {
         assert_eq!(query("a=T").await.strict_flag("a"), Ok(true));
         assert_eq!(query("").await.strict_flag("a"), Ok(false));
         assert_eq!(query("a=yes").await.strict_flag("a").unwrap_err().status, Status::BadRequest);
     }
 
     #[tokio::test]
-    async fn a_missing_version_is_quoted_back() {
+    async fn missing_version_is_quoted_in_the_error() {
         let error = query("").await.version("service").unwrap_err();
 
         assert_eq!(error.message, "invalid service version ''");

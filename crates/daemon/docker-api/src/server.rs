@@ -354,7 +354,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn versions_come_off_the_path() {
+    fn version_prefix_is_stripped_from_the_path() {
         assert_eq!(split_version("/v1.50/services/a"), Some(("1.50", "services/a")));
         assert_eq!(split_version("/volumes"), None);
         assert_eq!(split_version("/version"), None);

@@ -278,7 +278,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pins_are_told_from_other_mounts() {
+    fn namespace_mounts_are_distinguished_from_other_mounts() {
         let pin = "61 27 0:4 net:[4026532] /x\\040y/ns/m1.net rw shared:1 - nsfs nsfs rw";
         let dir = "60 27 0:9 / /x/ns rw - tmpfs drover-lab rw,size=1024k";
         let other = "59 27 0:9 / /dev/shm rw - tmpfs tmpfs rw";

@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn partitions_cut_the_pairs_between_groups_only() {
+    fn partition_blocks_only_pairs_from_different_groups() {
         check(&["a"], &["b"], Direction::Both, "a→b b→a");
         check(&["a"], &["b"], Direction::FirstToSecond, "a→b");
         check(&["a", "b"], &["c"], Direction::Both, "a→c b→c c→a c→b");

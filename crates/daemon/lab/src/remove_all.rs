@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn everything_in_a_folder_goes_and_nothing_that_it_points_at() {
+    fn directory_is_removed_without_following_links() {
         let temp_dir = tempfile::tempdir().unwrap();
         let [dir, other] = ["hosts", "other"].map(|name| temp_dir.path().join(name));
         for number in 0..100 {

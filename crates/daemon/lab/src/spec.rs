@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn impossible_labs_are_refused_with_the_reason() {
+    fn invalid_lab_specs_are_refused_with_the_reason() {
         let long = format!("/{}", "x".repeat(100));
         let cases = [
             (spec("", 1, 0, "/x"), "not a lab's name"),
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn hosts_have_distinct_addresses_below_the_machines_own() {
+    fn hosts_have_distinct_addresses_within_the_host_range() {
         let hosts = spec("x", MANAGERS_MAX, WORKERS_MAX, "/x").hosts();
         let bytes: std::collections::BTreeSet<u8> = hosts.iter().map(|(_, _, byte)| *byte).collect();
 

@@ -246,7 +246,7 @@ fn commands_run_inside_a_host_with_its_endpoint() {
 }
 
 #[test]
-fn run_and_data_are_each_hosts_own() {
+fn each_host_has_its_own_run_and_data_directories() {
     let test_lab = TestLab::create(2, 0);
     test_lab.run(
         "m1",
@@ -260,7 +260,7 @@ fn run_and_data_are_each_hosts_own() {
 }
 
 #[test]
-fn wrong_input_is_refused_by_name() {
+fn invalid_input_is_named_in_the_error() {
     let test_lab = TestLab::create(1, 0);
     let argv = ["/no/such/program"];
 
@@ -311,7 +311,7 @@ fn killing_a_daemon_leaves_the_hosts_other_processes() {
 }
 
 #[test]
-fn killing_a_host_ends_everything_and_starting_brings_it_back() {
+fn killed_host_loses_all_processes_and_can_be_restarted() {
     let test_lab = TestLab::create(1, 1);
     test_lab.start_server("m1");
     let pid = test_lab.start_server("w1");
@@ -483,7 +483,7 @@ fn down_works_after_every_process_was_killed_and_the_state_was_lost() {
 }
 
 #[test]
-fn failed_creation_leaves_nothing_and_says_why() {
+fn failed_creation_is_cleaned_up_and_reports_the_reason() {
     let name = format!("f{}", std::process::id());
     let dir = std::env::temp_dir().join(format!("lab-{name}"));
     let mounts = fs::read_to_string("/proc/self/mounts").unwrap();
@@ -501,7 +501,7 @@ fn failed_creation_leaves_nothing_and_says_why() {
 }
 
 #[test]
-fn foreign_files_in_the_folder_survive() {
+fn unrelated_files_in_the_directory_are_kept() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("precious");
     fs::write(&file, "x").unwrap();

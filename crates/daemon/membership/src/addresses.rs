@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_follows_the_address_of_its_link() {
+    fn node_follows_the_address_of_its_link() {
         let addresses_with = |advertise: &str, data_path: &str| Addresses {
             listen: "0.0.0.0:2377".parse().unwrap(),
             advertise: advertise.parse().unwrap(),
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn a_manager_that_goes_on_elsewhere_keeps_what_nobody_names() {
+    fn address_change_keeps_unspecified_settings() {
         let original = Addresses {
             listen: "0.0.0.0:99".parse().unwrap(),
             advertise: "192.0.2.1:99".parse().unwrap(),
@@ -331,7 +331,7 @@ mod tests {
 
     /// Other nodes would send to an address at which this one receives nothing.
     #[test]
-    fn a_data_path_address_of_another_host_is_refused() {
+    fn data_path_address_of_another_host_is_refused() {
         let choose = |data_path| {
             let options = AddressOptions { listen: "", advertise: "192.0.2.1", data_path, remote: None };
             Addresses::choose(options).map_err(|error| error.to_string())
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn links_to_own_containers_do_not_count() {
+    fn default_advertise_address_ignores_own_bridges() {
         let mut interfaces = interfaces();
         interfaces[1].0 = "drover0".into();
 

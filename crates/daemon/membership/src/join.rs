@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn the_port_of_managers_may_be_left_out() {
+    fn manager_port_is_optional() {
         assert_eq!(with_port("192.0.2.1"), "192.0.2.1:2377");
         assert_eq!(with_port("192.0.2.1:99"), "192.0.2.1:99");
         assert_eq!(with_port("m1"), "m1:2377");

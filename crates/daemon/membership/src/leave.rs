@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_log_of_a_manager_that_does_not_run_is_not_removed_unasked() {
+    fn log_of_a_manager_that_does_not_run_is_not_removed_unasked() {
         let root = tempfile::tempdir().unwrap();
         let state_dir = StateDir::in_data_root(root.path());
         let failed =

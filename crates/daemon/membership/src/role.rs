@@ -71,7 +71,7 @@ mod tests {
     /// The cases have the assigned role, the role in the certificate, whether a renewal is due, the manager, and the
     /// next step.
     #[test]
-    fn the_certificate_follows_the_cluster_and_the_manager_follows_the_certificate() {
+    fn certificate_follows_the_cluster_and_the_manager_follows_the_certificate() {
         let cases = [
             // A worker and a manager that have their roles.
             (None, Worker, false, Absent, Idle),

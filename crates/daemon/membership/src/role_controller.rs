@@ -530,14 +530,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unusable_log_is_tried_less_often_than_one_that_failed() {
+    fn unusable_log_is_tried_less_often_than_one_that_failed() {
         let seconds = [0, 1, 5, 6, 99].map(|failures| backoff(failures, false).as_secs());
         assert_eq!(seconds, [1, 2, 32, 60, 60]);
         assert_eq!(backoff(0, true), UNUSABLE_BACKOFF);
     }
 
     #[test]
-    fn a_time_that_passed_during_a_suspension_is_noticed_within_a_minute() {
+    fn time_that_passed_during_a_suspension_is_noticed_within_a_minute() {
         let now = SystemTime::UNIX_EPOCH + Duration::from_secs(1_000_000);
         let seconds =
             |delay: u64| sleep_duration(now + Duration::from_secs(delay), now).map(|pause| pause.as_secs());

@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_later_version_wrote_is_read_and_kept() {
+    fn data_of_a_later_version_is_read_and_preserved() {
         let (_root, state_dir) = new_state_dir();
         std::fs::write(state_dir.record_path(), WRITTEN).unwrap();
 
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_without_its_record_is_kept_and_can_be_used() {
+    fn log_without_its_record_is_kept_and_can_be_used() {
         let (_root, state_dir) = new_state_dir();
         std::fs::create_dir(state_dir.path().join("lost+found")).unwrap();
         assert_eq!(state_dir.read().unwrap(), Stored::Absent);

@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_grow_and_end_when_an_address_comes() {
+    fn backoff_grows_and_ends_when_an_address_appears() {
         let seconds = [1, 2, 3, 5, 6, 100].map(|failures| backoff(failures).as_secs());
         assert_eq!(seconds, [2, 4, 8, 32, 60, 60]);
         let eth0: Vec<Interface> = vec![("eth0".into(), "192.0.2.7".parse().unwrap())];

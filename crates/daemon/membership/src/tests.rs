@@ -174,7 +174,7 @@ async fn wait_for_group(manager: &Manager, members: usize, voters: usize) {
 
 /// The daemon is killed as soon as the node is in the Raft group, and as soon as it is a voter.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_join_that_was_cut_short_goes_on_after_the_restart() {
+async fn interrupted_join_resumes_after_a_restart() {
     let (first, leader) = create_cluster().await;
     let mut joined = Vec::new();
     for (members, voters) in [(2, 1), (3, 3)] {
@@ -195,7 +195,7 @@ async fn a_join_that_was_cut_short_goes_on_after_the_restart() {
 
 /// With its vote counted, a cluster of two would have no quorum.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_leaves_while_it_joins_the_managers_is_not_counted() {
+async fn node_that_leaves_while_it_joins_the_managers_is_not_counted() {
     let (first, leader) = create_cluster().await;
     let test_node = first.joining_node();
     let controller = test_node.start_role_controller(request_certificate(&leader, &first.record).await).await;
@@ -211,7 +211,7 @@ async fn a_node_that_leaves_while_it_joins_the_managers_is_not_counted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_error_of_a_promotion_ends_when_the_promotion_is_withdrawn() {
+async fn error_of_a_promotion_ends_when_the_promotion_is_withdrawn() {
     let (first, leader) = create_cluster().await;
     let token = leader.handle.control.view().cluster().unwrap().join_tokens.worker.parse().unwrap();
     let joined =
@@ -231,7 +231,7 @@ async fn the_error_of_a_promotion_ends_when_the_promotion_is_withdrawn() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_join_that_fails_leaves_the_managers_as_they_were() {
+async fn join_that_fails_leaves_the_managers_as_they_were() {
     let (first, leader) = create_cluster().await;
     let mut record = first.joining_node().record;
     record.addresses.advertise.set_port(free_port());
@@ -246,7 +246,7 @@ async fn a_join_that_fails_leaves_the_managers_as_they_were() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn managers_come_back_after_all_their_certificates_have_expired() {
+async fn managers_recover_after_all_their_certificates_have_expired() {
     let (first, leader) = create_cluster().await;
     let second = first.joining_node();
     let identity = request_certificate(&leader, &first.record).await;
@@ -271,7 +271,7 @@ async fn managers_come_back_after_all_their_certificates_have_expired() {
 
 /// The worker on the node uses the certificate as well, and the log may never work again.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_manager_whose_log_cannot_be_opened_renews_its_certificate() {
+async fn manager_whose_log_cannot_be_opened_renews_its_certificate() {
     let (first, leader) = create_cluster().await;
     let second = first.joining_node();
     let joined = request_certificate(&leader, &first.record).await;
@@ -290,7 +290,7 @@ async fn a_manager_whose_log_cannot_be_opened_renews_its_certificate() {
 
 /// As after a disk error.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_manager_whose_log_has_ended_says_so_and_is_started_again() {
+async fn manager_whose_log_has_stopped_reports_it_and_is_restarted() {
     let (first, leader) = create_cluster().await;
     let identity = expired(&leader.handle.control.view(), &FIRST.to_string());
     leader.stop().await;
@@ -309,7 +309,7 @@ async fn a_manager_whose_log_has_ended_says_so_and_is_started_again() {
 
 /// The directory was restored from an old copy, so that the log lacks entries that this manager had acknowledged.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_manager_with_an_unusable_log_says_so_and_is_not_started_again_at_once() {
+async fn manager_with_an_unusable_log_reports_it_and_is_not_restarted_immediately() {
     let (first, leader) = create_cluster().await;
     let mut joined = Vec::new();
     for members in [2, 3] {
@@ -372,7 +372,7 @@ impl Drop for Tmpfs {
 
 /// A directory that is a mount point cannot be renamed.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_log_of_a_former_cluster_is_kept_although_it_cannot_be_archived() {
+async fn log_of_a_former_cluster_is_kept_although_it_cannot_be_archived() {
     let (first, leader) = create_cluster().await;
     let second = first.joining_node();
     let log = Tmpfs::mount(second.state_dir.log_dir(&second.record));

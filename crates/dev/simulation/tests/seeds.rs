@@ -13,7 +13,7 @@ fn simulate(arguments: &[&str]) -> String {
 }
 
 #[test]
-fn a_thousand_seeds_keep_all_invariants() {
+fn thousand_seeds_keep_all_invariants() {
     let output = simulate(&["--seeds", "1000"]);
 
     println!("{output}");
@@ -32,7 +32,7 @@ fn every_mutant_is_detected() {
 }
 
 #[test]
-fn a_seed_gives_the_same_run_with_and_without_logs() {
+fn seed_gives_the_same_run_with_and_without_logs() {
     for seed in ["1", "2", "3", "4", "5"] {
         let (summary, log) = (simulate(&["--seed", seed]), simulate(&["--seed", seed, "--log", "info"]));
 

@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn proxies_are_those_of_flags_then_of_the_file_then_of_the_environment() {
+    fn proxy_precedence_is_flags_then_file_then_environment() {
         let proxies = |json: &str, flag: Option<&str>, variables: &[(&str, &str)]| {
             let args = RegistryArgs { http_proxy: flag.map(str::to_owned), ..RegistryArgs::default() };
             let Proxies { http, https, no_proxy } = read(json, args, variables).unwrap().0.registry.proxies;

@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn kept_and_fresh_images_stay() {
+    fn protected_and_recent_images_are_kept() {
         check("!a@1: l=500 | b@2: m=100", 990, "b");
         check("a@91: l=500 | b@90: m=100", 990, "b");
         check("!a@1: l=500", 990, "");

@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_remembered_is_bounded() {
+    fn recorded_blobs_and_repositories_are_bounded() {
         let mut known = Vec::new();
         for number in 0..20 {
             merge(&mut known, test_blob(&number.to_string(), "r/one", false));

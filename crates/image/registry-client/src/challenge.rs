@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn challenges_of_real_registries_are_understood() {
+    fn challenges_of_real_registries_are_parsed() {
         check(&[r#"Basic realm="test""#], Some(Challenge::Basic));
         check(&["basic"], Some(Challenge::Basic));
         check(
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_understood_is_no_challenge() {
+    fn unrecognized_header_yields_no_challenge() {
         for header in ["", ",", "Negotiate", r#"Bearer service="s""#, "=", r#"realm="x""#, "\""] {
             check(&[header], None);
         }

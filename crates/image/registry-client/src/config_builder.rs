@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_change_is_refused_by_name() {
+    fn invalid_change_instructions_are_named_in_the_error() {
         check(&["RUN rm -rf /"], "RUN is not a valid change command");
         check(&["FROM"], "FROM is not a valid change command");
         for (change, reason) in [

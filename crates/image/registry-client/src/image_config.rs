@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn no_command_and_an_empty_one_differ() {
+    fn missing_and_empty_commands_differ() {
         check_command("null", None);
         check_command("[]", Some(&[]));
         check_command(r#"["sh","-c"]"#, Some(&["sh", "-c"]));

@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_of_configuration_files_are_hosts() {
+    fn config_file_addresses_are_normalized_to_hosts() {
         for (server, expected) in [
             ("", "docker.io"),
             ("https://index.docker.io/v1/", "docker.io"),

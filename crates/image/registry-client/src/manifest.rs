@@ -223,7 +223,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn documents_of_other_forms_are_refused() {
+    fn unsupported_manifest_formats_are_refused() {
         let first_schema = br#"{"schemaVersion":1,"name":"x","fsLayers":[]}"#;
         assert!(matches!(
             Document::parse("x", first_schema),

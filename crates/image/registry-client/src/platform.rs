@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn words_that_are_no_platform_are_refused() {
+    fn invalid_platforms_are_refused() {
         for text in ["", "linux", "linux/", "/amd64", "a/b/c/d", "linux/am d64"] {
             assert!(text.parse::<Platform>().is_err(), "{text}");
         }

@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn reasons_of_real_registries_are_understood() {
+    fn error_bodies_of_real_registries_are_parsed() {
         check(
             404,
             r#"{"errors":[{"code":"MANIFEST_UNKNOWN","message":"manifest unknown","detail":{"Tag":"x"}}]}"#,

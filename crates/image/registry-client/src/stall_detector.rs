@@ -66,14 +66,14 @@ mod tests {
     const TIMEOUT: Duration = Duration::from_millis(60);
 
     #[tokio::test]
-    async fn silence_is_noticed() {
+    async fn stalled_stream_is_detected() {
         let mut detector = StallDetector::new(TIMEOUT);
 
         assert_eq!(detector.wait(std::future::pending::<()>()).await, Err(Stalled));
     }
 
     #[tokio::test]
-    async fn trickle_is_noticed_and_a_stream_with_pauses_is_not() {
+    async fn slow_stream_is_detected_and_pauses_are_tolerated() {
         for (bytes, expected) in [(1, Err(Stalled)), (100_000, Ok(()))] {
             let mut detector = StallDetector::new(TIMEOUT);
             let mut outcome = Ok(());

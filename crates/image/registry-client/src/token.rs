@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn token_is_used_until_shortly_before_its_end() {
+    fn token_is_used_until_shortly_before_expiry() {
         let now = Instant::now();
         let scopes = ["repository:web:pull".to_owned()];
         let grant: TokenResponse = serde_json::from_str(r#"{"access_token":"t","expires_in":300}"#).unwrap();

@@ -146,7 +146,7 @@ fn services_get_no_access_to_hosts() {
 }
 
 #[test]
-fn the_network_of_the_host_is_refused_also_for_access_to_a_task() {
+fn network_of_the_host_is_refused_also_for_access_to_a_task() {
     let mut view = notation::parse("node a | net back | shop_web stack=shop : 1→a running");
     let task = view.tasks().next().unwrap().clone();
     let mut service = attach(web(), "back", &[]);
@@ -397,7 +397,7 @@ fn hosts_of_other_stacks_cannot_be_routed() {
 }
 
 #[test]
-fn a_router_of_traefik_needs_a_host() {
+fn router_of_traefik_needs_a_host() {
     for (rule, expected) in [("Host(`shop.test`)", ""), ("PathPrefix(`/login`)", "for all hosts")] {
         let mut service = web();
         let added = labels(&[

@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_that_becomes_a_manager_reports_only_objects_created_since_the_subscription() {
+    fn new_manager_reports_only_objects_created_since_the_subscription() {
         let (log, mut cluster) = (EventLog::default(), TestCluster::parse("node a | old"));
         let (_, mut subscription) = log.subscribe(None, NOW);
         create(&mut cluster, ["web".to_owned()]);
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_subscriber_that_falls_behind_gets_the_latest_events() {
+    fn subscriber_that_falls_behind_gets_the_latest_events() {
         let (log, mut cluster) = (EventLog::default(), TestCluster::parse("node a"));
         log.advance_to(&cluster.view, NOW);
         let (_, mut subscription) = log.subscribe(None, NOW);

@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn an_hour_is_covered() {
+    fn history_covers_the_last_hour() {
         let states = [TestCluster::parse("web x1"), TestCluster::parse("web x2")];
         let history = StateHistory::default();
         history.begin(states[0].view.clone(), at(0));

@@ -215,7 +215,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_call_on_a_closed_connection_was_never_sent() {
+    async fn call_on_a_closed_connection_was_never_sent() {
         let (client, _server) = tokio::io::duplex(1024);
         let handshake = hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(client));
         let (mut requests, connection) = handshake.await.unwrap();

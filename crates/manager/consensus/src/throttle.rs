@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_manager_is_busy_until_a_quiet_tick_has_passed() {
+    fn manager_is_busy_until_a_quiet_tick_has_passed() {
         let mut throttle = busy(Instant::now());
 
         throttle.tick();
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_deferred_is_due_once_after_the_interval() {
+    fn deferred_messages_are_due_once_after_the_interval() {
         let now = Instant::now();
         let mut throttle = busy(now);
 
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn an_append_replaces_the_deferred_commit_and_other_messages_follow_it() {
+    fn append_replaces_the_deferred_commit_and_other_messages_follow_it() {
         let mut throttle = busy(Instant::now());
         let append = Message { entries: vec![Entry::default()].into(), ..commit(2, 7) };
         let read = Message { msg_type: MessageType::MsgReadIndexResp, to: 3, ..Message::default() };

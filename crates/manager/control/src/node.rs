@@ -185,7 +185,7 @@ mod tests {
 
     /// Each case: the managers with their state, the manager to demote, and the expected error.
     #[test]
-    fn a_manager_stays_one_where_the_others_could_not_decide() {
+    fn demotion_that_would_lose_quorum_is_refused() {
         let last = "attempting to demote the last manager of the swarm: promote another node first";
         let quorum = "loss of quorum: of the 2 managers left 2 must be reachable, and 1 is";
         let cases = [

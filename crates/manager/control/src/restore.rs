@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn the_new_node_is_the_only_manager_and_former_ones_are_revoked() {
+    fn new_node_is_the_only_manager_and_former_ones_are_revoked() {
         let (_, restored) = backup_and_restored();
 
         let node = |name| restored.node(id(name)).unwrap();

@@ -398,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn a_taken_port_names_its_service() {
+    fn port_conflict_names_the_service() {
         let view = view(vec![port(8080, PublishMode::Ingress)]);
 
         let error = validate(&view, spec("api", vec![port(8080, PublishMode::Ingress)]), None).unwrap_err();
@@ -408,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_network_is_named() {
+    fn unknown_network_is_named_in_the_error() {
         let mut invalid_spec = spec("api", Vec::new());
         invalid_spec.task.networks.push(model::NetworkAttachment {
             target: "nope".into(),

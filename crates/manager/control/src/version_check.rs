@@ -19,7 +19,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_another_spec_makes_a_version_outdated() {
+    fn only_a_spec_change_outdates_a_version() {
         // Each case: the version the spec was based on, the object's version, and the accepted versions.
         let cases = [(0, 5, 1..=5), (7, 8, 8..=8), (7, 12, 8..=12)];
 

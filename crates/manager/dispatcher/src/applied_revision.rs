@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_manager_vouches_for_its_slowest_node() {
+    fn manager_reports_the_revision_of_its_slowest_node() {
         let cases = [
             (vec![], 0, 0),
             (vec![(1, 9), (2, 7)], 7, 2),
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_as_far_as_the_manager_that_knows_most_of_it() {
+    fn applied_revision_of_a_node_is_the_highest_that_any_manager_reports() {
         let reports = [
             ManagerReport { revision: 5, nodes: Arc::new([node(1), node(2)].into()) },
             ManagerReport { revision: 8, nodes: Arc::new([node(2)].into()) },

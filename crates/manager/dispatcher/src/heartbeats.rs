@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_node_is_queued_once_however_often_it_is_heard() {
+    async fn node_is_queued_once_for_any_number_of_heartbeats() {
         let (sender, mut receiver) = channel();
         for at in 0..10_000 {
             sender.send(NodeId::from_bits(at % 2));

@@ -167,7 +167,7 @@ mod tests {
 
     /// Each case: state in the view, seconds of the last heartbeat (leader since 0), now, expected state.
     #[test]
-    fn states_follow_what_is_heard() {
+    fn node_state_follows_heartbeats() {
         let cases = [
             (NodeState::Ready, Some(10), 13, None),
             (NodeState::Ready, Some(10), 14, Some(NodeState::Down)),
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_period_shorter_than_managers_forward_heartbeats_takes_no_node_down() {
+    fn period_shorter_than_managers_forward_heartbeats_takes_no_node_down() {
         let mut view = testkit::notation::parse("node a");
         let mut cluster = (**view.cluster().unwrap()).clone();
         cluster.spec.heartbeat_period = Duration::from_millis(10);
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shortened_period_counts_once_agents_can_have_heard_of_it() {
+    fn shorter_heartbeat_period_applies_once_agents_can_have_received_it() {
         let with_period = |seconds| {
             let mut view = testkit::notation::parse("node a");
             let mut cluster = (**view.cluster().unwrap()).clone();
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_is_down_for_a_day_gives_up_what_it_may_still_run() {
+    fn tasks_of_a_node_that_is_down_for_a_day_are_orphaned() {
         let tasks = "web x5 : 1→a running, 2→a assigned, 3→a complete, 4→a running to-shutdown, 5→b running";
         let view = testkit::notation::parse(&format!("node a down | node b | {tasks}"));
         let down_since = view.nodes().next().unwrap().meta.updated_at;

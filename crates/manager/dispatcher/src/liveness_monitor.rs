@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_leader_that_returns_hears_only_of_nodes_that_still_live() {
+    fn returning_leader_receives_heartbeats_only_of_live_nodes() {
         let [died, lives] = [1, 2].map(NodeId::from_bits);
         let at = |seconds| Timestamp(0).plus(Duration::from_secs(seconds));
         let mut recent = RecentHeartbeats::new();

@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_session_that_was_replaced_ends_no_query_of_the_next() {
+    async fn session_that_was_replaced_ends_no_query_of_the_next() {
         let broker = LogBroker::default();
         let (former, _former_inbox) = mpsc::channel(4);
         let (outbox, _inbox) = mpsc::channel(4);
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_query_without_a_connected_agent_has_no_records() {
+    async fn query_without_a_connected_agent_has_no_records() {
         let mut subscription = LogBroker::default().subscribe(&query(), &tasks());
 
         assert!(subscription.nodes.is_empty());
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_speaks_for_the_tasks_that_it_was_asked_for() {
+    async fn node_may_deliver_logs_only_for_the_requested_tasks() {
         let broker = LogBroker::default();
         let (outbox, _inbox) = mpsc::channel(4);
         broker.add_session(NODE, outbox);

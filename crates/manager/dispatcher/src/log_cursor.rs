@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn no_line_comes_twice_and_none_is_missed() {
+    fn log_lines_are_neither_duplicated_nor_skipped() {
         for (times, expected) in [
             ("1 2 2 3", "1 2 2 3"),
             ("1 2 2 | 2 2 2 3", "1 2 2 from2 2 3"),

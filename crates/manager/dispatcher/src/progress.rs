@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_told_counts_when_it_is_in_force() {
+    fn sent_revision_is_settled_once_it_is_applied() {
         let mut progress = AssignmentProgress::default();
         assert_eq!(progress.applied_revision(), 0);
 

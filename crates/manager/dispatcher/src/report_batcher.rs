@@ -175,7 +175,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_waits_has_a_bound_in_bytes() {
+    async fn queued_reports_are_bounded_in_bytes() {
         let (reports, mut waiting) = channel();
         let report = || {
             let (stored, _) = oneshot::channel();

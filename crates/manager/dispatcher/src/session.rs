@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_election_ends_no_session_and_a_lost_cluster_does() {
+    async fn election_ends_no_session_and_a_lost_cluster_does() {
         let (statuses, watched) = watch::channel(status(true));
         let connection_lost = wait_for_isolation(watched);
         tokio::pin!(connection_lost);

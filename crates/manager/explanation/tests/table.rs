@@ -20,14 +20,14 @@ fn says(cluster: &str, expected: &[&str]) {
 }
 
 #[test]
-fn a_service_that_is_well_has_nothing_to_explain() {
+fn healthy_service_has_nothing_to_explain() {
     says("node a | web x2 : 1→a running, 2→a running", &["2 of 2"]);
     says("node a | node b | web global : 0→a running, 0→b running", &["2 of 2"]);
     says("node a | web x0", &["0 of 0"]);
 }
 
 #[test]
-fn tasks_that_wait_for_the_same_are_told_together() {
+fn tasks_pending_for_the_same_reason_are_grouped() {
     says(
         "node a drain | node b cpu=2 | web x3 cpu=4 : 1 pending err=no_suitable_node, 2 pending err=no_suitable_node, \
          3 new err=network_back_has_no_free_address",
@@ -42,7 +42,7 @@ fn tasks_that_wait_for_the_same_are_told_together() {
 }
 
 #[test]
-fn a_task_made_for_a_node_asks_no_other() {
+fn preassigned_task_is_explained_only_for_its_node() {
     says(
         "node a cpu=1 | node b cpu=1 | web global cpu=2 : 0→a pending",
         &["0 of 1", "web.a pending: it waits for a node", "- a has 1 of 1 CPUs free (2 asked for)"],
@@ -50,7 +50,7 @@ fn a_task_made_for_a_node_asks_no_other() {
 }
 
 #[test]
-fn what_a_node_is_busy_with_is_told() {
+fn startup_phase_of_each_task_is_reported() {
     says(
         "node a | node b unknown | web x4 : 1→a assigned, 2→a preparing, 3→a starting, 4→b preparing",
         &[
@@ -64,7 +64,7 @@ fn what_a_node_is_busy_with_is_told() {
 }
 
 #[test]
-fn a_task_that_keeps_failing_says_how_often_and_until_when_it_waits() {
+fn repeatedly_failing_task_reports_its_failure_count_and_next_attempt() {
     says(
         "node a | web delay=30s : 1→a failed to-shutdown 20s made=60s err=exit_code_1, \
          1→a rejected to-shutdown 10s made=40s err=no_such_image, 1→a ready to-ready made=10s 9s",
@@ -77,7 +77,7 @@ fn a_task_that_keeps_failing_says_how_often_and_until_when_it_waits() {
 }
 
 #[test]
-fn a_task_that_failed_before_its_turn_says_when_the_next_comes() {
+fn task_rejected_during_its_restart_delay_reports_the_next_attempt() {
     says(
         "node a | web delay=30s : 1→a rejected to-shutdown 20s made=40s err=no_such_image, \
          1→a rejected to-ready 9s made=10s err=no_such_image",
@@ -86,7 +86,7 @@ fn a_task_that_failed_before_its_turn_says_when_the_next_comes() {
 }
 
 #[test]
-fn failures_are_told_for_a_while_after_they_are_over() {
+fn recent_failures_are_still_reported_after_recovery() {
     let cluster = |age: &str| {
         format!("node a | web : 1→a failed to-shutdown {age} err=exit_code_1, 1→a running made=5s 5s")
     };
@@ -95,7 +95,7 @@ fn failures_are_told_for_a_while_after_they_are_over() {
 }
 
 #[test]
-fn a_task_that_is_not_replaced_says_so() {
+fn task_that_is_not_replaced_is_reported() {
     says(
         "node a | web restart=none : 1→a complete to-shutdown 10s",
         &["0 of 1", "web.1 complete: it ended, and by the service's restart policy it is not replaced"],
@@ -103,12 +103,12 @@ fn a_task_that_is_not_replaced_says_so() {
 }
 
 #[test]
-fn a_paused_update_is_told_first() {
+fn paused_update_is_reported_first() {
     says("node a | web v2 status=paused : 1→a running v1", &["1 of 1", "all update paused: "]);
 }
 
 #[test]
-fn a_task_of_a_job_has_its_number_from_0_wherever_it_runs() {
+fn job_tasks_are_numbered_from_0_on_any_node() {
     says(
         "node a | node b | web job=1/2 : 0→a failed, 0→b starting",
         &[
@@ -120,7 +120,7 @@ fn a_task_of_a_job_has_its_number_from_0_wherever_it_runs() {
 }
 
 #[test]
-fn a_service_says_for_which_others_it_waits() {
+fn service_reports_its_pending_dependencies() {
     let after = "after=db:service_healthy,cache,sums:service_completed_successfully";
     says(
         &format!(
@@ -144,7 +144,7 @@ fn nodes_that_cannot_listen_on_a_published_port_are_named() {
 }
 
 #[test]
-fn a_global_service_without_an_eligible_node_names_the_reason_of_each() {
+fn global_service_without_an_eligible_node_names_the_reason_of_each() {
     let finding = "all no eligible node: no node is available and fulfils its constraints; tasks start as soon as one does";
     for mode in ["global", "global-job"] {
         says(
@@ -163,7 +163,7 @@ fn a_global_service_without_an_eligible_node_names_the_reason_of_each() {
 }
 
 #[test]
-fn a_global_service_is_not_expected_on_nodes_that_it_has_left() {
+fn global_service_is_not_expected_on_nodes_that_it_has_left() {
     says(
         "node a | node b drain | node c down | web global : 0→a running, 0→b shutdown to-shutdown, \
          0→c running to-shutdown",

@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn tasks_land_where_the_scheduler_puts_them() {
+    fn forecast_placement_matches_the_scheduler() {
         check(
             "node a cpu=2 | node b cpu=1 | web x4 cpu=1",
             &[
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn an_update_comes_to_its_end() {
+    fn forecast_runs_an_update_to_completion() {
         check(
             "node a | node b drain | web x3 v2 pause=1000s monitor=1000s : 1→a running v1, 2→a running v1, 3→b running v1",
             &["web.1 running a", "web.2 running a", "web.3 running a"],
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_waits_for_the_node_of_its_volume() {
+    fn replica_waits_for_the_node_of_its_volume() {
         check(
             "node a drain volume=data-1:x | node b volume=data-2:y | bound data-1 a:x=db.1 | bound data-2 b:y=db.2
              db x2 volume=data-{{.Task.Slot}} : 1→a running, 2→b running",

@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_manager_leaves_the_group_before_it_gets_its_role() {
+    fn demoted_manager_leaves_the_raft_group_before_it_becomes_a_worker() {
         let cases = [
             ("manager manager in | manager manager in | worker worker", ""),
             ("manager manager in | manager worker | worker worker", "b is a manager"),

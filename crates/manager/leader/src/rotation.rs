@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn the_next_root_takes_over_when_every_node_has_a_certificate_of_it() {
+    fn next_root_takes_over_when_every_node_has_a_certificate_of_it() {
         let cases: &[(&[&str], Option<&str>, Option<&str>)] = &[
             (&["first", "first"], None, None),
             (&["first", "first"], Some("second"), None),

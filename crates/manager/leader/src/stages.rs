@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_stage_sees_what_those_before_it_planned() {
+    fn each_stage_sees_the_changes_of_earlier_stages() {
         let names: Vec<&str> = STAGES.iter().map(|stage| stage.name).collect();
         let mut cluster = TestCluster::parse("node a | ingress | web x2 publish=80:8080");
 
@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_pass_over_what_was_touched_plans_nothing() {
+    fn second_pass_over_touched_objects_plans_nothing() {
         let mut cluster = TestCluster::parse("node a | node b | ingress | web x3 publish=80:8080");
         let before = cluster.view.clone();
         let first = cluster.plan(run);

@@ -16,12 +16,12 @@ mod scaling {
     use super::plans;
 
     #[test]
-    fn a_service_gets_its_replicas_numbered_from_one() {
+    fn service_gets_its_replicas_numbered_from_one() {
         plans("web x3", "+web.1 running | +web.2 running | +web.3 running");
     }
 
     #[test]
-    fn a_satisfied_service_is_left_alone() {
+    fn converged_service_is_unchanged() {
         plans("node a | web x2 : 1→a running, 2→a starting", "");
         plans("web x2 : 1 new, 2 pending", "");
         plans("web x0", "");
@@ -33,7 +33,7 @@ mod scaling {
     }
 
     #[test]
-    fn a_dead_slot_is_filled_again_or_forgotten() {
+    fn dead_slot_is_refilled_or_deleted() {
         plans("node a | web x2 : 1→a failed to-shutdown, 2→a running", "+web.1 running");
         plans("node a | web x1 : 1→a failed to-shutdown, 2→a running", "-web.1→a");
     }
@@ -47,22 +47,22 @@ mod scaling {
     }
 
     #[test]
-    fn crowded_nodes_lose_first() {
+    fn scale_down_starts_with_the_most_loaded_nodes() {
         plans("node a | node b | web x2 : 1→a running, 2→a running, 3→b running", "web.2→a to-remove");
     }
 
     #[test]
-    fn tasks_without_a_node_go_before_placed_ones() {
+    fn scale_down_removes_unassigned_tasks_first() {
         plans("node a | web x2 : 1 pending, 2→a running, 3→a running", "-web.1");
     }
 
     #[test]
-    fn tasks_that_do_not_run_go_before_running_ones() {
+    fn scale_down_removes_non_running_tasks_first() {
         plans("node a | web x2 : 1→a starting, 2→a running, 3→a running", "web.1→a to-remove");
     }
 
     #[test]
-    fn among_equals_high_slots_go_first() {
+    fn scale_down_breaks_ties_by_highest_slot() {
         plans(
             "node a | node b | node c | web x1 : 1→a running, 2→b running, 3→c running",
             "web.2→b to-remove | web.3→c to-remove",
@@ -70,7 +70,7 @@ mod scaling {
     }
 
     #[test]
-    fn slots_with_two_tasks_go_before_all() {
+    fn scale_down_removes_slots_with_two_tasks_first() {
         plans(
             "node a | node b | web x1 order=start-first v2 status=updating : \
              1→a running v1, 1→b starting v2 made=5s, 2→a running v2",
@@ -79,7 +79,7 @@ mod scaling {
     }
 
     #[test]
-    fn the_history_of_a_removed_slot_goes_with_it() {
+    fn history_is_deleted_with_its_slot() {
         plans(
             "node a | web x1 : 1→a running, 2→a running, 2→a failed to-shutdown",
             "web.2→a to-remove | -web.2→a",
@@ -104,23 +104,23 @@ mod removal {
     }
 
     #[test]
-    fn a_task_that_still_stops_is_waited_for() {
+    fn stopping_task_is_waited_for() {
         plans("node a | gone web : 1→a running to-remove", "");
         plans("node a | gone web : 1→a shutdown to-remove", "-web.1→a | -web v1");
     }
 
     #[test]
-    fn a_task_that_was_assigned_during_the_removal_of_its_node_is_orphaned() {
+    fn task_that_was_assigned_during_the_removal_of_its_node_is_orphaned() {
         plans("node b | web : 1→a assigned to-shutdown, 1→b running", "web.1→a orphaned");
     }
 
     #[test]
-    fn a_task_whose_node_is_gone_is_not_waited_for() {
+    fn task_whose_node_is_gone_is_not_waited_for() {
         plans("gone web : 1→a running to-remove", "-web.1→a | -web v1");
     }
 
     #[test]
-    fn a_task_on_a_node_that_is_down_is_waited_for() {
+    fn task_on_a_node_that_is_down_is_waited_for() {
         plans("node a down | gone web : 1→a running to-remove", "");
     }
 
@@ -134,7 +134,7 @@ mod restarting {
     use super::{plans, runs};
 
     #[test]
-    fn a_failed_task_is_replaced_in_its_slot_after_the_delay() {
+    fn failed_task_is_replaced_in_its_slot_after_the_delay() {
         runs(
             "node a | web x2 : 1→a running, 2→a failed 0s",
             &[
@@ -146,27 +146,27 @@ mod restarting {
     }
 
     #[test]
-    fn every_end_is_replaced_under_any() {
+    fn restart_condition_any_replaces_every_ended_task() {
         for end in ["complete", "failed", "rejected"] {
             plans(&format!("node a | web : 1→a {end}"), "web.1→a to-shutdown | +web.1 ready");
         }
     }
 
     #[test]
-    fn a_clean_exit_is_not_replaced_under_on_failure() {
+    fn clean_exit_is_not_replaced_under_on_failure() {
         plans("node a | web restart=failure : 1→a complete", "web.1→a to-shutdown");
         plans("node a | web restart=failure : 1→a failed", "web.1→a to-shutdown | +web.1 ready");
         plans("node a | web restart=failure : 1→a complete to-shutdown", "");
     }
 
     #[test]
-    fn nothing_is_replaced_under_none_and_the_slot_stays_taken() {
+    fn restart_condition_none_replaces_no_task_and_keeps_the_slot() {
         plans("node a | web x2 restart=none : 1→a failed", "web.1→a to-shutdown | +web.2 running");
         plans("node a | web x2 restart=none : 1→a failed to-shutdown, 2→a running", "");
     }
 
     #[test]
-    fn the_delay_of_the_policy_counts() {
+    fn restart_delay_of_the_policy_is_applied() {
         runs(
             "node a | web delay=60s : 1→a failed 0s",
             &[("", "web.1→a to-shutdown | +web.1 ready"), ("pass 59s", ""), ("pass 1s", "web.1 to-running")],
@@ -175,7 +175,7 @@ mod restarting {
     }
 
     #[test]
-    fn a_task_rejected_within_its_delay_is_replaced_only_after_it() {
+    fn task_rejected_within_its_delay_is_replaced_only_after_it() {
         runs(
             "node a | web : 1→a failed 0s",
             &[
@@ -234,7 +234,7 @@ mod restarting {
     }
 
     #[test]
-    fn a_failed_task_of_an_old_version_is_replaced_by_the_current_one() {
+    fn failed_task_of_an_old_version_is_replaced_by_the_current_one() {
         plans("node a | web v2 status=paused : 1→a failed v1 0s", "web.1→a to-shutdown | +web.1 running v2");
     }
 }
@@ -257,7 +257,7 @@ mod losing_nodes {
     }
 
     #[test]
-    fn a_drained_nodes_task_is_stopped_before_its_replacement_starts() {
+    fn drained_nodes_task_is_stopped_before_its_replacement_starts() {
         runs(
             "node a drain | web : 1→a running",
             &[
@@ -269,7 +269,7 @@ mod losing_nodes {
     }
 
     #[test]
-    fn a_task_that_does_not_stop_is_waited_for_a_minute() {
+    fn task_that_does_not_stop_is_waited_for_a_minute() {
         runs(
             "node a drain | web : 1→a running",
             &[
@@ -281,7 +281,7 @@ mod losing_nodes {
     }
 
     #[test]
-    fn nobody_waits_for_a_task_whose_node_went_down_meanwhile() {
+    fn stopping_task_is_not_awaited_after_its_node_is_down() {
         runs(
             "node a drain | web : 1→a running",
             &[("", "web.1→a to-shutdown | +web.1 ready"), ("node a drain down", "web.1 to-running")],
@@ -296,19 +296,19 @@ mod losing_nodes {
     }
 
     #[test]
-    fn nodes_that_pause_or_are_silent_for_a_moment_keep_their_tasks() {
+    fn paused_and_briefly_unresponsive_nodes_keep_their_tasks() {
         for node_state in ["pause", "unknown", "disconnected"] {
             plans(&format!("node a {node_state} | web : 1→a running"), "");
         }
     }
 
     #[test]
-    fn a_lost_task_without_restart_is_not_replaced() {
+    fn lost_task_without_restart_is_not_replaced() {
         plans("node a down | web restart=none : 1→a running", "web.1→a to-shutdown");
     }
 
     #[test]
-    fn a_node_that_returns_gets_nothing_back() {
+    fn tasks_are_not_rebalanced_to_a_recovered_node() {
         runs(
             "node a | node b down | web x1 : 1→b running",
             &[
@@ -325,7 +325,7 @@ mod moving {
     use super::{plans, runs};
 
     #[test]
-    fn a_drained_node_empties_slot_by_slot() {
+    fn drained_node_empties_slot_by_slot() {
         runs(
             "node a drain | node b | web x2 : 1→a running, 2→a running",
             &[
@@ -337,7 +337,7 @@ mod moving {
     }
 
     #[test]
-    fn as_many_move_at_a_time_as_an_update_may_take_or_a_tenth() {
+    fn drain_batch_is_the_larger_of_update_parallelism_and_a_tenth_of_the_replicas() {
         let tasks =
             |count: u32| (1..=count).map(|slot| format!("{slot}→a running")).collect::<Vec<_>>().join(", ");
         let moved_tasks = |count: u32| {
@@ -352,7 +352,7 @@ mod moving {
     }
 
     #[test]
-    fn where_tasks_start_first_the_old_one_leaves_last() {
+    fn start_first_stops_the_old_task_after_its_replacement_runs() {
         runs(
             "node a drain | node b | web order=start-first : 1→a running",
             &[
@@ -365,7 +365,7 @@ mod moving {
     }
 
     #[test]
-    fn a_drained_node_empties_although_nobody_else_takes_its_tasks() {
+    fn drained_node_empties_although_no_other_node_is_eligible() {
         runs(
             "node a drain | web x3 : 1→a running, 2→a running, 3→a running",
             &[
@@ -377,7 +377,7 @@ mod moving {
     }
 
     #[test]
-    fn a_drained_node_empties_although_its_tasks_fail_elsewhere() {
+    fn drained_node_empties_although_its_tasks_fail_elsewhere() {
         runs(
             "node a drain | node b | web x2 : 1→a running, 2→a running",
             &[
@@ -389,7 +389,7 @@ mod moving {
     }
 
     #[test]
-    fn a_label_that_goes_takes_the_tasks_along() {
+    fn node_label_change_moves_tasks_that_require_the_label() {
         runs(
             "node a label.disk=ssd | node b label.disk=ssd | web x2 where=node.labels.disk==ssd : 1→a running, 2→b running",
             &[
@@ -414,7 +414,7 @@ mod moving {
     }
 
     #[test]
-    fn a_placement_that_changes_moves_only_what_may_not_stay() {
+    fn placement_change_moves_only_tasks_that_violate_it() {
         runs(
             "node a label.disk=ssd | node b | web x2 : 1→a running, 2→b running",
             &[("service web x2 where=node.labels.disk==ssd", "web.2→b to-shutdown | +web.2 ready")],
@@ -422,7 +422,7 @@ mod moving {
     }
 
     #[test]
-    fn the_youngest_leave_a_node_that_has_less_than_they_reserve() {
+    fn newest_tasks_are_evicted_from_an_overcommitted_node() {
         plans(
             "node a cpu=2 | web x3 cpu=1 : 1→a running made=30s, 2→a running made=10s, 3→a running made=20s",
             "web.2→a to-shutdown | +web.2 ready",
@@ -462,7 +462,7 @@ mod updating {
     }
 
     #[test]
-    fn the_replacement_starts_when_the_old_task_has_stopped() {
+    fn replacement_starts_when_the_old_task_has_stopped() {
         runs(
             "node a | node b | web x2 v2 : 1→a running v1, 2→a running v1",
             &[
@@ -495,7 +495,7 @@ mod updating {
     }
 
     #[test]
-    fn a_version_that_runs_briefly_and_ends_costs_no_task_of_the_former() {
+    fn new_task_that_exits_early_does_not_stop_the_old_task() {
         let service = "web on-failure=rollback order=start-first";
         runs(
             &format!("node a | node b | {service} : 1→a running"),
@@ -520,7 +520,7 @@ mod updating {
     }
 
     #[test]
-    fn a_slot_with_two_tasks_counts_once() {
+    fn slot_with_two_tasks_counts_once() {
         runs(
             "node a | node b | web x3 v2 parallel=2 pause=10s on-failure=continue order=start-first : \
              1→a running v1, 2→a running v1, 3→a running v1",
@@ -534,7 +534,7 @@ mod updating {
     }
 
     #[test]
-    fn a_former_task_that_does_not_run_stands_by_for_nobody() {
+    fn old_task_that_is_not_running_is_not_kept_as_a_standby() {
         plans(
             "node a | node b | web v2 status=updating order=start-first : 1→a starting v1, 1→b running v2 made=4s 1s",
             "web.1→a to-shutdown",
@@ -551,7 +551,7 @@ mod updating {
     }
 
     #[test]
-    fn parallelism_of_zero_takes_all_slots() {
+    fn parallelism_of_zero_updates_all_slots_at_once() {
         plans(
             "node a | web x2 v2 parallel=0 : 1→a running v1, 2→a running v1",
             "web updating | web.1→a to-shutdown | web.2→a to-shutdown | +web.1 ready v2 | +web.2 ready v2",
@@ -559,7 +559,7 @@ mod updating {
     }
 
     #[test]
-    fn the_next_slot_waits_for_the_delay() {
+    fn next_slot_waits_for_the_delay() {
         runs(
             "node a | node b | web x2 v2 pause=10s order=start-first : 1→a running v1, 2→a running v1",
             &[
@@ -577,7 +577,7 @@ mod updating {
     }
 
     #[test]
-    fn an_update_waits_without_end_for_a_task_that_stays_pending() {
+    fn update_waits_indefinitely_for_a_pending_task() {
         runs(
             "node a | web x2 v2 order=start-first : 1→a running v1, 2→a running v1",
             &[("", "web updating | +web.1 running v2"), ("pass 100000s", "")],
@@ -585,7 +585,7 @@ mod updating {
     }
 
     #[test]
-    fn a_failing_task_pauses_the_update() {
+    fn failing_task_pauses_the_update() {
         runs(
             "node a | node b | web x2 v2 order=start-first : 1→a running v1, 2→a running v1",
             &[
@@ -597,7 +597,7 @@ mod updating {
     }
 
     #[test]
-    fn a_paused_update_stays_until_the_next() {
+    fn paused_update_stays_paused_until_the_next_update() {
         plans("node a | web x2 v2 status=paused : 1→a running v2, 2→a running v1", "");
         runs(
             "node a | web x2 v2 status=paused : 1→a running v2, 2→a running v1",
@@ -618,7 +618,7 @@ mod updating {
     }
 
     #[test]
-    fn a_new_task_that_ends_after_it_was_watched_is_no_failure_of_the_update() {
+    fn task_exit_after_the_monitor_period_does_not_fail_the_update() {
         let cluster =
             "node a | node b | web x2 v2 monitor=20s order=start-first : 1→a running v1, 2→a running v1";
         runs(
@@ -641,7 +641,7 @@ mod updating {
     }
 
     #[test]
-    fn an_old_task_that_fails_is_no_failure_of_the_update() {
+    fn old_task_that_fails_is_no_failure_of_the_update() {
         runs(
             "node a | node b | web x3 v2 order=start-first : 1→a running v1, 2→a running v1, 3→a running v1",
             &[
@@ -654,7 +654,7 @@ mod updating {
     }
 
     #[test]
-    fn failures_are_not_counted_when_the_update_is_to_go_on() {
+    fn failure_action_continue_ignores_failures() {
         runs(
             "node a | node b | web x2 v2 on-failure=continue order=start-first : 1→a running v1, 2→a running v1",
             &[
@@ -667,7 +667,7 @@ mod updating {
     }
 
     #[test]
-    fn a_failing_update_is_rolled_back_if_asked() {
+    fn failing_update_is_rolled_back_if_configured() {
         runs(
             "node a | node b | web x2 on-failure=rollback order=start-first : 1→a running, 2→a running",
             &[
@@ -689,7 +689,7 @@ mod updating {
     }
 
     #[test]
-    fn a_failing_rollback_is_paused() {
+    fn failing_rollback_is_paused() {
         plans(
             "node a | web x2 status=rollback_started/10s : 1→a failed made=5s 0s, 1→a shutdown v2 to-shutdown, 2→a running",
             "web rollback_paused | web.1→a to-shutdown | +web.1 ready",
@@ -697,7 +697,7 @@ mod updating {
     }
 
     #[test]
-    fn a_rollback_without_an_earlier_spec_pauses() {
+    fn rollback_without_an_earlier_spec_pauses() {
         plans(
             "node a | web v2 status=updating/10s on-failure=rollback : 1→a failed made=5s 0s, 1→a shutdown v1 to-shutdown",
             "web paused | web.1→a to-shutdown | +web.1 ready v2",
@@ -705,7 +705,7 @@ mod updating {
     }
 
     #[test]
-    fn every_end_of_a_watched_task_is_a_failure() {
+    fn any_task_exit_within_the_monitor_period_is_a_failure() {
         for end in ["complete", "failed", "rejected"] {
             runs(
                 "node a | node b | web v2 order=start-first : 1→a running v1",
@@ -718,7 +718,7 @@ mod updating {
     }
 
     #[test]
-    fn a_rollback_goes_by_its_own_settings() {
+    fn rollback_uses_the_rollback_config() {
         plans(
             "node a | web x5 v1 status=rollback_started parallel=2 rollback-parallel=3 : \
              1→a running v2, 2→a running v2, 3→a running v2, 4→a running v2, 5→a running v2",
@@ -727,7 +727,7 @@ mod updating {
     }
 
     #[test]
-    fn a_slot_that_has_a_current_task_keeps_that_alone() {
+    fn slot_with_a_current_task_shuts_down_its_outdated_task() {
         plans("node a | node b | web v2 : 1→a running v1, 1→b starting v2 made=5s", "web.1→a to-shutdown");
     }
 
@@ -751,7 +751,7 @@ mod updating {
     }
 
     #[test]
-    fn what_was_updated_is_known_whatever_the_history() {
+    fn update_progress_does_not_depend_on_task_history() {
         runs(
             "cluster history=0 | node a | node b | web x2 v2 : 1→a running v1, 2→a running v1",
             &[
@@ -763,7 +763,7 @@ mod updating {
     }
 
     #[test]
-    fn a_dead_slot_that_is_taken_is_updated_too() {
+    fn finished_slot_without_restart_is_updated_too() {
         plans(
             "node a | web v2 restart=none : 1→a complete v1 to-shutdown",
             "web updating | +web.1 running v2",
@@ -771,7 +771,7 @@ mod updating {
     }
 
     #[test]
-    fn a_second_update_replaces_the_tasks_of_the_first() {
+    fn second_update_replaces_the_tasks_of_the_first() {
         runs(
             "node a | node b | web order=start-first : 1→a running",
             &[
@@ -797,7 +797,7 @@ mod reaping {
     use super::plans;
 
     #[test]
-    fn history_beyond_the_limit_goes_oldest_first() {
+    fn history_beyond_the_limit_is_deleted_oldest_first() {
         plans(
             "cluster history=2 | node a | web : 1→a running, 1→a failed to-shutdown 10s, 1→a failed to-shutdown 20s",
             "-web.1→a",
@@ -814,12 +814,12 @@ mod reaping {
     }
 
     #[test]
-    fn tasks_that_never_got_a_node_are_history_too() {
+    fn never_assigned_tasks_count_as_history() {
         plans("cluster history=1 | node a | web : 1→a running, 1 pending to-shutdown made=9000s", "-web.1");
     }
 
     #[test]
-    fn a_negative_limit_keeps_everything() {
+    fn negative_history_limit_keeps_all_tasks() {
         plans(
             "cluster history=-1 | node a | web : 1→a running, 1→a failed to-shutdown, 1→a failed to-shutdown, \
              1→a failed to-shutdown, 1→a failed to-shutdown, 1→a failed to-shutdown, 1→a failed to-shutdown",
@@ -828,7 +828,7 @@ mod reaping {
     }
 
     #[test]
-    fn a_limit_of_zero_keeps_the_living_only() {
+    fn history_limit_of_zero_keeps_only_live_tasks() {
         plans(
             "cluster history=0 | node a | web : 1→a running, 1→a failed to-shutdown made=9000s",
             "-web.1→a",
@@ -836,17 +836,17 @@ mod reaping {
     }
 
     #[test]
-    fn the_last_of_a_finished_slot_is_kept_whatever_the_limit() {
+    fn last_task_of_a_finished_slot_is_kept_regardless_of_the_limit() {
         plans("cluster history=0 | node a | web restart=none : 1→a complete to-shutdown", "");
     }
 
     #[test]
-    fn a_task_that_still_stops_is_kept() {
+    fn stopping_task_is_kept() {
         plans("cluster history=0 | node a | web : 1→a running, 1→a running to-shutdown made=9000s", "");
     }
 
     #[test]
-    fn attempts_set_the_limit() {
+    fn max_attempts_determines_the_history_limit() {
         plans(
             "node a | web attempts=1 : 1→a running, 1→a failed to-shutdown made=4000s, \
              1→a failed to-shutdown made=5000s 2000s",
@@ -855,7 +855,7 @@ mod reaping {
     }
 
     #[test]
-    fn specs_that_nothing_refers_to_are_deleted() {
+    fn unreferenced_specs_are_deleted() {
         plans("node a | web v3 previous=v2 : 1→a running v3", "");
         plans("node a | web v2 : 1→a running v2, 1→a failed v1 to-shutdown made=9000s", "");
         plans(
@@ -869,7 +869,7 @@ mod global {
     use super::{plans, runs};
 
     #[test]
-    fn each_node_that_takes_tasks_gets_one() {
+    fn each_eligible_node_gets_one_task() {
         plans("node a | node b | web global", "+web.0→a running | +web.0→b running");
         plans("node a | node b | web global : 0→a running", "+web.0→b running");
         plans("node a pause | node b drain | node c down | node d unknown | web global", "");
@@ -877,7 +877,7 @@ mod global {
     }
 
     #[test]
-    fn only_nodes_of_which_the_constraints_hold() {
+    fn global_service_runs_only_on_nodes_that_satisfy_its_constraints() {
         plans(
             "node a label.rack=r1 | node b label.rack=r2 | node c | web global where=node.labels.rack==r1",
             "+web.0→a running",
@@ -889,21 +889,21 @@ mod global {
     }
 
     #[test]
-    fn a_paused_node_keeps_what_it_has_and_gets_nothing_new() {
+    fn paused_node_keeps_its_tasks_and_gets_no_new_task() {
         plans("node a pause | web global : 0→a running", "");
         plans("node a pause | web global : 0→a failed", "");
         plans("node a pause | web global v2 : 0→a running v1", "");
     }
 
     #[test]
-    fn a_drained_or_lost_node_gives_its_task_up_and_nobody_else_gets_it() {
+    fn global_task_of_a_drained_or_lost_node_is_stopped_and_not_rescheduled() {
         plans("node a drain | node b | web global : 0→a running, 0→b running", "web.0→a to-shutdown");
         plans("node a down | node b | web global : 0→a running, 0→b running", "web.0→a to-shutdown");
         plans("node b | web global : 0→a running, 0→b running", "-web.0→a");
     }
 
     #[test]
-    fn a_node_that_comes_or_comes_back_gets_its_task_at_once() {
+    fn new_or_recovered_node_gets_its_global_task_immediately() {
         runs(
             "node a | web global : 0→a running",
             &[
@@ -919,7 +919,7 @@ mod global {
     }
 
     #[test]
-    fn a_task_that_ends_is_replaced_on_its_node_as_the_policy_says() {
+    fn ended_task_is_replaced_on_its_node_according_to_the_restart_policy() {
         runs(
             "node a | node b | web global delay=5s : 0→a running, 0→b running",
             &[
@@ -935,12 +935,12 @@ mod global {
     }
 
     #[test]
-    fn what_a_drain_stopped_comes_back_whatever_the_policy() {
+    fn drained_task_is_replaced_regardless_of_the_restart_policy() {
         plans("node a | web global restart=none : 0→a shutdown to-shutdown", "+web.0→a running");
     }
 
     #[test]
-    fn another_version_replaces_tasks_node_by_node() {
+    fn new_version_replaces_tasks_node_by_node() {
         runs(
             "node a | node b | web global : 0→a running, 0→b running",
             &[
@@ -952,7 +952,7 @@ mod global {
     }
 
     #[test]
-    fn what_an_update_left_behind_on_a_paused_node_is_replaced_when_that_is_back() {
+    fn outdated_task_on_a_paused_node_is_replaced_when_the_node_is_active() {
         runs(
             "node a | node b pause | web global v2 status=completed : 0→a running v2, 0→b running v1",
             &[("", ""), ("node b", "web.0→b to-shutdown | +web.0→b ready v2")],
@@ -960,7 +960,7 @@ mod global {
     }
 
     #[test]
-    fn a_node_that_is_done_begins_again_with_the_next_version() {
+    fn completed_global_task_runs_again_with_the_next_version() {
         let web = "web global restart=failure";
         runs(
             &format!("node a | {web} : 0→a complete to-shutdown"),
@@ -969,7 +969,7 @@ mod global {
     }
 
     #[test]
-    fn a_removed_service_leaves_nothing() {
+    fn removed_service_leaves_nothing() {
         plans("node a | gone web global : 0→a running", "web.0→a to-remove");
     }
 }
@@ -978,7 +978,7 @@ mod replicated_job {
     use super::{plans, runs};
 
     #[test]
-    fn as_many_run_as_may_until_all_ended_well() {
+    fn job_runs_at_max_concurrency_until_all_tasks_complete() {
         runs(
             "node a | sums job=2/3 restart=none",
             &[
@@ -993,7 +993,7 @@ mod replicated_job {
     }
 
     #[test]
-    fn a_failed_task_is_tried_again_in_its_slot_after_the_delay() {
+    fn failed_task_is_tried_again_in_its_slot_after_the_delay() {
         runs(
             "node a | sums job=1/2",
             &[
@@ -1007,7 +1007,7 @@ mod replicated_job {
     }
 
     #[test]
-    fn what_the_policy_gives_up_is_not_tried_again_and_the_others_go_on() {
+    fn job_continues_without_retrying_slots_that_exhausted_the_restart_policy() {
         plans(
             "node a | sums job=1/2 restart=none : 0→a failed to-complete",
             "sums.0→a to-shutdown | +sums.1 complete",
@@ -1020,7 +1020,7 @@ mod replicated_job {
     }
 
     #[test]
-    fn a_lost_node_gives_its_tasks_up_at_once_but_keeps_what_is_done() {
+    fn only_unfinished_job_tasks_of_a_lost_node_are_replaced() {
         plans(
             "node a down | sums job=2/2 : 0→a running to-complete, 1→a complete to-complete",
             "sums.0→a to-shutdown | +sums.0 complete",
@@ -1029,7 +1029,7 @@ mod replicated_job {
     }
 
     #[test]
-    fn a_task_that_ends_well_while_it_is_replaced_ends_its_slot() {
+    fn job_task_that_completes_during_replacement_finishes_its_slot() {
         runs(
             "node a drain | sums job=1/1 : 0→a running to-complete",
             &[
@@ -1041,7 +1041,7 @@ mod replicated_job {
     }
 
     #[test]
-    fn an_update_stops_the_run_and_begins_another() {
+    fn job_update_stops_the_current_run_and_starts_a_new_run() {
         runs(
             "node a | sums job=1/2 : 0→a complete to-complete, 1→a running to-complete",
             &[
@@ -1065,7 +1065,7 @@ mod global_job {
     use super::{plans, runs};
 
     #[test]
-    fn each_node_that_takes_tasks_runs_it_once() {
+    fn each_eligible_node_runs_a_global_job_once() {
         runs(
             "node a | node b | node c pause | node d label.rack=r1 | sweep global-job where=node.labels.rack!=r1",
             &[
@@ -1079,7 +1079,7 @@ mod global_job {
     }
 
     #[test]
-    fn a_node_that_comes_after_it_began_does_not_run_it_before_the_next_update() {
+    fn node_added_after_a_global_job_started_waits_for_the_next_update() {
         runs(
             "node a | sweep global-job : 0→a complete to-complete",
             &[
@@ -1093,7 +1093,7 @@ mod global_job {
     }
 
     #[test]
-    fn what_failed_or_was_stopped_is_tried_again_on_its_node() {
+    fn failed_or_stopped_job_task_is_retried_on_its_node() {
         runs(
             "node a | node b | sweep global-job : 0→a running to-complete, 0→b running to-complete",
             &[
@@ -1113,7 +1113,7 @@ mod depending {
     use super::{plans, runs};
 
     #[test]
-    fn a_service_is_made_ready_and_runs_once_what_it_needs_is_healthy() {
+    fn service_is_held_at_ready_until_its_dependency_is_healthy() {
         runs(
             "node a | db : 1→a preparing | web x2 after=db:service_healthy",
             &[
@@ -1128,7 +1128,7 @@ mod depending {
     }
 
     #[test]
-    fn what_is_there_already_holds_nobody() {
+    fn satisfied_dependency_does_not_hold_a_service() {
         let db = "node a | node b";
         plans(
             &format!("{db} | db : 1→a running | web after=db:service_healthy"),
@@ -1151,7 +1151,7 @@ mod depending {
     }
 
     #[test]
-    fn what_was_lost_with_its_node_is_not_there() {
+    fn task_on_a_down_node_does_not_satisfy_a_dependency() {
         plans(
             "node a down | node b | db : 1→a running | web after=db",
             "db.1→a to-shutdown | +db.1 running | +web.1 ready",
@@ -1159,7 +1159,7 @@ mod depending {
     }
 
     #[test]
-    fn one_of_several_is_not_enough() {
+    fn service_waits_for_all_its_dependencies() {
         runs(
             "node a | db : 1→a starting | cache : 1→a starting | web after=db:service_healthy,cache:service_healthy",
             &[
@@ -1171,7 +1171,7 @@ mod depending {
     }
 
     #[test]
-    fn the_end_of_a_job_is_that_of_all_its_tasks() {
+    fn job_dependency_is_met_when_all_its_tasks_complete() {
         let after = "web after=sums:service_completed_successfully";
         runs(
             &format!("node a | sums job=2/2 : 0→a complete to-complete, 1→a running to-complete | {after}"),
@@ -1202,7 +1202,7 @@ mod depending {
     }
 
     #[test]
-    fn a_service_that_is_gone_is_waited_for_a_minute_after_the_other_was_made() {
+    fn missing_dependency_does_not_hold_a_service_older_than_a_minute() {
         plans("node a | web after=db", "web released | +web.1 running");
     }
 
@@ -1228,7 +1228,7 @@ mod eligible_nodes {
     use super::{plans, runs};
 
     #[test]
-    fn the_update_of_a_global_service_without_nodes_completes() {
+    fn update_of_a_global_service_without_nodes_completes() {
         runs(
             "node a | web global where=node.labels.rack==r1",
             &[
@@ -1240,7 +1240,7 @@ mod eligible_nodes {
     }
 
     #[test]
-    fn the_update_of_a_global_service_waits_for_paused_nodes() {
+    fn update_of_a_global_service_waits_for_paused_nodes() {
         plans("node a pause | web global v2 previous=v1 : 0→a running v1", "");
     }
 

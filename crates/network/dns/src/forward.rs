@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_answer_to_the_question_is_one() {
+    fn response_must_match_the_query() {
         let query = message(1, 1, b"ab", 65);
         for (answer, is_answer) in [
             (message(1, 0x81, b"ab", 65), true),

@@ -145,7 +145,7 @@ mod tests {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(53), ..ProptestConfig::with_cases(64) })]
 
         #[test]
-        fn a_truncated_response_is_a_prefix_with_its_edns(
+        fn truncated_response_is_a_prefix_with_its_edns(
             addresses in 0..80u32, servers in 0..8u32, has_edns in any::<bool>(), limit in 512..1300usize,
         ) {
             let whole = response(addresses, servers, has_edns.then(Edns::new));
@@ -160,7 +160,7 @@ mod tests {
         }
 
         #[test]
-        fn a_damaged_response_never_exceeds_the_limit(
+        fn damaged_response_never_exceeds_the_limit(
             damage in prop::collection::vec((0..700usize, any::<u8>()), 1..8),
         ) {
             let mut bytes = response(40, 2, Some(Edns::new())).to_vec().unwrap();

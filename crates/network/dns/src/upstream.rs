@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn chosen_servers_go_before_defaults_and_those_of_the_host() {
+    fn explicit_servers_override_defaults_and_host_servers() {
         let (own, remote, local) = ([192, 0, 2, 1].into(), [192, 0, 2, 2].into(), [127, 0, 0, 53].into());
         let at = |server| SocketAddr::new(server, 53);
         for (chosen, defaults, has_default_route, expected) in [
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn servers_are_read_as_resolvers_do() {
+    fn nameservers_are_parsed_as_by_resolvers() {
         let text = "# made\nnameserver 127.0.0.53\n nameserver\t192.0.2.1 # office\nnameserver fe80::1%eth0\n\
                     nameserver 2001:db8::1\nsearch nameserver 9.9.9.9\nnameserver 192.0.2.1\nnameserver\n";
 
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_file_is_read_again() {
+    fn changed_file_is_read_again() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("resolv.conf");
         let host = ResolvConf::new(path.clone());

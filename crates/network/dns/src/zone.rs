@@ -219,7 +219,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_zone_that_was_changed_is_as_one_made_anew(
+        fn incrementally_updated_zone_equals_a_rebuilt_zone(
             steps in prop::collection::vec((0..12u8, prop::option::of(0..SERVICES)), 0..40),
         ) {
             let mut present = BTreeMap::new();

@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_asked_for_is_shown_and_told_to_the_kernel() {
+    fn requested_settings_appear_in_inspect_and_the_kernel_config() {
         let front = decided(
             r#"{"Name":"front","Driver":"bridge","Internal":true,"Labels":{"tier":"a"},"Options":{
                 "com.docker.network.bridge.enable_icc":"false","com.docker.network.driver.mtu":"1300",
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_open_is_chosen_and_kept() {
+    fn omitted_settings_get_stored_defaults() {
         let plain = decided(r#"{"Name":"n","IPAM":null,"Options":null,"Labels":null}"#).unwrap();
 
         let pool = &plain.inspect.ipam.config[0];
@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_is_refused() {
+    fn invalid_network_definitions_are_refused() {
         for (body, text) in [
             (r#"{"Name":""}"#, "invalid name"),
             (r#"{"Name":"n","Ingress":true}"#, "leave out --scope local"),

@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn networks_come_back_as_they_were_written() {
+    fn networks_round_trip() {
         let dir = tempfile::tempdir().unwrap();
         let inspect = NetworkInspect { id: "aa11".into(), name: "front".into(), ..NetworkInspect::default() };
         let definition = NetworkDefinition { inspect, has_chosen_subnet: true };

@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn options_are_read_and_others_are_left_alone() {
+    fn known_options_are_parsed_and_unknown_options_ignored() {
         let none = read(&[("com.example", "x"), (MTU, ""), (BRIDGE_NAME, "")]).unwrap();
         let all = read(&[
             (BRIDGE_NAME, "mine"),
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_told_with_the_option_it_is_in() {
+    fn invalid_value_is_reported_with_its_option() {
         for (key, value, reason) in [
             (ICC, "yes", "strconv.ParseBool: parsing \"yes\": invalid syntax"),
             (MTU, "x", "it must be a number"),

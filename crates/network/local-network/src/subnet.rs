@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_free_subnet_of_the_usual_ones_is_chosen() {
+    fn first_free_subnet_of_the_default_pools_is_chosen() {
         check("", "", "", "172.17.0.0/16 172.17.0.1");
         check("", "172.17.0.0/16", "", "172.18.0.0/16 172.18.0.1");
         check("", "172.17.0.0/16 172.19.4.0/24", "172.18.0.7/32", "172.20.0.0/16");
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn chosen_subnets_are_taken_unless_another_network_has_them() {
+    fn requested_subnets_are_accepted_unless_in_use() {
         check("s=10.9.0.0/24", "172.17.0.0/16", "10.9.0.0/16", "10.9.0.0/24 10.9.0.1");
         check("s=10.9.0.0/24 g=10.9.0.254", "", "", "10.9.0.0/24 10.9.0.254");
         check("s=10.9.0.0/24 r=10.9.0.128/25", "", "", "10.9.0.0/24 10.9.0.128");
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn configured_pools_replace_the_usual_ones() {
+    fn configured_pools_replace_the_default_pools() {
         let pools =
             ["10.8.0.0/23", "10.20.0.0/24"].map(|base| SubnetPool::new(base.parse().unwrap(), 24).unwrap());
         let choose = |others: &str| {

@@ -60,8 +60,8 @@ fn create_request(body: &str) -> NetworkCreate {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn networks_are_made_found_kept_and_removed() {
-    if !is_apart("networks_are_made_found_kept_and_removed") {
+async fn networks_are_created_found_persisted_and_removed() {
+    if !is_apart("networks_are_created_found_persisted_and_removed") {
         return;
     }
     // An address in the second default subnet.

@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn prefix_is_parsed_and_printed_alike() {
+    fn prefix_round_trips() {
         for text in ["10.0.1.7/24", "0.0.0.0/0", "1.2.3.4/32"] {
             assert_eq!(net(text).to_string(), text);
         }
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn overlap_is_mutual_and_exact() {
+    fn overlap_is_symmetric_and_exact() {
         let cases = [
             ("10.0.0.0/8", "10.1.0.0/16", true),
             ("10.0.0.0/24", "10.0.1.0/24", false),

@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cut_off_buffers_end_the_walk() {
+    fn truncated_buffer_ends_iteration() {
         let mut messages = Vec::new();
         for sequence in [7u32, 8] {
             messages.extend(20u32.to_ne_bytes());
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn attribute_with_impossible_length_ends_the_walk() {
+    fn invalid_attribute_length_ends_iteration() {
         let good = [8u8, 0, 1, 0x80, 1, 2, 3, 4];
         let short = [2u8, 0, 1, 0];
         let long = [200u8, 0, 1, 0, 9];

@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn what_differs_of_an_overlay_is_told_and_changed() {
+    fn overlay_drift_is_reported_and_yields_changes() {
         type Harm = fn(&mut OverlayState);
         let cases: [(Harm, &str); 16] = [
             (|_| {}, ""),
@@ -396,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn what_differs_of_an_interface_is_told_and_what_was_added_is_left() {
+    fn interface_drift_is_reported_and_additions_are_ignored() {
         type Harm = fn(&mut NamespaceSnapshot, &mut Vec<Link>);
         let cases: [(Harm, &str); 14] = [
             (|_, _| {}, ""),

@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn hosts_with_ufw_are_told_its_command() {
+    fn ufw_command_is_suggested_on_hosts_with_ufw() {
         let found = run_in_new(|| {
             run_command(
                 "iptables -P INPUT DROP; iptables -N ufw-user-input; iptables -A INPUT -j ufw-user-input",

@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn connections_count_while_something_is_on_its_way() {
+    fn connections_count_while_data_is_in_flight() {
         use SocketState::*;
         let listener = socket(Listening, 80, (0, 128), (u32::MAX, u32::MAX));
         let quiet = socket(Connected, 80, (0, 0), (9_000, 9_000));

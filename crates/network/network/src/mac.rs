@@ -15,7 +15,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn mac_repeats_the_address() {
+    fn mac_embeds_the_ip_address() {
         assert_eq!(mac_of(Ipv4Addr::new(10, 0, 1, 7)), [0x02, 0x42, 10, 0, 1, 7]);
     }
 }

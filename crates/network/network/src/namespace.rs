@@ -209,7 +209,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_that_leave_the_folder_are_refused() {
+    fn ids_with_path_traversal_are_refused() {
         let dir = Path::new("/run/x");
         for id in ["", ".", "..", "../x", "a/b", ".hidden", "a b", "ä", &"x".repeat(201)] {
             assert!(matches!(path(dir, id), Err(Error::BadId { .. })), "{id:?}");

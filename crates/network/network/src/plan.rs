@@ -402,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn fresh_namespace_gets_everything() {
+    fn fresh_namespace_gets_the_full_configuration() {
         check_diff(None, "vni 7", "bridge, device 7 1450, route 10.0.0.0/24");
         check_diff(
             None,
@@ -423,13 +423,13 @@ mod tests {
     }
 
     #[test]
-    fn endpoints_of_this_host_are_no_peers() {
+    fn local_endpoints_are_not_peers() {
         check_diff(Some(""), "10.0.0.5@192.0.2.1", "");
         check_diff(Some("10.0.0.5@192.0.2.2"), "10.0.0.5@192.0.2.1", "-arp 10.0.0.5, -fdb .5");
     }
 
     #[test]
-    fn changed_identity_remakes_the_device_with_all_entries() {
+    fn changed_identity_recreates_the_device_with_all_entries() {
         check_diff(
             Some("vni 7 | 10.0.0.5@192.0.2.2"),
             "vni 8 | 10.0.0.5@192.0.2.2",
@@ -455,7 +455,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_delta_leads_where_the_whole_does(
+        fn applying_a_delta_matches_the_full_diff(
             before in btree_map(1..10u8, 1..5u8, 0..8), after in btree_map(1..10u8, 1..5u8, 0..8),
         ) {
             let (before, after) = (spread(&before), spread(&after));
@@ -476,7 +476,7 @@ mod tests {
     }
 
     #[test]
-    fn contradictions_are_refused() {
+    fn conflicting_desired_state_is_refused() {
         let other = |text: &str| Overlay { network_id: "other".into(), ..overlay(text) };
         let mut multicast = overlay("10.0.0.5@192.0.2.2");
         multicast.peers[0].mac[0] = 1;

@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn freed_address_comes_back_last() {
+    fn freed_address_is_reused_last() {
         let mut pool = AddressPool::new("10.1.0.0/29".parse().unwrap());
 
         let all: Vec<_> = (0..5).map(|_| pool.allocate().unwrap().octets()[3]).collect();
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_are_chosen_out_of_the_range_or_by_whoever_asks() {
+    fn addresses_are_allocated_from_the_range_or_as_requested() {
         check("10.1.0.0/24", "+ + 4 + -2 +", "2 3 ok 5 ok 6");
         check("10.1.0.16/30", "+ + + + +", "16 17 18 19 none");
         check("10.1.0.20/31", "+ + 200", "21 none ok");

@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn record_is_read_back_as_written() {
+    fn record_round_trips() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("c1");
 
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_off_or_foreign_text_is_no_record() {
+    fn truncated_or_invalid_record_is_refused() {
         let text = sample().to_text();
         for length in 0..text.len() - 1 {
             assert_eq!(AttachmentRecord::from_text(&text[..length]), None, "{length}");
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn chosen_port_answers_the_request_for_any() {
+    fn ephemeral_port_matches_a_request_for_any_port() {
         let record = sample();
         let mut attachment = Attachment {
             overlays: record.overlays.clone(),

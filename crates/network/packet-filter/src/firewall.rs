@@ -429,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn users_are_told_the_chain_and_the_remedy() {
+    fn message_names_the_chain_and_the_remedy() {
         let message = |table: &str| {
             let chain_name = ChainName { family: Family::Inet, table: table.into(), chain: "forward".into() };
             let position = Position { chain: "forward".into(), before: None };

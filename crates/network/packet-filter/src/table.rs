@@ -346,7 +346,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_are_filled_up_to_whole_registers() {
+    fn keys_are_padded_to_whole_registers() {
         let everywhere = PublishedPort { address: None, protocol: Protocol::Tcp, port: 8080 };
         let at_one =
             PublishedPort { address: Some(Ipv4Addr::new(10, 1, 2, 3)), protocol: Protocol::Udp, port: 53 };

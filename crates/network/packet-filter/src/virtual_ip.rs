@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_of_one_backend_changes_few_elements() {
+    fn change_of_one_backend_changes_few_elements() {
         check("", "2: 5 6", "+of2 +2 2→of2 2.0→5 2.1→6");
         check("2: 5 6", "2: 6 5", "");
         check("2: 5 6", "2: 5 6 7", "+of3 -of2 -2→ 2→of3 2.2→7");
@@ -246,7 +246,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_change_leads_where_it_shall(
+        fn every_backend_diff_yields_the_desired_state(
             steps in vec(btree_map(0..4u8, vec(10..30u8, 0..8), 0..4), 1..6),
         ) {
             let (mut kernel, mut present) = (Kernel::default(), BackendTable::new());

@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_message_is_refused() {
+    fn invalid_messages_are_refused() {
         for bytes in [&b"\xff\xff\xff\xff"[..], b"\0\0", b"\0\0\0\x05abc", b"\0\0\0\x01x"] {
             let (mut one, other) = UnixStream::pair().unwrap();
             one.write_all(bytes).unwrap();

@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn chunks_go_on_without_extensions() {
+    fn chunks_are_forwarded_without_extensions() {
         check("5\r\nhello\r\n0\r\n\r\n", "5\r\nhello\r\n0\r\n\r\n", "hello", 0);
         check("5\r\nhello\r\n1\r\n!\r\n0\r\n\r\nGET /", "5\r\nhello\r\n1\r\n!\r\n0\r\n\r\n", "hello!", 5);
         check("0\r\n\r\n", "0\r\n\r\n", "", 0);
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn length_and_close_pass_bytes_as_they_are() {
+    fn length_and_close_delimited_bodies_pass_unchanged() {
         assert_eq!(pass(Body::of_length(3), b"abcdef", 2), Ok((b"abc".to_vec(), 3)));
         assert_eq!(pass(Body::until_close(), b"abc", 2), Ok((b"abc".to_vec(), 0)));
         assert_eq!(pass(Body::empty(), b"abc", 2), Ok((vec![], 3)));
@@ -260,7 +260,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn data_arrives_however_it_is_cut(
+        fn body_is_decoded_across_any_split(
             data in proptest::collection::vec(any::<u8>(), 0..300),
             sizes in proptest::collection::vec((1..60usize, proptest::option::of("[a-z=]{0,5}")), 0..8),
             step in 1..100usize,
@@ -290,7 +290,7 @@ mod tests {
         }
 
         #[test]
-        fn garbage_is_read_the_same_however_it_is_cut(
+        fn garbage_is_decoded_identically_across_any_split(
             input in "[0-9a-f;\r\nA: ]{0,40}",
             step in 1..10usize,
         ) {

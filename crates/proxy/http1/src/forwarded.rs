@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_written_as_everywhere() {
+    fn ipv4_addresses_are_written_in_dotted_decimal() {
         for address in ["0.0.0.0", "1.20.255.100", "9.10.99.199", "105.50.5.0"] {
             let mut out = Vec::new();
             write_ipv4(address.parse().unwrap(), &mut out);

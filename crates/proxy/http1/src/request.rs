@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn plain_request_goes_on_with_who_asked() {
+    fn plain_request_gets_forwarded_headers() {
         let (request, out) =
             read("GET /a?b HTTP/1.1\r\nHost: h:80\r\nAccept: */*\r\n\r\nrest").unwrap().unwrap();
         assert_eq!(
@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_for_this_connection_stays_here() {
+    fn hop_by_hop_request_headers_are_removed() {
         check(
             "GET / HTTP/1.1|Host: h|Connection: close, X-Secret,|X-Secret: 1|X-Other: 2|Keep-Alive: timeout=5|TE: gzip",
             "GET / HTTP/1.1|Host: h|X-Other: 2",
@@ -357,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_of_proxies_grow_and_what_the_first_said_stays() {
+    fn forwarded_lists_are_appended_and_original_host_and_proto_kept() {
         let input = "GET / HTTP/1.1\r\nHost: h\r\nX-Forwarded-For: 1.1.1.1\r\nx-forwarded-for: 2.2.2.2, 3.3.3.3\r\n\
                      X-Forwarded-Proto: https\r\nX-Forwarded-Host: shop\r\nForwarded: for=1.1.1.1\r\n\r\n";
         let (_, out) = read(input).unwrap().unwrap();
@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn client_is_named_in_the_form_of_its_family() {
+    fn client_address_is_formatted_for_its_family() {
         for (client, plain, forwarded) in [
             ("[::ffff:1.2.3.4]:5", "1.2.3.4", "for=1.2.3.4;"),
             ("[fd00::1]:5", "fd00::1", "for=\"[fd00::1]\";"),
@@ -391,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn host_in_the_target_counts() {
+    fn host_in_an_absolute_target_takes_precedence() {
         check("GET http://h/p?q HTTP/1.1|Host: other", "GET /p?q HTTP/1.1|Host: h");
         check("GET HTTP://h HTTP/1.1|Host: other", "GET / HTTP/1.1|Host: h");
         check("GET http://h?q HTTP/1.1|Host: other", "GET /?q HTTP/1.1|Host: h");
@@ -399,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn upgrade_is_offered_on_unless_it_is_to_http2() {
+    fn upgrade_is_forwarded_unless_it_is_to_http2() {
         let offered = check(
             "GET / HTTP/1.1|Host: h|Connection: keep-alive, Upgrade|Upgrade: websocket|Sec-WebSocket-Key: k",
             "GET / HTTP/1.1|Host: h|Sec-WebSocket-Key: k|Connection: upgrade|Upgrade: websocket",
@@ -448,7 +448,7 @@ mod tests {
     }
 
     #[test]
-    fn version_and_options_say_whether_the_connection_stays() {
+    fn version_and_connection_options_determine_keep_alive() {
         let keeps = |lines: &str| check(lines, "GET / HTTP/1.1|Host: h").keeps_alive;
         assert!(keeps("GET / HTTP/1.1|Host: h"));
         assert!(!keeps("GET / HTTP/1.1|Host: h|Connection: Close"));
@@ -458,7 +458,7 @@ mod tests {
     }
 
     #[test]
-    fn head_comes_in_parts() {
+    fn head_is_parsed_incrementally() {
         let input = "POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: Chunked\r\n\r\n";
         for end in 0..input.len() {
             assert_eq!(read(&input[..end]), Ok(None), "{end}");
@@ -467,7 +467,7 @@ mod tests {
     }
 
     #[test]
-    fn what_two_readers_could_read_in_two_ways_is_refused() {
+    fn ambiguous_requests_are_refused() {
         check_refused(
             &[
                 // Several lengths.
@@ -532,7 +532,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_for_this_proxy_has_a_status_of_its_own() {
+    fn unsupported_requests_get_specific_status_codes() {
         check_refused(&["CONNECT h:443 HTTP/1.1\r\nHost: h:443"], 501);
         for coding in ["gzip, chunked", "identity", "chunked, chunked", "xchunked", "chunked;a=1", ""] {
             check_refused(&[&format!("POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: {coding}")], 501);

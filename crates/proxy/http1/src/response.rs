@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn head_goes_on_without_what_is_for_one_connection() {
+    fn hop_by_hop_response_headers_are_removed() {
         check(
             "HTTP/1.1 200 OK|Server: a|Connection: keep-alive, x-hop|X-Hop: 1|Keep-Alive: timeout=5|Content-Length: 5",
             &PLAIN,
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn end_of_the_body_decides_over_both_connections() {
+    fn body_framing_determines_keep_alive_of_both_connections() {
         let none = "HTTP/1.1 200 OK";
         check(none, &PLAIN, "HTTP/1.1 200 OK|Connection: close", "- ends ends");
         check(
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn client_of_the_old_version_gets_no_chunks() {
+    fn http_1_0_client_gets_no_chunked_encoding() {
         check(
             "HTTP/1.1 200 OK|Transfer-Encoding: chunked",
             &OLD,
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn some_responses_have_no_body_whatever_they_say() {
+    fn bodiless_responses_ignore_framing_headers() {
         let length = "Content-Length: 7";
         check(
             &format!("HTTP/1.1 200 OK|{length}"),
@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn protocol_changes_only_if_that_was_offered() {
+    fn protocol_switch_requires_an_offered_upgrade() {
         let (response, out) =
             read("HTTP/1.1 101 S|Upgrade: websocket|Connection: Upgrade|Sec-A: b", &UPGRADE).unwrap();
         assert_eq!(out, "HTTP/1.1 101 S|Upgrade: websocket|Sec-A: b|Connection: upgrade");
@@ -364,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn response_that_could_be_read_in_two_ways_is_refused() {
+    fn ambiguous_responses_are_refused() {
         for invalid in [
             "HTTP/1.1 200 OK|Content-Length: 1|Content-Length: 1",
             "HTTP/1.1 200 OK|Content-Length: 1|Transfer-Encoding: chunked",

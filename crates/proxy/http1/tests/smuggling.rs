@@ -63,7 +63,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(4000))]
 
     #[test]
-    fn request_that_goes_on_is_plain(
+    fn forwarded_request_is_unambiguous(
         input in head(&["GET / HTTP/1.1\r\n", "POST /a HTTP/1.1\r\n", "POST http://h/ HTTP/1.0\r\n", "\r\nGET / HTTP/1.1\r\n"]),
     ) {
         let mut out = Vec::new();
@@ -80,7 +80,7 @@ proptest! {
     }
 
     #[test]
-    fn response_that_goes_on_is_plain(
+    fn forwarded_response_is_unambiguous(
         input in head(&["HTTP/1.1 200 OK\r\n", "HTTP/1.0 404 \r\n", "HTTP/1.1 304 Not\r\n", "HTTP/1.1 100 C\r\n"]),
         is_head: bool,
         keeps_alive: bool,
@@ -95,7 +95,7 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_break_the_reader(input in proptest::collection::vec(any::<u8>(), 0..200)) {
+    fn arbitrary_bytes_do_not_panic_the_parser(input in proptest::collection::vec(any::<u8>(), 0..200)) {
         let _ = read_request(&input, &caller(), &mut Vec::new());
     }
 }

@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn use_is_counted_while_it_lives() {
+    fn active_count_lasts_until_the_guard_is_dropped() {
         let member = member();
 
         let first = member.begin();
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn withdrawn_member_ends_what_began_and_begins_nothing() {
+    fn draining_backend_finishes_active_requests_and_accepts_no_more() {
         let member = member();
         let guard = member.begin();
 
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn failure_is_remembered_for_a_while_or_until_an_answer() {
+    fn ejection_ends_after_a_timeout_or_a_response() {
         let member = member();
         let guard = member.begin().unwrap();
 

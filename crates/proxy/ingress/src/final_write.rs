@@ -49,7 +49,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn end_is_known_before_what_came_ahead_of_it_is_read() {
+    async fn fin_is_detected_before_buffered_data_is_read() {
         let (client, mut server) = pair().await;
         server.write_all(b"last").await.unwrap();
         client.readable().await.unwrap();
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn last_bytes_wait_for_the_end() {
+    async fn final_write_is_held_until_close() {
         // The kernel holds the bytes back for 200 ms only, which a machine under load may exceed.
         for _ in 0..100 {
             let (client, mut server) = pair().await;

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn among_many_two_are_looked_at() {
+    fn only_two_of_many_backends_are_sampled() {
         let lookups = std::cell::Cell::new(0);
         let state = |index: usize| {
             lookups.set(lookups.get() + 1);
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn tried_are_remembered_up_to_a_bound() {
+    fn set_of_tried_backends_is_bounded() {
         let mut tried = super::TriedBackends::default();
         (1..=9).for_each(|id| tried.add(id));
         assert!(tried.is_full() && tried.contains(8) && !tried.contains(9) && !tried.contains(0));
@@ -193,7 +193,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn choice_is_never_worse_than_need_be(states in states(), one: usize, two: usize) {
+        fn choice_avoids_the_most_loaded_ejected_and_tried_backends(states in states(), one: usize, two: usize) {
             let mut numbers = [one, two].into_iter().cycle();
 
             let chosen = choose(states.len(), |index| states[index], |below| numbers.next().unwrap() % below);

@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn backends_come_and_go_beside_those_that_stay() {
+    fn backends_are_added_and_removed_without_affecting_the_rest() {
         let port = port(&[1, 2, 3]);
         let guard = port.snapshot().members[2].begin();
         let backends = |ports: &[u16]| port_config(ports).backends;
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn withdrawn_backend_is_in_flight_until_its_last_use_ends() {
+    fn draining_backend_is_in_flight_until_its_last_use_ends() {
         let port = port(&[1, 2]);
         let mut tried = TriedBackends::default();
         tried.add(port.snapshot().members[1].id);

@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn however_many_ports_want_all_there_is_room_left() {
+    fn saturated_ports_share_the_connection_limit_and_leave_headroom() {
         for (ports, each) in [(1, 80), (2, 44), (5, 19), (20, 4)] {
             let mut counts = vec![0; ports];
             // The ports take turns, until none may go on.
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn far_fewer_connections_attract_one() {
+    fn connection_moves_to_a_much_less_loaded_worker() {
         for (counts, acceptor, expected) in [
             (&[0][..], 0, 0),
             (&[1, 0], 0, 0),

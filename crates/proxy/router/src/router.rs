@@ -258,7 +258,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn the_most_specific_host_and_then_the_longest_path_wins() {
+    fn most_specific_host_and_then_the_longest_path_wins() {
         let router =
             router(&["a.b", "a.b/api", "http://a.b/open", "http://*.b", "http://*/any", "tls://t.b"]);
 

@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_history_that_repeats_a_long_author_is_refused() {
+    fn history_that_repeats_a_long_author_is_refused() {
         let mut state = StageState::scratch(Platform::host());
         state.set_author(&"x".repeat(3 << 20));
 

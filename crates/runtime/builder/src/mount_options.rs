@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn defaults_and_aliases_are_those_of_the_reference() {
+    fn defaults_and_aliases_match_the_reference() {
         for (short, long) in [
             ("type=bind", "dst=.,src=/,readonly=True,"),
             ("rw", "ro=false"),

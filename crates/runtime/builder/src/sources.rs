@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn patterns_find_files_of_the_context_alone() {
+    fn patterns_match_only_files_in_the_context() {
         let dir = tree(&["a.txt", "b.txt", "src/c.rs", "src/d.rs"]);
         std::os::unix::fs::symlink("/etc/passwd", dir.path().join("link")).unwrap();
         let root = Root::open(dir.path()).unwrap();

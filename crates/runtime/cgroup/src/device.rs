@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rules_are_read_and_written_as_docker_does() {
+    fn device_rule_syntax_matches_docker() {
         for text in ["c 13:* rw", "b 8:1 m", "a *:* rwm", "c *:7 r"] {
             assert_eq!(text.parse::<Rule>().unwrap().to_string(), text);
         }

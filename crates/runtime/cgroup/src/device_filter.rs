@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_one_rule_allows_is_allowed() {
+    fn access_must_be_allowed_by_a_single_rule() {
         check("", "c 1:3 r", false);
         check("c 1:3 rwm", "c 1:3 rw", true);
         check("c 1:3 rwm", "c 1:5 r", false);

@@ -324,7 +324,7 @@ mod tests {
     const MEMORY: u64 = 64 << 20;
 
     #[test]
-    fn nothing_is_said_where_nothing_is_limited() {
+    fn unlimited_resources_write_no_settings() {
         check(Resources::default(), "", "");
         let zeros =
             Resources { memory_bytes: Some(0), cpu_shares: Some(0), pids: Some(0), ..Resources::default() };
@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn swap_is_twice_the_memory_unless_said() {
+    fn swap_defaults_to_twice_the_memory() {
         let with = |memory_swap_bytes| Resources {
             memory_bytes: Some(MEMORY),
             memory_swap_bytes,
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_reserved_and_kept_from_the_killer() {
+    fn memory_reservation_and_oom_kill_disable_are_set() {
         let resources = Resources {
             memory_reservation_bytes: Some(MEMORY),
             memory_swappiness: Some(0),
@@ -411,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn cpus_memory_nodes_and_processes_are_named_alike() {
+    fn cpuset_and_pids_files_are_the_same_in_v1_and_v2() {
         let resources = Resources {
             cpuset_cpus: Some("0-1".into()),
             cpuset_mems: Some("0".into()),

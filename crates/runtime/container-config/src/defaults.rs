@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn defaults_are_those_that_docker_shows() {
+    fn defaults_match_docker_output() {
         let mut input = HostConfig::default();
         input.resources.memory = 64 << 20;
 

@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn test_forms_are_those_of_docker() {
+    fn test_forms_match_docker() {
         let bash = ["/bin/bash", "-ec"].map(String::from);
         for (test, shell, expected) in [
             (&[][..], &[][..], None),
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn defaults_are_those_of_docker() {
+    fn defaults_match_docker() {
         let ProbeConfig { command: _, interval, timeout, start_period, start_interval, retries } = check();
 
         assert_eq!(

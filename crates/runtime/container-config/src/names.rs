@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_follow_dockers_rule() {
+    fn name_validation_matches_docker() {
         for (name, is_valid) in [
             ("web", true),
             ("/web", true),

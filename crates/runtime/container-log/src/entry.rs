@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn entries_have_dockers_form() {
+    fn entry_format_matches_docker() {
         let at = SystemTime::UNIX_EPOCH + Duration::new(1_700_000_000, 120_000_000);
         let mut out = Vec::new();
 

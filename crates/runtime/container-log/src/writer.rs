@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_are_split_and_long_ones_come_in_parts() {
+    fn output_is_split_into_lines_and_long_lines_into_partial_entries() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("json.log");
         let mut writer = LogWriter::open(path.clone(), &LogOptions::default()).unwrap();
@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn one_file_is_emptied_when_full() {
+    fn single_log_file_is_truncated_when_full() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("json.log");
         let options = LogOptions { max_size_bytes: Some(200), ..LogOptions::default() };
@@ -373,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn file_that_cannot_be_rotated_goes_on() {
+    fn writing_continues_if_rotation_fails() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("json.log");
         let options = LogOptions { max_size_bytes: Some(200), max_files: Some(2), ..LogOptions::default() };

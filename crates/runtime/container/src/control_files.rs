@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn an_open_file_is_read_again() {
+    fn open_file_is_read_again() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("memory.stat");
         let mut files = files();
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_file_is_empty() {
+    fn missing_file_is_empty() {
         assert_eq!(files().read(Path::new("/sys/fs/cgroup/missing")), "");
     }
 }

@@ -44,7 +44,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unreadable_archive_fails_every_read() {
+    fn unreadable_archive_fails_every_read() {
         let mut plain = String::new();
         let mut unreadable = Decompressor::new(Unreadable);
 

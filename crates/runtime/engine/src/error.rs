@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn causes_are_told_once() {
+    fn error_causes_are_printed_once() {
         let cause = std::io::Error::other("disk full");
         let error = network::Error::File { action: "write", path: "/run/x".into(), source: cause };
 

@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn container_event_has_dockers_attributes() {
+    fn container_event_attributes_match_docker() {
         let events = Events::default();
         let mut receiver = events.subscribe(None);
 
@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn volumes_and_networks_have_no_old_names() {
+    fn volume_and_network_events_have_no_legacy_fields() {
         let events = Events::default();
         let mut receiver = events.subscribe(None);
 
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn past_and_coming_events_neither_overlap_nor_have_a_gap() {
+    fn past_and_live_events_have_no_overlap_or_gap() {
         let events = Events::default();
         events.publish(web(), Action::Create, []);
         events.publish(web(), Action::Start, []);
@@ -371,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_256_are_kept_in_the_order_of_their_times() {
+    fn last_256_events_are_kept_in_time_order() {
         let events = Events::default();
         for _ in 0..300 {
             events.publish(web(), Action::Top, []);

@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_terminal_has_a_kind_unless_somebody_names_one() {
+    fn tty_exec_defaults_term_to_xterm() {
         for (container_env, exec_env, tty, expected) in [
             ("PATH=/bin", "A=1", false, "A=1"),
             ("PATH=/bin", "A=1", true, "A=1 TERM=xterm"),
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_is_described_as_docker_does() {
+    fn exec_inspect_matches_docker() {
         let body = ExecBody { cmd: Some(words("ls -l /")), attach_stdout: true, ..ExecBody::default() };
         let exec = ExecInstance::new(
             "e1".into(),

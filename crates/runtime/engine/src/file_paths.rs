@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_that_are_not_ours_have_no_place() {
+    fn only_generated_files_have_a_host_path() {
         let file = InlineFile {
             target: "/etc/hosts".into(),
             contents: String::new(),

@@ -210,7 +210,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_container_cannot_write_to_is_refused() {
+    fn extraction_to_read_only_paths_is_refused() {
         let mut record = Record::sample("aa11", "web");
         record.host_config.binds = ["/srv:/data:ro", "/own:/data/own"].map(str::to_owned).into();
         record.mounts = mounts::resolve(&record.config, &record.host_config, &[]).unwrap();
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn users_by_number_may_get_the_files() {
+    fn copy_uid_gid_applies_only_to_numeric_users() {
         let mut record = Record::sample("aa11", "web");
         let to_user = ExtractOptions { copy_uid_gid: true, ..ExtractOptions::default() };
         for (user, expected) in [

@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_are_written_as_docker_does() {
+    fn log_line_format_matches_docker() {
         assert_eq!(formatted_line(true, false, None), b"hi\n");
         assert_eq!(formatted_line(false, false, None), b"\x02\0\0\0\0\0\0\x03hi\n");
         for (timestamps, details, expected) in [
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn lines_after_the_last_moment_are_left_out() {
+    async fn lines_after_the_until_time_are_omitted() {
         let (sender, lines) = mpsc::channel(4);
         let line_format = LineFormat { is_raw: true, timestamps: false, details: None };
         let mut logs = Logs { lines, format: line_format, until: Some(line(LogStream::Stdout).at) };

@@ -168,7 +168,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn both_streams_of_a_probe_are_heard() {
+    async fn probe_captures_stdout_and_stderr() {
         let (mut probe, mut stream) = UnixStream::pair().unwrap();
         let mut output = ProbeOutput::default();
         for (channel, payload) in [(Channel::Stdout, "not "), (Channel::Stderr, "well")] {

@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn filters_say_what_is_meant() {
+    fn prune_filters_select_containers() {
         let mut record = Record::sample("aa11", "web");
         record.created = Time::from_nanoseconds(50);
         record.config.labels = [("env".to_owned(), "dev".to_owned())].into();

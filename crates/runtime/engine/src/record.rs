@@ -223,7 +223,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn records_come_back_as_they_were_written() {
+    fn records_round_trip() {
         let dir = tempfile::tempdir().unwrap();
         let sample = Record::sample("aa11", "web");
         let failure = StartFailure { code: 127, text: "gone".to_owned(), at: Time::from_nanoseconds(1) };

@@ -206,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn container_that_cannot_be_removed_is_what_it_was() {
+    fn failed_removal_reverts_the_container_state() {
         use LifecycleState::{Created, Dead, Exited, Restarting, Running};
         for (previous, exits, expected) in [
             (Created, 0, Created),

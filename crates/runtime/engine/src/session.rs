@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn both_directions_flow_and_the_end_of_input_is_passed_on() {
+    async fn session_forwards_both_directions_and_stdin_eof() {
         let TestSession { mut client, mut program, session, .. } =
             start_session(forward_input(EofAction::CloseStdin, None));
 
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn keys_end_the_session_and_leave_the_program() {
+    async fn detach_keys_end_the_session_and_keep_the_process_running() {
         let TestSession { mut client, mut program, session, has_detached } =
             start_session(forward_input(EofAction::EndSession, Some("x,y")));
 
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_end_waits_for_what_belongs_to_it() {
+    async fn session_stays_open_until_its_end_event() {
         let (mut client, server) = duplex(1024);
         let (program, process) = UnixStream::pair().unwrap();
         let (sender, receiver) = tokio::sync::oneshot::channel::<()>();
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn input_may_end_the_session() {
+    async fn stdin_eof_may_end_the_session() {
         let TestSession { mut client, program, session, has_detached } =
             start_session(forward_input(EofAction::EndSession, None));
 
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn unwanted_input_is_dropped_and_its_end_means_nothing() {
+    async fn unattached_stdin_is_discarded_and_its_eof_ignored() {
         let TestSession { mut client, mut program, session, .. } = start_session(ClientInput::Discard);
 
         client.write_all(b"noise").await.unwrap();
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_end_with_input_unread_is_no_failure() {
+    async fn exit_with_unread_input_is_not_an_error() {
         let (mut client, server) = UnixStream::pair().unwrap();
         let (mut program, mut process) = UnixStream::pair().unwrap();
         client.write_all(b"too late").await.unwrap();
@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_failure_is_all_that_is_said() {
+    async fn failed_session_sends_only_its_error_message() {
         let (client, server) = duplex(1024);
 
         Session::with_message(b"no such program".to_vec(), true).run(server).await.unwrap();

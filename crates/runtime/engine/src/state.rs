@@ -111,7 +111,7 @@ mod tests {
     use crate::record::StartFailure;
 
     #[test]
-    fn lines_are_dockers() {
+    fn status_lines_match_docker() {
         let at = |seconds: i64| Time::from_nanoseconds(seconds * 1_000_000_000);
         let state = |status: &str, health: Option<&str>| State {
             status: status.to_owned(),
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn states_are_put_together() {
+    fn inspect_state_is_derived_from_record_lifecycle_and_phase() {
         let record = Record::sample("aa11", "web");
         let started = Started { pid: 7, at: SystemTime::UNIX_EPOCH };
         let exit = Exit { code: 137, oom_killed: true, finished_at: SystemTime::UNIX_EPOCH, error: None };

@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn memory_of_the_host_is_the_limit_of_who_has_none() {
+    fn memory_limit_defaults_to_host_memory() {
         for (limit_bytes, expected) in [(None, 100), (Some(40), 40), (Some(400), 100)] {
             let memory = Memory { limit_bytes, host_bytes: 100, usage_bytes: 7, ..Memory::default() };
             let stats = memory_stats(memory);
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn processor_time_is_told_by_its_kinds() {
+    fn cpu_time_is_reported_by_mode() {
         let cpu = Cpu {
             total_ns: 10,
             user_ns: 6,

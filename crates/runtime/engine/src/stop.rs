@@ -231,7 +231,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn time_to_end_is_dockers() {
+    fn stop_timeout_matches_docker() {
         for (timeout, seconds) in [(None, 10), (Some(0), 0), (Some(3), 3), (Some(-1), FOREVER.as_secs())] {
             assert_eq!(stop_timeout(timeout).as_secs(), seconds, "{timeout:?}");
         }

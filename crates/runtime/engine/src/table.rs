@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_for_one_container_until_it_is_gone() {
+    fn container_name_is_reserved_until_removal() {
         let mut table = table(&[("aa11", "web")]);
 
         let error = table.reserve_name(Some("/web"), &ContainerId::new("bb22")).unwrap_err();

@@ -70,7 +70,7 @@ mod tests {
                            www        41234   41200  0 10:01 ?        00:00:00 nginx: master process  nginx -g\n";
 
     #[test]
-    fn processes_of_the_container_are_kept() {
+    fn top_lists_only_processes_of_the_container() {
         let top = parse(PRINTED, &BTreeSet::from([41234, 7])).unwrap();
 
         assert_eq!(top.titles.join(" "), "UID PID PPID C STIME TTY TIME CMD");

@@ -347,7 +347,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn prune_takes_what_its_filters_mean() {
+    fn prune_removes_volumes_that_match_its_filters() {
         let labels: BTreeMap<_, _> = [("keep".to_owned(), "1".to_owned())].into();
         for (json, is_anonymous, expected) in [
             ("", true, true),

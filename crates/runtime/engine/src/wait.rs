@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_code_of_the_run_that_ends_is_told() {
+    async fn wait_returns_the_exit_code_of_the_finished_run() {
         let lifecycle =
             watch::Sender::new(Lifecycle { state: LifecycleState::Running, exit_count: 4, exit_code: 1 });
         let waiting = tokio::spawn(wait_until(
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_was_true_when_the_wait_began_decides() {
+    async fn wait_condition_uses_the_state_at_the_start_of_the_wait() {
         let lifecycle =
             watch::Sender::new(Lifecycle { state: LifecycleState::Created, ..Lifecycle::default() });
         let waiting =
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn waiting_ends_with_the_entry() {
+    async fn wait_ends_when_the_container_entry_is_dropped() {
         let lifecycle =
             watch::Sender::new(Lifecycle { state: LifecycleState::Running, exit_count: 0, exit_code: 3 });
         let waiting = tokio::spawn(wait_until(

@@ -174,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_report_is_repeated_only_after_a_minute() {
+    fn report_is_repeated_only_after_a_minute() {
         let ago = |seconds| Instant::now().checked_sub(Duration::from_secs(seconds));
 
         assert_eq!([None, ago(0), ago(60)].map(is_due), [true, false, true]);

@@ -142,7 +142,7 @@ mod tests {
     use crate::source::tests::source;
 
     #[test]
-    fn a_line_feed_in_the_tag_starts_no_message() {
+    fn line_feed_in_the_tag_starts_no_message() {
         let source = Source { tag: "a\n<0>b".into(), ..source() };
         for options in ["syslog-facility=", "syslog-format=rfc3164", "syslog-format=rfc5424"] {
             let Protocol::Syslog(syslog) = parse(&format!("syslog {options}")).unwrap().protocol else {

@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn default_set_is_dockers() {
+    fn default_capability_set_matches_docker() {
         assert_eq!(chosen(&[], &[]), 0xa804_25fb);
     }
 

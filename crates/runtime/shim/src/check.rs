@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn only_parameters_of_own_namespaces_can_be_set() {
+    fn only_sysctls_of_private_namespaces_can_be_set() {
         sysctl("net.core.somaxconn", |_| (), Ok(()));
         sysctl("net/core/somaxconn", |_| (), Ok(()));
         sysctl("kernel.shmmax", |_| (), Ok(()));
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_must_make_sense() {
+    fn invalid_resource_limits_are_refused() {
         let limited = |resources| Spec { resources, ..Spec::default() };
         let memory = Some(1 << 20);
         assert_refused(

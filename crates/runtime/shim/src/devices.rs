@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn usual_rules_can_be_read() {
+    fn default_device_rules_are_valid() {
         assert!(DEFAULT_RULES.iter().all(|text| text.parse::<Rule>().is_ok()));
     }
 
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn directory_of_devices_gives_all_of_them() {
+    fn device_directory_adds_all_its_devices() {
         let spec = Spec { devices: vec![device("/dev", "/dev/all", "")], ..Spec::default() };
 
         let nodes = nodes(&spec, &User::default()).unwrap();
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_device_is_refused_in_dockers_words() {
+    fn non_device_path_is_refused_with_the_docker_message() {
         let error_for = |device| {
             nodes(&Spec { devices: vec![device], ..Spec::default() }, &User::default())
                 .unwrap_err()

@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn programs_are_found_and_refused_in_dockers_words() {
+    fn programs_are_resolved_or_refused_with_docker_messages() {
         check("sh", Ok("/bin/sh"));
         check("/bin/sh", Ok("/bin/sh"));
         check("foo", Err(("exec: \"foo\": executable file not found in $PATH", 127)));

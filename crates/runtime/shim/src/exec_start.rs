@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn own_environment_wins_over_the_containers() {
+    fn exec_environment_overrides_the_container_environment() {
         check(&["A=1", "B=2"], &[], &["A=1", "B=2"]);
         check(&["A=1", "B=2"], &["A=3", "C=4"], &["B=2", "A=3", "C=4"]);
         check(&["A=1"], &["A"], &["A"]);

@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn own_name_alone_makes_a_first_process() {
+    fn init_mode_is_selected_only_by_the_program_name() {
         for (name, expected) in [
             ("/sbin/docker-init", true),
             ("docker-init", true),

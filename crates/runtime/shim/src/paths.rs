@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn files_tell_how_far_a_container_has_come() {
+    fn container_state_is_derived_from_its_files() {
         for (files, expected) in [
             (&[][..], Progress::Unfinished),
             (&["exit.json"], Progress::Unfinished),

@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn environment_is_completed_and_never_overruled() {
+    fn default_environment_never_overrides_set_variables() {
         let check = |env: &[&str], expected: &[&str]| {
             let env = env.iter().map(|pair| pair.to_string()).collect();
             let spec = Spec { hostname: "h".into(), env, ..Spec::default() };
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_of_paths_are_the_specs_own_or_dockers() {
+    fn path_lists_use_the_spec_or_docker_defaults() {
         let own = Some(vec!["/proc/own".to_owned()]);
         let check = |paths: &Option<Vec<String>>, privileged, expected: &[&str]| {
             let spec = Spec { privileged, ..Spec::default() };

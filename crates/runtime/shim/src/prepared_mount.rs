@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn tmpfs_is_harmless_unless_asked_otherwise() {
+    fn tmpfs_has_restrictive_flags_by_default() {
         check(None, None, "", Ok((USUAL, "mode=1777")));
         check(Some(4096), Some(0o700), "", Ok((USUAL, "mode=700,size=4096")));
         check(None, None, "exec,suid,dev", Ok((0, "mode=1777")));

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_no_signal() {
+    fn invalid_signals_are_refused() {
         for text in ["", "0", "65", "SIGFOO", "RTMIN+99", "RTMIN-1", "-9"] {
             assert!(text.parse::<Signal>().is_err(), "{text}");
         }

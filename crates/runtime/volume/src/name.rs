@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_those_of_docker() {
+    fn volume_name_validation_matches_docker() {
         for name in ["mydata", "a1", "0_x.y-z", &random_name(), &"x".repeat(255)] {
             assert!(check(name).is_ok(), "{name}");
         }

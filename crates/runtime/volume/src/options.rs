@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn words_become_flags_and_the_rest_is_data() {
+    fn mount_options_are_split_into_flags_and_data() {
         let call = parse(&options("type=none device=/x o=rbind,ro,rshared,size=1m,nosuid,suid")).unwrap();
         let expected = MountCall {
             device: "/x".into(),
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_servers_become_addresses() {
+    fn server_names_are_resolved_to_addresses() {
         let mut call = parse(&options("type=nfs device=:/export o=addr=localhost,rw,nolock")).unwrap();
         resolve_address(&mut call).unwrap();
         assert!(["addr=127.0.0.1,nolock", "addr=::1,nolock"].contains(&call.data.as_str()), "{}", call.data);

@@ -20,7 +20,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_double_up_to_the_limit() {
+    fn delay_doubles_up_to_the_limit() {
         let at = |failures| delay(failures, 1.0).as_millis();
 
         assert_eq!([at(1), at(2), at(3), at(6), at(7), at(100)], [100, 200, 400, 3200, 4000, 4000]);

@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_journal_grows_by_what_changes_and_is_replaced_when_that_is_much() {
+    fn journal_appends_changes_and_is_compacted_when_large() {
         let dir = tempfile::tempdir().unwrap();
         let assignment = fake::assignment("1→a assigned");
         let (journal, mut state) = Journal::open(file_system::real(), dir.path()).unwrap();

@@ -345,7 +345,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_change_leads_to_the_state_that_is_derived_from_everything(before in any_tasks(), after in any_tasks()) {
+        fn incremental_change_matches_a_full_recomputation(before in any_tasks(), after in any_tasks()) {
             let own = NodeId::from_bits(1);
             let (before, after) = (items(&before), items(&after));
             let (former, latter) = (NetworkState::from_items(own, 1, &before), NetworkState::from_items(own, 2, &after));
@@ -403,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn more_than_tasks_is_derived_from_everything() {
+    fn non_task_changes_require_a_full_recomputation() {
         let before = items(&BTreeMap::new());
         let with = |item: AssignmentItem| before.update(item.key(), item);
         let without = |key: ItemKey| before.without(&key);

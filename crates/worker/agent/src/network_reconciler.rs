@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_fails_is_put_into_force_as_a_whole_and_only_then_told() {
+    async fn failed_change_is_reapplied_in_full_before_it_is_acknowledged() {
         let fake = Arc::new(FakeRuntime::default());
         let snapshots = watch::channel(NetworkSnapshot::default()).0;
         let applied = watch::channel(0).0;

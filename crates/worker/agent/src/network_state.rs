@@ -436,7 +436,7 @@ mod tests {
     }
 
     #[test]
-    fn only_serving_tasks_answer_a_published_port() {
+    fn only_serving_tasks_are_backends_of_a_published_port() {
         let ports = state().ports;
 
         let backends: Vec<u8> = ports[0].backends.iter().map(|backend| backend.address.octets()[3]).collect();
@@ -446,7 +446,7 @@ mod tests {
     }
 
     #[test]
-    fn only_serving_tasks_have_names_and_none_where_published_ports_lead() {
+    fn only_serving_tasks_have_dns_names_and_none_on_the_ingress_network() {
         let [ingress, back] = &state().overlays[..] else { panic!("there are two networks") };
 
         let names: Vec<&str> = back.endpoints.iter().map(|member| member.name.as_str()).collect();

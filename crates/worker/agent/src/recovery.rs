@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_found_decides_what_is_known() {
+    fn task_status_is_recovered_from_the_container_phase() {
         let exited = ContainerPhase::Exited(Exit { code: 3, out_of_memory: false });
         let cases = [
             // Known state, pid, container found, expected state, whether it is reported.

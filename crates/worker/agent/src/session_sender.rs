@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_batch_is_on_its_way_while_the_next_gathers() {
+    async fn one_batch_is_in_flight_while_the_next_accumulates() {
         let (mut link, mut inbox) = link(8);
 
         link.flush(0);
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_finds_no_room_is_sent_later() {
+    async fn message_is_deferred_while_the_channel_is_full() {
         let (mut link, mut inbox) = link(1);
 
         link.flush(5);

@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn every_pair_has_a_step_and_the_dead_rest() {
+    fn next_step_is_done_exactly_for_terminal_states() {
         for desired in TaskState::ALL {
             for observed in TaskState::ALL {
                 let step = next_step(desired, observed);

@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn file_systems_are_those_on_local_disks() {
+    fn only_file_systems_on_local_disks_are_listed() {
         let text = "proc /proc proc rw 0 0\n/dev/sda1 / ext4 rw 0 0\n/dev/sda1 /var ext4 rw 0 0\n\
                     host:/a /nfs nfs rw 0 0\n/dev/sdb1 /my\\040disk xfs rw 0 0\n";
 

@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failure_keeps_the_time_at_which_it_began() {
+    fn failure_keeps_the_time_at_which_it_began() {
         let failure = |port, transport| ListenFailure { port, transport, error: "in use".into() };
         let known = update(&[], vec![failure(90, Transport::Tcp), failure(80, Transport::Tcp)], Timestamp(1));
 

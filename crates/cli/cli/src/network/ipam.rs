@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn what_belongs_to_a_subnet_is_put_to_it() {
+    fn ipam_flags_are_grouped_by_subnet() {
         for (flags, expected) in [
             ("", ""),
             ("s=10.9.0.0/24", "10.9.0.0/24"),
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn what_belongs_to_none_is_refused() {
+    fn invalid_or_unmatched_ipam_flags_are_refused() {
         for (flags, expected) in [
             ("g=10.9.0.1", "every ip-range or gateway must have a corresponding subnet"),
             ("s=10.9.0.0/24 s=10.9.0.0/16", "multiple overlapping subnet configuration is not supported"),

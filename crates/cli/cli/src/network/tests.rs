@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::fake::{responses, run, run_words};
 
 #[tokio::test]
-async fn a_network_is_asked_for_as_docker_does() {
+async fn network_create_request_matches_docker() {
     let fake_responses =
         || responses([("POST /networks/create", json!({"Id": "abc", "Warning": "careful"}))]);
 
@@ -81,7 +81,7 @@ n2bbbbbbbbbb   web10     overlay   swarm
 }
 
 #[tokio::test]
-async fn networks_are_shown_in_full() {
+async fn network_inspect_shows_all_details() {
     let fake_responses =
         responses([("GET /networks/back", json!({"Name": "back", "Services": {"web": {}}}))]);
 
@@ -93,7 +93,7 @@ async fn networks_are_shown_in_full() {
 }
 
 #[tokio::test]
-async fn networks_are_removed_and_that_of_published_ports_only_after_a_question() {
+async fn network_rm_prompts_only_for_the_ingress_network() {
     let network = |is_ingress: bool| json!({"Name": "x", "Ingress": is_ingress});
     let fake_responses = || {
         responses([
@@ -115,7 +115,7 @@ async fn networks_are_removed_and_that_of_published_ports_only_after_a_question(
 }
 
 #[tokio::test]
-async fn networks_that_nobody_uses_are_pruned() {
+async fn unused_networks_are_pruned() {
     let pruned = json!({"NetworksDeleted": ["one", "two"]});
 
     let forced =
@@ -136,7 +136,7 @@ async fn networks_that_nobody_uses_are_pruned() {
 }
 
 #[tokio::test]
-async fn containers_are_put_on_networks_and_taken_off() {
+async fn containers_are_connected_and_disconnected() {
     let fake_responses = || {
         responses([
             ("POST /networks/mine/connect", json!(null)),
@@ -157,7 +157,7 @@ async fn containers_are_put_on_networks_and_taken_off() {
 }
 
 #[tokio::test]
-async fn the_doctor_tells_what_differs_and_what_was_repaired() {
+async fn doctor_reports_differences_and_repairs() {
     let part = |kind: &str, id: &str, differences: Value, last: Value| {
         json!({"Kind": kind, "ID": id, "Differences": differences, "Repairs": last.as_array().unwrap().len(),
             "Failures": 0, "LastAt": "2024-01-02T03:04:05Z", "Last": last})

@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_drain_prints_the_warnings_of_the_forecast() {
+    async fn drain_prints_the_warnings_of_the_forecast() {
         let mut manager = manager();
         let forecast = json!([{"Name": "db", "Warnings": ["service db would have no running replica"]}, {"Name": "web"}]);
         manager.insert("POST /drover/forecast".into(), (200, forecast));
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_is_drained_without_a_forecast() {
+    async fn node_is_drained_without_a_forecast() {
         let mut failing = manager();
         failing.insert("POST /drover/forecast".into(), (500, json!({"message": "busy"})));
 

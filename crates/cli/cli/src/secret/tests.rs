@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::fake::{responses, run};
 
 #[tokio::test]
-async fn a_secret_is_made_from_a_file() {
+async fn secret_is_created_from_a_file() {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), "hunter2").unwrap();
     let fake_responses = || responses([("POST /secrets/create", json!({"ID": "abc"}))]);
@@ -36,7 +36,7 @@ fn secret_json(id: &str, name: &str) -> Value {
 }
 
 #[tokio::test]
-async fn they_are_listed_shown_and_removed() {
+async fn configs_are_listed_inspected_and_removed() {
     let fake_responses = || {
         responses([
             ("GET /configs", json!([secret_json("c2", "site10"), secret_json("c1", "site2")])),
@@ -67,7 +67,7 @@ async fn they_are_listed_shown_and_removed() {
 }
 
 #[tokio::test]
-async fn a_service_is_shown_with_what_it_was_given() {
+async fn service_inspect_shows_secrets_and_configs() {
     let file = |name: &str| json!({"Name": name, "UID": "0", "GID": "0", "Mode": 292});
     let container = json!({"Image": "nginx",
         "Configs": [{"File": file("/etc/site"), "ConfigID": "c1", "ConfigName": "site"}],

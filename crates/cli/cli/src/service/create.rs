@@ -57,7 +57,7 @@ mod tests {
     use crate::fake;
 
     #[tokio::test]
-    async fn short_flags_join_and_what_is_detached_does_not_wait() {
+    async fn short_flags_combine_and_detach_does_not_wait() {
         let fake_responses = fake::responses([("POST /services/create", json!({"ID": "abc"}))]);
 
         let outcome = fake::run("service create -dt --no-resolve-image nginx", fake_responses).await;

@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn a_job_is_done_when_every_slot_ended_well() {
+    fn job_is_done_when_every_slot_has_completed() {
         let job = |text: &str| {
             let mut service = Service::default();
             let job = ReplicatedJob { max_concurrent: Some(2), total_completions: Some(3) };
@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn bars_grow_with_the_state() {
+    fn progress_bars_advance_with_the_task_state() {
         let bar =
             |state: &str| TaskLine { label: "1/1".into(), stage: LineStatus::InState(state.into()) }.show();
 

@@ -94,7 +94,7 @@ mod tests {
     use crate::fake::{responses, run};
 
     #[tokio::test]
-    async fn a_service_that_waits_is_explained_node_by_node() {
+    async fn pending_service_is_explained_per_node() {
         let node = |name: &str, reason: &str, help: &str| json!({"ID": "x", "Name": name, "Reason": reason, "Help": help});
         let explanation = json!({"ID": "s1", "Name": "web", "Running": 1, "Wanted": 3, "Findings": [
             {"Tasks": ["web.2", "web.3"], "State": "pending", "Since": "2020-01-01T00:00:00Z",
@@ -136,7 +136,7 @@ the service: update paused {age}
     }
 
     #[tokio::test]
-    async fn a_service_that_is_well_takes_one_line() {
+    async fn healthy_service_is_explained_in_one_line() {
         let explanation = json!({"ID": "s1", "Name": "web", "Running": 3, "Wanted": 3, "Findings": []});
 
         let page = run("service why web", responses([("GET /drover/services/web/why", explanation)])).await;

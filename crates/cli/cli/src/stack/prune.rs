@@ -162,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_orphan_is_removed_once_no_task_and_no_unfinished_update_needs_it() {
+    fn orphan_is_removed_once_no_task_and_no_unfinished_update_needs_it() {
         let orphan = Orphan { kind: ObjectKind::Network, name: "old".into(), id: "n1".into() };
         let user = json!({"Networks": [{"Target": "n1"}]});
         let check = |update: &str, task_state: &str, expected: Decision<'_>| {

@@ -43,7 +43,7 @@ const SHOP: &str = "services: {web: {image: nginx, secrets: [key]}}\nsecrets: {k
 const DEPLOY: &str = "stack deploy --resolve-image never -c FILE shop";
 
 #[tokio::test]
-async fn users_are_made_after_what_they_use() {
+async fn objects_are_created_in_dependency_order() {
     let outcome = run(DEPLOY, SHOP, manager()).await;
 
     assert_eq!(outcome.err, "");
@@ -83,7 +83,7 @@ async fn deployed() -> Responses {
 }
 
 #[tokio::test]
-async fn a_second_deployment_changes_nothing() {
+async fn second_deployment_changes_nothing() {
     let outcome = run(DEPLOY, SHOP, deployed().await).await;
 
     assert_eq!((outcome.out.as_str(), outcome.err.as_str()), ("Keeping service shop_web (id: s1)\n", ""));
@@ -95,7 +95,7 @@ async fn a_second_deployment_changes_nothing() {
 }
 
 #[tokio::test]
-async fn a_secret_with_other_content_gets_a_further_version() {
+async fn changed_secret_gets_a_new_version() {
     let mut fake_responses = deployed().await;
     let refusal = json!({"message": "only updates to Labels are allowed"});
     fake_responses.insert(format!("POST /secrets/{KEY}/update"), (400, refusal));
@@ -110,7 +110,7 @@ async fn a_secret_with_other_content_gets_a_further_version() {
 }
 
 #[tokio::test]
-async fn a_plan_says_what_changes_and_writes_nothing() {
+async fn plan_lists_changes_and_writes_nothing() {
     let file = SHOP.replace("image: nginx", "image: nginx:2, environment: [A=1]");
 
     let mut fake_responses = deployed().await;
@@ -137,7 +137,7 @@ async fn a_plan_says_what_changes_and_writes_nothing() {
 }
 
 #[tokio::test]
-async fn a_plan_shows_warnings_and_the_restarts_for_a_fencing_timeout() {
+async fn plan_shows_warnings_and_the_restarts_for_a_fencing_timeout() {
     let file = SHOP.replace("image: nginx", "image: nginx, deploy: {labels: {drover.fencing.timeout: 30s}}");
     let mut fake_responses = deployed().await;
     fake_responses.extend(client::fake::responses([
@@ -153,7 +153,7 @@ async fn a_plan_shows_warnings_and_the_restarts_for_a_fencing_timeout() {
 }
 
 #[tokio::test]
-async fn services_that_are_gone_from_the_files_go_when_asked() {
+async fn prune_removes_services_missing_from_the_files() {
     let file = "services: {api: {image: x}}";
 
     let kept = run(DEPLOY, file, deployed().await).await;
@@ -164,7 +164,7 @@ async fn services_that_are_gone_from_the_files_go_when_asked() {
 }
 
 #[tokio::test]
-async fn a_daemon_without_dry_runs_gets_the_stack_all_the_same() {
+async fn stack_is_deployed_to_a_daemon_without_dry_run_support() {
     let mut fake_responses = manager();
     fake_responses.remove(DRY_RUN);
 
@@ -174,7 +174,7 @@ async fn a_daemon_without_dry_runs_gets_the_stack_all_the_same() {
 }
 
 #[tokio::test]
-async fn a_changed_network_causes_a_warning() {
+async fn changed_network_causes_a_warning() {
     let file = format!("{SHOP}\nnetworks: {{default: {{internal: true}}}}");
 
     let outcome = run(DEPLOY, &file, deployed().await).await;
@@ -196,7 +196,7 @@ async fn config_fails_where_deploy_would() {
 }
 
 #[tokio::test]
-async fn stacks_are_listed_as_by_docker() {
+async fn stack_list_matches_docker() {
     let service = |name: &str, stack: &str| json!({"ID": name, "Spec": {"Name": name, "Labels": {"com.docker.stack.namespace": stack}}});
     let services = json!([service("a", "shop"), service("b", "shop"), service("c", "blog")]);
     let fake_responses = || responses([("GET /services", services.clone()), ("GET /tasks", json!([]))]);
@@ -215,7 +215,7 @@ async fn stacks_are_listed_as_by_docker() {
 }
 
 #[tokio::test]
-async fn ids_alone_are_as_long_as_docker_shows_them() {
+async fn quiet_ids_have_the_same_length_as_in_docker() {
     let id = "4usol6s3pj73qbyvl1b2h3p7l";
     let fake_responses =
         || responses([("GET /tasks", json!([{"ID": id}])), ("GET /services", json!([{"ID": "s1"}]))]);
@@ -228,7 +228,7 @@ async fn ids_alone_are_as_long_as_docker_shows_them() {
 }
 
 #[tokio::test]
-async fn a_stack_goes_from_its_users_down() {
+async fn stack_rm_removes_services_before_secrets_and_networks() {
     let mut fake_responses = deployed().await;
     for path in ["/services/s1", &format!("/secrets/{KEY}"), "/networks/n1"] {
         fake_responses.insert(format!("DELETE {path}"), (200, json!("")));
@@ -244,7 +244,7 @@ async fn a_stack_goes_from_its_users_down() {
 }
 
 #[tokio::test]
-async fn files_are_shown_as_one() {
+async fn compose_files_are_printed_merged() {
     let outcome =
         run("stack config -c FILE", "services: {web: {image: 'nginx:${TAG_OF_NOBODY:-1}'}}", manager()).await;
     let raw =
@@ -255,7 +255,7 @@ async fn files_are_shown_as_one() {
 }
 
 #[tokio::test]
-async fn services_go_after_those_that_depend_on_them() {
+async fn services_are_removed_after_their_dependents() {
     let service = |name: &str, depends_on: &str| json!({"ID": name, "Spec": {"Name": name, "Labels": {"drover.depends_on": depends_on}}});
     let services = json!([
         service("cache", ""),

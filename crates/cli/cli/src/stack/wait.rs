@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_task_that_is_not_tried_again_fails_once() {
+    fn failure_limit_follows_the_restart_policy() {
         let max = |condition: &str, max_attempts| {
             let mut service = Service::default();
             let policy = RestartPolicy { condition: condition.into(), max_attempts, ..Default::default() };

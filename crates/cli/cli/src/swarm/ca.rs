@@ -137,7 +137,7 @@ mod tests {
     /// Each case: whether the rotation is in progress, the roots and issuers of the cluster and of the nodes, the
     /// expected progress line, and whether the rotation is complete.
     #[test]
-    fn progress_names_who_is_missing_and_ends_with_the_last_node() {
+    fn progress_lists_pending_nodes_and_ends_with_the_last_node() {
         let cases = [
             (
                 true,

@@ -49,7 +49,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_manager_that_cannot_start_is_unlocked_all_the_same() {
+    async fn manager_that_cannot_start_is_still_unlocked() {
         let unlocked = run_with_input("swarm unlock", locked_manager("error"), "SWMKEY-1-x\n").await;
         let locked = run_with_input("swarm unlock", locked_manager("locked"), "SWMKEY-1-x\n").await;
 

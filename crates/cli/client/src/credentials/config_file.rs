@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_keeps_what_it_does_not_know_and_is_its_owners() {
+    fn config_file_keeps_unknown_keys_and_is_owner_only() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("sub/config.json");
         std::fs::create_dir(dir.path().join("sub")).unwrap();
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_file_is_not_taken_for_an_empty_one() {
+    fn invalid_file_is_not_taken_for_an_empty_one() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("config.json");
 
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn helpers_are_of_one_registry_or_of_all() {
+    fn registry_credential_helper_overrides_the_default_store() {
         let file = ConfigFile::parse(r#"{"credsStore":"all","credHelpers":{"a.example":"one"}}"#).unwrap();
 
         assert_eq!(file.helper_of("a.example").as_deref(), Some("one"));

@@ -5,7 +5,7 @@ use super::*;
 use crate::fake;
 
 #[tokio::test]
-async fn a_hijacked_connection_carries_both_directions_and_half_closes() {
+async fn hijacked_connection_carries_both_directions_and_half_closes() {
     let dir = tempfile::tempdir().unwrap();
     let mut fake_responses = fake::responses([]);
     fake_responses.insert("POST /containers/a/attach".into(), (101, json!("out")));
@@ -32,7 +32,7 @@ async fn a_hijacked_connection_carries_both_directions_and_half_closes() {
 }
 
 #[tokio::test]
-async fn a_refused_hijack_says_why() {
+async fn refused_hijack_reports_the_reason() {
     let dir = tempfile::tempdir().unwrap();
     let mut fake_responses = fake::responses([]);
     fake_responses.insert("POST /containers/a/attach".into(), (409, json!({"message": "it is paused"})));
@@ -52,7 +52,7 @@ async fn a_refused_hijack_says_why() {
 }
 
 #[tokio::test]
-async fn what_is_already_so_is_no_failure() {
+async fn status_304_is_not_an_error() {
     let dir = tempfile::tempdir().unwrap();
     let mut fake_responses = fake::responses([]);
     fake_responses.insert("POST /containers/a/stop".into(), (304, json!("")));

@@ -187,14 +187,14 @@ mod tests {
     }
 
     #[test]
-    fn long_keys_are_announced() {
+    fn long_keys_use_the_explicit_key_indicator() {
         let text = format!("- a: y\n  ? {}\n  : x\n", "k".repeat(KEY_MAX + 1));
 
         assert_eq!(write(&read(&text), DollarEscaping::Unescaped), text);
     }
 
     #[test]
-    fn values_are_written_for_people() {
+    fn values_are_written_in_readable_style() {
         let text = "\
 a: plain words
 b:
@@ -217,7 +217,7 @@ h: \": \"
 
     proptest! {
         #[test]
-        fn any_text_comes_back(texts in proptest::collection::vec("(\\PC|[ \n\t:#$'\"-]){0,12}", 1..6)) {
+        fn arbitrary_text_round_trips(texts in proptest::collection::vec("(\\PC|[ \n\t:#$'\"-]){0,12}", 1..6)) {
             let at = crate::location::Location::start_of(&"test".into());
             let items: Vec<Node> = texts.iter().map(|text| Node::text(text.clone(), &at)).collect();
             let keys = texts.iter().map(|text| (text.clone(), crate::yaml::Entry { at: at.clone(), node: Node::text(text.clone(), &at) }));

@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn each_image_is_built_once_after_those_that_it_needs() {
+    fn each_image_is_built_once_after_its_dependencies() {
         let services = "a: {build: {additional_contexts: ['b=service:b'], args: [LEVEL, UNSET]}}, \
                         b: {image: z, build: z}, c: {image: 'z:latest', build: ./z}, \
                         d: {extends: {file: sub/base.yaml, service: x}}";

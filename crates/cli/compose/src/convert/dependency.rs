@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn services_name_those_that_they_need() {
+    fn services_list_their_dependencies() {
         assert_eq!(
             check(
                 "  a: {image: x, depends_on: [b, c]}
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn a_service_whose_end_is_awaited_runs_once_unless_the_file_says_otherwise() {
+    fn service_awaited_for_completion_runs_once_by_default() {
         let after = "{condition: service_completed_successfully}";
         let label = |name: &str| format!("s_{name}:service_completed_successfully");
         assert_eq!(
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_never_start_is_refused_where_it_stands() {
+    fn unsatisfiable_dependency_is_refused_with_its_position() {
         for (services, expected) in [
             (
                 "  a: {image: x, depends_on: [a]}",

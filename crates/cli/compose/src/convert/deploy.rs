@@ -188,14 +188,14 @@ mod tests {
     }
 
     #[test]
-    fn a_rollback_may_have_the_failure_action_rollback() {
+    fn rollback_may_have_the_failure_action_rollback() {
         let spec = convert("{rollback_config: {failure_action: rollback}}");
 
         assert_eq!(spec.rollback_config.unwrap().failure_action, "rollback");
     }
 
     #[test]
-    fn conditions_may_be_those_of_restart() {
+    fn restart_policy_condition_accepts_container_restart_values() {
         for (written, expected) in [("always", "any"), ("unless-stopped", "any"), ("no", "none")] {
             let spec = convert(&format!("{{restart_policy: {{condition: {written}}}}}"));
 

@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_of_devices_is_reserved() {
+    fn number_of_devices_is_reserved() {
         assert_eq!(convert("gpus: [{count: 2}]"), "gpu x2");
         assert_eq!(reserved("capabilities: [tpu]"), "tpu x1");
         assert_eq!(reserved("driver: nvidia, count: 1, capabilities: [compute, gpu]"), "gpu x1; warning");

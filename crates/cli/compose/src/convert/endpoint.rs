@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn the_long_syntax_has_ranges() {
+    fn long_syntax_has_ranges() {
         for (port, expected) in [
             ("{target: 8500-8501, published: 9500-9501, mode: host}", "9500:8500/host 9501:8501/host"),
             ("{target: 80, published: '8000-8001'}", "8000:80/ingress 8001:80/ingress"),

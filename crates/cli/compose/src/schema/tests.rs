@@ -188,7 +188,7 @@ fn try_key(key: &Key, file: &dyn Fn(Option<&str>) -> String) -> Result<(), Strin
 }
 
 #[test]
-fn every_key_has_the_fate_that_it_is_said_to_have() {
+fn every_key_is_handled_as_the_schema_declares() {
     let mut failures = Vec::new();
 
     let key_count = check("", &FILE, &|fields, _| fields.to_owned(), &mut failures);
@@ -197,7 +197,7 @@ fn every_key_has_the_fate_that_it_is_said_to_have() {
 }
 
 #[test]
-fn the_documentation_lists_every_key() {
+fn documentation_lists_every_key() {
     const MARK: &str = "<!-- What follows is written by the tests of the crate `compose`. -->\n";
     let path = Path::new("../../../docs/compose.md");
     let text = std::fs::read_to_string(path).unwrap();

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::Machine;
 
 #[test]
-fn objects_are_those_of_the_docker_client() {
+fn objects_match_the_docker_client() {
     let dir = PathBuf::from("tests/docker");
     let recorded = std::fs::read(dir.join("requests.json")).unwrap();
     let mut recorded: BTreeMap<String, Value> = serde_json::from_slice(&recorded).unwrap();

@@ -4,7 +4,7 @@
 mod check;
 
 #[test]
-fn every_text_is_read_or_refused() {
+fn every_corpus_file_is_parsed_or_refused() {
     let mut count = 0;
     for file in std::fs::read_dir("../../../fuzz/corpus/compose").unwrap() {
         let path = file.unwrap().path();

@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn copies_go_where_docker_puts_them() {
+    fn copy_destinations_match_docker() {
         for (source, is_directory, target, kind, expected) in [
             ("/a/x", false, "/b", "directory", "/b"),
             ("/a/x", false, "/b/y", "absent", "/b x→y"),
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_followed_link_keeps_its_name() {
+    fn followed_link_keeps_its_name() {
         let source = Source { name: Some("real".into()), new_name: Some("link".into()), is_directory: false };
         let target = Target { path: "/b".into(), exists: true, is_directory: true };
 
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn ends_are_told_apart() {
+    fn container_and_local_paths_are_distinguished() {
         for (text, expected) in [
             ("web:/a", (Some("web"), "/a")),
             ("web:", (Some("web"), "")),

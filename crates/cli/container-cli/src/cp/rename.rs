@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_change_at_the_top_only() {
+    fn only_the_first_path_component_is_renamed() {
         let path = |from: Option<&str>, path: &str| {
             let rename = Rename { from: from.map(str::to_owned), to: "new".into() };
             rename.path(Path::new(path)).to_string_lossy().into_owned()
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn content_links_and_long_names_come_through() {
+    fn rename_preserves_content_links_and_long_names() {
         let mut builder = tar::Builder::new(Vec::new());
         let long = format!("old/{}", "n".repeat(180));
         let mut header = tar::Header::new_gnu();

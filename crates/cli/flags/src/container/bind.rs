@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn mistakes_are_named() {
+    fn invalid_values_are_reported() {
         let environment = ClientEnvironment { variable: &|_| None, directory: Path::new("/here") };
 
         for (text, expected_error) in [

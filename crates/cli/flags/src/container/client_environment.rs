@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_with_a_dot_begin_at_the_working_directory() {
+    fn dot_paths_resolve_against_the_working_directory() {
         let environment = ClientEnvironment { variable: &|_| None, directory: Path::new("/a/b") };
 
         for (path, expected) in [

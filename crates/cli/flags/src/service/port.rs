@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn both_forms_read_as_in_docker() {
+    fn short_and_long_syntax_match_docker() {
         for (text, expected) in [
             ("80", "0:80/tcp/ingress"),
             ("8080:80", "8080:80/tcp/ingress"),
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn the_long_syntax_has_ranges_and_names() {
+    fn long_syntax_has_ranges_and_names() {
         for (text, expected) in [
             ("mode=host,target=8500-8501,published=9500-9501", "9500:8500/tcp/host 9501:8501/tcp/host"),
             ("target=80,published=8000-8001", "8000:80/tcp/ingress 8001:80/tcp/ingress"),
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_named() {
+    fn invalid_values_are_reported() {
         for (text, expected_error) in [
             ("a:b", "invalid containerPort: b"),
             ("a:80", "invalid hostPort: a"),

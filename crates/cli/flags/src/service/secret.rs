@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn both_forms_read_as_in_docker() {
+    fn short_and_long_syntax_match_docker() {
         check("key", Ok(("key", "key", "0", "0", 0o444)));
         check("source=key", Ok(("key", "key", "0", "0", 0o444)));
         check("src=key,target=/etc/key,uid=33,gid=34,mode=0400", Ok(("key", "/etc/key", "33", "34", 0o400)));

@@ -42,7 +42,7 @@ fn pack_while(dir: &Path, act: impl FnMut()) -> Vec<u8> {
 }
 
 #[test]
-fn file_that_changes_its_size_is_packed_with_the_size_it_had() {
+fn file_resized_during_packing_keeps_its_original_size() {
     const SIZE: u64 = 1 << 20;
     for (new_size, tail) in [(2 * SIZE, 7), (SIZE / 2, 0)] {
         let dir = tempfile::tempdir().unwrap();
@@ -63,7 +63,7 @@ fn file_that_changes_its_size_is_packed_with_the_size_it_had() {
 }
 
 #[test]
-fn what_goes_meanwhile_is_left_out() {
+fn file_deleted_during_packing_is_skipped() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("a"), vec![1; 1 << 20]).unwrap();
     create_tree(dir.path(), "b/c/d=1 e=2 f->e");
@@ -77,7 +77,7 @@ fn what_goes_meanwhile_is_left_out() {
 }
 
 #[test]
-fn pipe_in_the_place_of_a_file_is_not_waited_for() {
+fn file_replaced_by_a_fifo_does_not_block() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("a"), vec![1; 1 << 20]).unwrap();
     create_tree(dir.path(), "b=1");
@@ -102,7 +102,7 @@ fn exchange(one: &Path, other: &Path, stop: &AtomicBool) {
 }
 
 #[test]
-fn links_swapped_in_meanwhile_lead_nowhere_else() {
+fn symlink_race_cannot_escape_the_root() {
     let dir = tempfile::tempdir().unwrap();
     create_tree(
         dir.path(),

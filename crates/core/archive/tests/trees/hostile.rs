@@ -51,7 +51,7 @@ fn unpack_hostile(entries: &[(char, String, String)]) -> (Option<Error>, bool) {
 }
 
 #[test]
-fn nothing_outside_is_touched() {
+fn hostile_archives_change_nothing_outside_the_root() {
     let cases = [
         ("0 ../outside/file", Some("leads out")),
         ("0 a/../../outside/file", Some("leads out")),
@@ -122,7 +122,7 @@ fn names_with_zero_bytes_are_refused() {
 }
 
 #[test]
-fn size_that_is_a_lie_leaves_no_file() {
+fn entry_with_a_wrong_size_leaves_no_file() {
     let mut header = tar::Header::new_gnu();
     header.set_path("big").unwrap();
     header.set_size(1 << 50);
@@ -212,7 +212,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(80))]
 
     #[test]
-    fn no_archive_touches_anything_outside(entries in proptest::collection::vec(any_entry(), 1..12)) {
+    fn arbitrary_archive_changes_nothing_outside_the_root(entries in proptest::collection::vec(any_entry(), 1..12)) {
         // Later entries are tried even if an earlier one is rejected.
         for start in 0..entries.len() {
             let (_, is_untouched) = unpack_hostile(&entries[start..]);
@@ -221,7 +221,7 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_do_harm(mut bytes in proptest::collection::vec(any::<u8>(), 512..2048), at in 0..512usize) {
+    fn extracting_corrupt_bytes_does_not_panic(mut bytes in proptest::collection::vec(any::<u8>(), 512..2048), at in 0..512usize) {
         let honest = archive(&parse("5 a,0 a/b,2 c a"));
         let changed = bytes[0];
         bytes.splice(0..0, honest);

@@ -11,7 +11,7 @@ use proptest::prelude::*;
 use crate::support::{create_all_file_types, create_tree, describe, names, pack, root, unpack};
 
 #[test]
-fn packed_tree_is_unpacked_as_it_was() {
+fn tree_round_trips_through_an_archive() {
     let (source, target) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     create_all_file_types(source.path());
 
@@ -27,7 +27,7 @@ fn packed_tree_is_unpacked_as_it_was() {
 }
 
 #[test]
-fn copied_tree_is_as_it_was() {
+fn copied_tree_equals_the_original() {
     let (source, target) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     fs::create_dir(source.path().join("data")).unwrap();
     create_all_file_types(&source.path().join("data"));
@@ -42,7 +42,7 @@ fn copied_tree_is_as_it_was() {
 }
 
 #[test]
-fn gnu_tar_understands_our_archives_and_we_its() {
+fn archives_interoperate_with_gnu_tar() {
     let source = tempfile::tempdir().unwrap();
     create_all_file_types(source.path());
     let expected = describe(source.path());

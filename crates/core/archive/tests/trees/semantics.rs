@@ -34,7 +34,7 @@ fn entries_begin_with_the_base_name() {
 }
 
 #[test]
-fn what_may_be_overwritten_depends() {
+fn overwriting_depends_on_entry_kind_and_replace_mode() {
     let cases = [
         ("x=old", "x=new", Replace::SameKind, "x=new"),
         ("x->old", "x=new", Replace::SameKind, "x=new"),
@@ -75,7 +75,7 @@ fn what_may_be_overwritten_depends() {
 }
 
 #[test]
-fn archive_goes_into_a_directory_that_is_there() {
+fn extraction_needs_an_existing_directory() {
     let (source, target) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     create_tree(source.path(), "file=x");
     create_tree(target.path(), "dir/ plain=1 link->/dir");
@@ -102,7 +102,7 @@ fn archive_goes_into_a_directory_that_is_there() {
 }
 
 #[test]
-fn mounts_are_packed_empty_if_asked() {
+fn mount_points_are_packed_empty_on_request() {
     let dir = tempfile::tempdir().unwrap();
     create_tree(dir.path(), "data/ hosts=own plain=1 host=1");
     let path = |name: &str| dir.path().join(name);

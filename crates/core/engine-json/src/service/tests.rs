@@ -27,14 +27,14 @@ fn round_trip(body: &str) -> Value {
 }
 
 #[test]
-fn what_the_cli_sends_is_read_without_loss() {
+fn cli_request_is_decoded_without_loss() {
     for body in [FULL, WEB].into_iter().chain(OTHERS) {
         assert_eq!(serde_json::to_value(read(body)).unwrap(), serde_json::from_str::<Value>(body).unwrap());
     }
 }
 
 #[test]
-fn a_spec_comes_back_as_it_was_written() {
+fn service_spec_round_trips() {
     for body in [FULL, WEB].into_iter().chain(OTHERS) {
         let mut sent: Value = serde_json::from_str(body).unwrap();
         sent["TaskTemplate"]["Runtime"] = json!("container");
@@ -47,7 +47,7 @@ fn a_spec_comes_back_as_it_was_written() {
 }
 
 #[test]
-fn defaults_are_swarms() {
+fn defaults_match_swarm() {
     let mut spec = read(WEB);
 
     spec.insert_defaults();
@@ -65,7 +65,7 @@ fn defaults_are_swarms() {
 }
 
 #[test]
-fn older_clients_lose_later_fields_silently() {
+fn newer_fields_are_omitted_for_older_clients() {
     let mut old = read(FULL);
     remove_newer_fields(&mut old, ApiVersion::new(1, 39));
     let mut current = read(FULL);
@@ -84,7 +84,7 @@ fn older_clients_lose_later_fields_silently() {
 }
 
 #[test]
-fn what_cannot_be_is_refused_in_dockers_words() {
+fn invalid_specs_are_refused_with_docker_messages() {
     for (change, expected) in [
         (
             json!({"TaskTemplate": {"RestartPolicy": {"Delay": -1}}}),
@@ -159,7 +159,7 @@ fn merge(target: &mut Value, change: Value) {
 }
 
 #[test]
-fn an_empty_service_has_every_struct_and_no_status() {
+fn empty_service_has_every_struct_and_no_status() {
     let serialized = serde_json::to_value(Service::default()).unwrap();
 
     assert_eq!(

@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_template_cannot_call_itself() {
+    fn template_cannot_call_itself() {
         let text = r#"{{define "a"}}{{template "a"}}{{end}}{{template "a"}}"#;
 
         let error = render(text, &Budget::new(BYTES_MAX, STEPS_MAX)).unwrap_err();
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lookup_costs_its_result_and_not_the_whole_value() {
+    fn lookup_cost_depends_on_its_result_not_on_the_whole_value() {
         let text = "{{.Map.a}}{{$.Map.a}}{{index . `Map` `a`}}{{with .Map}}{{.a}}{{end}}{{len .Text}}";
 
         assert_eq!(render(text, &Budget::new(1000, 100)).as_deref(), Ok("bbbb100000"));

@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_address_with_the_most_connections_loses_its_oldest() {
+    fn address_with_the_most_connections_loses_its_oldest() {
         let cases: [(&[u8], Option<u64>); 5] = [
             (&[], None),
             (&[1], Some(0)),
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_full_table_lets_the_next_one_in_and_evicts_no_recent_connection() {
+    async fn full_table_admits_a_new_connection_and_evicts_no_recent_connection() {
         let connections = UnauthenticatedConnections::default();
         let (flooding, other) = (IpAddr::from([192, 0, 2, 1]), IpAddr::from([192, 0, 2, 2]));
         let start = Instant::now();

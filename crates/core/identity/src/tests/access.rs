@@ -84,7 +84,7 @@ impl CaSource for Unanswered {
 }
 
 #[tokio::test]
-async fn a_stream_ends_with_the_certificate_that_it_was_opened_with() {
+async fn stream_ends_with_the_certificate_that_it_was_opened_with() {
     let cluster = Cluster::generate();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -126,7 +126,7 @@ async fn removed_manager_is_not_talked_to() {
 }
 
 #[tokio::test]
-async fn silent_connections_keep_nobody_from_joining() {
+async fn idle_connections_do_not_block_joins() {
     let cluster = Cluster::generate();
     let manager = Manager::start(&cluster).await;
     let mut silent = Vec::new();
@@ -141,7 +141,7 @@ async fn silent_connections_keep_nobody_from_joining() {
 }
 
 #[tokio::test]
-async fn worker_is_a_server_only_for_those_who_expect_it() {
+async fn worker_is_accepted_as_a_server_only_with_the_expected_node_id() {
     let cluster = Cluster::generate();
     let worker = Manager::start_as(&cluster, cluster.identity("worker-1", Role::Worker), |_| Ok(())).await;
     let tls = Tls::new(cluster.identity("worker-2", Role::Worker));

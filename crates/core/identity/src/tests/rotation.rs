@@ -14,7 +14,7 @@ fn manager_of(signer: &RootCa, cross_signed_pem: &str, trusted: &[&RootCa]) -> N
 }
 
 #[tokio::test]
-async fn only_who_missed_a_whole_rotation_is_refused() {
+async fn only_nodes_that_missed_a_whole_rotation_are_refused() {
     let now = SystemTime::now();
     let cluster = Cluster::generate();
     let [second, third] = [(); 2].map(|()| RootCa::generate(now).unwrap());
@@ -81,7 +81,7 @@ async fn tokens_and_certificates_follow_the_root() {
 }
 
 #[test]
-fn an_identity_with_two_roots_is_kept_as_it_is() {
+fn identity_with_two_roots_round_trips() {
     let dir = tempfile::tempdir().unwrap();
     let key_store = KeyStore::at(dir.path());
     let [first, second] = [(); 2].map(|()| RootCa::generate(SystemTime::now()).unwrap());
@@ -119,7 +119,7 @@ fn generate_root(key: &KeyPair, change: impl Fn(&mut CertificateParams)) -> Stri
 }
 
 #[test]
-fn roots_of_users_are_taken_if_nodes_can_follow_them() {
+fn user_supplied_root_ca_is_validated() {
     let now = SystemTime::now();
     let first = RootCa::generate(now).unwrap();
     let take = |certificate: &str, key: &KeyPair| {

@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn devices_read_as_in_docker() {
+    fn device_parsing_matches_docker() {
         for (text, expected) in [
             ("/dev/a", Ok("/dev/a /dev/a rwm")),
             ("/dev/a:r", Ok("/dev/a /dev/a r")),
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn labels_that_make_no_sense_are_named() {
+    fn invalid_labels_are_named_in_the_error() {
         for (label, value, expected_error) in [
             (label::PRIVILEGED, "true", None),
             (label::PRIVILEGED, "false", None),

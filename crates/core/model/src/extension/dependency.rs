@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_label_names_services_and_how_far_they_must_be() {
+    fn dependency_label_lists_services_and_conditions() {
         let cases = [
             ("db", "db Started"),
             ("db:service_healthy, cache", "db Healthy|cache Started"),

@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn labels_say_how_a_port_is_carried() {
+    fn labels_set_port_proxy_options() {
         let labels = labels(
             "80.app_protocol=http 90.proxy_protocol=v2 91.proxy_protocol=v1 92.app_protocol=tcp 93.app_protocol=x",
         );
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn labels_that_make_no_sense_are_refused() {
+    fn invalid_port_labels_are_refused() {
         let endpoint = EndpointSpec {
             ports: vec![
                 port(80, Protocol::Tcp, PublishMode::Ingress),

@@ -238,7 +238,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn events_are_complete_lines_and_those_of_the_cluster_come_once() {
+    async fn events_are_complete_lines_and_cluster_events_are_not_duplicated() {
         let text = "{\"scope\":\"local\",\"Action\":\"die\"}\n{\"scope\":\"swarm\"}\n";
         let body = || {
             let chunks = text.as_bytes().chunks(7).map(|chunk| Ok::<_, std::io::Error>(chunk.to_vec()));

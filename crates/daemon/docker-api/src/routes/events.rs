@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn filters_match_as_dockers_do() {
+    fn event_filtering_matches_docker() {
         let attributes = [("name", "web"), ("image", "reg:5000/nginx:1"), ("tier", "front")];
         let event = json::Event {
             kind: "container".into(),

@@ -90,7 +90,7 @@ fn documented_operations_are_the_served_ones_of_docker_and_extensions() {
 }
 
 #[test]
-fn operations_of_docker_are_refused_as_the_table_says() {
+fn docker_operations_are_refused_according_to_the_table() {
     for ((method, path), reason) in docker() {
         let error = no_route_error(&method.parse::<Method>().unwrap(), &path);
 

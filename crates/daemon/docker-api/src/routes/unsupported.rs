@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_docker_does_and_drover_does_not_is_named() {
+    fn unsupported_docker_operations_are_named_in_the_error() {
         let status = |method: Method, path: &str| no_route_error(&method, path).status;
 
         assert_eq!(status(Method::GET, "/containers/abc/checkpoints"), Status::NotImplemented);

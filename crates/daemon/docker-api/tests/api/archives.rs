@@ -25,7 +25,7 @@ fn host() -> Host {
 }
 
 #[tokio::test]
-async fn files_are_described_and_packed_with_the_same_header() {
+async fn archive_head_and_get_return_the_same_stat_header() {
     let host = host();
     let path = "/v1.50/containers/web/archive?path=/etc/passwd";
 
@@ -45,7 +45,7 @@ async fn files_are_described_and_packed_with_the_same_header() {
 }
 
 #[tokio::test]
-async fn uploads_are_handed_on_as_they_come() {
+async fn uploads_are_streamed() {
     let host = host();
     let stream = UnixStream::connect(&host.socket).await.unwrap();
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.unwrap();
@@ -78,7 +78,7 @@ async fn uploads_are_handed_on_as_they_come() {
 }
 
 #[tokio::test]
-async fn other_routes_have_no_head() {
+async fn other_routes_do_not_support_head() {
     let host = host();
 
     for path in ["/containers/web/export", "/containers/json", "/events"] {

@@ -10,7 +10,7 @@ use crate::services::spec;
 use crate::support::{Docker, Host, TIMEOUT, line};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_is_initialized_shown_changed_and_left() {
+async fn cluster_is_initialized_shown_changed_and_left() {
     let host = Host::uninitialized().await;
     let docker = Docker::on(&host);
 
@@ -44,7 +44,7 @@ async fn a_cluster_is_initialized_shown_changed_and_left() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_host_joins() {
+async fn host_joins_a_swarm() {
     let host = Host::not_a_manager(LocalState::Inactive);
     let docker = Docker::on(&host);
 
@@ -77,7 +77,7 @@ async fn nodes_are_listed_inspected_and_updated() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_service_lives_from_create_to_rm() {
+async fn service_lifecycle_works_from_create_to_rm() {
     let host = Host::manager().await;
     let docker = Docker::on(&host);
     let create = "service create -d --name web --replicas 2 --publish 8080:8080 --env A=b drover/whoami";
@@ -201,7 +201,7 @@ async fn images_are_listed_loaded_pulled_tagged_and_removed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn everything_else_is_empty_or_refused_in_words() {
+async fn unsupported_commands_return_empty_lists_or_an_error_message() {
     let host = Host::manager().await;
     let docker = Docker::on(&host);
 

@@ -17,7 +17,7 @@ fn host() -> Host {
 }
 
 #[tokio::test]
-async fn verbs_reach_the_host_and_have_dockers_codes() {
+async fn lifecycle_operations_reach_the_backend_and_return_docker_status_codes() {
     let host = host();
     let code = async |path: &str| host.send(Request::post(path), "").await.status;
 
@@ -60,7 +60,7 @@ async fn verbs_reach_the_host_and_have_dockers_codes() {
 }
 
 #[tokio::test]
-async fn containers_are_made_and_described() {
+async fn containers_are_created_and_inspected() {
     let host = host();
 
     let body = json!({"Image": "nginx", "HostConfig": {"Memory": 5}});
@@ -82,7 +82,7 @@ async fn containers_are_made_and_described() {
 }
 
 #[tokio::test]
-async fn the_headers_of_a_wait_come_before_the_end() {
+async fn wait_sends_headers_before_the_container_exits() {
     let host = host();
 
     let waiting = host.open(Request::post("/containers/web/wait?condition=next-exit"), "").await;
@@ -95,7 +95,7 @@ async fn the_headers_of_a_wait_come_before_the_end() {
 }
 
 #[tokio::test]
-async fn figures_come_once_or_each_second_with_those_before() {
+async fn stats_are_sent_once_or_streamed_with_the_previous_sample() {
     let host = host();
 
     let once = host.get("/containers/web/stats?stream=0&one-shot=1").await.json();
@@ -113,7 +113,7 @@ async fn figures_come_once_or_each_second_with_those_before() {
 }
 
 #[tokio::test]
-async fn processes_changes_and_pruning_are_told() {
+async fn top_changes_and_prune_return_their_results() {
     let host = host();
 
     let top = host.get("/containers/web/top?ps_args=aux").await.json();
@@ -166,7 +166,7 @@ async fn logs_are_framed_unless_they_come_from_a_terminal() {
 }
 
 #[tokio::test]
-async fn lists_look_inside_containers_where_they_must() {
+async fn list_filters_use_inspect_data_where_needed() {
     let host = Host::not_a_manager(LocalState::Inactive);
     for (id, code, health, port) in [("aaaa", 0, "healthy", "80/tcp"), ("bbbb", 3, "", "53/udp")] {
         let mut inspect = Inspect { id: id.into(), ..Inspect::default() };

@@ -47,7 +47,7 @@ async fn running_containers_are_listed_latest_first() {
 }
 
 #[tokio::test]
-async fn lists_are_narrowed() {
+async fn lists_are_filtered() {
     let host = host();
     let listed = async |key: &str, value: &str| {
         let path = format!("/containers/json?filters=%7B%22{key}%22:%5B%22{value}%22%5D%7D");

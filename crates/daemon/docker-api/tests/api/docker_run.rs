@@ -19,7 +19,7 @@ fn host() -> Host {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_container_is_run_to_its_end() {
+async fn container_runs_to_completion() {
     let host = host();
     let docker = Docker::on(&host);
 
@@ -40,7 +40,7 @@ async fn a_container_is_run_to_its_end() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_verbs_of_a_life_do_what_they_say() {
+async fn container_lifecycle_commands_work() {
     let host = host();
     let docker = Docker::on(&host);
 
@@ -59,7 +59,7 @@ async fn the_verbs_of_a_life_do_what_they_say() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn containers_are_listed_and_described() {
+async fn containers_are_listed_and_inspected() {
     let host = host();
     let mut shown = Summary {
         id: "c0ffee".repeat(10) + "c0ff",
@@ -93,7 +93,7 @@ async fn containers_are_listed_and_described() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn running_containers_are_looked_into() {
+async fn exec_logs_top_diff_stats_and_attach_work_on_a_running_container() {
     let host = host();
     let docker = Docker::on(&host);
 
@@ -141,7 +141,7 @@ async fn files_are_copied_in_and_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn volumes_live_from_create_to_rm() {
+async fn volume_lifecycle_works_from_create_to_rm() {
     let host = host();
     host.engine.has_volume(Volume { name: "used".into(), driver: "local".into(), ..Volume::default() });
     let docker = Docker::on(&host);
@@ -161,7 +161,7 @@ async fn volumes_live_from_create_to_rm() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_whole_host_is_measured_and_cleaned() {
+async fn system_df_and_prune_cover_the_host() {
     let host = host();
     let docker = Docker::on(&host);
 
@@ -214,7 +214,7 @@ async fn images_are_saved_pushed_and_imported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_happened_on_the_host_is_told_with_its_history() {
+async fn host_events_are_printed_with_their_history() {
     let host = host();
     let event = |kind: &str, action: &str, name: &str, at: i64| json::Event {
         kind: kind.into(),

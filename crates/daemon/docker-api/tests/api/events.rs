@@ -9,7 +9,7 @@ use crate::services::spec;
 use crate::support::{Host, now};
 
 #[tokio::test]
-async fn a_service_is_seen_from_its_making_to_its_end() {
+async fn service_emits_events_from_creation_to_removal() {
     let host = Host::manager().await;
     let mut events = host.lines("/v1.50/events").await;
 
@@ -39,7 +39,7 @@ async fn a_service_is_seen_from_its_making_to_its_end() {
 }
 
 #[tokio::test]
-async fn only_what_is_wanted_is_told() {
+async fn only_events_matching_the_filters_are_sent() {
     let host = Host::manager().await;
     let mut by_name = host.lines("/events?filters=%7B%22service%22:%5B%22we%22%5D%7D").await;
     let mut by_action = host.lines("/events?filters=%7B%22event%22:%7B%22remove%22:true%7D%7D").await;
@@ -60,7 +60,7 @@ async fn only_what_is_wanted_is_told() {
 }
 
 #[tokio::test]
-async fn the_stream_ends_when_its_time_is_over() {
+async fn event_stream_ends_at_the_until_time() {
     let host = Host::manager().await;
     let outside = Host::not_a_manager(LocalState::Inactive);
     let end = now().plus(Duration::from_millis(300)).0;
@@ -73,7 +73,7 @@ async fn the_stream_ends_when_its_time_is_over() {
 }
 
 #[tokio::test]
-async fn a_host_that_becomes_a_manager_begins_to_tell() {
+async fn host_that_becomes_a_manager_starts_emitting_cluster_events() {
     let host = Host::uninitialized().await;
     let mut events = host.lines("/events").await;
     assert_eq!(host.post("/swarm/init", &json!({"ListenAddr": "0.0.0.0:2377"})).await.status, 200);
@@ -121,7 +121,7 @@ async fn past_events_of_the_host_and_of_the_cluster_are_ordered_by_time() {
 }
 
 #[tokio::test]
-async fn an_unknown_filter_is_ignored_with_a_warning() {
+async fn unknown_filter_is_ignored_with_a_warning() {
     let host = Host::manager().await;
 
     let response = host.get("/events?until=1&filters=%7B%22foo%22:%5B%22bar%22%5D%7D").await;

@@ -76,7 +76,7 @@ fn host() -> Host {
 }
 
 #[tokio::test]
-async fn an_upgrade_is_answered_as_docker_does_and_ends_one_direction_at_a_time() {
+async fn upgrade_response_matches_docker_and_supports_half_close() {
     let host = host();
     let attach = "POST /v1.54/containers/web/attach?stream=1&stdin=1&stdout=1&stderr=1 HTTP/1.1";
 
@@ -95,7 +95,7 @@ async fn an_upgrade_is_answered_as_docker_does_and_ends_one_direction_at_a_time(
 }
 
 #[tokio::test]
-async fn what_a_client_sends_before_the_answer_is_not_lost() {
+async fn input_sent_before_the_response_is_not_lost() {
     let host = host();
     let mut stream = UnixStream::connect(&host.socket).await.unwrap();
     let eager = "POST /containers/web/attach?stream=1&stdin=1 HTTP/1.1\r\nHost: d\r\nConnection: Upgrade\r\n\
@@ -115,7 +115,7 @@ async fn what_a_client_sends_before_the_answer_is_not_lost() {
 }
 
 #[tokio::test]
-async fn docker_py_gets_the_head_alone() {
+async fn docker_py_receives_the_response_head_separately() {
     let host = host();
     let mut stream = UnixStream::connect(&host.socket).await.unwrap();
     let request = "POST /containers/web/attach?stream=1&stdout=1 HTTP/1.1\r\nHost: d\r\nConnection: Upgrade\r\n\
@@ -132,7 +132,7 @@ async fn docker_py_gets_the_head_alone() {
 }
 
 #[tokio::test]
-async fn content_types_tell_frames_from_bytes_by_version() {
+async fn content_type_marks_multiplexed_streams_by_api_version() {
     let host = host();
     let attach = async |version: &str, name: &str| {
         let request = format!("POST {version}/containers/{name}/attach?stream=1&stdout=1 HTTP/1.1");
@@ -147,7 +147,7 @@ async fn content_types_tell_frames_from_bytes_by_version() {
 }
 
 #[tokio::test]
-async fn a_client_that_asks_for_no_upgrade_listens() {
+async fn attach_without_upgrade_streams_output() {
     let host = host();
     let attach = "/containers/web/attach?stream=1&stdin=1&stdout=1&logs=1";
 
@@ -166,7 +166,7 @@ async fn a_client_that_asks_for_no_upgrade_listens() {
 }
 
 #[tokio::test]
-async fn commands_are_prepared_started_and_described() {
+async fn execs_are_created_started_and_inspected() {
     let host = host();
     let body =
         json!({"Cmd": ["sh"], "AttachStdin": true, "AttachStdout": true, "User": "1", "Detach": false});
@@ -198,7 +198,7 @@ async fn commands_are_prepared_started_and_described() {
 }
 
 #[tokio::test]
-async fn commands_that_cannot_be_are_refused() {
+async fn invalid_execs_are_refused() {
     let host = host();
     let mut ended = container("ended");
     ended.id = "dddd".into();
@@ -306,7 +306,7 @@ async fn silent_stream_ends_when_its_client_disconnects() {
 }
 
 #[tokio::test]
-async fn conversations_end_with_the_server() {
+async fn hijacked_connections_close_on_server_shutdown() {
     let host = host();
     let request = "POST /containers/web/attach?stream=1&stdin=1&stdout=1 HTTP/1.1";
     let mut wire = RawConnection::upgrade(&host, request, "").await;

@@ -37,7 +37,7 @@ async fn names_with_slashes_ports_and_tags_reach_the_host() {
 }
 
 #[tokio::test]
-async fn lists_are_narrowed() {
+async fn lists_are_filtered() {
     let host = host();
     let listed = async |filters: &str| {
         let encoded = filters.replace('"', "%22").replace('{', "%7B").replace('}', "%7D");
@@ -54,7 +54,7 @@ async fn lists_are_narrowed() {
 }
 
 #[tokio::test]
-async fn a_pull_tells_its_progress_and_fails_before_it_begins() {
+async fn pull_streams_progress_and_returns_early_errors_as_a_status() {
     let host = host();
     let pull = async |query: &str| {
         // {"username":"ann"}
@@ -86,7 +86,7 @@ async fn a_pull_tells_its_progress_and_fails_before_it_begins() {
 }
 
 #[tokio::test]
-async fn an_archive_larger_than_any_json_body_is_loaded() {
+async fn archive_larger_than_any_json_body_is_loaded() {
     let host = host();
     let request = Request::post("/images/load?quiet=1").header("content-type", "application/x-tar");
 
@@ -98,7 +98,7 @@ async fn an_archive_larger_than_any_json_body_is_loaded() {
 }
 
 #[tokio::test]
-async fn registries_are_asked_by_name() {
+async fn distribution_inspect_passes_the_full_image_name() {
     let host = host();
 
     let error = host.get("/distribution/registry.local:5000/team/app:1.2/json").await.error();

@@ -53,7 +53,7 @@ async fn each_line_is_a_frame_with_its_origin() {
 }
 
 #[tokio::test]
-async fn followed_logs_go_on_with_later_tasks_and_end_with_the_service() {
+async fn followed_logs_include_later_tasks_and_end_with_the_service() {
     let (host, first) = running().await;
     host.engine.has_line(line(Some(first), Channel::Stdout, "old\n"));
     let mut logs = host.lines("/services/web/logs?stdout=1&follow=1&tail=1").await;
@@ -71,7 +71,7 @@ async fn followed_logs_go_on_with_later_tasks_and_end_with_the_service() {
 }
 
 #[tokio::test]
-async fn a_service_without_tasks_has_no_logs_yet() {
+async fn service_without_tasks_has_no_logs_yet() {
     let host = Host::manager().await;
     host.create(&spec("web")).await;
 
@@ -93,7 +93,7 @@ async fn headers_come_before_the_first_line() {
 }
 
 #[tokio::test]
-async fn a_terminals_output_is_not_framed() {
+async fn tty_output_is_not_framed() {
     let host = Host::manager().await;
     let mut spec = spec("web");
     spec["TaskTemplate"]["ContainerSpec"]["TTY"] = json!(true);

@@ -11,7 +11,7 @@ use crate::services::spec;
 use crate::support::Host;
 
 #[tokio::test]
-async fn the_state_is_followed_by_its_changes() {
+async fn state_is_followed_by_its_changes() {
     let host = Host::manager().await;
     let id = host.create(&spec("web")).await;
     let mut events = host.lines("/drover/watch").await;
@@ -54,7 +54,7 @@ async fn past_changes_end() {
 }
 
 #[tokio::test]
-async fn usage_is_that_of_what_is_asked_for() {
+async fn usage_covers_only_the_requested_objects() {
     let host = Host::manager().await;
     host.create(&spec("web")).await;
     host.cluster().put_task("web", 1, TaskState::Running, TaskState::Running).await;
@@ -75,7 +75,7 @@ async fn usage_is_that_of_what_is_asked_for() {
 }
 
 #[tokio::test]
-async fn the_interface_and_its_role_are_served() {
+async fn interface_and_its_role_are_served() {
     let host = Host::manager().await;
 
     let page = host.get("/ui/").await;

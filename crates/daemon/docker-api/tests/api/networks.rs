@@ -51,7 +51,7 @@ fn names(list: &Value) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn a_network_of_the_cluster_is_made_shown_and_removed() {
+async fn cluster_network_is_created_inspected_and_removed() {
     let host = Host::manager().await;
     let body = json!({"Name": "back", "CheckDuplicate": true, "Driver": "overlay", "Scope": "", "Internal": true,
         "Attachable": true, "Options": {"com.docker.network.driver.mtu": "1300"}, "Labels": {"tier": "b"},
@@ -93,7 +93,7 @@ async fn a_network_of_the_cluster_is_made_shown_and_removed() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_made_is_refused_with_dockers_status() {
+async fn invalid_networks_are_refused_with_docker_status_codes() {
     let host = Host::manager().await;
     host.post("/networks/create", &json!({"Name": "mine"})).await;
     host.post("/networks/create", &json!({"Name": "back", "Driver": "overlay"})).await;
@@ -153,7 +153,7 @@ async fn what_cannot_be_made_is_refused_with_dockers_status() {
 }
 
 #[tokio::test]
-async fn hosts_that_are_no_managers_know_their_own_networks_alone() {
+async fn non_managers_show_only_their_own_networks() {
     for (state, why) in [(LocalState::Inactive, "docker swarm init"), (LocalState::Active, "Worker nodes")] {
         let host = Host::not_a_manager(state);
 
@@ -174,7 +174,7 @@ async fn hosts_that_are_no_managers_know_their_own_networks_alone() {
 }
 
 #[tokio::test]
-async fn workers_show_the_networks_of_the_cluster_that_are_in_use_there() {
+async fn workers_show_cluster_networks_that_are_in_use_locally() {
     let host = Host::not_a_manager(LocalState::Active);
     let (id, meta) = (model::NetworkId::from_bits(7 << 100), model::Meta::default());
     let spec = model::NetworkSpec { name: "front".into(), attachable: true, ..model::NetworkSpec::default() };
@@ -209,7 +209,7 @@ async fn workers_show_the_networks_of_the_cluster_that_are_in_use_there() {
 }
 
 #[tokio::test]
-async fn networks_are_found_by_id_name_and_beginning_within_their_scope() {
+async fn networks_are_found_by_id_name_and_prefix_within_their_scope() {
     let host = Host::manager().await;
 
     let local = host.get("/networks/host").await.json();
@@ -227,7 +227,7 @@ async fn networks_are_found_by_id_name_and_beginning_within_their_scope() {
 }
 
 #[tokio::test]
-async fn lists_are_narrowed() {
+async fn lists_are_filtered() {
     let host = Host::manager().await;
     host.post("/networks/create", &json!({"Name": "back", "Driver": "overlay", "Labels": {"tier": "b"}}))
         .await;
@@ -253,7 +253,7 @@ async fn lists_are_narrowed() {
 }
 
 #[tokio::test]
-async fn who_is_on_a_network_is_told() {
+async fn network_inspect_lists_endpoints() {
     let host = Host::manager().await;
     host.post("/networks/create", &json!({"Name": "back", "Driver": "overlay"})).await;
     let network = allocate(&host, "back", "10.0.1.0/24").await;
@@ -295,7 +295,7 @@ async fn who_is_on_a_network_is_told() {
 }
 
 #[tokio::test]
-async fn what_every_host_has_cannot_be_removed() {
+async fn predefined_networks_cannot_be_removed() {
     let host = Host::manager().await;
 
     let local = host.delete("/networks/bridge").await.error();
@@ -308,7 +308,7 @@ async fn what_every_host_has_cannot_be_removed() {
 }
 
 #[tokio::test]
-async fn containers_are_put_on_networks_of_the_host_and_of_the_cluster() {
+async fn containers_connect_to_local_and_cluster_networks() {
     let host = Host::manager().await;
     host.post("/networks/create", &json!({"Name": "mine"})).await;
     host.post("/networks/create", &json!({"Name": "back", "Driver": "overlay"})).await;
@@ -345,7 +345,7 @@ async fn containers_are_put_on_networks_of_the_host_and_of_the_cluster() {
 }
 
 #[tokio::test]
-async fn services_may_be_on_networks_of_the_cluster_and_on_those_that_every_node_has() {
+async fn services_may_use_cluster_and_predefined_networks() {
     let host = Host::manager().await;
     host.post("/networks/create", &json!({"Name": "mine"})).await;
     let spec_on = |name: &str, network: &str| {
@@ -375,7 +375,7 @@ async fn services_may_be_on_networks_of_the_cluster_and_on_those_that_every_node
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_docker_client_makes_lists_inspects_removes_and_prunes() {
+async fn docker_client_creates_lists_inspects_removes_and_prunes_networks() {
     let host = Host::manager().await;
     let docker = Docker::on(&host);
     let create = "network create --driver overlay --attachable --subnet 10.9.0.0/24 --gateway 10.9.0.1 \
@@ -436,7 +436,7 @@ async fn the_docker_client_makes_lists_inspects_removes_and_prunes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_docker_client_makes_a_new_ingress_network_and_runs_services_on_the_host() {
+async fn docker_client_recreates_ingress_and_runs_services_on_the_host_network() {
     let host = Host::manager().await;
     let docker = Docker::on(&host);
 
@@ -459,7 +459,7 @@ async fn the_docker_client_makes_a_new_ingress_network_and_runs_services_on_the_
 }
 
 #[tokio::test]
-async fn the_state_of_networks_is_told_host_by_host() {
+async fn network_state_is_reported_per_host() {
     let host = Host::manager().await;
 
     let report = host.get("/drover/networks/report").await.json()[0].clone();

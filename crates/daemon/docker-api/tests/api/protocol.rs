@@ -10,7 +10,7 @@ use tokio::net::UnixStream;
 use crate::support::Host;
 
 #[tokio::test]
-async fn ping_tells_the_version_and_the_place_in_the_cluster() {
+async fn ping_reports_the_api_version_and_swarm_status() {
     let alone = Host::not_a_manager(LocalState::Inactive);
     let worker = Host::not_a_manager(LocalState::Active);
     let manager = Host::manager().await;
@@ -32,7 +32,7 @@ async fn ping_tells_the_version_and_the_place_in_the_cluster() {
 }
 
 #[tokio::test]
-async fn headers_are_written_as_docker_writes_them() {
+async fn response_headers_match_docker() {
     let host = Host::not_a_manager(LocalState::Inactive);
     let mut stream = UnixStream::connect(&host.socket).await.unwrap();
 
@@ -86,7 +86,7 @@ async fn unknown_paths_and_methods_are_not_found() {
 }
 
 #[tokio::test]
-async fn names_that_are_no_text_are_refused() {
+async fn non_utf8_names_are_refused() {
     let host = Host::manager().await;
 
     for path in ["/services/%ff", "/nodes/%ff", "/images/%ff/json"] {
@@ -96,7 +96,7 @@ async fn names_that_are_no_text_are_refused() {
 }
 
 #[tokio::test]
-async fn options_are_answered_everywhere() {
+async fn options_requests_succeed_on_every_path() {
     let host = Host::not_a_manager(LocalState::Inactive);
 
     for path in ["/nope", "/services", "/v9.9/services"] {
@@ -107,7 +107,7 @@ async fn options_are_answered_everywhere() {
 }
 
 #[tokio::test]
-async fn versions_outside_the_window_are_refused() {
+async fn unsupported_api_versions_are_refused() {
     let host = Host::manager().await;
 
     let new = host.get("/v1.55/services").await.error();
@@ -122,7 +122,7 @@ async fn versions_outside_the_window_are_refused() {
 }
 
 #[tokio::test]
-async fn bodies_must_be_json_and_say_so() {
+async fn bodies_must_be_json_with_a_json_content_type() {
     let host = Host::manager().await;
     let send = async |content_type: &str, body: &'static str| {
         let mut request = Request::post("/services/create");
@@ -148,7 +148,7 @@ async fn bodies_must_be_json_and_say_so() {
 }
 
 #[tokio::test]
-async fn a_body_without_end_is_refused() {
+async fn unbounded_body_is_refused() {
     let host = Host::manager().await;
     let request = Request::post("/services/create").header("content-type", "application/json");
 
@@ -158,7 +158,7 @@ async fn a_body_without_end_is_refused() {
 }
 
 #[tokio::test]
-async fn a_refused_upload_is_read_to_its_end_so_that_the_client_sees_why() {
+async fn refused_upload_is_drained_so_that_the_client_sees_the_error() {
     let host = Host::manager().await;
 
     for path in ["/session", "/nope", "/v1.99/images/load", "/containers/create"] {
@@ -189,7 +189,7 @@ async fn unknown_filters_are_refused_by_name() {
 }
 
 #[tokio::test]
-async fn managers_alone_answer_for_the_cluster() {
+async fn only_managers_serve_cluster_routes() {
     let alone = Host::not_a_manager(LocalState::Inactive);
     let worker = Host::not_a_manager(LocalState::Active);
 
@@ -210,7 +210,7 @@ async fn managers_alone_answer_for_the_cluster() {
 }
 
 #[tokio::test]
-async fn what_is_not_supported_is_refused_by_name_or_empty() {
+async fn unsupported_routes_return_a_named_error_or_an_empty_result() {
     let host = Host::manager().await;
 
     let (status, message) = host.post("/build?version=3", &json!({})).await.error();
@@ -224,7 +224,7 @@ async fn what_is_not_supported_is_refused_by_name_or_empty() {
 }
 
 #[tokio::test]
-async fn info_and_version_are_the_hosts_and_the_clusters() {
+async fn info_and_version_describe_the_host_and_the_cluster() {
     let host = Host::manager().await;
 
     let info = host.get("/info").await.json();

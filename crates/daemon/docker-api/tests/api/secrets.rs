@@ -6,7 +6,7 @@ use crate::services::spec;
 use crate::support::{Docker, Host};
 
 #[tokio::test]
-async fn secrets_are_made_found_labelled_and_removed() {
+async fn secrets_are_created_found_labelled_and_removed() {
     let host = Host::manager().await;
     let body = json!({"Name": "key", "Labels": {"a": "b"}, "Data": "aHVudGVyMg=="});
 
@@ -44,7 +44,7 @@ async fn secrets_are_made_found_labelled_and_removed() {
 }
 
 #[tokio::test]
-async fn what_a_secret_cannot_be_is_refused_without_quoting_it() {
+async fn invalid_secret_is_refused_without_echoing_its_data() {
     let host = Host::manager().await;
 
     for (body, expected) in [
@@ -60,7 +60,7 @@ async fn what_a_secret_cannot_be_is_refused_without_quoting_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_docker_client_manages_them() {
+async fn docker_client_manages_secrets_and_configs() {
     let host = Host::manager().await;
     let docker = Docker::on(&host);
     let file = tempfile::NamedTempFile::new().unwrap();
@@ -91,7 +91,7 @@ async fn the_docker_client_manages_them() {
 }
 
 #[tokio::test]
-async fn a_service_shows_what_it_was_given_as_it_was_written() {
+async fn secret_references_of_a_service_round_trip() {
     let host = Host::manager().await;
     let created = host.post("/configs/create", &json!({"Name": "site", "Data": "eA=="})).await.json();
     let mut web = spec("web");

@@ -29,7 +29,7 @@ fn names(list: &Value) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn a_service_is_found_by_id_name_and_prefix() {
+async fn service_is_found_by_id_name_and_prefix() {
     let host = Host::manager().await;
     let id = host.create(&spec("web")).await;
 
@@ -56,7 +56,7 @@ async fn defaults_are_shown_on_request() {
 }
 
 #[tokio::test]
-async fn a_taken_name_is_a_conflict() {
+async fn duplicate_name_is_a_conflict() {
     let host = Host::manager().await;
     host.create(&spec("web")).await;
 
@@ -67,7 +67,7 @@ async fn a_taken_name_is_a_conflict() {
 }
 
 #[tokio::test]
-async fn a_taken_port_names_its_holder() {
+async fn port_conflict_names_the_owning_service() {
     let host = Host::manager().await;
     host.create(&published("web", 8080)).await;
 
@@ -79,7 +79,7 @@ async fn a_taken_port_names_its_holder() {
 }
 
 #[tokio::test]
-async fn services_without_a_name_get_one() {
+async fn unnamed_services_get_a_generated_name() {
     let host = Host::manager().await;
 
     host.create(&spec("")).await;
@@ -92,7 +92,7 @@ async fn services_without_a_name_get_one() {
 }
 
 #[tokio::test]
-async fn what_makes_no_sense_is_refused() {
+async fn invalid_service_requests_are_refused() {
     let host = Host::manager().await;
     let refused = async |change: Change| {
         let mut spec = spec("web");
@@ -138,7 +138,7 @@ async fn what_makes_no_sense_is_refused() {
 }
 
 #[tokio::test]
-async fn an_update_must_be_based_on_the_latest_version() {
+async fn update_must_be_based_on_the_latest_version() {
     let host = Host::manager().await;
     host.create(&spec("web")).await;
     let version = host.get("/services/web").await.json()["Version"]["Index"].as_u64().unwrap();
@@ -160,7 +160,7 @@ async fn an_update_must_be_based_on_the_latest_version() {
 }
 
 #[tokio::test]
-async fn a_rollback_brings_the_previous_spec_back() {
+async fn rollback_restores_the_previous_spec() {
     let host = Host::manager().await;
     host.create(&spec("web")).await;
     let version = async || host.get("/services/web").await.json()["Version"]["Index"].to_string();
@@ -182,7 +182,7 @@ async fn a_rollback_brings_the_previous_spec_back() {
 }
 
 #[tokio::test]
-async fn what_an_update_cannot_change_is_said() {
+async fn update_refuses_a_rename_and_an_unknown_service() {
     let host = Host::manager().await;
     host.create(&spec("web")).await;
     let version = host.get("/services/web").await.json()["Version"]["Index"].to_string();
@@ -196,7 +196,7 @@ async fn what_an_update_cannot_change_is_said() {
 }
 
 #[tokio::test]
-async fn counts_are_there_only_on_request() {
+async fn task_counts_are_included_only_on_request() {
     let host = Host::manager().await;
     host.create(&spec("web")).await;
     host.cluster().put_task("web", 1, TaskState::Running, TaskState::Running).await;
@@ -236,7 +236,7 @@ async fn tasks_on_nodes_that_are_down_do_not_count_as_running() {
 }
 
 #[tokio::test]
-async fn lists_are_narrowed_by_both_encodings() {
+async fn lists_are_filtered_with_both_filter_encodings() {
     let host = Host::manager().await;
     let id = host.create(&spec("web")).await;
     host.create(&json!({
@@ -260,7 +260,7 @@ async fn lists_are_narrowed_by_both_encodings() {
 }
 
 #[tokio::test]
-async fn a_removed_service_is_gone() {
+async fn removed_service_is_not_found() {
     let host = Host::manager().await;
     host.create(&spec("web")).await;
 
@@ -272,7 +272,7 @@ async fn a_removed_service_is_gone() {
 }
 
 #[tokio::test]
-async fn old_clients_do_not_get_what_they_do_not_know() {
+async fn old_clients_do_not_receive_newer_fields() {
     let host = Host::manager().await;
     let mut spec = spec("web");
     spec["TaskTemplate"]["ContainerSpec"]["CapabilityAdd"] = json!(["CAP_SYS_TIME"]);
@@ -324,7 +324,7 @@ async fn node_filters_with_unknown_values_are_an_error() {
 }
 
 #[tokio::test]
-async fn a_nodes_spec_is_replaced_based_on_its_version() {
+async fn node_spec_is_replaced_based_on_its_version() {
     let host = Host::manager().await;
     let node = host.get("/nodes/m1").await.json();
     let version = node["Version"]["Index"].to_string();
@@ -346,7 +346,7 @@ async fn a_nodes_spec_is_replaced_based_on_its_version() {
 }
 
 #[tokio::test]
-async fn credentials_are_kept_for_nodes_and_shown_to_nobody() {
+async fn credentials_are_stored_for_nodes_and_never_returned() {
     let host = Host::manager().await;
     let sent = |name: &str, auth: &'static str| {
         let request = Request::post("/services/create").header("content-type", "application/json");
@@ -367,7 +367,7 @@ async fn credentials_are_kept_for_nodes_and_shown_to_nobody() {
 }
 
 #[tokio::test]
-async fn a_dry_run_returns_where_tasks_would_be_and_writes_nothing() {
+async fn dry_run_returns_where_tasks_would_be_and_writes_nothing() {
     let host = Host::manager().await;
     host.cluster().has_node("w1").await;
     host.create(&spec("web")).await;

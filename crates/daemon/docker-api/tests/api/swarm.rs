@@ -8,7 +8,7 @@ use tokio::time::timeout;
 use crate::support::{Host, TIMEOUT, container};
 
 #[tokio::test]
-async fn the_cluster_is_shown_with_its_tokens() {
+async fn cluster_is_shown_with_its_tokens() {
     let host = Host::manager().await;
 
     let swarm = host.get("/swarm").await.json();
@@ -38,7 +38,7 @@ async fn init_returns_the_nodes_id_as_a_string() {
 }
 
 #[tokio::test]
-async fn joining_goes_on_when_the_client_hangs_up() {
+async fn join_continues_after_the_client_disconnects() {
     let host = Host::not_a_manager(LocalState::Inactive);
     let waiting = host.engine.block_joins();
     let body = json!({"RemoteAddrs": ["10.1.1.1:2377"], "JoinToken": "t"});
@@ -65,7 +65,7 @@ async fn joining_goes_on_when_the_client_hangs_up() {
 }
 
 #[tokio::test]
-async fn the_engine_decides_whether_a_host_may_leave() {
+async fn engine_decides_whether_a_host_may_leave() {
     let manager = Host::manager().await;
 
     let refused = manager.post("/swarm/leave", &json!(null)).await.error();
@@ -102,7 +102,7 @@ async fn settings_change_and_tokens_rotate_one_by_one() {
 
 /// The requests of `docker swarm ca --rotate`.
 #[tokio::test]
-async fn a_rotation_of_the_root_shows_what_nodes_are_to_have() {
+async fn root_rotation_shows_the_desired_trust_root() {
     let host = Host::manager().await;
     let before = host.get("/swarm").await.json();
     let update = async |ca_config: Value| {
@@ -133,7 +133,7 @@ async fn a_rotation_of_the_root_shows_what_nodes_are_to_have() {
 }
 
 #[tokio::test]
-async fn managers_lock_themselves_with_a_key_that_is_shown() {
+async fn autolock_provides_an_unlock_key() {
     let host = Host::manager().await;
     let none = host.get("/swarm/unlockkey").await.json();
     let before = host.get("/swarm").await.json();
@@ -149,7 +149,7 @@ async fn managers_lock_themselves_with_a_key_that_is_shown() {
 }
 
 #[tokio::test]
-async fn a_manager_that_cannot_know_lists_nothing_of_the_cluster() {
+async fn stopped_manager_refuses_to_list_cluster_objects() {
     let host = Host::manager().await;
     let before = host.get("/info").await.json();
 
@@ -194,7 +194,7 @@ async fn networks_of_the_host_can_be_used_without_a_leader() {
 }
 
 #[tokio::test]
-async fn a_locked_manager_says_how_to_go_on() {
+async fn locked_manager_explains_how_to_unlock() {
     let host = Host::not_a_manager(LocalState::Locked);
 
     let (status, message) = host.get("/nodes").await.error();

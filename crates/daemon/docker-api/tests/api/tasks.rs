@@ -21,7 +21,7 @@ async fn updated() -> (Host, String, String) {
 }
 
 #[tokio::test]
-async fn tasks_are_narrowed_by_every_filter_in_both_encodings() {
+async fn every_task_filter_works_in_both_encodings() {
     let (host, old, fresh) = updated().await;
     let (service, node) = (host.cluster().service("web").id.to_string(), host.cluster().node.to_string());
     let listed = async |filters: String| {
@@ -63,7 +63,7 @@ async fn tasks_are_narrowed_by_every_filter_in_both_encodings() {
 }
 
 #[tokio::test]
-async fn filter_values_that_mean_nothing_are_an_error() {
+async fn invalid_filter_values_are_an_error() {
     let host = Host::manager().await;
 
     let state = host.get("/tasks?filters=%7B%22desired-state%22:%5B%22asleep%22%5D%7D").await.error();
@@ -75,7 +75,7 @@ async fn filter_values_that_mean_nothing_are_an_error() {
 }
 
 #[tokio::test]
-async fn a_task_is_shown_with_the_spec_it_was_made_from() {
+async fn task_is_shown_with_its_original_spec() {
     let (host, old, fresh) = updated().await;
 
     let old = host.get(&format!("/tasks/{old}")).await.json();
@@ -92,7 +92,7 @@ async fn a_task_is_shown_with_the_spec_it_was_made_from() {
 }
 
 #[tokio::test]
-async fn a_held_task_says_what_it_waits_for() {
+async fn held_task_reports_its_pending_dependencies() {
     let host = Host::manager().await;
     host.create(&spec("db")).await;
     let mut web = spec("web");

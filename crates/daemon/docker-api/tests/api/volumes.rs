@@ -24,7 +24,7 @@ fn host() -> Host {
 }
 
 #[tokio::test]
-async fn volumes_are_made_shown_and_removed() {
+async fn volumes_are_created_inspected_and_removed() {
     let host = host();
 
     let created =
@@ -46,7 +46,7 @@ async fn volumes_are_made_shown_and_removed() {
 }
 
 #[tokio::test]
-async fn lists_are_narrowed() {
+async fn lists_are_filtered() {
     let host = host();
     let listed = async |key: &str, value: &str| {
         let path = format!("/volumes?filters=%7B%22{key}%22:%5B%22{value}%22%5D%7D");
@@ -78,7 +78,7 @@ async fn volumes_that_cannot_be_used_are_listed_with_a_warning() {
 }
 
 #[tokio::test]
-async fn pruning_takes_volumes_without_names_alone_unless_told_or_old() {
+async fn prune_includes_named_volumes_only_with_all_or_an_old_api_version() {
     let host = host();
     let prune = async |path: &str| host.send(Request::post(path), "").await.json();
 
@@ -98,7 +98,7 @@ async fn pruning_takes_volumes_without_names_alone_unless_told_or_old() {
 }
 
 #[tokio::test]
-async fn volumes_go_out_and_in_as_archives() {
+async fn volumes_are_exported_and_imported_as_archives() {
     let host = host();
 
     let out = host.get("/drover/volumes/data/export").await;
@@ -113,7 +113,7 @@ async fn volumes_go_out_and_in_as_archives() {
 }
 
 #[tokio::test]
-async fn volumes_of_other_nodes_are_found_by_the_nodes_names() {
+async fn remote_volumes_are_found_by_node_name() {
     let host = Host::manager().await;
     let other = host.cluster().has_node("w1").await;
     host.engine.has_volume(Volume { name: "data".into(), ..Volume::default() });
@@ -145,7 +145,7 @@ async fn volumes_of_other_nodes_are_found_by_the_nodes_names() {
 }
 
 #[tokio::test]
-async fn disk_usage_has_what_was_asked_for() {
+async fn disk_usage_includes_the_requested_types() {
     let host = host();
 
     let all = host.get("/system/df").await.json();
@@ -160,7 +160,7 @@ async fn disk_usage_has_what_was_asked_for() {
 }
 
 #[tokio::test]
-async fn credentials_are_accepted_or_not() {
+async fn login_accepts_only_valid_credentials() {
     let host = host();
     let login = |password: &str| json!({"username": "ann", "password": password, "serveraddress": "reg"});
 

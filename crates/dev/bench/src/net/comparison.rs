@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn ratio_is_that_of_the_same_rounds_to_the_best() {
+    fn ratio_compares_matching_rounds_with_the_best_series() {
         let own = series(&[10.0, 100.0, 30.0]);
         let (slow, fast) = (series(&[5.0, 40.0, 10.0]), series(&[20.0, 100.0, 30.0]));
 

@@ -139,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_wrk_prints_is_read() {
+    fn wrk_output_is_parsed() {
         let text = "Running 1s test @ http://10.1.0.1:8002/small\n  Latency Distribution\n     50%  704.00us\n     \
                     75%    1.10ms\n     90%    1.90ms\n     99%   13.72ms\n  Socket errors: connect 0, read 3, write 0, \
                     timeout 1\n  Non-2xx or 3xx responses: 2\nRequests/sec:  87848.12\n";

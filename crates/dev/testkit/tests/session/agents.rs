@@ -8,7 +8,7 @@ use model::{NodeState, TaskState, Timestamp};
 use crate::cluster::{Cluster, node_id, now, start_agent, wait_until};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_task_lives_from_assignment_to_removal() {
+async fn task_progresses_from_assignment_to_removal() {
     let cluster = Cluster::bootstrap().await;
     let server = cluster.serve().await;
     let worker = cluster.start_worker("w1", &[&server]).await;
@@ -32,7 +32,7 @@ async fn a_task_lives_from_assignment_to_removal() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_reports_the_issuer_of_each_of_its_certificates() {
+async fn node_reports_the_issuer_of_each_of_its_certificates() {
     let cluster = Cluster::bootstrap().await;
     let server = cluster.serve().await;
     let (tls, dir) = (cluster.add_worker_node("w1").await, tempfile::tempdir().unwrap());
@@ -53,7 +53,7 @@ async fn a_node_reports_the_issuer_of_each_of_its_certificates() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_without_heartbeats_is_down_and_ready_when_it_reconnects() {
+async fn node_without_heartbeats_is_down_and_ready_when_it_reconnects() {
     let cluster = Cluster::bootstrap().await;
     let server = cluster.serve().await;
     let worker = cluster.start_worker("w1", &[&server]).await;
@@ -70,7 +70,7 @@ async fn a_node_without_heartbeats_is_down_and_ready_when_it_reconnects() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_agent_switches_managers_and_receives_missed_changes() {
+async fn agent_switches_managers_and_receives_missed_changes() {
     let cluster = Cluster::bootstrap().await;
     let (first, second) = (cluster.serve().await, cluster.serve().await);
     let worker = cluster.start_worker("w1", &[&first, &second]).await;
@@ -90,7 +90,7 @@ async fn an_agent_switches_managers_and_receives_missed_changes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_agent_switches_to_a_manager_that_it_has_learned_of() {
+async fn agent_switches_to_a_manager_that_it_has_learned_of() {
     let cluster = Cluster::bootstrap().await;
     let (first, second) = (cluster.serve().await, cluster.serve().await);
     let _worker = cluster.start_worker("w1", &[&first]).await;
@@ -123,7 +123,7 @@ async fn managers_of_the_journal_are_tried_but_not_reported_as_assigned() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restarted_agent_adopts_its_containers() {
+async fn restarted_agent_adopts_its_containers() {
     let cluster = Cluster::bootstrap().await;
     let server = cluster.serve().await;
     let worker = cluster.start_worker("w1", &[&server]).await;
@@ -142,7 +142,7 @@ async fn a_restarted_agent_adopts_its_containers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_was_suspended_marks_no_node_as_down() {
+async fn leader_that_was_suspended_marks_no_node_as_down() {
     static CLOCK_OFFSET: AtomicI64 = AtomicI64::new(0);
     let cluster =
         Cluster::bootstrap_with_clock(|| Timestamp(now().0 + CLOCK_OFFSET.load(Ordering::Relaxed))).await;

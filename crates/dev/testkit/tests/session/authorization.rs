@@ -30,7 +30,7 @@ async fn manager_call_errors(server: &Server, tls: &Tls, name: &str) -> Vec<Stat
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_removed_manager_is_denied_all_calls() {
+async fn removed_manager_is_denied_all_calls() {
     let cluster = Cluster::bootstrap().await;
     let server = cluster.serve().await;
     let tls = cluster.add_node("m2", Role::Manager).await;
@@ -52,7 +52,7 @@ async fn a_removed_manager_is_denied_all_calls() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_worker_with_a_manager_certificate_has_no_manager_permissions() {
+async fn worker_with_a_manager_certificate_has_no_manager_permissions() {
     let cluster = Cluster::bootstrap().await;
     let server = cluster.serve().await;
     cluster.add_worker_node("w1").await;

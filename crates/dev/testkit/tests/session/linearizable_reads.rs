@@ -19,7 +19,7 @@ async fn retry_while_unavailable<T>(mut attempt: impl AsyncFnMut() -> Result<T, 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_shows_what_was_acknowledged_before_and_nothing_without_a_quorum() {
+async fn follower_reads_see_acknowledged_writes_and_fail_without_a_quorum() {
     let tick = Duration::from_millis(100);
     let cluster = Cluster::bootstrap_with_tick(now, tick).await;
     let follower = cluster.follower("m2", tick).await;

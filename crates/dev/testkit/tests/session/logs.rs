@@ -23,7 +23,7 @@ async fn next_record(records: &mut tokio::sync::mpsc::Receiver<LogRecord>) -> Op
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_lines_of_a_task_come_from_its_node_and_end() {
+async fn task_log_is_streamed_from_its_node_to_the_end() {
     let (cluster, server) = cluster().await;
     let _worker = cluster.start_worker("w1", &[&server]).await;
     cluster.put_words("web : 1→w1 assigned").await;
@@ -41,7 +41,7 @@ async fn the_lines_of_a_task_come_from_its_node_and_end() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_followed_log_goes_on_until_nobody_reads_it() {
+async fn followed_log_continues_until_its_reader_is_dropped() {
     let (cluster, server) = cluster().await;
     let worker = cluster.start_worker("w1", &[&server]).await;
     cluster.put_words("web : 1→w1 assigned").await;
@@ -62,7 +62,7 @@ async fn a_followed_log_goes_on_until_nobody_reads_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_followed_log_goes_on_where_it_was_when_its_node_is_back() {
+async fn followed_log_resumes_when_its_node_reconnects() {
     let (cluster, server) = cluster().await;
     let worker = cluster.start_worker("w1", &[&server]).await;
     let _other = cluster.start_worker("w2", &[&server]).await;
@@ -84,7 +84,7 @@ async fn a_followed_log_goes_on_where_it_was_when_its_node_is_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_is_not_there_is_named() {
+async fn disconnected_node_is_named_in_the_error() {
     let (cluster, _server) = cluster().await;
     cluster.add_worker_node("w1").await;
     cluster.put_words("web : 1→w1 running").await;
@@ -103,7 +103,7 @@ async fn a_node_that_is_not_there_is_named() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_container_without_a_log_says_so() {
+async fn missing_container_log_is_reported() {
     let (cluster, server) = cluster().await;
     let worker = cluster.start_worker("w1", &[&server]).await;
     cluster.put_words("web : 1→w1 assigned").await;

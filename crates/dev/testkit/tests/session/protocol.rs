@@ -154,7 +154,7 @@ async fn statuses_are_split_into_several_log_entries() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_report_larger_than_a_log_entry_does_not_block_others() {
+async fn report_larger_than_a_log_entry_does_not_block_others() {
     let cluster = Cluster::bootstrap().await;
     let server = cluster.serve().await;
     let tls = cluster.add_worker_node("w1").await;
@@ -172,7 +172,7 @@ async fn a_report_larger_than_a_log_entry_does_not_block_others() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_session_of_a_removed_node_is_closed_and_no_new_one_is_accepted() {
+async fn session_of_a_removed_node_is_closed_and_no_new_one_is_accepted() {
     let cluster = Cluster::bootstrap().await;
     let server = cluster.serve().await;
     let tls = cluster.add_worker_node("w1").await;
@@ -199,7 +199,7 @@ fn task(number: u64) -> model::Task {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn differences_follow_the_complete_set_without_a_gap() {
+async fn deltas_follow_the_complete_set_without_a_gap() {
     let cluster = Cluster::bootstrap().await;
     let server = cluster.serve().await;
     let tls = cluster.add_worker_node("w1").await;
@@ -234,7 +234,7 @@ async fn changed_root_certificates_are_sent_in_the_session() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_changed_heartbeat_period_is_sent_in_the_session() {
+async fn changed_heartbeat_period_is_sent_in_the_session() {
     let cluster = Cluster::bootstrap().await;
     let server = cluster.serve().await;
     let tls = cluster.add_worker_node("w1").await;
@@ -251,7 +251,7 @@ async fn a_changed_heartbeat_period_is_sent_in_the_session() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_manager_whose_log_has_stopped_ends_its_sessions() {
+async fn manager_whose_log_has_stopped_ends_its_sessions() {
     let cluster = Cluster::bootstrap().await;
     let server = cluster.serve().await;
     let tls = cluster.add_worker_node("w1").await;
@@ -265,7 +265,7 @@ async fn a_manager_whose_log_has_stopped_ends_its_sessions() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_may_stop_a_task_once_all_ready_nodes_have_applied_the_revision() {
+async fn node_may_stop_a_task_once_all_ready_nodes_have_applied_the_revision() {
     let cluster = Cluster::bootstrap().await;
     let (server, other) = (cluster.serve().await, cluster.serve().await);
     let managers = [(node_id("m1"), server.address.clone()), (node_id("m2"), other.address.clone())];
@@ -306,7 +306,7 @@ async fn a_node_may_stop_a_task_once_all_ready_nodes_have_applied_the_revision()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_later_stop_does_not_delay_an_earlier_one() {
+async fn later_stop_does_not_delay_an_earlier_one() {
     let cluster = Cluster::bootstrap().await;
     let server = cluster.serve().await;
     let (one, two) = (cluster.add_worker_node("w1").await, cluster.add_worker_node("w2").await);

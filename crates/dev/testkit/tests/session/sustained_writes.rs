@@ -31,7 +31,7 @@ fn has_config(view: &View, name: &str) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_busy_leader_refuses_duplicates_and_watchers_get_the_last_write() {
+async fn busy_leader_refuses_duplicates_and_watchers_get_the_last_write() {
     let cluster = Cluster::bootstrap_with_tick(now, TICK).await;
     let follower = cluster.follower("m2", TICK).await;
     let watchers = [&cluster.control, &follower.control].map(|control| {
@@ -50,7 +50,7 @@ async fn a_busy_leader_refuses_duplicates_and_watchers_get_the_last_write() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_decision_of_a_busy_leader_is_repeated_if_another_one_has_led_meanwhile() {
+async fn decision_of_a_busy_leader_is_repeated_if_another_one_has_led_meanwhile() {
     let cluster = Cluster::bootstrap_with_tick(now, TICK).await;
     let follower = cluster.follower("m2", TICK).await;
     let write_through_follower = async |name: &str| {

@@ -101,7 +101,7 @@ fn rollback_of_a_task_without_a_node_lets_the_next_one_move() {
 }
 
 #[test]
-fn the_stages_bring_a_service_up_in_one_pass() {
+fn stages_bring_a_service_up_in_one_pass() {
     let mut cluster = TestCluster::parse(START);
     plan_as_new_leader(&mut cluster, &View::default());
 
@@ -116,7 +116,7 @@ fn the_stages_bring_a_service_up_in_one_pass() {
 }
 
 #[test]
-fn a_host_that_dies_loses_its_tasks_to_the_others_in_one_pass() {
+fn tasks_of_a_failed_node_are_rescheduled_in_one_pass() {
     let mut cluster =
         TestCluster::parse("node a | node b | web x4 : 1→a running, 2→b running, 3→a running, 4→b running");
     plan_as_new_leader(&mut cluster, &View::default());
@@ -131,7 +131,7 @@ fn a_host_that_dies_loses_its_tasks_to_the_others_in_one_pass() {
 }
 
 #[test]
-fn a_port_of_the_host_moves_with_its_task_in_a_stop_first_update() {
+fn host_port_moves_with_its_task_in_a_stop_first_update() {
     let mut cluster = TestCluster::parse("node a | web host=80:80 : 1→a running");
     plan_as_new_leader(&mut cluster, &View::default());
 

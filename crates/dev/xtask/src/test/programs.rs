@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn programs_are_told_from_all_else() {
+    fn programs_are_distinguished_from_other_cargo_messages() {
         let name = |line: &str| match parse_message(line).unwrap() {
             Some(Artifact::Test(program)) => program.name,
             Some(Artifact::Binary(path)) => path.display().to_string(),

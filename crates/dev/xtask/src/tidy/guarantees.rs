@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_exists_can_be_cited() {
+    fn only_existing_items_can_be_cited() {
         for (citation, is_known) in [
             ("crates/a/src/lib.rs::slots_are_unique", true),
             ("crates/a/src/lib.rs::slots_are", false),

@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_package_is_read_from_the_lock_file() {
+    fn package_is_read_from_the_lock_file() {
         let text = "version = 4\n\n[[package]]\nname = \"a\"\nversion = \"1.2.3\"\nsource = \"x\"\n";
 
         assert_eq!(parse_lock_file(text), [("a".to_owned(), "1.2.3".to_owned())]);

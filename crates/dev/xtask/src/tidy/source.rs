@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn what_follows_cfg_test_is_test() {
+    fn code_after_cfg_test_is_test_code() {
         let source = Source::new(
             "crates/x/src/a.rs".into(),
             "fn a() {}\n#[cfg(test)]\nmod tests {\n    fn b() {}\n}\nfn c() {}\n#[cfg(test)]\nmod sim;\n"
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_attribute_names_the_test_file() {
+    fn path_attribute_names_the_test_file() {
         let text = "#[cfg(test)]\n#[path = \"create_tests.rs\"]\nmod tests;\n";
         let source = Source::new("crates/x/src/service/create.rs".into(), text.into());
 
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn words_stand_alone() {
+    fn has_word_matches_whole_words_only() {
         assert!(has_word("use tokio::sync;", "tokio") && has_word("x.await?", ".await"));
         assert!(!has_word("my_tokio::x", "tokio") && !has_word("tokios", "tokio"));
     }

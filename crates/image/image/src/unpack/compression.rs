@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_and_foreign_streams_are_errors() {
+    fn truncated_and_invalid_streams_are_errors() {
         let random: Vec<u8> = (0..2000_u32).map(|n| (n.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
         for packed in
             [zstd(&random), gzip(&random), compressed_by("xz", &random), compressed_by("bzip2", &random)]

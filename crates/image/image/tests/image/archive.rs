@@ -35,7 +35,7 @@ async fn several_images_of_one_archive_share_their_layers() {
 }
 
 #[tokio::test]
-async fn a_layer_that_is_here_is_known_by_the_name_of_its_file() {
+async fn existing_layer_is_recognized_by_its_file_name() {
     let store = TestStore::open().await;
     let (here, other) = (layer("here"), layer("other"));
     store.load(docker_archive(&[(&["one:1"], std::slice::from_ref(&here))])).await.unwrap();
@@ -145,7 +145,7 @@ async fn broken_archives_are_refused_with_nothing_left_behind() {
 }
 
 #[tokio::test]
-async fn layer_that_is_not_what_the_image_says_is_refused() {
+async fn layer_with_a_digest_mismatch_is_refused() {
     let right = layer("a");
     let archive = docker_archive(&[(&["web:1"], &[right])]);
     let mut wrong = archive.clone();

@@ -212,7 +212,7 @@ async fn manifest_of_a_task_with_false_blobs_does_not_reach_a_later_push() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn pull_that_moves_a_tag_to_the_image_of_a_task_says_that_it_is_newer() {
+async fn pull_that_moves_a_tag_to_the_image_of_a_task_reports_a_newer_image() {
     let ((_registry, name), worker) = (unpublished_name(), TestStore::open().await);
     let manager = store_beside(&worker, Corruption::None).await;
     worker.load(archive(&name, "new")).await.unwrap();

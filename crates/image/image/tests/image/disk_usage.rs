@@ -41,7 +41,7 @@ async fn shared_layers_are_counted_once() {
 }
 
 #[tokio::test]
-async fn save_of_a_repository_takes_all_its_tags() {
+async fn saving_a_repository_includes_all_its_tags() {
     let store = two_images().await;
     let file = store.directory.path().join("saved.tar");
     let out = tokio::fs::File::create(&file).await.unwrap();
@@ -56,7 +56,7 @@ async fn save_of_a_repository_takes_all_its_tags() {
 }
 
 #[tokio::test]
-async fn prune_heeds_its_filters() {
+async fn prune_applies_its_filters() {
     let store = two_images().await;
     let prune = |change: fn(&mut PruneFilter)| {
         let mut prune = PruneFilter { scope: PruneScope::Unused, ..PruneFilter::default() };
@@ -138,7 +138,7 @@ fn full_disk_stops_pull_load_and_import_with_nothing_left() {
 }
 
 #[test]
-fn nearly_full_disk_is_cleared_of_the_images_used_longest_ago() {
+fn nearly_full_disk_evicts_least_recently_used_images() {
     on_disk_of(16, async |disk| {
         let images = open(&disk).await;
         let watermark = Watermark { age_min: Duration::ZERO, ..Watermark::default() };

@@ -5,7 +5,7 @@ use image::{ImportOptions, Platform};
 use crate::support::{LayerBuilder, TestStore, gzip};
 
 #[tokio::test]
-async fn root_archive_becomes_an_image_that_starts_as_told() {
+async fn imported_rootfs_becomes_an_image_with_the_given_config() {
     let store = TestStore::open().await;
     let tar = LayerBuilder::new().directory("etc").file("etc/name", b"imported").tar();
     let import = ImportOptions {

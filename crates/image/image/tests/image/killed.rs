@@ -108,7 +108,7 @@ async fn assert_consistent(root: &Path, what: &str) {
 }
 
 #[tokio::test]
-async fn killed_process_leaves_what_the_next_one_cleans() {
+async fn leftovers_of_a_killed_process_are_removed_at_the_next_start() {
     let registry = Registry::start(RegistryMode::Plain);
     let directory = tempfile::tempdir().unwrap();
     let layer = |text: &str| {

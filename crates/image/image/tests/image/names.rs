@@ -19,7 +19,7 @@ fn user(store: &TestStore, name: &str, is_running: bool) -> Vec<ImageUse> {
 }
 
 #[tokio::test]
-async fn images_are_found_by_name_id_and_beginning_of_id() {
+async fn images_are_found_by_name_id_and_id_prefix() {
     let store = store().await;
     let id = store.images.inspect("one:1").unwrap().id;
 
@@ -57,7 +57,7 @@ async fn tag_moves_from_image_to_image() {
 }
 
 #[tokio::test]
-async fn image_goes_with_its_last_name_and_shared_layers_stay() {
+async fn image_is_deleted_with_its_last_tag_and_shared_layers_are_kept() {
     let store = store().await;
     let one = store.images.inspect("one:1").unwrap();
     store.images.tag("one:1", &"other:9".parse().unwrap()).await.unwrap();
@@ -80,7 +80,7 @@ async fn conflict(store: &TestStore, name: &str, force: Force, users: Vec<ImageU
 }
 
 #[tokio::test]
-async fn used_images_are_kept_in_dockers_words() {
+async fn removing_an_image_in_use_is_refused_with_the_docker_message() {
     let store = store().await;
     let id = store.images.inspect("one:1").unwrap().id.short();
     let (running, stopped) = (user(&store, "one:1", true), user(&store, "one:1", false));
@@ -113,7 +113,7 @@ async fn used_images_are_kept_in_dockers_words() {
 }
 
 #[tokio::test]
-async fn prune_takes_what_nobody_needs() {
+async fn prune_removes_unused_images() {
     let store = store().await;
     let users = user(&store, "two:1", false);
 

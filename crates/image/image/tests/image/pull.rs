@@ -41,7 +41,7 @@ async fn tags_are_listed_and_pulled_manifests_are_described() {
 }
 
 #[tokio::test]
-async fn pull_tells_its_progress_and_a_second_one_finds_all_there() {
+async fn pull_reports_progress_and_second_pull_is_up_to_date() {
     let (registry, store) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
     registry.push(&sample("one"), "web:1", &[]);
     let name = name(&registry, "web:1");
@@ -85,7 +85,7 @@ async fn pull_tells_its_progress_and_a_second_one_finds_all_there() {
 }
 
 #[tokio::test]
-async fn moved_tag_leaves_the_old_image_its_digest() {
+async fn old_image_keeps_its_digest_when_its_tag_moves() {
     let (registry, store) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
     let name = name(&registry, "web:1");
     registry.push(&sample("old"), "web:1", &[]);
@@ -130,7 +130,7 @@ async fn zstd_layers_are_pulled() {
 }
 
 #[tokio::test]
-async fn index_gives_each_platform_its_image() {
+async fn index_resolves_to_the_image_of_each_platform() {
     let (registry, store) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
     let docker = "application/vnd.docker.distribution.manifest.v2+json";
     let mut entries = Vec::new();
@@ -197,7 +197,7 @@ async fn concurrent_pulls_fetch_each_layer_once() {
 }
 
 #[tokio::test]
-async fn tls_registry_is_trusted_by_its_own_authority_alone() {
+async fn tls_registry_is_trusted_only_with_its_ca() {
     let authority = rcgen::KeyPair::generate().unwrap();
     let mut parameters = rcgen::CertificateParams::new(Vec::new()).unwrap();
     parameters.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
@@ -223,7 +223,7 @@ async fn tls_registry_is_trusted_by_its_own_authority_alone() {
 }
 
 #[tokio::test]
-async fn private_registry_wants_the_right_password() {
+async fn private_registry_requires_the_correct_password() {
     let registry = Registry::start(RegistryMode::Password(PASSWORD_LINE));
     let store = TestStore::open().await;
     registry.push(&sample("private"), "web:1", &["--dest-creds", "user:secret"]);
@@ -248,7 +248,7 @@ async fn private_registry_wants_the_right_password() {
 }
 
 #[tokio::test]
-async fn unknown_images_and_dead_registries_are_named() {
+async fn unknown_images_and_unreachable_registries_are_reported() {
     let (registry, store) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
     registry.push(&sample("one"), "web:1", &[]);
     let address = registry.address.clone();
@@ -319,7 +319,7 @@ async fn interrupted_download_is_resumed() {
 }
 
 #[tokio::test]
-async fn download_that_never_gets_far_is_given_up() {
+async fn download_without_progress_is_aborted() {
     let (registry, store) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
     registry.push(&incompressible_archive("big:1"), "big:1", &[]);
 
@@ -335,7 +335,7 @@ async fn download_that_never_gets_far_is_given_up() {
 }
 
 #[tokio::test]
-async fn pull_that_is_given_up_leaves_nothing() {
+async fn cancelled_pull_leaves_nothing_behind() {
     let (registry, store) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
     registry.push(&incompressible_archive("big:1"), "big:1", &[]);
     let name = name(&registry, "big:1");

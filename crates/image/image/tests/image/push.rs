@@ -64,7 +64,7 @@ async fn all_tags_of_a_repository_are_pushed_at_once() {
 }
 
 #[tokio::test]
-async fn pushed_image_comes_back_the_same() {
+async fn image_round_trips_through_push_and_pull() {
     let (registry, store) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
     let name = named(&registry.address, "team/web:1");
     store.load(two_layers("web:1")).await.unwrap();
@@ -90,7 +90,7 @@ async fn pushed_image_comes_back_the_same() {
 }
 
 #[tokio::test]
-async fn second_push_and_one_of_what_was_pulled_send_nothing() {
+async fn push_skips_blobs_already_pushed_or_pulled() {
     let (registry, store) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
     let name = named(&registry.address, "web:1");
     // Another program compressed the layers, so that their digests differ from those of this crate.
@@ -154,7 +154,7 @@ async fn interrupted_push_is_resumed() {
 }
 
 #[tokio::test]
-async fn push_that_never_gets_through_is_given_up() {
+async fn push_that_keeps_failing_is_aborted() {
     let (registry, store) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
     store.load(incompressible_archive("big:1")).await.unwrap();
 
@@ -172,7 +172,7 @@ async fn push_that_never_gets_through_is_given_up() {
 }
 
 #[tokio::test]
-async fn push_wants_the_right_password_and_an_image() {
+async fn push_requires_the_correct_password_and_an_existing_image() {
     let (registry, store) = (Registry::start(RegistryMode::Password(PASSWORD_LINE)), TestStore::open().await);
     store.load(two_layers("web:1")).await.unwrap();
     let name = named(&registry.address, "web:1");

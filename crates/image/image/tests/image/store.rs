@@ -33,7 +33,7 @@ async fn images_outlive_the_process() {
 }
 
 #[tokio::test]
-async fn leftovers_of_a_crash_are_swept_out() {
+async fn crash_leftovers_are_removed() {
     let (_directory, config, before) = closed_store().await;
     let root = &config.root;
     fs::create_dir_all(root.join("tmp/77-1/fs/deep")).unwrap();
@@ -105,7 +105,7 @@ async fn images_that_cannot_be_read_are_listed_and_kept() {
 }
 
 #[tokio::test]
-async fn damaged_list_stops_the_start_and_is_named() {
+async fn corrupt_image_list_fails_startup_and_is_named_in_the_error() {
     let (_directory, config, _) = closed_store().await;
     let path = config.root.join("images.json");
     fs::write(&path, b"{\"images\":").unwrap();
@@ -117,7 +117,7 @@ async fn damaged_list_stops_the_start_and_is_named() {
 }
 
 #[tokio::test]
-async fn second_process_is_kept_out() {
+async fn store_lock_excludes_a_second_process() {
     let (_directory, config, _) = closed_store().await;
     let first = ImageStore::open(config.clone()).await.unwrap();
 
@@ -129,7 +129,7 @@ async fn second_process_is_kept_out() {
 }
 
 #[tokio::test]
-async fn every_operation_may_move_between_threads() {
+async fn every_operation_is_send() {
     fn assert_send<T: Send>(work: T) -> T {
         work
     }

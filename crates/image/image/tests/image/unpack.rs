@@ -76,7 +76,7 @@ async fn kinds_owners_modes_times_and_attributes_are_kept() {
 }
 
 #[tokio::test]
-async fn mounted_layers_show_what_upper_ones_deleted_and_replaced() {
+async fn mount_reflects_deletions_and_replacements_of_upper_layers() {
     let store = TestStore::open().await;
     let lower = LayerBuilder::new()
         .directory("d/")
@@ -118,7 +118,7 @@ async fn mounted_layers_show_what_upper_ones_deleted_and_replaced() {
 }
 
 #[tokio::test]
-async fn image_with_one_layer_twice_mounts_as_its_layers_say() {
+async fn image_with_a_repeated_layer_mounts_correctly() {
     let store = TestStore::open().await;
     let twice = LayerBuilder::new().directory("d/").file("d/both", b"first").whiteout(".wh.middle").tar();
     let between = LayerBuilder::new()
@@ -159,7 +159,7 @@ fn names_in(path: &std::path::Path) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn links_are_followed_inside_the_layer_alone() {
+async fn symlinks_resolve_only_inside_the_layer() {
     let store = TestStore::open().await;
     let outside = store.directory.path().join("outside");
     fs::create_dir(&outside).unwrap();
@@ -280,7 +280,7 @@ async fn links_cannot_nest_deeper_than_paths_can() {
 }
 
 #[tokio::test]
-async fn bombs_are_refused_with_nothing_left_behind() {
+async fn decompression_bombs_are_refused_with_nothing_left_behind() {
     let zeros = vec![0; 5 << 20];
     refuse(LayerBuilder::new().file("big", &zeros).tar(), "more than 4194304 bytes").await;
     refuse(
@@ -311,7 +311,7 @@ async fn damaged_layers_are_refused_with_nothing_left_behind() {
 }
 
 #[test]
-fn full_disk_is_named_and_leaves_nothing() {
+fn full_disk_is_reported_and_leaves_nothing_behind() {
     let directory = tempfile::tempdir().unwrap();
     let root = directory.path().join("images");
     fs::create_dir(&root).unwrap();

@@ -78,7 +78,7 @@ async fn identity_token_is_exchanged_by_form() {
 }
 
 #[tokio::test]
-async fn given_token_is_shown_as_it_is() {
+async fn supplied_token_is_sent_unchanged() {
     let fake = FakeRegistry::start(with_tokens).await;
     let auth = Auth { registry_token: "good".into(), ..Auth::default() };
 
@@ -86,7 +86,7 @@ async fn given_token_is_shown_as_it_is() {
 }
 
 #[tokio::test]
-async fn refusals_are_in_dockers_words() {
+async fn authentication_errors_match_docker() {
     let fake = FakeRegistry::start(with_tokens).await;
 
     let nobody = document(&fake, None).await.unwrap_err();
@@ -104,7 +104,7 @@ async fn refusals_are_in_dockers_words() {
 }
 
 #[tokio::test]
-async fn login_gives_the_token_to_keep() {
+async fn login_returns_the_identity_token() {
     let fake = FakeRegistry::start(with_tokens).await;
     let server = format!("http://{}", fake.address);
 
@@ -125,7 +125,7 @@ async fn with_passwords(request: Request<Incoming>) -> TestResponse {
 }
 
 #[tokio::test]
-async fn login_with_a_password_alone_gives_no_token() {
+async fn password_only_login_returns_no_token() {
     let fake = FakeRegistry::start(with_passwords).await;
     let server = fake.address.to_string();
 
@@ -164,7 +164,7 @@ async fn certificates_in_a_directory_are_trusted_for_its_registry_only() {
 }
 
 #[tokio::test]
-async fn password_is_not_sent_where_anyone_can_read_it() {
+async fn password_is_not_sent_in_cleartext() {
     let directory = tempfile::tempdir().unwrap();
     let authority = directory.path().join("ca.pem");
     let handler = |request: Request<Incoming>| async move {

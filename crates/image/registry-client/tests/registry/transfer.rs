@@ -70,7 +70,7 @@ impl<S: futures_util::Stream> futures_util::Stream for SendSync<S> {
 }
 
 #[tokio::test]
-async fn registry_that_says_nothing_is_given_up_in_time_and_named() {
+async fn unresponsive_registry_times_out_and_is_named_in_the_error() {
     for silent in ["/v2/", "manifests", "blobs"] {
         let fake = FakeRegistry::start(move |request: Request<Incoming>| async move {
             if request.uri().path().contains(silent) && (silent != "/v2/" || request.uri().path() == silent) {
@@ -98,7 +98,7 @@ async fn registry_that_says_nothing_is_given_up_in_time_and_named() {
 }
 
 #[tokio::test]
-async fn registry_that_trickles_is_given_up_in_time() {
+async fn slow_download_times_out() {
     let fake = FakeRegistry::start(|request: Request<Incoming>| async move {
         if request.uri().path() == "/v2/" {
             return respond(200, &[], "{}");
@@ -172,7 +172,7 @@ async fn download_that_breaks_after_its_last_byte_is_complete() {
 }
 
 #[tokio::test]
-async fn registry_without_ranges_that_always_breaks_is_given_up() {
+async fn repeatedly_interrupted_download_without_range_support_is_aborted() {
     let fake = start_interrupting(false).await;
     let repository = connect(&fake, Access::Pull, &FakeRegistry::config()).await;
 
@@ -182,7 +182,7 @@ async fn registry_without_ranges_that_always_breaks_is_given_up() {
 }
 
 #[tokio::test]
-async fn content_that_is_not_its_digest_is_refused() {
+async fn content_with_a_digest_mismatch_is_refused() {
     for (change, word) in [(0, "it has sha256:"), (1, "longer"), (-1, "shorter")] {
         let fake = FakeRegistry::start(move |request: Request<Incoming>| async move {
             let mut bytes = content().to_vec();
@@ -274,7 +274,7 @@ async fn interrupted_upload_is_resumed() {
 }
 
 #[tokio::test]
-async fn registry_that_takes_nothing_of_an_upload_is_given_up_in_time() {
+async fn stalled_upload_times_out() {
     let fake = FakeRegistry::start(|request: Request<Incoming>| async move {
         match *request.method() {
             Method::POST => respond(202, &[("location", "/v2/web/blobs/uploads/1")], ""),

@@ -55,7 +55,7 @@ async fn empty_blob_is_a_blob() {
 }
 
 #[tokio::test]
-async fn unknown_and_invalid_digests_are_told_apart() {
+async fn unknown_and_invalid_digests_are_distinguished() {
     let registry = TestRegistry::start().await;
     let unknown = Digest::of(b"unknown");
 

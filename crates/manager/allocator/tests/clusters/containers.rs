@@ -35,7 +35,7 @@ fn check_attach(cluster: &str, requested: &str, expected: &str) {
 }
 
 #[test]
-fn a_container_gets_what_nobody_has() {
+fn container_gets_a_free_address() {
     check_attach("net x subnet=10.0.1.0/29 vni=4097", "", "10.0.1.2");
     check_attach(
         "net x subnet=10.0.1.0/29 vni=4097 guest=10.0.1.2→a | web on=x vip=x:10.0.1.3 : 1→a running ip=x:10.0.1.4",
@@ -50,7 +50,7 @@ fn a_container_gets_what_nobody_has() {
 }
 
 #[test]
-fn an_address_that_is_asked_for_is_given_or_refused() {
+fn requested_address_is_allocated_or_refused() {
     let address_in_use = "Address already in use: network x has given 10.0.1.4 to another";
     let address_out_of_subnet = "no configured subnet contains IP address";
     let cluster = "net x ask=10.0.1.0/24 subnet=10.0.1.0/24 range=10.0.1.128/25 vni=4097 guest=10.0.1.4→a \
@@ -67,7 +67,7 @@ fn an_address_that_is_asked_for_is_given_or_refused() {
 }
 
 #[test]
-fn a_container_that_comes_again_has_one_place_and_keeps_its_address() {
+fn reattached_container_has_one_attachment_and_keeps_its_address() {
     let former = "net x subnet=10.0.1.0/24 vni=4097 guest=10.0.1.9→a guest=10.0.1.8→b";
 
     check_attach(former, "", "10.0.1.9");
@@ -79,7 +79,7 @@ fn a_container_that_comes_again_has_one_place_and_keeps_its_address() {
 }
 
 #[test]
-fn containers_of_removed_nodes_alone_lose_their_places() {
+fn only_containers_of_removed_nodes_lose_their_attachments() {
     check(
         allocator::plan,
         "node a number=1 down | net x subnet=10.0.1.0/24 vni=4097 guest=10.0.1.5→a guest=10.0.1.6→gone",
@@ -97,7 +97,7 @@ fn used_addresses(view: &View) -> Vec<Ipv4Addr> {
 /// The leader's plan and another manager's answer are based on the same view: the second of them must
 /// conflict.
 #[test]
-fn an_address_is_not_given_twice_at_the_same_moment() {
+fn concurrent_attachments_never_share_an_address() {
     for network in ["net x subnet=10.0.1.0/30 vni=4097 last=10.0.1.2", "net x subnet=10.0.1.0/24 vni=4097"] {
         let cluster =
             TestCluster::parse(&format!("node a number=1 | {network} | web on=x dnsrr allocated : 1 new"));
@@ -115,7 +115,7 @@ fn an_address_is_not_given_twice_at_the_same_moment() {
 }
 
 #[test]
-fn containers_and_tasks_come_and_go_and_never_share_an_address() {
+fn containers_and_tasks_never_share_an_address_under_churn() {
     let mut cluster = TestCluster::parse(
         "node a number=1 | net x subnet=10.0.1.0/27 vni=4097 | web on=x dnsrr allocated :",
     );

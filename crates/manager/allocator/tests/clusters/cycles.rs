@@ -54,7 +54,7 @@ fn replace(cluster: &mut TestCluster, removed: &[TaskId], added: std::ops::Range
 }
 
 #[test]
-fn a_hundred_thousand_addresses_come_and_go_and_none_is_lost() {
+fn hundred_thousand_allocations_leak_no_address() {
     const LIVE: u64 = 200;
     const AT_A_TIME: u64 = 50;
     let mut cluster = TestCluster::parse("net x subnet=10.0.0.0/24 vni=4096 | web on=x dnsrr allocated :");
@@ -93,7 +93,7 @@ fn a_hundred_thousand_addresses_come_and_go_and_none_is_lost() {
 }
 
 #[test]
-fn an_address_comes_again_only_when_all_others_had_their_turn() {
+fn address_is_reused_only_after_all_other_addresses() {
     let mut cluster = TestCluster::parse("net x subnet=10.0.0.0/24 vni=4096 | web on=x dnsrr allocated :");
     let mut last: Vec<TaskId> = Vec::new();
     let mut allocated = Vec::new();
@@ -108,7 +108,7 @@ fn an_address_comes_again_only_when_all_others_had_their_turn() {
 }
 
 #[test]
-fn subnets_and_identifiers_come_and_go_and_none_is_lost() {
+fn subnets_and_vnis_do_not_leak_under_churn() {
     let mut cluster = TestCluster::parse("cluster pool=10.0.0.0/20");
     let mut random = Dice(7);
     let mut live: Vec<NetworkId> = Vec::new();

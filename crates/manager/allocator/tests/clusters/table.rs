@@ -48,12 +48,12 @@ mod nodes {
     }
 
     #[test]
-    fn a_number_stays() {
+    fn node_number_is_stable() {
         gives("node a number=1 | node b number=7 down drain", "");
     }
 
     #[test]
-    fn a_removed_nodes_number_is_given_again() {
+    fn number_of_a_removed_node_is_reused() {
         happens(
             "node a number=1 | node b number=2",
             &[("remove node a", ""), ("node c", "node c #1"), ("node d", "node d #3")],
@@ -65,12 +65,12 @@ mod networks {
     use super::gives;
 
     #[test]
-    fn the_ingress_network_comes_first() {
+    fn ingress_network_is_allocated_first() {
         gives("net back | ingress", "net ingress 10.0.0.0/24 vni 4096 | net back 10.0.1.0/24 vni 4097");
     }
 
     #[test]
-    fn the_first_free_subnet_is_used() {
+    fn first_free_subnet_is_used() {
         gives(
             "net x subnet=10.0.0.0/24 vni=4096 | net y subnet=10.0.2.0/23 vni=4099 | net a | net b",
             "net a 10.0.1.0/24 vni 4097 | net b 10.0.4.0/24 vni 4098",
@@ -87,7 +87,7 @@ mod networks {
     }
 
     #[test]
-    fn a_pool_inside_a_route_is_used_last() {
+    fn pool_inside_a_route_is_used_last() {
         gives(
             "cluster pool=10.0.0.0/16+192.168.7.0/24 | node a number=1 route=10.0.0.0/8 route=10.0.0.5/32
              net a | net b",
@@ -96,7 +96,7 @@ mod networks {
     }
 
     #[test]
-    fn a_network_is_refused_rather_than_given_the_subnet_of_a_host() {
+    fn network_is_refused_rather_than_given_the_subnet_of_a_host() {
         let view = testkit::notation::parse(
             "cluster pool=10.0.0.0/23 | node a route=10.0.1.0/24 | net x subnet=10.0.0.0/24 vni=4096",
         );
@@ -123,28 +123,28 @@ mod networks {
     }
 
     #[test]
-    fn a_subnet_of_the_users_does_not_move_the_place_where_subnets_are_cut() {
+    fn user_subnet_does_not_move_the_pool_cursor() {
         gives("net a ask=10.7.0.0/24 | net b", "net a 10.7.0.0/24 vni 4096 | net b 10.0.0.0/24 vni 4097");
     }
 
     #[test]
-    fn smaller_taken_subnets_are_stepped_over() {
+    fn smaller_allocated_subnets_are_skipped() {
         gives("net x subnet=10.0.0.64/26 vni=4096 | net a", "net a 10.0.1.0/24 vni 4097");
     }
 
     #[test]
-    fn a_larger_taken_subnet_is_stepped_over() {
+    fn larger_allocated_subnet_is_skipped() {
         gives("net x subnet=10.0.0.0/9 vni=4096 | net a", "net a 10.128.0.0/24 vni 4097");
     }
 
     #[test]
-    fn the_subnet_and_the_identifier_that_the_user_asks_for_are_given() {
+    fn requested_subnet_and_vni_are_allocated() {
         let option = "opt.com.docker.network.driver.overlay.vxlanid_list";
         gives(&format!("net a ask=172.20.0.0/16 {option}=77"), "net a 172.20.0.0/16 vni 77");
     }
 
     #[test]
-    fn the_pool_may_end_with_the_last_address_there_is() {
+    fn pool_may_end_at_the_highest_ipv4_address() {
         gives(
             "cluster pool=255.255.255.0/24 prefix=25 | net a | net b",
             "net a 255.255.255.0/25 vni 4096 | net b 255.255.255.128/25 vni 4097",
@@ -152,7 +152,7 @@ mod networks {
     }
 
     #[test]
-    fn tasks_on_a_network_without_subnet_say_that_the_pool_is_empty() {
+    fn tasks_on_a_network_without_a_subnet_report_pool_exhaustion() {
         gives(
             "cluster pool=10.0.0.0/24 | net x subnet=10.0.0.0/24 vni=4096 | net a | web on=a : 1 new",
             "web.1 (network a has no subnet: every /24 of the address pool 10.0.0.0/24 is taken)",
@@ -160,7 +160,7 @@ mod networks {
     }
 
     #[test]
-    fn tasks_on_a_network_whose_subnet_is_taken_say_who_has_it() {
+    fn tasks_report_the_owner_of_a_conflicting_subnet() {
         gives(
             "net x subnet=10.0.0.0/16 vni=4096 | net a ask=10.0.9.0/24 | web on=a : 1 new",
             "web.1 (network a cannot have subnet 10.0.9.0/24: network x has 10.0.0.0/16)",
@@ -168,7 +168,7 @@ mod networks {
     }
 
     #[test]
-    fn a_taken_or_senseless_identifier_is_told() {
+    fn duplicate_or_invalid_vni_is_reported() {
         let option = "opt.com.docker.network.driver.overlay.vxlanid_list";
         gives(
             &format!("net x subnet=10.0.0.0/24 vni=77 | net a {option}=77 | web on=a : 1 new"),
@@ -185,7 +185,7 @@ mod networks {
     }
 
     #[test]
-    fn networks_of_other_drivers_get_nothing() {
+    fn networks_of_other_drivers_get_no_allocation() {
         gives("net host driver=host | web on=host : 1 new", "web endpoint | web.1 pending");
     }
 }
@@ -194,12 +194,12 @@ mod ports {
     use super::{INGRESS, gives_with_ingress, happens};
 
     #[test]
-    fn a_port_that_is_named_is_given() {
+    fn explicit_port_is_allocated() {
         gives_with_ingress("web publish=80:8080", "web 80:8080/tcp ingress 10.0.0.2");
     }
 
     #[test]
-    fn the_lowest_free_port_is_chosen() {
+    fn lowest_free_port_is_chosen() {
         gives_with_ingress(
             "old publish=30000:1 allocated has=30000:1 vip=ingress:10.0.0.9 | web publish=80 publish=81",
             "web 30001:80/tcp 30002:81/tcp ingress 10.0.0.2",
@@ -207,7 +207,7 @@ mod ports {
     }
 
     #[test]
-    fn a_chosen_port_avoids_those_that_the_service_names() {
+    fn dynamic_port_avoids_explicit_ports_of_the_service() {
         gives_with_ingress(
             "web publish=80 publish=30000:81",
             "web 30001:80/tcp 30000:81/tcp ingress 10.0.0.2",
@@ -215,7 +215,7 @@ mod ports {
     }
 
     #[test]
-    fn a_chosen_port_avoids_those_of_daemons() {
+    fn dynamic_port_avoids_daemon_ports() {
         gives_with_ingress(
             "node a number=1 plugin=DaemonPort:30000 plugin=RegistryPort:30001 | web publish=80",
             "web 30002:80/tcp ingress 10.0.0.2",
@@ -223,7 +223,7 @@ mod ports {
     }
 
     #[test]
-    fn a_chosen_port_avoids_those_from_which_nodes_pull() {
+    fn dynamic_port_avoids_registry_ports() {
         gives_with_ingress(
             "node a number=1 plugin=RegistryMirror:localhost:30000 | web image=localhost:30001/web:30002 publish=80",
             "web 30002:80/tcp ingress 10.0.0.2",
@@ -231,7 +231,7 @@ mod ports {
     }
 
     #[test]
-    fn protocols_have_ports_of_their_own() {
+    fn each_protocol_has_its_own_port_space() {
         gives_with_ingress(
             "dns publish=53:53/udp publish=53:53/tcp | web publish=80/udp",
             "dns 53:53/udp 53:53/tcp ingress 10.0.0.2 | web 30000:80/udp ingress 10.0.0.3",
@@ -239,7 +239,7 @@ mod ports {
     }
 
     #[test]
-    fn a_chosen_port_is_kept_over_an_update() {
+    fn dynamic_port_is_kept_across_an_update() {
         gives_with_ingress(
             "web publish=80 publish=443:443 has=30005:80 vip=ingress:10.0.0.2",
             "web 30005:80/tcp 443:443/tcp ingress 10.0.0.2",
@@ -247,12 +247,12 @@ mod ports {
     }
 
     #[test]
-    fn host_ports_are_taken_as_they_are() {
+    fn host_ports_are_passed_through_unchanged() {
         gives_with_ingress("web host=80:8080 host=90", "web 80:8080/tcp 0:90/tcp");
     }
 
     #[test]
-    fn a_taken_port_keeps_the_tasks_new_and_says_who_has_it() {
+    fn port_conflict_keeps_tasks_new_and_names_the_owner() {
         gives_with_ingress(
             "one publish=80:1 allocated has=80:1 vip=ingress:10.0.0.2 | two publish=80:2 : 1 new",
             "two.1 (port '80' is already in use by service 'one' (6lhpk3rwuvd12owase38ckkcg) as an ingress port)",
@@ -260,7 +260,7 @@ mod ports {
     }
 
     #[test]
-    fn a_freed_port_is_given_to_the_one_that_waits() {
+    fn freed_port_is_allocated_to_the_waiting_service() {
         happens(
             &format!("{INGRESS} | one publish=80:1 | two publish=80:2 : 1 new"),
             &[
@@ -275,7 +275,7 @@ mod ports {
     }
 
     #[test]
-    fn services_that_change_ports_at_once_follow_each_other() {
+    fn service_gets_a_port_that_another_frees_in_the_same_pass() {
         happens(
             &format!("{INGRESS} | a publish=80:1 | b publish=81:1"),
             &[
@@ -289,7 +289,7 @@ mod ports {
     }
 
     #[test]
-    fn a_service_that_cannot_get_all_keeps_what_it_has() {
+    fn service_keeps_its_allocations_if_a_new_allocation_fails() {
         happens(
             &format!("{INGRESS} | a publish=80:1 | b publish=81:1"),
             &[
@@ -305,7 +305,7 @@ mod ports {
     }
 
     #[test]
-    fn the_end_of_the_port_range_is_told() {
+    fn port_range_exhaustion_is_reported() {
         let taken: Vec<String> = (30_000..=32_767).map(|port| format!("has={port}:1")).collect();
         gives_with_ingress(
             &format!("all {} allocated | web publish=80 : 1 new", taken.join(" ")),
@@ -326,7 +326,7 @@ mod virtual_addresses {
     use super::{gives, happens};
 
     #[test]
-    fn there_is_one_per_network() {
+    fn service_has_one_vip_per_network() {
         gives(
             "ingress subnet=10.0.0.0/24 vni=4096 | net back subnet=10.0.1.0/24 vni=4097 | web publish=80:80 on=back",
             "web 80:80/tcp ingress 10.0.0.2 back 10.0.1.2",
@@ -334,12 +334,12 @@ mod virtual_addresses {
     }
 
     #[test]
-    fn round_robin_services_have_none() {
+    fn dnsrr_services_have_no_vip() {
         gives("net back subnet=10.0.1.0/24 vni=4097 | web on=back dnsrr", "web endpoint");
     }
 
     #[test]
-    fn they_follow_the_networks_of_the_service() {
+    fn vips_follow_the_networks_of_the_service() {
         happens(
             "net x subnet=10.0.1.0/24 vni=4097 | net y subnet=10.0.2.0/24 vni=4098 | web on=x",
             &[
@@ -352,7 +352,7 @@ mod virtual_addresses {
     }
 
     #[test]
-    fn a_service_that_waits_for_one_gets_it_when_a_task_ends() {
+    fn service_waiting_for_a_vip_gets_it_when_a_task_ends() {
         happens(
             "node a number=1 | net x subnet=10.0.1.0/30 vni=4097 | old on=x dnsrr allocated : \
              1→a running ip=x:10.0.1.2 | web on=x : 1 new",
@@ -368,7 +368,7 @@ mod tasks {
     use super::{INGRESS, gives, gives_with_ingress, happens};
 
     #[test]
-    fn tasks_get_addresses_behind_the_service() {
+    fn task_addresses_are_allocated_after_the_vip() {
         gives_with_ingress(
             "web x2 publish=80:8080 : 1 new, 2 new",
             "web 80:8080/tcp ingress 10.0.0.2 | web.1 pending 10.0.0.3 | web.2 pending 10.0.0.4",
@@ -382,7 +382,7 @@ mod tasks {
     }
 
     #[test]
-    fn a_network_may_be_named() {
+    fn network_may_be_referenced_by_name() {
         gives(
             "net back subnet=10.0.1.0/24 vni=4097 | web on-name=back : 1 new",
             "web back 10.0.1.2 | web.1 pending 10.0.1.3",
@@ -390,12 +390,12 @@ mod tasks {
     }
 
     #[test]
-    fn an_unknown_network_is_told() {
+    fn unknown_network_is_reported() {
         gives("web on-name=nope : 1 new", "web.1 (network nope not found)");
     }
 
     #[test]
-    fn tasks_that_are_not_meant_to_live_get_nothing() {
+    fn tasks_desired_to_stop_get_no_address() {
         gives_with_ingress(
             "web publish=80:80 allocated has=80:80 vip=ingress:10.0.0.2 : 1 new to-shutdown",
             "",
@@ -404,7 +404,7 @@ mod tasks {
     }
 
     #[test]
-    fn a_full_network_keeps_tasks_new_and_says_so_once() {
+    fn exhausted_network_keeps_tasks_new_and_is_reported_once() {
         happens(
             "net x subnet=10.0.1.0/29 vni=4097 | web x6 on=x dnsrr : 1 new, 2 new, 3 new, 4 new, 5 new, 6 new",
             &[
@@ -422,7 +422,7 @@ mod tasks {
     }
 
     #[test]
-    fn an_address_on_one_network_alone_is_given_back() {
+    fn partial_address_allocation_is_released() {
         happens(
             "net x subnet=10.0.1.0/30 vni=4097 | net y subnet=10.0.2.0/30 vni=4098 \
              | a on=y dnsrr : 1 new | b on=x on=y dnsrr : 1 new | c on=x dnsrr : 1 new",
@@ -435,7 +435,7 @@ mod tasks {
     }
 
     #[test]
-    fn a_task_holds_its_address_until_it_has_ended() {
+    fn task_holds_its_address_until_it_has_ended() {
         let cluster = |task: &str| {
             format!(
                 "node a number=1 | net x subnet=10.0.1.0/30 vni=4097 | \
@@ -461,7 +461,7 @@ mod tasks {
     }
 
     #[test]
-    fn a_task_that_never_got_a_node_holds_nothing_once_it_is_not_wanted() {
+    fn unassigned_task_releases_its_addresses_on_shutdown() {
         gives(
             "net x subnet=10.0.1.0/30 vni=4097 | web x2 on=x dnsrr allocated : 1 pending to-shutdown ip=x:10.0.1.2, 2 new",
             "web.2 pending 10.0.1.2",
@@ -481,7 +481,7 @@ mod tasks {
     }
 
     #[test]
-    fn what_could_not_be_kept_is_not_remembered() {
+    fn failed_allocation_does_not_advance_the_address_cursor() {
         gives(
             "net x subnet=10.0.1.0/29 vni=4097 | net y subnet=10.0.2.0/30 vni=4098 last=10.0.2.2 \
              | a on=y dnsrr allocated : 1 pending ip=y:10.0.2.2 | b on=x on=y dnsrr allocated : 1 new",
@@ -490,7 +490,7 @@ mod tasks {
     }
 
     #[test]
-    fn addresses_that_the_user_set_aside_are_never_given() {
+    fn reserved_addresses_are_never_allocated() {
         gives(
             "net x ask=10.9.0.0/29 aside=10.9.0.2 aside=10.9.0.4 | web x4 on=x dnsrr : 1 new, 2 new, 3 new, 4 new",
             "net x 10.9.0.0/29 vni 4096 | web endpoint | web.1 pending 10.9.0.3 | web.2 pending 10.9.0.5 \
@@ -500,7 +500,7 @@ mod tasks {
     }
 
     #[test]
-    fn the_search_goes_round_behind_the_address_given_last() {
+    fn address_search_starts_after_the_last_allocation_and_wraps_around() {
         gives(
             "node a number=1 | net x subnet=10.0.1.0/29 vni=4097 last=10.0.1.6 | web x3 on=x dnsrr allocated : \
              1→a running ip=x:10.0.1.2, 2→a running ip=x:10.0.1.6, 3 new",
@@ -514,7 +514,7 @@ mod tasks {
     }
 
     #[test]
-    fn the_range_and_the_gateway_of_the_user_are_kept_to() {
+    fn user_ip_range_and_gateway_are_respected() {
         gives(
             "net x ask=10.9.0.0/24 range=10.9.0.8/30 gateway=10.9.0.9 | web x4 on=x dnsrr : 1 new, 2 new, 3 new, 4 new",
             "net x 10.9.0.0/24 vni 4096 | web endpoint | web.1 pending 10.9.0.8 | web.2 pending 10.9.0.10 \
@@ -524,7 +524,7 @@ mod tasks {
     }
 
     #[test]
-    fn a_subnet_of_one_address_has_none_to_give() {
+    fn single_address_subnet_has_no_allocatable_address() {
         for prefix in ["/32", "/31"] {
             gives(
                 &format!("net x subnet=10.9.0.0{prefix} vni=4096 | web on=x dnsrr allocated : 1 new"),
@@ -536,12 +536,12 @@ mod tasks {
     }
 
     #[test]
-    fn the_largest_subnet_needs_no_more_than_a_small_book() {
+    fn address_is_allocated_from_the_largest_possible_subnet() {
         gives("net x subnet=0.0.0.0/0 vni=4096 | web on=x dnsrr allocated : 1 new", "web.1 pending 0.0.0.2");
     }
 
     #[test]
-    fn a_range_far_behind_in_the_largest_subnet_is_found() {
+    fn range_at_a_high_offset_in_the_largest_subnet_is_found() {
         gives(
             "net x subnet=0.0.0.0/0 vni=4096 range=200.1.2.100/30 | web x5 on=x dnsrr allocated : \
              1 new, 2 new, 3 new, 4 new, 5 new",
@@ -552,7 +552,7 @@ mod tasks {
     }
 
     #[test]
-    fn a_range_at_the_end_of_a_large_subnet_is_found() {
+    fn range_at_the_end_of_a_large_subnet_is_found() {
         gives(
             "net x ask=10.0.0.0/8 range=10.255.0.0/30 | web x2 on=x dnsrr : 1 new, 2 new",
             "net x 10.0.0.0/8 vni 4096 | web endpoint | web.1 pending 10.255.0.0 | web.2 pending 10.255.0.1",
@@ -560,7 +560,7 @@ mod tasks {
     }
 
     #[test]
-    fn a_whole_network_is_given_out_address_by_address() {
+    fn every_address_of_a_network_can_be_allocated() {
         let tasks: Vec<String> = (1..=252).map(|slot| format!("{slot} new")).collect();
         let actual: Vec<String> =
             (1..=252).map(|slot| format!("web.{slot} pending 10.0.0.{}", slot + 2)).collect();

@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn the_lock_of_a_former_log_survives_a_power_loss() {
+    fn lock_of_a_former_log_survives_a_power_loss() {
         let disk = SimulatedFileSystem::new(0);
         disk.install_dir(Path::new("/raft"));
         let key_store = KeyStore::new(disk.handle(), Path::new("/"));
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_is_kept_although_its_lock_cannot_be() {
+    fn log_is_kept_although_its_lock_cannot_be() {
         let root = tempfile::tempdir().unwrap();
         let dir = root.path().join("raft");
         let key_store = KeyStore::at(root.path());

@@ -154,7 +154,7 @@ fn survives(step: usize, failure: Failure, unsynced: Unsynced) -> bool {
 
 /// Injects a fault into every single operation, before or after its effect, followed by a power failure.
 #[test]
-fn what_was_acknowledged_survives_any_failed_step_and_a_power_cut() {
+fn acknowledged_writes_survive_any_failed_step_and_a_power_loss() {
     for kind in [ErrorKind::Other, ErrorKind::StorageFull] {
         for is_after_effect in [false, true] {
             for unsynced in [Unsynced::Dropped, Unsynced::Kept] {
@@ -332,7 +332,7 @@ fn tls() -> Tls {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_failed_write_ends_the_leader_with_its_reason_and_it_can_be_started_again() {
+async fn failed_write_stops_the_leader_with_its_error_and_allows_a_restart() {
     let disk = SimulatedFileSystem::new(0);
     let config = Config {
         dir: DIR.into(),

@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn a_forked_child_does_not_keep_a_folder_that_was_given_up() {
+    fn forked_child_does_not_hold_a_released_directory_lock() {
         let dir = tempfile::tempdir().unwrap();
         let file = fs::File::create(dir.path().join(LOCK_FILE)).unwrap();
         fs::File::try_lock(&file).unwrap();
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_of_several_chunks_comes_back_whole() {
+    fn multi_chunk_snapshot_round_trips() {
         let dir = created();
         let state: Vec<u8> = (0..(3 << 20) + 7).map(|byte| (byte % 251) as u8).collect();
         let mut opened = open(dir.path()).unwrap();
@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn as_many_old_snapshots_stay_as_are_wanted() {
+    fn configured_number_of_old_snapshots_is_retained() {
         let dir = created();
         let mut opened = open(dir.path()).unwrap();
         for index in 2..=6 {
@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_between_a_received_snapshot_and_the_log_is_mended() {
+    fn crash_between_snapshot_install_and_log_reset_is_recovered() {
         let dir = created();
         let opened = open(dir.path()).unwrap();
         opened.store.snapshot_store().write_snapshot(&meta(40), b"later").unwrap();
@@ -392,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_snapshot_is_damage() {
+    fn missing_snapshot_is_corruption() {
         let dir = created();
         let (_, path) = snapshot_file::list(&directory(&dir)).unwrap().pop().unwrap();
         fs::remove_file(&path).unwrap();
@@ -403,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_or_public_key_is_named() {
+    fn missing_or_world_readable_key_is_reported() {
         let dir = created();
         let key = dir.path().join("data.key");
         assert_eq!(fs::metadata(&key).unwrap().permissions().mode() & 0o777, 0o600);
@@ -418,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn a_start_that_was_cut_short_can_be_repeated() {
+    fn interrupted_start_can_be_repeated() {
         let dir = created();
         let (_, path) = snapshot_file::list(&directory(&dir)).unwrap().pop().unwrap();
         fs::remove_file(&path).unwrap();

@@ -490,7 +490,7 @@ mod tests {
     }
 
     #[test]
-    fn a_last_write_without_some_of_its_sectors_is_cut_off() {
+    fn last_write_without_some_of_its_sectors_is_cut_off() {
         let fixture = Fixture::new();
         let (path, content, before, after) = four_writes(&fixture);
         let sectors: Vec<usize> = (before / 512..after.div_ceil(512)).collect();
@@ -511,7 +511,7 @@ mod tests {
     }
 
     #[test]
-    fn a_last_write_without_a_sector_that_holds_only_its_header_is_cut_off() {
+    fn last_write_without_a_sector_that_holds_only_its_header_is_cut_off() {
         for header_bytes in 1..=segment::FRAME_HEAD_BYTES {
             let fixture = Fixture::new();
             let mut wal = fixture.create();
@@ -534,7 +534,7 @@ mod tests {
     }
 
     #[test]
-    fn an_overwritten_sector_of_the_last_write_is_damage() {
+    fn overwritten_sector_of_the_last_write_is_corruption() {
         let fixture = Fixture::new();
         let (path, mut content, before, _) = four_writes(&fixture);
         content[before..before.next_multiple_of(512)].fill(0xa5);
@@ -545,7 +545,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_byte_is_damage_in_the_last_write_too() {
+    fn changed_byte_in_the_last_write_is_corruption() {
         let fixture = Fixture::new();
         let (path, content, before, after) = four_writes(&fixture);
 
@@ -563,7 +563,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_missing_in_the_middle_is_damage() {
+    fn missing_middle_segment_is_corruption() {
         let fixture = Fixture::new();
         let mut wal = fixture.create();
         for index in 1..=60 {
@@ -578,7 +578,7 @@ mod tests {
     }
 
     #[test]
-    fn the_folder_of_another_manager_is_refused() {
+    fn directory_of_another_manager_is_refused() {
         let fixture = Fixture::new();
         drop(fixture.create());
 
@@ -588,7 +588,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reset_leaves_only_what_comes_behind_it() {
+    fn reset_keeps_only_later_entries() {
         let fixture = Fixture::new();
         let mut wal = fixture.create();
         wal.append(&hard(1, 0), &[entry(1, 1, 10), entry(2, 1, 10)]).unwrap();
@@ -623,7 +623,7 @@ mod tests {
 
         /// A log after truncating appends, compaction and restarts equals a model in memory.
         #[test]
-        fn a_reopened_log_holds_what_was_appended(steps in prop::collection::vec(step(), 1..60)) {
+        fn reopened_log_contains_the_appended_entries(steps in prop::collection::vec(step(), 1..60)) {
             let fixture = Fixture::new();
             let mut wal = fixture.create();
             let mut model = Log::new(Position::default());

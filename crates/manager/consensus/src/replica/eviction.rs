@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_majority_evicts_a_member_that_has_what_others_lack() {
+    fn only_a_majority_evicts_a_member_with_divergent_entries() {
         let base = Evidence {
             voters: &[1, 2, 3],
             refused_by: &BTreeSet::from([1]),

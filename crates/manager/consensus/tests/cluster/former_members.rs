@@ -21,7 +21,7 @@ async fn join(hosts: &mut Hosts, demotions: u32) -> Manager {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_manager_without_a_leader_accepts_a_demoted_node_only_after_it_has_joined_again() {
+async fn leaderless_manager_accepts_a_demoted_node_only_after_it_has_rejoined() {
     let mut hosts = Hosts::new();
     let mut managers = hosts.three().await;
     let demoted = join(&mut hosts, 0).await;

@@ -29,7 +29,7 @@ impl Drop for Tmpfs {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_disk_refuses_writes_and_loses_none() {
+async fn full_disk_refuses_writes_and_loses_none() {
     let mut hosts = Hosts::new();
     hosts.configure = |config| {
         config.segment_bytes = 256 << 10;
@@ -68,7 +68,7 @@ async fn a_full_disk_refuses_writes_and_loses_none() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_without_space_hands_over_and_takes_part_again_with_space() {
+async fn leader_without_space_hands_over_and_takes_part_again_with_space() {
     let mut hosts = Hosts::new();
     hosts.configure = |config| config.segment_bytes = 256 << 10;
     let _disk = Tmpfs::mount(&hosts.dir(1), "4m");
@@ -97,7 +97,7 @@ async fn a_leader_without_space_hands_over_and_takes_part_again_with_space() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_manager_stops_although_a_write_waits_for_space() {
+async fn manager_stops_although_a_write_waits_for_space() {
     const SEGMENT_BYTES: usize = 256 << 10;
     let mut hosts = Hosts::new();
     hosts.configure = |config| {

@@ -9,7 +9,7 @@ use wire::pb::raft_client::RaftClient;
 use crate::support::{Hosts, Role, Start, leader_of, voters};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn removing_what_would_lose_the_quorum_is_refused_with_the_numbers() {
+async fn removal_that_would_lose_quorum_is_refused_with_member_counts() {
     let mut hosts = Hosts::new();
     let mut managers = hosts.three().await;
     let leader = leader_of(&managers);
@@ -29,7 +29,7 @@ async fn removing_what_would_lose_the_quorum_is_refused_with_the_numbers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_last_manager_cannot_be_removed() {
+async fn last_manager_cannot_be_removed() {
     let mut hosts = Hosts::new();
     let manager = hosts.start(1, Start::Bootstrap).await.unwrap();
 
@@ -39,7 +39,7 @@ async fn the_last_manager_cannot_be_removed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_is_removed_hands_over_and_learns_that_it_is_out() {
+async fn removed_leader_transfers_leadership_and_learns_of_its_removal() {
     let mut hosts = Hosts::new();
     let managers = hosts.three().await;
     let leader = leader_of(&managers);
@@ -53,7 +53,7 @@ async fn a_leader_that_is_removed_hands_over_and_learns_that_it_is_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_removed_manager_cannot_come_back_under_its_number() {
+async fn removed_manager_cannot_rejoin_with_its_raft_id() {
     let mut hosts = Hosts::new();
     let mut managers = hosts.three().await;
     managers[&1].raft.remove_member(3).await.unwrap();
@@ -68,7 +68,7 @@ async fn a_removed_manager_cannot_come_back_under_its_number() {
 
 /// They learn of the removal from their logs at first, and from their snapshots later.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_removed_manager_is_refused_after_restarts_of_the_others() {
+async fn removed_manager_is_refused_after_restarts_of_the_others() {
     let mut hosts = Hosts::new();
     hosts.configure = |config| {
         config.snapshot_every = 20;
@@ -105,7 +105,7 @@ async fn a_removed_manager_is_refused_after_restarts_of_the_others() {
 
 /// Its messages are refused while the status of the one it talks to changes all the time.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_removed_manager_that_keeps_talking_stops_nobody() {
+async fn messages_from_a_removed_manager_do_not_disrupt_the_group() {
     let mut hosts = Hosts::new();
     let mut managers = hosts.three().await;
     managers[&1].raft.remove_member(3).await.unwrap();
@@ -134,7 +134,7 @@ async fn a_removed_manager_that_keeps_talking_stops_nobody() {
 
 /// A demoted node has a manager's certificate until that expires.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_is_no_member_deposes_no_leader() {
+async fn node_that_is_no_member_deposes_no_leader() {
     let mut hosts = Hosts::new();
     let managers = hosts.three().await;
     let tls = hosts.tls("node-9", identity::Role::Manager);
@@ -155,7 +155,7 @@ async fn a_node_that_is_no_member_deposes_no_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_cannot_join_with_the_raft_id_of_another() {
+async fn node_cannot_join_with_the_raft_id_of_another() {
     let mut hosts = Hosts::new();
     let manager = hosts.start(1, Start::Bootstrap).await.unwrap();
     manager.wait_until(|status| status.is_leader()).await;
@@ -173,7 +173,7 @@ async fn a_node_cannot_join_with_the_raft_id_of_another() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn joining_a_dead_address_ends_with_the_address_and_the_cause() {
+async fn joining_an_unreachable_address_fails_with_the_address_and_the_cause() {
     let mut hosts = Hosts::new();
     hosts.configure = |config| config.join_timeout = Duration::from_millis(500);
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -187,7 +187,7 @@ async fn joining_a_dead_address_ends_with_the_address_and_the_cause() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_worker_is_refused() {
+async fn worker_is_refused() {
     let mut hosts = Hosts::new();
     let _manager = hosts.start(1, Start::Bootstrap).await.unwrap();
     let tls = hosts.tls("a-worker", identity::Role::Worker);
@@ -199,7 +199,7 @@ async fn a_worker_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_manager_cannot_join_under_another_name_or_send_rubbish() {
+async fn manager_cannot_join_under_another_identity_or_send_invalid_messages() {
     let mut hosts = Hosts::new();
     let manager = hosts.start(1, Start::Bootstrap).await.unwrap();
     let tls = hosts.tls("node-9", identity::Role::Manager);
@@ -216,7 +216,7 @@ async fn a_manager_cannot_join_under_another_name_or_send_rubbish() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_joins_anew_gives_up_its_former_place() {
+async fn rejoining_node_replaces_its_former_raft_member() {
     let mut hosts = Hosts::new();
     let mut managers = hosts.three().await;
     let leader = leader_of(&managers);
@@ -241,7 +241,7 @@ async fn a_node_that_joins_anew_gives_up_its_former_place() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_manager_that_moved_tells_the_others() {
+async fn manager_announces_its_new_address() {
     let mut hosts = Hosts::new();
     let mut managers = hosts.three().await;
     managers.remove(&3).unwrap().stop().await;

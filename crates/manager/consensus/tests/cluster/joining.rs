@@ -8,7 +8,7 @@ use crate::support::{Hosts, voters};
 
 /// With a second voter that cannot be reached, the only manager would have no quorum.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_manager_that_the_leader_cannot_reach_is_not_let_in() {
+async fn manager_unreachable_from_the_leader_cannot_join() {
     let mut hosts = Hosts::new();
     let manager = hosts.start(1, Start::Bootstrap).await.unwrap();
     manager.wait_until(|status| status.is_leader()).await;
@@ -26,7 +26,7 @@ async fn a_manager_that_the_leader_cannot_reach_is_not_let_in() {
 
 /// A manager that is rejected gives up its log and its raft id, although it may have been added.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_join_that_cannot_be_committed_now_is_not_rejected() {
+async fn join_that_cannot_be_committed_now_is_not_rejected() {
     let mut hosts = Hosts::new();
     hosts.configure = |config| {
         config.propose_timeout = Duration::from_secs(1);
@@ -50,7 +50,7 @@ async fn a_join_that_cannot_be_committed_now_is_not_rejected() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_manager_leaves_through_any_other() {
+async fn manager_leaves_through_any_other() {
     let mut hosts = Hosts::new();
     let managers = hosts.three().await;
     let tls = hosts.tls("node-3", identity::Role::Manager);
@@ -63,7 +63,7 @@ async fn a_manager_leaves_through_any_other() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_manager_catches_up_with_a_leader_that_joined_while_it_was_away() {
+async fn manager_catches_up_with_a_leader_that_joined_while_it_was_away() {
     let mut hosts = Hosts::new();
     let mut managers = hosts.three().await;
     managers.remove(&3).unwrap().stop().await;

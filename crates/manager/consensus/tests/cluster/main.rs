@@ -17,7 +17,7 @@ use consensus::{ProposeError, ReadError};
 use support::{CONDITION_TIMEOUT, Hosts, Role, Start, leader_of, voters};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_manager_alone_takes_writes_and_answers_with_the_outcome() {
+async fn single_manager_accepts_writes_and_returns_the_outcome() {
     let mut hosts = Hosts::new();
     let manager = hosts.start(1, Start::Bootstrap).await.unwrap();
 
@@ -30,7 +30,7 @@ async fn one_manager_alone_takes_writes_and_answers_with_the_outcome() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn joined_managers_become_voters_and_every_one_takes_writes() {
+async fn joined_managers_become_voters_and_all_accept_writes() {
     let mut hosts = Hosts::new();
     let managers = hosts.three().await;
 
@@ -50,7 +50,7 @@ async fn joined_managers_become_voters_and_every_one_takes_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lost_leader_is_replaced_and_the_next_write_is_taken() {
+async fn lost_leader_is_replaced_and_the_next_write_succeeds() {
     let mut hosts = Hosts::new();
     let mut managers = hosts.three().await;
     managers[&2].write("before").await;
@@ -76,7 +76,7 @@ async fn a_lost_leader_is_replaced_and_the_next_write_is_taken() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_whose_process_has_ended_is_replaced_before_the_election_timeout() {
+async fn leader_whose_process_has_ended_is_replaced_before_the_election_timeout() {
     let mut hosts = Hosts::new();
     hosts.configure = |config| {
         config.tick = Duration::from_millis(20);
@@ -93,7 +93,7 @@ async fn a_leader_whose_process_has_ended_is_replaced_before_the_election_timeou
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_stops_in_order_hands_over_without_an_election_timeout() {
+async fn graceful_shutdown_transfers_leadership_without_an_election_timeout() {
     let mut hosts = Hosts::new();
     let mut managers = hosts.three().await;
     let leader = leader_of(&managers);
@@ -107,7 +107,7 @@ async fn a_leader_that_stops_in_order_hands_over_without_an_election_timeout() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_quorum_writes_and_reads_end_with_dockers_words() {
+async fn writes_and_reads_without_quorum_fail_with_the_docker_message() {
     let mut hosts = Hosts::new();
     hosts.configure = |config| config.leader_timeout = Duration::from_secs(1);
     let mut managers = hosts.three().await;
@@ -139,7 +139,7 @@ async fn entries_that_are_empty_or_too_large_are_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_large_entry_reaches_followers() {
+async fn large_entry_reaches_followers() {
     let mut hosts = Hosts::new();
     let managers = hosts.three().await;
 

@@ -18,7 +18,7 @@ fn newest(hosts: &Hosts, raft_id: u64, prefix: &str) -> PathBuf {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn all_managers_at_once_come_back_with_everything() {
+async fn restart_of_all_managers_loses_no_data() {
     let mut hosts = Hosts::new();
     let managers = hosts.three().await;
     for count in 0..50 {
@@ -41,7 +41,7 @@ async fn all_managers_at_once_come_back_with_everything() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_manager_away_longer_than_the_log_gets_a_snapshot() {
+async fn manager_behind_the_compacted_log_gets_a_snapshot() {
     let mut hosts = Hosts::new();
     hosts.configure = |config| {
         config.snapshot_every = 50;
@@ -68,7 +68,7 @@ async fn a_manager_away_longer_than_the_log_gets_a_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_torn_tail_is_cut_and_what_was_acknowledged_before_it_stays() {
+async fn torn_tail_is_truncated_and_acknowledged_writes_are_kept() {
     let mut hosts = Hosts::new();
     let manager = hosts.start(1, Start::Bootstrap).await.unwrap();
     for count in 0..20 {
@@ -88,7 +88,7 @@ async fn a_torn_tail_is_cut_and_what_was_acknowledged_before_it_stays() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn damage_in_the_log_stops_the_start_and_names_the_file() {
+async fn corrupt_log_fails_startup_and_names_the_file() {
     let mut hosts = Hosts::new();
     let manager = hosts.start(1, Start::Bootstrap).await.unwrap();
     for count in 0..20 {
@@ -107,7 +107,7 @@ async fn damage_in_the_log_stops_the_start_and_names_the_file() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_only_manager_goes_on_with_what_was_written_before_the_damage() {
+async fn sole_manager_recovers_the_entries_before_the_corruption() {
     fn last_byte(bytes: &[u8]) -> usize {
         bytes.iter().rposition(|byte| *byte != 0).unwrap()
     }
@@ -146,7 +146,7 @@ async fn the_only_manager_goes_on_with_what_was_written_before_the_damage() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_only_manager_goes_on_from_its_snapshot_without_a_log() {
+async fn sole_manager_recovers_from_its_snapshot_without_a_log() {
     let mut hosts = Hosts::new();
     hosts.configure = |config| config.snapshot_every = 1;
     let manager = hosts.start(1, Start::Bootstrap).await.unwrap();
@@ -169,7 +169,7 @@ async fn the_only_manager_goes_on_from_its_snapshot_without_a_log() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn damage_in_the_snapshot_stops_the_start_and_names_the_file() {
+async fn corrupt_snapshot_fails_startup_and_names_the_file() {
     let mut hosts = Hosts::new();
     let manager = hosts.start(1, Start::Bootstrap).await.unwrap();
     manager.write("entry").await;
@@ -186,7 +186,7 @@ async fn damage_in_the_snapshot_stops_the_start_and_names_the_file() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_folder_serves_one_process_and_one_cluster() {
+async fn directory_is_exclusive_to_one_process_and_one_cluster() {
     let mut hosts = Hosts::new();
     let manager = hosts.start(1, Start::Bootstrap).await.unwrap();
 
@@ -201,7 +201,7 @@ async fn a_folder_serves_one_process_and_one_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_of_an_entry_is_readable_on_disk() {
+async fn entries_are_encrypted_on_disk() {
     let mut hosts = Hosts::new();
     hosts.configure = |config| config.snapshot_every = 1;
     let manager = hosts.start(1, Start::Bootstrap).await.unwrap();
@@ -240,7 +240,7 @@ async fn one_survivor_becomes_a_new_cluster_with_every_object_kept() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_majority_that_lives_on_keeps_its_log_when_another_manager_is_forced() {
+async fn surviving_majority_keeps_its_log_when_another_manager_forces_a_new_cluster() {
     let mut hosts = Hosts::new();
     let mut managers = hosts.three().await;
     managers[&1].write("before").await;
@@ -294,7 +294,7 @@ async fn managers_removed_by_force_learn_it_and_their_logs_are_archived() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_older_copy_of_a_folder_is_named_with_what_to_do() {
+async fn outdated_directory_copy_is_reported_with_the_remedy() {
     let mut hosts = Hosts::new();
     let mut managers = hosts.three().await;
     let stopped_id = leader_of(&managers) % 3 + 1;

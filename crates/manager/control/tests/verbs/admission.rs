@@ -19,7 +19,7 @@ pub fn newcomer(id: NodeId, role: identity::Role, availability: &str) -> NewNode
 }
 
 #[tokio::test]
-async fn a_newcomer_is_in_the_cluster_before_it_is_heard() {
+async fn admitted_node_exists_before_its_first_heartbeat() {
     let cluster = Cluster::new().await;
     let cases = [
         ("", identity::Role::Worker, Availability::Active, Role::Worker),
@@ -45,7 +45,7 @@ async fn a_newcomer_is_in_the_cluster_before_it_is_heard() {
 }
 
 #[tokio::test]
-async fn a_node_that_asks_again_stays_as_it_is() {
+async fn repeated_admission_leaves_the_node_unchanged() {
     let cluster = Cluster::new().await;
     let id = NodeId::from_bits(100);
     admission(&cluster).admit(newcomer(id, identity::Role::Worker, "drain")).await.unwrap();
@@ -77,7 +77,7 @@ async fn nodes_of_earlier_versions_join_only_clusters_with_the_default_data_path
 }
 
 #[tokio::test]
-async fn what_cannot_be_admitted_is_refused() {
+async fn invalid_admission_requests_are_refused() {
     let cluster = Cluster::new().await;
     let id = NodeId::from_bits(100);
 
@@ -93,7 +93,7 @@ async fn what_cannot_be_admitted_is_refused() {
 }
 
 #[tokio::test]
-async fn a_rotated_token_counts_at_once() {
+async fn token_rotation_takes_effect_immediately() {
     let cluster = Cluster::new().await;
     let before = admission(&cluster).authority().await.unwrap();
     let found = (**cluster.view().cluster().unwrap()).clone();

@@ -14,7 +14,7 @@ fn guest(number: u128, node: NodeId) -> AttachedContainer {
 }
 
 #[tokio::test]
-async fn nodes_find_networks_that_containers_may_join() {
+async fn nodes_find_attachable_networks() {
     let cluster = Cluster::new().await;
     cluster.put_words(NETWORKS).await;
     let attachments = Attachments::new(cluster.control.proposer().clone());
@@ -39,7 +39,7 @@ async fn nodes_find_networks_that_containers_may_join() {
 }
 
 #[tokio::test]
-async fn a_network_stays_as_long_as_a_container_is_on_it() {
+async fn network_with_an_attached_container_cannot_be_removed() {
     let cluster = Cluster::new().await;
     cluster.put_words(NETWORKS).await;
     let attachments = Attachments::new(cluster.control.proposer().clone());
@@ -62,7 +62,7 @@ async fn a_network_stays_as_long_as_a_container_is_on_it() {
 }
 
 #[tokio::test]
-async fn those_who_come_at_the_same_time_get_different_addresses() {
+async fn concurrent_attachments_get_different_addresses() {
     let cluster = Cluster::new().await;
     cluster.put_words(NETWORKS).await;
     let attachments = Attachments::new(cluster.control.proposer().clone());

@@ -6,7 +6,7 @@ use model::Version;
 use crate::support::Cluster;
 
 #[tokio::test]
-async fn settings_and_tokens_are_changed_together_or_apart() {
+async fn cluster_update_changes_settings_and_only_the_requested_token() {
     let cluster = Cluster::new().await;
     let before = (**cluster.view().cluster().unwrap()).clone();
     let mut spec = before.spec.clone();
@@ -25,7 +25,7 @@ async fn settings_and_tokens_are_changed_together_or_apart() {
 }
 
 #[tokio::test]
-async fn the_unlock_key_is_there_as_long_as_managers_lock_themselves() {
+async fn unlock_key_exists_only_while_autolock_is_enabled() {
     let cluster = Cluster::new().await;
     // Each case: autolock, the new key, and the expected key.
     let cases =
@@ -42,7 +42,7 @@ async fn the_unlock_key_is_there_as_long_as_managers_lock_themselves() {
 }
 
 #[tokio::test]
-async fn a_root_is_replaced_by_a_new_one_or_by_a_given_one() {
+async fn root_ca_is_rotated_to_a_generated_or_supplied_root() {
     let cluster = Cluster::new().await;
     let found = (**cluster.view().cluster().unwrap()).clone();
     let update = async |counter: u64, root_ca: Option<model::RootCa>| {
@@ -81,7 +81,7 @@ async fn a_root_is_replaced_by_a_new_one_or_by_a_given_one() {
 }
 
 #[tokio::test]
-async fn what_is_not_supported_and_what_is_stale_is_refused() {
+async fn unsupported_and_stale_cluster_updates_are_refused() {
     let cluster = Cluster::new().await;
     let before = (**cluster.view().cluster().unwrap()).clone();
     let version = before.meta.version;

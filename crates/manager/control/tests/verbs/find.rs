@@ -10,7 +10,7 @@ fn view() -> View {
 }
 
 #[test]
-fn names_ids_and_beginnings_of_ids_find_their_object() {
+fn objects_are_found_by_name_id_and_id_prefix() {
     let view = view();
     let id = ServiceId::from_bits(notation::id_bits("webby")).to_string();
 
@@ -28,7 +28,7 @@ fn names_ids_and_beginnings_of_ids_find_their_object() {
 }
 
 #[test]
-fn a_whole_name_counts_more_than_the_beginning_of_an_id() {
+fn full_name_takes_precedence_over_an_id_prefix() {
     let mut view = view();
     let id = ServiceId::from_bits(notation::id_bits("webby")).to_string();
     let mut named = notation::service("other");
@@ -39,7 +39,7 @@ fn a_whole_name_counts_more_than_the_beginning_of_an_id() {
 }
 
 #[test]
-fn what_is_ambiguous_or_unknown_is_said() {
+fn ambiguous_and_unknown_references_are_reported() {
     let mut view = view();
     for name in ["twin1", "twin2"] {
         let mut node = notation::node(name);

@@ -32,7 +32,7 @@ fn id(name: &str) -> NodeId {
 }
 
 #[test]
-fn a_name_means_the_node_that_is_up() {
+fn node_name_resolves_to_the_node_that_is_up() {
     let other_host = "address=192.0.2.2";
     for (old, new, expected) in [
         ("down", "", Some("new")),
@@ -50,7 +50,7 @@ fn a_name_means_the_node_that_is_up() {
 }
 
 #[test]
-fn what_only_the_former_entry_has_is_named() {
+fn losses_from_removing_a_former_node_are_listed() {
     let pinned = format!("db where=node.id=={}", id("old"));
     for (old, new, services, expected) in [
         ("down", "", "", Some("")),
@@ -75,7 +75,7 @@ fn what_only_the_former_entry_has_is_named() {
 }
 
 #[test]
-fn a_former_entry_with_a_bound_copy_is_kept_although_its_successor_has_a_namesake() {
+fn former_node_with_a_bound_copy_is_kept_despite_a_same_named_volume() {
     let mut view = view("down volume=data", "volume=data", "");
     let mut binding = model::VolumeBinding::new("data");
     binding.copies.entry(id("old")).or_default();

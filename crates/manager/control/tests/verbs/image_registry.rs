@@ -34,7 +34,7 @@ pub fn manifest(repository: &str, content: &str, tag: Option<&str>) -> NewManife
 }
 
 #[tokio::test]
-async fn tags_move_and_go_with_their_manifest() {
+async fn tags_move_and_are_deleted_with_their_manifest() {
     let (cluster, registry) = cluster_with_registry().await;
     let (shop, old) = (repository("shop"), manifest("shop", "old", Some("1")));
     registry.put_manifest(&old).await.unwrap();

@@ -29,7 +29,7 @@ fn wanted(words: &str) -> NetworkSpec {
 }
 
 #[tokio::test]
-async fn a_network_is_made_found_and_removed() {
+async fn network_is_created_found_and_removed() {
     let cluster = Cluster::new().await;
 
     let id = cluster.control.create_network(wanted("back 10.9.0.0/24")).await.unwrap();
@@ -45,7 +45,7 @@ async fn a_network_is_made_found_and_removed() {
 }
 
 #[tokio::test]
-async fn what_a_network_cannot_be_is_refused() {
+async fn invalid_network_specs_are_refused() {
     let cluster = Cluster::new().await;
     cluster.put_words("net taken subnet=10.0.3.0/24 vni=4100").await;
     cluster.control.create_network(wanted("asked 10.8.0.0/16")).await.unwrap();
@@ -96,7 +96,7 @@ async fn what_a_network_cannot_be_is_refused() {
 }
 
 #[tokio::test]
-async fn an_empty_pool_is_told_at_once() {
+async fn pool_exhaustion_is_reported_immediately() {
     let cluster = Cluster::new().await;
     let mut whole = (**cluster.view().cluster().unwrap()).clone();
     whole.address_pools = vec!["10.0.0.0/24".parse().unwrap()];
@@ -114,7 +114,7 @@ async fn an_empty_pool_is_told_at_once() {
 }
 
 #[tokio::test]
-async fn of_many_who_want_one_subnet_one_gets_it() {
+async fn one_of_concurrent_requests_for_a_subnet_succeeds() {
     let cluster = Cluster::new().await;
 
     let makers: Vec<_> = (0..8)
@@ -135,7 +135,7 @@ async fn of_many_who_want_one_subnet_one_gets_it() {
 }
 
 #[tokio::test]
-async fn a_network_in_use_says_by_whom() {
+async fn network_in_use_error_names_its_user() {
     let cluster = Cluster::new().await;
     cluster.put_words("net back subnet=10.0.1.0/24 vni=4097").await;
     let id = cluster.control.create_service(spec("web on-name=back publish=80:80")).await.unwrap();
@@ -175,7 +175,7 @@ async fn a_network_in_use_says_by_whom() {
 }
 
 #[tokio::test]
-async fn tasks_of_an_earlier_spec_keep_a_network_and_those_of_a_removed_service_do_not() {
+async fn outdated_tasks_block_network_removal_unless_their_service_is_removed() {
     let cluster = Cluster::new().await;
     cluster.put_words("net back subnet=10.0.1.0/24 vni=4097 | net gone subnet=10.0.2.0/24 vni=4098").await;
     cluster.put_words("web on=back : 1 running | gone old on=gone : 1 running").await;
@@ -192,7 +192,7 @@ async fn tasks_of_an_earlier_spec_keep_a_network_and_those_of_a_removed_service_
 }
 
 #[tokio::test]
-async fn pruning_takes_what_nobody_uses_and_what_is_wanted() {
+async fn prune_removes_unused_networks_that_match_the_filter() {
     let cluster = Cluster::new().await;
     for name in ["used", "kept", "one", "two"] {
         cluster.control.create_network(named(name)).await.unwrap();
@@ -208,7 +208,7 @@ async fn pruning_takes_what_nobody_uses_and_what_is_wanted() {
 }
 
 #[tokio::test]
-async fn a_network_that_goes_and_a_service_that_comes_never_pass_each_other() {
+async fn concurrent_network_removal_and_service_creation_never_both_succeed() {
     let cluster = Cluster::new().await;
 
     for round in 0..20 {

@@ -10,7 +10,7 @@ fn id(name: &str) -> NodeId {
 }
 
 #[tokio::test]
-async fn a_node_is_drained_by_who_has_seen_its_latest_version() {
+async fn draining_a_node_requires_its_latest_version() {
     let cluster = Cluster::new().await;
     cluster.put_words("node w1").await;
     let node = (**cluster.view().node(id("w1")).unwrap()).clone();
@@ -30,7 +30,7 @@ async fn a_node_is_drained_by_who_has_seen_its_latest_version() {
 }
 
 #[tokio::test]
-async fn a_worker_is_promoted_and_the_last_manager_stays_one() {
+async fn worker_is_promoted_and_the_last_manager_cannot_be_demoted() {
     let cluster = Cluster::new().await;
     cluster.put_words("node w1").await;
     let update = async |id, role| {
@@ -49,7 +49,7 @@ async fn a_worker_is_promoted_and_the_last_manager_stays_one() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_there_is_removed_by_force_alone() {
+async fn removing_a_live_node_requires_force() {
     let cluster = Cluster::new().await;
     cluster.put_words("node w1 | node w2 down | web x1 : 1→w1 running, 2→w1 complete, 3→w2 running").await;
 
@@ -74,7 +74,7 @@ async fn a_node_that_is_there_is_removed_by_force_alone() {
 }
 
 #[tokio::test]
-async fn a_manager_is_not_removed() {
+async fn manager_is_not_removed() {
     let cluster = Cluster::new().await;
 
     let error = cluster.control.remove_node(&cluster.node.to_string(), true).await.unwrap_err();
@@ -84,7 +84,7 @@ async fn a_manager_is_not_removed() {
 }
 
 #[tokio::test]
-async fn the_refusal_for_a_manager_names_its_namesake_that_is_down() {
+async fn refusal_for_a_manager_names_the_down_node_with_the_same_name() {
     let cluster = Cluster::new().await;
     let mut manager = (**cluster.view().node(cluster.node).unwrap()).clone();
     manager.spec.name = "m1".into();

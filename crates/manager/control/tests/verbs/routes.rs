@@ -308,7 +308,7 @@ async fn new_mixture_of_labels_is_refused_and_an_existing_one_reported() {
 }
 
 #[tokio::test]
-async fn status_says_what_keeps_a_route_from_working() {
+async fn status_reports_why_a_route_does_not_work() {
     let cluster = Cluster::with_clock(clock).await;
     create_certificate(&cluster, "a", "a.test", 2030).await;
     let labels = "route=https://b.test routes.a=https://a.test routes.a.certificate=a.crt,a.key";

@@ -22,7 +22,7 @@ fn error_of<T: std::fmt::Debug>(refused: Result<T, Error>) -> (ErrorKind, String
 }
 
 #[tokio::test]
-async fn secrets_and_configs_have_names_of_their_own() {
+async fn secrets_and_configs_have_separate_namespaces() {
     let cluster = Cluster::new().await;
     let control = &cluster.control;
 
@@ -41,7 +41,7 @@ async fn secrets_and_configs_have_names_of_their_own() {
 }
 
 #[tokio::test]
-async fn only_labels_change() {
+async fn secret_update_can_change_only_labels() {
     let cluster = Cluster::new().await;
     let control = &cluster.control;
     let id = control.create_secret(SECRET, named("key")).await.unwrap();
@@ -63,7 +63,7 @@ async fn only_labels_change() {
 }
 
 #[tokio::test]
-async fn what_services_use_cannot_go_and_what_is_gone_cannot_be_used() {
+async fn used_secrets_cannot_be_removed_and_removed_secrets_cannot_be_used() {
     let cluster = Cluster::new().await;
     let control = &cluster.control;
     let id = control.create_secret(SECRET, named("key")).await.unwrap();
@@ -99,7 +99,7 @@ async fn what_services_use_cannot_go_and_what_is_gone_cannot_be_used() {
 }
 
 #[tokio::test]
-async fn broken_placeholders_are_told_before_any_node_sees_them() {
+async fn invalid_placeholders_are_refused_before_reaching_a_node() {
     let cluster = Cluster::new().await;
     let mut broken = spec("web");
     broken.task.container.env = vec!["A={{.Task.Sloth}}".into()];

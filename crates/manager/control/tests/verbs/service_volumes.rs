@@ -62,7 +62,7 @@ async fn another_fencing_timeout_replaces_the_tasks() {
 }
 
 #[tokio::test]
-async fn a_service_does_not_return_with_mount_options_for_its_bound_volume() {
+async fn service_does_not_return_with_mount_options_for_its_bound_volume() {
     let cluster = Cluster::new().await;
     cluster.put_words("node a volume=data:x volume=old | bound data a:x=db.1").await;
 
@@ -110,7 +110,7 @@ async fn mount_options_are_not_added_to_a_volume_with_files() {
 }
 
 #[tokio::test]
-async fn a_rollback_does_not_remove_mount_options() {
+async fn rollback_does_not_remove_mount_options() {
     let cluster = Cluster::new().await;
     let id = cluster.control.create_service(spec("db volume=data")).await.unwrap();
     update(&cluster, with_device("db volume=data", "/share")).await.unwrap();

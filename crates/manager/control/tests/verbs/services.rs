@@ -8,7 +8,7 @@ use store::Change;
 use crate::support::{Cluster, spec};
 
 #[tokio::test]
-async fn a_service_is_made_with_what_its_tasks_are_made_from() {
+async fn service_is_created_with_its_task_template() {
     let cluster = Cluster::new().await;
 
     let id = cluster.control.create_service(spec("web x3 publish=80:8080")).await.unwrap();
@@ -21,7 +21,7 @@ async fn a_service_is_made_with_what_its_tasks_are_made_from() {
 }
 
 #[tokio::test]
-async fn of_many_who_make_one_name_one_wins_and_the_others_hear_why() {
+async fn one_of_concurrent_creates_with_the_same_name_wins_and_the_rest_conflict() {
     let cluster = Cluster::new().await;
 
     let makers: Vec<_> = (0..8)
@@ -48,7 +48,7 @@ async fn of_many_who_make_one_name_one_wins_and_the_others_hear_why() {
 }
 
 #[tokio::test]
-async fn an_update_of_the_tasks_takes_a_new_version_and_one_of_the_number_does_not() {
+async fn template_update_increments_the_spec_version_and_scaling_does_not() {
     let cluster = Cluster::new().await;
     let id = cluster.control.create_service(spec("web x1")).await.unwrap();
     let version = || cluster.service("web").meta.version;
@@ -69,7 +69,7 @@ async fn an_update_of_the_tasks_takes_a_new_version_and_one_of_the_number_does_n
 }
 
 #[tokio::test]
-async fn only_what_tasks_are_made_of_takes_a_new_version() {
+async fn only_task_template_changes_increment_the_spec_version() {
     let cluster = Cluster::new().await;
     for (words, version) in [
         ("web x2 publish=80:80 restart=failure", 1),
@@ -93,7 +93,7 @@ async fn only_what_tasks_are_made_of_takes_a_new_version() {
 }
 
 #[tokio::test]
-async fn a_rollback_swaps_the_two_and_versions_never_come_again() {
+async fn rollback_swaps_specs_and_spec_versions_are_never_reused() {
     let cluster = Cluster::new().await;
     let id = cluster.control.create_service(spec("web x1")).await.unwrap();
     let version = || cluster.service("web").meta.version;
@@ -128,7 +128,7 @@ async fn a_rollback_swaps_the_two_and_versions_never_come_again() {
 }
 
 #[tokio::test]
-async fn who_has_not_seen_the_latest_version_is_refused() {
+async fn update_with_a_stale_version_is_refused() {
     let cluster = Cluster::new().await;
     let id = cluster.control.create_service(spec("web")).await.unwrap();
     let stale = Version(1);
@@ -145,7 +145,7 @@ async fn who_has_not_seen_the_latest_version_is_refused() {
 }
 
 #[tokio::test]
-async fn what_the_cluster_itself_wrote_since_stands_in_nobodys_way() {
+async fn internal_writes_do_not_outdate_the_version_of_a_client() {
     let cluster = Cluster::new().await;
     let id = cluster.control.create_service(spec("web")).await.unwrap();
     let seen = cluster.service("web");
@@ -160,7 +160,7 @@ async fn what_the_cluster_itself_wrote_since_stands_in_nobodys_way() {
 }
 
 #[tokio::test]
-async fn of_many_who_update_one_version_one_wins() {
+async fn one_of_concurrent_updates_of_the_same_version_wins() {
     let cluster = Cluster::new().await;
     let id = cluster.control.create_service(spec("web")).await.unwrap();
     let version = cluster.service("web").meta.version;
@@ -189,7 +189,7 @@ async fn of_many_who_update_one_version_one_wins() {
 }
 
 #[tokio::test]
-async fn what_a_service_cannot_become_is_refused() {
+async fn invalid_service_updates_are_refused() {
     let cluster = Cluster::new().await;
     let id = cluster.control.create_service(spec("web")).await.unwrap();
     let version = cluster.service("web").meta.version;
@@ -228,7 +228,7 @@ async fn what_a_service_cannot_become_is_refused() {
 }
 
 #[tokio::test]
-async fn a_network_is_named_as_the_user_likes_and_kept_by_its_id() {
+async fn network_reference_is_resolved_and_stored_as_an_id() {
     let cluster = Cluster::new().await;
     cluster.put_words("net back").await;
     let id = cluster.view().network_by_name("back").unwrap().id.to_string();
@@ -259,7 +259,7 @@ async fn labels_of_ports_are_checked_and_change_without_a_restart() {
 }
 
 #[tokio::test]
-async fn a_removed_service_is_gone_and_its_name_free() {
+async fn removing_a_service_frees_its_name() {
     let cluster = Cluster::new().await;
     cluster.control.create_service(spec("web publish=80:8080")).await.unwrap();
 
@@ -271,7 +271,7 @@ async fn a_removed_service_is_gone_and_its_name_free() {
 }
 
 #[tokio::test]
-async fn a_service_too_large_for_the_log_is_refused_with_its_size() {
+async fn service_too_large_for_the_log_is_refused_with_its_size() {
     let cluster = Cluster::new().await;
     let mut large = spec("web");
     large.task.container.env = vec!["x".repeat(2 << 20)];
@@ -283,7 +283,7 @@ async fn a_service_too_large_for_the_log_is_refused_with_its_size() {
 }
 
 #[tokio::test]
-async fn credentials_stay_until_others_come_and_restart_nothing() {
+async fn credentials_are_kept_until_replaced_and_restart_no_task() {
     let cluster = Cluster::new().await;
     let with = |auth: &str| cluster.control.clone().with_registry_auth(Some(RegistryAuth(auth.into())));
     let version = || cluster.service("web").meta.version;
@@ -308,7 +308,7 @@ async fn credentials_stay_until_others_come_and_restart_nothing() {
 }
 
 #[tokio::test]
-async fn the_clusters_log_driver_is_for_services_that_name_none() {
+async fn cluster_log_driver_is_the_default_for_services() {
     let cluster = Cluster::new().await;
     let driver = |name: &str| Some(LogDriver { name: name.into(), options: Default::default() });
     let mut settings = cluster.view().cluster().unwrap().spec.clone();
@@ -345,7 +345,7 @@ async fn each_update_of_a_job_runs_it_again() {
 }
 
 #[tokio::test]
-async fn another_placement_is_no_other_version() {
+async fn placement_change_keeps_the_spec_version() {
     let cluster = Cluster::new().await;
     let id = cluster.control.create_service(spec("web")).await.unwrap();
     let version = || cluster.service("web").meta.version;

@@ -35,7 +35,7 @@ async fn only_one_upgrade_has_the_lock() {
 }
 
 #[tokio::test]
-async fn the_lock_of_an_interrupted_upgrade_expires() {
+async fn lock_of_an_interrupted_upgrade_expires() {
     let cluster = Cluster::new().await;
     let now = Timestamp(1_000);
     let cases = [(0, true), (30, false), (120, false), (3600, true)];
@@ -53,7 +53,7 @@ async fn the_lock_of_an_interrupted_upgrade_expires() {
 }
 
 #[tokio::test]
-async fn the_id_of_an_upgrade_is_limited() {
+async fn id_of_an_upgrade_is_limited() {
     let control = &Cluster::new().await.control;
 
     let refused = control.lock_upgrade(&client(&"a".repeat(65))).await.unwrap_err();

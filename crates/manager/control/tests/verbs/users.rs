@@ -33,7 +33,7 @@ async fn operations_without_a_rule_and_those_of_removed_users_are_refused() {
 }
 
 #[tokio::test]
-async fn an_update_does_not_tell_whether_a_guess_of_a_secret_is_right() {
+async fn update_does_not_reveal_whether_a_guessed_secret_is_correct() {
     let cluster = Cluster::new().await;
     let user = deployer(&cluster).await;
     let secret = |content: &str| SecretSpec {

@@ -31,7 +31,7 @@ async fn leaving_a_bound_copy_needs_force_and_names_the_data() {
 }
 
 #[tokio::test]
-async fn a_namesake_of_a_lost_copy_needs_force() {
+async fn binding_a_same_named_replacement_of_a_lost_copy_needs_force() {
     let nodes = Nodes::new("node a volume=data").await;
     nodes.place(1, "a").await;
     nodes.replace("a", "restored").await;
@@ -44,7 +44,7 @@ async fn a_namesake_of_a_lost_copy_needs_force() {
 }
 
 #[tokio::test]
-async fn a_node_without_a_copy_needs_force() {
+async fn node_without_a_copy_needs_force() {
     let nodes = Nodes::new("node a volume=data | node b").await;
 
     let refused = bind(&nodes, "b").await.unwrap_err();
@@ -84,7 +84,7 @@ async fn one_of_several_bound_copies_is_chosen_and_none_is_left_while_in_use() {
 }
 
 #[tokio::test]
-async fn the_removal_of_a_node_with_a_bound_copy_needs_force_and_says_what_follows() {
+async fn removing_a_node_with_a_bound_copy_needs_force_and_states_the_consequences() {
     for (cluster, consequence) in [
         ("node a down volume=data", "start on an empty volume"),
         ("node a volume=data", "start on an empty volume"),
@@ -128,7 +128,7 @@ async fn unbound_copies_that_services_would_use_need_force_too() {
 }
 
 #[tokio::test]
-async fn the_last_node_with_the_mount_options_of_a_volume_needs_force() {
+async fn last_node_with_the_mount_options_of_a_volume_needs_force() {
     let cluster = crate::support::Cluster::new().await;
     cluster.put_words("node a down mounted=share | node b down mounted=share | db x1 volume=share").await;
 
@@ -141,7 +141,7 @@ async fn the_last_node_with_the_mount_options_of_a_volume_needs_force() {
 }
 
 #[tokio::test]
-async fn a_volume_with_mount_options_is_not_replaced_by_an_empty_one() {
+async fn volume_with_mount_options_is_not_replaced_by_an_empty_one() {
     let nodes = Nodes::new("node a format=4").await;
     nodes.cluster.put_words("node b format=4 mounted=data").await;
 
@@ -151,7 +151,7 @@ async fn a_volume_with_mount_options_is_not_replaced_by_an_empty_one() {
 }
 
 #[tokio::test]
-async fn a_task_that_started_before_its_binding_is_a_user_too() {
+async fn task_that_started_before_its_binding_is_a_user_too() {
     let nodes = Nodes::new("node b volume=data").await;
     let cluster = "node a volume=data:x | bound data a:x=db.1 | db volume=data : 1→a running";
     nodes.cluster.put_words(cluster).await;
@@ -174,7 +174,7 @@ async fn binding_to_the_copy_of_another_replica_names_it() {
 }
 
 #[tokio::test]
-async fn a_name_that_no_node_has_is_not_bound() {
+async fn name_that_no_node_has_is_not_bound() {
     let nodes = Nodes::new("node a format=4").await;
 
     let refused = bind(&nodes, "a force").await.unwrap_err();

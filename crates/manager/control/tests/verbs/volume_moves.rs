@@ -52,7 +52,7 @@ async fn move_during(nodes: &Nodes, call: usize, other: impl Future<Output = ()>
 }
 
 #[tokio::test]
-async fn an_interrupted_move_leaves_a_bound_copy_and_is_finished_by_its_repetition() {
+async fn interrupted_move_leaves_a_bound_copy_and_is_finished_by_its_repetition() {
     for (call, from) in (0..calls().await.len()).zip(["", "a"].into_iter().cycle()) {
         let nodes = bound().await;
 
@@ -67,7 +67,7 @@ async fn an_interrupted_move_leaves_a_bound_copy_and_is_finished_by_its_repetiti
 }
 
 #[tokio::test]
-async fn a_repetition_copies_what_was_written_since_the_interruption() {
+async fn repetition_copies_what_was_written_since_the_interruption() {
     let nodes = bound().await;
     interrupt(&nodes, number_of("import").await).await;
     nodes.write("a", "newer");
@@ -78,7 +78,7 @@ async fn a_repetition_copies_what_was_written_since_the_interruption() {
 }
 
 #[tokio::test]
-async fn a_leftover_is_kept_if_the_bound_copy_is_lost() {
+async fn leftover_is_kept_if_the_bound_copy_is_lost() {
     for (call, lost, expected) in [("import", "a", "b=a"), ("before remove", "b", "a=a")] {
         let nodes = bound().await;
         interrupt(&nodes, number_of(call).await).await;
@@ -92,7 +92,7 @@ async fn a_leftover_is_kept_if_the_bound_copy_is_lost() {
 }
 
 #[tokio::test]
-async fn a_namesake_in_the_place_of_a_leftover_is_kept() {
+async fn same_named_volume_that_replaced_a_leftover_is_kept() {
     for (call, node, expected) in
         [("import", "b", "a=a db.1 | b=other"), ("before remove", "a", "a=other | b=a db.1")]
     {
@@ -121,7 +121,7 @@ async fn two_concurrent_moves_leave_one_bound_copy() {
 }
 
 #[tokio::test]
-async fn a_placement_during_the_copy_cancels_the_move() {
+async fn placement_during_the_copy_cancels_the_move() {
     let nodes = bound().await;
 
     let error = move_during(&nodes, number_of("export").await, nodes.place(1, "a")).await.unwrap_err();
@@ -132,7 +132,7 @@ async fn a_placement_during_the_copy_cancels_the_move() {
 }
 
 #[tokio::test]
-async fn what_a_container_writes_to_the_original_is_never_removed() {
+async fn data_written_by_a_container_to_the_original_is_never_removed() {
     for (call, expected) in [("export", "a=newer db.1"), ("before remove", "a=newer | b=a db.1")] {
         let nodes = bound().await;
 
@@ -145,7 +145,7 @@ async fn what_a_container_writes_to_the_original_is_never_removed() {
 }
 
 #[tokio::test]
-async fn a_task_without_a_container_prevents_the_move() {
+async fn task_without_a_container_prevents_the_move() {
     let nodes = Nodes::new("node a volume=data | node b | db volume=data : 1→a assigned").await;
     nodes.place(1, "a").await;
 
@@ -155,7 +155,7 @@ async fn a_task_without_a_container_prevents_the_move() {
 }
 
 #[tokio::test]
-async fn an_unbound_volume_has_a_binding_only_while_it_is_moved() {
+async fn unbound_volume_has_a_binding_only_while_it_is_moved() {
     let nodes = Nodes::new("node a volume=data | node b").await;
 
     let is_bound = async { assert!(nodes.binding().unwrap().copies.contains_key(&id("a"))) };
@@ -165,7 +165,7 @@ async fn an_unbound_volume_has_a_binding_only_while_it_is_moved() {
 }
 
 #[tokio::test]
-async fn the_source_is_the_bound_copy_and_otherwise_has_to_be_chosen() {
+async fn source_is_the_bound_copy_and_otherwise_has_to_be_chosen() {
     let nodes = Nodes::new("node a volume=data | node b volume=data | node c | node d").await;
 
     let ambiguous = move_to(&nodes, "c").await.unwrap_err();
@@ -181,7 +181,7 @@ async fn the_source_is_the_bound_copy_and_otherwise_has_to_be_chosen() {
 }
 
 #[tokio::test]
-async fn the_bound_copy_of_another_replica_is_not_to_be_removed() {
+async fn bound_copy_of_another_replica_is_not_to_be_removed() {
     let nodes = Nodes::new("node a volume=data | node b volume=data").await;
     nodes.place(1, "a").await;
     nodes.place(2, "b").await;
@@ -192,7 +192,7 @@ async fn the_bound_copy_of_another_replica_is_not_to_be_removed() {
 }
 
 #[tokio::test]
-async fn a_node_or_manager_of_the_previous_release_is_named() {
+async fn node_or_manager_of_the_previous_release_is_named() {
     for is_manager in [false, true] {
         let nodes = Nodes::new("node a volume=data | node b").await;
         let (old, name) = if is_manager { (nodes.cluster.node, "m") } else { (id("b"), "b") };

@@ -71,7 +71,7 @@ fn check(cluster: &str, node: &str, expected: &[&str]) {
 }
 
 #[test]
-fn whoever_has_a_container_on_a_network_takes_part_and_hears_of_those_on_living_nodes() {
+fn node_with_an_attachment_receives_the_network_and_endpoints_of_live_nodes() {
     let cluster = "node a | node b down | node c | net back subnet=10.0.1.0/24 vni=4097 guest=10.0.1.5→a \
                    guest=10.0.1.6→b";
     let nodes = ["node a", "node b", "node c"];
@@ -139,7 +139,7 @@ fn check_routes_require_version_4(format: model::LabelFormat, labels: &[(&str, &
 }
 
 #[test]
-fn only_wanted_running_tasks_on_living_nodes_serve() {
+fn only_running_tasks_desired_to_run_on_live_nodes_are_serving() {
     let cases = [
         ("running", "", " serving"),
         ("running to-shutdown", "", ""),
@@ -174,7 +174,7 @@ fn tasks_that_ended_or_have_no_node_have_no_endpoint() {
 }
 
 #[test]
-fn a_node_knows_the_networks_and_specs_of_its_own_tasks_alone() {
+fn node_receives_only_the_networks_and_specs_of_its_own_tasks() {
     let cluster =
         "node a | node b | net back subnet=10.0.1.0/24 vni=4097 | net front subnet=10.0.2.0/24 vni=4098
         web v2 : 1→a running v1 ip=back:10.0.1.2, 2→b running ip=back:10.0.1.3
@@ -196,7 +196,7 @@ fn a_node_knows_the_networks_and_specs_of_its_own_tasks_alone() {
 }
 
 #[test]
-fn every_node_knows_the_published_ports_as_given_out() {
+fn every_node_receives_the_allocated_published_ports() {
     check(
         "node a | web has=80:8080 publish=80:9090 | api has=443:8443/udp",
         "a",
@@ -205,7 +205,7 @@ fn every_node_knows_the_published_ports_as_given_out() {
 }
 
 #[test]
-fn services_are_named_on_the_networks_that_the_node_takes_part_in() {
+fn node_receives_service_names_for_its_attached_networks() {
     let networks = "net back subnet=10.0.1.0/24 vni=4097 | net front subnet=10.0.2.0/24 vni=4098
         ingress subnet=10.0.0.0/24 vni=4096";
     let own_cluster = "api dnsrr on=back : 1→a running ip=back:10.0.1.2";
@@ -231,7 +231,7 @@ fn services_are_named_on_the_networks_that_the_node_takes_part_in() {
 }
 
 #[test]
-fn containers_are_named_but_where_published_ports_lead() {
+fn endpoints_have_names_except_on_the_ingress_network() {
     let view = notation::parse(
         "node a | net back subnet=10.0.1.0/24 vni=4097 | ingress subnet=10.0.0.0/24 vni=4096
         web : 1→a running ip=back:10.0.1.2 ip=ingress:10.0.0.2 | api : 0→a running ip=back:10.0.1.3",
@@ -256,7 +256,7 @@ fn containers_are_named_but_where_published_ports_lead() {
 }
 
 #[test]
-fn a_networks_mtu_is_told_if_it_is_one() {
+fn network_mtu_is_sent_only_if_valid() {
     for (option, expected_mtu) in [("1400", Some(1400)), ("100", None), ("x", None), ("70000", None)] {
         let mut view =
             notation::parse("node a | net back subnet=10.0.1.0/24 vni=1 | w : 1→a running ip=back:10.0.1.2");
@@ -275,7 +275,7 @@ fn a_networks_mtu_is_told_if_it_is_one() {
 }
 
 #[test]
-fn a_new_address_or_name_of_a_service_is_told_alone() {
+fn vip_change_sends_only_the_service_item() {
     let cluster = |web: &str| {
         format!(
             "node a | net back subnet=10.0.1.0/24 vni=4097
@@ -289,7 +289,7 @@ fn a_new_address_or_name_of_a_service_is_told_alone() {
 }
 
 #[test]
-fn a_network_without_numbers_is_not_told_yet() {
+fn unallocated_network_is_not_assigned() {
     check("node a | net back | web : 1→a accepted", "a", &["task 1", "spec web v1", "node a"]);
 }
 
@@ -306,7 +306,7 @@ fn assignment_changes(before: &str, after: &str, node: &str) -> (Vec<String>, us
 }
 
 #[test]
-fn the_first_task_on_a_network_tells_its_endpoints_and_the_last_takes_them_away() {
+fn node_receives_endpoints_only_while_it_has_a_task_on_the_network() {
     let without_api =
         "node a | node b | net back subnet=10.0.1.0/24 vni=4097 | web : 1→b running ip=back:10.0.1.2";
     let with_api = format!("{without_api} | api : 1→a assigned ip=back:10.0.1.3");
@@ -327,7 +327,7 @@ fn the_first_task_on_a_network_tells_its_endpoints_and_the_last_takes_them_away(
 }
 
 #[test]
-fn a_report_of_a_nodes_own_task_is_no_news_to_it() {
+fn task_status_report_causes_no_delta_for_its_own_node() {
     let cluster = |state: &str| format!("node a | web : 1→a {state}");
 
     assert_eq!(assignment_changes(&cluster("accepted"), &cluster("running"), "a"), (vec![], 0));
@@ -335,7 +335,7 @@ fn a_report_of_a_nodes_own_task_is_no_news_to_it() {
 }
 
 #[test]
-fn a_manager_that_moves_is_told() {
+fn changed_manager_address_is_sent() {
     let view = notation::parse("node a | node b");
     let before: ManagerAddresses = [(node_id("a"), "10.0.0.1:2377".into())].into();
     let after: ManagerAddresses = [(node_id("b"), "10.0.0.2:2377".into())].into();
@@ -377,7 +377,7 @@ fn with_secrets(cluster: &str) -> View {
 }
 
 #[test]
-fn a_node_is_told_the_secrets_of_its_tasks_until_these_have_ended() {
+fn secrets_are_assigned_to_a_node_until_its_tasks_have_ended() {
     let secrets = |cluster: &str, node: &str| {
         let view = with_secrets(cluster);
         let items =
@@ -587,7 +587,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(512))]
 
     #[test]
-    fn a_difference_leads_from_one_complete_set_to_the_other(
+    fn delta_transforms_one_complete_set_into_the_next(
         random_changes in prop::collection::vec(any_change(), 0..24),
         more in prop::collection::vec(any_change(), 0..6),
         is_manager_moved in any::<bool>(),
@@ -621,7 +621,7 @@ proptest! {
     }
 
     #[test]
-    fn equal_views_are_no_news(random_changes in prop::collection::vec(any_change(), 0..24)) {
+    fn equal_views_yield_no_delta(random_changes in prop::collection::vec(any_change(), 0..24)) {
         let mut view = View::default();
         random_changes.iter().for_each(|random_change| apply_change(&mut view, random_change));
         let managers = ManagerAddresses::new();

@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn those_who_answer_are_heard_and_the_others_named() {
+    async fn responses_are_collected_and_unresponsive_nodes_listed() {
         let broker = NetworkBroker::default();
         let (agent, mut agent_messages) = mpsc::channel(1);
         let (silent_agent, _never_read) = mpsc::channel(1);

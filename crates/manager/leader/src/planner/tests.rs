@@ -96,7 +96,7 @@ fn put(object: impl Into<Object>) -> Plan {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_first_pass_looks_at_everything_and_later_ones_at_what_was_written() {
+async fn first_pass_is_full_and_later_passes_are_incremental() {
     let (_dir, proposer) = manager(1 << 20).await;
     let (passes, _running) = lead(&proposer, |_, _, _| Plan::default());
     wait_until("a first pass", || count(&passes) == 1).await;
@@ -111,7 +111,7 @@ async fn the_first_pass_looks_at_everything_and_later_ones_at_what_was_written()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn its_own_writing_is_looked_at_once() {
+async fn own_write_triggers_one_further_pass() {
     let (_dir, proposer) = manager(1 << 20).await;
     let make_a = |view: &View, _: &Touched, _: &mut Env<'_>| match view.node_count() {
         0 => put(node("a")),
@@ -126,7 +126,7 @@ async fn its_own_writing_is_looked_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_time_to_look_again_wakes_the_loop_once() {
+async fn wakeup_triggers_one_pass() {
     let (_dir, proposer) = manager(1 << 20).await;
     let due = now().plus(Duration::from_millis(200));
     let service = Touched::for_service(ServiceId::from_bits(7), ServiceExtent::Whole);
@@ -144,7 +144,7 @@ async fn a_time_to_look_again_wakes_the_loop_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_time_in_the_past_does_not_keep_a_processor_busy() {
+async fn wakeup_in_the_past_does_not_cause_a_busy_loop() {
     let (_dir, proposer) = manager(1 << 20).await;
     let (passes, _running) = lead(&proposer, |_, _, _| wake_plan(Timestamp(1), &Touched::Everything));
     wait_until("a first pass", || count(&passes) > 0).await;
@@ -155,7 +155,7 @@ async fn a_time_in_the_past_does_not_keep_a_processor_busy() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_plan_that_was_overtaken_is_made_again_at_once() {
+async fn stale_plan_is_recomputed_immediately() {
     let (_dir, proposer) = manager(1 << 20).await;
     proposer.propose(vec![Change::Put(node("a"))]).await.unwrap();
     let conflict_count = std::sync::atomic::AtomicU32::new(0);
@@ -184,7 +184,7 @@ async fn a_plan_that_was_overtaken_is_made_again_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_plan_that_always_conflicts_does_not_fill_the_log() {
+async fn plan_that_always_conflicts_does_not_fill_the_log() {
     let (_dir, proposer) = manager(1 << 20).await;
     let (passes, _running) = lead(&proposer, |_, _, _| {
         let mut stale_node = notation::node("a");
@@ -199,7 +199,7 @@ async fn a_plan_that_always_conflicts_does_not_fill_the_log() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_plan_that_the_log_refuses_is_made_again_after_a_pause() {
+async fn plan_refused_by_the_log_is_retried_after_a_delay() {
     let (_dir, proposer) = manager(8 << 20).await;
     let try_count = std::sync::atomic::AtomicU32::new(0);
     let (passes, _running) = lead(&proposer, move |view, _, _| {
@@ -223,7 +223,7 @@ async fn a_plan_that_the_log_refuses_is_made_again_after_a_pause() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_loop_ends_with_the_consensus() {
+async fn planner_stops_when_consensus_stops() {
     let (_dir, proposer) = manager(1 << 20).await;
     let (passes, running) = lead(&proposer, |_, _, _| Plan::default());
     wait_until("a first pass", || count(&passes) == 1).await;
@@ -234,7 +234,7 @@ async fn the_loop_ends_with_the_consensus() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_real_stages_bring_a_service_to_its_node() {
+async fn real_stages_assign_a_service_to_a_node() {
     let (_dir, proposer) = manager(1 << 20).await;
     let running = tokio::spawn(run(proposer.clone()));
     let create = |object: Object| Change::Put(object.with_meta(model::Meta::default()));

@@ -124,7 +124,7 @@ mod tests {
 
     /// An update would wait for the time of a clock that is ahead, and trust a task at once by one that is behind.
     #[test]
-    fn a_task_runs_since_a_time_at_which_managers_knew_it() {
+    fn task_runs_since_a_time_at_which_managers_knew_it() {
         let view = testkit::notation::parse("node a | web : 1→a running");
         let mut task = (**view.tasks().next().unwrap()).clone();
         (task.meta.created_at, task.meta.updated_at) = (Timestamp(10), Timestamp(20));

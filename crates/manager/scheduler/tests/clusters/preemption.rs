@@ -13,14 +13,14 @@ fn preempts(cluster: &str, expected: &[&str]) {
 }
 
 #[test]
-fn an_old_task_stops_if_its_replacement_fits_only_in_its_place() {
+fn old_task_stops_if_its_replacement_fits_only_in_its_place() {
     for requirement in ["host=80:80", "cpu=3", "max=1"] {
         preempts(&format!("node a cpu=4 | web v2 {requirement} : 1→a running v1, 1 pending"), &["web.1→a"]);
     }
 }
 
 #[test]
-fn an_old_task_of_a_global_service_stops_on_the_node_of_its_replacement() {
+fn old_task_of_a_global_service_stops_on_the_node_of_its_replacement() {
     preempts(
         "node a | node b | web global v2 host=80:80 : 0→a running v1, 0→b running v1, 0→b pending",
         &["web.0→b"],
@@ -28,12 +28,12 @@ fn an_old_task_of_a_global_service_stops_on_the_node_of_its_replacement() {
 }
 
 #[test]
-fn an_old_task_keeps_running_if_another_node_has_room() {
+fn old_task_keeps_running_if_another_node_has_room() {
     preempts("node a | node b | web v2 host=80:80 : 1→a running v1, 1 pending", &[]);
 }
 
 #[test]
-fn room_that_a_stopping_task_makes_is_waited_for_and_counts_once() {
+fn resources_of_a_stopping_task_are_awaited_and_counted_once() {
     let nodes = "node a | node b | node c";
     let tasks = "1→a running v1, 1 pending, 3→c running to-shutdown v1";
     preempts(&format!("{nodes} | web x3 v2 host=80:80 : {tasks}, 2→b running v1"), &[]);
@@ -42,7 +42,7 @@ fn room_that_a_stopping_task_makes_is_waited_for_and_counts_once() {
 }
 
 #[test]
-fn an_old_task_keeps_running_if_stopping_it_would_not_help() {
+fn old_task_keeps_running_if_stopping_it_would_not_help() {
     let tasks = "1→a running v1, 1 pending";
     preempts(&format!("node a pause | web v2 host=80:80 : {tasks}"), &[]);
     preempts(&format!("node a | web v2 host=80:80 where=node.role==manager : {tasks}"), &[]);
@@ -50,6 +50,6 @@ fn an_old_task_keeps_running_if_stopping_it_would_not_help() {
 }
 
 #[test]
-fn an_old_task_keeps_running_after_its_update_has_failed() {
+fn old_task_keeps_running_after_its_update_has_failed() {
     preempts("node a | web v2 host=80:80 status=paused : 1→a running v1, 1 pending", &[]);
 }

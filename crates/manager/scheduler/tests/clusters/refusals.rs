@@ -17,7 +17,7 @@ fn says(cluster: &str, expected: &[&str]) {
 }
 
 #[test]
-fn nodes_that_take_no_tasks_say_why() {
+fn unavailable_nodes_report_the_reason() {
     says(
         "node a | node b drain | node c pause | node d down | web",
         &[
@@ -29,7 +29,7 @@ fn nodes_that_take_no_tasks_say_why() {
 }
 
 #[test]
-fn what_is_free_is_told_beside_what_is_asked() {
+fn free_and_requested_resources_are_reported() {
     says(
         "node a cpu=2 mem=4gb | node b cpu=8 | node c blank | db cpu=0.5 : 1→a running | web cpu=4 mem=8gb",
         &[
@@ -46,7 +46,7 @@ fn what_is_free_is_told_beside_what_is_asked() {
 }
 
 #[test]
-fn a_label_that_is_missing_can_be_added() {
+fn missing_label_is_reported_with_a_hint_to_add_it() {
     says(
         "node a label.disk=hdd | node b | node c label.disk=ssd | web where=node.labels.disk==ssd",
         &[
@@ -64,7 +64,7 @@ fn a_label_that_is_missing_can_be_added() {
 }
 
 #[test]
-fn whoever_has_the_port_is_named() {
+fn owner_of_a_conflicting_host_port_is_named() {
     says(
         "node a | node b | db host=80:80 : 3→a running | web host=80:80",
         &["a is full: port 80/tcp is taken by db.3: publish another port, without mode=host, or add a node"],
@@ -72,7 +72,7 @@ fn whoever_has_the_port_is_named() {
 }
 
 #[test]
-fn advice_for_a_node_with_the_data_that_is_down_says_what_it_gives_up() {
+fn advice_for_a_down_node_with_data_states_the_data_loss() {
     says(
         "node a | node b volume=data down | node c volume=data | bound data b=web.1 | web volume=data",
         &[
@@ -122,7 +122,7 @@ fn volume_of_a_reachable_node_can_be_moved() {
 }
 
 #[test]
-fn other_limits_are_told() {
+fn other_placement_limits_are_reported() {
     says(
         "node a | web max=1 : 1→a running",
         &["a has 1 of the service's tasks, and may have 1: raise --replicas-max-per-node, or add a node"],

@@ -11,12 +11,12 @@ mod spreading {
     use super::places;
 
     #[test]
-    fn tasks_go_to_different_nodes() {
+    fn tasks_are_spread_over_different_nodes() {
         places("node a | node b | web x2 : 1 pending, 2 pending", "web.1→a | web.2→b");
     }
 
     #[test]
-    fn nodes_with_fewer_tasks_of_the_service_come_first() {
+    fn nodes_with_fewer_tasks_of_the_service_are_preferred() {
         places(
             "node a | node b | web x3 : 1→a running, 2 pending, 3 pending | db x3 : 1→b running, 2→b running",
             "web.2→b | web.3→a",
@@ -24,7 +24,7 @@ mod spreading {
     }
 
     #[test]
-    fn among_equals_nodes_with_fewer_tasks_come_first() {
+    fn ties_are_broken_by_total_task_count() {
         places("node a | node b | web : 1 pending | db x2 : 1→a running", "web.1→b");
     }
 
@@ -38,7 +38,7 @@ mod spreading {
     }
 
     #[test]
-    fn a_service_that_may_not_start_yet_keeps_no_room() {
+    fn held_service_reserves_no_resources() {
         places(
             "node a cpu=1 | db cpu=1 : 1 pending | web cpu=1 after=db : 1 pending to-ready | api after=db : 1 pending to-ready",
             "db.1→a | api.1→a",
@@ -62,7 +62,7 @@ mod spreading {
     }
 
     #[test]
-    fn many_tasks_are_levelled() {
+    fn many_tasks_are_spread_evenly() {
         let tasks: Vec<String> = (1..=9).map(|slot| format!("{slot} pending")).collect();
         places(
             &format!("node a | node b | node c | web x9 : {}", tasks.join(", ")),
@@ -76,12 +76,12 @@ mod spreading {
     }
 
     #[test]
-    fn tasks_without_addresses_and_unwanted_ones_are_left_alone() {
+    fn unallocated_and_stopping_tasks_are_not_scheduled() {
         places("node a | web x3 : 1 new, 2 pending to-shutdown, 3→a running", "");
     }
 
     #[test]
-    fn five_failures_of_late_make_a_node_the_last_choice() {
+    fn node_with_five_recent_failures_is_chosen_last() {
         let failed =
             |count: usize, age: &str| vec![format!("9→a failed to-shutdown {age}"); count].join(", ");
         let cluster = |failed: String| format!("node a | node b | web x2 : 1→b running, 2 pending, {failed}");
@@ -104,7 +104,7 @@ mod preferring {
     const RACKS: &str = "node a label.rack=r1 | node b label.rack=r2 | node c label.rack=r2";
 
     #[test]
-    fn racks_are_levelled_before_nodes() {
+    fn racks_are_balanced_before_nodes() {
         places(
             &format!("{RACKS} | web x4 spread=node.labels.rack : 1 pending, 2 pending, 3 pending, 4 pending"),
             "web.1→a | web.2→b | web.3→a | web.4→c",
@@ -128,7 +128,7 @@ mod preferring {
     }
 
     #[test]
-    fn a_rack_that_is_full_is_passed_over() {
+    fn full_rack_is_skipped() {
         places(
             &format!("{RACKS} | web x3 max=1 spread=node.labels.rack : 1 pending, 2 pending, 3 pending"),
             "web.1→a | web.2→b | web.3→c",
@@ -145,7 +145,7 @@ mod preferring {
     }
 
     #[test]
-    fn engine_labels_and_unknown_words() {
+    fn spread_uses_engine_labels_and_ignores_unknown_descriptors() {
         places(
             "node a engine.disk=ssd | node b engine.disk=hdd | node c engine.disk=hdd \
              | web x2 spread=com.docker.test spread=engine.labels.disk : 1 pending, 2 pending",
@@ -169,7 +169,7 @@ mod filtering {
     }
 
     #[test]
-    fn nodes_that_take_no_tasks() {
+    fn unavailable_nodes_get_no_task() {
         for node_state in ["down", "drain", "pause", "unknown", "disconnected"] {
             refuses(node_state, "", "", "1 node not available for new tasks");
         }
@@ -185,7 +185,7 @@ mod filtering {
     }
 
     #[test]
-    fn a_resource_that_has_a_name_is_given_to_one_task_at_a_time() {
+    fn named_resource_is_assigned_to_one_task_at_a_time() {
         places(
             "node a gpu=card1 gpu=card2 gpu=card3 | ml x3 gpu=1 : 1 pending, 2 pending, 3→a running gpu=card2",
             "ml.1→a gpu=card1 | ml.2→a gpu=card3",
@@ -198,7 +198,7 @@ mod filtering {
     }
 
     #[test]
-    fn a_resource_that_is_reserved_by_name_is_that_one_or_none() {
+    fn resource_that_is_reserved_by_name_is_that_one_or_none() {
         let waits = "(no suitable node (insufficient resources on 1 node))";
         let on_node = |services: &str| format!("node a gpu=card1 gpu=card2 | {services}");
 
@@ -233,7 +233,7 @@ mod filtering {
     }
 
     #[test]
-    fn a_resource_that_has_a_name_is_free_when_its_task_has_ended() {
+    fn named_resource_is_freed_when_its_task_ends() {
         let cluster_with =
             |task: &str| format!("node a gpu=card1 | ml gpu=1 : 1→a {task} gpu=card1, 1 pending");
         let error = "ml.1 (no suitable node (insufficient resources on 1 node))";
@@ -242,7 +242,7 @@ mod filtering {
     }
 
     #[test]
-    fn what_tasks_on_the_node_reserved_is_not_free() {
+    fn resources_reserved_by_existing_tasks_are_unavailable() {
         let cluster_with =
             |task: &str| format!("node a cpu=2 | db cpu=1.5 : 1→a {task} | web cpu=1 : 1 pending");
         let error = "web.1 (no suitable node (insufficient resources on 1 node))";
@@ -264,7 +264,7 @@ mod filtering {
     }
 
     #[test]
-    fn limits_are_no_reservations() {
+    fn limits_do_not_reserve_resources() {
         places("node a blank | web : 1 pending", "web.1→a");
     }
 
@@ -288,13 +288,13 @@ mod filtering {
     }
 
     #[test]
-    fn a_node_is_found_by_its_id() {
+    fn node_is_found_by_its_id() {
         let id = model::NodeId::from_bits(testkit::notation::id_bits("b"));
         refuses("", "", &format!("where=node.id=={id}"), "scheduling constraints not satisfied on 1 node");
     }
 
     #[test]
-    fn an_unknown_key_never_matches() {
+    fn unknown_key_never_matches() {
         for operator in ["==", "!="] {
             places(
                 &format!("node a | web where=node.colour{operator}red : 1 pending"),
@@ -304,7 +304,7 @@ mod filtering {
     }
 
     #[test]
-    fn a_constraint_that_cannot_be_read_never_matches() {
+    fn unparsable_constraint_never_matches() {
         places(
             "node a | web where=nonsense : 1 pending",
             "web.1 (no suitable node (scheduling constraints not satisfied on 1 node))",
@@ -344,7 +344,7 @@ mod filtering {
     }
 
     #[test]
-    fn a_host_port_is_taken_once_per_node() {
+    fn host_port_is_taken_once_per_node() {
         places(
             "node a | node b | web x3 host=80:8080 : 1→a running, 2 pending, 3 pending",
             "web.2→b | web.3 (no suitable node (host-mode port already in use on 2 nodes))",
@@ -362,7 +362,7 @@ mod filtering {
     }
 
     #[test]
-    fn a_node_takes_no_more_replicas_than_allowed() {
+    fn node_takes_no_more_replicas_than_allowed() {
         places(
             "node a | node b | web x4 max=1 : 1→a running, 2 pending, 3 pending, 4 pending",
             "web.2→b | web.3 (no suitable node (max replicas per node limit exceed)) \
@@ -376,7 +376,7 @@ mod reasons {
     use super::{places, scenario};
 
     #[test]
-    fn a_cluster_without_nodes_has_no_suitable_one() {
+    fn empty_cluster_has_no_suitable_node() {
         places("web : 1 pending", "web.1 (no suitable node)");
     }
 
@@ -389,7 +389,7 @@ mod reasons {
     }
 
     #[test]
-    fn equally_frequent_reasons_come_in_the_order_of_the_filters() {
+    fn equally_frequent_reasons_are_listed_in_filter_order() {
         places(
             "node a drain | node b cpu=1 | web cpu=2 : 1 pending",
             "web.1 (no suitable node (1 node not available for new tasks; insufficient resources on 1 node))",
@@ -397,7 +397,7 @@ mod reasons {
     }
 
     #[test]
-    fn a_reason_is_written_when_it_changes_and_goes_with_the_waiting() {
+    fn pending_reason_is_written_on_change_and_cleared_on_assignment() {
         scenario(
             scheduler::plan,
             "node a drain | web : 1 pending",
@@ -411,7 +411,7 @@ mod reasons {
     }
 
     #[test]
-    fn the_reasons_are_those_that_hold_after_the_pass() {
+    fn pending_reasons_reflect_the_state_after_the_pass() {
         places(
             "node a cpu=2 | db x2 max=1 cpu=0.5 : 1→a running, 2 pending | web cpu=1.5 : 1 pending",
             "web.1→a | db.2 (no suitable node (insufficient resources on 1 node))",
@@ -419,7 +419,7 @@ mod reasons {
     }
 
     #[test]
-    fn an_assigned_task_has_no_reason_left() {
+    fn assigned_task_has_no_pending_reason() {
         let mut cluster = testkit::TestCluster::parse("node a | web : 1 pending err=no_suitable_node");
 
         cluster.run_stage(scheduler::plan);
@@ -436,7 +436,7 @@ mod global {
     use super::places;
 
     #[test]
-    fn a_task_made_for_a_node_runs_there_or_nowhere() {
+    fn preassigned_task_runs_only_on_its_node() {
         places("node a | node b | web global : 0→b pending", "web.0→b assigned");
         places(
             "node a cpu=8 | node b cpu=2 | web global cpu=3 : 0→a pending, 0→b pending",
@@ -450,7 +450,7 @@ mod global {
     }
 
     #[test]
-    fn what_it_needs_is_not_counted_twice() {
+    fn reservation_of_a_preassigned_task_is_not_counted_twice() {
         places("node a cpu=4 | web global cpu=3 : 0→a pending", "web.0→a assigned");
         places(
             "node a cpu=4 | web global cpu=3 : 0→a pending | db cpu=2 : 1 pending",

@@ -83,7 +83,7 @@ fn ipv6_addresses_are_resolved_in_both_directions() {
 }
 
 #[test]
-fn names_are_answered_as_docker_does() {
+fn name_resolution_matches_docker() {
     let back = "back: web,www=10.0.1.2>10.0.1.5+10.0.1.6 | api>10.0.1.7+10.0.1.8 | idle=10.0.1.3> | none>
         | @web.1.x,abc,Host-One 10.0.1.5 | @web.2.y 10.0.1.6 | @api.1.z 10.0.1.7";
     let front =
@@ -134,7 +134,7 @@ fn names_are_answered_as_docker_does() {
 }
 
 #[test]
-fn a_service_without_tasks_keeps_its_name() {
+fn service_without_tasks_keeps_its_name() {
     let zones = [zone("back: db=10.0.1.2> | cache> | blue,shop=10.0.1.3> | green,shop=10.0.1.4>10.0.1.9")];
 
     for (question, expected) in [
@@ -179,7 +179,7 @@ fn srv_records_name_the_virtual_ip_or_the_tasks() {
 }
 
 #[test]
-fn only_the_networks_of_whoever_asks_are_searched() {
+fn only_the_networks_of_the_client_are_searched() {
     let (back, front) =
         (zone("back: web=10.0.1.2>10.0.1.5"), zone("front: web=10.0.2.2>10.0.2.5 | shop>10.0.2.6"));
 
@@ -192,7 +192,7 @@ fn only_the_networks_of_whoever_asks_are_searched() {
 }
 
 #[test]
-fn every_order_of_addresses_comes_up() {
+fn every_address_order_occurs() {
     let zones = [zone("back: api>10.0.1.1+10.0.1.2+10.0.1.3")];
 
     let orders: BTreeSet<_> = (0..200)
@@ -207,7 +207,7 @@ fn every_order_of_addresses_comes_up() {
 
 proptest! {
     #[test]
-    fn a_service_is_answered_with_what_serves_and_nothing_else(
+    fn service_resolves_only_to_serving_endpoints(
         tasks in btree_set(any::<u32>().prop_map(Ipv4Addr::from_bits), 0..20),
         virtual_ip in any::<Option<u32>>(), seed in any::<u64>(), name in "[a-zA-Z0-9]([a-zA-Z0-9_.-]{0,20}[a-zA-Z0-9])?",
     ) {
@@ -234,7 +234,7 @@ proptest! {
     }
 
     #[test]
-    fn no_name_is_too_odd_to_be_looked_up(
+    fn lookup_of_an_arbitrary_name_does_not_panic(
         name in "\\PC{0,40}", members in vec("\\PC{0,10}", 0..4), seed in any::<u64>(),
     ) {
         let member = ContainerRecord { names: members, address: Ipv4Addr::LOCALHOST };

@@ -27,7 +27,7 @@ fn addresses(count: u32) -> LookupResult {
 }
 
 #[test]
-fn an_answer_repeats_the_question_and_says_how_long_it_holds() {
+fn response_repeats_the_question_and_has_a_ttl() {
     let question = question(&query("Web.back.", RecordType::A, Some(4096)), Transport::Udp);
 
     let answer = Message::from_vec(&question.encode_answer(&addresses(3)).unwrap()).unwrap();
@@ -42,7 +42,7 @@ fn an_answer_repeats_the_question_and_says_how_long_it_holds() {
 }
 
 #[test]
-fn each_answer_has_its_code() {
+fn each_response_has_its_rcode() {
     let question_read = question(&query("web", RecordType::AAAA, None), Transport::Udp);
     for (answer, code) in [
         (LookupResult::NoData, Some(ResponseCode::NoError)),
@@ -59,7 +59,7 @@ fn each_answer_has_its_code() {
 }
 
 #[test]
-fn an_answer_is_as_long_as_whoever_asks_can_take() {
+fn response_fits_the_size_limit_of_the_client() {
     for (transport, datagram_bytes, count, is_complete) in [
         (Transport::Udp, None, 14, true),
         (Transport::Udp, None, 1000, false),
@@ -85,7 +85,7 @@ fn an_answer_is_as_long_as_whoever_asks_can_take() {
 }
 
 #[test]
-fn a_forwarded_answer_gets_the_id_of_the_query_and_the_records_that_fit() {
+fn forwarded_answer_gets_the_id_of_the_query_and_the_records_that_fit() {
     let message = query("big.test.", RecordType::A, None);
     let mut upstream_answer = question(&message, Transport::Tcp).encode_answer(&addresses(40)).unwrap();
     upstream_answer[1] = 99;
@@ -127,7 +127,7 @@ fn srv_records_come_with_the_addresses_of_their_targets_as_far_as_they_fit() {
 }
 
 #[test]
-fn what_is_no_question_is_refused_or_left_alone() {
+fn invalid_queries_are_refused_or_ignored() {
     let good = query("web", RecordType::A, None).to_vec().unwrap();
     let with = |offset: usize, byte: u8| {
         let mut bytes = good.clone();

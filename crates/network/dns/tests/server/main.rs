@@ -21,7 +21,7 @@ fn server() -> Server {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn names_are_answered_over_datagrams_and_connections() {
+async fn names_resolve_over_udp_and_tcp() {
     let server = server();
     server.put_zone("n1", back(3));
     let container = Container::serve(&server, "c1", &["n1"], Upstream::Disabled);
@@ -42,7 +42,7 @@ async fn names_are_answered_over_datagrams_and_connections() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn addresses_come_in_another_order_each_time() {
+async fn address_order_varies_between_responses() {
     let server = server();
     server.put_zone("n1", back(3));
     let container = Container::serve(&server, "c1", &["n1"], Upstream::Disabled);
@@ -54,7 +54,7 @@ async fn addresses_come_in_another_order_each_time() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_container_finds_the_names_of_its_own_networks_alone_as_they_are_now() {
+async fn container_resolves_only_current_names_of_its_own_networks() {
     let server = server();
     server.put_zone("n1", back(1));
     server.put_zone("n2", Zone::new("front", &[], &[support::member("shop", 9)]));
@@ -74,7 +74,7 @@ async fn a_container_finds_the_names_of_its_own_networks_alone_as_they_are_now()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_container_that_is_taken_away_is_answered_no_more() {
+async fn removed_container_is_no_longer_served() {
     let server = server();
     server.put_zone("n1", back(1));
     let container = Container::serve(&server, "c1", &["n1"], Upstream::Disabled);
@@ -87,7 +87,7 @@ async fn a_container_that_is_taken_away_is_answered_no_more() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn long_answers_are_cut_off_in_datagrams_and_whole_over_connections() {
+async fn long_responses_are_truncated_over_udp_and_complete_over_tcp() {
     let server = server();
     server.put_zone("n1", back(1000));
     let container = Container::serve(&server, "c1", &["n1"], Upstream::Disabled);
@@ -101,7 +101,7 @@ async fn long_answers_are_cut_off_in_datagrams_and_whole_over_connections() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn foreign_names_are_asked_of_other_servers() {
+async fn external_names_are_forwarded_upstream() {
     for (behaviours, code, queries_max) in [
         (vec![Behaviour::Answers], ResponseCode::NoError, QUICK),
         (vec![Behaviour::Silent, Behaviour::Answers], ResponseCode::NoError, 3 * QUICK),
@@ -134,7 +134,7 @@ async fn foreign_names_are_asked_of_other_servers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_another_server_cuts_off_is_fetched_whole() {
+async fn truncated_upstream_response_is_retried_over_tcp() {
     let upstream_server = MockUpstream::start(Behaviour::CutsOff);
     let server = server();
     let container = Container::serve(&server, "c1", &[], Upstream::Servers(vec![upstream_server.address]));
@@ -147,7 +147,7 @@ async fn what_another_server_cuts_off_is_fetched_whole() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_truncated_answer_is_passed_on_if_its_server_is_silent_over_tcp() {
+async fn truncated_answer_is_passed_on_if_its_server_is_silent_over_tcp() {
     let upstream_server = MockUpstream::start(Behaviour::CutsOffWithoutTcp);
     let server = server();
     let container = Container::serve(&server, "c1", &[], Upstream::Servers(vec![upstream_server.address]));
@@ -158,7 +158,7 @@ async fn a_truncated_answer_is_passed_on_if_its_server_is_silent_over_tcp() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_hosts_servers_are_those_of_its_file() {
+async fn host_nameservers_are_read_from_resolv_conf() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("resolv.conf");
     std::fs::write(&path, "# nobody\n").unwrap();
@@ -169,7 +169,7 @@ async fn the_hosts_servers_are_those_of_its_file() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn own_names_are_answered_while_other_servers_are_silent_and_questions_pile_up() {
+async fn local_names_resolve_while_queries_to_unresponsive_upstreams_accumulate() {
     let upstream_server = MockUpstream::start(Behaviour::Silent);
     let server = Server::new(Config::default());
     server.put_zone("n1", back(1));
@@ -192,7 +192,7 @@ async fn own_names_are_answered_while_other_servers_are_silent_and_questions_pil
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn garbage_and_idle_connections_hinder_nobody() {
+async fn garbage_and_idle_connections_do_not_block_other_clients() {
     let server = server();
     server.put_zone("n1", back(1));
     let container = Container::serve(&server, "c1", &["n1"], Upstream::Disabled);
@@ -240,7 +240,7 @@ async fn connection_above_the_limit_waits_until_another_ends() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_connection_answers_many_questions() {
+async fn tcp_connection_serves_many_queries() {
     let server = server();
     server.put_zone("n1", back(1));
     let container = Container::serve(&server, "c1", &["n1"], Upstream::Disabled);
@@ -259,7 +259,7 @@ async fn a_connection_answers_many_questions() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_thousand_containers_are_served_without_a_thread_or_much_memory_each() {
+async fn thousand_containers_are_served_without_a_thread_or_much_memory_each() {
     let server = server();
     server.put_zone("n1", back(1));
     let threads = || std::fs::read_dir("/proc/self/task").unwrap().count();

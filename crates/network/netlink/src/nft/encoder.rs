@@ -509,7 +509,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_are_numbered_in_a_row() {
+    fn messages_have_consecutive_sequence_numbers() {
         let mut transaction = Transaction::new("t");
         transaction.add_table();
         transaction.remove_table();

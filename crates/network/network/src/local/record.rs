@@ -104,7 +104,7 @@ mod tests {
     use crate::Protocol;
 
     #[test]
-    fn records_are_read_back_as_written_or_not_at_all() {
+    fn records_round_trip_and_invalid_records_are_refused() {
         let requested = HostPort {
             host_ip: std::net::Ipv6Addr::LOCALHOST.into(),
             published: 0,

@@ -106,7 +106,7 @@ fn connections_spread_over_hosts_and_keep_the_clients_address() {
 }
 
 #[test]
-fn a_backend_that_is_its_own_only_one_reaches_itself() {
+fn sole_backend_reaches_itself_through_its_vip() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
     apply(&one, &[A]);
@@ -120,7 +120,7 @@ fn a_backend_that_is_its_own_only_one_reaches_itself() {
 }
 
 #[test]
-fn established_connections_outlive_changes_and_others_follow() {
+fn backend_changes_affect_only_new_connections() {
     let lab = Lab::new(2, 1500);
     let (one, two) = (lab.open(1), lab.open(2));
     apply(&one, &[A]);
@@ -148,7 +148,7 @@ fn established_connections_outlive_changes_and_others_follow() {
 }
 
 #[test]
-fn datagrams_move_on_when_their_backend_goes_and_stay_otherwise() {
+fn udp_flows_move_only_when_their_backend_is_removed() {
     let lab = Lab::new(2, 1500);
     let (one, two) = (lab.open(1), lab.open(2));
     apply(&one, &[A]);
@@ -178,7 +178,7 @@ fn echoes(stream: &mut TcpStream) -> bool {
 }
 
 #[test]
-fn what_stands_for_nothing_refuses_at_once() {
+fn vip_without_backends_refuses_immediately() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
     apply(&one, &[]);
@@ -207,7 +207,7 @@ fn what_stands_for_nothing_refuses_at_once() {
 }
 
 #[test]
-fn a_restarted_daemon_goes_on_without_a_gap() {
+fn daemon_restart_does_not_interrupt_load_balancing() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
     apply(&one, &[A]);
@@ -230,7 +230,7 @@ fn a_restarted_daemon_goes_on_without_a_gap() {
 }
 
 #[test]
-fn what_a_container_destroys_is_put_back_with_the_next_change() {
+fn rules_deleted_by_a_container_are_restored_with_the_next_change() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
     apply(&one, &[A]);
@@ -268,7 +268,7 @@ fn only_chains_and_elements_in_use_remain() {
 }
 
 #[test]
-fn the_virtual_addresses_of_other_overlays_lead_nowhere() {
+fn vips_of_other_overlays_are_unreachable() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
     let mut red_overlay = overlay("red", 4098, &[(A, 1)]);

@@ -118,7 +118,7 @@ fn change(one: &Network, rng: &mut Dice, endpoints: &mut Endpoints) {
 }
 
 #[test]
-fn ten_thousand_changes_leave_exactly_what_was_wanted_last() {
+fn ten_thousand_changes_converge_to_the_last_desired_state() {
     let seed =
         std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap().as_nanos() as u64 | 1;
     eprintln!("seed {seed}");

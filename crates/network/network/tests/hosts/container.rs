@@ -18,7 +18,7 @@ const SWITCH: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 254);
 const A: Ipv4Addr = Ipv4Addr::new(10, 0, 1, 5);
 
 #[test]
-fn container_reaches_outside_with_its_hosts_address() {
+fn egress_uses_the_host_address() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
     serve(&lab.path("switch"), 80);
@@ -33,7 +33,7 @@ fn container_reaches_outside_with_its_hosts_address() {
 }
 
 #[test]
-fn container_reaches_outside_though_an_overlay_has_its_gateways_address_in_its_range() {
+fn egress_works_when_an_overlay_subnet_contains_the_gateway_address() {
     let address = |last| Ipv4Addr::new(10, 0, 0, last);
     let lab = Lab::new(2, 1500);
     serve(&lab.host(2), 80);
@@ -135,7 +135,7 @@ fn fifty_containers_attach_at_once() {
 }
 
 #[test]
-fn attaching_again_keeps_or_rebuilds_as_asked() {
+fn reattach_keeps_or_rebuilds_the_attachment_as_requested() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
     wait(one.apply(&[overlay("net", 4097, &[])])).unwrap();
@@ -192,7 +192,7 @@ fn container_may_use_low_ports_and_has_a_loopback() {
 }
 
 #[test]
-fn containers_of_the_open_bridge_reach_each_other_and_no_others() {
+fn containers_on_the_default_bridge_reach_each_other_but_not_tasks() {
     for filter_frames in [0, 1] {
         let lab = Lab::new(1, 1500);
         lab.filter_frames(1, filter_frames);
@@ -214,7 +214,7 @@ fn containers_of_the_open_bridge_reach_each_other_and_no_others() {
 }
 
 #[test]
-fn container_is_described_as_it_is() {
+fn container_description_matches_its_actual_state() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
     let mac = [2, 0x12, 0x34, 0x56, 0x78, 0x9a];
@@ -253,7 +253,7 @@ fn container_is_described_as_it_is() {
 }
 
 #[test]
-fn address_of_a_container_that_went_is_not_reused_at_once() {
+fn address_of_a_detached_container_is_not_reused_immediately() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
 

@@ -30,7 +30,7 @@ fn lab_with_a_far_host(forwards: u8) -> Lab {
 }
 
 #[test]
-fn containers_pass_a_firewall_that_drops_what_is_left() {
+fn containers_pass_a_firewall_that_drops_unmatched_packets() {
     for rules in [
         "iptables -P FORWARD DROP",
         "iptables -A FORWARD -p icmp -j ACCEPT; iptables -N last; iptables -A FORWARD -j last; iptables -A last -j REJECT",
@@ -75,7 +75,7 @@ fn containers_pass_a_firewall_that_drops_what_is_left() {
 }
 
 #[test]
-fn what_the_administrator_decides_for_containers_stays_in_force() {
+fn administrator_firewall_rules_still_apply_to_containers() {
     for rules in [
         "iptables -P FORWARD DROP; iptables -A FORWARD -p tcp --dport 82 -j DROP",
         "iptables -P FORWARD DROP; iptables -A FORWARD -i drover1 -p tcp --dport 82 -j DROP",
@@ -95,7 +95,7 @@ fn what_the_administrator_decides_for_containers_stays_in_force() {
 }
 
 #[test]
-fn firewall_that_comes_later_is_told_and_passed() {
+fn firewall_added_later_is_reported_and_gets_accept_rules() {
     let lab = Lab::new(2, 1500);
     serve(&lab.host(2), 81);
     let one = lab.open(1);
@@ -132,7 +132,7 @@ fn firewall_that_comes_later_is_told_and_passed() {
 }
 
 #[test]
-fn firewall_that_cannot_be_passed_is_told_with_the_remedy() {
+fn blocking_firewall_is_reported_with_the_remedy() {
     let lab = Lab::new(2, 1500);
     serve(&lab.host(2), 81);
     let one = lab.open(1);
@@ -192,7 +192,7 @@ fn forwarding_ends_with_the_networks_unless_other_software_relies_on_it() {
 }
 
 #[test]
-fn host_is_a_router_for_as_long_as_its_settings_say_so() {
+fn host_is_a_router_only_while_configured_as_one() {
     let lab = lab_with_a_far_host(0);
 
     drop(lab.open_with(1, Settings { ip_forward_no_drop: true, ..Settings::default() }));

@@ -9,7 +9,7 @@ const SERVER: Ipv4Addr = Ipv4Addr::new(10, 0, 1, 2);
 const CLIENT: Ipv4Addr = Ipv4Addr::new(10, 0, 1, 3);
 
 #[test]
-fn a_request_counts_until_it_is_answered_and_an_idle_connection_does_not() {
+fn request_counts_until_it_is_answered_and_an_idle_connection_does_not() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
     wait(one.apply(&[overlay("net", 4097, &[])])).unwrap();

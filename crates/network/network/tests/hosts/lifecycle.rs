@@ -14,7 +14,7 @@ const A: Ipv4Addr = Ipv4Addr::new(10, 0, 1, 5);
 const B: Ipv4Addr = Ipv4Addr::new(10, 0, 1, 6);
 
 #[test]
-fn restart_takes_over_what_is_there() {
+fn restart_adopts_the_existing_network_state() {
     let lab = Lab::new(2, 1500);
     let endpoints = [(A, 1), (B, 2)];
     let (one, two) = (lab.open(1), lab.open(2));
@@ -53,7 +53,7 @@ fn restart_takes_over_what_is_there() {
 }
 
 #[test]
-fn half_made_things_are_removed_at_the_next_start() {
+fn partially_created_resources_are_removed_at_the_next_start() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
     wait(one.attach("whole", &with_egress())).unwrap();
@@ -170,7 +170,7 @@ fn overlay_without_containers_stays_when_the_daemon_is_replaced() {
 }
 
 #[test]
-fn unwanted_overlay_goes_with_its_last_container() {
+fn unassigned_overlay_is_removed_with_its_last_container() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
     wait(one.apply(&[overlay("net", 4097, &[]), overlay("idle", 4098, &[])])).unwrap();
@@ -209,7 +209,7 @@ fn address_that_no_link_has_is_refused() {
 }
 
 #[test]
-fn contradicting_overlays_change_nothing() {
+fn conflicting_overlays_change_nothing() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
 
@@ -220,7 +220,7 @@ fn contradicting_overlays_change_nothing() {
 }
 
 #[test]
-fn damaged_overlay_is_healed_after_a_restart() {
+fn damaged_overlay_is_repaired_after_a_restart() {
     let lab = Lab::new(2, 1500);
     let endpoints = [(A, 1), (B, 2)];
     let (one, two) = (lab.open(1), lab.open(2));

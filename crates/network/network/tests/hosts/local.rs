@@ -74,7 +74,7 @@ fn address(status: &LocalAttachmentStatus, network: &str) -> Ipv4Addr {
 }
 
 #[test]
-fn containers_meet_on_their_networks_alone_and_get_out() {
+fn containers_are_isolated_by_network_and_have_egress() {
     for filter_frames in [0, 1] {
         let lab = Lab::new(1, 1500);
         lab.filter_frames(1, filter_frames);
@@ -134,7 +134,7 @@ fn isolated_containers_do_not_reach_each_other_but_for_their_ports() {
 }
 
 #[test]
-fn networks_are_joined_and_left_while_it_runs() {
+fn running_container_is_connected_and_disconnected() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
     for network in [local("a", 1), local("b", 2)] {
@@ -168,7 +168,7 @@ fn networks_are_joined_and_left_while_it_runs() {
 }
 
 #[test]
-fn ports_are_published_at_the_addresses_asked_for() {
+fn ports_are_published_on_the_requested_addresses() {
     let lab = Lab::new(2, 1500);
     let one = lab.open(1);
     wait(one.create_local(&local("a", 1))).unwrap();
@@ -197,7 +197,7 @@ fn ports_are_published_at_the_addresses_asked_for() {
 }
 
 #[test]
-fn addresses_are_those_asked_for_or_refused() {
+fn requested_addresses_are_assigned_or_refused() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
     let network = LocalNetwork { reserved: vec![Ipv4Addr::new(172, 20, 1, 9)], ..local("a", 1) };
@@ -236,7 +236,7 @@ fn addresses_are_those_asked_for_or_refused() {
 }
 
 #[test]
-fn the_next_daemon_takes_everything_over() {
+fn restarted_daemon_adopts_local_networks() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
     for network in [local("a", 1), local("gone", 2)] {
@@ -273,7 +273,7 @@ fn the_next_daemon_takes_everything_over() {
 }
 
 #[test]
-fn a_link_of_somebody_elses_is_left_alone() {
+fn unmanaged_link_is_not_modified() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
 
@@ -287,7 +287,7 @@ fn a_link_of_somebody_elses_is_left_alone() {
 }
 
 #[test]
-fn containers_lie_beside_their_host_on_its_link() {
+fn macvlan_containers_are_on_the_link_of_their_host() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
     let network = LocalNetwork {
@@ -307,7 +307,7 @@ fn containers_lie_beside_their_host_on_its_link() {
 }
 
 #[test]
-fn places_whose_record_cannot_be_read_are_recovered() {
+fn attachments_with_an_unreadable_record_are_recovered() {
     let lab = Lab::new(2, 1500);
     let one = lab.open(1);
     wait(one.create_local(&local("own", 7))).unwrap();
@@ -324,7 +324,7 @@ fn places_whose_record_cannot_be_read_are_recovered() {
 }
 
 #[test]
-fn network_whose_link_comes_late_is_used_from_then_on() {
+fn network_is_used_once_its_link_appears() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
     let driver = LocalDriver::Macvlan { parent: "late0".into() };

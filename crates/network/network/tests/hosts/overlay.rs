@@ -38,7 +38,7 @@ fn transfer(from: &AttachmentStatus, to: Ipv4Addr) {
 }
 
 #[test]
-fn containers_on_different_hosts_reach_each_other_whatever_the_underlay_mtu() {
+fn containers_on_different_hosts_reach_each_other_with_any_underlay_mtu() {
     for (mtu, inner) in [(1500, 1450), (1400, 1350)] {
         let lab = Lab::new(2, mtu);
         let endpoints = [(A, 1), (B, 2)];
@@ -91,7 +91,7 @@ fn different_overlays_do_not_reach_each_other() {
 }
 
 #[test]
-fn endpoint_nobody_told_of_is_not_reached() {
+fn unannounced_endpoint_is_unreachable() {
     let lab = Lab::new(2, 1500);
     let (one, two) = (lab.open(1), lab.open(2));
     wait(one.apply(&[overlay("net", 4097, &[(A, 1)])])).unwrap();
@@ -206,7 +206,7 @@ fn containers_of_an_isolated_overlay_reach_nodes_and_not_each_other() {
 }
 
 #[test]
-fn change_of_peers_leaves_connections_alone() {
+fn peer_change_does_not_affect_connections() {
     let lab = Lab::new(2, 1500);
     let (one, two) = (lab.open(1), lab.open(2));
     let endpoints = [(A, 1), (B, 2)];
@@ -247,7 +247,7 @@ fn overlay_runs_over_an_ipv6_underlay() {
 }
 
 #[test]
-fn a_thousand_peers_are_applied_in_one_batch() {
+fn thousand_peers_are_applied_in_one_batch() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
     let peers: Vec<_> = (0..1000u32).map(|index| (Ipv4Addr::from(u32::from(A) + 256 + index), 2)).collect();

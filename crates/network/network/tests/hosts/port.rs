@@ -78,7 +78,7 @@ fn kernel_chooses_a_free_port_for_zero() {
 }
 
 #[test]
-fn taken_port_is_refused_and_free_again_after_detach() {
+fn port_in_use_is_refused_and_freed_by_detach() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
     publish(&one, "web", &[tcp_port(8080, 80)]).unwrap();
@@ -100,7 +100,7 @@ fn taken_port_is_refused_and_free_again_after_detach() {
 }
 
 #[test]
-fn udp_port_leads_to_the_container() {
+fn udp_port_is_forwarded_to_the_container() {
     let lab = Lab::new(2, 1500);
     let one = lab.open(1);
     let port = HostPort { protocol: Protocol::Udp, ..tcp_port(5300, 53) };
@@ -171,7 +171,7 @@ fn ports_and_their_connections_outlive_a_restart() {
 }
 
 #[test]
-fn port_on_the_loopback_is_for_the_host_alone() {
+fn loopback_port_is_reachable_only_from_the_host() {
     let lab = Lab::new(2, 1500);
     let one = lab.open(1);
     let web = run(&one, "web", &[HostPort { host_ip: Ipv4Addr::LOCALHOST.into(), ..tcp_port(8000, 80) }]);
@@ -185,7 +185,7 @@ fn port_on_the_loopback_is_for_the_host_alone() {
 }
 
 #[test]
-fn port_of_a_container_on_the_open_bridge_is_reached_from_all_others() {
+fn published_port_on_the_default_bridge_is_reachable_from_all_containers() {
     for filter_frames in [0, 1] {
         let lab = Lab::new(2, 1500);
         lab.filter_frames(1, filter_frames);
@@ -231,7 +231,7 @@ fn port_that_is_not_published_is_not_reached_by_a_route_either() {
 }
 
 #[test]
-fn refusals_are_written_as_docker_does() {
+fn port_errors_match_docker() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
     run(&one, "web", &[tcp_port(8080, 80)]);
@@ -275,7 +275,7 @@ fn port_on_every_address_answers_over_ipv6_too() {
 }
 
 #[test]
-fn process_that_listens_over_ipv6_alone_keeps_its_port() {
+fn ipv6_only_listener_keeps_its_port() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
     let listen = || {

@@ -334,7 +334,7 @@ const HARMS: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn every_harm_is_noticed_and_repaired_by_one_look() {
+fn every_drift_is_detected_and_repaired_in_one_pass() {
     let stage = Stage::new();
     let expected = stage.picture();
     let mut longest = (Duration::ZERO, "");
@@ -363,7 +363,7 @@ fn every_harm_is_noticed_and_repaired_by_one_look() {
 }
 
 #[test]
-fn what_is_harmed_at_random_comes_back_and_a_transfer_goes_on() {
+fn random_drift_is_repaired_and_a_transfer_continues() {
     let seed =
         std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap().as_nanos() as u64 | 1;
     eprintln!("seed {seed}");

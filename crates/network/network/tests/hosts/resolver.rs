@@ -51,7 +51,7 @@ fn asked_over_tcp(namespace: &Path) -> String {
 }
 
 #[test]
-fn questions_arrive_where_they_are_answered_also_after_a_restart() {
+fn queries_reach_the_resolver_before_and_after_a_restart() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
     wait(one.apply(&[overlay("net", 4097, &[])])).unwrap();
@@ -79,7 +79,7 @@ fn questions_arrive_where_they_are_answered_also_after_a_restart() {
 }
 
 #[test]
-fn a_container_without_overlays_can_ask_too_and_one_that_is_not_there_cannot() {
+fn resolver_needs_an_existing_container_but_no_overlay() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
     let a = wait(one.attach("a", &with_egress())).unwrap();

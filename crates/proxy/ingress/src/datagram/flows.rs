@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn full_table_gives_up_one_that_was_silent_for_long() {
+    fn full_table_evicts_a_long_idle_flow() {
         let mut flows = FlowTable::new(3);
         for port in 1..=3 {
             flows.insert(key(port), u64::from(port), |age| *age, |_| 0);
@@ -116,7 +116,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn behaves_as_a_map_that_is_never_too_large(steps in proptest::collection::vec(step(), 0..200)) {
+        fn flow_table_behaves_as_a_bounded_map(steps in proptest::collection::vec(step(), 0..200)) {
             let mut flows = FlowTable::new(8);
             let mut model = BTreeMap::new();
             for (round, step) in steps.into_iter().enumerate() {

@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answer_says_what_is_wrong_and_what_happens_next() {
+    fn local_reply_states_the_error_and_connection_persistence() {
         let answer = encode(&ProxyError::NoBackend.into(), false, Persistence::KeepAlive);
         let head = "HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: 35\r\n\r\n";
         assert_eq!(String::from_utf8(answer).unwrap(), format!("{head}no replica of the service is ready\n"));

@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn text_names_family_addresses_and_ports() {
+    fn v1_header_has_family_addresses_and_ports() {
         let check =
             |client, local, expected: &str| check(ProxyVersion::V1, client, local, expected.as_bytes());
         check("1.2.3.4:5", "6.7.8.9:80", "PROXY TCP4 1.2.3.4 6.7.8.9 5 80\r\n");
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn binary_has_signature_length_addresses_and_ports() {
+    fn v2_header_has_signature_length_addresses_and_ports() {
         let start = b"\r\n\r\n\0\r\nQUIT\n\x21";
         let four = [start.as_slice(), b"\x11\0\x0c\x01\x02\x03\x04\x06\x07\x08\x09\0\x05\0\x50"].concat();
         check(ProxyVersion::V2, "1.2.3.4:5", "6.7.8.9:80", &four);

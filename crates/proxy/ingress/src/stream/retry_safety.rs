@@ -20,7 +20,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_single_safe_request_is_repeated() {
+    fn only_a_single_safe_request_is_retried() {
         let cases: [(&[u8], bool); 9] = [
             (b"", true),
             (b"GET / HTTP/1.1\r\nHost: a\r\n\r\n", true),

@@ -52,7 +52,7 @@ fn split_answer(answer: &str) -> (&str, &str, &str) {
 }
 
 #[test]
-fn client_stays_with_its_backend_and_apart_from_others() {
+fn each_client_has_its_own_flow_with_backend_affinity() {
     let ingress = start();
     let backends = [namer("a"), namer("b"), namer("c")];
     let port = publish(&ingress, |port| datagrams(port, &backends));
@@ -72,7 +72,7 @@ fn client_stays_with_its_backend_and_apart_from_others() {
 }
 
 #[test]
-fn answers_come_from_the_address_that_was_asked() {
+fn reply_source_is_the_destination_address_of_the_request() {
     let ingress = start();
     let backends = [namer("a")];
     let port = publish(&ingress, |port| datagrams(port, &backends));
@@ -105,7 +105,7 @@ fn flow_moves_at_once_when_its_backend_is_withdrawn() {
 }
 
 #[test]
-fn answer_of_a_withdrawn_backend_still_arrives() {
+fn reply_of_a_draining_backend_still_arrives() {
     let ingress = start();
     let slow = UdpSocket::bind("127.0.0.1:0").unwrap();
     slow.set_read_timeout(Some(DEADLINE)).unwrap();
@@ -137,7 +137,7 @@ fn refused_datagram_is_given_to_a_live_backend() {
 }
 
 #[test]
-fn backend_that_ends_loses_its_flows_to_a_live_one() {
+fn flows_of_a_dead_backend_move_to_a_live_backend() {
     let ingress = start();
     let closing_socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let port = publish(&ingress, |port| datagrams(port, &[closing_socket.local_addr().unwrap()]));
@@ -154,7 +154,7 @@ fn backend_that_ends_loses_its_flows_to_a_live_one() {
 }
 
 #[test]
-fn without_a_live_backend_nothing_loops() {
+fn datagrams_do_not_loop_without_a_live_backend() {
     let ingress = start();
     let port = publish(&ingress, |port| datagrams(port, &[closed_address(), closed_address()]));
     let client = client(port);
@@ -223,7 +223,7 @@ fn bursts_arrive_whole_and_in_order() {
 }
 
 #[test]
-fn datagrams_that_the_kernel_joined_arrive_apart() {
+fn coalesced_datagrams_arrive_separately() {
     let ingress = start();
     let sink = UdpSocket::bind("127.0.0.1:0").unwrap();
     sink.set_read_timeout(Some(DEADLINE)).unwrap();
@@ -265,7 +265,7 @@ fn closed_port_ends_its_flows_and_is_free() {
 }
 
 #[test]
-fn tcp_and_udp_share_a_number() {
+fn tcp_and_udp_share_a_port_number() {
     let ingress = start();
     let (bytes, flows) = (support::echo("tcp"), namer("udp"));
     let both = |port| {

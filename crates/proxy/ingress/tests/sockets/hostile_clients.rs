@@ -80,7 +80,7 @@ fn ask(stream: &mut TcpStream) {
 }
 
 #[test]
-fn more_clients_than_there_is_room_for_leave_other_ports_alone() {
+fn overloaded_port_does_not_affect_other_ports() {
     let ingress = start();
     let (crowded_port, quiet_port) = publish_both(&ingress);
 
@@ -105,7 +105,7 @@ fn echoes_on(port: u16) -> bool {
 }
 
 #[test]
-fn slow_and_silent_clients_are_let_go_and_others_are_served_meanwhile() {
+fn slow_and_idle_clients_time_out_while_other_clients_are_served() {
     let ingress = start();
     let (_, port) = publish_both(&ingress);
 
@@ -126,7 +126,7 @@ fn slow_and_silent_clients_are_let_go_and_others_are_served_meanwhile() {
 }
 
 #[test]
-fn clients_that_were_silent_for_long_are_served_like_others() {
+fn long_idle_clients_are_served_normally() {
     /// Longer than the time after which an inactive connection loses its task.
     const SILENCE: Duration = Duration::from_millis(600);
     let ingress = support::start();
@@ -159,7 +159,7 @@ fn clients_that_were_silent_for_long_are_served_like_others() {
 }
 
 #[test]
-fn garbage_is_refused_and_harms_nobody() {
+fn garbage_is_refused_without_affecting_other_clients() {
     let ingress = start();
     let (_, port) = publish_both(&ingress);
     let mut other = connect(port);
@@ -195,7 +195,7 @@ fn garbage_is_refused_and_harms_nobody() {
 }
 
 #[test]
-fn header_that_a_client_forges_is_bytes_like_any_other() {
+fn forged_proxy_header_is_treated_as_payload() {
     const FORGED: &str = "PROXY TCP4 9.9.9.9 8.8.8.8 1 2\r\n";
     let ingress = start();
     let (bytes, http) = publish_both(&ingress);

@@ -159,7 +159,7 @@ fn requests_of_one_connection_are_spread() {
 }
 
 #[test]
-fn backends_see_who_asked_and_nothing_of_the_connection() {
+fn backends_get_forwarded_headers_and_no_hop_by_hop_headers() {
     let ingress = start();
     let port = publish(&ingress, &[echo_request()]);
     let mut client = Client::new(port);
@@ -179,7 +179,7 @@ fn backends_see_who_asked_and_nothing_of_the_connection() {
 }
 
 #[test]
-fn connections_to_backends_are_kept_and_shared() {
+fn backend_connections_are_pooled() {
     let ingress = Ingress::start(Config { threads: 1, ..Config::default() }).unwrap();
     let connections = Arc::new(AtomicUsize::new(0));
     let seen = connections.clone();
@@ -236,7 +236,7 @@ fn bodies_of_any_kind_and_size_pass_both_ways() {
 }
 
 #[test]
-fn upload_and_slow_reader_hold_each_other_back() {
+fn slow_reader_applies_backpressure_to_an_upload() {
     let ingress = start();
     let (go_sender, wait_for_go) = mpsc::channel::<()>();
     let wait_for_go = std::sync::Mutex::new(wait_for_go);
@@ -268,7 +268,7 @@ fn upload_and_slow_reader_hold_each_other_back() {
 }
 
 #[test]
-fn requests_sent_at_once_are_answered_in_order() {
+fn pipelined_requests_are_answered_in_order() {
     let ingress = start();
     let port = publish(&ingress, &[echo_request(), echo_request()]);
     let mut client = Client::new(port);
@@ -284,7 +284,7 @@ fn requests_sent_at_once_are_answered_in_order() {
 }
 
 #[test]
-fn head_and_responses_without_a_body_leave_the_connection_in_order() {
+fn head_and_bodiless_responses_keep_the_connection_usable() {
     let ingress = start();
     let port = publish(
         &ingress,
@@ -309,7 +309,7 @@ fn head_and_responses_without_a_body_leave_the_connection_in_order() {
 }
 
 #[test]
-fn clients_of_the_old_version_are_served() {
+fn http_1_0_clients_are_served() {
     let ingress = start();
     let chunked = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n2\r\nde\r\n0\r\n\r\n";
     let port = publish(
@@ -333,7 +333,7 @@ fn clients_of_the_old_version_are_served() {
 }
 
 #[test]
-fn body_that_ends_with_its_connection_is_whole_or_broken() {
+fn close_delimited_body_is_complete_or_aborted() {
     let ingress = start();
     let port = publish(
         &ingress,
@@ -360,7 +360,7 @@ fn body_that_ends_with_its_connection_is_whole_or_broken() {
 }
 
 #[test]
-fn response_cut_short_is_not_taken_for_whole() {
+fn truncated_response_does_not_appear_complete() {
     let ingress = start();
     for truncated in [
         "HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nhalf",
@@ -385,7 +385,7 @@ fn response_cut_short_is_not_taken_for_whole() {
 }
 
 #[test]
-fn long_body_that_ends_with_its_connection_is_whole_or_broken() {
+fn long_close_delimited_body_is_complete_or_aborted() {
     const BYTES: usize = 5_000_000;
     let ingress = start();
     let (read_all, done_receiver) = mpsc::channel();
@@ -578,7 +578,7 @@ fn silent_response_ends_when_its_client_has_left() {
 }
 
 #[test]
-fn refused_upgrade_is_a_response_like_any_other() {
+fn refused_upgrade_is_forwarded_as_a_normal_response() {
     let ingress = start();
     let port = publish(&ingress, &[echo_request()]);
     let mut client = Client::new(port);
@@ -601,7 +601,7 @@ fn refusing_backend_is_replaced_for_any_request() {
 }
 
 #[test]
-fn idempotent_request_is_repeated_and_others_are_not() {
+fn only_idempotent_requests_are_retried() {
     let config = Config { ejection_time: Duration::ZERO, ..Config::default() };
     let ingress = Ingress::start(config).unwrap();
     let breaking = || {
@@ -630,7 +630,7 @@ fn idempotent_request_is_repeated_and_others_are_not() {
 }
 
 #[test]
-fn connection_that_a_backend_closed_meanwhile_harms_nobody() {
+fn pooled_connection_closed_by_the_backend_fails_no_request() {
     let ingress = Ingress::start(Config { threads: 1, ..Config::default() }).unwrap();
     // Answers one request per connection and closes it without `Connection: close`.
     let port = publish(
@@ -650,7 +650,7 @@ fn connection_that_a_backend_closed_meanwhile_harms_nobody() {
 }
 
 #[test]
-fn each_problem_has_its_status_and_a_text() {
+fn each_proxy_error_has_a_status_and_a_message() {
     let silent = backend(|mut stream| {
         let _ = stream.read_to_end(&mut Vec::new());
     });
@@ -692,7 +692,7 @@ fn each_problem_has_its_status_and_a_text() {
 }
 
 #[test]
-fn what_could_be_read_in_two_ways_is_refused_and_the_connection_closed() {
+fn ambiguous_request_is_refused_and_the_connection_closed() {
     let ingress = start();
     let requests = Arc::new(AtomicUsize::new(0));
     let seen = requests.clone();
@@ -784,7 +784,7 @@ fn response_heads_that_are_long_or_have_many_fields_are_refused() {
 }
 
 #[test]
-fn idle_client_is_let_go_and_a_busy_one_is_not() {
+fn idle_client_times_out_and_busy_client_does_not() {
     let config = Config { idle_timeout: Duration::from_millis(300), ..Config::default() };
     let ingress = Ingress::start(config).unwrap();
     let port = publish(
@@ -804,7 +804,7 @@ fn idle_client_is_let_go_and_a_busy_one_is_not() {
 }
 
 #[test]
-fn client_that_goes_takes_its_request_back() {
+fn client_disconnect_cancels_its_request() {
     let ingress = start();
     let (closed_sender, closed_receiver) = mpsc::channel();
     let waiting = backend(move |mut stream| {
@@ -823,7 +823,7 @@ fn client_that_goes_takes_its_request_back() {
 }
 
 #[test]
-fn withdrawn_backend_ends_what_it_has_and_gets_nothing_new() {
+fn draining_backend_finishes_its_requests_and_gets_no_new_request() {
     let ingress = start();
     let (answer, wait_for_answer) = mpsc::channel::<()>();
     let wait_for_answer = std::sync::Mutex::new(wait_for_answer);
@@ -896,7 +896,7 @@ fn tables_change_under_load_without_a_failure() {
 }
 
 #[test]
-fn shutdown_tells_clients_to_go_elsewhere() {
+fn shutdown_closes_client_connections_gracefully() {
     let ingress = start();
     let port = publish(&ingress, &[named("a")]);
     let (mut busy, mut idle) = (Client::new(port), Client::new(port));
@@ -920,7 +920,7 @@ fn shutdown_tells_clients_to_go_elsewhere() {
 }
 
 #[test]
-fn connections_are_bounded_and_idle_ones_make_room() {
+fn connection_limit_evicts_idle_connections() {
     let config = Config { connections_max: 10, threads: 2, ..Config::default() };
     let ingress = Ingress::start(config).unwrap();
     let port = publish(&ingress, &[named("a")]);
@@ -939,7 +939,7 @@ fn connections_are_bounded_and_idle_ones_make_room() {
 }
 
 #[test]
-fn restart_of_the_process_is_not_noticed() {
+fn process_restart_is_transparent_to_clients() {
     let first = start();
     let port = publish(&first, &[named("a")]);
     let end = Instant::now() + Duration::from_secs(4);
@@ -981,7 +981,7 @@ fn restart_of_the_process_is_not_noticed() {
 }
 
 #[test]
-fn answer_arrives_though_the_client_said_more_than_is_read() {
+fn response_arrives_despite_unread_request_data() {
     let (request_sender, request_receiver) = mpsc::channel();
     let (go_on, may_go_on) = mpsc::channel();
     let may_go_on = std::sync::Mutex::new(may_go_on);

@@ -99,7 +99,7 @@ pub async fn ask(client: &mut SendRequest<Sent>, request: Request<Sent>) -> (Sta
 }
 
 #[test]
-fn requests_go_to_backends_in_the_version_they_speak() {
+fn requests_use_the_http_version_of_the_backend() {
     for (is_http2, version) in [(true, "HTTP/2.0"), (false, "HTTP/1.1")] {
         let ingress = start();
         let port = publish(&ingress, &[echo_request(is_http2, "a"), echo_request(is_http2, "b")]);
@@ -187,7 +187,7 @@ fn bodies_and_trailers_pass_whole() {
 }
 
 #[test]
-fn refusing_backends_are_replaced_and_problems_told() {
+fn refusing_backends_are_replaced_and_errors_reported() {
     let ingress = start();
     let port = publish(&ingress, &[refusing(), echo_request(false, "good"), refusing()]);
     wait(async {
@@ -213,7 +213,7 @@ fn refusing_backends_are_replaced_and_problems_told() {
 }
 
 #[test]
-fn withdrawn_backend_ends_what_it_has_and_gets_nothing_new() {
+fn draining_backend_finishes_its_requests_and_gets_no_new_request() {
     let ingress = start();
     let (old, _) = serve(true, |request: Request<Incoming>| async move {
         if request.uri().path() == "/slow" {
@@ -244,7 +244,7 @@ fn withdrawn_backend_ends_what_it_has_and_gets_nothing_new() {
 }
 
 #[test]
-fn idle_connection_is_let_go_in_order() {
+fn idle_connection_is_closed_gracefully() {
     let short = Duration::from_millis(200);
     let config = Config { idle_timeout: short, head_timeout: short, ..Config::default() };
     let ingress = Ingress::start(config).unwrap();
@@ -298,7 +298,7 @@ fn stream_above_the_limit_waits_until_another_ends() {
 }
 
 #[test]
-fn garbage_after_the_preface_ends_the_connection_alone() {
+fn garbage_after_the_preface_closes_only_that_connection() {
     let ingress = start();
     let port = publish(&ingress, &[echo_request(false, "a")]);
     let mut stream = support::connect(port);
@@ -312,7 +312,7 @@ fn garbage_after_the_preface_ends_the_connection_alone() {
 }
 
 #[test]
-fn shutdown_lets_requests_end() {
+fn shutdown_lets_requests_finish() {
     let ingress = start();
     let (slow, _) = serve(false, |_| async {
         tokio::time::sleep(Duration::from_millis(300)).await;

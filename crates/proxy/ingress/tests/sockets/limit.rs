@@ -33,7 +33,7 @@ impl Subscriber for Warnings {
 }
 
 #[test]
-fn limit_of_connections_is_told_once_a_port_is_published() {
+fn connection_limit_is_reported_once_a_port_is_published() {
     let warnings = Warnings::default();
     let count = || warnings.0.load(Ordering::Relaxed);
     tracing::subscriber::with_default(warnings.clone(), || {

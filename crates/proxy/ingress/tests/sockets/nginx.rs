@@ -64,7 +64,7 @@ fn ask(port: u16, request: &str) -> (SocketAddr, String) {
 }
 
 #[test]
-fn nginx_hears_who_the_client_is() {
+fn nginx_receives_the_client_address() {
     let server = "location / { return 200 \"$proxy_protocol_addr:$proxy_protocol_port\"; }";
     let nginx = Nginx::start("announced", "proxy_protocol", server);
     let ingress = start();
@@ -79,7 +79,7 @@ fn nginx_hears_who_the_client_is() {
 }
 
 #[test]
-fn nginx_sees_requests_as_a_proxy_should_make_them() {
+fn nginx_receives_well_formed_proxy_requests() {
     let server = "keepalive_requests 3; location / { return 200 \
         \"$request|$host|$http_x_forwarded_for|$http_forwarded|$http_connection|$request_length\"; }";
     let nginx = Nginx::start("seen", "", server);
@@ -97,7 +97,7 @@ fn nginx_sees_requests_as_a_proxy_should_make_them() {
 }
 
 #[test]
-fn nginx_that_speaks_http2_is_spoken_to_so() {
+fn nginx_with_http2_receives_http2_requests() {
     let server = "location / { return 200 \"$server_protocol $host $http_x_forwarded_for\"; }";
     let nginx = Nginx::start("multiplexed", "http2", server);
     let ingress = start();

@@ -88,7 +88,7 @@ fn refusing_backend_is_replaced_and_avoided() {
 }
 
 #[test]
-fn backend_that_is_about_to_listen_is_asked_again() {
+fn backend_that_is_about_to_listen_is_retried() {
     let ingress = start();
     let address = refusing();
     let port = publish_bytes(&ingress, &[address, refusing()]);
@@ -103,7 +103,7 @@ fn backend_that_is_about_to_listen_is_asked_again() {
 }
 
 #[test]
-fn server_that_speaks_first_does_so_at_once() {
+fn server_first_protocol_is_not_delayed() {
     let ingress = start();
     let port = publish_bytes(&ingress, &[echo("a")]);
     let begin = Instant::now();
@@ -135,7 +135,7 @@ fn backend_that_never_answers_is_replaced_after_the_timeout() {
 }
 
 #[test]
-fn reset_before_the_first_byte_is_answered_by_another() {
+fn reset_before_the_first_byte_is_retried_on_another_backend() {
     let ingress = start();
     let port = publish_bytes(&ingress, &[aborting(), web("good")]);
 
@@ -150,7 +150,7 @@ fn reset_before_the_first_byte_is_answered_by_another() {
 }
 
 #[test]
-fn request_that_may_have_been_carried_out_is_not_sent_twice() {
+fn possibly_processed_request_is_not_retried() {
     let config = Config { ejection_time: Duration::ZERO, threads: 1, ..Config::default() };
     let ingress = Ingress::start(config).unwrap();
     let port = publish_bytes(&ingress, &[aborting(), web("good")]);
@@ -209,7 +209,7 @@ fn established_connections_survive_changes_of_the_table() {
 }
 
 #[test]
-fn each_side_may_close_its_half_first() {
+fn either_side_may_half_close_first() {
     let ingress = start();
     // Answers only after the client has half-closed.
     let counting = backend(|mut stream| {
@@ -284,7 +284,7 @@ fn slow_reader_gets_everything_in_order() {
 }
 
 #[test]
-fn abort_in_mid_stream_is_no_regular_end() {
+fn mid_stream_abort_is_not_a_clean_close() {
     let ingress = start();
     let breaking = backend(|mut stream| {
         stream.write_all(b"half\n").unwrap();
@@ -300,7 +300,7 @@ fn abort_in_mid_stream_is_no_regular_end() {
 }
 
 #[test]
-fn long_stream_arrives_whole_or_broken() {
+fn long_stream_is_complete_or_aborted() {
     const BYTES: usize = 8_000_000;
     let ingress = start();
     for breaks in [false, true] {
@@ -392,7 +392,7 @@ fn open_files_limit() -> (u64, u64) {
 }
 
 #[test]
-fn shutdown_lets_open_connections_end_within_the_grace() {
+fn shutdown_lets_connections_finish_within_the_grace_period() {
     let ingress = start();
     let port = publish_bytes(&ingress, &[echo("a")]);
     let mut stream = connect(port);
@@ -410,7 +410,7 @@ fn shutdown_lets_open_connections_end_within_the_grace() {
 }
 
 #[test]
-fn shutdown_ends_connections_after_the_grace() {
+fn shutdown_closes_connections_after_the_grace_period() {
     let ingress = start();
     let port = publish_bytes(&ingress, &[echo("a")]);
     let mut stream = connect(port);
@@ -423,7 +423,7 @@ fn shutdown_ends_connections_after_the_grace() {
 }
 
 #[test]
-fn worker_that_cannot_be_prepared_stops_the_start() {
+fn worker_setup_failure_fails_startup() {
     let refuse = Arc::new(|| Err(std::io::Error::other("no such namespace")));
 
     let error = Ingress::start(Config { on_thread_start: refuse, ..Config::default() }).unwrap_err();

@@ -176,7 +176,7 @@ fn names_need_not_be_text() {
 }
 
 #[test]
-fn add_extracts_archives_alone() {
+fn add_extracts_only_archives() {
     let trees = Trees::new(&["a", "text.tar.xz"], &[]);
     let tar = |arguments: &[&str]| {
         assert!(

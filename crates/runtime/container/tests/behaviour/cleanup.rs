@@ -143,7 +143,7 @@ pub fn daemon(dir: &std::path::Path) -> std::process::ExitCode {
     std::process::ExitCode::FAILURE
 }
 
-pub fn daemon_killed_at_any_moment_leaves_what_the_next_recovers_or_removes(host: &TestHost) {
+pub fn state_of_a_daemon_killed_at_any_moment_is_recovered_or_removed(host: &TestHost) {
     use std::io::{BufRead, BufReader};
 
     for delay in (0..25).map(|step| Duration::from_millis(step * 4)) {

@@ -12,7 +12,7 @@ pub(super) fn shell(script: &str) -> Process {
     Process { args, streams: Streams { stdout: true, stderr: true, stdin: false }, ..Process::default() }
 }
 
-pub fn exec_is_in_the_container(host: &TestHost) {
+pub fn exec_runs_inside_the_container(host: &TestHost) {
     let env = ["WHO=container", "KEPT=yes"].map(String::from).to_vec();
     host.run(&Spec { env, cwd: "/tmp".into(), ..host.script("home", "sleep 100") });
     let script = "pwd; echo $WHO $KEPT $PATH $HOSTNAME; cat /proc/1/comm; id -u; exit 3";

@@ -139,7 +139,7 @@ fn visit_again(host: &TestHost) {
     assert!(visit(host, "seen", |root| open(root, "/bin/sh", OFlag::O_PATH).is_ok()));
 }
 
-pub fn changes_are_those_of_docker_diff(host: &TestHost) {
+pub fn changes_match_docker_diff(host: &TestHost) {
     let extra = host.dir.path().join("extra");
     for dir in ["srv/whole", "srv/kept", "gone", "replaced"] {
         fs::create_dir_all(extra.join(dir)).unwrap();

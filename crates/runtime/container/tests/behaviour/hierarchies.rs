@@ -17,7 +17,7 @@ const ROOT: &str = "/sys/fs/cgroup";
 const OF_VERSION_2: &[Test] = tests![
     log::program_runs_and_its_output_is_logged,
     lifecycle::exit_code_and_signals_are_reported,
-    lifecycle::killed_shim_takes_its_container_along,
+    lifecycle::killing_the_shim_kills_its_container,
     lifecycle::container_outlives_its_handle,
     isolation::privileged_container_has_all_capabilities,
     isolation::devices_are_limited,
@@ -44,7 +44,7 @@ const OF_VERSION_1: &[Test] = tests![
     pause::paused_container_stops_and_continues,
     pause::pause_survives_a_restart_of_the_daemon,
     pause::paused_container_can_be_stopped_killed_and_removed,
-    pause::shim_killed_while_paused_takes_its_container_along,
+    pause::killing_the_shim_kills_its_paused_container,
     pause::limits_can_be_changed_while_a_container_runs,
     stats::stats_agree_with_the_cgroup,
 ];

@@ -109,7 +109,7 @@ pub fn no_new_privileges_is_set_if_requested(host: &TestHost) {
 
 const READ_CAPABILITIES: &str = "grep ^Cap /proc/self/status";
 
-pub fn default_capabilities_are_those_of_docker(host: &TestHost) {
+pub fn default_capabilities_match_docker(host: &TestHost) {
     let capabilities = |id: &str, change: &dyn Fn(&mut Spec)| {
         let mut spec = host.script(id, READ_CAPABILITIES);
         change(&mut spec);

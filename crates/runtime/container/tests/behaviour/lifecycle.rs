@@ -55,7 +55,7 @@ pub fn container_outlives_its_handle(host: &TestHost) {
     assert_eq!(exit.code, 5);
 }
 
-pub fn killed_shim_takes_its_container_along(host: &TestHost) {
+pub fn killing_the_shim_kills_its_container(host: &TestHost) {
     host.run(&host.script("orphan", "sleep 1000"));
     let (pid, shim) = (host.pid("orphan"), host.shim_of("orphan"));
 

@@ -159,7 +159,7 @@ pub fn swap_quota_and_weight_are_set_in_the_cgroup(host: &TestHost) {
     assert_eq!(read("cpuset.mems"), "0");
 }
 
-pub fn child_killed_for_memory_is_reported(host: &TestHost) {
+pub fn oom_killed_child_is_reported(host: &TestHost) {
     let resources = Resources { memory_bytes: Some(16 << 20), ..Resources::default() };
     let script = "dd if=/dev/zero of=/dev/null bs=200M count=1; echo went on; exit 3";
 

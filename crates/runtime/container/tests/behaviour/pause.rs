@@ -96,7 +96,7 @@ pub fn only_running_containers_can_be_paused(host: &TestHost) {
     assert!(matches!(result, Err(Error::NotRunning { .. })), "{result:?}");
 }
 
-pub fn shim_killed_while_paused_takes_its_container_along(host: &TestHost) {
+pub fn killing_the_shim_kills_its_paused_container(host: &TestHost) {
     drop(start_counting(host, "still"));
     let shim = host.shim_of("still");
     host.runtime.block_on(host.handle().pause("still")).unwrap();

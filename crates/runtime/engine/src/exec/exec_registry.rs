@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_starts_once() {
+    fn exec_starts_only_once() {
         let exec = exec("e1", "c1");
 
         assert_eq!(exec.claim_start(), Ok(()));
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn what_ended_is_forgotten_after_a_while_and_with_its_container() {
+    fn finished_execs_expire_and_are_removed_with_their_container() {
         let registry = ExecRegistry::default();
         for (id, container) in [("ended", "c1"), ("running", "c1"), ("prepared", "c1"), ("lost", "c2")] {
             registry.insert(exec(id, container));

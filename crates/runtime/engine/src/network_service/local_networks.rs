@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_host_has_three_networks_of_which_the_bridge_has_a_subnet() {
+    fn host_has_three_predefined_networks_and_bridge_has_a_subnet() {
         let bridge = "172.29.0.1/16".parse().unwrap();
 
         let all: Vec<NetworkInspect> =

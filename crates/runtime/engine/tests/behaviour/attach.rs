@@ -18,7 +18,7 @@ fn all_streams() -> AttachOptions {
     AttachOptions { stdin: true, ..output() }
 }
 
-pub fn who_attaches_before_the_start_hears_everything(host: &TestHost) {
+pub fn client_attached_before_start_receives_all_output(host: &TestHost) {
     host.create("box", "echo first; echo second >&2", json!({}));
     let mut receiver = host.engine().events().subscribe(None);
 
@@ -48,7 +48,7 @@ pub fn earlier_output_comes_first(host: &TestHost) {
     assert_eq!(combined.read_to_end(), "before\nafter\n");
 }
 
-pub fn input_for_one_client_ends_with_it(host: &TestHost) {
+pub fn stdin_once_closes_stdin_with_its_client(host: &TestHost) {
     host.create("box", "cat; echo over", json!({ "OpenStdin": true, "StdinOnce": true }));
 
     let mut client = attach(host, "box", &all_streams());
@@ -60,7 +60,7 @@ pub fn input_for_one_client_ends_with_it(host: &TestHost) {
     assert_eq!(client.read_to_end(), "hello\nover\n");
 }
 
-pub fn terminals_are_left_by_their_keys(host: &TestHost) {
+pub fn detach_keys_detach_from_a_tty(host: &TestHost) {
     host.create("box", "exec sh", json!({ "OpenStdin": true, "Tty": true }));
     let mut receiver = host.engine().events().subscribe(None);
     let mut first = attach(host, "box", &all_streams());
@@ -80,7 +80,7 @@ pub fn terminals_are_left_by_their_keys(host: &TestHost) {
     assert_eq!(actions, ["attach", "connect", "start", "resize", "detach", "attach"]);
 }
 
-pub fn logs_are_read_as_asked_for(host: &TestHost) {
+pub fn logs_respect_the_request_options(host: &TestHost) {
     let config = json!({
         "Labels": { "tier": "front" },
         "HostConfig": { "LogConfig": { "Type": "json-file", "Config": { "labels": "tier" } } },
@@ -111,7 +111,7 @@ pub fn logs_are_read_as_asked_for(host: &TestHost) {
     assert_eq!(error.message(), "Bad parameters: you must choose at least one stream");
 }
 
-pub fn figures_agree_with_the_kernels(host: &TestHost) {
+pub fn stats_match_the_kernel_counters(host: &TestHost) {
     let config = json!({ "HostConfig": { "Memory": 64 << 20, "PidsLimit": 50 } });
     let id = host.run("box", "dd if=/dev/zero of=/dev/null bs=1M count=200; exec sleep 1000", config);
     let stats = || host.block_on(host.engine().stats("box")).unwrap();

@@ -13,7 +13,7 @@ fn create_error(host: &TestHost, name: Option<&str>, body: Value) -> (ErrorKind,
     (error.kind(), error.message().to_owned())
 }
 
-pub fn containers_are_named_found_and_described(host: &TestHost) {
+pub fn containers_are_named_found_and_inspected(host: &TestHost) {
     let id = host.create("box", "exit 3", json!({ "Env": ["A=1"], "Labels": { "l": "v" } }));
     let other = host.block_on(host.engine().create(
         None,
@@ -54,7 +54,7 @@ pub fn image_is_not_removed_from_under_a_new_container(host: &TestHost) {
     assert!(allowed.is_ok(), "{allowed:?}");
 }
 
-pub fn what_cannot_be_made_leaves_nothing(host: &TestHost) {
+pub fn failed_create_leaves_nothing_behind(host: &TestHost) {
     for (body, kind, message) in [
         (json!({ "Image": "nothing" }), ErrorKind::NotFound, "No such image: nothing:latest"),
         (
@@ -97,7 +97,7 @@ pub fn what_cannot_be_made_leaves_nothing(host: &TestHost) {
     assert!(volumes.iter().all(|volume| volume.name == "fresh"), "{volumes:?}");
 }
 
-pub fn what_cannot_be_started_stays_created_and_says_why(host: &TestHost) {
+pub fn container_that_fails_to_start_stays_created_and_reports_the_error(host: &TestHost) {
     for (program, code) in [("nosuch", 127), ("/etc/passwd", 126)] {
         host.create(program.trim_start_matches("/etc/"), "", json!({ "Cmd": [program] }));
         let name = program.trim_start_matches("/etc/");
@@ -115,7 +115,7 @@ pub fn what_cannot_be_started_stays_created_and_says_why(host: &TestHost) {
     assert_eq!(host.block_on(host.engine().start("gone")).unwrap_err().kind(), ErrorKind::NotFound);
 }
 
-pub fn programs_run_as_they_are_told(host: &TestHost) {
+pub fn process_runs_with_the_configured_settings(host: &TestHost) {
     let config = json!({
         "Env": ["GREETING=hello"], "WorkingDir": "/made/here", "User": "web", "Hostname": "known",
         "HostConfig": { "ReadonlyRootfs": true, "Tmpfs": { "/scratch": "size=64k" }, "ExtraHosts": ["db:192.0.2.7"],

@@ -36,7 +36,7 @@ fn wait_for_exit_code(host: &TestHost, id: &str) -> i64 {
     inspect(host, id).exit_code.unwrap()
 }
 
-pub fn commands_say_what_they_do_and_how_they_ended(host: &TestHost) {
+pub fn exec_reports_output_and_exit_code(host: &TestHost) {
     host.run("box", FOREVER, json!({}));
 
     let (id, client) = start_exec(host, "box", shell("echo out; echo err >&2; exit 7"));
@@ -60,7 +60,7 @@ pub fn commands_say_what_they_do_and_how_they_ended(host: &TestHost) {
     assert_eq!(host.inspect("box").state.status, "running");
 }
 
-pub fn commands_are_told_of_as_events(host: &TestHost) {
+pub fn execs_emit_events(host: &TestHost) {
     host.run("box", FOREVER, json!({}));
     let mut receiver = host.engine().events().subscribe(None);
 
@@ -82,7 +82,7 @@ pub fn commands_are_told_of_as_events(host: &TestHost) {
     );
 }
 
-pub fn commands_that_cannot_be_executed_say_so(host: &TestHost) {
+pub fn exec_start_failure_is_reported(host: &TestHost) {
     host.run("box", FOREVER, json!({}));
 
     let (id, client) = start_exec(host, "box", body(json!({ "Cmd": ["nosuch"] })));
@@ -98,7 +98,7 @@ pub fn commands_that_cannot_be_executed_say_so(host: &TestHost) {
     assert!(error.message().contains("exec: \"/etc\": is a directory"), "{error}");
 }
 
-pub fn commands_take_input_to_its_end(host: &TestHost) {
+pub fn exec_reads_stdin_until_eof(host: &TestHost) {
     host.run("box", FOREVER, json!({}));
 
     let (id, mut client) = start_exec(host, "box", body(json!({ "Cmd": ["cat"], "AttachStdin": true })));
@@ -111,7 +111,7 @@ pub fn commands_take_input_to_its_end(host: &TestHost) {
     assert_eq!(wait_for_exit_code(host, &id), 0);
 }
 
-pub fn commands_run_as_they_are_told(host: &TestHost) {
+pub fn exec_runs_with_the_configured_settings(host: &TestHost) {
     host.run("box", FOREVER, json!({ "Env": ["OWN=1", "BOTH=own"], "WorkingDir": "/tmp" }));
 
     let script = "echo $OWN $BOTH $MORE; pwd; id -u; id -g";
@@ -125,7 +125,7 @@ pub fn commands_run_as_they_are_told(host: &TestHost) {
     assert_eq!(inherited.read_to_end(), "1 own\n/tmp\n0\n0\n");
 }
 
-pub fn terminals_of_commands_are_resized_and_left(host: &TestHost) {
+pub fn exec_tty_is_resized_and_detached(host: &TestHost) {
     host.run("box", FOREVER, json!({}));
     let mut receiver = host.engine().events().subscribe(None);
     let config = json!({
@@ -148,7 +148,7 @@ pub fn terminals_of_commands_are_resized_and_left(host: &TestHost) {
     assert_eq!(actions.last().unwrap(), "exec_detach");
 }
 
-pub fn commands_need_a_container_that_runs(host: &TestHost) {
+pub fn exec_needs_a_running_container(host: &TestHost) {
     let id = host.create("box", FOREVER, json!({}));
     let error_for = |fields| host.engine().exec_create("box", body(fields)).err().unwrap();
 

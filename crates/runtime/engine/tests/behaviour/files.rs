@@ -34,7 +34,7 @@ fn names(host: &TestHost, archive: &[u8]) -> String {
     String::from_utf8(Command::new("tar").arg("-tf").arg(&file).output().unwrap().stdout).unwrap()
 }
 
-pub fn files_go_in_and_out_running_or_not(host: &TestHost) {
+pub fn files_are_copied_to_and_from_running_and_stopped_containers(host: &TestHost) {
     let engine = host.engine();
     let script = "while ! test -e /vol/page; do sleep 0.05; done; cat /vol/page /srv/page; exec sleep 1000";
     host.create("box", script, json!({ "HostConfig": { "Binds": ["data:/vol"] } }));
@@ -62,7 +62,7 @@ pub fn files_go_in_and_out_running_or_not(host: &TestHost) {
     assert!(!exported_names.contains("vol/page"), "{exported_names}");
 }
 
-pub fn files_stay_where_the_container_could_not_write(host: &TestHost) {
+pub fn copy_to_read_only_or_invalid_paths_is_refused(host: &TestHost) {
     let engine = host.engine();
     host.create(
         "box",

@@ -96,7 +96,7 @@ pub fn stop_by_hand_is_remembered_when_there_is_room(host: &TestHost) {
     disk.unmount(host);
 }
 
-pub fn container_that_was_made_on_the_last_pages_is_kept(host: &TestHost) {
+pub fn container_created_on_a_nearly_full_disk_survives_a_restart(host: &TestHost) {
     let disk = Disk::mount(host, "records");
     let mut created = Vec::new();
     // Its record is written twice, so that the first one alone fits at some point.

@@ -79,7 +79,7 @@ pub fn containers_without_a_check_have_no_health(host: &TestHost) {
     assert_eq!(host.engine().watch_health("open").unwrap().borrow().status, HealthStatus::None);
 }
 
-pub fn checks_go_on_under_another_daemon(host: &TestHost) {
+pub fn health_checks_continue_after_a_daemon_restart(host: &TestHost) {
     host.run("box", "exec sleep 1000", check("true", json!({})));
     host.wait_until("it is well", || status(host, "box") == "healthy");
 

@@ -14,7 +14,7 @@ fn conflict(text: String) -> (ErrorKind, String) {
     (ErrorKind::Conflict, text)
 }
 
-pub fn verbs_refuse_what_makes_no_sense(host: &TestHost) {
+pub fn invalid_lifecycle_operations_are_refused(host: &TestHost) {
     let engine = host.engine();
     let id = host.create("box", "exec sleep 1000", json!({}));
     let run_verb = |verb: &str| match verb {
@@ -48,7 +48,7 @@ pub fn verbs_refuse_what_makes_no_sense(host: &TestHost) {
     assert_eq!(error_of(run_verb("start")), (ErrorKind::NotFound, "No such container: box".to_owned()));
 }
 
-pub fn containers_end_by_signals_and_begin_again(host: &TestHost) {
+pub fn containers_are_stopped_by_signals_and_restarted(host: &TestHost) {
     let engine = host.engine();
     let script = "trap 'echo asked; exit 7' USR1; echo ready; while :; do sleep 0.05; done";
     host.run("box", script, json!({ "StopSignal": "SIGUSR1" }));
@@ -122,7 +122,7 @@ pub fn unused_containers_are_pruned(host: &TestHost) {
     );
 }
 
-pub fn many_come_and_go_at_once(host: &TestHost) {
+pub fn many_containers_are_created_and_removed_concurrently(host: &TestHost) {
     let operations = (0..20).map(|number| {
         let engine = host.engine();
         async move {
@@ -157,7 +157,7 @@ pub fn many_come_and_go_at_once(host: &TestHost) {
     });
 }
 
-pub fn lists_begin_with_what_was_made_last(host: &TestHost) {
+pub fn containers_are_listed_newest_first(host: &TestHost) {
     let created: Vec<String> =
         (0..5).map(|number| host.create(&format!("c{number}"), "true", json!({}))).collect();
 

@@ -17,7 +17,7 @@ fn wait_for_logs(host: &TestHost, name: &str) -> String {
     host.logs(name)
 }
 
-pub fn new_volumes_are_filled_from_the_image(host: &TestHost) {
+pub fn new_volumes_are_populated_from_the_image(host: &TestHost) {
     host.run("first", "cat /store/seed; echo more > /store/own", binds(&["data:/store"]));
     assert_eq!(wait_for_logs(host, "first"), "seed\n");
     host.remove("first");
@@ -36,7 +36,7 @@ pub fn new_volumes_are_filled_from_the_image(host: &TestHost) {
     assert_eq!(mount.source, volume.mountpoint);
 }
 
-pub fn nocopy_and_subpath_are_kept_to(host: &TestHost) {
+pub fn nocopy_and_subpath_are_respected(host: &TestHost) {
     host.run("bare", "ls /store", binds(&["data:/store:nocopy"]));
     assert_eq!(wait_for_logs(host, "bare"), "");
     host.run("maker", "mkdir /store/sub; echo deep > /store/sub/file", binds(&["data:/store"]));
@@ -49,7 +49,7 @@ pub fn nocopy_and_subpath_are_kept_to(host: &TestHost) {
     assert_eq!(wait_for_logs(host, "deep"), "file\ndeep\n");
 }
 
-pub fn volumes_without_names_go_with_their_container(host: &TestHost) {
+pub fn anonymous_volumes_are_removed_with_their_container(host: &TestHost) {
     let count = || host.block_on(host.engine().volume_service().list(DiskUsageQuery::Skip)).unwrap().len();
     let config = json!({ "Volumes": { "/store": {} }, "HostConfig": { "Binds": ["named:/named"] } });
     host.create("one", "true", config.clone());
@@ -105,7 +105,7 @@ pub fn containers_share_the_volumes_of_another(host: &TestHost) {
     assert!(host.block_on(host.engine().volume_service().list(DiskUsageQuery::Skip)).unwrap().is_empty());
 }
 
-pub fn directories_of_the_host_are_bound_and_made(host: &TestHost) {
+pub fn host_directories_are_created_and_bind_mounted(host: &TestHost) {
     let dir = host.dir.path().join("bound/made");
     let source = dir.to_str().unwrap();
 
@@ -146,7 +146,7 @@ pub fn volumes_travel_as_archives(host: &TestHost) {
     assert_eq!(usage.iter().map(|usage| (usage.ref_count, usage.size)).collect::<Vec<_>>(), [(1, 5), (0, 5)]);
 }
 
-pub fn images_are_mounted_to_be_read(host: &TestHost) {
+pub fn image_mounts_are_read_only(host: &TestHost) {
     let mount = |source: &str, target: &str, subpath: &str| json!({ "Type": "image", "Source": source, "Target": target, "ImageOptions": { "Subpath": subpath } });
     let config = |mounts: &[serde_json::Value]| json!({ "HostConfig": { "Mounts": mounts } });
     let mounts = [

@@ -29,7 +29,7 @@ fn published_port(host: &TestHost, name: &str) -> Option<String> {
     ports.get("80/tcp").cloned().flatten().map(|bindings| bindings[0].host_port.clone())
 }
 
-pub fn published_ports_lead_to_the_container(host: &TestHost) {
+pub fn published_ports_are_forwarded_to_the_container(host: &TestHost) {
     host.run("web", SERVER, bridged(json!({ "80/tcp": [{ "HostIp": "127.0.0.1", "HostPort": "" }] })));
     let settings = host.inspect("web").network_settings;
     let address = settings.networks["bridge"].ip_address.clone();
@@ -50,7 +50,7 @@ pub fn published_ports_lead_to_the_container(host: &TestHost) {
     assert!(fetch(&format!("127.0.0.1:{port}")).is_none());
 }
 
-pub fn taken_ports_are_refused_or_passed_over(host: &TestHost) {
+pub fn port_in_use_is_refused_or_skipped_within_a_range(host: &TestHost) {
     let port = |port: &str| bridged(json!({ "80/tcp": [{ "HostPort": port }] }));
     host.run("first", SERVER, port("18080"));
     host.create("second", SERVER, port("18080"));
@@ -66,7 +66,7 @@ pub fn taken_ports_are_refused_or_passed_over(host: &TestHost) {
     assert_eq!(published_port(host, "second").as_deref(), Some("18080"));
 }
 
-pub fn modes_decide_what_is_seen(host: &TestHost) {
+pub fn network_mode_determines_the_visible_interfaces(host: &TestHost) {
     let mode = |mode: &str| json!({ "HostConfig": { "NetworkMode": mode } });
     let links = "ls /sys/class/net; cat /etc/hostname";
     host.run("none", links, mode("none"));

@@ -82,7 +82,7 @@ pub fn containers_find_each_other_on_their_networks(host: &TestHost) {
     assert_eq!((stopped.ip_address.as_str(), stopped.endpoint_id.as_str()), ("", ""));
 }
 
-pub fn networks_are_joined_and_left(host: &TestHost) {
+pub fn networks_are_connected_and_disconnected(host: &TestHost) {
     network(host, "front", json!({}));
     network(host, "back", json!({}));
     host.run("web", SLEEP, on_network("front", json!({})));
@@ -128,7 +128,7 @@ pub fn networks_are_joined_and_left(host: &TestHost) {
     assert_eq!(connect(host, "nowhere", "web", "").unwrap_err().kind(), ErrorKind::NotFound);
 }
 
-pub fn containers_are_on_the_networks_named_alone(host: &TestHost) {
+pub fn containers_are_only_on_the_named_networks(host: &TestHost) {
     network(host, "inner", json!({ "Internal": true }));
     network(host, "back", json!({}));
     let config_with = |endpoints: Value| {
@@ -153,7 +153,7 @@ pub fn containers_are_on_the_networks_named_alone(host: &TestHost) {
     assert_eq!(sh(host, "one", "busybox ip route").matches("default").count(), 0, "nothing leads out");
 }
 
-pub fn disabled_networks_leave_the_loopback_alone(host: &TestHost) {
+pub fn container_with_networking_disabled_has_only_loopback(host: &TestHost) {
     network(host, "front", json!({}));
     let endpoints = json!({ "front": {} });
     for (name, mode, endpoints) in
@@ -173,7 +173,7 @@ pub fn disabled_networks_leave_the_loopback_alone(host: &TestHost) {
     }
 }
 
-pub fn addresses_are_those_asked_for(host: &TestHost) {
+pub fn containers_get_the_requested_addresses(host: &TestHost) {
     let ipam = json!({ "IPAM": { "Config": [{ "Subnet": "10.123.7.0/24" }] } });
     let id = network(host, "front", ipam);
     network(host, "plain", json!({}));
@@ -206,7 +206,7 @@ pub fn addresses_are_those_asked_for(host: &TestHost) {
     assert_eq!(error.message(), "network front not found");
 }
 
-pub fn ports_are_published_where_the_network_says(host: &TestHost) {
+pub fn ports_are_published_on_the_host_binding_address_of_the_network(host: &TestHost) {
     let options = json!({ "Options": { "com.docker.network.bridge.host_binding_ipv4": "127.0.0.1" } });
     network(host, "near", options);
     network(host, "inner", json!({ "Internal": true }));
@@ -275,7 +275,7 @@ pub fn containers_join_networks_of_the_cluster(host: &TestHost) {
     host.block_on(async { host.cluster().apply_overlay(false).await });
 }
 
-pub fn the_cluster_is_waited_for(host: &TestHost) {
+pub fn restart_on_a_cluster_network_waits_for_a_manager(host: &TestHost) {
     let mut body = on_network("shared", json!({}));
     body["HostConfig"]["RestartPolicy"] = json!({ "Name": "always" });
     host.run("web", SLEEP, body);

@@ -20,7 +20,7 @@ fn set_stage(host: &TestHost, id: &str, stage: Value) {
     fs::write(path, json.to_string()).unwrap();
 }
 
-pub fn half_made_and_half_removed_containers_go(host: &TestHost) {
+pub fn partially_created_and_partially_removed_containers_are_cleaned_up(host: &TestHost) {
     let with_volume = json!({ "Volumes": { "/store": {} } });
     let making = host.create("making", "true", with_volume.clone());
     let going = host.run("going", "exec sleep 1000", with_volume.clone());
@@ -48,7 +48,7 @@ pub fn half_made_and_half_removed_containers_go(host: &TestHost) {
     }
 }
 
-pub fn volumes_of_a_half_removed_container_stay_with_those_that_share_them(host: &TestHost) {
+pub fn shared_volumes_of_a_partially_removed_container_are_kept(host: &TestHost) {
     // Records are read in any order: of several pairs, some have the removed container first.
     let pairs: Vec<_> = (0..6)
         .map(|number| {
@@ -72,7 +72,7 @@ pub fn volumes_of_a_half_removed_container_stay_with_those_that_share_them(host:
     assert_eq!(volumes.len(), pairs.len(), "{volumes:?}");
 }
 
-pub fn running_containers_are_kept_with_all_they_have(host: &TestHost) {
+pub fn running_containers_are_recovered_with_their_resources(host: &TestHost) {
     let ports = json!({ "80/tcp": [{ "HostPort": "18090" }] });
     host.run(
         "box",

@@ -21,7 +21,7 @@ fn kill_program(host: &TestHost, name: &str) {
     assert!(std::process::Command::new("kill").args(["-9", &pid]).status().unwrap().success());
 }
 
-pub fn failures_are_restarted_as_often_as_allowed(host: &TestHost) {
+pub fn failed_containers_restart_up_to_the_retry_limit(host: &TestHost) {
     host.run("box", "echo run; exit 4", policy("on-failure", 2));
 
     host.wait_until("it is given up", || host.inspect("box").state.status == "exited");
@@ -34,7 +34,7 @@ pub fn failures_are_restarted_as_often_as_allowed(host: &TestHost) {
     assert_eq!(count(host, "well"), 0);
 }
 
-pub fn what_is_stopped_by_hand_stays_stopped(host: &TestHost) {
+pub fn manually_stopped_container_stays_stopped(host: &TestHost) {
     host.run("box", "exec sleep 1000", policy("always", 0));
 
     kill_program(host, "box");
@@ -60,7 +60,7 @@ pub fn what_is_stopped_by_hand_stays_stopped(host: &TestHost) {
     host.wait_until("it runs again", || count(host, "named") == 1 && host.inspect("named").state.pid > 0);
 }
 
-pub fn waiting_containers_can_be_stopped_and_removed(host: &TestHost) {
+pub fn restarting_containers_can_be_stopped_and_removed(host: &TestHost) {
     for name in ["stopped", "removed"] {
         host.run(name, "exit 1", policy("always", 0));
     }
@@ -85,7 +85,7 @@ pub fn waiting_containers_can_be_stopped_and_removed(host: &TestHost) {
     assert!(host.engine().wait("removed", WaitCondition::Removed).is_err());
 }
 
-pub fn another_daemon_keeps_what_runs_and_starts_what_should(host: &TestHost) {
+pub fn restarted_daemon_adopts_running_containers_and_applies_restart_policies(host: &TestHost) {
     let forever = "exec sleep 1000";
     host.run("running", forever, policy("no", 0));
     host.run("ended", "while ! test -e /tmp/go; do sleep 0.05; done; exit 9", policy("no", 0));
@@ -121,7 +121,7 @@ pub fn another_daemon_keeps_what_runs_and_starts_what_should(host: &TestHost) {
     host.wait_until("it is watched over", || count(host, "stopped") > 0);
 }
 
-pub fn removal_at_the_end_is_waited_for(host: &TestHost) {
+pub fn wait_conditions_work_with_auto_remove(host: &TestHost) {
     let config = json!({ "HostConfig": { "AutoRemove": true } });
     host.create("box", "exit 5", config);
 

@@ -57,7 +57,7 @@ async fn task(host: &TestHost, number: u32, script: &str) -> TaskContainer {
     }
 }
 
-pub fn tasks_are_containers_that_their_services_care_for(host: &TestHost) {
+pub fn task_containers_are_managed_by_their_service(host: &TestHost) {
     let engine = host.engine();
     let id = host.block_on(async {
         let task = task(host, 1, "cat /store/seed; stat -c %u%a /run/secrets/key; grep web /etc/hosts || hostname; exec sleep 1000").await;
@@ -161,7 +161,7 @@ pub fn only_live_tasks_keep_the_options_of_a_volume(host: &TestHost) {
     }
 }
 
-pub fn the_removal_of_a_stopping_task_does_not_extend_its_grace_period(host: &TestHost) {
+pub fn removal_of_a_stopping_task_does_not_extend_its_grace_period(host: &TestHost) {
     let engine = host.engine();
 
     host.block_on(async {

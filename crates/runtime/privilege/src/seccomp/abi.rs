@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_the_kernels() {
+    fn syscall_numbers_match_the_kernel() {
         for (name, expected) in [
             ("read", libc::SYS_read),
             ("openat", libc::SYS_openat),

@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn exactly_the_table_is_allowed() {
+    fn exactly_the_listed_syscalls_are_allowed() {
         let allowed: Vec<&str> = allowed(default()).collect();
 
         for (architecture, abi) in ABIS {
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn arguments_decide_where_the_number_does_not() {
+    fn conditional_syscalls_are_filtered_by_argument() {
         check(default(), "socket", libc::AF_INET as u64, ALLOW);
         check(default(), "socket", libc::AF_VSOCK as u64, RET_EPERM);
         check(default(), "socket", libc::AF_ALG as u64, RET_EPERM);

@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn calls_get_their_own_answers() {
+    fn each_syscall_gets_the_action_of_its_rule() {
         let rules = r#"{"names":["read","write","no_such_call"],"action":"SCMP_ACT_ALLOW"},
             {"name":"fchmod","action":"SCMP_ACT_ERRNO","errnoRet":22},
             {"names":["mkdirat"],"action":"SCMP_ACT_KILL_PROCESS"},
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn open_default_does_not_open_other_architectures() {
+    fn default_allow_does_not_allow_other_architectures() {
         let text = r#"{"defaultAction":"SCMP_ACT_ALLOW","syscalls":[{"names":["fchmod"],"action":"SCMP_ACT_ERRNO"}]}"#;
         let program = compile(text, circumstances()).unwrap();
 
@@ -386,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn many_alternatives_are_jumped_over_whole() {
+    fn jump_skips_a_long_list_of_alternatives() {
         let one = |value| {
             format!(
                 r#"{{"names":["read"],"action":"SCMP_ACT_ALLOW","args":[{{"index":0,"value":{value},"op":"SCMP_CMP_EQ"}}]}}"#
@@ -401,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn broken_profiles_are_refused_in_words() {
+    fn invalid_profiles_are_refused_with_a_message() {
         for (text, words) in [
             ("no json", "decoding seccomp profile failed"),
             ("{}", r#"action "" is not supported"#),

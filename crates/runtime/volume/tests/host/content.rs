@@ -20,7 +20,7 @@ fn with_image() -> (tempfile::TempDir, Volumes, Root) {
 }
 
 #[test]
-fn empty_volume_is_filled_once_and_gets_the_owner() {
+fn empty_volume_is_populated_once_and_gets_the_owner() {
     let (_dir, volumes, image) = with_image();
     volumes.create(CreateOptions::named("mydata")).unwrap();
     let path = volumes.acquire("mydata", "a").unwrap();
@@ -37,7 +37,7 @@ fn empty_volume_is_filled_once_and_gets_the_owner() {
 }
 
 #[test]
-fn filling_that_was_cut_off_is_begun_again() {
+fn interrupted_population_is_restarted() {
     let (dir, volumes, image) = with_image();
     volumes.create(CreateOptions::named("mydata")).unwrap();
     let volume = dir.path().join("volumes/mydata");
@@ -51,7 +51,7 @@ fn filling_that_was_cut_off_is_begun_again() {
 }
 
 #[test]
-fn exported_volume_is_imported_elsewhere_as_it_was() {
+fn volume_round_trips_through_export_and_import() {
     let (dir, volumes, image) = with_image();
     volumes.create(CreateOptions::named("mydata")).unwrap();
     volumes.populate("mydata", &image, Path::new("/var/data")).unwrap();
@@ -73,7 +73,7 @@ fn exported_volume_is_imported_elsewhere_as_it_was() {
 }
 
 #[test]
-fn import_mixes_nothing_unless_told_to() {
+fn import_into_a_non_empty_volume_requires_merge() {
     let (_dir, volumes, _image) = with_image();
     let mut archive = Vec::new();
     volumes.export("full", &mut archive).unwrap_err();

@@ -21,7 +21,7 @@ fn count_files(root: &Path) -> usize {
 }
 
 #[test]
-fn volume_is_there_after_a_restart_as_it_was() {
+fn volume_survives_a_restart_unchanged() {
     let dir = tempfile::tempdir().unwrap();
     let volumes = Volumes::open(dir.path()).unwrap();
     let options = CreateOptions {
@@ -40,7 +40,7 @@ fn volume_is_there_after_a_restart_as_it_was() {
 }
 
 #[test]
-fn name_that_is_taken_gives_the_volume_that_has_it() {
+fn create_with_an_existing_name_returns_that_volume() {
     let dir = tempfile::tempdir().unwrap();
     let volumes = Volumes::open(dir.path()).unwrap();
     let first =
@@ -60,7 +60,7 @@ fn name_that_is_taken_gives_the_volume_that_has_it() {
 }
 
 #[test]
-fn volumes_nobody_named_have_names_and_a_label() {
+fn anonymous_volumes_get_a_name_and_a_label() {
     let dir = tempfile::tempdir().unwrap();
     let volumes = Volumes::open(dir.path()).unwrap();
 
@@ -74,7 +74,7 @@ fn volumes_nobody_named_have_names_and_a_label() {
 }
 
 #[test]
-fn removed_volume_is_gone_with_what_it_held() {
+fn volume_is_removed_with_its_data() {
     let dir = tempfile::tempdir().unwrap();
     let volumes = Volumes::open(dir.path()).unwrap();
     volumes.create(CreateOptions::named("mydata")).unwrap();
@@ -96,7 +96,7 @@ fn removed_volume_is_gone_with_what_it_held() {
 }
 
 #[test]
-fn what_a_crash_left_is_removed_at_the_next_start() {
+fn crash_leftovers_are_removed_at_the_next_start() {
     let dir = tempfile::tempdir().unwrap();
     let volumes = Volumes::open(dir.path()).unwrap();
     volumes.create(CreateOptions::named("whole")).unwrap();
@@ -110,7 +110,7 @@ fn what_a_crash_left_is_removed_at_the_next_start() {
 }
 
 #[test]
-fn folder_made_by_hand_is_a_volume() {
+fn manually_created_directory_is_a_volume() {
     let dir = tempfile::tempdir().unwrap();
     fs::create_dir_all(dir.path().join("before/_data")).unwrap();
     fs::write(dir.path().join("before/_data/file"), "x").unwrap();
@@ -130,7 +130,7 @@ fn folder_made_by_hand_is_a_volume() {
 }
 
 #[test]
-fn threads_that_create_and_remove_at_once_leave_a_whole_volume_or_none() {
+fn concurrent_create_and_remove_leave_a_complete_volume_or_none() {
     let dir = tempfile::tempdir().unwrap();
     let volumes = Volumes::open(dir.path()).unwrap();
 

@@ -88,7 +88,7 @@ fn bound_directory_is_the_volume_and_outlives_it() {
 }
 
 #[test]
-fn restart_keeps_mounts_that_are_used_and_ends_the_others() {
+fn restart_keeps_used_mounts_and_unmounts_the_rest() {
     let dir = VolumeDirectory::new();
     let volumes = dir.open();
     for name in ["used", "unused"] {
@@ -134,7 +134,7 @@ fn volume_whose_server_is_gone_is_known_after_a_restart() {
 }
 
 #[test]
-fn device_that_is_not_there_is_named_and_leaves_no_user() {
+fn missing_device_is_reported_and_leaves_no_reference() {
     let dir = VolumeDirectory::new();
     let volumes = dir.open();
     create(&volumes, "broken", "none", "/nowhere/at/all", "bind");

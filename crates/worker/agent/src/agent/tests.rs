@@ -57,7 +57,7 @@ fn state(agent: &Agent, assigned: &TaskAssignment) -> Option<TaskState> {
 }
 
 #[tokio::test]
-async fn the_nodes_of_the_cluster_follow_the_session_and_never_the_journal() {
+async fn nodes_of_the_cluster_follow_the_session_and_never_the_journal() {
     let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
     let mut agent = open(&dir, &fake).await;
     let ids = [1, 2, 3].map(NodeId::from_bits);
@@ -82,7 +82,7 @@ async fn the_nodes_of_the_cluster_follow_the_session_and_never_the_journal() {
 }
 
 #[tokio::test]
-async fn a_task_whose_runner_breaks_has_failed_and_leaves_nothing() {
+async fn task_whose_runner_panics_fails_and_is_cleaned_up() {
     let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
     let mut agent = open(&dir, &fake).await;
     let assigned = fake::assignment("1→a assigned");
@@ -98,7 +98,7 @@ async fn a_task_whose_runner_breaks_has_failed_and_leaves_nothing() {
 }
 
 #[tokio::test]
-async fn a_task_that_comes_back_waits_until_its_former_container_is_gone() {
+async fn reassigned_task_waits_for_removal_of_its_former_container() {
     let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
     let mut agent = open(&dir, &fake).await;
     let assigned = fake::assignment("1→a assigned");
@@ -120,7 +120,7 @@ async fn a_task_that_comes_back_waits_until_its_former_container_is_gone() {
 }
 
 #[tokio::test]
-async fn containers_nobody_knows_go_with_the_complete_set() {
+async fn unknown_containers_are_removed_on_a_complete_assignment_set() {
     let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
     let (known, unknown) = (fake::assignment("1→a running"), TaskId::from_bits(99));
     fake.put(known.task.id, ContainerPhase::Running(7));
@@ -138,7 +138,7 @@ async fn containers_nobody_knows_go_with_the_complete_set() {
 }
 
 #[tokio::test]
-async fn what_ran_before_the_restart_is_told_though_nobody_was() {
+async fn unreported_running_container_is_recovered_into_the_task_status() {
     let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
     let assigned = fake::assignment("1→a starting");
     fake.put(assigned.task.id, ContainerPhase::Running(7));
@@ -151,7 +151,7 @@ async fn what_ran_before_the_restart_is_told_though_nobody_was() {
 }
 
 #[tokio::test]
-async fn a_lost_container_is_a_failed_task() {
+async fn lost_container_is_a_failed_task() {
     let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
     let mut agent = open(&dir, &fake).await;
     let assigned = fake::assignment("1→a running");
@@ -164,7 +164,7 @@ async fn a_lost_container_is_a_failed_task() {
 }
 
 #[tokio::test]
-async fn a_task_is_stopped_though_its_network_is_not_known_any_more() {
+async fn task_is_stopped_though_its_network_is_not_known_any_more() {
     let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
     let mut agent = open(&dir, &fake).await;
     let mut assigned = fake::assignment("1→a assigned ip=back:10.0.1.2");
@@ -194,7 +194,7 @@ async fn a_task_is_stopped_though_its_network_is_not_known_any_more() {
 }
 
 #[tokio::test]
-async fn a_missing_assignment_ends_the_session_and_changes_nothing() {
+async fn missing_assignment_ends_the_session_and_changes_nothing() {
     let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
     let mut agent = open(&dir, &fake).await;
     let assigned = fake::assignment("1→a assigned");
@@ -207,7 +207,7 @@ async fn a_missing_assignment_ends_the_session_and_changes_nothing() {
 
 /// As on a full disk.
 #[tokio::test]
-async fn a_journal_that_could_not_be_written_is_written_later() {
+async fn journal_that_could_not_be_written_is_written_later() {
     let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
     let mut agent = open(&dir, &fake).await;
     let obstacle = dir.path().join("agent.journal");
@@ -226,7 +226,7 @@ async fn a_journal_that_could_not_be_written_is_written_later() {
 }
 
 #[tokio::test]
-async fn a_restarted_agent_goes_on_without_a_manager() {
+async fn restarted_agent_continues_without_a_manager() {
     let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
     let assigned = fake::assignment("1→a assigned");
     let root = identity::RootCa::generate(std::time::SystemTime::now()).unwrap();
@@ -272,7 +272,7 @@ async fn a_restarted_agent_goes_on_without_a_manager() {
 }
 
 #[tokio::test]
-async fn a_task_with_a_secret_waits_for_a_manager_if_the_agent_was_restarted_before_it_was_made() {
+async fn uncreated_task_with_a_secret_waits_for_a_manager_after_an_agent_restart() {
     let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
     let secret = model::Secret {
         id: model::SecretId::from_bits(3),

@@ -91,7 +91,7 @@ const UP_TO_RUNNING: &[&str] =
     &["accepted accepted", "preparing preparing", "ready prepared", "starting starting", "running started"];
 
 #[tokio::test]
-async fn a_container_that_ends_tells_how() {
+async fn container_exit_status_is_reported() {
     let cases = [
         (0, false, "complete finished"),
         (3, false, "failed started: task: non-zero exit (3)"),
@@ -110,7 +110,7 @@ async fn a_container_that_ends_tells_how() {
 }
 
 #[tokio::test]
-async fn a_task_desired_to_be_ready_waits_until_it_should_run() {
+async fn task_desired_to_be_ready_waits_until_it_should_run() {
     let mut scenario = Scenario::begin("1→a assigned to-ready");
 
     scenario.expect_reports(UP_TO_READY).await;
@@ -121,7 +121,7 @@ async fn a_task_desired_to_be_ready_waits_until_it_should_run() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_prepared_is_rejected_and_what_cannot_start_has_failed() {
+async fn prepare_error_rejects_the_task_and_start_error_fails_it() {
     let mut scenario = Scenario::begin("1→a assigned to-ready");
     scenario.fake.script(|script| script.prepare_fails = Some("No such image: img".into()));
     scenario.expect_reports(&["accepted accepted", "preparing preparing"]).await;
@@ -136,7 +136,7 @@ async fn what_cannot_be_prepared_is_rejected_and_what_cannot_start_has_failed() 
 }
 
 #[tokio::test]
-async fn a_running_container_is_stopped_and_its_code_told() {
+async fn running_container_is_stopped_and_its_exit_code_reported() {
     let mut scenario = Scenario::begin("1→a assigned");
     scenario.expect_reports(UP_TO_RUNNING).await;
     scenario.fake.script(|script| script.stop_hangs = true);
@@ -172,7 +172,7 @@ async fn stopping_with_endpoint() -> Scenario {
 }
 
 #[tokio::test]
-async fn a_container_is_stopped_when_no_node_sends_anybody_there_and_all_are_answered() {
+async fn container_stops_after_all_nodes_remove_its_endpoint_and_requests_drain() {
     let mut scenario = stopping_with_endpoint().await;
     scenario.fake.script(|script| script.is_busy = true);
     let early_report = tokio::time::timeout(ENDPOINT_REMOVAL_TIMEOUT / 4, scenario.reports.recv()).await;
@@ -191,7 +191,7 @@ async fn a_container_is_stopped_when_no_node_sends_anybody_there_and_all_are_ans
 }
 
 #[tokio::test]
-async fn a_node_that_hears_nothing_holds_up_no_stop_for_ever() {
+async fn unresponsive_node_does_not_block_a_stop_forever() {
     let mut scenario = stopping_with_endpoint().await;
 
     scenario.expect_reports(&["shutdown shutdown"]).await;
@@ -200,7 +200,7 @@ async fn a_node_that_hears_nothing_holds_up_no_stop_for_ever() {
 }
 
 #[tokio::test]
-async fn a_container_that_ends_by_itself_waits_for_nobody() {
+async fn exited_container_does_not_wait_for_draining() {
     let mut scenario = stopping_with_endpoint().await;
 
     scenario.fake.exit(scenario.task, 0, false);
@@ -214,7 +214,7 @@ async fn a_container_that_ends_by_itself_waits_for_nobody() {
 }
 
 #[tokio::test]
-async fn a_task_that_is_not_wanted_before_it_began_is_given_up() {
+async fn task_shut_down_before_start_is_never_started() {
     for desired in ["to-shutdown", "to-remove"] {
         let mut scenario = Scenario::begin(&format!("1→a assigned {desired}"));
 
@@ -226,7 +226,7 @@ async fn a_task_that_is_not_wanted_before_it_began_is_given_up() {
 }
 
 #[tokio::test]
-async fn a_stop_while_the_image_is_fetched_gives_it_up() {
+async fn stop_cancels_the_image_pull() {
     let mut scenario = Scenario::begin("1→a assigned");
     scenario.fake.script(|script| script.prepare_hangs = true);
     scenario.expect_reports(&["accepted accepted", "preparing preparing"]).await;
@@ -239,7 +239,7 @@ async fn a_stop_while_the_image_is_fetched_gives_it_up() {
 }
 
 #[tokio::test]
-async fn a_container_created_after_the_stop_request_is_stopped() {
+async fn container_created_after_the_stop_request_is_stopped() {
     let mut scenario = Scenario::begin("1→a assigned");
     scenario.fake.script(|script| script.prepare_hangs = true);
     scenario.expect_reports(&["accepted accepted", "preparing preparing"]).await;
@@ -258,7 +258,7 @@ async fn a_container_created_after_the_stop_request_is_stopped() {
 }
 
 #[tokio::test]
-async fn a_withdrawn_task_is_stopped_before_it_is_removed() {
+async fn unassigned_task_is_stopped_before_it_is_removed() {
     let mut scenario = Scenario::begin("1→a assigned");
     scenario.expect_reports(UP_TO_RUNNING).await;
 
@@ -271,7 +271,7 @@ async fn a_withdrawn_task_is_stopped_before_it_is_removed() {
 }
 
 #[tokio::test]
-async fn a_busy_container_is_removed_later() {
+async fn busy_container_is_removed_later() {
     let mut scenario = Scenario::begin("1→a assigned");
     scenario.expect_reports(UP_TO_RUNNING).await;
     scenario.fake.script(|script| script.removes_fail = 2);
@@ -280,7 +280,7 @@ async fn a_busy_container_is_removed_later() {
 }
 
 #[tokio::test]
-async fn a_container_nobody_can_watch_is_stopped_and_counts_as_failed() {
+async fn container_that_cannot_be_monitored_is_stopped_and_fails() {
     let mut scenario = Scenario::begin("1→a assigned");
     scenario.expect_reports(UP_TO_RUNNING).await;
 
@@ -291,7 +291,7 @@ async fn a_container_nobody_can_watch_is_stopped_and_counts_as_failed() {
 }
 
 #[tokio::test]
-async fn a_task_runs_once_it_is_well() {
+async fn task_is_running_once_it_is_healthy() {
     let mut scenario = Scenario::begin("1→a assigned");
     scenario.fake.script(|script| script.is_starting = true);
     scenario.expect_reports(&UP_TO_RUNNING[..UP_TO_RUNNING.len() - 1]).await;
@@ -302,7 +302,7 @@ async fn a_task_runs_once_it_is_well() {
 }
 
 #[tokio::test]
-async fn a_task_that_is_not_well_never_ran() {
+async fn unhealthy_task_fails_without_reaching_running() {
     let mut scenario = Scenario::begin("1→a assigned");
     scenario.fake.script(|script| script.is_starting = true);
     scenario.expect_reports(&UP_TO_RUNNING[..UP_TO_RUNNING.len() - 1]).await;
@@ -327,7 +327,7 @@ async fn task_that_exits_before_it_is_healthy_is_never_running() {
 }
 
 #[tokio::test]
-async fn a_task_that_is_not_well_yet_can_be_stopped() {
+async fn task_can_be_stopped_before_it_is_healthy() {
     let mut scenario = Scenario::begin("1→a assigned");
     scenario.fake.script(|script| script.is_starting = true);
     scenario.expect_reports(&UP_TO_RUNNING[..UP_TO_RUNNING.len() - 1]).await;
@@ -338,7 +338,7 @@ async fn a_task_that_is_not_well_yet_can_be_stopped() {
 }
 
 #[tokio::test]
-async fn a_stop_that_fails_is_told() {
+async fn failed_stop_is_reported() {
     let mut scenario = Scenario::begin("1→a assigned");
     scenario.expect_reports(UP_TO_RUNNING).await;
     scenario.fake.script(|script| script.stop_fails = Some("it does not die".into()));
@@ -349,7 +349,7 @@ async fn a_stop_that_fails_is_told() {
 }
 
 #[tokio::test]
-async fn long_errors_are_cut() {
+async fn long_errors_are_truncated() {
     let mut scenario = Scenario::begin("1→a assigned");
     scenario.fake.script(|script| script.prepare_fails = Some("ß".repeat(5000)));
     scenario.expect_reports(&["accepted accepted", "preparing preparing"]).await;
@@ -428,7 +428,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(256))]
 
     #[test]
-    fn whatever_happens_states_grow_and_nothing_stays(
+    fn task_state_is_monotonic_and_nothing_leaks_for_any_event_sequence(
         happenings in prop::collection::vec(any_event(), 0..16),
     ) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();

@@ -187,7 +187,7 @@ async fn attaching_waits_until_a_removed_network_is_applied_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_task_waits_for_the_name_of_its_service_on_an_existing_network() {
+async fn task_waits_for_the_name_of_its_service_on_an_existing_network() {
     let host = Host::new();
     let (networks, _dns_server) = host.open();
     networks.apply(state(1, vec![], vec![])).await.unwrap();

@@ -26,7 +26,7 @@ fn cluster(status: Value) -> fake::Responses {
 }
 
 #[tokio::test]
-async fn a_command_waits_until_all_tasks_run_and_are_stable() {
+async fn command_waits_until_all_tasks_run_and_are_stable() {
     let outcome = fake::run("service create --no-resolve-image --name web nginx", cluster(Value::Null)).await;
 
     assert_eq!(outcome.err, "");
@@ -43,7 +43,7 @@ async fn a_command_waits_until_all_tasks_run_and_are_stable() {
 }
 
 #[tokio::test]
-async fn quiet_says_nothing_and_waits_all_the_same() {
+async fn quiet_waits_without_printing_progress() {
     let outcome = fake::run("service scale -q web=2", cluster(Value::Null)).await;
 
     assert_eq!((outcome.out.as_str(), outcome.err.as_str()), ("web scaled to 2\n", ""));
@@ -51,7 +51,7 @@ async fn quiet_says_nothing_and_waits_all_the_same() {
 }
 
 #[tokio::test]
-async fn an_update_that_stops_is_an_error() {
+async fn update_that_stops_is_an_error() {
     for (state, expected_error) in [
         ("paused", "service update paused: too many failures\n"),
         ("rollback_paused", "service rollback paused: too many failures\n"),
@@ -66,7 +66,7 @@ async fn an_update_that_stops_is_an_error() {
 }
 
 #[tokio::test]
-async fn a_requested_rollback_that_completes_is_a_success() {
+async fn requested_rollback_that_completes_is_a_success() {
     for command in ["service rollback web", "service update --rollback web"] {
         let status = json!({"State": "rollback_completed", "Message": "rollback completed"});
 
@@ -77,7 +77,7 @@ async fn a_requested_rollback_that_completes_is_a_success() {
 }
 
 #[tokio::test]
-async fn an_update_that_is_rolled_back_is_an_error_even_if_the_old_tasks_are_stable() {
+async fn update_that_is_rolled_back_is_an_error_even_if_the_old_tasks_are_stable() {
     let mut fake_responses = cluster(json!({"State": "rollback_started"}));
     let completed = service(json!({"State": "rollback_completed", "Message": "rollback completed"}));
     fake_responses.insert("GET /services/web #4".to_owned(), (200, completed));
@@ -109,7 +109,7 @@ async fn waiting_for_a_global_service_ends_if_no_node_is_eligible() {
 }
 
 #[tokio::test]
-async fn a_service_that_vanishes_ends_the_waiting() {
+async fn service_removal_ends_the_wait_for_convergence() {
     let mut fake_responses = cluster(Value::Null);
     fake_responses.remove("GET /services/abc");
 
@@ -122,7 +122,7 @@ async fn a_service_that_vanishes_ends_the_waiting() {
 }
 
 #[tokio::test]
-async fn an_interrupt_ends_the_waiting_even_if_the_daemon_does_not_respond() {
+async fn interrupt_ends_the_waiting_even_if_the_daemon_does_not_respond() {
     let dir = tempfile::tempdir().unwrap();
 
     let outcome = client::fake::run(dir.path(), fake::responses([]), "", async |context| {

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::fake;
 
 #[tokio::test]
-async fn an_update_names_the_version_it_read() {
+async fn update_sends_the_version_it_read() {
     let service = json!({"ID": "abc", "Version": {"Index": 7},
         "Spec": {"Name": "web", "Labels": {}, "Mode": {"Replicated": {"Replicas": 1}},
             "TaskTemplate": {"ContainerSpec": {"Image": "nginx"}}}});
@@ -22,7 +22,7 @@ async fn an_update_names_the_version_it_read() {
 }
 
 #[tokio::test]
-async fn an_image_is_pinned_where_its_registry_answers() {
+async fn image_is_pinned_if_its_registry_responds() {
     let service = json!({"ID": "abc", "Version": {"Index": 7},
         "Spec": {"Name": "web", "Mode": {"Global": {}}, "TaskTemplate": {"ContainerSpec": {"Image": "nginx"}}}});
     let distribution = json!({"Descriptor": {"digest": "sha256:ab"}, "Platforms": [{"architecture": "amd64", "os": "linux"}]});

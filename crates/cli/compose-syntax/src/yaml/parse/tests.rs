@@ -10,7 +10,7 @@ fn to_yaml(text: &str) -> String {
 }
 
 #[test]
-fn merge_keys_fill_in_what_is_not_said() {
+fn merge_keys_fill_in_missing_keys() {
     let text = "
 x: &x { a: 1, b: 1 }
 z: &z { b: 2, c: 2 }
@@ -22,7 +22,7 @@ two: { <<: [*x, *z], d: 4 }
 }
 
 #[test]
-fn places_are_those_of_the_text() {
+fn positions_match_the_source_text() {
     let nodes = read("a:\n  b: [1, two]\n").unwrap();
     let items = nodes[0].get("a").unwrap().get("b").unwrap().items();
 
@@ -62,7 +62,7 @@ proptest::proptest! {
 }
 
 #[test]
-fn mistakes_are_told_with_their_place() {
+fn syntax_errors_include_their_position() {
     for (text, expected) in [
         ("a: 1\nb: 2\na: 3", "f:3:1: `a` is a duplicate key, which is already defined in line 1"),
         ("a: &a [*a]", "f:1:8: this alias refers to a value that contains it"),
@@ -79,7 +79,7 @@ fn mistakes_are_told_with_their_place() {
 }
 
 #[test]
-fn bombs_are_refused() {
+fn resource_exhausting_input_is_refused() {
     let mut laughs = String::from("a0: &a0 [lol, lol, lol, lol, lol, lol, lol, lol, lol]\n");
     for level in 1..20 {
         let aliases = vec![format!("*a{}", level - 1); 9].join(", ");

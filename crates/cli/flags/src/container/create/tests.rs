@@ -46,7 +46,7 @@ fn files() -> tempfile::TempDir {
 }
 
 #[test]
-fn bodies_are_those_of_docker() {
+fn request_bodies_match_docker() {
     let dir = files();
     let mut failures = Vec::new();
 
@@ -59,7 +59,7 @@ fn bodies_are_those_of_docker() {
 }
 
 #[test]
-fn refusals_are_those_of_docker() {
+fn validation_errors_match_docker() {
     let dir = files();
     let at = format!("{}/", dir.path().display());
     let mut failures = Vec::new();
@@ -75,7 +75,7 @@ fn refusals_are_those_of_docker() {
 }
 
 #[test]
-fn the_last_of_two_values_counts() {
+fn last_value_of_a_repeated_flag_wins() {
     let dir = files();
 
     let body = body("-m 1m -m 2m -it=false -h a -h b busybox", dir.path()).unwrap();
@@ -86,7 +86,7 @@ fn the_last_of_two_values_counts() {
 }
 
 #[test]
-fn updates_touch_only_what_they_name() {
+fn update_sets_only_the_specified_fields() {
     #[derive(Debug, Parser)]
     struct Update {
         #[command(flatten)]

@@ -40,7 +40,7 @@ fn with_files(check: impl FnOnce(&Path)) {
 }
 
 #[test]
-fn every_flag_writes_what_docker_writes() {
+fn spec_for_each_flag_matches_docker() {
     with_files(|dir| {
         let mut failures = Vec::new();
         for (line, change) in rows(CREATED) {
@@ -53,7 +53,7 @@ fn every_flag_writes_what_docker_writes() {
 }
 
 #[test]
-fn refusals_are_those_of_docker() {
+fn validation_errors_match_docker() {
     with_files(|dir| {
         let at = format!("{}/", dir.display());
         let mut failures = Vec::new();
@@ -76,7 +76,7 @@ fn check(line: &str, expected: &str) {
 }
 
 #[test]
-fn a_plain_service_is_dockers() {
+fn minimal_service_spec_matches_docker() {
     check("--name web nginx", include_str!("../../../../../core/engine-json/src/payloads/web.json"));
     check(
         "--name j --mode replicated-job --replicas 5 --max-concurrent 2 --no-healthcheck alpine",
@@ -93,7 +93,7 @@ fn a_plain_service_is_dockers() {
 }
 
 #[test]
-fn all_flags_together_write_what_docker_writes() {
+fn spec_with_all_flags_matches_docker() {
     let line = "--name full -l a=b --container-label c=d --mode replicated --replicas 3 -u 1000:1000 \
         --group 20 -w /w -e A=1 -e B=2 --hostname h -t --init --read-only --stop-signal SIGINT --stop-grace-period 3s \
         --cap-add NET_ADMIN --cap-drop CHOWN --sysctl net.core.somaxconn=5 --ulimit nofile=10:20 --oom-score-adj 5 \
@@ -119,7 +119,7 @@ fn all_flags_together_write_what_docker_writes() {
 }
 
 #[test]
-fn one_flag_of_a_group_brings_the_group() {
+fn one_flag_of_a_group_sets_the_defaults_of_the_group() {
     let update = |words: &[&str], field: &str| body(words).unwrap()[field].clone();
 
     assert_eq!(
@@ -140,7 +140,7 @@ fn one_flag_of_a_group_brings_the_group() {
 }
 
 #[test]
-fn words_after_the_image_belong_to_the_container() {
+fn arguments_after_the_image_belong_to_the_container() {
     let body = body(&["nginx", "--name", "x", "-e", "y"]).unwrap();
 
     assert_eq!(body["TaskTemplate"]["ContainerSpec"]["Args"], json!(["--name", "x", "-e", "y"]));
@@ -157,7 +157,7 @@ fn flags_can_be_switched_off() {
 }
 
 #[test]
-fn mistakes_are_told_before_the_daemon_is_asked() {
+fn invalid_flags_are_reported_before_any_request() {
     for (words, expected_error) in [
         (vec!["--nope", "x"], "--nope"),
         (vec![], "required"),
@@ -177,7 +177,7 @@ fn mistakes_are_told_before_the_daemon_is_asked() {
 }
 
 #[test]
-fn how_ports_are_carried_is_kept_in_labels() {
+fn port_proxy_options_are_stored_in_labels() {
     let body =
         body(&["-l", "a=b", "-p", "published=80,target=8080,app_protocol=http", "-p", "90:90", "nginx"])
             .unwrap();

@@ -43,7 +43,7 @@ fn split_line(line: &str) -> (&str, &str) {
 }
 
 #[test]
-fn every_flag_changes_what_docker_changes() {
+fn update_for_each_flag_matches_docker() {
     let mut failures = Vec::new();
 
     for (line, change) in rows(CHANGED) {
@@ -56,7 +56,7 @@ fn every_flag_changes_what_docker_changes() {
 }
 
 #[test]
-fn refusals_are_those_of_docker() {
+fn validation_errors_match_docker() {
     for (line, expected_error) in
         rows(REFUSED).filter_map(|(line, says)| Some((line.strip_prefix("update ")?, says)))
     {
@@ -69,7 +69,7 @@ fn refusals_are_those_of_docker() {
 }
 
 #[test]
-fn nothing_else_changes() {
+fn update_preserves_unrelated_fields() {
     for before in [
         include_str!("../../../../../core/engine-json/src/payloads/full.json"),
         r#"{"Name":"x","Labels":{},"TaskTemplate":{"ContainerSpec":{"Image":"i"},"ForceUpdate":0},"Mode":{"Replicated":{"Replicas":1}}}"#,
@@ -82,7 +82,7 @@ fn nothing_else_changes() {
 }
 
 #[test]
-fn what_is_taken_away_and_given_again_is_there() {
+fn item_removed_and_added_in_one_update_is_present() {
     let after = edited(
         "--mount-rm /v --mount-add source=w,target=/v --generic-resource-rm gpu --generic-resource-add gpu=3 \
          --log-opt max-file=3",
@@ -96,7 +96,7 @@ fn what_is_taken_away_and_given_again_is_there() {
 }
 
 #[test]
-fn devices_and_privileges_come_and_go_in_labels_of_containers() {
+fn devices_and_privileges_are_added_and_removed_as_container_labels() {
     let labels = |line: &str, before: &Value| {
         let after = edited(line, &before.to_string());
         (after["TaskTemplate"]["ContainerSpec"]["Labels"].clone(), after)
@@ -114,7 +114,7 @@ fn devices_and_privileges_come_and_go_in_labels_of_containers() {
 }
 
 #[test]
-fn how_a_port_is_carried_comes_and_goes_with_it() {
+fn port_proxy_labels_are_added_and_removed_with_the_port() {
     let before = r#"{"Name":"x","Labels":{"a":"b","drover.port.80.app_protocol":"http","drover.port.81.app_protocol":"http"},
         "TaskTemplate":{"ContainerSpec":{"Image":"i"}},"Mode":{"Replicated":{"Replicas":1}},
         "EndpointSpec":{"Mode":"vip","Ports":[{"Protocol":"tcp","TargetPort":80,"PublishedPort":80,"PublishMode":"ingress"}]}}"#;
@@ -135,7 +135,7 @@ fn how_a_port_is_carried_comes_and_goes_with_it() {
 }
 
 #[test]
-fn the_fencing_timeout_is_a_label() {
+fn fencing_timeout_is_a_label() {
     let label = |spec: Value| spec["Labels"]["drover.fencing.timeout"].clone();
     let fenced = edited("--fencing-timeout 30s", PLAIN).to_string();
 

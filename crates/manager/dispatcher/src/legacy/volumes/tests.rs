@@ -196,7 +196,7 @@ async fn exported(messages: Vec<Kind>) -> Result<Vec<Result<Bytes, VolumeErrorKi
 }
 
 #[tokio::test]
-async fn archive_comes_as_it_was_packed() {
+async fn exported_archive_arrives_unchanged() {
     let chunks = exported(vec![bytes("a "), bytes("tree"), end()]).await.unwrap();
     let empty_archive = exported(vec![end()]).await.unwrap();
 
@@ -205,7 +205,7 @@ async fn archive_comes_as_it_was_packed() {
 }
 
 #[tokio::test]
-async fn refusals_are_told_at_once_and_later_ones_break_the_archive_off() {
+async fn early_errors_are_returned_immediately_and_later_errors_abort_the_archive() {
     let not_found = failure(pb::VolumeFailureKind::NotFound);
     let failed = failure(pb::VolumeFailureKind::Unspecified);
 
@@ -216,7 +216,7 @@ async fn refusals_are_told_at_once_and_later_ones_break_the_archive_off() {
 }
 
 #[tokio::test]
-async fn archive_without_an_end_is_not_whole() {
+async fn archive_without_an_end_marker_is_incomplete() {
     let mut fixture = fixture(NODE).await;
     let (stream, mut agent) = fixture.open(vec![bytes("half")]).await;
 
@@ -229,7 +229,7 @@ async fn archive_without_an_end_is_not_whole() {
 }
 
 #[tokio::test]
-async fn archive_reaches_the_node_in_small_pieces() {
+async fn archive_reaches_the_node_in_small_chunks() {
     let mut fixture = fixture(NODE).await;
     let (stream, mut agent) = fixture.open(Vec::new()).await;
     let large_chunk = Bytes::from(vec![7; 3 * CHUNK_BYTES_MAX + 1]);
@@ -248,7 +248,7 @@ async fn archive_reaches_the_node_in_small_pieces() {
 }
 
 #[tokio::test]
-async fn node_may_refuse_before_it_has_everything() {
+async fn node_may_refuse_before_the_upload_completes() {
     let mut fixture = fixture(NODE).await;
     let (stream, _agent) = fixture.open(vec![failure(pb::VolumeFailureKind::Conflict)]).await;
 
@@ -259,7 +259,7 @@ async fn node_may_refuse_before_it_has_everything() {
 }
 
 #[tokio::test]
-async fn archive_that_breaks_off_has_no_end_for_the_node() {
+async fn interrupted_archive_is_sent_without_an_end_marker() {
     let mut fixture = fixture(NODE).await;
     let (stream, mut agent) = fixture.open(Vec::new()).await;
 
@@ -273,7 +273,7 @@ async fn archive_that_breaks_off_has_no_end_for_the_node() {
 }
 
 #[tokio::test]
-async fn agent_that_does_not_begin_is_not_waited_for() {
+async fn agent_that_does_not_start_the_transfer_times_out() {
     let fixture = fixture(NODE).await;
 
     let status = call(fixture.client.clone(), query()).await.unwrap_err();
@@ -282,7 +282,7 @@ async fn agent_that_does_not_begin_is_not_waited_for() {
 }
 
 #[tokio::test]
-async fn other_nodes_deliver_nothing() {
+async fn deliveries_from_other_nodes_are_not_accepted() {
     let mut fixture = fixture(OTHER).await;
     let calling = tokio::spawn(call(fixture.client.clone(), query()));
     fixture.agent_messages.recv().await.unwrap();

@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn request_says_who_asked_in_the_words_of_its_version() {
+    fn request_gets_forwarded_headers_for_each_http_version() {
         check(
             &[("te", "trailers"), ("cookie", "a=1"), ("cookie", "b=2"), ("x-forwarded-for", "1.1.1.1")],
             HttpVersion::Http1,
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn response_loses_what_was_for_one_connection() {
+    fn response_loses_hop_by_hop_headers() {
         let mut headers = request(&[
             ("connection", "close, x-hop, content-length"),
             ("x-hop", "1"),

@@ -166,7 +166,7 @@ fn end() -> Kind {
 }
 
 #[tokio::test]
-async fn volume_is_sent_piece_by_piece() {
+async fn volume_is_sent_in_chunks() {
     let fake = FakeRuntime::default();
     fake.add_volume("data", &["a ", "tree"]);
 
@@ -176,7 +176,7 @@ async fn volume_is_sent_piece_by_piece() {
 }
 
 #[tokio::test]
-async fn what_fails_is_told_instead_of_an_end() {
+async fn failed_export_sends_an_error_instead_of_an_end_marker() {
     let (_, missing) = outcome(FakeRuntime::default(), pb::VolumeAction::Export, Vec::new()).await;
     let fake = FakeRuntime::default();
     fake.add_volume("data", &["half", "broken"]);
@@ -187,7 +187,7 @@ async fn what_fails_is_told_instead_of_an_end() {
 }
 
 #[tokio::test]
-async fn whole_archives_are_unpacked_and_others_are_not() {
+async fn only_complete_archives_are_unpacked() {
     let import = async |fake, action, responses| outcome(fake, action, responses).await;
     let complete = vec![archive("a "), archive(""), archive("tree"), end()];
     let nonempty = || {
