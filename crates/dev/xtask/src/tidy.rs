@@ -20,6 +20,7 @@ mod pure_core;
 mod repository;
 mod source;
 mod type_names;
+mod typed_errors;
 mod unfinished;
 mod unsafe_code;
 mod unused_dependencies;
@@ -38,16 +39,8 @@ struct Rule {
     name: &'static str,
     /// The requirement, and its reason.
     description: &'static str,
-    /// Determines whether a violation fails the run or is only printed.
-    severity: Severity,
     /// Returns the violations.
     check: fn(&Repository) -> Vec<Violation>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Severity {
-    Error,
-    Warning,
 }
 
 const RULES: &[Rule] = &[
@@ -57,6 +50,7 @@ const RULES: &[Rule] = &[
     environment::RULE,
     unsafe_code::RULE,
     output::RULE,
+    typed_errors::RULE,
     labels::RULE,
     unfinished::RULE,
     crate_docs::RULE,
@@ -105,15 +99,9 @@ pub fn run(root: &Path) -> Result<()> {
         if violations.is_empty() {
             continue;
         }
-        let word = match rule.severity {
-            Severity::Error => {
-                errors += violations.len();
-                "error"
-            }
-            Severity::Warning => "warning",
-        };
+        errors += violations.len();
         for violation in violations {
-            println!("{violation} [{word}: {}]", rule.name);
+            println!("{violation} [{}]", rule.name);
         }
         println!("  rule `{}`: {}\n", rule.name, rule.description);
     }
@@ -156,7 +144,7 @@ mod tests {
 
     #[test]
     fn every_rule_reports_its_violation_and_nothing_else() {
-        let long = "fn f() {}\n".repeat(4_001);
+        let long = "fn f() {}\n".repeat(7_001);
         let late = format!("// {} later", unfinished::NOTES[0]);
         let local = format!("see {}x", machine_paths::WORDS[0]);
         let lock = "[[package]]\nname = \"a\"\nversion = \"1\"\n[[package]]\nname = \"a\"\nversion = \"2\"\n";
@@ -174,7 +162,9 @@ mod tests {
             (output::RULE, "crates/runtime/shim/src/a.rs", "fn f() {\n    eprintln!(\"x\");\n}\n", 2),
             (unfinished::RULE, "crates/worker/agent/src/a.rs", &late, 1),
             (unfinished::RULE, "crates/worker/agent/tests/a.rs", "#[test]\n#[ignore]\nfn f() {}\n", 2),
+            (typed_errors::RULE, "crates/worker/agent/src/a.rs", "fn f() -> Result<(), String> {}\n", 1),
             (crate_docs::RULE, "crates/worker/agent/src/lib.rs", "mod a;\n", 1),
+            (file_names::RULE, "crates/worker/agent/src/a/mod.rs", "", 0),
             (file_names::RULE, "crates/worker/agent/src/utils.rs", "", 0),
             (
                 type_names::RULE,

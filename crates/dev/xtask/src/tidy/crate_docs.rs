@@ -1,13 +1,12 @@
 //! Requires documentation at the top of each crate.
 
 use super::repository::Repository;
-use super::{Rule, Severity, Violation};
+use super::{Rule, Violation};
 
 pub const RULE: Rule = Rule {
     name: "crate docs",
     description: "every lib.rs and main.rs starts with what the crate does, its main types, and what it does not do, \
            in at most 25 lines",
-    severity: Severity::Error,
     check,
 };
 

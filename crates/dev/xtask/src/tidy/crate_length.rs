@@ -2,16 +2,15 @@
 
 use super::repository::Repository;
 use super::source::Source;
-use super::{Rule, Severity, Violation};
+use super::{Rule, Violation};
 
 pub const RULE: Rule = Rule {
     name: "crate length",
-    description: "a crate has at most 4,000 lines of code, without tests; a longer one should be split by subject",
-    severity: Severity::Warning,
+    description: "a crate has at most 7,000 lines of code, without tests; split a longer one by subject",
     check,
 };
 
-const LINES_MAX: usize = 4_000;
+const LINES_MAX: usize = 7_000;
 
 fn check(repository: &Repository) -> Vec<Violation> {
     let lengths = repository

@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::repository::Repository;
-use super::{Rule, Severity, Violation};
+use super::{Rule, Violation};
 
 pub const RULE: Rule = Rule {
     name: "duplicates",
     description: "a second version of a crate in Cargo.lock needs an entry in deny.toml with the reason",
-    severity: Severity::Error,
     check,
 };
 

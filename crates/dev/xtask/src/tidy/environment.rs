@@ -4,13 +4,12 @@ use std::path::Path;
 
 use super::repository::Repository;
 use super::source::has_word;
-use super::{Rule, Severity, Violation};
+use super::{Rule, Violation};
 
 pub const RULE: Rule = Rule {
     name: "environment",
     description: "only `drover`, the crates of the command line and `xtask` read arguments or the environment; they pass values \
            to all other crates as parameters (build scripts are exempt)",
-    severity: Severity::Error,
     check,
 };
 

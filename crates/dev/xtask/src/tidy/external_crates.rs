@@ -1,13 +1,12 @@
 //! Restricts external crates that shape the code around them to few crates of ours.
 
 use super::repository::Repository;
-use super::{Rule, Severity, Violation};
+use super::{Rule, Violation};
 
 pub const RULE: Rule = Rule {
     name: "external crates",
     description: "an external crate that shapes the code around it is used by few: prost and its generated code in `wire` and `buildkit-wire`, \
            raft and its protobuf in `consensus`, system calls in the crates for kernel features; others use our own types",
-    severity: Severity::Error,
     check,
 };
 
@@ -63,21 +62,6 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
             "image-cli",
             "cli",
             "drover",
-            "xtask",
-            "bench",
-            "simulation",
-        ],
-    ),
-    (
-        &["anyhow"],
-        &[
-            "cli",
-            "membership",
-            "drover",
-            "client",
-            "build-cli",
-            "container-cli",
-            "image-cli",
             "xtask",
             "bench",
             "simulation",

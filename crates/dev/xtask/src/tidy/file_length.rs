@@ -1,12 +1,11 @@
 //! Limits the length of files.
 
 use super::repository::Repository;
-use super::{Rule, Severity, Violation};
+use super::{Rule, Violation};
 
 pub const RULE: Rule = Rule {
     name: "file length",
     description: "a file has at most 600 lines, without its tests; aim at 250, and split by subject",
-    severity: Severity::Error,
     check,
 };
 

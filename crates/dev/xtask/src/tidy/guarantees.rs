@@ -4,13 +4,12 @@ use std::path::Path;
 
 use super::repository::Repository;
 use super::source::{Source, has_word};
-use super::{Rule, Severity, Violation};
+use super::{Rule, Violation};
 
 pub const RULE: Rule = Rule {
     name: "guarantees",
     description: "each row of docs/guarantees.md has conditions and a test, and what it names exists, so that no \
                   guarantee outlives its test; write `PATH::FUNCTION` or `mutant::NAME`",
-    severity: Severity::Error,
     check,
 };
 

@@ -1,13 +1,12 @@
 //! Keeps the names of `drover.*` labels in the catalogue, and their text in the crates that parse it.
 
 use super::repository::Repository;
-use super::{Rule, Severity, Violation};
+use super::{Rule, Violation};
 
 pub const RULE: Rule = Rule {
     name: "labels",
     description: "only the catalogue in `label` spells the name of a `drover.*` label, and only `model` and `route` parse \
            its text: other crates use `labels.extensions()`, so that all agree on its meaning",
-    severity: Severity::Error,
     check,
 };
 

@@ -1,13 +1,12 @@
 //! Checks the order of the folders in `crates/`. Within a folder, cargo excludes cycles.
 
 use super::repository::{Crate, Kind, Repository};
-use super::{Rule, Severity, Violation};
+use super::{Rule, Violation};
 
 pub const RULE: Rule = Rule {
     name: "layers",
     description: "a crate depends only on crates of its own folder and of the folders below it (ARCHITECTURE.md); its \
                   tests may also use crates/dev",
-    severity: Severity::Error,
     check,
 };
 

@@ -4,12 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
 use super::repository::Repository;
-use super::{Rule, Severity, Violation};
+use super::{Rule, Violation};
 
 pub const RULE: Rule = Rule {
     name: "links",
     description: "each relative link of a document leads to a file or directory, and its anchor to a heading",
-    severity: Severity::Error,
     check,
 };
 

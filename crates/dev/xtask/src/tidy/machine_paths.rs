@@ -1,12 +1,11 @@
 //! Excludes paths of the machine that the code was written on.
 
 use super::repository::Repository;
-use super::{Rule, Severity, Violation};
+use super::{Rule, Violation};
 
 pub const RULE: Rule = Rule {
     name: "machine paths",
     description: "no file mentions a directory of the machine that it was written on, since it does not exist elsewhere",
-    severity: Severity::Error,
     check,
 };
 

@@ -2,13 +2,12 @@
 
 use super::repository::Repository;
 use super::source::has_word;
-use super::{Rule, Severity, Violation};
+use super::{Rule, Violation};
 
 pub const RULE: Rule = Rule {
     name: "output",
     description: "code that runs in the shim does not use `println!` and similar macros, which panic if writing fails: \
            on a full disk that would end the container",
-    severity: Severity::Error,
     check,
 };
 

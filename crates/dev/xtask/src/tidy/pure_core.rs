@@ -2,13 +2,12 @@
 
 use super::repository::{Kind, Repository};
 use super::source::has_word;
-use super::{Rule, Severity, Violation};
+use super::{Rule, Violation};
 
 pub const RULE: Rule = Rule {
     name: "pure core",
     description: "model, store, orchestrator, allocator, scheduler, explanation and authorization do no I/O: no runtime, no clock, no randomness, \
            no environment, no `async`, no hash maps; time and ids are arguments, so that decisions are deterministic",
-    severity: Severity::Error,
     check,
 };
 

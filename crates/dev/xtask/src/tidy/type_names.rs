@@ -1,13 +1,12 @@
 //! Rejects private vocabulary in the names of types.
 
 use super::repository::Repository;
-use super::{Rule, Severity, Violation};
+use super::{Rule, Violation};
 
 pub const RULE: Rule = Rule {
     name: "type names",
     description: "a type has the name that an engineer of the field would search for; use the term in brackets or a more \
                   specific one",
-    severity: Severity::Error,
     check,
 };
 

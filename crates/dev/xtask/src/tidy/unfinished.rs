@@ -1,12 +1,11 @@
 //! Excludes unfinished code and ignored tests.
 
 use super::repository::Repository;
-use super::{Rule, Severity, Violation};
+use super::{Rule, Violation};
 
 pub const RULE: Rule = Rule {
     name: "unfinished",
     description: "committed code is finished: no comments about later work, no placeholders, no ignored tests",
-    severity: Severity::Error,
     check,
 };
 

@@ -4,14 +4,13 @@ use std::path::Path;
 
 use super::repository::Repository;
 use super::source::has_word;
-use super::{Rule, Severity, Violation};
+use super::{Rule, Violation};
 
 pub const RULE: Rule = Rule {
     name: "unsafe code",
     description: "`unsafe` is allowed in `cgroup`, `shim`, `container` and `network`, for system calls without a safe wrapper, \
            in the file of `lab` that runs code between fork and exec, and in the file of `simulation` that replaces functions of \
            the C library",
-    severity: Severity::Error,
     check,
 };
 

@@ -2,12 +2,11 @@
 
 use super::repository::{Crate, Repository};
 use super::source::{Source, has_word};
-use super::{Rule, Severity, Violation};
+use super::{Rule, Violation};
 
 pub const RULE: Rule = Rule {
     name: "unused dependencies",
     description: "each dependency is used: an unused one costs build time and enlarges the supply chain",
-    severity: Severity::Error,
     check,
 };
 

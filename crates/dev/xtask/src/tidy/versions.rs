@@ -1,12 +1,11 @@
 //! Requires versions of dependencies to be in the root manifest.
 
 use super::repository::Repository;
-use super::{Rule, Severity, Violation};
+use super::{Rule, Violation};
 
 pub const RULE: Rule = Rule {
     name: "versions",
     description: "versions and features of dependencies are in the root manifest only; crates write `NAME.workspace = true`",
-    severity: Severity::Error,
     check,
 };
 
