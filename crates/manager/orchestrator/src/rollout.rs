@@ -124,7 +124,7 @@ fn finish(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig) {
         for task in slot.desired_tasks().filter(|task| task.id != current.id) {
             if is_standby(task) {
                 watched_until = Some(watched_until.map_or(trusted_at, |earlier| earlier.min(trusted_at)));
-            } else {
+            } else if !(mutant::is_active("lost-task-not-stopped") && is_current(&task)) {
                 outdated.push(Arc::clone(task));
             }
         }
