@@ -352,6 +352,16 @@ mod tests {
         assert_eq!(known_items, items(&[(2, 80)]));
     }
 
+    fn attachment(node: NodeId, address: Ipv4Addr) -> Attachment {
+        Attachment {
+            id: AttachmentId::from_bits(5),
+            node,
+            container: "c0ffee".into(),
+            address,
+            names: vec!["client".into()],
+        }
+    }
+
     #[test]
     fn every_item_kind_round_trips() {
         let (network, task, node) = (NetworkId::from_bits(1), TaskId::from_bits(2), NodeId::from_bits(3));
@@ -370,13 +380,7 @@ mod tests {
                     ingress: false,
                     name: "back".into(),
                     mtu: Some(1350),
-                    attachments: vec![Attachment {
-                        id: AttachmentId::from_bits(5),
-                        node,
-                        container: "c0ffee".into(),
-                        address,
-                        names: vec!["client".into()],
-                    }],
+                    attachments: vec![attachment(node, address)],
                     attachable: true,
                     created_at: Timestamp(6),
                     labels: [("tier".to_owned(), "b".to_owned())].into(),

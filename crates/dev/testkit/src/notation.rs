@@ -151,18 +151,7 @@ fn default_cluster() -> Cluster {
 pub fn node(words: &str) -> Node {
     let mut words = words.split_whitespace();
     let name = words.next().expect("a node has a name");
-    let mut description = NodeDescription {
-        hostname: name.to_owned(),
-        platform: Platform { architecture: "x86_64".into(), os: "linux".into() },
-        nano_cpus: 64_000_000_000,
-        memory_bytes: 256 << 30,
-        generic: Vec::new(),
-        engine: EngineDescription::default(),
-        tls_info: TlsInfo::default(),
-        volumes: model::VolumeInventory::default(),
-        port_failures: Vec::new(),
-        host_networks: Vec::new(),
-    };
+    let mut description = default_description(name);
     let mut node = Node {
         id: NodeId::from_bits(id_bits(name)),
         meta: old_meta(),
@@ -222,6 +211,21 @@ pub fn node(words: &str) -> Node {
     node.spec.role = node.role;
     node.description = (!blank).then(|| Box::new(description));
     node
+}
+
+fn default_description(name: &str) -> NodeDescription {
+    NodeDescription {
+        hostname: name.to_owned(),
+        platform: Platform { architecture: "x86_64".into(), os: "linux".into() },
+        nano_cpus: 64_000_000_000,
+        memory_bytes: 256 << 30,
+        generic: Vec::new(),
+        engine: EngineDescription::default(),
+        tls_info: TlsInfo::default(),
+        volumes: model::VolumeInventory::default(),
+        port_failures: Vec::new(),
+        host_networks: Vec::new(),
+    }
 }
 
 fn network(words: &str, ingress: bool) -> Network {

@@ -4,28 +4,6 @@ use super::*;
 use crate::assignment::{self, AssignmentItem};
 
 pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
-    let network = (network_id(), any::<u32>(), subnet(), any::<[bool; 3]>(), text(), any::<Option<u32>>());
-    let metadata = (vec(attachment(), 0..3), time(), labels(), labels(), any::<u16>());
-    let network = (network, metadata).prop_map(
-        |(
-            (id, vni, subnet, [internal, ingress, attachable], name, mtu),
-            (attachments, created_at, labels, options, data_path_port),
-        )| assignment::AssignedNetwork {
-            id,
-            vni,
-            data_path_port,
-            subnet,
-            internal,
-            ingress,
-            name,
-            mtu,
-            attachments,
-            attachable,
-            created_at,
-            labels,
-            options,
-        },
-    );
     let ids = (network_id(), task_id(), service_id(), node_id());
     let endpoint = (ids, address(), any::<[bool; 3]>(), text(), text()).prop_map(
         |(
@@ -66,6 +44,47 @@ pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
             bound_volumes,
         },
     );
+    prop_oneof![
+        task().prop_map(|task| AssignmentItem::Task(task.into())),
+        spec().prop_map(|spec| AssignmentItem::TaskTemplate(spec.into())),
+        assigned_network().prop_map(AssignmentItem::Network),
+        endpoint.prop_map(AssignmentItem::Endpoint),
+        node.prop_map(AssignmentItem::Node),
+        assigned_port().prop_map(AssignmentItem::Port),
+        service.prop_map(AssignmentItem::Service),
+        secret().prop_map(|secret| AssignmentItem::Secret(secret.into())),
+        super::routes::assigned_routes().prop_map(|routes| AssignmentItem::Routes(routes.into())),
+        super::routes::assigned_certificate()
+            .prop_map(|certificate| AssignmentItem::Certificate(certificate.into())),
+    ]
+}
+
+fn assigned_network() -> impl Strategy<Value = assignment::AssignedNetwork> {
+    let network = (network_id(), any::<u32>(), subnet(), any::<[bool; 3]>(), text(), any::<Option<u32>>());
+    let metadata = (vec(attachment(), 0..3), time(), labels(), labels(), any::<u16>());
+    (network, metadata).prop_map(
+        |(
+            (id, vni, subnet, [internal, ingress, attachable], name, mtu),
+            (attachments, created_at, labels, options, data_path_port),
+        )| assignment::AssignedNetwork {
+            id,
+            vni,
+            data_path_port,
+            subnet,
+            internal,
+            ingress,
+            name,
+            mtu,
+            attachments,
+            attachable,
+            created_at,
+            labels,
+            options,
+        },
+    )
+}
+
+fn assigned_port() -> impl Strategy<Value = assignment::AssignedPort> {
     let protocol = select(vec![Protocol::Tcp, Protocol::Udp, Protocol::Sctp]);
     let forwarding_mode = select(vec![
         ForwardingMode::Bytes,
@@ -74,7 +93,7 @@ pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
         ForwardingMode::ProxyProtocol(ProxyProtocolVersion::V2),
     ]);
     let timeouts = [(); 4].map(|()| maybe(span()));
-    let port = (any::<u16>(), protocol, any::<u16>(), service_id(), forwarding_mode, timeouts).prop_map(
+    (any::<u16>(), protocol, any::<u16>(), service_id(), forwarding_mode, timeouts).prop_map(
         |(published, protocol, target, service, forwarding_mode, [connect, header, idle, stream_idle])| {
             assignment::AssignedPort {
                 published,
@@ -87,18 +106,5 @@ pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
                 preserves_client_address: target % 2 == 0,
             }
         },
-    );
-    prop_oneof![
-        task().prop_map(|task| AssignmentItem::Task(task.into())),
-        spec().prop_map(|spec| AssignmentItem::TaskTemplate(spec.into())),
-        network.prop_map(AssignmentItem::Network),
-        endpoint.prop_map(AssignmentItem::Endpoint),
-        node.prop_map(AssignmentItem::Node),
-        port.prop_map(AssignmentItem::Port),
-        service.prop_map(AssignmentItem::Service),
-        secret().prop_map(|secret| AssignmentItem::Secret(secret.into())),
-        super::routes::assigned_routes().prop_map(|routes| AssignmentItem::Routes(routes.into())),
-        super::routes::assigned_certificate()
-            .prop_map(|certificate| AssignmentItem::Certificate(certificate.into())),
-    ]
+    )
 }

@@ -72,27 +72,7 @@ fn explain(view: &View, volume: &VolumeRequirement, node: &Node) -> Reason {
                 "import a backup here if you have one; {bind} gives up that data, and starts here on {substitute}"
             ),
         ),
-        // `volume bind` would also take the other copies from the replicas that are bound to them.
-        Location::Ambiguous(nodes) if nodes.contains(&node.id) && view.volume_binding(name).is_some() => {
-            Reason::new(
-                format!("has one of several bound copies of volume {name}"),
-                format!(
-                    "`--constraint-add node.hostname=={here}` chooses it, and leaves the data of the others unused"
-                ),
-            )
-        }
-        Location::Ambiguous(nodes) if nodes.contains(&node.id) && node.has_volume(name) => Reason::new(
-            format!("has one of several copies of volume {name}"),
-            format!(
-                "`drover volume bind {name} {here}` chooses it, and leaves the data of the others unused"
-            ),
-        ),
-        Location::Ambiguous(nodes) if nodes.contains(&node.id) => Reason::new(
-            format!(
-                "mounts volume {name} from another file system, while other nodes have local files in it"
-            ),
-            "add a constraint that excludes those nodes, which leaves their files unused",
-        ),
+        Location::Ambiguous(nodes) if nodes.contains(&node.id) => explain_one_of_several(view, name, node),
         Location::Mounted(nodes) => Reason::new(
             format!("lacks volume {name} with the mount options that it has on {}", names(view, nodes)),
             "create it there with the same options",
@@ -127,6 +107,33 @@ fn explain(view: &View, volume: &VolumeRequirement, node: &Node) -> Reason {
             "add a node, on which this replica starts with a new copy",
         ),
         Location::New => Reason::no_description(),
+    }
+}
+
+fn explain_one_of_several(view: &View, name: &str, node: &Node) -> Reason {
+    let here = node.name();
+    if view.volume_binding(name).is_some() {
+        // `volume bind` would also take the other copies from the replicas that are bound to them.
+        Reason::new(
+            format!("has one of several bound copies of volume {name}"),
+            format!(
+                "`--constraint-add node.hostname=={here}` chooses it, and leaves the data of the others unused"
+            ),
+        )
+    } else if node.has_volume(name) {
+        Reason::new(
+            format!("has one of several copies of volume {name}"),
+            format!(
+                "`drover volume bind {name} {here}` chooses it, and leaves the data of the others unused"
+            ),
+        )
+    } else {
+        Reason::new(
+            format!(
+                "mounts volume {name} from another file system, while other nodes have local files in it"
+            ),
+            "add a constraint that excludes those nodes, which leaves their files unused",
+        )
     }
 }
 
