@@ -9,12 +9,21 @@ pub fn error_chain(error: &dyn Error) -> String {
     let mut text = error.to_string();
     for cause in std::iter::successors(error.source(), |&cause| cause.source()) {
         let message = cause.to_string();
-        if !text.contains(&message) {
+        if !is_repeated(&text, &message) {
             text.push_str(": ");
             text.push_str(&message);
         }
     }
     text
+}
+
+/// Returns `true` if a message is a part of the text by itself, rather than a piece of a name or a sentence.
+fn is_repeated(text: &str, message: &str) -> bool {
+    text.match_indices(message).any(|(start, _)| {
+        let (before, after) = (&text[..start], &text[start + message.len()..]);
+        (before.is_empty() || before.ends_with([' ', '(']))
+            && (after.is_empty() || after.starts_with([':', ';', ',', ')']))
+    })
 }
 
 #[cfg(test)]
@@ -33,6 +42,7 @@ mod tests {
     #[test]
     fn causes_follow_the_message() {
         assert_eq!(chain(&["pull web"]), "pull web");
+        assert_eq!(chain(&["read /expired.pem", "expired"]), "read /expired.pem: expired");
         assert_eq!(chain(&["pull web", "write /a", "disk full"]), "pull web: write /a: disk full");
     }
 

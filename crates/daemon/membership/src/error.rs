@@ -220,11 +220,9 @@ pub enum NodeError {
     NotInLog(#[source] Elapsed),
     #[error("the cluster's log stopped")]
     LogStopped(#[source] RecvError),
-    #[error("the log ended")]
-    LogEnded(#[source] RecvError),
     #[error("this daemon is ending")]
     ShuttingDown(#[source] RecvError),
-    #[error("{}", .0.as_ref().map(ToString::to_string).unwrap_or_default())]
+    #[error("{}", .0.as_ref().map_or("the cluster's log stopped".to_owned(), ToString::to_string))]
     LogFailed(Option<consensus::StopReason>),
     #[error("this node was removed from the cluster while it joined")]
     RemovedWhileJoining,

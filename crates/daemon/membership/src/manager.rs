@@ -133,7 +133,7 @@ impl Manager {
         // After a start, entries of the log are still being applied.
         let node_view = views.wait_for(|view| view.node(node).is_some());
         let node_view = tokio::time::timeout(LOG_TIMEOUT, node_view).await;
-        let view = node_view.map_err(NodeError::NotInLog)?.map_err(NodeError::LogEnded)?.clone();
+        let view = node_view.map_err(NodeError::NotInLog)?.map_err(NodeError::LogStopped)?.clone();
         let role = match view.node(node).map(|node| node.role) {
             Some(model::Role::Manager) => identity::Role::Manager,
             Some(model::Role::Worker) | None => identity::Role::Worker,

@@ -106,7 +106,7 @@ pub(crate) async fn read_json<T: DeserializeOwned>(body: Incoming) -> Result<T, 
 
 async fn read(body: Incoming) -> Result<Bytes, Error> {
     let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
-    Ok(body.map_err(|error| Error::InvalidResponse { reason: error.to_string() })?.to_bytes())
+    Ok(body.map_err(|error| Error::InvalidResponse { reason: format::error_chain(&*error) })?.to_bytes())
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(json: &[u8]) -> Result<T, Error> {

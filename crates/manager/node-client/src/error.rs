@@ -37,6 +37,6 @@ impl From<hyper_util::client::legacy::Error> for Error {
     fn from(error: hyper_util::client::legacy::Error) -> Self {
         let cause = error.source().unwrap_or(&error);
         let of_connector = cause.downcast_ref::<Self>().cloned();
-        of_connector.unwrap_or_else(|| Self::Interrupted { reason: cause.to_string() })
+        of_connector.unwrap_or_else(|| Self::Interrupted { reason: format::error_chain(cause) })
     }
 }

@@ -30,8 +30,9 @@ impl NodeClient {
             return legacy::export_volume(&self.dispatcher()?, node, name).await;
         }
         let body = self.call(node, Method::GET, &export_path(name), Body::empty()).await?;
-        let interrupted =
-            |error: hyper::Error| io::Error::other(Error::Interrupted { reason: error.to_string() });
+        let interrupted = |error: hyper::Error| {
+            io::Error::other(Error::Interrupted { reason: format::error_chain(&error) })
+        };
         Ok(body.into_data_stream().map_err(interrupted).boxed())
     }
 
@@ -63,7 +64,7 @@ impl NodeClient {
         let failure = Arc::new(OnceLock::new());
         let recorded = failure.clone();
         let archive = archive.inspect_err(move |error| {
-            recorded.get_or_init(|| Error::Upload { reason: error.to_string() });
+            recorded.get_or_init(|| Error::Upload { reason: format::error_chain(error) });
         });
         let response = self.call(node, Method::POST, path, Body::from_stream(archive)).await;
         read_json(response.map_err(|error| failure.get().cloned().unwrap_or(error))?).await
