@@ -44,13 +44,14 @@ impl NodeClient {
         options: &ImportOptions,
         archive: Archive,
     ) -> Result<VolumeImported, Error> {
+        let dispatcher = self.dispatcher()?;
         let imported = if legacy::is_needed(&self.view()?, &[node]) {
-            legacy::import_volume(&self.dispatcher()?, node, name, options, archive).await?
+            legacy::import_volume(&dispatcher, node, name, options, archive).await?
         } else {
             self.upload(node, &import_path(name, options), archive).await?
         };
         // The next task with this volume is scheduled on its node.
-        let mut views = self.dispatcher()?.views();
+        let mut views = dispatcher.views();
         let has_volume = |view: &View| view.node(node).is_some_and(|node| node.has_volume(name));
         let _unreported = tokio::time::timeout(VOLUME_REPORT_TIMEOUT, views.wait_for(has_volume)).await;
         Ok(imported)

@@ -67,7 +67,8 @@ impl NodeVolumes for VolumeClient {
     }
 
     async fn remove_container(&self, node: NodeId, id: &str) -> Result<(), Error> {
-        optional(self.send(node, Method::DELETE, &format!("/containers/{id}"), Body::empty()).await).map(drop)
+        optional(self.send(node, Method::DELETE, &format!("/containers/{}", encode(id)), Body::empty()).await)
+            .map(drop)
     }
 
     async fn copy(&self, name: &str, route: Transfer, id: VolumeId) -> Result<(), Error> {
