@@ -69,7 +69,7 @@ pub struct Args {
     #[arg(long, value_name = "PERCENT")]
     image_gc_low_threshold: Option<u8>,
     /// Lets `drover upgrade` replace the binary of this daemon [default: true].
-    #[arg(long, value_name = "BOOL")]
+    #[arg(long, value_name = "BOOL", value_parser = format::boolean::parse)]
     remote_upgrade: Option<bool>,
     #[command(flatten)]
     monitoring: MonitoringArgs,

@@ -68,7 +68,7 @@ pub struct Arguments {
     #[arg(short, long, value_name = "BYTES", value_parser = format::size::parse)]
     memory: Option<i64>,
     /// Accepted for compatibility: containers of steps are always removed
-    #[arg(long, hide = true, num_args = 0..=1, require_equals = true)]
+    #[arg(long, hide = true, num_args = 0..=1, require_equals = true, value_parser = format::boolean::parse)]
     rm: Option<Option<bool>>,
     #[arg(long, hide = true)]
     force_rm: bool,

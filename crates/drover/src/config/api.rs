@@ -37,7 +37,7 @@ pub struct ApiArgs {
     #[arg(long, short = 'G')]
     group: Option<String>,
     /// Links /run/docker.sock to /run/drover.sock unless dockerd serves it [default: true].
-    #[arg(long, value_name = "BOOL")]
+    #[arg(long, value_name = "BOOL", value_parser = format::boolean::parse)]
     docker_socket: Option<bool>,
 }
 

@@ -64,8 +64,10 @@ pub(super) fn read(reader: &mut Reader<'_>) -> BTreeMap<u16, PortOptions> {
         let known =
             label::split_port(name).and_then(|(target, option)| Some((target, Group::Port.find(option)?)));
         reader.record(match known {
-            // A port such as `080` only gets a warning.
-            Some((target, label)) if label.for_port(target) != name => Ok(()),
+            // A port such as `080` has no effect and gets a warning, but its value is validated.
+            Some((target, label)) if label.for_port(target) != name => {
+                PortOptions::default().set(target, label, text)
+            }
             Some((target, label)) => ports.entry(target).or_default().set(target, label, text),
             None => Err(LabelError::UnknownPortOption { name: name.to_owned() }),
         });
