@@ -26,7 +26,7 @@ fn joining_and_leaving_behave_as_in_docker() {
         .prints(&["joined a swarm as a manager"]);
     lab.drover("w2", &format!("swarm join --token {worker} {remote}")).success();
     ready(&lab, 4);
-    a_worker_leaves(&lab, &worker, &remote);
+    worker_leaves(&lab, &worker, &remote);
     managers_leave(&lab);
 }
 
@@ -60,7 +60,7 @@ fn bad_tokens_are_refused(lab: &Lab, remote: &str) {
     assert!(remaining.is_empty(), "files remain after a refused join: {remaining:?}");
 }
 
-fn a_worker_leaves(lab: &Lab, token: &str, remote: &str) {
+fn worker_leaves(lab: &Lab, token: &str, remote: &str) {
     let web = Service::create(lab, "m1", "web", "--replicas 4 drover/whoami");
     web.wait_until_running(4);
     lab.drover("m1", "node rm w1").fails_with(&["is not down and can't be removed"]);

@@ -223,9 +223,12 @@ mod tests {
 
         let expected = command_help::reference(definition());
 
-        if std::fs::read_to_string(path).unwrap_or_default() != expected {
-            std::fs::write(path, expected).unwrap();
-            panic!("docs/reference/commands.md was outdated and has been rewritten: review and commit it");
+        if std::env::var_os("UPDATE_GOLDEN").is_some() {
+            std::fs::write(path, &expected).unwrap();
         }
+        assert!(
+            std::fs::read_to_string(path).unwrap() == expected,
+            "{path} is outdated: run with UPDATE_GOLDEN=1"
+        );
     }
 }

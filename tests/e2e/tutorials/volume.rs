@@ -10,14 +10,14 @@ fn volume_outlives_its_containers() {
         drover.load(image);
     }
     for client in [drover, docker] {
-        a_database_survives(client);
+        database_survives(client);
         containers_share_a_volume_and_mount_several_volumes(client);
         new_volume_is_populated(client);
     }
     lab.wait_until_clean();
 }
 
-fn a_database_survives(client: Client<'_>) {
+fn database_survives(client: Client<'_>) {
     client.run("volume create mydata").prints(&["mydata"]);
     client.run("volume ls").prints(&["DRIVER", "VOLUME NAME", "local", "mydata"]);
     client.run("volume inspect mydata").prints(&[

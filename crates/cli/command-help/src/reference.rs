@@ -7,7 +7,7 @@ use clap::{Arg, Command};
 use crate::{examples, groups};
 
 const INTRODUCTION: &str = "# Commands\n\n\
-    <!-- `cargo test -p drover reference` writes this page from the help texts. -->\n\n\
+    <!-- `UPDATE_GOLDEN=1 cargo test -p drover reference` writes this page from the help texts. -->\n\n\
     `drover COMMAND --help` prints the same texts. Flags of the program come before the command: `drover -H ssh://m1 node ls`.\n";
 
 /// Tables of arguments with more lines are printed once, and linked from further commands that have them.

@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_spellings_of_go_are_a_subset() {
+    fn spellings_of_go_are_a_subset() {
         for (texts, expected, in_go) in [
             ("1 t T true True TRUE", Some(true), Some(true)),
             ("0 f F false False FALSE", Some(false), Some(false)),

@@ -523,7 +523,7 @@ mod tests {
             view_of_objects([spec(2, 1).into(), spec(1, 2).into(), spec(1, 1).into(), spec(0, 9).into()]);
 
         let versions: Vec<SpecVersion> =
-            view.specs_of_service(ServiceId::from_bits(1)).map(|spec| spec.id.version).collect();
+            view.templates_of_service(ServiceId::from_bits(1)).map(|spec| spec.id.version).collect();
 
         assert_eq!(versions, [SpecVersion(1), SpecVersion(2)]);
     }

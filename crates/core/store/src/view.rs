@@ -54,7 +54,7 @@ impl View {
     }
 
     /// Returns the spec with this id.
-    pub fn spec(&self, id: TaskTemplateId) -> Option<&Arc<TaskTemplate>> {
+    pub fn template(&self, id: TaskTemplateId) -> Option<&Arc<TaskTemplate>> {
         self.specs.get(&id)
     }
 
@@ -158,7 +158,7 @@ impl View {
     }
 
     /// Returns all specs, ordered by service and version.
-    pub fn specs(&self) -> impl Iterator<Item = &Arc<TaskTemplate>> {
+    pub fn templates(&self) -> impl Iterator<Item = &Arc<TaskTemplate>> {
         self.specs.rows()
     }
 
@@ -195,7 +195,7 @@ impl View {
         let clusters = self.clusters.rows().map(|object| Object::Cluster(Arc::clone(object)));
         let nodes = self.nodes().map(|object| Object::Node(Arc::clone(object)));
         let services = self.services().map(|object| Object::Service(Arc::clone(object)));
-        let specs = self.specs().map(|object| Object::TaskTemplate(Arc::clone(object)));
+        let specs = self.templates().map(|object| Object::TaskTemplate(Arc::clone(object)));
         let tasks = self.tasks().map(|object| Object::Task(Arc::clone(object)));
         let networks = self.networks().map(|object| Object::Network(Arc::clone(object)));
         let secrets = self.secrets().map(|object| Object::Secret(Arc::clone(object)));
@@ -275,7 +275,7 @@ impl View {
     }
 
     /// Returns the specs of a service, oldest first.
-    pub fn specs_of_service(&self, id: ServiceId) -> impl Iterator<Item = &Arc<TaskTemplate>> {
+    pub fn templates_of_service(&self, id: ServiceId) -> impl Iterator<Item = &Arc<TaskTemplate>> {
         let at = |version| TaskTemplateId { service: id, version: SpecVersion(version) };
         self.specs.range(at(0)..=at(u32::MAX))
     }

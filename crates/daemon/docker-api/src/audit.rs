@@ -82,12 +82,12 @@ impl Client {
 }
 
 /// Records the gRPC calls of a client.
-pub(crate) struct CallLog {
+pub(crate) struct BuildAuditLog {
     pub backend: Arc<dyn Backend>,
     pub client: Arc<Client>,
 }
 
-impl buildkit_server::AuditLog for CallLog {
+impl buildkit_server::AuditLog for BuildAuditLog {
     fn record_start(&self, action: &'static str, object: String) -> AuditEnd {
         let (user, source) = self.client.describe();
         let record = AuditRecord {

@@ -69,7 +69,7 @@ impl TestManager {
     }
 
     /// Writes the objects described in the notation of `testkit` as new objects.
-    pub async fn put_words(&self, words: &str) {
+    pub async fn propose_notation(&self, words: &str) {
         let view = notation::parse(words);
         let objects = view.objects().filter(|object| !matches!(object, Object::Cluster(_)));
         self.put(objects.map(|object| Change::Put(object.with_meta(Meta::default()))).collect()).await;

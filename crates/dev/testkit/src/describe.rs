@@ -70,7 +70,7 @@ impl Names<'_> {
 
     fn service_name(&self, id: ServiceId) -> String {
         let service = self.after.service(id).or_else(|| self.before.service(id));
-        let spec = || self.before.specs_of_service(id).next().map(|spec| spec.service_name.clone());
+        let spec = || self.before.templates_of_service(id).next().map(|spec| spec.service_name.clone());
         service
             .map(|service| service.spec.name.clone())
             .or_else(spec)

@@ -22,7 +22,7 @@ pub fn check_host_ports(view: &View, node: NodeId) {
     let is_allocated =
         |task: &&Arc<Task>| (TaskState::Assigned..=TaskState::Running).contains(&task.status.state);
     for task in view.tasks_on_node(node).filter(is_allocated) {
-        for port in view.spec(task.template_id()).expect("a task has a spec").endpoint.host_ports() {
+        for port in view.template(task.template_id()).expect("a task has a spec").endpoint.host_ports() {
             assert!(ports.insert((port.published, port.protocol)), "two tasks have {port:?} on one node");
         }
     }

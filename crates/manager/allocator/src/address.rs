@@ -96,7 +96,7 @@ impl AddressPools {
 /// removed services still have one.
 fn services_by_network(view: &View) -> BTreeMap<NetworkId, BTreeSet<ServiceId>> {
     let mut users: BTreeMap<NetworkId, BTreeSet<ServiceId>> = BTreeMap::new();
-    for spec in view.specs() {
+    for spec in view.templates() {
         for network in attachment::possible_networks(view, &spec.task, &spec.endpoint) {
             users.entry(network).or_default().insert(spec.id.service);
         }

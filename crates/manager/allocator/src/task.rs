@@ -90,7 +90,7 @@ fn networks(
         return Err(reason.clone());
     }
     let missing = WaitReason::MissingTemplate { version: spec.version.0 };
-    let spec = view.spec(spec).ok_or(missing)?;
+    let spec = view.template(spec).ok_or(missing)?;
     let networks = attachment::networks(view, &spec.task, &spec.endpoint)?;
     attachment::check_ready(&networks, unallocated)?;
     Ok(networks)

@@ -54,7 +54,7 @@ pub(crate) fn check_service(scope: Scope<'_>, service: &Service) -> Result<(), D
 pub(crate) fn check_template(scope: Scope<'_>, template: &TaskTemplate) -> Result<(), Denied> {
     let TaskTemplate { id: _, meta: _, service_name: _, service_labels, task, endpoint: _, registry_auth: _ } =
         template;
-    if scope.view.spec(template.id).is_none() {
+    if scope.view.template(template.id).is_none() {
         scope.check_labels(service_labels)?;
     }
     check_host_access(task)
@@ -62,7 +62,7 @@ pub(crate) fn check_template(scope: Scope<'_>, template: &TaskTemplate) -> Resul
 
 /// Refuses the tasks of other stacks, and those to which an administrator has given access to their node.
 pub(crate) fn check_access(scope: Scope<'_>, task: &Task) -> Result<(), Denied> {
-    let Some(template) = scope.view.spec(task.template_id()) else {
+    let Some(template) = scope.view.template(task.template_id()) else {
         return refuse("concerns a container outside of all services");
     };
     scope.check_labels(&template.service_labels)?;

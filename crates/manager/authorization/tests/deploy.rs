@@ -155,8 +155,10 @@ fn network_of_the_host_is_refused_also_for_access_to_a_task() {
     assert_eq!(refusal(&view, Operation::Access(&task)), "");
 
     service.spec.task.networks[0].target = PredefinedNetwork::Host.id().to_string();
-    let template =
-        model::TaskTemplate { task: service.spec.task.clone(), ..(**view.specs().next().unwrap()).clone() };
+    let template = model::TaskTemplate {
+        task: service.spec.task.clone(),
+        ..(**view.templates().next().unwrap()).clone()
+    };
     put(&mut view, template);
 
     check(&view, service, "network of the host");

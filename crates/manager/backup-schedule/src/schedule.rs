@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_pause_lasts_until_a_backup_is_due_and_grows_with_failures() {
+    fn pause_lasts_until_a_backup_is_due_and_grows_with_failures() {
         let (newest, now) = (Time::from_nanoseconds(1_000_000_000), Time::from_nanoseconds(11_000_000_000));
 
         for (interval, failures, expected) in

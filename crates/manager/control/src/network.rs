@@ -171,7 +171,7 @@ fn uses_network(task: &TaskSpec, endpoint: &EndpointSpec, network: &Network) -> 
 
 /// Returns the name of an active task that uses the network. Tasks of removed services are ignored.
 fn find_task_on(view: &View, network: &Network) -> Option<String> {
-    let specs = view.specs().filter(|spec| uses_network(&spec.task, &spec.endpoint, network));
+    let specs = view.templates().filter(|spec| uses_network(&spec.task, &spec.endpoint, network));
     let specs: BTreeSet<TaskTemplateId> = specs.map(|spec| spec.id).collect();
     let services: BTreeSet<_> = specs.iter().map(|spec| spec.service).collect();
     let services = services.into_iter().filter_map(|service| view.service(service));

@@ -210,7 +210,7 @@ impl Control {
                     .authorize(view, Operation::Administer("sends credentials to another registry"))
                     .is_ok()
         };
-        let previous = view.spec(service.template_id()).filter(may_reuse);
+        let previous = view.template(service.template_id()).filter(may_reuse);
         let previous_auth = previous.and_then(|spec| spec.registry_auth.clone());
         TaskTemplate {
             id: service.template_id(),
@@ -226,7 +226,7 @@ impl Control {
     /// Updates the fields of a template that do not affect running tasks: the placement, and the credentials for
     /// future tasks.
     fn refresh_template(&self, view: &View, service: &Service) -> Option<Change> {
-        let current = view.spec(service.template_id())?;
+        let current = view.template(service.template_id())?;
         let mut renewed = TaskTemplate::clone(current);
         renewed.task.placement.clone_from(&service.spec.task.placement);
         renewed.registry_auth = self.registry_auth.clone().or(renewed.registry_auth);

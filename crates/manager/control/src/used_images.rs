@@ -10,7 +10,7 @@ use store::{Change, Key, View};
 pub(crate) fn names(view: &View) -> BTreeSet<&str> {
     let unfinished = view.tasks().filter(|task| !task.status.state.is_terminal());
     let specs: BTreeSet<TaskTemplateId> = unfinished.map(|task| task.template_id()).collect();
-    let of_tasks = specs.into_iter().filter_map(|id| view.spec(id)).flat_map(|spec| spec.task.images());
+    let of_tasks = specs.into_iter().filter_map(|id| view.template(id)).flat_map(|spec| spec.task.images());
     view.services().flat_map(|service| service.images()).chain(of_tasks).collect()
 }
 

@@ -239,7 +239,7 @@ pub(crate) fn replicas(copy: &BoundCopy) -> String {
 
 /// Returns the name of a task, which is also that of its container.
 pub(crate) fn task_name(view: &View, task: &Task) -> String {
-    let Some(spec) = view.spec(task.template_id()) else { return task.id.to_string() };
+    let Some(spec) = view.template(task.template_id()) else { return task.id.to_string() };
     match task.node.filter(|_| task.slot == 0) {
         Some(node) => format!("{}.{node}.{}", spec.service_name, task.id),
         None => format!("{}.{}.{}", spec.service_name, task.slot, task.id),

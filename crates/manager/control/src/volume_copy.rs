@@ -83,7 +83,7 @@ fn reported_copies<'a>(view: &'a View, node: &'a Node) -> Vec<VolumeCopy<'a>> {
     };
     let mut users: BTreeMap<String, BTreeSet<Replica<'_>>> = BTreeMap::new();
     for task in view.tasks_on_node(node.id).filter(|task| task.is_live()) {
-        let Some(spec) = view.spec(task.template_id()) else { continue };
+        let Some(spec) = view.template(task.template_id()) else { continue };
         let is_job = view.service(task.service).is_some_and(|service| service.spec.mode.is_job());
         let replica = Replica { service: &spec.service_name, slot: if is_job { 0 } else { task.slot } };
         for mount in spec.task.container.mounts.iter().filter(|mount| mount.named_volume().is_some()) {

@@ -115,7 +115,7 @@ impl Users {
     fn add_task(&mut self, view: &View, task: &Task) {
         let names = if task.is_live() { &mut self.active } else { &mut self.stopping };
         names.insert(task_name(view, task));
-        if let Some(spec) = view.spec(task.template_id()) {
+        if let Some(spec) = view.template(task.template_id()) {
             let grace_period = spec.task.container.stop_grace_period.unwrap_or_default();
             let timeout =
                 grace_period.saturating_add(spec.service_labels.extensions().drain_timeout + STOP_MARGIN);

@@ -264,7 +264,7 @@ impl<'a> NodeView<'a> {
             ItemKey::TaskTemplate(id) => self
                 .specs()
                 .contains(&id)
-                .then(|| view.spec(id).cloned().map(AssignmentItem::TaskTemplate))?,
+                .then(|| view.template(id).cloned().map(AssignmentItem::TaskTemplate))?,
             ItemKey::Network(id) => self.network(id),
             ItemKey::Endpoint(network, task) => self.endpoint(network, task),
             ItemKey::Node(id) => view.node(id).map(|node| {
@@ -362,7 +362,7 @@ impl<'a> NodeView<'a> {
         if !is_assigned_and_live || !self.participates_in(on) {
             return None;
         }
-        let spec = view.spec(task.template_id()).filter(|_| !on.spec.ingress);
+        let spec = view.template(task.template_id()).filter(|_| !on.spec.ingress);
         let serving = self.is_live(host)
             && task.status.state == TaskState::Running
             && task.desired_state <= TaskState::Complete;
@@ -471,7 +471,7 @@ fn networks_of(view: &View, node: NodeId) -> BTreeSet<NetworkId> {
 }
 
 fn secrets_of<'a>(view: &'a View, task: &Task) -> impl Iterator<Item = SecretId> + use<'a> {
-    let spec = view.spec(task.template_id());
+    let spec = view.template(task.template_id());
     spec.into_iter().flat_map(|spec| spec.task.container.secrets.iter().map(|reference| reference.id))
 }
 

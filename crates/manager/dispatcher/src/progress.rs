@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sent_revision_is_settled_once_it_is_applied() {
+    fn sent_revision_counts_once_it_is_applied() {
         let mut progress = AssignmentProgress::default();
         assert_eq!(progress.applied_revision(), 0);
 

@@ -57,7 +57,7 @@ pub(crate) fn findings(view: &View, service: &Service) -> Vec<Finding> {
 
 /// Returns the names of the volumes that the slots of a service use, or would use first.
 fn bound_names(view: &View, service: &Service) -> BTreeSet<String> {
-    let Some(spec) = view.spec(service.template_id()).filter(|_| service.spec.binds_volumes()) else {
+    let Some(spec) = view.template(service.template_id()).filter(|_| service.spec.binds_volumes()) else {
         return BTreeSet::new();
     };
     let slots: BTreeSet<u32> = view.tasks_of_service(service.id).map(|task| task.slot).chain([1]).collect();

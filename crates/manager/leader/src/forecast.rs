@@ -50,7 +50,7 @@ pub fn volume_wait_reason(view: &View, task: &Task) -> Option<String> {
     let service =
         &view.service(task.service).filter(|service| is_waiting && service.spec.binds_volumes())?.spec;
     let slot = if service.mode.is_job() { 0 } else { task.slot };
-    scheduler::bound_volume_names(view.spec(task.template_id())?, task.slot).iter().find_map(|name| {
+    scheduler::bound_volume_names(view.template(task.template_id())?, task.slot).iter().find_map(|name| {
         let binding = view.volume_binding(name)?;
         let only_copy = || binding.copies.keys().next().copied().filter(|_| binding.copies.len() == 1);
         let node = view.node(binding.node_of(&service.name, slot).or_else(only_copy)?)?;

@@ -53,7 +53,7 @@ impl NodeSelector {
     pub(crate) fn new(view: &View, service: &Service) -> Self {
         let placement = service.spec.task.placement.as_ref();
         let constraints = placement.map(|placement| placement.constraints.as_slice()).unwrap_or_default();
-        let spec = view.spec(service.template_id()).filter(|_| service.spec.mode.is_job());
+        let spec = view.template(service.template_id()).filter(|_| service.spec.mode.is_job());
         Self {
             // `control` refuses constraints that do not parse.
             constraints: constraints.iter().filter_map(|text| text.parse().ok()).collect(),

@@ -67,7 +67,7 @@ fn affected_services(view: &View, touched: &Touched) -> BTreeSet<ServiceId> {
         Touched::Everything | Touched::Only { cluster: true, .. } => {
             // Every task has a spec, so the specs also lead to removed services.
             let existing = view.services().map(|service| service.id);
-            existing.chain(view.specs().map(|spec| spec.id.service)).collect()
+            existing.chain(view.templates().map(|spec| spec.id.service)).collect()
         }
     }
 }

@@ -8,7 +8,7 @@ use store::{Touched, View};
 
 /// Returns the tasks that exceed the resources of the touched nodes. Older tasks take precedence.
 pub(crate) fn find_excess_tasks(view: &View, touched: &Touched) -> BTreeSet<TaskId> {
-    let is_any = || view.specs().any(|spec| spec.task.reservations().is_some());
+    let is_any = || view.templates().any(|spec| spec.task.reservations().is_some());
     if !touched.has_any_node() || !is_any() {
         return BTreeSet::new();
     }
@@ -27,7 +27,7 @@ fn excess_tasks(view: &View, node: &Node) -> Vec<TaskId> {
     let mut tasks: Vec<(&Task, &Reservations)> = view
         .tasks_on_node(node.id)
         .filter(|task| task.is_live() && task.status.state >= TaskState::Assigned)
-        .filter_map(|task| Some((&**task, view.spec(task.template_id())?.task.reservations()?)))
+        .filter_map(|task| Some((&**task, view.template(task.template_id())?.task.reservations()?)))
         .collect();
     tasks.sort_by_key(|(task, _)| (task.meta.created_at, task.id));
     let mut reserved = ReservedResources::default();

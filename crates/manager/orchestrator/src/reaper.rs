@@ -25,7 +25,7 @@ pub(crate) fn plan(draft: &mut Draft, id: ServiceId, scope: Scope<'_>, now: Time
         .collect();
     deleted.retain(|task| retained.iter().all(|(retained, _)| retained != task));
     let candidates: BTreeSet<SpecVersion> = match scope {
-        Scope::All => view.specs_of_service(id).map(|spec| spec.id.version).collect(),
+        Scope::All => view.templates_of_service(id).map(|spec| spec.id.version).collect(),
         // Only a deleted task can be the last one of its version.
         Scope::Changed(_) => {
             tasks.iter().filter(|task| deleted.contains(&task.id)).map(|task| task.spec_version).collect()
@@ -45,7 +45,7 @@ pub(crate) fn plan(draft: &mut Draft, id: ServiceId, scope: Scope<'_>, now: Time
 
 /// Returns the time until which a task with fencing may run on a node that cannot report it. The scheduler waits for it.
 fn retention_end(view: &View, task: &Task) -> Option<Timestamp> {
-    let spec = view.spec(task.template_id()).filter(|_| task.may_be_running())?;
+    let spec = view.template(task.template_id()).filter(|_| task.may_be_running())?;
     Some(task.meta.updated_at.plus(model::fencing_delay(spec)?))
 }
 

@@ -38,7 +38,8 @@ pub(crate) fn can_restart(view: &View, slot: &Slot, task: &Task) -> bool {
 
 /// Returns the restart policy of the task's spec.
 pub(crate) fn policy_of(view: &View, task: &Task) -> RestartPolicy {
-    let policy = view.spec(task.template_id()).and_then(|spec| spec.task.restart.clone()).unwrap_or_default();
+    let policy =
+        view.template(task.template_id()).and_then(|spec| spec.task.restart.clone()).unwrap_or_default();
     let is_job = view.service(task.service).is_some_and(|service| service.spec.mode.is_job());
     match policy.condition {
         // A completed job is not restarted.

@@ -14,7 +14,7 @@ pub(crate) fn plan(draft: &mut Draft, id: ServiceId) {
         Some(TaskTemplate { service_labels, ..template.clone() })
     };
     let templates: Vec<_> =
-        draft.view().specs_of_service(id).filter_map(|template| updated(template)).collect();
+        draft.view().templates_of_service(id).filter_map(|template| updated(template)).collect();
     for template in templates {
         draft.put(template);
     }

@@ -1268,7 +1268,7 @@ fn service_with_volumes_loses_its_highest_slots() {
 }
 
 #[test]
-fn a_changed_drain_timeout_reaches_the_tasks_of_all_versions() {
+fn changed_drain_timeout_reaches_the_tasks_of_all_versions() {
     let mut cluster =
         testkit::TestCluster::parse("node a | web x2 v2 status=paused : 1→a running v1, 2→a running");
 
@@ -1281,7 +1281,7 @@ fn a_changed_drain_timeout_reaches_the_tasks_of_all_versions() {
         let changes = cluster.run_stage(orchestrator::plan);
 
         assert_eq!(changes.len(), 2, "{changes:?}");
-        for template in cluster.view.specs() {
+        for template in cluster.view.templates() {
             assert_eq!(template.service_labels.extensions().drain_timeout.as_secs(), seconds);
             assert!(!template.service_labels.contains_key("tier"));
         }

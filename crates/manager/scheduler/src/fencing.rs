@@ -22,7 +22,7 @@ pub(crate) type FencedServices<'a> = BTreeMap<&'a str, BTreeSet<ServiceId>>;
 
 pub(crate) fn fenced_services(view: &View) -> FencedServices<'_> {
     let mut services = FencedServices::new();
-    for spec in view.specs().filter(|spec| spec.service_labels.extensions().fencing_timeout.is_some()) {
+    for spec in view.templates().filter(|spec| spec.service_labels.extensions().fencing_timeout.is_some()) {
         services.entry(&spec.service_name).or_default().insert(spec.id.service);
     }
     services
@@ -46,7 +46,7 @@ pub(crate) fn predecessors(
     let is_fenced = spec.service_labels.extensions().fencing_timeout.is_some();
     if is_fenced {
         services.extend(
-            view.specs()
+            view.templates()
                 .filter(|other| other.service_name == spec.service_name)
                 .map(|other| other.id.service),
         );
@@ -57,7 +57,7 @@ pub(crate) fn predecessors(
         // A change in this pass gets its time when it is proposed.
         let is_stored = draft.base().task(task.id).is_some_and(|stored| stored.desired_state.is_stop());
         let ordered_at = if is_stored { task.meta.updated_at } else { now };
-        match view.spec(task.template_id()).and_then(|spec| fencing_delay(spec)) {
+        match view.template(task.template_id()).and_then(|spec| fencing_delay(spec)) {
             Some(delay) => Some((task, Some(ordered_at.plus(delay)))),
             None => (is_fenced && task.status.state != TaskState::Orphaned).then_some((task, None)),
         }
@@ -76,7 +76,7 @@ pub(crate) fn predecessors(
 fn reason(view: &View, spec: &TaskTemplate, task: &Task) -> String {
     let node = task.node.and_then(|node| view.node(node));
     let node = node.map_or_else(|| "a removed node".to_owned(), |node| node.name());
-    let limit = match view.spec(task.template_id()).and_then(|spec| fencing_delay(spec)) {
+    let limit = match view.template(task.template_id()).and_then(|spec| fencing_delay(spec)) {
         Some(delay) => format!("or is fenced after {} s", delay.as_secs()),
         None => "which was started without fencing".to_owned(),
     };

@@ -224,5 +224,5 @@ fn requirements_of<'n>(
 ) -> &'n ResourceRequest {
     requirements
         .entry(id)
-        .or_insert_with(|| view.spec(id).map(|spec| ResourceRequest::of(spec)).unwrap_or_default())
+        .or_insert_with(|| view.template(id).map(|spec| ResourceRequest::of(spec)).unwrap_or_default())
 }

@@ -78,7 +78,7 @@ fn group_by_spec<'v, 't>(
     tasks: &'t [&'v Arc<Task>],
 ) -> Vec<(&'v Arc<TaskTemplate>, &'t [&'v Arc<Task>])> {
     let chunks = tasks.chunk_by(|a, b| a.template_id() == b.template_id());
-    let groups = chunks.filter_map(|tasks| Some((view.spec(tasks[0].template_id())?, tasks)));
+    let groups = chunks.filter_map(|tasks| Some((view.template(tasks[0].template_id())?, tasks)));
     let mut groups: Vec<_> = groups.filter(|(spec, _)| !must_wait(view, spec)).collect();
     groups.sort_by_key(|(spec, _)| spec.meta.version);
     groups

@@ -25,7 +25,7 @@ pub(crate) fn victims(view: &View, now: Timestamp) -> Vec<TaskKey> {
         view.pending_tasks().filter(|task| task.status.state == TaskState::Pending).collect();
     let mut victims = Vec::new();
     for tasks in pending.chunk_by(|a, b| a.template_id() == b.template_id()) {
-        let Some(spec) = view.spec(tasks[0].template_id()).filter(|spec| may_preempt(view, spec)) else {
+        let Some(spec) = view.template(tasks[0].template_id()).filter(|spec| may_preempt(view, spec)) else {
             continue;
         };
         for (volumes, tasks) in group_by_volumes(&Bindings::new(view), spec, tasks) {
@@ -112,7 +112,11 @@ impl PreemptionSimulation<'_> {
         };
         for task in self.view.tasks_on_node(node.id).filter(stays) {
             usage.add(
-                &self.view.spec(task.template_id()).map(|spec| ResourceRequest::of(spec)).unwrap_or_default(),
+                &self
+                    .view
+                    .template(task.template_id())
+                    .map(|spec| ResourceRequest::of(spec))
+                    .unwrap_or_default(),
             );
             service_tasks += u32::from(task.service == old.service);
         }

@@ -20,7 +20,7 @@ pub struct NodeRefusal {
 /// Returns the nodes that refuse a task of this spec in this slot, ordered by id. The reason comes from the first filter that
 /// refuses a node.
 pub fn refusals(view: &View, spec: TaskTemplateId, slot: u32, now: Timestamp) -> Vec<NodeRefusal> {
-    let Some(spec) = view.spec(spec) else { return Vec::new() };
+    let Some(spec) = view.template(spec) else { return Vec::new() };
     let volumes = volume::requirements(&Bindings::new(view), spec, slot);
     let mut refusals = TaskGroup::new(view, spec, volumes, now).refusals(view, &mut NodeSet::new(view));
     refusals.sort_by_key(|refusal| refusal.node);

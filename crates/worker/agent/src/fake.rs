@@ -337,6 +337,6 @@ impl Runtime for FakeRuntime {
 pub(crate) fn assignment(text: &str) -> TaskAssignment {
     let view = testkit::notation::parse(&format!("web : {text}"));
     let task = view.tasks().next().expect("the words name a task").clone();
-    let spec = view.spec(task.template_id()).expect("a task has its spec").clone();
+    let spec = view.template(task.template_id()).expect("a task has its spec").clone();
     TaskAssignment { task, spec, networks: Vec::new(), secrets: Vec::new(), revision: 1 }
 }

@@ -10,8 +10,6 @@ use ingress::PortCounters;
 use crate::container_metrics::working_set;
 use crate::procfs;
 
-/// The label with the task id of a container.
-const TASK_LABEL: &str = "com.docker.swarm.task.id";
 /// The label with the service id of a container.
 const SERVICE_LABEL: &str = "com.docker.swarm.service.id";
 /// The beginnings of the names of interfaces whose traffic stays on the host, or is counted by another one.
@@ -57,7 +55,8 @@ impl Reading {
     pub fn new(containers: &[ContainerMetrics], host: &HostFiles, ports: &[PortCounters]) -> Self {
         let tasks = containers.iter().filter_map(|container| {
             let label = |name: &str| container.labels.get(name).cloned();
-            let subject = Subject::Task { service: label(SERVICE_LABEL)?, task: label(TASK_LABEL)? };
+            let subject =
+                Subject::Task { service: label(SERVICE_LABEL)?, task: label(container_json::TASK_LABEL)? };
             Some((subject, counters(container)))
         });
         let subjects = tasks.chain([(Subject::Node, host.counters())]).collect();

@@ -44,14 +44,12 @@ use tokio::sync::watch;
 use host::HostProperties;
 use image_gc::ImageGc;
 
+pub use container_json::TASK_LABEL;
 pub use disk_space::PressureMonitor;
 pub use dns_server::DnsServer;
 pub use network_error::NetworkError;
 pub use networks::Networks;
 pub use overlays::{Cluster, ClusterAccess, Overlays};
-
-/// The label with the task id of a container.
-pub const TASK_LABEL: &str = "com.docker.swarm.task.id";
 
 /// The container runtime of this node's tasks.
 pub struct Runtime {
@@ -119,10 +117,7 @@ impl agent::Runtime for Runtime {
     async fn wait(&self, task: TaskId) -> Result<Exit, RuntimeError> {
         tokio::select! {
             exit = self.wait_for_exit(task) => convert_exit(exit?),
-            health = self.wait_for_health(task, &[]) => match health {
-                Err(error) => Err(error),
-                Ok(()) => convert_exit(self.wait_for_exit(task).await?),
-            },
+            Err(error) = self.wait_for_health(task, &[]) => Err(error),
         }
     }
 

@@ -56,7 +56,7 @@ fn templates_offer_only_the_labels_whose_changes_reach_them() {
 }
 
 #[test]
-fn an_invalid_label_is_kept_and_affects_no_other() {
+fn invalid_label_is_kept_and_affects_no_other() {
     let mut labels: ServiceLabels = with(&label::DRAIN_TIMEOUT, "soon");
 
     labels.insert(label::VOLUMES.name.into(), "per-node".into());

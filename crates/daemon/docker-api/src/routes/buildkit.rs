@@ -8,7 +8,7 @@ use http::HeaderMap;
 
 use super::route_table::Routes;
 use crate::ApiError;
-use crate::audit::{CallLog, Client};
+use crate::audit::{BuildAuditLog, Client};
 use crate::hijack::Hijack;
 use crate::permission::Permission;
 use crate::request::{App, Query, RouteResult};
@@ -23,7 +23,7 @@ pub(super) fn routes() -> Routes {
 
 async fn control(app: App, Extension(client): Extension<Arc<Client>>, hijack: Hijack) -> RouteResult {
     let (server, owner) = (app.backend.buildkit()?, client.owner());
-    let audit_log = Arc::new(CallLog { backend: app.backend, client });
+    let audit_log = Arc::new(BuildAuditLog { backend: app.backend, client });
     hijack.into_http2(|connection| server.serve_control(connection, owner, audit_log))
 }
 

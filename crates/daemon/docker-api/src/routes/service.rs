@@ -40,7 +40,7 @@ async fn list(app: App, query: Query, Version(version): Version) -> RouteResult 
 
 fn service_json(view: &View, service: &model::Service) -> json::Service {
     let response = json::Service::new(service, &prefix_of(view));
-    match view.spec(service.template_id()) {
+    match view.template(service.template_id()) {
         Some(spec) if service.spec.mode.is_job() => response.with_job_status(spec),
         Some(_) | None => response,
     }

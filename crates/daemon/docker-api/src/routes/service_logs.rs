@@ -44,7 +44,7 @@ async fn of_task(app: App, Name(id): Name, query: Query, version: Version) -> Ro
     let control = app.control()?;
     let view = control.linearizable_view().await?;
     let task = find::task(&view, &id)?;
-    let tty = view.spec(task.template_id()).is_some_and(|spec| spec.task.container.tty);
+    let tty = view.template(task.template_id()).is_some_and(|spec| spec.task.container.tty);
     logs(&app, &control, LogSource::Task { task: task.id, tty }, &query, version)
 }
 
@@ -209,7 +209,7 @@ fn task_details(view: &View, task: &Task) -> String {
         "com.docker.swarm.node.id={node},com.docker.swarm.service.id={},com.docker.swarm.task.id={}",
         task.service, task.id
     );
-    let Some(spec) = view.spec(task.template_id()) else { return details };
+    let Some(spec) = view.template(task.template_id()) else { return details };
     let driver = spec.task.log_driver.clone();
     let driver = driver.map(|driver| LogConfig { kind: driver.name, config: driver.options });
     let container = &spec.task.container;

@@ -37,7 +37,7 @@ async fn list(app: App, query: Query) -> RouteResult {
     let filter = TaskFilter::read(&view, &filters)?;
     let wait_reasons = explanation::waiting_services(&view, json::Time::now().into());
     let is_match = |task: &&Arc<Task>| {
-        view.spec(task.template_id()).is_some_and(|spec| filter.matches(&view, task, spec))
+        view.template(task.template_id()).is_some_and(|spec| filter.matches(&view, task, spec))
     };
     let tasks: Vec<Arc<Task>> = match filter.service_ids(&view) {
         Some(ids) => {
@@ -48,16 +48,18 @@ async fn list(app: App, query: Query) -> RouteResult {
         }
         None => view.tasks().filter(is_match).cloned().collect(),
     };
-    let to_json =
-        move |task: Arc<Task>| Some(task_json(&view, &task, view.spec(task.template_id())?, &wait_reasons));
+    let to_json = move |task: Arc<Task>| {
+        Some(task_json(&view, &task, view.template(task.template_id())?, &wait_reasons))
+    };
     Ok(json_array::respond(tasks.into_iter().filter_map(to_json)))
 }
 
 async fn inspect(app: App, Name(id): Name) -> RouteResult {
     let view = app.control()?.linearizable_view().await?;
     let task = find::task(&view, &id)?;
-    let spec =
-        view.spec(task.template_id()).ok_or_else(|| ApiError::not_found(format!("task {id} not found")))?;
+    let spec = view
+        .template(task.template_id())
+        .ok_or_else(|| ApiError::not_found(format!("task {id} not found")))?;
     let wait_reasons = explanation::waiting_services(&view, json::Time::now().into());
     Ok(respond::ok(&task_json(&view, task, spec, &wait_reasons)))
 }

@@ -359,9 +359,9 @@ async fn credentials_are_stored_for_nodes_and_never_returned() {
     assert_eq!((unreadable.status, created.status), (201, 201));
     let service = host.cluster().service("web");
     let view = host.cluster().control.view();
-    let kept = view.spec(service.template_id()).unwrap().registry_auth.clone();
+    let kept = view.template(service.template_id()).unwrap().registry_auth.clone();
     assert_eq!(kept, Some(model::RegistryAuth("eyJ1c2VybmFtZSI6InUifQ==".into())));
-    assert_eq!(view.spec(host.cluster().service("public").template_id()).unwrap().registry_auth, None);
+    assert_eq!(view.template(host.cluster().service("public").template_id()).unwrap().registry_auth, None);
     let output = host.get("/services/web").await.json().to_string();
     assert!(!output.contains("eyJ1c2"), "{output}");
 }

@@ -12,7 +12,7 @@ async fn task_progresses_from_assignment_to_removal() {
     let cluster = Cluster::bootstrap().await;
     let server = cluster.serve().await;
     let worker = cluster.start_worker("w1", &[&server]).await;
-    cluster.put_words("web : 1→w1 assigned to-ready").await;
+    cluster.propose_notation("web : 1→w1 assigned to-ready").await;
 
     cluster.wait_for_task_state(1, TaskState::Ready).await;
     let task = cluster.tasks()[0].id;
@@ -74,7 +74,7 @@ async fn agent_switches_managers_and_receives_missed_changes() {
     let cluster = Cluster::bootstrap().await;
     let (first, second) = (cluster.serve().await, cluster.serve().await);
     let worker = cluster.start_worker("w1", &[&first, &second]).await;
-    cluster.put_words("web : 1→w1 assigned, 2→w1 assigned").await;
+    cluster.propose_notation("web : 1→w1 assigned, 2→w1 assigned").await;
     cluster.wait_for_task_state(1, TaskState::Running).await;
     cluster.wait_for_task_state(2, TaskState::Running).await;
     let tasks = cluster.tasks();
@@ -97,7 +97,7 @@ async fn agent_switches_to_a_manager_that_it_has_learned_of() {
     cluster.wait_for_node_state("w1", NodeState::Ready).await;
 
     cluster.managers.send_replace([(node_id("m1"), second.address.clone())].into());
-    cluster.put_words("web : 1→w1 assigned").await;
+    cluster.propose_notation("web : 1→w1 assigned").await;
     cluster.wait_for_task_state(1, TaskState::Running).await;
     first.stop().await;
 
@@ -127,7 +127,7 @@ async fn restarted_agent_adopts_its_containers() {
     let cluster = Cluster::bootstrap().await;
     let server = cluster.serve().await;
     let worker = cluster.start_worker("w1", &[&server]).await;
-    cluster.put_words("web : 1→w1 assigned").await;
+    cluster.propose_notation("web : 1→w1 assigned").await;
     cluster.wait_for_task_state(1, TaskState::Running).await;
     let task = cluster.tasks()[0].id;
 

@@ -26,7 +26,7 @@ async fn next_record(records: &mut tokio::sync::mpsc::Receiver<LogRecord>) -> Op
 async fn task_log_is_streamed_from_its_node_to_the_end() {
     let (cluster, server) = cluster().await;
     let _worker = cluster.start_worker("w1", &[&server]).await;
-    cluster.put_words("web : 1→w1 assigned").await;
+    cluster.propose_notation("web : 1→w1 assigned").await;
     cluster.wait_for_task_state(1, TaskState::Running).await;
     let task = cluster.tasks()[0].id;
 
@@ -44,7 +44,7 @@ async fn task_log_is_streamed_from_its_node_to_the_end() {
 async fn followed_log_continues_until_its_reader_is_dropped() {
     let (cluster, server) = cluster().await;
     let worker = cluster.start_worker("w1", &[&server]).await;
-    cluster.put_words("web : 1→w1 assigned").await;
+    cluster.propose_notation("web : 1→w1 assigned").await;
     cluster.wait_for_task_state(1, TaskState::Running).await;
     let task = cluster.tasks()[0].id;
 
@@ -66,7 +66,7 @@ async fn followed_log_resumes_when_its_node_reconnects() {
     let (cluster, server) = cluster().await;
     let worker = cluster.start_worker("w1", &[&server]).await;
     let _other = cluster.start_worker("w2", &[&server]).await;
-    cluster.put_words("web : 1→w1 assigned, 2→w2 assigned").await;
+    cluster.propose_notation("web : 1→w1 assigned, 2→w2 assigned").await;
     cluster.wait_for_task_state(1, TaskState::Running).await;
     cluster.wait_for_task_state(2, TaskState::Running).await;
     let tasks = cluster.tasks().iter().map(|task| task.id).collect();
@@ -87,7 +87,7 @@ async fn followed_log_resumes_when_its_node_reconnects() {
 async fn disconnected_node_is_named_in_the_error() {
     let (cluster, _server) = cluster().await;
     cluster.add_worker_node("w1").await;
-    cluster.put_words("web : 1→w1 running").await;
+    cluster.propose_notation("web : 1→w1 running").await;
     let task: TaskId = cluster.tasks()[0].id;
 
     let mut records = cluster.dispatcher.logs(vec![task], log_options(false));
@@ -106,7 +106,7 @@ async fn disconnected_node_is_named_in_the_error() {
 async fn missing_container_log_is_reported() {
     let (cluster, server) = cluster().await;
     let worker = cluster.start_worker("w1", &[&server]).await;
-    cluster.put_words("web : 1→w1 assigned").await;
+    cluster.propose_notation("web : 1→w1 assigned").await;
     cluster.wait_for_task_state(1, TaskState::Running).await;
     let task = cluster.tasks()[0].id;
     worker.host.containers().clear();

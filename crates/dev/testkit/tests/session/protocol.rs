@@ -92,7 +92,7 @@ async fn reports_on_tasks_of_other_nodes_and_earlier_states_are_ignored() {
     let cluster = Cluster::bootstrap().await;
     let server = cluster.serve().await;
     let (one, other) = (cluster.add_worker_node("w1").await, cluster.add_worker_node("w2").await);
-    cluster.put_words("web : 1→w1 starting, 2→w1 starting").await;
+    cluster.propose_notation("web : 1→w1 starting, 2→w1 starting").await;
     let tasks = cluster.tasks();
 
     let mut other_session = RawSession::open(&server, &other).await.unwrap();
@@ -111,7 +111,7 @@ async fn reports_on_tasks_of_other_nodes_do_not_displace_valid_ones() {
     let server = cluster.serve().await;
     let (one, other) = (cluster.add_worker_node("w1").await, cluster.add_worker_node("w2").await);
     let slots: Vec<String> = (1..=20).map(|slot| format!("{slot}→w1 assigned")).collect();
-    cluster.put_words(&format!("web : {}", slots.join(", "))).await;
+    cluster.propose_notation(&format!("web : {}", slots.join(", "))).await;
     let tasks: Vec<TaskId> = cluster.tasks().iter().map(|task| task.id).collect();
     let mut other_session = RawSession::open(&server, &other).await.unwrap();
     let task_ids = tasks.clone();
@@ -136,7 +136,7 @@ async fn statuses_are_split_into_several_log_entries() {
     let cluster = Cluster::bootstrap().await;
     let server = cluster.serve().await;
     let tls = cluster.add_worker_node("w1").await;
-    cluster.put_words("web : 1→w1 assigned").await;
+    cluster.propose_notation("web : 1→w1 assigned").await;
     let first = cluster.tasks()[0].clone();
     let changes = (0..12_000u128).map(|at| {
         let mut task = (*first).clone();
@@ -158,7 +158,7 @@ async fn report_larger_than_a_log_entry_does_not_block_others() {
     let cluster = Cluster::bootstrap().await;
     let server = cluster.serve().await;
     let tls = cluster.add_worker_node("w1").await;
-    cluster.put_words("web : 1→w1 assigned, 2→w1 assigned").await;
+    cluster.propose_notation("web : 1→w1 assigned, 2→w1 assigned").await;
     let tasks = cluster.tasks();
     let mut session = RawSession::open(&server, &tls).await.unwrap();
     let large = TaskStatus { err: "x".repeat(3 << 20).into(), ..status(TaskState::Failed) };
@@ -271,7 +271,7 @@ async fn node_may_stop_a_task_once_all_ready_nodes_have_applied_the_revision() {
     let managers = [(node_id("m1"), server.address.clone()), (node_id("m2"), other.address.clone())];
     cluster.managers.send_replace(managers.into());
     let (one, two) = (cluster.add_worker_node("w1").await, cluster.add_worker_node("w2").await);
-    cluster.put_words("web : 1→w1 running").await;
+    cluster.propose_notation("web : 1→w1 running").await;
     let mut owner_session = RawSession::open(&server, &one).await.unwrap();
     let mut other_session = RawSession::open(&other, &two).await.unwrap();
     for session in [&owner_session, &other_session] {
@@ -310,7 +310,7 @@ async fn later_stop_does_not_delay_an_earlier_one() {
     let cluster = Cluster::bootstrap().await;
     let server = cluster.serve().await;
     let (one, two) = (cluster.add_worker_node("w1").await, cluster.add_worker_node("w2").await);
-    cluster.put_words("web : 1→w1 running, 2→w1 running").await;
+    cluster.propose_notation("web : 1→w1 running, 2→w1 running").await;
     let mut owner_session = RawSession::open(&server, &one).await.unwrap();
     let other_session = RawSession::open(&server, &two).await.unwrap();
     for session in [&owner_session, &other_session] {
@@ -370,7 +370,7 @@ async fn lease_is_granted_only_after_earlier_orders_to_stop() {
     let cluster = Cluster::bootstrap().await;
     let (server, tls) = (cluster.serve().await, cluster.add_worker_node("w1").await);
     let slots: Vec<String> = (1..=20).map(|slot| format!("{slot}→w1 running")).collect();
-    cluster.put_words(&format!("web : {}", slots.join(", "))).await;
+    cluster.propose_notation(&format!("web : {}", slots.join(", "))).await;
     let mut session = RawSession::open(&server, &tls).await.unwrap();
     let mut items = AssignmentItems::default();
 
@@ -397,7 +397,7 @@ async fn lease_is_granted_only_after_earlier_orders_to_stop() {
 async fn ids_of_volumes_that_an_earlier_manager_has_dropped_are_stored_again() {
     let cluster = Cluster::bootstrap().await;
     let (server, tls) = (cluster.serve().await, cluster.add_worker_node("w1").await);
-    cluster.put_words("bound other").await;
+    cluster.propose_notation("bound other").await;
     let description = notation::node("w1 volume=data:x").description.unwrap();
     let session = RawSession::open(&server, &tls).await.unwrap();
     let has_id = || cluster.node("w1").volume("data").is_some_and(|volume| volume.id.is_some());

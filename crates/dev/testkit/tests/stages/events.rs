@@ -172,7 +172,8 @@ fn constrain_service(cluster: &mut TestCluster, number: usize, rack: u8) {
     let mut service = (*service).clone();
     let constraints = vec![format!("node.labels.rack!=r{rack}")];
     service.spec.task.placement.get_or_insert_default().constraints = constraints;
-    let mut spec = (**cluster.view.spec(service.template_id()).expect("every service has a spec")).clone();
+    let mut spec =
+        (**cluster.view.template(service.template_id()).expect("every service has a spec")).clone();
     spec.task.placement.clone_from(&service.spec.task.placement);
     cluster.edit(|draft| {
         draft.put(spec);

@@ -103,7 +103,7 @@ fn check_disruption(before: &View, view: &View, service: &Service, now: Timestam
 
 fn check_references(view: &View) {
     for task in view.tasks() {
-        assert!(view.spec(task.template_id()).is_some(), "the spec of {} was deleted", task.id);
+        assert!(view.template(task.template_id()).is_some(), "the spec of {} was deleted", task.id);
         if view.service(task.service).is_none() {
             assert_eq!(task.desired_state, TaskState::Remove, "{} outlives its service", task.id);
         }
@@ -123,7 +123,7 @@ fn check_allocated_resources(view: &View, node: &Node) {
     let is_changed = node.spec.labels.contains_key(CHANGED);
     let is_counted = |task: &Task| task.is_live() || !is_changed;
     for task in view.tasks_on_node(node.id).filter(is_allocated) {
-        let spec = view.spec(task.template_id()).expect("checked above");
+        let spec = view.template(task.template_id()).expect("checked above");
         for resource in &task.generic {
             assert!(!named_resources.contains(&resource), "two tasks have {resource:?} of one node");
             named_resources.push(resource);

@@ -16,7 +16,7 @@ fn guest(number: u128, node: NodeId) -> AttachedContainer {
 #[tokio::test]
 async fn nodes_find_attachable_networks() {
     let cluster = Cluster::new().await;
-    cluster.put_words(NETWORKS).await;
+    cluster.propose_notation(NETWORKS).await;
     let attachments = Attachments::new(cluster.control.proposer().clone());
 
     let open = attachments.find("open").await.unwrap();
@@ -41,7 +41,7 @@ async fn nodes_find_attachable_networks() {
 #[tokio::test]
 async fn network_with_an_attached_container_cannot_be_removed() {
     let cluster = Cluster::new().await;
-    cluster.put_words(NETWORKS).await;
+    cluster.propose_notation(NETWORKS).await;
     let attachments = Attachments::new(cluster.control.proposer().clone());
     let network = attachments.find("open").await.unwrap().id;
 
@@ -64,7 +64,7 @@ async fn network_with_an_attached_container_cannot_be_removed() {
 #[tokio::test]
 async fn concurrent_attachments_get_different_addresses() {
     let cluster = Cluster::new().await;
-    cluster.put_words(NETWORKS).await;
+    cluster.propose_notation(NETWORKS).await;
     let attachments = Attachments::new(cluster.control.proposer().clone());
     let network = attachments.find("open").await.unwrap().id;
 

@@ -32,7 +32,7 @@ async fn create_user(cluster: &Cluster, name: &str) -> Result<(), Error> {
 #[tokio::test]
 async fn new_features_wait_for_all_managers_and_name_the_older_ones() {
     let cluster = Cluster::new().await;
-    cluster.put_words("node a manager | node b manager | node c | node w").await;
+    cluster.propose_notation("node a manager | node b manager | node c | node w").await;
     change_node(&cluster, "b", |node| node.description = None).await;
     change_node(&cluster, "c", |node| node.spec.role = Role::Manager).await;
     let registry = ImageRegistry::new(cluster.control.proposer().clone());
@@ -61,7 +61,7 @@ async fn new_features_wait_for_all_managers_and_name_the_older_ones() {
 #[tokio::test]
 async fn releases_of_version_2_that_do_not_announce_it_are_recognized() {
     let cluster = Cluster::new().await;
-    cluster.put_words("node a manager route=192.0.2.0/24").await;
+    cluster.propose_notation("node a manager route=192.0.2.0/24").await;
 
     create_user(&cluster, "ci").await.unwrap();
 
@@ -72,7 +72,7 @@ async fn releases_of_version_2_that_do_not_announce_it_are_recognized() {
 async fn objects_that_use_a_feature_remain_writable_beside_an_older_manager() {
     let cluster = Cluster::new().await;
     create_user(&cluster, "ci").await.unwrap();
-    cluster.put_words("node a manager | node w").await;
+    cluster.propose_notation("node a manager | node w").await;
 
     cluster.control.remove_node("w", true).await.unwrap();
     cluster.control.remove_user("ci").await.unwrap();
@@ -83,7 +83,7 @@ async fn objects_that_use_a_feature_remain_writable_beside_an_older_manager() {
 #[tokio::test]
 async fn older_nodes_become_managers_only_until_a_new_feature_was_used() {
     let cluster = Cluster::new().await;
-    cluster.put_words("node w").await;
+    cluster.propose_notation("node w").await;
     let admission = Admission::new(cluster.control.proposer().clone());
     let older =
         |id, role| NewNode { format_version: FormatVersion::V1, ..newcomer(NodeId::from_bits(id), role, "") };
@@ -116,7 +116,7 @@ async fn older_nodes_become_managers_only_until_a_new_feature_was_used() {
 #[tokio::test]
 async fn new_spellings_of_labels_wait_for_the_nodes_that_would_misread_them() {
     let cluster = Cluster::new().await;
-    cluster.put_words("node old").await;
+    cluster.propose_notation("node old").await;
     let labeled = |name: &str, timeout: &str, privileged: &str| {
         let mut spec = crate::support::spec(name);
         spec.labels.insert("drover.drain.timeout".into(), timeout.into());
@@ -135,7 +135,7 @@ async fn new_spellings_of_labels_wait_for_the_nodes_that_would_misread_them() {
     cluster.control.create_service(labeled("b", "1.5s", "yes")).await.unwrap();
     assert_eq!(cluster.view().format_version(), FormatVersion::V4);
 
-    cluster.put_words("node late").await;
+    cluster.propose_notation("node late").await;
     let service = cluster.service("b");
     cluster
         .control
@@ -147,7 +147,7 @@ async fn new_spellings_of_labels_wait_for_the_nodes_that_would_misread_them() {
 #[tokio::test]
 async fn new_spellings_of_cluster_labels_wait_for_all_managers() {
     let cluster = Cluster::new().await;
-    cluster.put_words("node old manager format=3").await;
+    cluster.propose_notation("node old manager format=3").await;
     let mut settings = (**cluster.view().cluster().unwrap()).clone();
     settings.spec.labels.insert("drover.traefik_labels".into(), "yes".into());
 

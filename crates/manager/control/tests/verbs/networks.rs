@@ -47,7 +47,7 @@ async fn network_is_created_found_and_removed() {
 #[tokio::test]
 async fn invalid_network_specs_are_refused() {
     let cluster = Cluster::new().await;
-    cluster.put_words("net taken subnet=10.0.3.0/24 vni=4100").await;
+    cluster.propose_notation("net taken subnet=10.0.3.0/24 vni=4100").await;
     cluster.control.create_network(wanted("asked 10.8.0.0/16")).await.unwrap();
     let long = "a".repeat(64);
     let cases = [
@@ -101,7 +101,7 @@ async fn pool_exhaustion_is_reported_immediately() {
     let mut whole = (**cluster.view().cluster().unwrap()).clone();
     whole.address_pools = vec!["10.0.0.0/24".parse().unwrap()];
     cluster.put(vec![Change::Put(whole.into())]).await;
-    cluster.put_words("net taken subnet=10.0.0.0/24 vni=4100").await;
+    cluster.propose_notation("net taken subnet=10.0.0.0/24 vni=4100").await;
 
     let error = cluster.control.create_network(named("n")).await.unwrap_err();
 
@@ -137,7 +137,7 @@ async fn one_of_concurrent_requests_for_a_subnet_succeeds() {
 #[tokio::test]
 async fn network_in_use_error_names_its_user() {
     let cluster = Cluster::new().await;
-    cluster.put_words("net back subnet=10.0.1.0/24 vni=4097").await;
+    cluster.propose_notation("net back subnet=10.0.1.0/24 vni=4097").await;
     let id = cluster.control.create_service(spec("web on-name=back publish=80:80")).await.unwrap();
 
     let refused = async |name: &str| {
@@ -177,8 +177,10 @@ async fn network_in_use_error_names_its_user() {
 #[tokio::test]
 async fn outdated_tasks_block_network_removal_unless_their_service_is_removed() {
     let cluster = Cluster::new().await;
-    cluster.put_words("net back subnet=10.0.1.0/24 vni=4097 | net gone subnet=10.0.2.0/24 vni=4098").await;
-    cluster.put_words("web on=back : 1 running | gone old on=gone : 1 running").await;
+    cluster
+        .propose_notation("net back subnet=10.0.1.0/24 vni=4097 | net gone subnet=10.0.2.0/24 vni=4098")
+        .await;
+    cluster.propose_notation("web on=back : 1 running | gone old on=gone : 1 running").await;
     let web = cluster.service("web");
     let mut next = web.clone();
     next.spec.task.networks.clear();

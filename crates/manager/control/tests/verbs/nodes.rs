@@ -12,7 +12,7 @@ fn id(name: &str) -> NodeId {
 #[tokio::test]
 async fn draining_a_node_requires_its_latest_version() {
     let cluster = Cluster::new().await;
-    cluster.put_words("node w1").await;
+    cluster.propose_notation("node w1").await;
     let node = (**cluster.view().node(id("w1")).unwrap()).clone();
     let mut spec = node.spec.clone();
     spec.availability = Availability::Drain;
@@ -32,7 +32,7 @@ async fn draining_a_node_requires_its_latest_version() {
 #[tokio::test]
 async fn worker_is_promoted_and_the_last_manager_cannot_be_demoted() {
     let cluster = Cluster::new().await;
-    cluster.put_words("node w1").await;
+    cluster.propose_notation("node w1").await;
     let update = async |id, role| {
         let node = (**cluster.view().node(id).unwrap()).clone();
         let spec = model::NodeSpec { role, ..node.spec.clone() };
@@ -51,7 +51,9 @@ async fn worker_is_promoted_and_the_last_manager_cannot_be_demoted() {
 #[tokio::test]
 async fn removing_a_live_node_requires_force() {
     let cluster = Cluster::new().await;
-    cluster.put_words("node w1 | node w2 down | web x1 : 1→w1 running, 2→w1 complete, 3→w2 running").await;
+    cluster
+        .propose_notation("node w1 | node w2 down | web x1 : 1→w1 running, 2→w1 complete, 3→w2 running")
+        .await;
 
     let refused = cluster.control.remove_node("w1", false).await.unwrap_err();
     cluster.control.remove_node("w2", false).await.unwrap();
@@ -90,7 +92,7 @@ async fn refusal_for_a_manager_names_the_down_node_with_the_same_name() {
     manager.spec.name = "m1".into();
     manager.status.state = model::NodeState::Ready;
     cluster.put(vec![Change::Put(manager.into())]).await;
-    cluster.put_words("node m1 down").await;
+    cluster.propose_notation("node m1 down").await;
 
     let error = cluster.control.remove_node("m1", false).await.unwrap_err();
 

@@ -277,7 +277,7 @@ async fn upgraded_cluster_keeps_its_routes_and_reports_what_is_unsafe() {
 #[tokio::test]
 async fn cluster_becomes_strict_only_if_all_nodes_can_serve_its_routes() {
     let cluster = Cluster::new().await;
-    cluster.put_words("node old plugin=Format:3").await;
+    cluster.propose_notation("node old plugin=Format:3").await;
 
     set_settings(&cluster, &[label::TRAEFIK_LABELS.name]).await.unwrap();
     let error =
@@ -313,7 +313,7 @@ async fn status_reports_why_a_route_does_not_work() {
     create_certificate(&cluster, "a", "a.test", 2030).await;
     let labels = "route=https://b.test routes.a=https://a.test routes.a.certificate=a.crt,a.key";
     cluster.control.create_service(labeled("web", labels)).await.unwrap();
-    cluster.put_words("node old | node busy plugin=Format:3 port-in-use=443").await;
+    cluster.propose_notation("node old | node busy plugin=Format:3 port-in-use=443").await;
     let view = cluster.view();
 
     let statuses = route_statuses(&view, Timestamp(i64::MAX));

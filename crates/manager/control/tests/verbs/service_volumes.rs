@@ -55,7 +55,7 @@ async fn another_fencing_timeout_replaces_the_tasks() {
         let (service, view) = (cluster.service("db"), cluster.view());
         assert_eq!(service.spec_version, SpecVersion(version), "{timeout:?}");
         assert_eq!(
-            view.spec(service.template_id()).unwrap().service_labels.extensions().fencing_timeout,
+            view.template(service.template_id()).unwrap().service_labels.extensions().fencing_timeout,
             expected
         );
     }
@@ -64,7 +64,7 @@ async fn another_fencing_timeout_replaces_the_tasks() {
 #[tokio::test]
 async fn service_does_not_return_with_mount_options_for_its_bound_volume() {
     let cluster = Cluster::new().await;
-    cluster.put_words("node a volume=data:x volume=old | bound data a:x=db.1").await;
+    cluster.propose_notation("node a volume=data:x volume=old | bound data a:x=db.1").await;
 
     let refused = cluster.control.create_service(with_device("db volume=data", "/share")).await.unwrap_err();
 
@@ -92,7 +92,7 @@ async fn mount_options_are_changed_but_not_removed() {
 #[tokio::test]
 async fn mount_options_are_not_added_to_a_volume_with_files() {
     let cluster = Cluster::new().await;
-    cluster.put_words("node a volume=data volume=log-a volume=part-12").await;
+    cluster.propose_notation("node a volume=data volume=log-a volume=part-12").await;
 
     for (name, source, copy) in [
         ("fixed", "data", "data"),

@@ -16,7 +16,7 @@ async fn service_is_created_with_its_task_template() {
     let service = cluster.service("web");
     assert_eq!((service.id, service.spec_version, service.previous), (id, SpecVersion(1), None));
     let view = cluster.view();
-    let template = view.spec(view.service(id).unwrap().template_id()).unwrap();
+    let template = view.template(view.service(id).unwrap().template_id()).unwrap();
     assert_eq!((&template.service_name, &template.task), (&service.spec.name, &service.spec.task));
 }
 
@@ -64,8 +64,8 @@ async fn template_update_increments_the_spec_version_and_scaling_does_not() {
     assert_eq!((updated.spec_version, updated.spec_version_max), (SpecVersion(2), SpecVersion(2)));
     assert_eq!(updated.previous.as_deref(), Some(&(scaled.spec, SpecVersion(1))));
     let view = cluster.view();
-    assert_eq!(view.specs_of_service(id).count(), 2, "tasks of the former version keep theirs");
-    assert_eq!(view.spec(updated.template_id()).unwrap().task, next.task);
+    assert_eq!(view.templates_of_service(id).count(), 2, "tasks of the former version keep theirs");
+    assert_eq!(view.template(updated.template_id()).unwrap().task, next.task);
 }
 
 #[tokio::test]
@@ -230,7 +230,7 @@ async fn invalid_service_updates_are_refused() {
 #[tokio::test]
 async fn network_reference_is_resolved_and_stored_as_an_id() {
     let cluster = Cluster::new().await;
-    cluster.put_words("net back").await;
+    cluster.propose_notation("net back").await;
     let id = cluster.view().network_by_name("back").unwrap().id.to_string();
 
     cluster.control.create_service(spec("web on-name=back")).await.unwrap();
@@ -289,7 +289,7 @@ async fn credentials_are_kept_until_replaced_and_restart_no_task() {
     let version = || cluster.service("web").meta.version;
     let kept = || {
         let service = cluster.service("web");
-        let auth = cluster.view().spec(service.template_id()).unwrap().registry_auth.clone();
+        let auth = cluster.view().template(service.template_id()).unwrap().registry_auth.clone();
         format!("{} {}", service.spec_version.0, auth.map_or_else(|| "none".into(), |auth| auth.0))
     };
     let mut next = spec("web x1");
@@ -322,7 +322,7 @@ async fn cluster_log_driver_is_the_default_for_services() {
     cluster.control.create_service(own).await.unwrap();
 
     let given = |name: &str| {
-        cluster.view().spec(cluster.service(name).template_id()).unwrap().task.log_driver.clone()
+        cluster.view().template(cluster.service(name).template_id()).unwrap().task.log_driver.clone()
     };
     assert_eq!((given("web"), given("own")), (driver("local"), driver("none")));
     assert_eq!(cluster.service("web").spec.task.log_driver, None, "a user sees what a user wrote");
@@ -340,7 +340,7 @@ async fn each_update_of_a_job_runs_it_again() {
     let back = cluster.service("sums");
 
     assert_eq!((again.spec_version, again.spec_version.job_iteration()), (SpecVersion(2), 1));
-    assert!(cluster.view().spec(back.template_id()).is_some(), "each run has a template");
+    assert!(cluster.view().template(back.template_id()).is_some(), "each run has a template");
     assert_eq!((back.spec_version, back.update_status), (SpecVersion(3), None));
 }
 
@@ -352,7 +352,7 @@ async fn placement_change_keeps_the_spec_version() {
     let placement = || {
         let service = cluster.service("web");
         let view = cluster.view();
-        let template = view.spec(service.template_id()).unwrap();
+        let template = view.template(service.template_id()).unwrap();
         (service.spec_version, template.task.placement.clone())
     };
 

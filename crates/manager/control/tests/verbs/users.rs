@@ -63,7 +63,7 @@ async fn stored_credentials_do_not_follow_an_image_to_another_registry() {
         let service = cluster.service("web");
         user.update_service(service.id, service.meta.version, with_image(image)).await.unwrap();
 
-        let template = cluster.view().spec(cluster.service("web").template_id()).cloned().unwrap();
+        let template = cluster.view().template(cluster.service("web").template_id()).cloned().unwrap();
         assert_eq!(template.registry_auth.is_some(), has_credentials, "{image}");
     }
 }

@@ -112,7 +112,7 @@ async fn removing_a_node_with_a_bound_copy_needs_force_and_states_the_consequenc
 async fn unbound_copies_that_services_would_use_need_force_too() {
     let cluster = crate::support::Cluster::new().await;
     cluster
-        .put_words(
+        .propose_notation(
             "node a down volume=data-2 volume=idle volume=other | node b down volume=logs \
              | db x1 volume=data-{{.Task.Slot}} | idle x0 volume=idle | agent global volume=logs : 0→b running",
         )
@@ -130,7 +130,9 @@ async fn unbound_copies_that_services_would_use_need_force_too() {
 #[tokio::test]
 async fn last_node_with_the_mount_options_of_a_volume_needs_force() {
     let cluster = crate::support::Cluster::new().await;
-    cluster.put_words("node a down mounted=share | node b down mounted=share | db x1 volume=share").await;
+    cluster
+        .propose_notation("node a down mounted=share | node b down mounted=share | db x1 volume=share")
+        .await;
 
     let warnings = cluster.control.remove_node("a", false).await.unwrap();
     let refused = cluster.control.remove_node("b", false).await.unwrap_err();
@@ -143,7 +145,7 @@ async fn last_node_with_the_mount_options_of_a_volume_needs_force() {
 #[tokio::test]
 async fn volume_with_mount_options_is_not_replaced_by_an_empty_one() {
     let nodes = Nodes::new("node a format=4").await;
-    nodes.cluster.put_words("node b format=4 mounted=data").await;
+    nodes.cluster.propose_notation("node b format=4 mounted=data").await;
 
     let refused = bind(&nodes, "a force").await.unwrap_err();
 
@@ -154,7 +156,7 @@ async fn volume_with_mount_options_is_not_replaced_by_an_empty_one() {
 async fn task_that_started_before_its_binding_is_a_user_too() {
     let nodes = Nodes::new("node b volume=data").await;
     let cluster = "node a volume=data:x | bound data a:x=db.1 | db volume=data : 1→a running";
-    nodes.cluster.put_words(cluster).await;
+    nodes.cluster.propose_notation(cluster).await;
 
     let refused = bind(&nodes, "b force").await.unwrap_err();
 

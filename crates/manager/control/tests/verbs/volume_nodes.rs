@@ -37,7 +37,7 @@ impl Nodes {
     /// Creates a cluster from its notation. The content of each copy is the name of its node.
     pub async fn new(words: &str) -> Self {
         let cluster = Cluster::new().await;
-        cluster.put_words(words).await;
+        cluster.propose_notation(words).await;
         let nodes = Self {
             cluster,
             copies: Mutex::default(),

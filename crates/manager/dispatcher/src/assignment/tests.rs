@@ -366,7 +366,7 @@ fn secret(name: &str) -> model::Secret {
 /// Parses a cluster and gives each service its own secret.
 fn with_secrets(cluster: &str) -> View {
     let mut view = notation::parse(cluster);
-    let specs: Vec<_> = view.specs().map(|spec| (**spec).clone()).collect();
+    let specs: Vec<_> = view.templates().map(|spec| (**spec).clone()).collect();
     for mut spec in specs {
         let name = format!("of-{}", spec.service_name);
         spec.task.container.secrets = vec![reference(&name)];

@@ -45,7 +45,8 @@ impl Filter for HostPorts {
 fn holder(view: &View, node: NodeId, port: HostPort) -> Option<String> {
     let mut tasks = view.tasks_on_node(node).filter(|task| history::holds_resources(task));
     let task = tasks.find(|task| {
-        view.spec(task.template_id()).is_some_and(|spec| ResourceRequest::of(spec).host_ports.contains(&port))
+        view.template(task.template_id())
+            .is_some_and(|spec| ResourceRequest::of(spec).host_ports.contains(&port))
     })?;
     let service = view.service(task.service).map(|service| service.spec.name.as_str());
     Some(format!("{}.{}", service.unwrap_or("a removed service"), task.slot))

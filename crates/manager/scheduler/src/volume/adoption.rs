@@ -44,7 +44,7 @@ fn adopt(bindings: &mut Bindings<'_>, service: &Service, task: &Task) -> Option<
     let view = bindings.view();
     let (node, replica) = (view.node(task.node?)?, Replica::of(service, task.slot));
     let names = match &*task.volumes {
-        [] => bound_volume_names(view.spec(task.template_id())?, task.slot),
+        [] => bound_volume_names(view.template(task.template_id())?, task.slot),
         // Its bindings were released on purpose.
         _ if task.status.state.is_terminal() => return None,
         volumes => volumes.iter().map(|volume| volume.name.clone()).collect(),

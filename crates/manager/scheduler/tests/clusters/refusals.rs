@@ -94,7 +94,7 @@ fn advice_for_a_node_with_an_empty_copy_keeps_the_data() {
     let view =
         testkit::notation::parse("node a empty=data | node b drain | bound data b=web.1 | web volume=data");
 
-    let refusals = scheduler::refusals(&view, view.specs().next().unwrap().id, 1, testkit::notation::NOW);
+    let refusals = scheduler::refusals(&view, view.templates().next().unwrap().id, 1, testkit::notation::NOW);
 
     assert!(refusals[0].help.ends_with("`drover volume move data a` then moves the volume with its data"));
 }
@@ -104,7 +104,7 @@ fn advice_names_the_source_among_several_bound_copies() {
     let view =
         testkit::notation::parse("node a | node b drain | bound data b=web.1 c=web.2 | web volume=data");
 
-    let refusals = scheduler::refusals(&view, view.specs().next().unwrap().id, 1, testkit::notation::NOW);
+    let refusals = scheduler::refusals(&view, view.templates().next().unwrap().id, 1, testkit::notation::NOW);
 
     assert_eq!(refusals[0].help, "`drover volume move data a --from b` moves it with its data");
 }

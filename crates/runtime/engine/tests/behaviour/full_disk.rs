@@ -54,7 +54,7 @@ fn command(program: &str, args: &[&str], path: &Path) {
     assert!(Command::new(program).args(args).arg(path).status().unwrap().success(), "{program} {args:?}");
 }
 
-pub fn policies_try_again_when_there_is_room(host: &TestHost) {
+pub fn restart_is_retried_when_disk_space_is_free(host: &TestHost) {
     let disk = Disk::mount(host, "containers");
     let control_dir = host.dir.path().join("orders");
     fs::create_dir(&control_dir).unwrap();
@@ -77,7 +77,7 @@ pub fn policies_try_again_when_there_is_room(host: &TestHost) {
     disk.unmount(host);
 }
 
-pub fn stop_by_hand_is_remembered_when_there_is_room(host: &TestHost) {
+pub fn manual_stop_is_persisted_when_disk_space_is_free(host: &TestHost) {
     let disk = Disk::mount(host, "records");
     let policy = json!({ "HostConfig": { "RestartPolicy": { "Name": "unless-stopped" } } });
     let id = host.run("box", "exec sleep 1000", policy);

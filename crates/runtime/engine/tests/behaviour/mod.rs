@@ -39,7 +39,7 @@ pub const TESTS: &[Test] = &[
     ("volumes_in_use_are_not_removed", mounts::volumes_in_use_are_not_removed),
     ("containers_share_the_volumes_of_another", mounts::containers_share_the_volumes_of_another),
     ("host_directories_are_created_and_bind_mounted", mounts::host_directories_are_created_and_bind_mounted),
-    ("volumes_travel_as_archives", mounts::volumes_travel_as_archives),
+    ("volumes_are_exported_and_imported", mounts::volumes_are_exported_and_imported),
     ("image_mounts_are_read_only", mounts::image_mounts_are_read_only),
     (
         "published_ports_are_forwarded_to_the_container",
@@ -98,10 +98,10 @@ pub const TESTS: &[Test] = &[
         "shared_volumes_of_a_partially_removed_container_are_kept",
         recovery::shared_volumes_of_a_partially_removed_container_are_kept,
     ),
-    ("policies_try_again_when_there_is_room", full_disk::policies_try_again_when_there_is_room),
+    ("restart_is_retried_when_disk_space_is_free", full_disk::restart_is_retried_when_disk_space_is_free),
     (
-        "stop_by_hand_is_remembered_when_there_is_room",
-        full_disk::stop_by_hand_is_remembered_when_there_is_room,
+        "manual_stop_is_persisted_when_disk_space_is_free",
+        full_disk::manual_stop_is_persisted_when_disk_space_is_free,
     ),
     (
         "container_created_on_a_nearly_full_disk_survives_a_restart",

@@ -123,7 +123,7 @@ pub fn host_directories_are_created_and_bind_mounted(host: &TestHost) {
     assert!(host.block_on(host.engine().volume_service().list(DiskUsageQuery::Skip)).unwrap().is_empty());
 }
 
-pub fn volumes_travel_as_archives(host: &TestHost) {
+pub fn volumes_are_exported_and_imported(host: &TestHost) {
     let engine = host.engine();
     host.run("box", "echo kept > /x/file", binds(&["from:/x"]));
     wait_for_logs(host, "box");

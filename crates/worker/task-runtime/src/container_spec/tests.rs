@@ -41,7 +41,7 @@ const UNCONFINED: &str = r#"{
 fn parse_assignment(task: &str) -> TaskAssignment {
     let view = testkit::notation::parse("web : 1→a assigned to-ready");
     let known = view.tasks().next().unwrap().clone();
-    let mut spec = view.spec(known.template_id()).unwrap().clone();
+    let mut spec = view.template(known.template_id()).unwrap().clone();
     let written: engine_json::TaskSpec = engine_json::decode(task.as_bytes()).unwrap();
     Arc::make_mut(&mut spec).task = written.try_into().unwrap();
     TaskAssignment { task: known, spec, networks: Vec::new(), secrets: Vec::new(), revision: 1 }

@@ -8,7 +8,7 @@ use super::*;
 fn task_of(service: &str, id: u128) -> TaskAssignment {
     let view = notation::parse(&format!("{service} : 1→a assigned"));
     let task = model::Task { id: TaskId::from_bits(id), ..(**view.tasks().next().unwrap()).clone() };
-    let spec = view.spec(task.template_id()).unwrap().clone();
+    let spec = view.template(task.template_id()).unwrap().clone();
     TaskAssignment { task: task.into(), spec, ..fake::assignment("1→a assigned") }
 }
 
