@@ -82,6 +82,9 @@ impl DaemonDefaults {
             && settings.seccomp == Seccomp::Default
         {
             settings.seccomp = spec::parse_seccomp(&profile.text);
+        } else if let Seccomp::Profile(text) = &settings.seccomp {
+            // Parsed only now, so that an explicit `builtin` overrides the profile of the daemon.
+            settings.seccomp = spec::parse_seccomp(text);
         }
         settings
     }

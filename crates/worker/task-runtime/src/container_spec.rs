@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use agent::TaskAssignment;
 use container::{Device, InMemoryFile, Resources, Seccomp};
 use container_config::mounts::Mount;
-use container_config::spec::{ExtraHost, HostSettings, RequestedDevices, parse_seccomp, ulimit};
+use container_config::spec::{ExtraHost, HostSettings, RequestedDevices, ulimit};
 use container_config::{DaemonDefaults, check};
 use container_json::Config;
 use image::Image;
@@ -188,7 +188,7 @@ fn seccomp_profile(profile: model::Seccomp) -> Seccomp {
     match profile {
         model::Seccomp::Default => Seccomp::Default,
         model::Seccomp::Unconfined => Seccomp::Unconfined,
-        model::Seccomp::Custom(profile) => parse_seccomp(&String::from_utf8_lossy(&profile)),
+        model::Seccomp::Custom(profile) => Seccomp::Profile(String::from_utf8_lossy(&profile).into_owned()),
     }
 }
 
