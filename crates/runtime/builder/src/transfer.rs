@@ -75,13 +75,17 @@ impl Build<'_> {
     /// Returns the text of a Dockerfile, and of its own `.dockerignore`.
     async fn read_client_dockerfile(&self, name: &str) -> Result<(String, Option<String>), Error> {
         let own_patterns = format!("{name}{IGNORE_FILE}");
-        let mut paths = vec![&*own_patterns, name];
-        paths.extend((name == DEFAULT_DOCKERFILE).then_some("dockerfile"));
-        let mut files = self.session()?.read_files(session::DOCKERFILE, &paths).await?.into_iter();
+        let mut files =
+            self.session()?.read_files(session::DOCKERFILE, &[&own_patterns, name]).await?.into_iter();
         let patterns =
             files.next().flatten().map(|bytes| read_patterns(&own_patterns, &*bytes)).transpose()?;
+        let mut content = files.next().flatten();
+        // Requested separately, since a project with a `Dockerfile` may have a directory of this name.
+        if content.is_none() && name == DEFAULT_DOCKERFILE {
+            content = self.session()?.read_files(session::DOCKERFILE, &["dockerfile"]).await?.pop().flatten();
+        }
         let missing = || Error::NoDockerfile { name: name.to_owned(), reason: "no such file".to_owned() };
-        Ok((read_dockerfile(name, &*files.flatten().next().ok_or_else(missing)?)?, patterns))
+        Ok((read_dockerfile(name, &*content.ok_or_else(missing)?)?, patterns))
     }
 
     /// Fetches the contexts that the steps of a plan read.
