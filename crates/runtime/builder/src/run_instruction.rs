@@ -85,8 +85,9 @@ impl StageExecution<'_> {
         for path in paths {
             // Other stages wait, so that nothing that they write is removed.
             let mut emptied = self.execution.emptied_caches.lock().await;
-            if emptied.insert(path.clone()) {
+            if !emptied.contains(path) {
                 self.build.builder.caches.clone().remove(path.clone()).await?;
+                emptied.insert(path.clone());
             }
         }
         Ok(())
