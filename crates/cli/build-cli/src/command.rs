@@ -135,6 +135,10 @@ pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let files =
         BuildContext::from_arguments(&mut context.console, &arguments.path, arguments.file.clone()).await?;
     let id = build::run(context, &request, files, style).await?;
+    // Otherwise the previous image of the tag would be pushed.
+    if id.is_none() && (request.outputs.exporters.is_empty() || request.outputs.has(&Destination::Image)) {
+        bail!("the daemon has reported no image");
+    }
     let mut digest = id.clone();
     for name in request.outputs.names.iter().filter(|_| request.outputs.is_pushed) {
         digest = push(context, name, style).await?;

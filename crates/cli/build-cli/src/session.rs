@@ -58,9 +58,9 @@ impl Session {
             .with_header(metadata::SESSION_ID, id.clone())
             .with_header(metadata::SHARED_KEY, shared_key(files));
         let (headers, connection) = match engine.upgrade_to_http2(route).await {
-            // A missing permission must not be reported as an old daemon.
+            // A missing permission or a failure must not be reported as an old daemon.
             Err(client::Error::ErrorResponse { status, .. })
-                if !matches!(status.as_u16(), 401 | 403)
+                if !matches!(status.as_u16(), 401 | 403 | 500 | 502..)
                     || request.option_needing_session(files).is_none() =>
             {
                 return Ok(None);
