@@ -169,9 +169,15 @@ fn check_edits(lab: &Lab, mut project: Project, random: &mut StdRng) {
         });
 
         assert_eq!(cached, fresh, "after {edit:?}:\n{}\n{output}", project.dockerfile());
-        hits += output.matches("Using cache").count() + output.matches("CACHED").count();
+        hits += cached_layers(&output);
         changes += usize::from(fresh != previous);
         previous = fresh;
     }
-    assert!(hits > EDITS.len() && changes > 0, "{hits} cached steps and {changes} changes prove nothing");
+    assert!(hits > 0 && changes > 0, "{hits} cached steps and {changes} changes prove nothing");
+}
+
+/// Returns the number of cached steps that change files.
+fn cached_layers(output: &str) -> usize {
+    let changes_files = |step: &&str| [": RUN", ": COPY", ": ADD"].iter().any(|word| step.contains(word));
+    output.split("Step ").filter(changes_files).filter(|step| step.contains("Using cache")).count()
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dockerfile::{Dockerfile, Instruction, InstructionKind, Scope, Stage};
+use dockerfile::{Dockerfile, Instruction, InstructionKind, Scope, find_stage};
 
 /// Returns the images after `FROM` and `from=` in the stages that a target needs. The daemon reports the errors of the file.
 pub(crate) fn find(file: &Dockerfile, target: Option<&str>, args: &BTreeMap<String, String>) -> Vec<String> {
@@ -30,12 +30,6 @@ pub(crate) fn find(file: &Dockerfile, target: Option<&str>, args: &BTreeMap<Stri
         }
     }
     images.into_iter().collect()
-}
-
-/// Returns a stage by its name or number.
-pub(crate) fn find_stage(stages: &[Stage], name: &str) -> Option<usize> {
-    let has_name = |stage: &Stage| stage.name.as_deref().is_some_and(|own| own.eq_ignore_ascii_case(name));
-    stages.iter().position(has_name).or_else(|| name.parse().ok().filter(|index| *index < stages.len()))
 }
 
 /// Returns what a stage and its base stages read, each with the position of the stage that names it.

@@ -84,7 +84,7 @@ fn used_images(build: &Build) -> Result<Vec<UsedImage>> {
     let mut named = Vec::new();
     if let Some(file) = read_context(build)?.parse() {
         for name in image_names::find(&file, build.target.as_deref(), &build.args) {
-            let is_free = image_names::find_stage(&file.stages, name.trim_end_matches(":latest")).is_none()
+            let is_free = dockerfile::find_stage(&file.stages, name.trim_end_matches(":latest")).is_none()
                 && !build.contexts.contains_key(&name);
             named.push((is_free.then(|| name.clone()), name));
         }

@@ -34,6 +34,6 @@ pub use instruction::{
     Arg, Command, Copy, HealthCheck, HereDocument, Instruction, InstructionKind, Run, RunMount, Source,
 };
 pub use mode::ModeChange;
-pub use parse::{Dockerfile, Stage, parse_change, parse_trigger};
+pub use parse::{Dockerfile, Stage, find_stage, parse_change, parse_trigger};
 pub use pattern::{NamePattern, has_wildcard};
 pub use scope::Scope;

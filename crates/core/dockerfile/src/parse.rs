@@ -57,6 +57,12 @@ pub struct Stage {
     pub instructions: Vec<Instruction>,
 }
 
+/// Returns a stage by its name or number.
+pub fn find_stage(stages: &[Stage], name: &str) -> Option<usize> {
+    let has_name = |stage: &Stage| stage.name.as_deref().is_some_and(|own| own.eq_ignore_ascii_case(name));
+    stages.iter().position(has_name).or_else(|| name.parse().ok().filter(|index| *index < stages.len()))
+}
+
 impl Dockerfile {
     pub fn parse(text: &str) -> Result<Self, Error> {
         let (lines, Directives { escape, enforces_checks }) = lines::split(text)?;

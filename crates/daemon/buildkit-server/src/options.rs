@@ -279,7 +279,7 @@ mod tests {
         }
 
         #[test]
-        fn invalid_value_is_refused_with_its_option(key in "ulimit|add-hosts|shm-size|cache-imports|cache-from|platform", value in "[a1:=,/ü\\[-]{0,9}") {
+        fn any_refusal_names_its_option(key in "ulimit|add-hosts|shm-size|cache-imports|cache-from|platform", value in "[a1:=,/ü\\[-]{0,9}") {
             if let Err(error) = options(&[(&key, &value)]) {
                 prop_assert!(error.message().contains(&key), "{}", error.message());
             }

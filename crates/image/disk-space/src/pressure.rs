@@ -1,7 +1,7 @@
 //! Disk pressure: so little free space, or so few free inodes, that new containers are likely to fail.
 //!
-//! The thresholds are absolute, as a tenth of a large disk is plenty. They are low, as a node with disk pressure does not
-//! even restart its tasks.
+//! The thresholds are absolute, as a tenth of a large disk is plenty. They are low, as a node with disk pressure gets
+//! no new tasks.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use model::{NodeId, ServiceId, Task};
 use store::View;
 
-/// The places of a service whose last task was on a node with disk pressure. Without another node, their replacements go
+/// The places of a service with a stopped task on a node with disk pressure. Without another node, their replacements go
 /// there nevertheless: an update or a restart must not end a service that could still run.
 #[derive(Default)]
 pub(crate) struct Replacements {

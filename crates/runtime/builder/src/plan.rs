@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use dockerfile::{Arg, Copy, Dockerfile, Instruction, InstructionKind, Scope, Source, Stage};
+use dockerfile::{Arg, Copy, Dockerfile, Instruction, InstructionKind, Scope, Source, Stage, find_stage};
 use image::{ConfigBuilder, ImageConfig, Platform, Reference};
 
 use crate::error::instruction_error;
@@ -340,12 +340,6 @@ pub(crate) fn define_variables(instruction: &InstructionKind, scope: &mut Scope)
 fn expand(instruction: &Instruction, scope: &Scope, escape: char) -> Result<Instruction, Error> {
     let line = instruction.line;
     Ok(instruction.expand(scope, escape).map_err(|kind| dockerfile::Error { line, kind })?)
-}
-
-/// Returns a stage by its name or number.
-fn find_stage(stages: &[Stage], name: &str) -> Option<usize> {
-    let has_name = |stage: &Stage| stage.name.as_deref().is_some_and(|own| own.eq_ignore_ascii_case(name));
-    stages.iter().position(has_name).or_else(|| name.parse().ok().filter(|index| *index < stages.len()))
 }
 
 /// Returns a named context. Clients shorten the names of images, and leave out the tag `latest`.
