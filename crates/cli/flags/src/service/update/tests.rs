@@ -142,7 +142,7 @@ fn fencing_timeout_is_a_label() {
     for (flags, expected) in [
         ("--force", json!("30s")),
         ("--fencing-timeout 1.5m", json!("1m30s")),
-        ("--fencing-timeout 5.5s", json!("5.5s")),
+        ("--fencing-timeout 5.5s", json!("5500ms")),
         ("--fencing-timeout 0", Value::Null),
     ] {
         assert_eq!(label(edited(flags, &fenced)), expected, "{flags}");
