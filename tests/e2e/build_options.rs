@@ -169,6 +169,7 @@ fn options_reach_the_steps(project: &Project<'_>) {
     project.sh("drover build .").fails_with(&["network.host"]);
     project.sh(&format!("{build} --no-cache")).prints(&["one-77", "two-77"]);
     assert!(!project.sh(&format!("{build} --no-cache-filter two")).prints(&["two-77"]).contains("one-77"));
+    project.sh(&format!("{build} --no-cache-filter twoo 2>&1")).prints(&[r#"no stage "twoo""#]);
     assert_eq!(project.sh(&format!("{build} --progress none 2>&1")).success(), "");
     project.sh(&format!("{build} --progress rawjson 2>&1")).prints(&[r#"{"stream":"Step 1/"#]);
     project

@@ -117,6 +117,14 @@ impl Build<'_> {
         if let Some(warning) = build_args::unused_warning(&plan.unused_args, self.request.protocol) {
             self.progress.send(Event::Warning(warning)).await?;
         }
+        if let crate::NoCache::Stages(names) = &self.request.no_cache {
+            let is_built =
+                |name: &str| plan.stages.values().any(|stage| stage.label.eq_ignore_ascii_case(name));
+            for name in names.iter().filter(|name| !is_built(name)) {
+                let warning = format!("--no-cache-filter has no effect: this build has no stage {name:?}");
+                self.progress.send(Event::Warning(warning)).await?;
+            }
+        }
         Ok(BuildResult::new(state, plan.source_date_epoch))
     }
 
