@@ -66,6 +66,9 @@ fn stack_is_built_and_runs_on_all_nodes() {
     serves("hello 5 one");
     let first = state();
     assert!(first[0].contains("shop-web:latest@sha256:"), "{first:?}");
+    let image =
+        drover.run("service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} shop_web").success();
+    drover.run(&format!("run --rm --pull never {} cat /www/version", image.trim())).prints(&["one"]);
     assert_eq!(drover.run("secret ls -q").success(), "");
 
     deploy("broken").fails_with(&["failed to build shop-web"]);

@@ -551,6 +551,10 @@ pub(crate) fn resolve_image(tables: &Tables, name_or_id: &str) -> Result<Digest,
         if let Some(id) = tables.references.get(&requested.to_string()) {
             return Ok(*id);
         }
+        // Services name an image that was never in a registry with its id as the digest.
+        if let Some(id) = requested.digest().filter(|id| tables.images.contains_key(id)) {
+            return Ok(id);
+        }
     }
     if hex.is_empty() || !hex.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return Err(no_such_image(name_or_id));

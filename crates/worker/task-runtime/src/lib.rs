@@ -296,6 +296,8 @@ impl Runtime {
         let reference = name.parse::<Reference>();
         if !reference.as_ref().is_ok_and(|reference| self.images.has_tag(reference))
             && let Some(image) = self.images.find(&unambiguous_name(name))
+            // A pull by the id transfers nothing then, but records the tag.
+            && !name.ends_with(&format!("@{}", image.id))
         {
             return Ok(image);
         }
