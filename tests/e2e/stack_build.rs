@@ -16,7 +16,10 @@ services:
     deploy: {replicas: 0}
   alias:
     image: localhost:1/alias:1
-    build: {dockerfile_inline: "ARG BASE=localhost:5000/base:1\nFROM $$BASE", pull: true}
+    build:
+      dockerfile_inline: "ARG BASE=localhost:5000/base:1\nFROM $$BASE"
+      pull: true
+      cache_from: [localhost:5000/base:1]
     deploy: {replicas: 0}
   web:
     build:
@@ -79,6 +82,7 @@ fn stack_is_built_and_runs_on_all_nodes() {
     drover.run("push localhost:5000/base:1").success();
     deploy("two").prints(&["Updating service shop_web"]);
     serves("hello 5 two");
+    drover.run("run --rm localhost:5000/base:1 cat /www/version").prints(&["two"]);
 
     let outside = tempfile::tempdir().unwrap();
     fs::remove_dir_all(dir.path().join("base")).unwrap();

@@ -72,6 +72,18 @@ impl ImageStore {
         Ok(image)
     }
 
+    /// Pulls the current image of a name without assigning the name, which keeps its meaning on all nodes.
+    pub async fn pull_untagged(
+        &self,
+        name: &Reference,
+        auth: Option<&Auth>,
+        platform: Option<&Platform>,
+        reporter: &ProgressReporter,
+    ) -> Result<Image, Error> {
+        let source = self.resolve_source(name, auth, platform).await?;
+        Ok(self.fetch_image(&name.by_digest(source.digest), source, reporter).await?.0)
+    }
+
     /// Fetches the missing layers of an image and registers it. Returns it, and whether it is new.
     pub(crate) async fn fetch_image(
         &self,

@@ -16,6 +16,14 @@ use crate::stage::{StageState, cached_steps};
 const PROGRESS_MAX: usize = 64;
 const CONCURRENT_PULLS_MAX: usize = 4;
 
+/// What a build needs an image for.
+#[derive(Clone, Copy)]
+enum Purpose {
+    Input,
+    /// Its tag is often that of the result, and must not go back to the older image of a registry.
+    Cache,
+}
+
 impl Build<'_> {
     /// Returns the files and configurations of images, which are pulled if they are missing.
     pub(crate) async fn resolve_images(
@@ -36,7 +44,7 @@ impl Build<'_> {
     ) -> Result<Arc<StageState>, Error> {
         let platform = platform.as_ref().and_then(|platform| platform.parse().ok());
         let step = self.progress.start(format!("[internal] load metadata for {name}")).await?;
-        let image = self.find_or_pull(step, name, platform.as_ref()).await;
+        let image = self.find_or_pull(step, name, platform.as_ref(), Purpose::Input).await;
         let image = self.progress.finish(step, image).await?;
         let layers = image.diff_ids.iter().map(|diff_id| self.builder.images.pin_layer(*diff_id));
         let layers = layers.collect::<Option<_>>().ok_or_else(|| image::Error::NoSuchImage(name.clone()))?;
@@ -50,7 +58,7 @@ impl Build<'_> {
         for name in &self.request.cache_from {
             let name = name.familiar();
             let step = self.progress.start(format!("importing cache manifest from {name}")).await?;
-            let image = self.find_or_pull(step, &name, self.request.platform.as_ref()).await;
+            let image = self.find_or_pull(step, &name, self.request.platform.as_ref(), Purpose::Cache).await;
             let image = match self.progress.finish(step, image).await {
                 Ok(image) => image,
                 Err(error) => {
@@ -75,6 +83,7 @@ impl Build<'_> {
         step: StepId,
         name: &str,
         platform: Option<&Platform>,
+        purpose: Purpose,
     ) -> Result<Image, Error> {
         let images = &self.builder.images;
         if let Some(image) = images.find(name)
@@ -89,8 +98,13 @@ impl Build<'_> {
             (auth, _) => auth.cloned(),
         };
         let (sender, mut lines) = mpsc::channel(PROGRESS_MAX);
-        let pull =
-            async move { images.pull(&name, auth.as_ref(), platform, &ProgressReporter::new(sender)).await };
+        let pull = async move {
+            let reporter = ProgressReporter::new(sender);
+            match purpose {
+                Purpose::Input => images.pull(&name, auth.as_ref(), platform, &reporter).await,
+                Purpose::Cache => images.pull_untagged(&name, auth.as_ref(), platform, &reporter).await,
+            }
+        };
         let forward = async move {
             while let Some(progress) = lines.recv().await {
                 let _canceled = self.progress.send(Event::Pull { step, progress }).await;
