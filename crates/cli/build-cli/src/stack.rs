@@ -104,7 +104,8 @@ fn used_images(build: &Build) -> Result<Vec<UsedImage>> {
 fn order(builds: &[Build]) -> Result<Vec<&Build>> {
     let mut pending = Vec::new();
     for build in builds {
-        let mut needed: Vec<String> = used_images(build)?.into_iter().map(|used| used.image).collect();
+        let used = used_images(build).with_context(|| format!("failed to build {}", build.names[0]))?;
+        let mut needed: Vec<String> = used.into_iter().map(|used| used.image).collect();
         needed.extend(build.built_contexts.values().cloned());
         pending.push((build, needed));
     }
@@ -136,12 +137,10 @@ fn source(text: &str) -> NamedContext {
 }
 
 fn request(mut build: Build, images: &BTreeMap<String, BuiltImage>) -> Result<Request> {
-    // A pull by name would replace an image that was just built with the one in its registry.
-    if build.pull {
-        for UsedImage { context, image } in used_images(&build)? {
-            if let Some(name) = context.filter(|_| images.contains_key(&image)) {
-                build.built_contexts.entry(name).or_insert(image);
-            }
+    // A pull or a concurrent deployment can move the tag of an image that was just built.
+    for UsedImage { context, image } in used_images(&build)? {
+        if let Some(name) = context.filter(|_| images.contains_key(&image)) {
+            build.built_contexts.entry(name).or_insert(image);
         }
     }
     let built =
@@ -169,4 +168,45 @@ fn request(mut build: Build, images: &BTreeMap<String, BuiltImage>) -> Result<Re
         ssh: build.ssh,
         contexts: contexts.map(|(name, text)| (name, source(&text))).collect(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn build(name: &str, base: &str, context: &str) -> Build {
+        Build {
+            names: vec![format!("{name}:1")],
+            context: format!("https://example.com/{context}.git"),
+            dockerfile_inline: Some(format!("FROM {base}:1")),
+            ..Build::default()
+        }
+    }
+
+    #[test]
+    fn built_base_is_requested_by_its_digest() {
+        let image = BuiltImage { reference: "base:1@digest".into(), platform: Platform::default() };
+
+        let request = request(build("web", "base", "a"), &[("base:1".into(), image)].into()).unwrap();
+
+        assert!(
+            matches!(&request.contexts["base:1"], NamedContext::Url(url) if url == "docker-image://base:1@digest")
+        );
+    }
+
+    #[test]
+    fn builds_follow_their_bases_and_are_grouped_by_context() {
+        let builds = [build("web", "base", "b"), build("base", "os", "a"), build("job", "os", "a")];
+
+        let names: Vec<&str> = order(&builds).unwrap().iter().map(|build| &*build.names[0]).collect();
+
+        assert_eq!(names, ["base:1", "job:1", "web:1"]);
+    }
+
+    #[test]
+    fn cycle_of_builds_is_refused() {
+        let error = order(&[build("a", "b", "a"), build("b", "a", "b")]).unwrap_err();
+
+        assert!(error.to_string().contains("a:1, b:1 wait for each other"), "{error}");
+    }
 }
