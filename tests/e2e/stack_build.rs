@@ -25,13 +25,14 @@ services:
     build:
       args: {GREETING: hello}
       additional_contexts: {"localhost:1/parent": "service:alias"}
-      secrets: [{source: token, target: key}]
+      secrets: [{source: token, target: key}, optional]
       pull: true
     ports: [{target: 80, published: 8080, mode: host}]
     stop_signal: SIGKILL
     deploy: {mode: global, update_config: {parallelism: 0, monitor: 100ms}}
 secrets:
   token: {content: "12345"}
+  optional: {file: empty}
 "#;
 const DOCKERFILE: &str = r#"FROM localhost:1/parent
 ARG GREETING
@@ -50,6 +51,7 @@ fn stack_is_built_and_runs_on_all_nodes() {
     let write = |name: &str, text: &str| fs::write(dir.path().join(name), text).unwrap();
     write("compose.yaml", COMPOSE_FILE);
     write("dockerfile", DOCKERFILE);
+    write("empty", "");
     let stack =
         |command: &str| drover.run(&format!("stack {command} -c {}/compose.yaml", dir.path().display()));
     let deploy = |version: &str| {

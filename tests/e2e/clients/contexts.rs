@@ -20,7 +20,8 @@ fn contexts_come_from_directories_images_and_standard_input() {
     project.write("../Named", "FROM scratch\nCOPY --from=other . /\nCOPY --from=base /bin/busybox /\n");
 
     assert_eq!(files("docker build ."), "Dockerfile a");
-    assert_eq!(files("docker build -f ../Other ."), "a");
+    assert_eq!(files("mkdir dockerfile && docker build ."), "Dockerfile a dockerfile/");
+    assert_eq!(files("rmdir dockerfile && docker build -f ../Other ."), "a");
     assert_eq!(files("docker build -f - . < ../Other"), "Dockerfile a");
     assert_eq!(files("tar cz Dockerfile a | docker build -"), "Dockerfile a");
     project.sh("git init -q -b main && git add Dockerfile ü && git -c user.name=a -c user.email=a@example.com commit -qm a").success();

@@ -39,7 +39,8 @@ pub enum Error {
     #[error("invalid SOURCE_DATE_EPOCH {0:?}: use the number of seconds since 1970")]
     InvalidEpoch(String),
     #[error(
-        "the network of the host is not allowed: build with --allow network.host, or with --network host"
+        "the network of the host is not allowed: build with --allow network.host, or with --network host; in a compose \
+         file, set build.entitlements"
     )]
     HostNetwork,
     #[error("the secret {0} is missing: build with --secret id={0},src=FILE")]

@@ -159,7 +159,7 @@ impl BuildConverter<'_> {
                 "a build needs the secret `{key}` with a `file` or `environment`, under `secrets` at the top"
             )));
         };
-        let data = secret::data("secrets", &key, definition, self.project, self.host)?;
+        let data = secret::read_source("secrets", &key, definition, self.project, self.host)?;
         let id = item.get("target").and_then(Node::as_text).map_or(key, str::to_owned);
         Ok((id, SecretContent { data, labels: Labels::new(), template_driver: String::new() }))
     }

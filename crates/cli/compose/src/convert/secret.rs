@@ -83,7 +83,20 @@ pub(super) fn all(
     secrets
 }
 
-pub(super) fn data(
+fn data(
+    kind: &str,
+    key: &str,
+    node: &Node,
+    project: &Project,
+    host: &dyn HostEnvironment,
+) -> Result<Vec<u8>, Problem> {
+    let data = read_source(kind, key, node, project, host)?;
+    let one = kind.trim_end_matches('s');
+    if data.is_empty() { Err(node.problem(format!("{one} `{key}` is empty"))) } else { Ok(data) }
+}
+
+/// Returns the content of a definition, which may be empty, like an optional token of a build.
+pub(super) fn read_source(
     kind: &str,
     key: &str,
     node: &Node,
@@ -108,5 +121,5 @@ pub(super) fn data(
             )));
         }
     };
-    if data.is_empty() { Err(node.problem(format!("{one} `{key}` is empty"))) } else { Ok(data) }
+    Ok(data)
 }
