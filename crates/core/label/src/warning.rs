@@ -85,7 +85,10 @@ fn nearest(name: &str) -> Option<(&'static Label, String)> {
         // People also leave out parts, as in `drover.fencing` and `drover.basic_auth`, or add some.
         let is_part =
             typed.len() >= 4 && known.contains(&typed) || *label != ROUTE && typed.starts_with(&known);
-        (is_part || distance <= (known.len() / 3).min(3)).then_some((distance, label, candidate))
+        let is_similar = is_part || distance <= (known.len() / 3).min(3);
+        // Nobody means a label that users do not set.
+        (distance == 0 || is_similar && label.change != Change::SetByDrover)
+            .then_some((distance, label, candidate))
     });
     candidates.min_by_key(|(distance, _, _)| *distance).map(|(_, label, name)| (label, name))
 }
@@ -113,7 +116,7 @@ mod tests {
             (Object::Service, "basic_auth", "did you mean drover.route.basic_auth?"),
             (Object::Service, "ports.80.app-protocol", "did you mean drover.port.80.app_protocol?"),
             (Object::Service, "port.080.app_protocol", "did you mean drover.port.80.app_protocol?"),
-            (Object::Service, "autoscale", "no such label"),
+            (Object::Service, "mode", "no such label"),
             (Object::Service, "privileged", "--container-label"),
             (Object::Service, "acme.email", "swarm update --acme-email"),
             (Object::Service, "node", "sets drover.node itself"),
