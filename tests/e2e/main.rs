@@ -26,6 +26,7 @@ mod disk_space;
 mod dns;
 mod docker_client;
 mod engine_api;
+mod failed_deployments;
 mod first_steps;
 mod global;
 mod golden_output;

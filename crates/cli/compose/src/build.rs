@@ -25,7 +25,7 @@ pub enum BuildMode {
 }
 
 /// The build of an image.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct Build {
     /// The image of the service, then the `tags`.
     pub names: Vec<String>,

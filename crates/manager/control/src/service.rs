@@ -182,7 +182,15 @@ impl Control {
             next.spec_version = rollback_version.unwrap_or(service.spec_version);
             changes.extend(self.refresh_template(view, &next));
         }
-        next.previous = Some(Box::new((previous_spec, service.spec_version)));
+        let continues_update = rollback_version.is_none()
+            && next.spec_version == service.spec_version
+            && has_unfinished_update(view, service);
+        match next.previous.as_mut().filter(|_| continues_update) {
+            // The version that is being rolled out may be broken, and must not become the target of a rollback.
+            Some(target) if next.spec.mode != previous_spec.mode => target.0.mode = next.spec.mode.clone(),
+            Some(_) => {}
+            None => next.previous = Some(Box::new((previous_spec, service.spec_version))),
+        }
         next.update_status = rollback_version.map(|_| UpdateStatus {
             state: UpdateState::RollbackStarted,
             started_at: Some((self.clock)()),
@@ -231,6 +239,26 @@ impl Control {
         renewed.task.placement.clone_from(&service.spec.task.placement);
         renewed.registry_auth = self.registry_auth.clone().or(renewed.registry_auth);
         (renewed != **current).then(|| Change::Put(renewed.into()))
+    }
+}
+
+/// Returns `true` if an update is running, paused, or about to be started by the orchestrator.
+fn has_unfinished_update(view: &View, service: &Service) -> bool {
+    match &service.update_status {
+        Some(status) => matches!(status.state, UpdateState::Updating | UpdateState::Paused),
+        None => {
+            let previous = service
+                .previous
+                .as_ref()
+                .map(|previous| previous.1)
+                .filter(|version| *version < service.spec_version);
+            // After a paused update was continued, all slots may have failing tasks of the new version.
+            let is_unproven = |task: &Arc<model::Task>| {
+                task.spec_version != service.spec_version || task.status.state != model::TaskState::Running
+            };
+            previous.is_some()
+                && view.tasks_of_service(service.id).any(|task| task.is_live() && is_unproven(task))
+        }
     }
 }
 

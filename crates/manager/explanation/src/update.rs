@@ -14,7 +14,7 @@ pub(crate) fn finding(service: &Service) -> Option<Finding> {
         UpdateState::Paused => (
             "update paused",
             format!(
-                "fix the cause and continue with `drover service update {name}`, or roll back with `drover service rollback {name}`"
+                "deploy a corrected version, continue with `drover service update {name}`, or roll back with `drover service rollback {name}`"
             ),
         ),
         UpdateState::RollbackPaused => {

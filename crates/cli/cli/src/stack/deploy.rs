@@ -82,8 +82,12 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     }
     let status_command = format!("drover stack ps {stack}");
     until_interrupted(context, &status_command, tokio::signal::ctrl_c(), async |context| {
-        if !changed.is_empty() {
-            wait::until_converged(context, stack, &changed, arguments.quiet).await?;
+        let kept = plan.services.iter().filter_map(|change| change.current.as_ref());
+        let kept = kept.filter(|service| !changed.contains(&service.spec.name)).collect();
+        let unfinished = wait::unfinished(context, stack, kept).await?;
+        if !changed.is_empty() || !unfinished.is_empty() {
+            wait::until_converged(context, stack, &wait::Awaited { changed, unfinished }, arguments.quiet)
+                .await?;
         }
         prune::remove(context, stack, &plan.orphans, WaitPolicy::UntilTasksStop).await
     })
@@ -189,8 +193,11 @@ async fn remove_unused_versions(context: &Context, plan: &DeploymentPlan) {
     for ServiceChange { current, spec, differences, transferred_ports: _ } in &plan.services {
         used_specs.push(spec);
         let previous = current.as_ref().and_then(|service| service.previous_spec.as_ref());
-        // An updated service can still roll back to its current spec, an unchanged one to its previous spec.
-        used_specs.extend(previous.filter(|_| differences.is_empty()));
+        // An updated service can still roll back to its current spec, an unchanged one to its previous spec. An
+        // unfinished update may keep its target too.
+        let keeps_target =
+            differences.is_empty() || current.as_ref().is_some_and(wait::has_unfinished_update);
+        used_specs.extend(previous.filter(|_| keeps_target));
     }
     let other_services = plan.current.services.iter();
     used_specs.extend(other_services.map(|service| &service.spec));

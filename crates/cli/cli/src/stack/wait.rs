@@ -25,28 +25,80 @@ const LOG_LINES_SHOWN: &str = "10";
 /// The ids of failed tasks, by service, slot and node.
 type Failures = BTreeMap<(String, u32, String), BTreeSet<String>>;
 
+/// The services for which a deployment waits.
+pub(super) struct Awaited {
+    pub changed: Vec<String>,
+    /// Unchanged, but an earlier deployment has failed or not ended. Its repetition must not count as a success.
+    pub unfinished: Vec<Service>,
+}
+
+impl Awaited {
+    fn select(&self, mut service: Service) -> Option<Service> {
+        let Some(before) = self.unfinished.iter().find(|before| before.id == service.id) else {
+            return self.changed.contains(&service.spec.name).then_some(service);
+        };
+        // An earlier rollback has led to the spec of the files, and is no failure of this deployment.
+        if !has_unfinished_update(before) && !has_unfinished_update(&service) {
+            service.update_status = None;
+        }
+        Some(service)
+    }
+}
+
+pub(super) fn has_unfinished_update(service: &Service) -> bool {
+    let state = service.update_status.as_ref().map(|status| status.state.as_str());
+    matches!(state, Some("updating" | "paused" | "rollback_paused"))
+}
+
+/// Returns the unchanged services that have not converged.
+pub(super) async fn unfinished(context: &Context, stack: &str, kept: Vec<&Service>) -> Result<Vec<Service>> {
+    if kept.is_empty() {
+        return Ok(Vec::new());
+    }
+    let (tasks, active) = tasks_and_active_nodes(context, stack).await?;
+    let is_unfinished = |service: &&Service| {
+        let own: Vec<Task> = tasks.iter().filter(|task| task.service_id == service.id).cloned().collect();
+        // A service that runs once and is no job never converges again.
+        let has_completed = |task: &Task| task.status.state == "complete";
+        let has_ended =
+            own.iter().any(has_completed) && own.iter().all(|task| task.desired_state == "shutdown");
+        let is_awaited = service.job_status.is_some() || !has_ended;
+        has_unfinished_update(service)
+            || is_awaited && !service_progress(service, &own, &active, false).is_converged
+    };
+    Ok(kept.into_iter().filter(is_unfinished).cloned().collect())
+}
+
+/// Returns the tasks of the current versions, and the ids of the nodes that are not down.
+async fn tasks_and_active_nodes(context: &Context, stack: &str) -> Result<(Vec<Task>, BTreeSet<String>)> {
+    let mut filters = stack_filter(stack);
+    filters.add("_up-to-date", "true");
+    let tasks = context.engine.get(Route::new("/tasks").with_filters(&filters)).await?;
+    let nodes: Vec<Node> = context.engine.get(Route::new("/nodes")).await?;
+    Ok((tasks, nodes.into_iter().filter(|node| node.status.state != "down").map(|node| node.id).collect()))
+}
+
 /// Waits until the named services run and have been stable for the monitor period of their update settings. If
 /// the tasks of a slot keep failing, prints the last log lines and returns an error.
 pub(super) async fn until_converged(
     context: &mut Context,
     stack: &str,
-    names: &[String],
+    awaited: &Awaited,
     is_quiet: bool,
 ) -> Result<()> {
     let mut display = ProgressDisplay::new(is_quiet);
     let mut stable_since: Option<Instant> = None;
     let mut failures = Failures::new();
     loop {
-        let mut services: Vec<Service> =
+        let services: Vec<Service> =
             context.engine.get(Route::new("/services").with_filters(&stack_filter(stack))).await?;
-        services.retain(|service| names.contains(&service.spec.name));
-        services.iter().try_for_each(check_update_failure)?;
-        let mut filters = stack_filter(stack);
-        filters.add("_up-to-date", "true");
-        let tasks: Vec<Task> = context.engine.get(Route::new("/tasks").with_filters(&filters)).await?;
-        let nodes: Vec<Node> = context.engine.get(Route::new("/nodes")).await?;
-        let active =
-            nodes.into_iter().filter(|node| node.status.state != "down").map(|node| node.id).collect();
+        let services: Vec<Service> =
+            services.into_iter().filter_map(|service| awaited.select(service)).collect();
+        for service in &services {
+            check_update_failure(service)
+                .or_else(|error| bail!("{error}; see `drover service why {}`", service.spec.name))?;
+        }
+        let (tasks, active) = tasks_and_active_nodes(context, stack).await?;
         if let Some(task) = failing_task(&services, &tasks, &mut failures) {
             return report_failure(context, &services, task).await;
         }

@@ -1,0 +1,39 @@
+//! What follows a deployment that has failed.
+
+use crate::support::{Client, Lab};
+
+const SERVICE: &str =
+    "{replicas: 2, update_config: {order: start-first, monitor: 100ms}, rollback_config: {monitor: 100ms}}";
+const JOB: &str = "{mode: replicated-job, restart_policy: {condition: none}}";
+
+#[test]
+fn failed_deployment_fails_again_and_can_be_rolled_back() {
+    let lab = Lab::start("failed-deploy", 1, 0);
+    let [drover, _] = Client::both(&lab, "m1");
+    drover.load("busybox");
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let deploy = |stack: &str, command: &str, settings: &str| {
+        let text = format!(
+            "services: {{a: {{image: busybox, command: {command}, stop_signal: SIGKILL, deploy: {settings}}}}}"
+        );
+        std::fs::write(file.path(), text).unwrap();
+        drover.run(&format!(
+            "stack deploy --detach=false --resolve-image never -c {} {stack}",
+            file.path().display()
+        ))
+    };
+    deploy("web", "sleep 999", SERVICE).success();
+
+    for _ in 0..2 {
+        deploy("web", "/missing", SERVICE).fails_with(&["update paused", "web_a"]);
+        deploy("job", "/missing", JOB).fails_with(&["job_a"]);
+    }
+    for command in
+        ["update -d web_a", "update -d web_a", "scale -d web_a=3", "update -d web_a", "rollback web_a"]
+    {
+        drover.run(&format!("service {command}")).success();
+    }
+
+    drover.run("service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Args}} web_a").prints(&["sleep 999"]);
+    drover.run("service ls").prints(&["3/3"]);
+}
