@@ -10,7 +10,10 @@ impl ServiceSpec {
         let containers = || self.task_template.container_spec.iter();
         let volumes =
             containers().flat_map(|container| &container.mounts).flat_map(|mount| &mount.volume_options);
+        let ports = self.endpoint_spec.iter().flat_map(|endpoint| &endpoint.ports);
+        let targets: Vec<u32> = ports.map(|port| port.target_port).collect();
         label::warnings(Object::Service, &self.labels)
+            .chain(label::probable_mistakes(&self.labels, &targets))
             .chain(containers().flat_map(|container| label::warnings(Object::Container, &container.labels)))
             .chain(volumes.flat_map(|volume| label::warnings(Object::Volume, &volume.labels)))
     }

@@ -18,7 +18,7 @@ use format_version::FormatVersion;
 pub use catalogue::*;
 pub use name::{Group, NAMED_ROUTE_PREFIX, find, reserved, split_port, split_route};
 pub use value::Type;
-pub use warning::{Suggestion, Warning, warnings};
+pub use warning::{Suggestion, Warning, probable_mistakes, warnings};
 
 type Labels = BTreeMap<String, String>;
 

@@ -2,20 +2,32 @@
 
 use std::fmt;
 
-use crate::name::PREFIX;
-use crate::{CATALOGUE, Change, Label, Labels, Object, ROUTE, find, reserved, split_route};
+use crate::name::{NAMED_ROUTE_PREFIX, PREFIX};
+use crate::{
+    CATALOGUE, Change, Group, Label, Labels, Object, ROUTE, find, reserved, split_port, split_route,
+};
 
 /// The limit of warnings about one object. They are also sent as headers, whose size clients limit.
 const WARNINGS_MAX: usize = 10;
 /// The number of characters of a name that are shown and compared.
 const NAME_CHARS_MAX: usize = 100;
 
-/// A `drover.*` label that is unknown, or on the wrong object.
+/// A `drover.*` label that lacks the effect which its author expects.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Warning<'l> {
     pub name: &'l str,
     /// The object that has the label.
     pub object: Object,
+    cause: Cause,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Cause {
+    UnknownOrMisplaced,
+    /// `drover.routes.OPTION`, which defines a route of that name.
+    OptionAsRouteName(&'static str),
+    /// An option of a port that the containers do not publish.
+    UnusedPort(u16),
 }
 
 /// Returns the first warnings about the labels of an object.
@@ -23,12 +35,48 @@ pub fn warnings(object: Object, labels: &Labels) -> impl Iterator<Item = Warning
     reserved(labels)
         .filter(move |(name, _)| find(name).is_none_or(|label| label.object != object))
         .take(WARNINGS_MAX)
-        .map(move |(name, _)| Warning { name, object })
+        .map(move |(name, _)| Warning { name, object, cause: Cause::UnknownOrMisplaced })
+}
+
+/// Returns the first warnings about valid labels of a service that are probably mistakes. `targets` are the ports of its
+/// containers that it publishes.
+pub fn probable_mistakes<'l>(labels: &'l Labels, targets: &[u32]) -> Vec<Warning<'l>> {
+    let cause = |name: &str| {
+        if !name.starts_with(PREFIX) {
+            return name
+                .get(..PREFIX.len())?
+                .eq_ignore_ascii_case(PREFIX)
+                .then_some(Cause::UnknownOrMisplaced);
+        }
+        find(name)?;
+        if let Some(route) = name.strip_prefix(NAMED_ROUTE_PREFIX) {
+            let option = Group::Route.find(route)?;
+            let has_options =
+                Group::Route.options().any(|own| labels.contains_key(&format!("{name}.{}", own.option())));
+            return (!has_options).then_some(Cause::OptionAsRouteName(option.name));
+        }
+        let (target, _) = split_port(name)?;
+        (!targets.contains(&target.into())).then_some(Cause::UnusedPort(target))
+    };
+    let warning = |name: &'l String| Some(Warning { name, object: Object::Service, cause: cause(name)? });
+    labels.keys().filter_map(warning).take(WARNINGS_MAX).collect()
 }
 
 impl fmt::Display for Warning<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the label {} has no effect", printable(self.name))?;
+        write!(f, "the label {} ", printable(self.name))?;
+        match self.cause {
+            Cause::UnknownOrMisplaced => f.write_str("has no effect")?,
+            Cause::OptionAsRouteName(option) => {
+                return write!(f, "defines another route, not an option: did you mean {option}?");
+            }
+            Cause::UnusedPort(port) => {
+                return write!(
+                    f,
+                    "has no effect: no published port has the target {port}; name the port of the containers"
+                );
+            }
+        }
         let Some((label, name)) = nearest(self.name) else {
             return f.write_str(": Drover has no such label; remove it, or use another prefix");
         };
@@ -76,7 +124,7 @@ fn nearest(name: &str) -> Option<(&'static Label, String)> {
     let name = printable(name);
     let target = name.split('.').find_map(|part| part.parse().ok());
     let route = split_route(&name).map_or(ROUTE.name, |(urls, _)| urls);
-    let typed = name.strip_prefix(PREFIX)?.to_ascii_lowercase();
+    let typed = name.to_ascii_lowercase().strip_prefix(PREFIX)?.to_owned();
     let candidates = CATALOGUE.iter().filter_map(|label| {
         let candidate = target.map_or(label.name.to_owned(), |target| label.for_port(target));
         let candidate = candidate.replacen(ROUTE.name, route, 1);
@@ -129,6 +177,20 @@ mod tests {
 
             assert!(text.contains(expected), "{name}: {text}");
         }
+    }
+
+    #[test]
+    fn valid_labels_that_are_probably_mistakes_get_a_warning() {
+        let text = |names: &[&str]| -> String {
+            let labels = names.iter().map(|name| ((*name).to_owned(), String::new())).collect();
+            probable_mistakes(&labels, &[80]).iter().map(Warning::to_string).collect()
+        };
+
+        assert!(text(&["drover.routes.rate_limit"]).contains("did you mean drover.route.rate_limit?"));
+        assert!(text(&["Drover.route.basic_auth"]).contains("did you mean drover.route.basic_auth?"));
+        assert!(text(&["drover.port.9000.app_protocol"]).contains("the target 9000"));
+        assert_eq!(text(&["drover.port.80.app_protocol", "drover.routes.admin", "drover.route.port"]), "");
+        assert_eq!(text(&["drover.routes.redirect", "drover.routes.redirect.redirect"]), "");
     }
 
     #[test]

@@ -96,7 +96,7 @@ fn check_labels(labels: &ContainerLabels) -> Result<(), Denied> {
         return refuse("has a privileged container or devices");
     }
     match label::warnings(label::Object::Container, labels).next() {
-        Some(label::Warning { name, object: _ }) => refuse(format!(
+        Some(label::Warning { name, .. }) => refuse(format!(
             "has the unknown container label {name}; in a compose file, labels of the service are under deploy.labels"
         )),
         None => Ok(()),

@@ -23,8 +23,8 @@ pub struct Arguments {
     /// Names of stacks
     #[arg(value_name = "STACK", required = true)]
     stacks: Vec<String>,
-    /// Do not wait for anything: neither until all tasks have stopped, which is the default on a terminal, nor until
-    /// services have stopped before the services they depend on are removed
+    /// Remove all services at once, and do not wait. By default, a service stops before the services that it depends on
+    /// are removed, and on a terminal the command waits for all tasks
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     detach: Option<bool>,
 }

@@ -29,7 +29,7 @@ pub enum LabelError {
     )]
     TwoProtocols { target: u16 },
     #[error(
-        "unknown label {name}: ports have drover.port.TARGET.NAME with the names {}{}",
+        "unknown label {name}: ports have drover.port.PORT.NAME with the names {}{}",
         Group::Port.option_list(),
         Suggestion::for_name(name)
     )]
