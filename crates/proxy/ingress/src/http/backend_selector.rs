@@ -43,7 +43,8 @@ impl BackendSelector {
     ) -> Result<BackendConnection, ProxyError> {
         let is_first = self.tried.is_empty();
         let Some(counted) = port.pick_after(self.first.take(), &mut self.tried) else {
-            return Err(match (self.has_broken, is_first) {
+            // A request on a pooled connection may have been delivered too, which 503 would deny.
+            return Err(match (self.has_broken || self.is_pool_stale, is_first) {
                 (true, _) => ProxyError::BackendClosed,
                 (false, true) => ProxyError::NoBackend,
                 (false, false) => ProxyError::Unreachable,
