@@ -14,7 +14,8 @@ fn failed_deployment_fails_again_and_can_be_rolled_back() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let deploy = |stack: &str, command: &str, settings: &str| {
         let text = format!(
-            "services: {{a: {{image: busybox, command: {command}, stop_signal: SIGKILL, deploy: {settings}}}}}"
+            "services: {{a: {{image: busybox, command: {command}, stop_signal: SIGKILL, deploy: {settings}, \
+             secrets: [key]}}}}\nsecrets: {{key: {{content: {command}}}}}"
         );
         std::fs::write(file.path(), text).unwrap();
         drover.run(&format!(
@@ -28,11 +29,15 @@ fn failed_deployment_fails_again_and_can_be_rolled_back() {
         deploy("web", "/missing", SERVICE).fails_with(&["update paused", "web_a"]);
         deploy("job", "/missing", JOB).fails_with(&["job_a"]);
     }
-    for command in
-        ["update -d web_a", "update -d web_a", "scale -d web_a=3", "update -d web_a", "rollback web_a"]
-    {
+    for command in ["update -d web_a", "update -d web_a", "scale -d web_a=4"] {
         drover.run(&format!("service {command}")).success();
     }
+    let scaled = std::fs::read_to_string(file.path())
+        .unwrap()
+        .replace(JOB, &SERVICE.replace("replicas: 2", "replicas: 3"));
+    std::fs::write(file.path(), scaled).unwrap();
+    drover.run(&format!("stack deploy -d --resolve-image never -c {} web", file.path().display())).success();
+    drover.run("service rollback web_a").success();
 
     drover.run("service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Args}} web_a").prints(&["sleep 999"]);
     drover.run("service ls").prints(&["3/3"]);

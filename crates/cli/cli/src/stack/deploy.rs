@@ -6,14 +6,14 @@ use anyhow::{Result, bail};
 use clap::Args;
 use client::{Context, EngineClient, Error, Route, credentials};
 use engine_json::{
-    NetworkCreated, Secret, SecretCreated, SecretKind, ServiceCreated, ServiceSpec, ServiceUpdated,
+    NetworkCreated, Secret, SecretCreated, SecretKind, Service, ServiceCreated, ServiceSpec, ServiceUpdated,
 };
 use futures_util::{StreamExt as _, TryStreamExt as _};
 
 use super::prepare::{DeployOptions, DeploymentPlan, ServiceChange};
 use super::prune::{self, WaitPolicy};
 use super::versions::unused_versions;
-use super::{port_transfer, wait};
+use super::{port_transfer, stack_filter, wait};
 use crate::service::converge::until_interrupted;
 use crate::service::image::image_of;
 
@@ -76,7 +76,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         port_transfer::wait(context, stack, &last).await?;
         changed.extend(write_services(context, &last, &ids, arguments.with_registry_auth).await?);
     }
-    remove_unused_versions(context, &plan).await;
+    remove_unused_versions(context, stack, &plan).await;
     if arguments.detach.unwrap_or(!context.console.is_terminal()) {
         return prune::remove(context, stack, &plan.orphans, WaitPolicy::Never).await;
     }
@@ -188,19 +188,17 @@ fn with_ids(spec: &ServiceSpec, ids: &BTreeMap<(SecretKind, String), String>) ->
 
 /// Removes versions of secrets and configs that no service uses, not even for a rollback. A version that cannot be
 /// removed now is removed by the next deployment.
-async fn remove_unused_versions(context: &Context, plan: &DeploymentPlan) {
-    let mut used_specs = Vec::new();
-    for ServiceChange { current, spec, differences, transferred_ports: _ } in &plan.services {
-        used_specs.push(spec);
-        let previous = current.as_ref().and_then(|service| service.previous_spec.as_ref());
-        // An updated service can still roll back to its current spec, an unchanged one to its previous spec. An
-        // unfinished update may keep its target too.
-        let keeps_target =
-            differences.is_empty() || current.as_ref().is_some_and(wait::has_unfinished_update);
-        used_specs.extend(previous.filter(|_| keeps_target));
+async fn remove_unused_versions(context: &Context, stack: &str, plan: &DeploymentPlan) {
+    let planned = plan.services.iter().map(|change| &change.spec);
+    let mut used_specs: Vec<_> =
+        planned.chain(plan.current.services.iter().map(|service| &service.spec)).collect();
+    if unused_versions(&plan.current, &used_specs).into_iter().next().is_none() {
+        return;
     }
-    let other_services = plan.current.services.iter();
-    used_specs.extend(other_services.map(|service| &service.spec));
+    // Only the manager knows which spec has become the target of a rollback.
+    let route = Route::new("/services").with_filters(&stack_filter(stack));
+    let Ok(services) = context.engine.get::<Vec<Service>>(route).await else { return };
+    used_specs.extend(services.iter().filter_map(|service| service.previous_spec.as_ref()));
     for (kind, secret) in unused_versions(&plan.current, &used_specs) {
         let _ = context.engine.delete(Route::new(format!("/{kind}s/{}", secret.id))).await;
     }

@@ -45,7 +45,7 @@ impl Awaited {
     }
 }
 
-pub(super) fn has_unfinished_update(service: &Service) -> bool {
+fn has_unfinished_update(service: &Service) -> bool {
     let state = service.update_status.as_ref().map(|status| status.state.as_str());
     matches!(state, Some("updating" | "paused" | "rollback_paused"))
 }
