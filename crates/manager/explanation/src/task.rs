@@ -59,7 +59,7 @@ impl<'a> TaskInspector<'a> {
         let (reason, help) = match task.status.state {
             TaskState::Pending | TaskState::Ready if err.is_empty() && self.waiting_reason.is_some() => (
                 format!("it {}", self.waiting_reason.as_deref().unwrap_or_default()),
-                "`drover service why` shows the state of those services; this one then starts by itself"
+                "`drover service ls` shows the state of those services; this one then starts by itself"
                     .into(),
             ),
             TaskState::New if err.is_empty() => ("it has no addresses yet".to_owned(), String::new()),

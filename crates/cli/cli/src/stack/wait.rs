@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 use client::{Context, Route};
-use engine_json::{Node, Service, Task};
+use engine_json::{Node, Service, Task, Time};
 
 use super::stack_filter;
 use crate::service::converge::{
@@ -58,15 +58,23 @@ pub(super) async fn unfinished(context: &Context, stack: &str, kept: Vec<&Servic
     let (tasks, active) = tasks_and_active_nodes(context, stack).await?;
     let is_unfinished = |service: &&Service| {
         let own: Vec<Task> = tasks.iter().filter(|task| task.service_id == service.id).cloned().collect();
-        // A service that runs once and is no job never converges again.
-        let has_completed = |task: &Task| task.status.state == "complete";
-        let has_ended =
-            own.iter().any(has_completed) && own.iter().all(|task| task.desired_state == "shutdown");
-        let is_awaited = service.job_status.is_some() || !has_ended;
-        has_unfinished_update(service)
-            || is_awaited && !service_progress(service, &own, &active, false).is_converged
+        !is_settled(service, &own, &active, context.console.now())
     };
     Ok(kept.into_iter().filter(is_unfinished).cloned().collect())
+}
+
+/// Returns `true` if waiting for a service cannot reveal a failure of an earlier deployment.
+fn is_settled(service: &Service, tasks: &[Task], active: &BTreeSet<String>, now: Time) -> bool {
+    let in_state = |state: &'static str| tasks.iter().filter(move |task| task.status.state == state);
+    // A service that runs once and is no job never converges again.
+    let has_ended = service.job_status.is_none()
+        && in_state("complete").next().is_some()
+        && tasks.iter().all(|task| task.desired_state == "shutdown");
+    // A program that keeps exiting also runs for a moment in between.
+    let is_monitored = in_state("failed").chain(in_state("complete")).next().is_some()
+        && in_state("running").any(|task| now.since(task.status.timestamp) < monitor_period(service));
+    let is_stable = !is_monitored && service_progress(service, tasks, active, false).is_converged;
+    !has_unfinished_update(service) && (has_ended || is_stable)
 }
 
 /// Returns the tasks of the current versions, and the ids of the nodes that are not down.
@@ -246,6 +254,28 @@ mod tests {
     use engine_json::RestartPolicy;
 
     use super::*;
+
+    #[test]
+    fn restarted_task_counts_only_after_the_monitor_period() {
+        let service = serde_json::json!({"Spec": {"Mode": {"Replicated": {"Replicas": 1}}}});
+        let service: Service = serde_json::from_value(service).unwrap();
+        let tasks: [Task; 2] = [("failed", "shutdown"), ("running", "running")].map(|(state, desired)| {
+            let status = serde_json::json!({"State": state, "Timestamp": "1970-01-01T00:00:10Z"});
+            let task =
+                serde_json::json!({"Slot": 1, "NodeID": "a", "DesiredState": desired, "Status": status});
+            serde_json::from_value(task).unwrap()
+        });
+        let is_settled_at = |seconds: i64| {
+            is_settled(
+                &service,
+                &tasks,
+                &["a".to_owned()].into(),
+                Time::from_nanoseconds(seconds * 1_000_000_000),
+            )
+        };
+
+        assert_eq!([12, 16].map(is_settled_at), [false, true]);
+    }
 
     #[test]
     fn failure_limit_follows_the_restart_policy() {
