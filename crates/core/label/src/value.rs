@@ -50,6 +50,13 @@ impl Type {
 }
 
 impl Label {
+    /// Returns an example that old nodes read. For a boolean it has the value of the text, since users copy it.
+    pub fn basic_spelling(&self, text: &str) -> String {
+        let is_boolean = matches!(self.value, Type::Boolean | Type::BooleanOrDuration);
+        let value = boolean(text.trim()).filter(|_| is_boolean);
+        value.map_or_else(|| self.example.to_owned(), |value| value.to_string())
+    }
+
     /// Returns the oldest format version that reads the label with this text as this binary does.
     pub fn format_version(&self, text: &str) -> FormatVersion {
         let is_route_option = Group::of(self.name) == Some(Group::Route);
@@ -123,6 +130,14 @@ mod tests {
 
     use super::*;
     use crate::{DRAIN_TIMEOUT, PRIVILEGED, ROUTE_BODY_LIMIT, ROUTE_COMPRESS, ROUTE_HSTS, TRAEFIK_STRICT};
+
+    #[test]
+    fn suggested_spelling_keeps_the_value_of_a_boolean() {
+        assert_eq!(crate::PRIVILEGED.basic_spelling("no"), "false");
+        assert_eq!(crate::PRIVILEGED.basic_spelling("1"), "true");
+        assert_eq!(crate::ROUTE_HSTS.basic_spelling("n"), "false");
+        assert_eq!(crate::DRAIN_TIMEOUT.basic_spelling("1.5s"), "30s");
+    }
 
     #[test]
     fn spellings_that_older_nodes_misread_require_version_4() {

@@ -1,6 +1,6 @@
 //! The check that all nodes can read the labels of a service.
 
-use label::{Label, Object, Type};
+use label::Object;
 use model::{Labels, ServiceSpec};
 use store::View;
 
@@ -28,7 +28,7 @@ fn check_labels(view: &View, object: Object, labels: &Labels, current: Option<&L
         let nodes: Vec<String> = nodes.map(|node| node.name()).collect();
         if !nodes.is_empty() {
             let alternative = match label.since < affected.end {
-                true => format!("write it like {}", basic_spelling(label, text)),
+                true => format!("write it like {}", label.basic_spelling(text)),
                 false => "remove the label".to_owned(),
             };
             let text = format!(
@@ -41,24 +41,4 @@ fn check_labels(view: &View, object: Object, labels: &Labels, current: Option<&L
         }
     }
     Ok(())
-}
-
-/// Returns an example that old nodes read. For a boolean it has the same value, since users copy it.
-fn basic_spelling(label: &Label, text: &str) -> String {
-    let is_boolean = matches!(label.value, Type::Boolean | Type::BooleanOrDuration);
-    let value = label::value::boolean(text.trim()).filter(|_| is_boolean);
-    value.map_or_else(|| label.example.to_owned(), |value| value.to_string())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn suggested_spelling_keeps_the_value_of_a_boolean() {
-        assert_eq!(basic_spelling(&label::PRIVILEGED, "no"), "false");
-        assert_eq!(basic_spelling(&label::PRIVILEGED, "1"), "true");
-        assert_eq!(basic_spelling(&label::ROUTE_HSTS, "n"), "false");
-        assert_eq!(basic_spelling(&label::DRAIN_TIMEOUT, "1.5s"), "30s");
-    }
 }
