@@ -252,8 +252,8 @@ mod tests {
             ("{cache_to: [a]}", "`cache_to` is not supported"),
             ("{contex: a}", "did you mean"),
             ("a}, b: {image: x, build: b", "has the same image"),
-            ("a}, b: {build: {context: b, tags: [x]}", "has the same image x:latest"),
-            ("{tags: [t]}}, b: {build: {context: b, tags: [t]}", "has the same image t:latest"),
+            ("a}, b: {image: y, build: {context: b, tags: [x]}", "has the same image x:latest"),
+            ("{tags: [t]}}, b: {image: y, build: {context: b, tags: [t]}", "has the same image t:latest"),
         ] {
             let services = format!("a: {{image: x, build: {build}}}");
 
