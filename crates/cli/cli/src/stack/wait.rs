@@ -66,10 +66,14 @@ pub(super) async fn unfinished(context: &Context, stack: &str, kept: Vec<&Servic
 /// Returns `true` if waiting for a service cannot reveal a failure of an earlier deployment.
 fn is_settled(service: &Service, tasks: &[Task], active: &BTreeSet<String>, now: Time) -> bool {
     let in_state = |state: &'static str| tasks.iter().filter(move |task| task.status.state == state);
+    let replica = |task: &Task| (task.slot, (task.slot == 0).then(|| task.node_id.clone()));
     // A service that runs once and is no job never converges again.
     let has_ended = service.job_status.is_none()
         && in_state("complete").next().is_some()
-        && tasks.iter().all(|task| task.desired_state == "shutdown");
+        && tasks.iter().all(|task| task.desired_state == "shutdown")
+        && in_state("failed")
+            .chain(in_state("rejected"))
+            .all(|task| in_state("complete").any(|other| replica(other) == replica(task)));
     // A program that keeps exiting also runs for a moment in between.
     let is_monitored = in_state("failed").chain(in_state("complete")).next().is_some()
         && in_state("running").any(|task| now.since(task.status.timestamp) < monitor_period(service));
@@ -97,6 +101,7 @@ pub(super) async fn until_converged(
     let mut display = ProgressDisplay::new(is_quiet);
     let mut stable_since: Option<Instant> = None;
     let mut failures = Failures::new();
+    let mut deployed = BTreeMap::new();
     loop {
         let services: Vec<Service> =
             context.engine.get(Route::new("/services").with_filters(&stack_filter(stack))).await?;
@@ -105,6 +110,10 @@ pub(super) async fn until_converged(
         for service in &services {
             check_update_failure(service)
                 .or_else(|error| bail!("{error}; see `drover service why {}`", service.spec.name))?;
+            check_not_superseded(
+                deployed.entry(service.id.clone()).or_insert_with(|| service.clone()),
+                service,
+            )?;
         }
         let (tasks, active) = tasks_and_active_nodes(context, stack).await?;
         if let Some(task) = failing_task(&services, &tasks, &mut failures) {
@@ -138,6 +147,17 @@ pub(super) async fn until_converged(
         }
         tokio::time::sleep(POLL).await;
     }
+}
+
+/// Fails if somebody has replaced the version that is awaited, since the success of another version proves nothing.
+fn check_not_superseded(deployed: &Service, current: &Service) -> Result<()> {
+    if deployed.spec.task_template != current.spec.task_template && !is_rolling_back(current) {
+        bail!(
+            "service {} was updated by another command before this deployment had converged",
+            current.spec.name
+        );
+    }
+    Ok(())
 }
 
 /// Leaves out global services for which no node is eligible, since they get no task to wait for.
@@ -254,6 +274,19 @@ mod tests {
     use engine_json::RestartPolicy;
 
     use super::*;
+
+    #[test]
+    fn deployment_fails_if_another_version_replaces_its_own() {
+        let service = |image: &str, replicas: u32| -> Service {
+            let task = serde_json::json!({"ContainerSpec": {"Image": image}});
+            let spec =
+                serde_json::json!({"TaskTemplate": task, "Mode": {"Replicated": {"Replicas": replicas}}});
+            serde_json::from_value(serde_json::json!({"Spec": spec})).unwrap()
+        };
+
+        assert!(check_not_superseded(&service("a", 1), &service("a", 2)).is_ok());
+        assert!(check_not_superseded(&service("a", 1), &service("b", 1)).is_err());
+    }
 
     #[test]
     fn restarted_task_counts_only_after_the_monitor_period() {
