@@ -21,6 +21,11 @@ services:
       pull: true
       cache_from: [localhost:5000/base:1]
     deploy: {replicas: 0}
+  reader:
+    image: busybox
+    command: grep . /mounted/www/version
+    volumes: [{type: image, source: shop-web, target: /mounted}]
+    deploy: {mode: replicated-job}
   web:
     build:
       args: {GREETING: hello}
@@ -56,7 +61,7 @@ fn stack_is_built_and_runs_on_all_nodes() {
         |command: &str| drover.run(&format!("stack {command} -c {}/compose.yaml", dir.path().display()));
     let deploy = |version: &str| {
         write("base/version", version);
-        stack("deploy --build --detach=false shop")
+        stack("deploy --build --resolve-image never --detach=false shop")
     };
     let serves =
         |text: &str| ["m1", "w1"].map(|host| Site::at(lab.address(host), 8080).wait_for_page("/", &[text]));
@@ -82,7 +87,7 @@ fn stack_is_built_and_runs_on_all_nodes() {
     assert_eq!(state(), first);
 
     drover.run("push localhost:5000/base:1").success();
-    deploy("two").prints(&["Updating service shop_web"]);
+    deploy("two").prints(&["Updating service shop_web", "Updating service shop_reader"]);
     serves("hello 5 two");
     drover.run("run --rm localhost:5000/base:1 cat /www/version").prints(&["two"]);
 

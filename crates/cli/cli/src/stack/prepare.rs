@@ -118,7 +118,8 @@ impl DeployOptions {
         for desired in &stack.services {
             let current = current_state.service(&desired.spec.name);
             let pinned = images.get(image_of(&desired.spec)).and_then(Option::as_ref);
-            let spec = complete_spec(desired, current, pinned, &versions)?;
+            let mut spec = complete_spec(desired, current, pinned, &versions)?;
+            pin_mounted_images(&mut spec, &built);
             services.push(diff_service(current, spec)?);
         }
         port_transfer::find(&mut services);
@@ -165,8 +166,7 @@ impl DeployOptions {
                 ResolveImage::Never => false,
             };
             let image = image_of(&service.spec);
-            if let Some(built) = image.parse::<Reference>().ok().and_then(|name| built.get(&name.familiar()))
-            {
+            if let Some(built) = find_built(built, image) {
                 let pinned =
                     PinnedImage { image: built.reference.clone(), platforms: vec![built.platform.clone()] };
                 images.insert(image.to_owned(), Some(pinned));
@@ -183,6 +183,20 @@ impl DeployOptions {
             }
         }
         Ok(images)
+    }
+}
+
+fn find_built<'b>(built: &'b BTreeMap<String, BuiltImage>, name: &str) -> Option<&'b BuiltImage> {
+    built.get(&name.parse::<Reference>().ok()?.familiar())
+}
+
+/// Names built images in mounts by their digests, so that a new build updates the service.
+fn pin_mounted_images(spec: &mut ServiceSpec, built: &BTreeMap<String, BuiltImage>) {
+    let mounts = spec.task_template.container_spec.iter_mut().flat_map(|container| &mut container.mounts);
+    for mount in mounts.filter(|mount| mount.kind == "image") {
+        if let Some(image) = find_built(built, &mount.source) {
+            mount.source.clone_from(&image.reference);
+        }
     }
 }
 
