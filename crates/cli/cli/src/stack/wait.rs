@@ -107,6 +107,9 @@ pub(super) async fn until_converged(
             context.engine.get(Route::new("/services").with_filters(&stack_filter(stack))).await?;
         let services: Vec<Service> =
             services.into_iter().filter_map(|service| awaited.select(service)).collect();
+        if deployed.len() > services.len() {
+            bail!("a service of stack {stack} was removed before this deployment had converged");
+        }
         for service in &services {
             check_update_failure(service)
                 .or_else(|error| bail!("{error}; see `drover service why {}`", service.spec.name))?;
