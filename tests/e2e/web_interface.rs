@@ -139,6 +139,7 @@ fn lose_a_node(lab: &Lab, browser: &Browser) {
 fn look_at_the_past(browser: &Browser) {
     browser.click("Replay the last hour");
     let moved = "const range = document.querySelector('input[type=range]');
+        if (!range) return false;
         range.value = Number(range.min) + 1000;
         range.dispatchEvent(new Event('input'));
         return range.min !== range.max";
