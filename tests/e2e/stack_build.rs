@@ -96,3 +96,42 @@ fn stack_is_built_and_runs_on_all_nodes() {
     std::os::unix::fs::symlink(outside.path(), dir.path().join("base")).unwrap();
     deploy("three").fails_with(&["outside of the project"]);
 }
+
+#[test]
+fn mounted_image_is_pinned_and_follows_its_tag() {
+    let lab = Lab::start("mounted-image", 1, 0);
+    let [drover, _] = Client::both(&lab, "m1");
+    drover.load("busybox");
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().display();
+    let service =
+        "{image: busybox, deploy: {replicas: 0}, volumes: [{type: image, source: assets, target: /a}]}";
+    fs::write(dir.path().join("compose.yaml"), format!("services: {{web: {service}}}")).unwrap();
+    fs::write(dir.path().join("Dockerfile"), "FROM scratch\nCOPY version /").unwrap();
+    let build = |version: &str| {
+        fs::write(dir.path().join("version"), version).unwrap();
+        drover.run(&format!("build -t assets {path}")).success();
+    };
+    let deploy =
+        |when: &str| drover.run(&format!("stack deploy --resolve-image {when} -c {path}/compose.yaml shop"));
+    let source = |name: &str| {
+        let template = "{{range .Spec.TaskTemplate.ContainerSpec.Mounts}}{{.Source}}{{end}}";
+        drover.run(&format!("service inspect -f '{template}' {name}")).success()
+    };
+    let mount = "type=image,source=assets,target=/a";
+
+    build("one");
+    deploy("always").success();
+    drover.run(&format!("service create -d --name single --replicas 0 --mount {mount} busybox")).success();
+    let first = source("shop_web");
+    assert!(first.starts_with("assets:latest@sha256:"), "{first}");
+    assert_eq!(source("single"), first);
+
+    build("two");
+    deploy("never").prints(&["Keeping service"]);
+    deploy("changed").prints(&["Keeping service"]);
+    deploy("always").prints(&["Updating service"]);
+    drover.run(&format!("service update -d --mount-add {mount} single")).success();
+    assert_ne!(source("shop_web"), first);
+    assert_eq!(source("single"), source("shop_web"));
+}

@@ -6,6 +6,7 @@ pub(crate) mod image;
 mod inspect;
 mod logs;
 pub(crate) mod ls;
+pub(crate) mod mounted_image;
 mod pretty;
 pub(crate) mod progress;
 mod ps;

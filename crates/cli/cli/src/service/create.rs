@@ -6,7 +6,7 @@ use client::{Context, Route, credentials, percent_encode_path};
 use engine_json::{NetworkInspect, ServiceCreated};
 use flags::service::CreateFlags;
 
-use super::{ConvergeOptions, RegistryOptions, converge, environment_variable, image, secret};
+use super::{ConvergeOptions, RegistryOptions, converge, environment_variable, image, mounted_image, secret};
 
 /// Arguments of `service create`.
 #[derive(Debug, Args)]
@@ -29,6 +29,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let mut unresolved_image = None;
     if !arguments.registry.no_resolve_image {
         unresolved_image = image::pin_digest(context, &mut spec).await?;
+        mounted_image::pin(context, &mut spec, None).await?;
     }
     let mut route = Route::new("/services/create");
     if arguments.registry.with_registry_auth {

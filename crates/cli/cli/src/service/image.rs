@@ -27,10 +27,13 @@ impl UnresolvedImage {
     /// Warns that a service keeps its digest if it has one for this tag, and otherwise that it gets none.
     pub(crate) fn warn_of_update(&self, context: &mut Context, current: Option<&ServiceSpec>) {
         let Some(current) = current.filter(|spec| self.is_pinned_in(spec)) else { return self.warn(context) };
+        self.warn_of_kept_image(context, image_of(current));
+    }
+
+    pub(super) fn warn_of_kept_image(&self, context: &mut Context, kept: &str) {
         let Self { image, cause } = self;
         context.console.write_error_line(&format!(
-            "image {image} could not be accessed on a registry: the service keeps {}\nCause: {cause}\n",
-            image_of(current)
+            "image {image} could not be accessed on a registry: the service keeps {kept}\nCause: {cause}\n"
         ));
     }
 

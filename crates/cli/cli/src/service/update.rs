@@ -9,7 +9,7 @@ use flags::service::UpdateFlags;
 use super::create::network_id;
 use super::{
     ConvergeOptions, RegistryOptions, UpdateKind, converge, environment_variable, fetch_existing, image,
-    rollback, secret, submit_update,
+    mounted_image, rollback, secret, submit_update,
 };
 
 /// Arguments of `service update`.
@@ -43,6 +43,9 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let mut unresolved_image = None;
     if arguments.change.has_image() && !arguments.registry.no_resolve_image {
         unresolved_image = image::pin_digest(context, &mut spec).await?;
+    }
+    if arguments.change.adds_image_mount() && !arguments.registry.no_resolve_image {
+        mounted_image::pin(context, &mut spec, Some(&service.spec)).await?;
     }
     // Otherwise the update would stop tasks whose replacements cannot pull the tag.
     if unresolved_image.as_ref().is_some_and(|unresolved| unresolved.is_pinned_in(&service.spec)) {

@@ -20,6 +20,7 @@ use super::state::StackState;
 use super::versions::SecretVersions;
 use super::{dry_run, port_transfer, shared_volumes};
 use crate::service::image::{PinnedImage, image_of, query_registry};
+use crate::service::mounted_image;
 
 /// Flags that `stack deploy` and `stack plan` share.
 #[derive(Debug, Args)]
@@ -119,7 +120,7 @@ impl DeployOptions {
             let current = current_state.service(&desired.spec.name);
             let pinned = images.get(image_of(&desired.spec)).and_then(Option::as_ref);
             let mut spec = complete_spec(desired, current, pinned, &versions)?;
-            pin_mounted_images(&mut spec, &built);
+            self.pin_mounted_images(context, &mut spec, current, &built).await?;
             services.push(diff_service(current, spec)?);
         }
         port_transfer::find(&mut services);
@@ -145,6 +146,28 @@ impl DeployOptions {
         };
         dry_run::check(context, &plan).await?;
         Ok(plan)
+    }
+
+    async fn pin_mounted_images(
+        &self,
+        context: &mut Context,
+        spec: &mut ServiceSpec,
+        current: Option<&Service>,
+        built: &BTreeMap<String, BuiltImage>,
+    ) -> Result<()> {
+        let current = current.map(|service| &service.spec);
+        for name in mounted_image::unpinned(spec) {
+            let kept = current.and_then(|spec| mounted_image::pinned_in(spec, name));
+            *name = match (find_built(built, name), self.resolve_image, kept) {
+                (Some(built), _, _) => built.reference.clone(),
+                (None, ResolveImage::Changed | ResolveImage::Never, Some(kept)) => kept.to_owned(),
+                (None, ResolveImage::Never, None) => continue,
+                (None, ResolveImage::Always | ResolveImage::Changed, _) => {
+                    mounted_image::resolve(context, name, current).await?
+                }
+            };
+        }
+        Ok(())
     }
 
     /// Resolves each distinct image to its digest.
@@ -188,16 +211,6 @@ impl DeployOptions {
 
 fn find_built<'b>(built: &'b BTreeMap<String, BuiltImage>, name: &str) -> Option<&'b BuiltImage> {
     built.get(&name.parse::<Reference>().ok()?.familiar())
-}
-
-/// Names built images in mounts by their digests, so that a new build updates the service.
-fn pin_mounted_images(spec: &mut ServiceSpec, built: &BTreeMap<String, BuiltImage>) {
-    let mounts = spec.task_template.container_spec.iter_mut().flat_map(|container| &mut container.mounts);
-    for mount in mounts.filter(|mount| mount.kind == "image") {
-        if let Some(image) = find_built(built, &mount.source) {
-            mount.source.clone_from(&image.reference);
-        }
-    }
 }
 
 /// Returns `true` if both specs were created from the same image name.

@@ -98,7 +98,7 @@ pub struct ListFlags {
     label_rm: Vec<String>,
     /// Add or update a mount
     #[arg(long, value_name = "MOUNT", value_parser = crate::mount::parse)]
-    mount_add: Vec<Mount>,
+    pub(super) mount_add: Vec<Mount>,
     /// Remove a mount by its target path
     #[arg(long, value_name = "TARGET")]
     mount_rm: Vec<String>,

@@ -50,6 +50,11 @@ impl UpdateFlags {
         self.image.is_some()
     }
 
+    /// Returns `true` if the flags mount an image.
+    pub fn adds_image_mount(&self) -> bool {
+        self.edits.mount_add.iter().any(|mount| mount.kind == "image")
+    }
+
     /// Returns the names or ids of the networks to remove.
     pub fn removed_networks(&self) -> &[String] {
         &self.edits.network_rm
