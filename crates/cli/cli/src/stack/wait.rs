@@ -33,6 +33,12 @@ pub(super) struct Awaited {
 }
 
 impl Awaited {
+    fn first_missing(&self, services: &[Service]) -> Option<&String> {
+        let present: BTreeSet<_> = services.iter().map(|service| &service.spec.name).collect();
+        let mut names = self.changed.iter().chain(self.unfinished.iter().map(|service| &service.spec.name));
+        names.find(|name| !present.contains(name))
+    }
+
     fn select(&self, mut service: Service) -> Option<Service> {
         let Some(before) = self.unfinished.iter().find(|before| before.id == service.id) else {
             return self.changed.contains(&service.spec.name).then_some(service);
@@ -107,14 +113,14 @@ pub(super) async fn until_converged(
             context.engine.get(Route::new("/services").with_filters(&stack_filter(stack))).await?;
         let services: Vec<Service> =
             services.into_iter().filter_map(|service| awaited.select(service)).collect();
-        if deployed.len() > services.len() {
-            bail!("a service of stack {stack} was removed before this deployment had converged");
+        if let Some(name) = awaited.first_missing(&services) {
+            bail!("service {name} was removed before this deployment had converged");
         }
         for service in &services {
             check_update_failure(service)
                 .or_else(|error| bail!("{error}; see `drover service why {}`", service.spec.name))?;
             check_not_superseded(
-                deployed.entry(service.id.clone()).or_insert_with(|| service.clone()),
+                deployed.entry(service.spec.name.clone()).or_insert_with(|| service.clone()),
                 service,
             )?;
         }
@@ -327,5 +333,15 @@ mod tests {
         assert_eq!(max("any", Some(0)), FAILURES_MAX);
         assert_eq!(max("on-failure", Some(2)), 3);
         assert_eq!(max("any", Some(u64::MAX)), FAILURES_MAX);
+    }
+
+    #[test]
+    fn service_that_is_gone_at_the_first_poll_is_missing() {
+        let awaited = Awaited { changed: vec!["shop_web".into()], unfinished: Vec::new() };
+        let mut service = Service::default();
+        service.spec.name = "shop_web".into();
+
+        assert_eq!(awaited.first_missing(&[]).unwrap(), "shop_web");
+        assert_eq!(awaited.first_missing(&[service]), None);
     }
 }
