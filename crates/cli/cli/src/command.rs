@@ -4,10 +4,11 @@ use anyhow::Result;
 use clap::Subcommand;
 use client::Context;
 use engine_json::SecretKind;
+use service_cli::{service, stack};
 
 use crate::{
-    audit, completion, inspect, login, network, node, port_forward, route, secret, service, stack, swarm,
-    system, top, ui, upgrade, user,
+    audit, completion, inspect, login, network, node, port_forward, route, secret, swarm, system, top, ui,
+    upgrade, user,
 };
 
 /// A top-level command.

@@ -6,7 +6,7 @@ use client::{Context, Route, combine_failures, or_no_such, parse_filters, percen
 use engine_json::{Node, Task};
 
 use super::resolve;
-use crate::task;
+use service_cli::task;
 
 /// Arguments of `node ps`.
 #[derive(Debug, Args)]

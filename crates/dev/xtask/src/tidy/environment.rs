@@ -13,7 +13,8 @@ pub const RULE: Rule = Rule {
     check,
 };
 
-const ALLOWED_CRATES: &[&str] = &["drover", "cli", "client", "build-cli", "container-cli", "xtask", "bench"];
+const ALLOWED_CRATES: &[&str] =
+    &["drover", "cli", "client", "build-cli", "container-cli", "service-cli", "xtask", "bench"];
 const WORDS: &[&str] = &["env::var", "env::var_os", "env::vars", "env::vars_os", "env::args", "env::args_os"];
 /// The init process of a container. The runtime library sets its environment, which is completed there.
 const ALLOWED_FILE: &str = "crates/runtime/shim/src/exec_program.rs";

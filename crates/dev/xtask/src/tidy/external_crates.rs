@@ -69,6 +69,7 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
             "command-help",
             "build-cli",
             "container-cli",
+            "service-cli",
             "image-cli",
             "cli",
             "drover",

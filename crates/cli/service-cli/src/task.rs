@@ -41,7 +41,7 @@ impl Options {
 }
 
 /// Prints tasks sorted by name, the newest of each name first.
-pub(crate) async fn show(context: &mut Context, tasks: Vec<Task>, options: &Options) -> Result<()> {
+pub async fn show(context: &mut Context, tasks: Vec<Task>, options: &Options) -> Result<()> {
     let names = NameCache::for_tasks(context, &tasks, options.no_resolve).await;
     let mut tasks: Vec<(String, Task)> = tasks.into_iter().map(|task| (names.task(&task), task)).collect();
     tasks.sort_by(|(a, x), (b, y)| natural::compare(a, b).then(y.created_at.cmp(&x.created_at)));
@@ -113,7 +113,7 @@ fn ports(ports: &[PortConfig]) -> String {
 
 /// A cache of the names of services and nodes.
 #[derive(Default)]
-pub(crate) struct NameCache {
+pub struct NameCache {
     services: BTreeMap<String, String>,
     /// Jobs, whose slots are counted from 0.
     jobs: BTreeSet<String>,
@@ -122,7 +122,7 @@ pub(crate) struct NameCache {
 
 impl NameCache {
     /// Fetches the names of the services and nodes of tasks; removed ones are shown by their ids.
-    pub(crate) async fn for_tasks(context: &Context, tasks: &[Task], keep_ids: bool) -> Self {
+    pub async fn for_tasks(context: &Context, tasks: &[Task], keep_ids: bool) -> Self {
         let mut names = Self::default();
         if keep_ids {
             return names;
@@ -134,7 +134,7 @@ impl NameCache {
     }
 
     /// Fetches the names of one service and one node, unless they are cached.
-    pub(crate) async fn fetch(&mut self, context: &Context, service: &str, node: &str) {
+    pub async fn fetch(&mut self, context: &Context, service: &str, node: &str) {
         if !service.is_empty() && !self.services.contains_key(service) {
             let route = Route::new(format!("/services/{service}")).with("insertDefaults", "false");
             let response = context.engine.get::<Service>(route).await.ok();
@@ -158,7 +158,7 @@ impl NameCache {
     }
 
     /// Returns a task's name: the service and the slot, or the service and the node if there are no slots.
-    pub(crate) fn task(&self, task: &Task) -> String {
+    pub fn task(&self, task: &Task) -> String {
         let service = self.service(&task.service_id);
         match task.slot {
             0 if !self.jobs.contains(&task.service_id) => format!("{service}.{}", task.node_id),
@@ -167,12 +167,12 @@ impl NameCache {
     }
 
     /// Returns a service's name, or its id if the name is unknown.
-    pub(crate) fn service(&self, id: &str) -> String {
+    pub fn service(&self, id: &str) -> String {
         self.services.get(id).cloned().unwrap_or_else(|| id.to_owned())
     }
 
     /// Returns a node's name, or its id if the name is unknown.
-    pub(crate) fn node(&self, id: &str) -> String {
+    pub fn node(&self, id: &str) -> String {
         self.nodes.get(id).cloned().unwrap_or_else(|| id.to_owned())
     }
 }

@@ -46,7 +46,7 @@ pub enum Command {
 }
 
 impl Command {
-    pub(crate) async fn run(self, context: &mut Context) -> Result<()> {
+    pub async fn run(self, context: &mut Context) -> Result<()> {
         match self {
             Self::Config(arguments) => config::run(context, arguments).await,
             Self::Deploy(arguments) => deploy::run(context, *arguments).await,

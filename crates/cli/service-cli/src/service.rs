@@ -50,7 +50,7 @@ pub enum Command {
 }
 
 impl Command {
-    pub(crate) async fn run(self, context: &mut Context) -> Result<()> {
+    pub async fn run(self, context: &mut Context) -> Result<()> {
         match self {
             Self::Create(arguments) => create::run(context, *arguments).await,
             Self::Inspect(arguments) => inspect::run(context, arguments).await,

@@ -1,0 +1,10 @@
+//! The commands on services and stacks: [`service::Command`] and [`stack::Command`].
+//!
+//! [`task`] prints lists of tasks, also for `node ps`. Flags and compose files are converted by `flags` and `compose`.
+
+pub mod service;
+pub mod stack;
+pub mod task;
+
+#[cfg(test)]
+mod fake;
