@@ -59,6 +59,116 @@ catalogue! {
         example: "per-node",
         summary: "replicas are not [bound](../storage.md#bindings) to their volumes, and run on any node",
     };
+    AUTOSCALE = Label {
+        name: "drover.autoscale",
+        object: Object::Service,
+        value: Type::Text("MIN..MAX, such as 2..20"),
+        since: FormatVersion::V4,
+        change: Change::Immediate,
+        flag: Some("--autoscale"),
+        compose_key: Some("deploy.autoscale"),
+        example: "2..20",
+        summary: "the bounds for [autoscaling](../scaling.md#autoscaling)",
+    };
+    AUTOSCALE_TARGET = Label {
+        name: "drover.autoscale.target",
+        object: Object::Service,
+        value: Type::Text("requests=N, connections=N, cpu=CPUS, cpu=N%, memory=SIZE or memory=N%, between commas"),
+        since: FormatVersion::V4,
+        change: Change::Immediate,
+        flag: Some("--autoscale-target"),
+        compose_key: Some("deploy.autoscale_target"),
+        example: "cpu=0.5",
+        summary: "the load per replica that autoscaling aims at",
+    };
+    AUTOSCALE_DOWN_DELAY = Label {
+        name: "drover.autoscale.down_delay",
+        object: Object::Service,
+        value: Type::Duration,
+        since: FormatVersion::V4,
+        change: Change::Immediate,
+        flag: Some("--autoscale-down-delay"),
+        compose_key: Some("deploy.autoscale_down_delay"),
+        example: "1m",
+        summary: "how long the load has to be low before replicas are removed; 5 min by default",
+    };
+    MAX_CONCURRENCY = Label {
+        name: "drover.max_concurrency",
+        object: Object::Service,
+        value: Type::Text("a number of requests, or 0 for no limit"),
+        since: FormatVersion::V4,
+        change: Change::Immediate,
+        flag: Some("--max-concurrency"),
+        compose_key: Some("deploy.max_concurrency"),
+        example: "4",
+        summary: "the requests that each node sends to a replica at a time; further ones [wait](../scaling.md#overload)",
+    };
+    QUEUE_LENGTH = Label {
+        name: "drover.queue.length",
+        object: Object::Service,
+        value: Type::Text("0 to 65535"),
+        since: FormatVersion::V4,
+        change: Change::Immediate,
+        flag: Some("--queue-length"),
+        compose_key: Some("deploy.queue_length"),
+        example: "100",
+        summary: "the requests that may wait on each node; 2048 by default",
+    };
+    QUEUE_TIMEOUT = Label {
+        name: "drover.queue.timeout",
+        object: Object::Service,
+        value: Type::Duration,
+        since: FormatVersion::V4,
+        change: Change::Immediate,
+        flag: Some("--queue-timeout"),
+        compose_key: Some("deploy.queue_timeout"),
+        example: "10s",
+        summary: "how long a request may wait, at most 1 h; 30 s by default",
+    };
+    RETRIES = Label {
+        name: "drover.retries",
+        object: Object::Service,
+        value: Type::Choice(&["0", "1"]),
+        since: FormatVersion::V4,
+        change: Change::Immediate,
+        flag: Some("--retries"),
+        compose_key: Some("deploy.retries"),
+        example: "0",
+        summary: "how often a request is [repeated](../scaling.md#retries) after a replica has received it; 1 by default",
+    };
+    OUTLIER_ERRORS = Label {
+        name: "drover.outlier.errors",
+        object: Object::Service,
+        value: Type::Text("a number of errors, or 0 for no ejection"),
+        since: FormatVersion::V4,
+        change: Change::Immediate,
+        flag: Some("--outlier-errors"),
+        compose_key: Some("deploy.outlier_errors"),
+        example: "10",
+        summary: "the consecutive errors after which a replica is [ejected](../scaling.md#failing-replicas); 5 by default",
+    };
+    BALANCE_REQUESTS = Label {
+        name: "drover.balance_requests",
+        object: Object::Service,
+        value: Type::Text("at most 16 ports of the containers, between commas"),
+        since: FormatVersion::V4,
+        change: Change::Immediate,
+        flag: Some("--balance-requests"),
+        compose_key: Some("deploy.balance_requests"),
+        example: "8080",
+        summary: "balances each HTTP or gRPC request to these ports of the [virtual IP](../scaling.md#between-services)",
+    };
+    REBALANCE = Label {
+        name: "drover.rebalance",
+        object: Object::Service,
+        value: Type::Boolean,
+        since: FormatVersion::V4,
+        change: Change::Immediate,
+        flag: Some("--rebalance"),
+        compose_key: Some("deploy.rebalance"),
+        example: "true",
+        summary: "[moves](../scaling.md#rebalancing) surplus tasks when a node joins or returns",
+    };
     PORT_APP_PROTOCOL = Label {
         name: "drover.port.PORT.app_protocol",
         object: Object::Service,

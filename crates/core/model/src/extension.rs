@@ -1,5 +1,6 @@
 //! Extensions: the features that are stored in `drover.*` labels, as typed values. The crate `label` lists them.
 
+pub(crate) mod autoscale;
 pub(crate) mod cluster;
 pub(crate) mod container;
 pub(crate) mod dependency;
@@ -10,6 +11,7 @@ mod reader;
 pub(crate) mod routes;
 pub(crate) mod service;
 pub(crate) mod task;
+pub(crate) mod traffic;
 
 use std::fmt;
 use std::ops::Deref;

@@ -54,6 +54,7 @@ pub use endpoint::{
     Endpoint, EndpointMode, EndpointSpec, PortSpec, Protocol, PublishMode, PublishedPort, VirtualIp,
 };
 pub use extension::ParsedLabels;
+pub use extension::autoscale::{AutoscaleSettings, LoadSignal, LoadTarget, ReplicaBounds};
 pub use extension::cluster::{AcmeRefusal, AcmeSettings, ChallengeType, ClusterExtensions, ClusterLabels};
 pub use extension::container::{ContainerExtensions, ContainerLabels, DeviceError, HostDevice, is_cdi_name};
 pub use extension::dependency::{Condition, Dependency};
@@ -63,6 +64,7 @@ pub use extension::port::{ForwardingMode, PortOptions, PortTimeouts, ProxyProtoc
 pub use extension::routes::{RouteCache, RouteLabels, STACK_LABEL};
 pub use extension::service::{ServiceExtensions, ServiceLabels};
 pub use extension::task::{TaskExtensions, TemplateLabels};
+pub use extension::traffic::TrafficPolicy;
 pub use format_version::FormatVersion;
 pub use id::{
     AttachmentId, CertificateId, ClusterId, ManifestReferenceId, NetworkId, NodeId, NotAnId, SecretId,

@@ -82,6 +82,9 @@ fn check_reserved_labels(labels: &ServiceLabels) -> Result<(), Denied> {
         task: TaskExtensions { drain_timeout: _, fencing_timeout: _ },
         dependencies: _,
         has_volumes_per_node: _,
+        autoscale: _,
+        traffic: _,
+        is_rebalanced: _,
         ports: _,
         // Checked by `routes`.
         routes: _,

@@ -10,6 +10,8 @@ pub enum LabelError {
     /// The text does not have the type that the catalogue states.
     #[error("{}: use {}", subject(label, name, text), label.value.describe())]
     Value { label: &'static Label, name: String, text: String },
+    #[error("{}: {reason}", subject(label, label.name, text))]
+    Range { label: &'static Label, text: String, reason: &'static str },
     #[error("invalid value {text:?} of the label {name}: use {}, or 0 for no limit", label::Type::Duration.describe())]
     PortTimeout { name: String, text: String },
     #[error("invalid value {text:?} of the label {}: use 5s to 24h", label::FENCING_TIMEOUT.name)]
@@ -39,6 +41,10 @@ pub enum LabelError {
 }
 
 impl LabelError {
+    pub(super) fn range(label: &'static Label, text: &str, reason: &'static str) -> Self {
+        Self::Range { label, text: text.to_owned(), reason }
+    }
+
     pub(super) fn value(label: &'static Label, name: &str, text: &str) -> Self {
         Self::Value { label, name: name.to_owned(), text: text.to_owned() }
     }

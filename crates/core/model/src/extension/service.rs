@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::{Extensions, ParsedLabels, Reader, dependency, port};
-use crate::{Dependency, PortOptions, RouteCache, TaskExtensions};
+use super::{Extensions, ParsedLabels, Reader, autoscale, dependency, port, traffic};
+use crate::{AutoscaleSettings, Dependency, PortOptions, RouteCache, TaskExtensions, TrafficPolicy};
 
 /// The labels of a service.
 pub type ServiceLabels = ParsedLabels<ServiceExtensions>;
@@ -15,6 +15,10 @@ pub struct ServiceExtensions {
     pub dependencies: Vec<Dependency>,
     /// Set if tasks may start with an empty volume although another node has one of the same name.
     pub has_volumes_per_node: bool,
+    pub autoscale: AutoscaleSettings,
+    pub traffic: TrafficPolicy,
+    /// Set if surplus tasks move when a node joins or returns.
+    pub is_rebalanced: bool,
     /// The ports of the containers that have options.
     pub ports: BTreeMap<u16, PortOptions>,
     /// Read through [`ServiceSpec::routes`](crate::ServiceSpec::routes).
@@ -32,6 +36,9 @@ impl Extensions for ServiceExtensions {
                 .value(&label::VOLUMES, |text| (text == "per-node").then_some(()))
                 .is_some(),
             dependencies: reader.parse(&label::DEPENDS_ON, dependency::parse).unwrap_or_default(),
+            autoscale: autoscale::read(reader),
+            traffic: traffic::read(reader),
+            is_rebalanced: reader.boolean(&label::REBALANCE),
             routes: RouteCache::default(),
         }
     }
