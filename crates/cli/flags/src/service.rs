@@ -18,6 +18,7 @@ mod port;
 mod rollout;
 mod routes;
 mod scalars;
+mod scaling;
 mod secret;
 mod update;
 

@@ -8,6 +8,7 @@ use format::{duration, size};
 
 use super::health::HealthFlags;
 use super::rollout::RolloutFlags;
+use super::scaling::ScalingFlags;
 use super::{fencing, host, pairs};
 
 /// Flags with one value.
@@ -99,6 +100,8 @@ pub struct ScalarFlags {
     health: HealthFlags,
     #[command(flatten)]
     rollout: RolloutFlags,
+    #[command(flatten)]
+    scaling: ScalingFlags,
 }
 
 impl ScalarFlags {
@@ -121,7 +124,7 @@ impl ScalarFlags {
             task.placement.get_or_insert_default().max_replicas = max;
         }
         self.rollout.apply(spec);
-        Ok(())
+        self.scaling.apply(&mut spec.labels)
     }
 
     fn mode(&self, spec: &mut ServiceSpec) -> Result<()> {

@@ -168,3 +168,13 @@ fn swap_settings_stay_until_they_are_changed() {
         assert_eq!(json!([resources["SwapBytes"], resources["MemorySwappiness"]]), expected, "{flags}");
     }
 }
+
+#[test]
+fn autoscaling_is_turned_off_with_its_settings() {
+    let scaled = edited("--autoscale 2..20 --autoscale-target cpu=1 --max-concurrency 4", PLAIN).to_string();
+
+    let labels = edited("--autoscale none", &scaled)["Labels"].to_string();
+
+    assert!(labels.contains("max_concurrency") && !labels.contains("autoscale"), "{labels}");
+    assert!(changed("--autoscale 5..2", PLAIN).unwrap_err().contains("above the maximum"));
+}
