@@ -247,6 +247,7 @@ fn service(key: &str, node: &Node, namespace: &Namespace<'_>) -> Result<Service,
     let mut labels = namespace.labeled(deploy.labels_of("labels"));
     labels.insert(IMAGE_LABEL.into(), image.to_owned());
     labels.extend(port_labels);
+    labels::add_deploy_keys(&mut labels, deploy)?;
     routes::add_labels(&mut labels, node, namespace)?;
     labels.extend(
         dependency::label(node, namespace)?

@@ -1,10 +1,25 @@
-//! Warnings about `drover.*` labels that are unknown or misplaced.
+//! `drover.*` labels: those that keys of `deploy` stand for, and warnings about unknown or misplaced ones.
 
-use engine_json::ServiceSpec;
+use engine_json::{Labels, ServiceSpec};
 use label::{Object, Warning};
 
 use crate::location::{Diagnostics, Location, Problem};
 use crate::yaml::{Entry, Node};
+
+/// Adds the labels that keys of `deploy` stand for.
+pub(super) fn add_deploy_keys(labels: &mut Labels, deploy: &Node) -> Result<(), Problem> {
+    for label in label::CATALOGUE {
+        let Some(value) = label.compose_key.and_then(|key| deploy.get(key.strip_prefix("deploy.")?)) else {
+            continue;
+        };
+        let text =
+            value.items().iter().chain([value]).filter_map(Node::as_text).collect::<Vec<_>>().join(",");
+        if !text.is_empty() && labels.insert(label.name.to_owned(), text).is_some() {
+            return Err(value.problem(format!("the label {} sets this too: remove one of them", label.name)));
+        }
+    }
+    Ok(())
+}
 
 /// Warns about the labels of a service, of its containers and of its volumes.
 pub(super) fn warn_of_service(spec: &ServiceSpec, service: &Entry, diagnostics: &mut Diagnostics) {
@@ -71,6 +86,7 @@ mod tests {
                 ("routes", "url") => (format!("routes: [{{url: '{example}'}}]"), example),
                 ("routes", option) => (format!("routes: [{{url: a.test, {option}: '{example}'}}]"), example),
                 ("ports", option) => (format!("ports: [{{target: 80, {option}: '{example}'}}]"), example),
+                ("deploy", option) => (format!("deploy: {{{option}: '{example}'}}"), example),
                 ("depends_on", _) => (format!("{key}: [db]"), "_db:service_started"),
                 ("devices", _) => (format!("{key}: ['{example}']"), example),
                 _ => (format!("{key}: '{example}'"), example),

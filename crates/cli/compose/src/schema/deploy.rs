@@ -28,6 +28,66 @@ const DEPLOY_KEYS: &[Key] = &[
     supported("restart_policy", ValueSyntax::Mapping(&RESTART), "", "the restart policy"),
     supported("update_config", ValueSyntax::Mapping(&ROLLOUT), "", "how updates replace tasks"),
     supported("rollback_config", ValueSyntax::Mapping(&ROLLOUT), "", "how rollbacks replace tasks"),
+    supported(
+        "autoscale",
+        ValueSyntax::Scalar,
+        "2..20",
+        "as `--autoscale` ([scaling](scaling.md)); `docker` needs the label",
+    ),
+    supported(
+        "autoscale_target",
+        ValueSyntax::Scalar,
+        "cpu=0.5",
+        "as `--autoscale-target` ([scaling](scaling.md)); `docker` needs the label",
+    ),
+    supported(
+        "autoscale_down_delay",
+        ValueSyntax::Scalar,
+        "1m",
+        "as `--autoscale-down-delay` ([scaling](scaling.md)); `docker` needs the label",
+    ),
+    supported(
+        "max_concurrency",
+        ValueSyntax::Scalar,
+        "4",
+        "as `--max-concurrency` ([scaling](scaling.md)); `docker` needs the label",
+    ),
+    supported(
+        "queue_length",
+        ValueSyntax::Scalar,
+        "100",
+        "as `--queue-length` ([scaling](scaling.md)); `docker` needs the label",
+    ),
+    supported(
+        "queue_timeout",
+        ValueSyntax::Scalar,
+        "10s",
+        "as `--queue-timeout` ([scaling](scaling.md)); `docker` needs the label",
+    ),
+    supported(
+        "retries",
+        ValueSyntax::Scalar,
+        "0",
+        "as `--retries` ([scaling](scaling.md)); `docker` needs the label",
+    ),
+    supported(
+        "outlier_errors",
+        ValueSyntax::Scalar,
+        "10",
+        "as `--outlier-errors` ([scaling](scaling.md)); `docker` needs the label",
+    ),
+    supported(
+        "balance_requests",
+        ValueSyntax::Scalars,
+        "[8080]",
+        "as `--balance-requests` ([scaling](scaling.md)); `docker` needs the label",
+    ),
+    supported(
+        "rebalance",
+        ValueSyntax::Boolean,
+        "true",
+        "as `--rebalance` ([scaling](scaling.md)); `docker` needs the label",
+    ),
 ];
 
 static PLACEMENT: Table = table(PLACEMENT_KEYS);
