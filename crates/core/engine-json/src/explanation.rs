@@ -17,6 +17,9 @@ pub struct Explanation {
     pub wanted: u64,
     /// The reasons for the difference.
     pub findings: Vec<Finding>,
+    /// The load of an autoscaled service, and the last decision.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub autoscaling: String,
 }
 
 /// A reason, with all tasks that it applies to.

@@ -2,14 +2,17 @@
 //!
 //! * [`WatchEvent`]: the cluster state and its changes, of `/drover/watch`.
 //! * [`UsageReport`]: current and past resource usage, of `/drover/usage`.
+//! * [`LoadReport`]: the load of autoscaled services on a node, of `/drover/load`.
 //! * [`RunningBinary`], [`StagedBinary`]: the binaries of a node during an upgrade.
 //!
 //! It has no logic but merging the usage reports of several nodes.
 
+mod load;
 mod upgrade;
 mod usage;
 mod watch;
 
+pub use load::{LOAD_HEARTBEAT, LoadQuery, LoadReport, LoadSources, ProxyLoad, TaskLoad};
 pub use upgrade::{RunningBinary, StagedBinary};
 pub use usage::{
     INTERVAL_SECONDS, IngressPoint, IngressSeries, ObjectKind, ObjectUsage, SLOTS_MAX, SeriesSubject,

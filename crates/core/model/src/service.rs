@@ -3,8 +3,8 @@
 use crate::extension::{dependency, fencing, port};
 use crate::{
     ContainerSpec, Endpoint, EndpointSpec, Invalid, Labels, LogDriver, Meta, Mount, MountKind, Placement,
-    PredefinedNetwork, Reservations, Resources, RestartPolicy, ServiceId, ServiceLabels, SpecVersion,
-    TaskTemplateId, UpdateConfig, UpdateStatus, Version, check_name,
+    PredefinedNetwork, Reservations, Resources, RestartPolicy, ScalingDecision, ServiceId, ServiceLabels,
+    SpecVersion, TaskTemplateId, UpdateConfig, UpdateStatus, Version, check_name,
 };
 
 /// A service of the cluster.
@@ -13,7 +13,7 @@ pub struct Service {
     /// Written by: `control`.
     pub id: ServiceId,
     pub meta: Meta,
-    /// Written by: `control`, and by a rollback in `orchestrator`.
+    /// Written by: `control`, and by a rollback in `orchestrator`; the number of replicas also by `autoscaler`.
     pub spec: ServiceSpec,
     /// The version of this object that was current when `spec` was written: whoever has read a later version has read
     /// this spec. Written as `spec`.
@@ -31,6 +31,9 @@ pub struct Service {
     /// Prepares the tasks but does not start them yet, since the service depends on others that are not ready. Set by
     /// `control` when the service is created; cleared for good by `orchestrator`.
     pub is_awaiting_dependencies: bool,
+    /// The latest decisions, newest first. Written by: `autoscaler`; cleared by `control` when a user sets the number of
+    /// replicas.
+    pub scaling_decisions: Vec<ScalingDecision>,
 }
 
 impl Service {

@@ -82,6 +82,7 @@ pub(crate) fn service(id: u128, name: &str) -> Service {
         spec_version_max: SpecVersion(1),
         endpoint: Endpoint::default(),
         update_status: None,
+        scaling_decisions: Vec::new(),
         is_awaiting_dependencies: false,
     }
 }

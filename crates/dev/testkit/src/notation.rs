@@ -17,6 +17,7 @@
 //! bound data a:x=db.1+db.2 b=db.3         copies with their replicas; one without an id is not created yet
 //! db fencing=30s privileged=true …
 //! node a port-in-use=8080                 a node cannot listen on a published port
+//! web drover.autoscale=2..20 …            has a label of the catalogue
 //! web stack=shop …     belongs to a stack
 //! ```
 //! A task is `SLOT[→NODE] STATE`, followed by optional words: `to-DESIRED` (default: running), `vN` (default: the
@@ -318,6 +319,7 @@ pub fn empty_service(name: &str) -> Service {
         spec_version_max: SpecVersion(1),
         endpoint: Endpoint::default(),
         update_status: None,
+        scaling_decisions: Vec::new(),
         is_awaiting_dependencies: false,
     }
 }
@@ -340,6 +342,7 @@ fn apply_service_word(service: &mut Service, word: &str) {
         "privileged" => {
             drop(service.spec.task.container.labels.insert(label::PRIVILEGED.name.into(), value.into()))
         }
+        _ if label::find(key).is_some() => drop(service.spec.labels.insert(key.into(), value.into())),
         "dnsrr" => service.spec.endpoint.mode = EndpointMode::Dnsrr,
         "publish" => service.spec.endpoint.ports.push(port(value, PublishMode::Ingress)),
         "host" => service.spec.endpoint.ports.push(port(value, PublishMode::Host)),

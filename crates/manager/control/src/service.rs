@@ -133,6 +133,7 @@ impl Control {
             spec_version_max: version,
             endpoint: Endpoint::default(),
             update_status: None,
+            scaling_decisions: Vec::new(),
             is_awaiting_dependencies: !spec.labels.extensions().dependencies.is_empty(),
             spec,
         };
@@ -392,6 +393,7 @@ mod tests {
             spec_version_max: SpecVersion(1),
             endpoint: Endpoint::default(),
             update_status: None,
+            scaling_decisions: Vec::new(),
             is_awaiting_dependencies: false,
         };
         let mut view = View::default();

@@ -41,8 +41,11 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
 }
 
 fn page(explanation: &Explanation, now: Time) -> String {
-    let Explanation { id: _, name, running, wanted, findings } = explanation;
+    let Explanation { id: _, name, running, wanted, findings, autoscaling } = explanation;
     let mut page = format!("{name}: {running} of {wanted} run\n");
+    if !autoscaling.is_empty() {
+        page.push_str(&format!("{}\n", format::escape::line(autoscaling)));
+    }
     for finding in findings {
         page.push('\n');
         page.push_str(&paragraph(finding, now));

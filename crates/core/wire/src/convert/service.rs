@@ -1,6 +1,6 @@
 //! Conversion of services and task templates.
 
-use model::{Mode, Service, ServiceSpec, SpecVersion, TaskSpec, Version};
+use model::{Mode, ScalingDecision, Service, ServiceSpec, SpecVersion, TaskSpec, Timestamp, Version};
 
 use crate::field::{
     convert_list, convert_optional, convert_required, required, to_messages, to_optional_message,
@@ -20,6 +20,7 @@ impl From<&Service> for pb::Service {
             endpoint,
             update_status,
             is_awaiting_dependencies,
+            scaling_decisions,
         } = service;
         Self {
             id: Some((*id).into()),
@@ -32,6 +33,7 @@ impl From<&Service> for pb::Service {
             endpoint: Some(endpoint.into()),
             update_status: to_optional_message(update_status),
             is_awaiting_dependencies: *is_awaiting_dependencies,
+            scaling_decisions: to_messages(scaling_decisions),
         }
     }
 }
@@ -51,6 +53,7 @@ impl TryFrom<pb::Service> for Service {
             endpoint,
             update_status,
             is_awaiting_dependencies,
+            scaling_decisions,
         } = service;
         Ok(Self {
             id: convert_required(id, "id")?,
@@ -62,8 +65,23 @@ impl TryFrom<pb::Service> for Service {
             spec_version_max: SpecVersion(spec_version_max),
             endpoint: convert_required(endpoint, "endpoint")?,
             update_status: convert_optional(update_status, "update_status")?,
+            scaling_decisions: scaling_decisions.into_iter().map(Into::into).collect(),
             is_awaiting_dependencies,
         })
+    }
+}
+
+impl From<&ScalingDecision> for pb::ScalingDecision {
+    fn from(decision: &ScalingDecision) -> Self {
+        let ScalingDecision { based_on, at, from, to, reason } = decision;
+        Self { based_on: based_on.0, at: at.0, from: *from, to: *to, reason: reason.clone() }
+    }
+}
+
+impl From<pb::ScalingDecision> for ScalingDecision {
+    fn from(decision: pb::ScalingDecision) -> Self {
+        let pb::ScalingDecision { based_on, at, from, to, reason } = decision;
+        Self { based_on: Version(based_on), at: Timestamp(at), from, to, reason }
     }
 }
 

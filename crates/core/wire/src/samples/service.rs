@@ -79,6 +79,18 @@ fn update_status() -> impl Strategy<Value = UpdateStatus> {
     })
 }
 
+fn scaling_decision() -> BoxedStrategy<model::ScalingDecision> {
+    (version(), any::<(i64, u64, u64)>(), text())
+        .prop_map(|(based_on, (at, from, to), reason)| model::ScalingDecision {
+            based_on,
+            at: Timestamp(at),
+            from,
+            to,
+            reason,
+        })
+        .boxed()
+}
+
 pub(super) fn service() -> BoxedStrategy<Service> {
     let previous = maybe((service_spec(), spec_version()).prop_map(Box::new));
     let versions = (spec_version(), spec_version());
@@ -89,7 +101,7 @@ pub(super) fn service() -> BoxedStrategy<Service> {
         versions,
         previous,
         endpoint(),
-        (maybe(update_status()), any::<bool>()),
+        (maybe(update_status()), any::<bool>(), vec(scaling_decision(), 0..3)),
     )
         .prop_map(
             |(
@@ -99,7 +111,7 @@ pub(super) fn service() -> BoxedStrategy<Service> {
                 (spec_version, spec_version_max),
                 previous,
                 endpoint,
-                (update_status, held),
+                (update_status, held, scaling_decisions),
             )| {
                 Service {
                     id,
@@ -112,6 +124,7 @@ pub(super) fn service() -> BoxedStrategy<Service> {
                     endpoint,
                     update_status,
                     is_awaiting_dependencies: held,
+                    scaling_decisions,
                 }
             },
         )

@@ -22,6 +22,7 @@ async fn why(app: App, Name(id): Name) -> RouteResult {
         name: service.spec.name.clone(),
         running,
         wanted: desired,
+        autoscaling: String::new(),
         findings: findings.into_iter().map(finding).collect(),
     }))
 }

@@ -1,0 +1,128 @@
+//! Autoscaled services: the decisions that were made, and what the settings mean for a spec.
+
+use std::collections::BTreeMap;
+
+use crate::{
+    ForwardingMode, Invalid, LoadSignal, LoadTarget, Mode, Protocol, ReplicaBounds, Service, ServiceSpec,
+    SpecVersion, Timestamp, Version,
+};
+
+/// The number of decisions that a service keeps, for [`Service::replicas_at`].
+const DECISIONS_MAX: usize = 8;
+/// The default target as a share of the concurrency limit, so that most requests do not wait.
+const CONCURRENCY_SHARE: f64 = 7.0 / 8.0;
+const CPU_TARGET_DEFAULT: LoadTarget = LoadTarget::Percent(70.0);
+
+/// A change of the number of replicas by the autoscaler.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ScalingDecision {
+    /// The last version of the service that had `from` replicas.
+    pub based_on: Version,
+    pub at: Timestamp,
+    pub from: u64,
+    pub to: u64,
+    pub reason: String,
+}
+
+impl Service {
+    /// Sets the number of replicas as the autoscaler does. This is no update: it conflicts with none, and changes neither
+    /// the target of a rollback nor the update status.
+    pub fn autoscale(&mut self, to: u64, reason: String, at: Timestamp) {
+        let Mode::Replicated { replicas } = &mut self.spec.mode else { return };
+        let from = std::mem::replace(replicas, to);
+        self.scaling_decisions
+            .insert(0, ScalingDecision { based_on: self.meta.version, at, from, to, reason });
+        self.scaling_decisions.truncate(DECISIONS_MAX);
+    }
+
+    /// Returns the number of replicas that a client has read with a version of the present spec, if that is still known.
+    pub fn replicas_at(&self, version: Version) -> Option<u64> {
+        match self.scaling_decisions.iter().take_while(|decision| decision.based_on >= version).count() {
+            0 => self.spec.replicas(),
+            DECISIONS_MAX => None,
+            later_count => Some(self.scaling_decisions[later_count - 1].from),
+        }
+    }
+
+    /// Returns the spec to which a rollback leads. An autoscaled one keeps the present number of replicas.
+    pub fn rollback_target(&self) -> Option<(ServiceSpec, SpecVersion)> {
+        let (mut spec, version) = self.previous.as_deref()?.clone();
+        if let (Some(bounds), Some(replicas)) = (spec.autoscale_bounds(), self.spec.replicas()) {
+            spec.mode = Mode::Replicated { replicas: replicas.clamp(bounds.min, bounds.max) };
+        }
+        Some((spec, version))
+    }
+}
+
+impl ServiceSpec {
+    /// Returns the number of replicas of a replicated service.
+    pub fn replicas(&self) -> Option<u64> {
+        match self.mode {
+            Mode::Replicated { replicas } => Some(replicas),
+            Mode::Global | Mode::ReplicatedJob { .. } | Mode::GlobalJob => None,
+        }
+    }
+
+    /// Returns the bounds of an autoscaled service.
+    pub fn autoscale_bounds(&self) -> Option<ReplicaBounds> {
+        self.replicas().and(self.labels.extensions().autoscale.bounds)
+    }
+
+    /// Returns `true` if proxies forward single HTTP requests to the service.
+    pub fn has_proxied_requests(&self) -> bool {
+        let extensions = self.labels.extensions();
+        let is_http = |target| extensions.port(target).forwarding_mode == ForwardingMode::Http;
+        self.endpoint.route_format.is_some()
+            || !extensions.traffic.balanced_ports.is_empty()
+            || self.endpoint.ingress_ports().any(|port| is_http(port.target))
+    }
+
+    /// Returns `true` if proxies forward HTTP requests or TCP connections to the service.
+    pub fn is_proxied(&self) -> bool {
+        self.has_proxied_requests()
+            || self.endpoint.ingress_ports().any(|port| port.protocol == Protocol::Tcp)
+    }
+
+    /// Returns the desired load of each replica in the units of the signals: the targets of the user, or else a default
+    /// if the service has one.
+    pub fn load_targets(&self) -> Result<BTreeMap<LoadSignal, f64>, Invalid> {
+        let mut targets = self.labels.extensions().autoscale.targets.clone();
+        if targets.is_empty() {
+            targets.extend(self.default_target());
+        }
+        targets.into_iter().map(|(signal, target)| Ok((signal, self.resolve(signal, target)?))).collect()
+    }
+
+    fn default_target(&self) -> Option<(LoadSignal, LoadTarget)> {
+        match self.labels.extensions().traffic.max_concurrency.filter(|_| self.has_proxied_requests()) {
+            Some(limit) => {
+                Some((LoadSignal::Requests, LoadTarget::Absolute(f64::from(limit.get()) * CONCURRENCY_SHARE)))
+            }
+            None => self.reservation_or_limit(LoadSignal::Cpu).map(|_| (LoadSignal::Cpu, CPU_TARGET_DEFAULT)),
+        }
+    }
+
+    fn resolve(&self, signal: LoadSignal, target: LoadTarget) -> Result<f64, Invalid> {
+        let name = signal.as_str();
+        match (target, self.reservation_or_limit(signal)) {
+            (LoadTarget::Absolute(value), _) => Ok(value),
+            (LoadTarget::Percent(percent), Some(whole)) => Ok(whole * percent / 100.0),
+            (LoadTarget::Percent(percent), None) => Err(Invalid::because(format!(
+                "the target {name}={percent}% needs a reservation or a limit: set --reserve-{name} or --limit-{name}, \
+                 or use an absolute target"
+            ))),
+        }
+    }
+
+    fn reservation_or_limit(&self, signal: LoadSignal) -> Option<f64> {
+        let resources = self.task.resources.as_ref()?;
+        let reserved = resources.reservations.iter().map(|it| (it.nano_cpus, it.memory_bytes));
+        let limits = resources.limits.iter().map(|it| (it.nano_cpus, it.memory_bytes));
+        let mut amounts = reserved.chain(limits).map(|(nano_cpus, memory_bytes)| match signal {
+            LoadSignal::Cpu => nano_cpus as f64 / 1e9,
+            LoadSignal::Memory => memory_bytes as f64,
+            LoadSignal::Requests | LoadSignal::Connections => 0.0,
+        });
+        amounts.find(|amount| *amount > 0.0)
+    }
+}
