@@ -1,17 +1,21 @@
 //! The program of the embedded image: an HTTP server that reports which task responds, and a small client for it.
 //!
-//! A request for `/?wait=MILLISECONDS` is answered after that delay.
+//! A request for `/?wait=MILLISECONDS` is answered after that delay. Flags make the server behave like an application
+//! that starts slowly, has a limited capacity, or fails.
 
 use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Bytes, Incoming};
 use hyper::service::service_fn;
-use hyper::{Request, Response};
+use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Mutex;
+use tokio::time::Instant;
 
 /// Timeout of a request by the client.
 const GET_TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,8 +30,48 @@ pub struct Args {
     #[arg(long, default_value_t = 8080)]
     port: u16,
     /// Asks the server at this URL (http://HOST[:PORT][/PATH]) and prints its answer.
-    #[arg(long, value_name = "URL")]
+    #[arg(long, value_name = "URL", conflicts_with_all = ["start_delay", "request_time", "fail_slot"])]
     get: Option<String>,
+    /// Waits this long before it listens.
+    #[arg(long, value_name = "DURATION", value_parser = format::duration::parse_unsigned)]
+    start_delay: Option<Duration>,
+    /// Serves one request at a time, each for this long.
+    #[arg(long, value_name = "DURATION", value_parser = format::duration::parse_unsigned)]
+    request_time: Option<Duration>,
+    /// Answers each request at once with 503 if this is the slot of its task.
+    #[arg(long, value_name = "SLOT")]
+    fail_slot: Option<u64>,
+}
+
+/// The treatment of requests, shared by all connections.
+enum Mode {
+    Concurrent,
+    Serial { request_time: Duration, busy_until: Mutex<Instant> },
+    Failing,
+}
+
+impl Mode {
+    fn new(args: &Args, slot: Option<u64>) -> Self {
+        if slot.is_some() && slot == args.fail_slot {
+            return Self::Failing;
+        }
+        let serial = |request_time| Self::Serial { request_time, busy_until: Mutex::new(Instant::now()) };
+        args.request_time.map_or(Self::Concurrent, serial)
+    }
+
+    /// Returns the status of a request that arrives at `now`, and the time of its response.
+    async fn schedule(&self, now: Instant) -> (StatusCode, Instant) {
+        match self {
+            Self::Concurrent => (StatusCode::OK, now),
+            Self::Failing => (StatusCode::SERVICE_UNAVAILABLE, now),
+            // Sleeping with the lock would add the lateness of each timer, and lower the capacity.
+            Self::Serial { request_time, busy_until } => {
+                let mut busy_until = busy_until.lock().await;
+                *busy_until = now.max(*busy_until) + *request_time;
+                (StatusCode::OK, *busy_until)
+            }
+        }
+    }
 }
 
 /// Runs the server until it is stopped, or sends one request.
@@ -36,26 +80,33 @@ pub fn run(args: Args) -> anyhow::Result<()> {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().context("start the runtime")?;
     runtime.block_on(async {
-        match args.get {
-            Some(url) => get(&url).await,
-            None => serve(args.port).await,
+        match &args.get {
+            Some(url) => get(url).await,
+            None => serve(&args).await,
         }
     })
 }
 
-async fn serve(port: u16) -> anyhow::Result<()> {
+async fn serve(args: &Args) -> anyhow::Result<()> {
+    let mut terminated = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())
+        .context("listen for the stop signal")?;
+    if let Some(delay) = args.start_delay
+        && tokio::time::timeout(delay, terminated.recv()).await.is_ok()
+    {
+        return Ok(());
+    }
+    let slot = std::env::var("DROVER_TASK_SLOT").ok().and_then(|slot| slot.parse().ok());
+    let (mode, port) = (Arc::new(Mode::new(args, slot)), args.port);
     let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port))
         .await
         .with_context(|| format!("listen on port {port}"))?;
-    let mut terminated = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())
-        .context("listen for the stop signal")?;
     println!("whoami answers on port {port}");
     let mut connections = tokio::task::JoinSet::new();
     loop {
         tokio::select! {
             accepted = listener.accept() => {
                 if let Ok((stream, peer)) = accepted {
-                    connections.spawn(connection(stream, peer));
+                    connections.spawn(connection(stream, peer, Arc::clone(&mode)));
                 }
             }
             Some(_ended) = connections.join_next() => {}
@@ -64,13 +115,15 @@ async fn serve(port: u16) -> anyhow::Result<()> {
     }
 }
 
-async fn connection(stream: TcpStream, peer: SocketAddr) {
+async fn connection(stream: TcpStream, peer: SocketAddr, mode: Arc<Mode>) {
+    let mode = &*mode;
     let local_address = stream.local_addr().ok();
     let _no_delay = stream.set_nodelay(true);
     let service = service_fn(move |request: Request<Incoming>| async move {
-        tokio::time::sleep(wanted_wait(request.uri())).await;
+        let (status, due) = mode.schedule(Instant::now()).await;
+        tokio::time::sleep_until(due + wanted_wait(request.uri())).await;
         let body = Full::new(Bytes::from(text(&request, local_address, peer)));
-        Response::builder().header("content-type", "text/plain; charset=utf-8").body(body)
+        Response::builder().status(status).header("content-type", "text/plain; charset=utf-8").body(body)
     });
     // Clients may disconnect at any time.
     let _broken =
@@ -134,4 +187,32 @@ async fn get(url: &str) -> anyhow::Result<()> {
         bail!("{url} answered {status}");
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the status and the time of the response to each request. Times are in milliseconds.
+    async fn responses(slot: Option<u64>, fail_slot: Option<u64>, arrivals: &[u64]) -> Vec<(u16, u128)> {
+        let request_time = Some(Duration::from_millis(20));
+        let mode = Mode::new(&Args { port: 0, get: None, start_delay: None, request_time, fail_slot }, slot);
+        let (start, mut responses) = (Instant::now(), Vec::new());
+        for arrival in arrivals {
+            let (status, due) = mode.schedule(start + Duration::from_millis(*arrival)).await;
+            responses.push((status.as_u16(), (due - start).as_millis()));
+        }
+        responses
+    }
+
+    #[tokio::test]
+    async fn requests_are_served_one_after_the_other() {
+        assert_eq!(responses(None, None, &[0, 5, 100]).await, [(200, 20), (200, 40), (200, 120)]);
+    }
+
+    #[tokio::test]
+    async fn only_the_named_slot_fails() {
+        assert_eq!(responses(Some(2), Some(2), &[0]).await, [(503, 0)]);
+        assert_eq!(responses(Some(1), Some(2), &[0]).await, [(200, 20)]);
+    }
 }
