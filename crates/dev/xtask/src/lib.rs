@@ -9,6 +9,7 @@ pub mod demo;
 pub mod dist;
 pub mod http;
 pub mod image;
+pub mod open_loop;
 pub mod package;
 pub mod program;
 pub mod sim;
