@@ -1,10 +1,11 @@
-//! The demo: starts a cluster of five hosts on this machine, deploys a service, kills hosts, and prints how long
-//! recovery takes.
+//! The demo: starts a cluster of five hosts on this machine, deploys a service, kills hosts, overloads a service,
+//! and prints how long recovery takes.
 //!
-//! It uses only commands of the `drover` binary and the published port.
+//! It uses only commands of the `drover` binary and published ports.
 
 pub mod cluster;
 mod requests;
+mod spike;
 mod steps;
 
 use std::path::PathBuf;
@@ -62,6 +63,11 @@ const STEPS: &[Step] = &[
         title: "Kill the leader's daemon: the cluster stays available, no container stops, the daemon catches up",
         hint: "see `drover lab exec m2 -- drover node ls` and the managers' daemon.log",
         run: steps::kill_leader,
+    },
+    Step {
+        title: "A traffic spike: requests wait in the proxy while autoscaling adds replicas",
+        hint: "see `drover lab exec m1 -- drover service why shop`",
+        run: spike::run,
     },
     Step {
         title: "Kill a worker host under load: its replicas are replaced on other hosts",
