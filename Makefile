@@ -48,6 +48,7 @@ bench: root packages-bench ## Compare with Docker, etcd, HAProxy, nginx and Cadd
 	@$(CARGO) xtask bench api
 	@$(CARGO) xtask bench raft
 	@$(CARGO) xtask bench net
+	@$(CARGO) xtask bench spike
 	@$(CARGO) xtask bench cluster
 	@$(CARGO) xtask bench distribution
 	@$(CARGO) xtask bench remote

@@ -99,10 +99,16 @@ impl EngineClient {
         self.request("GET", "/tasks", &Body::Empty)
     }
 
+    /// Returns the tasks of a service.
+    pub fn tasks(&mut self, service: &str) -> Result<Vec<Value>> {
+        let body =
+            self.request("GET", &format!("/tasks?filters={}", service_filter(service)), &Body::Empty)?;
+        serde_json::from_slice(&body).context("the response is not a list of tasks")
+    }
+
     /// Returns the number of running tasks of a service.
     pub fn count_running_tasks(&mut self, id: &str) -> Result<usize> {
-        // {"service":["ID"]}
-        self.count_running(&format!("%7B%22service%22%3A%5B%22{id}%22%5D%7D"))
+        self.count_running(&service_filter(id))
     }
 
     /// Returns the number of running tasks of a stack.
@@ -144,6 +150,11 @@ impl EngineClient {
         self.connection = Some(connection);
         Ok(response.body)
     }
+}
+
+/// Returns `{"service":["SERVICE"]}` for a query.
+fn service_filter(service: &str) -> String {
+    format!("%7B%22service%22%3A%5B%22{service}%22%5D%7D")
 }
 
 fn string_field(value: &Value, key: &str) -> Result<String> {

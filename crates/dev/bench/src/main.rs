@@ -24,6 +24,7 @@ mod report;
 mod scaling;
 mod side;
 mod simulated_nodes;
+mod spike;
 mod stack;
 mod swarm;
 mod work_dir;
@@ -63,6 +64,8 @@ enum Bench {
     Stack(stack::Arguments),
     /// Compare published ports with HAProxy and nginx, virtual IPs and overlays with plain kernel networking
     Net(net::Arguments),
+    /// Measure autoscaling under a traffic spike and from zero, and compare outlier detection with HAProxy
+    Spike(spike::Arguments),
     /// Measure how fast a new replica becomes known to all nodes of a large cluster
     Cluster(cluster::Arguments),
     /// Start a large image on five nodes, each for itself and as a cluster
@@ -127,6 +130,7 @@ fn main() -> Result<()> {
         }
         Bench::Raft(arguments) => raft::run(&arguments),
         Bench::Net(arguments) => net::run(&arguments),
+        Bench::Spike(arguments) => spike::run(&arguments),
         Bench::Cluster(arguments) => cluster::run(&arguments),
         Bench::Distribution(arguments) => distribution::run(&arguments),
         Bench::Remote(arguments) => remote::run(&arguments),

@@ -8,7 +8,7 @@
 pub mod comparison;
 mod daemons;
 mod endpoint_update;
-mod hosts;
+pub mod hosts;
 mod idle;
 mod ingress;
 mod load;

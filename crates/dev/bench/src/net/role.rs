@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 
 use super::comparison::interleaved_order;
+use xtask::open_loop::Load;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -18,6 +19,8 @@ pub enum Role {
     /// Open and close so many connections to each address, interleaved; print the median and the 99th percentile of
     /// each in microseconds
     Connect { count: usize, addresses: Vec<SocketAddr> },
+    /// Send an open-loop load, and print its result; both are JSON
+    Load { load: String },
 }
 
 /// Runs a helper process.
@@ -25,7 +28,14 @@ pub fn run(role: &Role) -> Result<()> {
     match role {
         Role::Hold { address, path, count } => hold_connections(*address, path, *count),
         Role::Connect { count, addresses } => measure_connects(*count, addresses),
+        Role::Load { load } => send_load(load),
     }
+}
+
+fn send_load(json: &str) -> Result<()> {
+    let load: Load = serde_json::from_str(json).context("read the description of the load")?;
+    println!("{}", serde_json::to_string(&load.run())?);
+    Ok(())
 }
 
 fn hold_connections(address: SocketAddr, path: &str, count: usize) -> Result<()> {
