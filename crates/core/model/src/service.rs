@@ -1,6 +1,6 @@
 //! Services: task template, number of replicas and endpoint.
 
-use crate::extension::{dependency, fencing, port};
+use crate::extension::{dependency, fencing, port, traffic};
 use crate::{
     ContainerSpec, Endpoint, EndpointSpec, Invalid, Labels, LogDriver, Meta, Mount, MountKind, Placement,
     PredefinedNetwork, Reservations, Resources, RestartPolicy, ScalingDecision, ServiceId, ServiceLabels,
@@ -81,6 +81,7 @@ impl ServiceSpec {
         port::validate(&self.labels.extensions().ports, &self.endpoint)?;
         self.parse_routes().map_err(|error| Invalid::because(error.to_string()))?;
         fencing::validate(self)?;
+        traffic::validate(self)?;
         dependency::validate(&self.name, &self.labels.extensions().dependencies)?;
         self.validate_networks()
     }
