@@ -10,7 +10,7 @@ use imbl::ordmap::DiffItem;
 use model::{
     Attachment, CertificateId, ForwardingMode, Labels, NetworkId, NodeId, PortSpec, PortTimeouts, Protocol,
     RouteLabels, Secret, SecretData, SecretId, ServiceId, Subnet, Task, TaskId, TaskTemplate, TaskTemplateId,
-    Timestamp,
+    Timestamp, TrafficPolicy,
 };
 
 /// The complete assignments of a node, by key. Clones share all data, so that the journal and the runtime each have
@@ -52,6 +52,8 @@ pub enum AssignmentItem {
     Routes(Arc<AssignedRoutes>),
     /// The certificate of a host from an ACME server.
     Certificate(Arc<AssignedCertificate>),
+    /// The load balancing policy of a service, unless it is the default one.
+    Policy(AssignedPolicy),
 }
 
 /// The key of an [`AssignmentItem`].
@@ -67,6 +69,7 @@ pub enum ItemKey {
     Secret(SecretId),
     Routes(ServiceId),
     Certificate(CertificateId),
+    Policy(ServiceId),
 }
 
 /// A network that a node participates in.
@@ -156,6 +159,17 @@ pub struct AssignedCertificate {
     pub key_authorization: Option<String>,
 }
 
+/// The load balancing policy of a service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AssignedPolicy {
+    pub service: ServiceId,
+    pub traffic: TrafficPolicy,
+    /// Proxies measure its load.
+    pub is_autoscaled: bool,
+    /// Proxies hold its clients while it has no replica.
+    pub scales_from_zero: bool,
+}
+
 /// The properties of a cluster node that other nodes need.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AssignedNode {
@@ -224,6 +238,7 @@ impl AssignmentItem {
             Self::Port(port) => ItemKey::Port(port.published, port.protocol),
             Self::Service(service) => ItemKey::Service(service.network, service.service),
             Self::Secret(secret) => ItemKey::Secret(secret.id),
+            Self::Policy(policy) => ItemKey::Policy(policy.service),
             Self::Routes(routes) => ItemKey::Routes(routes.service),
             Self::Certificate(certificate) => ItemKey::Certificate(CertificateId::of_host(&certificate.host)),
         }
@@ -260,6 +275,7 @@ impl Assignment {
             | ItemKey::Port(..)
             | ItemKey::Service(..)
             | ItemKey::Routes(_)
+            | ItemKey::Policy(_)
             | ItemKey::Certificate(_) => true,
         };
         self.sequence == 0

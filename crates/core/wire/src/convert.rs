@@ -37,6 +37,7 @@ mod network;
 mod node;
 mod object;
 mod placement;
+mod policy;
 mod resources;
 mod restart;
 mod routes;

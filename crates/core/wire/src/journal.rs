@@ -11,7 +11,7 @@ use crate::assignment::{AssignmentItem, AssignmentItems, ItemKey, differences};
 use crate::field::{convert_list, convert_required};
 use crate::{Error, pb};
 
-/// The oldest format version that can read a journal: all fields that were added since are optional.
+/// The oldest format version that can read a journal without policies: all fields that were added since are optional.
 const FORMAT_VERSION: FormatVersion = FormatVersion::V1;
 
 /// The observed statuses of an agent's tasks.
@@ -31,6 +31,9 @@ pub fn encode_entry(
         )
     };
     for (old_item, new_item) in differences(written.0, latest.0).filter(may_be_written) {
+        if matches!(new_item, Some(AssignmentItem::Policy(_))) {
+            entry.format_version = FormatVersion::V4.number();
+        }
         match (old_item, new_item) {
             (Some(removed_item), None) => entry.removed.push(removed_item.key().into()),
             (_, new_item) => entry.items.extend(new_item.map(redact_credentials)),
@@ -159,6 +162,16 @@ mod tests {
 
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
+
+        #[test]
+        fn only_policies_require_version_4(item in samples::item()) {
+            let expected = if matches!(item, AssignmentItem::Policy(_)) { 4 } else { 1 };
+
+            let (bytes, _) = written(&[(AssignmentItems::unit(item.key(), item), Statuses::new())]);
+
+            let header = pb::JournalEntryHeader::decode_length_delimited(&bytes[..]).unwrap();
+            prop_assert_eq!(header.format_version, expected);
+        }
 
         #[test]
         fn secrets_are_not_written(item in samples::item()) {

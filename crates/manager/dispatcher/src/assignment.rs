@@ -3,6 +3,7 @@
 //! A changed task status alone is not sent to the node of the task, which has reported it. Other nodes receive it
 //! only if it adds or removes an endpoint.
 
+mod policy;
 mod routes;
 mod volumes;
 
@@ -49,6 +50,7 @@ pub fn complete(input: AssignmentInput<'_>, node: NodeId) -> AssignmentItems {
     keys.extend(input.view.services().flat_map(|service| port_keys(service)));
     keys.extend(input.view.services().flat_map(|service| service_keys(input.view, service)));
     keys.extend(routes::keys(input.view));
+    keys.extend(policy::keys(input.view));
     keys.into_iter().filter_map(|key| node_view.item(key)).map(|item| (item.key(), item)).collect()
 }
 
@@ -113,6 +115,7 @@ fn changed_keys(before: AssignmentInput<'_>, after: AssignmentInput<'_>, node: N
     }
     if routes::has_other_support(before.view, after.view, node) {
         keys.extend(routes::keys(before.view).chain(routes::keys(after.view)));
+        keys.extend(policy::keys(after.view));
     }
     if before.managers != after.managers {
         keys.extend(before.managers.keys().chain(after.managers.keys()).map(|node| ItemKey::Node(*node)));
@@ -161,6 +164,7 @@ impl ChangedItems {
                 }
                 Object::Service(service) => {
                     keys.extend(port_keys(service));
+                    keys.insert(ItemKey::Policy(service.id));
                     keys.extend(service.spec.binds_volumes().then_some(ItemKey::Node(self.node)));
                     keys.extend(service.spec.endpoint.route_format.map(|_| ItemKey::Routes(service.id)));
                     keys.extend([before, after].into_iter().flat_map(|view| service_keys(view, service)));
@@ -288,6 +292,7 @@ impl<'a> NodeView<'a> {
                 let is_used = self.secrets().contains(&id) || mutant::is_active("secrets-of-other-nodes");
                 is_used.then(|| view.secret(id).cloned().map(AssignmentItem::Secret))?
             }
+            ItemKey::Policy(id) => policy::item(view.service(id)?, view.node(self.node)?),
             ItemKey::Routes(_) | ItemKey::Certificate(_) if !routes::are_supported(view, self.node) => None,
             ItemKey::Routes(id) => routes::routes(view, view.service(id)?, self.node),
             ItemKey::Certificate(id) => Some(routes::certificate(view.certificate(id)?)),

@@ -9,8 +9,8 @@ use model::{
     Protocol, ServiceId, Subnet, TaskId,
 };
 use wire::assignment::{
-    AssignedCertificate, AssignedEndpoint, AssignedNetwork, AssignedNode, AssignedPort, AssignedRoutes,
-    AssignedService, AssignmentItem, AssignmentItems,
+    AssignedCertificate, AssignedEndpoint, AssignedNetwork, AssignedNode, AssignedPolicy, AssignedPort,
+    AssignedRoutes, AssignedService, AssignmentItem, AssignmentItems,
 };
 
 /// The desired state of a node's networks and published ports.
@@ -28,6 +28,8 @@ pub struct NetworkState {
     pub routing: Option<Routing>,
     /// The tasks on the ingress network whose nodes are down.
     pub lost_tasks: Vec<TaskId>,
+    /// The load balancing policies that differ from the default one.
+    pub policies: BTreeMap<ServiceId, AssignedPolicy>,
 }
 
 /// What is served on the ports of routes.
@@ -107,6 +109,7 @@ pub struct PublishedPort {
     /// The port outside.
     pub published: u16,
     pub protocol: Protocol,
+    pub service_id: ServiceId,
     /// The name of the service; empty if it is unknown.
     pub service: String,
     pub forwarding_mode: ForwardingMode,
@@ -198,6 +201,7 @@ impl NetworkState {
             revision,
             overlays,
             ports: ports(items, &serving),
+            policies: policies(items),
             networks: networks.iter().map(to_model).collect(),
             routing: (revision != JOURNAL_REVISION).then(|| routing(items, &serving)),
             lost_tasks: ingress
@@ -318,6 +322,14 @@ fn routing(items: &AssignmentItems, serving: &EndpointsByService<'_>) -> Routing
     routing
 }
 
+fn policies(items: &AssignmentItems) -> BTreeMap<ServiceId, AssignedPolicy> {
+    items
+        .values()
+        .filter_map(|item| if let AssignmentItem::Policy(policy) = item { Some(policy) } else { None })
+        .map(|policy| (policy.service, policy.clone()))
+        .collect()
+}
+
 fn ports(items: &AssignmentItems, serving: &EndpointsByService<'_>) -> Vec<PublishedPort> {
     let backends = |port: &AssignedPort| {
         serving
@@ -333,6 +345,7 @@ fn ports(items: &AssignmentItems, serving: &EndpointsByService<'_>) -> Vec<Publi
         .map(|port| PublishedPort {
             published: port.published,
             protocol: port.protocol,
+            service_id: port.service,
             service: port.service_name.clone(),
             forwarding_mode: port.forwarding_mode,
             timeouts: port.timeouts,

@@ -60,6 +60,7 @@ impl From<ItemKey> for pb::ItemKey {
                 Kind::Service(pb::ServiceKey { network: Some(network.into()), service: Some(service.into()) })
             }
             ItemKey::Secret(id) => Kind::Secret(id.into()),
+            ItemKey::Policy(id) => Kind::Policy(id.into()),
             ItemKey::Routes(id) => Kind::Routes(id.into()),
             ItemKey::Certificate(id) => Kind::Certificate(id.into()),
         };
@@ -91,6 +92,7 @@ impl TryFrom<pb::ItemKey> for ItemKey {
                 convert_required(service, "service.service")?,
             ),
             Kind::Secret(id) => Self::Secret(id.into()),
+            Kind::Policy(id) => Self::Policy(id.into()),
             Kind::Routes(id) => Self::Routes(id.into()),
             Kind::Certificate(id) => Self::Certificate(id.into()),
         })
@@ -109,6 +111,7 @@ impl From<&AssignmentItem> for pb::Item {
             AssignmentItem::Port(port) => Kind::Port(port.into()),
             AssignmentItem::Service(service) => Kind::Service(service.into()),
             AssignmentItem::Secret(secret) => Kind::Secret((&**secret).into()),
+            AssignmentItem::Policy(policy) => Kind::Policy(policy.into()),
             AssignmentItem::Routes(routes) => Kind::Routes((&**routes).into()),
             AssignmentItem::Certificate(certificate) => Kind::Certificate((&**certificate).into()),
         };
@@ -131,6 +134,7 @@ impl TryFrom<pb::Item> for AssignmentItem {
             Kind::Port(port) => Self::Port(convert_message(port, "port")?),
             Kind::Service(service) => Self::Service(convert_message(service, "service")?),
             Kind::Secret(secret) => Self::Secret(Arc::new(convert_message(secret, "secret")?)),
+            Kind::Policy(policy) => Self::Policy(convert_message(policy, "policy")?),
             Kind::Routes(routes) => Self::Routes(Arc::new(convert_message(routes, "routes")?)),
             Kind::Certificate(certificate) => Self::Certificate(Arc::new(certificate.into())),
         })

@@ -52,6 +52,7 @@ pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
         node.prop_map(AssignmentItem::Node),
         assigned_port().prop_map(AssignmentItem::Port),
         service.prop_map(AssignmentItem::Service),
+        assigned_policy().prop_map(AssignmentItem::Policy),
         secret().prop_map(|secret| AssignmentItem::Secret(secret.into())),
         super::routes::assigned_routes().prop_map(|routes| AssignmentItem::Routes(routes.into())),
         super::routes::assigned_certificate()
@@ -107,4 +108,22 @@ fn assigned_port() -> impl Strategy<Value = assignment::AssignedPort> {
             }
         },
     )
+}
+
+fn assigned_policy() -> impl Strategy<Value = assignment::AssignedPolicy> {
+    (service_id(), [0..9u32, 0..9], any::<u16>(), span(), vec(any::<u16>(), 0..3), any::<[bool; 3]>())
+        .prop_map(|(service, limits, queue_length, queue_timeout, ports, flags)| {
+            let [max_concurrency, outlier_errors] = limits.map(std::num::NonZeroU32::new);
+            let [retries_delivered, is_autoscaled, scales_from_zero] = flags;
+            let balanced_ports = ports.into_iter().collect();
+            let traffic = TrafficPolicy {
+                max_concurrency,
+                queue_length,
+                queue_timeout,
+                retries_delivered,
+                outlier_errors,
+                balanced_ports,
+            };
+            assignment::AssignedPolicy { service, traffic, is_autoscaled, scales_from_zero }
+        })
 }

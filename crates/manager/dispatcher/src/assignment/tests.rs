@@ -47,6 +47,7 @@ fn describe(items: &AssignmentItems) -> Vec<String> {
         AssignmentItem::Port(port) => {
             format!("port {}:{} {}", port.published, port.target, name(port.service.bits()))
         }
+        AssignmentItem::Policy(policy) => format!("policy {}", name(policy.service.bits())),
         AssignmentItem::Routes(routes) => {
             format!("routes {} {:?}", routes.service_name, routes.secrets.keys())
         }
@@ -101,6 +102,33 @@ fn routes_and_certificates_reach_a_node_once_its_release_knows_them() {
     assert_eq!(describe(&complete(before, node_id("a"))), ["node a"]);
     let sent = sent.into_iter().map(|item| (item.key(), item)).collect();
     assert_eq!(describe(&sent), ["routes web []", "certificate a.test"]);
+}
+
+#[test]
+fn policy_follows_the_labels_and_reaches_only_nodes_that_know_policies() {
+    let view = |version: u32, label: &str| {
+        let mut view = notation::parse(&format!("node a plugin=Format:{version} | web"));
+        let mut web = (**view.service(service_id("web")).unwrap()).clone();
+        web.spec.labels.insert(label.into(), "0..1".into());
+        view.apply(view.index() + 1, Timestamp(0), [Change::Put(web.into())]).unwrap();
+        view
+    };
+    let views = [view(3, "drover.autoscale"), view(4, "other"), view(4, "drover.autoscale")];
+    let (managers, node) = (ManagerAddresses::new(), node_id("a"));
+    let [old, plain, scaled] = views.each_ref().map(|view| AssignmentInput { view, managers: &managers });
+    let policy = AssignmentItem::Policy(wire::assignment::AssignedPolicy {
+        service: service_id("web"),
+        traffic: model::TrafficPolicy::default(),
+        is_autoscaled: true,
+        scales_from_zero: true,
+    });
+
+    assert_eq!(describe(&complete(scaled, node)), ["node a", "policy web"]);
+    for without in [old, plain] {
+        assert_eq!(describe(&complete(without, node)), ["node a"]);
+        assert_eq!(difference(without, scaled, node, 1).unwrap().put, std::slice::from_ref(&policy));
+        assert_eq!(difference(scaled, without, node, 1).unwrap().removed, [policy.key()]);
+    }
 }
 
 #[test]
