@@ -2,6 +2,7 @@
 //!
 //! * [`explain`]: checks the tasks of a service, and asks the planning stages what each of them waits for.
 //! * [`no_eligible_node_warning`]: says why a global service gets no task.
+//! * [`placement_limit`], [`unreachable_maximum_warning`]: say how many replicas fit into the cluster.
 //! * [`waiting_services`]: returns the dependencies that services wait for before their first start.
 //! * [`duplicate_volumes`]: returns the volumes of services that exist on several nodes by accident.
 //! * [`disk_pressure_warning`]: names the nodes whose disks are almost full.
@@ -9,6 +10,7 @@
 //!
 //! It changes nothing, and uses only the cluster state.
 
+mod capacity;
 mod disk_space;
 mod finding;
 mod global;
@@ -24,6 +26,7 @@ use std::sync::Arc;
 use model::{Mode, NodeId, Service, Task, TaskState, Timestamp};
 use store::View;
 
+pub use capacity::{PlacementLimit, placement_limit, unreachable_maximum_warning};
 pub use disk_space::disk_pressure_warning;
 pub use finding::{Finding, NodeFinding};
 pub use global::no_eligible_node_warning;
@@ -48,11 +51,15 @@ pub fn explain(view: &View, service: &Service, now: Timestamp) -> Explanation {
         let node = task.node.filter(|_| !service.spec.mode.has_slots());
         slots.entry((task.slot, node)).or_default().push(task);
     }
-    let mut findings: Vec<Finding> =
-        [update::finding(service), global::finding(view, service, now), port::finding(view, service)]
-            .into_iter()
-            .flatten()
-            .collect();
+    let mut findings: Vec<Finding> = [
+        update::finding(service),
+        global::finding(view, service, now),
+        port::finding(view, service),
+        capacity::finding(view, service, now),
+    ]
+    .into_iter()
+    .flatten()
+    .collect();
     let inspector = task::TaskInspector::new(view, service, now);
     for tasks in slots.values_mut() {
         tasks.sort_by_key(|task| {

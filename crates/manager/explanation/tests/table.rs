@@ -193,3 +193,27 @@ fn copies_that_do_not_exist_by_design_are_reported() {
         assert_eq!(copies.collect::<Vec<_>>(), Vec::from_iter(expected), "{rest}");
     }
 }
+
+#[test]
+fn maximum_that_the_cluster_cannot_place_is_explained() {
+    let warning = |words: &str| {
+        let view = parse(&format!(
+            "cluster | node a cpu=2 | node b cpu=1 | net back subnet=10.0.5.0/29 vni=4097 | web drover.autoscale=1..9 {words}"
+        ));
+        explanation::unreachable_maximum_warning(&view, view.service_by_name("web").expect("it exists"), NOW)
+    };
+
+    assert_eq!(warning(": 1→a running"), None);
+    for (words, count, cause) in [
+        ("cpu=1 : 1→a running", 3, "insufficient resources"),
+        ("host=80:80", 2, "port already in use"),
+        ("max=2", 4, "max replicas per node"),
+        ("on=back", 4, "address"),
+    ] {
+        let text = warning(words).unwrap_or_default();
+        assert!(
+            text.contains(&format!("can place {count} of at most 9")) && text.contains(cause),
+            "{words}: {text}"
+        );
+    }
+}
