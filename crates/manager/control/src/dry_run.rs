@@ -31,7 +31,7 @@ impl DryRun {
     /// Creates a service, or updates the existing one with this name.
     pub fn put_service(&mut self, spec: ServiceSpec) -> Result<(), Error> {
         let changes = match self.view.service_by_name(&spec.name) {
-            Some(service) => self.control.update_changes(&self.view, service, spec)?,
+            Some(service) => self.control.update_changes(&self.view, service, service.meta.version, spec)?,
             None => self.control.create_changes(&self.view, ServiceId::from_bits(rand::random()), spec)?,
         };
         self.apply(changes)

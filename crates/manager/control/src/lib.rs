@@ -37,6 +37,7 @@ mod restore;
 mod route_status;
 mod route_warning;
 mod routes;
+mod scaling;
 mod secret;
 mod service;
 mod traefik;

@@ -13,8 +13,8 @@ use route::LabelFormat;
 use store::{Change, Key, View};
 
 use crate::{
-    Control, Error, error::ErrorKind, find, label_support, network_references, routes, secret, unsupported,
-    version_check, volume_options,
+    Control, Error, error::ErrorKind, find, label_support, network_references, routes, scaling, secret,
+    unsupported, version_check, volume_options,
 };
 
 /// The maximum number of replicas of a service, which is the number of tasks that a whole cluster is designed for.
@@ -23,7 +23,12 @@ const REPLICAS_MAX: u64 = 1_000_000;
 
 /// Returns the warnings about a spec that is about to be stored.
 pub fn spec_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
-    [crate::volume_warnings(view, spec), crate::route_warning::route_warnings(view, spec)].concat()
+    [
+        crate::volume_warnings(view, spec),
+        crate::route_warning::route_warnings(view, spec),
+        scaling::warnings(view, spec),
+    ]
+    .concat()
 }
 
 impl Control {
@@ -45,7 +50,7 @@ impl Control {
         let _routes = self.lock_routes(&spec, current.as_ref().map(|service| &service.spec)).await;
         let updated = self.proposer.update(|view| {
             let service = self.find_for_update(view, id, version)?;
-            self.update_changes(view, service, spec.clone())
+            self.update_changes(view, service, version, spec.clone())
         });
         updated.await.map(|_| ())
     }
@@ -55,13 +60,12 @@ impl Control {
         let _routes = self.route_lock.lock().await;
         let result = self.proposer.update(|view| {
             let service = self.find_for_update(view, id, version)?;
-            let Some(previous) = &service.previous else {
+            let Some((mut spec, spec_version)) = service.rollback_target() else {
                 return Err(Error::new(
                     ErrorKind::FailedPrecondition,
                     format!("service {} does not have a previous spec", service.spec.name),
                 ));
             };
-            let (mut spec, spec_version) = (**previous).clone();
             // A service that has become strict stays so, since its former routes had less protection.
             if spec.endpoint.route_format == Some(LabelFormat::Traefik)
                 && service.spec.endpoint.route_format != spec.endpoint.route_format
@@ -146,8 +150,10 @@ impl Control {
         &self,
         view: &View,
         service: &Service,
-        spec: ServiceSpec,
+        read_version: Version,
+        mut spec: ServiceSpec,
     ) -> Result<Vec<Change>, Error> {
+        scaling::keep_replicas(service, read_version, &mut spec)?;
         let spec = validate(view, spec, Some(service))?;
         if spec.name != service.spec.name {
             return Err(Error::new(ErrorKind::Unimplemented, "renaming services is not supported"));
@@ -171,6 +177,9 @@ impl Control {
         let mut next = service.clone();
         next.spec_based_on = service.meta.version;
         let previous_spec = std::mem::replace(&mut next.spec, spec);
+        if next.spec.mode != previous_spec.mode || next.spec.autoscale_bounds().is_none() {
+            next.scaling_decisions.clear();
+        }
         let is_job = next.spec.mode.is_job();
         // Each update of a job runs it again, and each run has its own version.
         let rollback_version = rollback_version.filter(|_| !is_job);
@@ -314,6 +323,8 @@ fn validate(view: &View, mut spec: ServiceSpec, previous: Option<&Service>) -> R
     secret::check_references(view, &spec)?;
     crate::reserved_ports::check(view, &spec, previous.map(|service| &service.spec))?;
     check_ports(view, &spec, previous)?;
+    scaling::check(&spec)?;
+    scaling::clamp(&mut spec, previous.map(|service| &service.spec));
     Ok(spec)
 }
 

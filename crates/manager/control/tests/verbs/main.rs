@@ -12,6 +12,7 @@ mod image_registry;
 mod networks;
 mod nodes;
 mod routes;
+mod scaling;
 mod secrets;
 mod service_volumes;
 mod services;

@@ -1,0 +1,133 @@
+//! The checks of the settings for autoscaling and load balancing, and the number of replicas after a write of a user.
+
+use model::{EndpointMode, LoadSignal, Mode, PredefinedNetwork, STACK_LABEL, Service, ServiceSpec, Version};
+use store::View;
+
+use crate::{Error, ErrorKind, routes};
+
+const HTTP_PATHS: &str = "a route, a published port with app_protocol=http, or --balance-requests";
+
+/// Refuses settings that cannot work.
+pub(crate) fn check(spec: &ServiceSpec) -> Result<(), Error> {
+    let refuse = |text: &str| Err(Error::new(ErrorKind::Invalid, text));
+    let extensions = spec.labels.extensions();
+    if !extensions.traffic.balanced_ports.is_empty() && !has_virtual_ip(spec) {
+        return refuse(
+            "--balance-requests needs a virtual IP: use an overlay network, and --endpoint-mode vip",
+        );
+    }
+    let Some(bounds) = extensions.autoscale.bounds else { return Ok(()) };
+    if spec.replicas().is_none() {
+        return refuse(
+            "only replicated services can be autoscaled: use --mode replicated, or remove --autoscale",
+        );
+    }
+    let targets = spec.load_targets()?;
+    if targets.is_empty() && bounds.max > bounds.min.max(1) {
+        return refuse(&format!(
+            "autoscaling needs a target: set --autoscale-target to requests=N, connections=N, cpu=CPUS or memory=SIZE; \
+             or set --reserve-cpu; or set --max-concurrency with {HTTP_PATHS}"
+        ));
+    }
+    if targets.contains_key(&LoadSignal::Requests) && !spec.has_proxied_requests() {
+        return refuse(&format!(
+            "no proxy counts the requests of this service: add {HTTP_PATHS}, or use another target"
+        ));
+    }
+    let mut networks = spec.task.networks.iter().map(|network| PredefinedNetwork::find(&network.target));
+    if targets.contains_key(&LoadSignal::Connections)
+        && networks.any(|it| it == Some(PredefinedNetwork::Host))
+    {
+        return refuse("connections are not counted on the host network: use a target for cpu or memory");
+    }
+    if bounds.min == 0 && !spec.is_proxied() && !has_virtual_ip(spec) {
+        return refuse(
+            "nothing would start this service from 0 replicas: add a route, a tcp port published with ingress mode, or \
+             a network with a virtual IP, or use a minimum of 1",
+        );
+    }
+    Ok(())
+}
+
+fn has_virtual_ip(spec: &ServiceSpec) -> bool {
+    spec.endpoint.mode == EndpointMode::Vip
+        && spec.task.networks.iter().any(|network| PredefinedNetwork::find(&network.target).is_none())
+}
+
+/// Returns the warnings about settings without effect, or with one that may surprise.
+pub(crate) fn warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
+    let mut spec = spec.clone();
+    spec.endpoint.route_format =
+        routes::label_format(view, &spec, view.service_by_name(&spec.name).map(|it| &**it));
+    let (extensions, bounds) = (spec.labels.extensions(), spec.autoscale_bounds());
+    let (is_http, scales_from_zero) = (spec.has_proxied_requests(), extensions.autoscale.scales_from_zero());
+    let has_queue = scales_from_zero || is_http && extensions.traffic.max_concurrency.is_some();
+    let queue_need = if is_http { "--max-concurrency, or autoscaling from 0" } else { HTTP_PATHS };
+    let mut warnings = Vec::new();
+    for (label, has_effect, need) in [
+        (&label::AUTOSCALE_TARGET, bounds.is_some(), "--autoscale"),
+        (&label::AUTOSCALE_DOWN_DELAY, bounds.is_some(), "--autoscale"),
+        (&label::MAX_CONCURRENCY, is_http, HTTP_PATHS),
+        (&label::RETRIES, is_http, HTTP_PATHS),
+        (&label::OUTLIER_ERRORS, is_http, HTTP_PATHS),
+        (&label::QUEUE_LENGTH, has_queue, queue_need),
+        (&label::QUEUE_TIMEOUT, has_queue, queue_need),
+    ] {
+        if !has_effect && spec.labels.contains_key(label.name) {
+            warnings.push(format!("the label {} has no effect without {need}", label.name));
+        }
+    }
+    if spec.binds_volumes() && bounds.is_some_and(|bounds| bounds.max > 1) {
+        let text = "its replicas are bound to local volumes: autoscaling neither copies data to new replicas nor moves \
+                    that of removed ones";
+        warnings.push(text.to_owned());
+    }
+    if scales_from_zero && !spec.is_proxied() {
+        let text = "short connections to its virtual IP are not measured, so it may be scaled to 0 between them: for HTTP, \
+                    add --balance-requests";
+        warnings.push(text.to_owned());
+    }
+    warnings.iter().map(|warning| format!("service {}: {warning}", spec.name)).collect()
+}
+
+/// Brings the replicas of an autoscaled service into its bounds. A new version of its tasks gets at least one, which shows
+/// whether that version works.
+pub(crate) fn clamp(spec: &mut ServiceSpec, current: Option<&ServiceSpec>) {
+    if let (Some(bounds), Some(replicas)) = (spec.autoscale_bounds(), spec.replicas()) {
+        let is_new = current.is_none_or(|current| !crate::service::has_same_tasks(current, spec));
+        spec.mode = Mode::Replicated { replicas: replicas.max(is_new.into()).clamp(bounds.min, bounds.max) };
+    }
+}
+
+/// Keeps the replicas of an autoscaled service, unless the client has changed the number that it has read. The spec is as
+/// the client has sent it.
+pub(crate) fn keep_replicas(
+    service: &Service,
+    read_version: Version,
+    spec: &mut ServiceSpec,
+) -> Result<(), Error> {
+    let bounds = service.spec.autoscale_bounds().and(spec.autoscale_bounds());
+    let (Some(bounds), Some(requested)) = (bounds, spec.replicas()) else { return Ok(()) };
+    if service.replicas_at(read_version).is_none_or(|read| read == requested)
+        || is_from_file(spec, &service.spec)
+    {
+        spec.mode = service.spec.mode.clone();
+    } else if !(bounds.min..=bounds.max).contains(&requested) {
+        let name = &spec.name;
+        let text = format!(
+            "service {name} is autoscaled within {bounds}, which excludes {requested}: change the bounds, or end \
+             autoscaling with `drover service update --autoscale none {name}`"
+        );
+        return Err(Error::new(ErrorKind::Invalid, text));
+    }
+    Ok(())
+}
+
+/// Returns `true` for a spec of `docker stack deploy`. It has the names of all networks, whereas `scale` and `update` send
+/// the stored ids back.
+fn is_from_file(spec: &ServiceSpec, current: &ServiceSpec) -> bool {
+    let (sent, stored) = (&spec.task.networks, &current.task.networks);
+    spec.labels.contains_key(STACK_LABEL)
+        && !sent.is_empty()
+        && sent.iter().all(|network| stored.iter().all(|other| other.target != network.target))
+}

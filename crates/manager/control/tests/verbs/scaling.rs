@@ -1,0 +1,112 @@
+use model::{Mode, Service, ServiceSpec, Timestamp};
+use store::Change;
+
+use crate::support::{Cluster, spec};
+
+async fn cluster_with(words: &str) -> Cluster {
+    let cluster = Cluster::new().await;
+    cluster.control.create_service(spec(&format!("web cpu=1 {words}"))).await.unwrap();
+    cluster
+}
+
+async fn autoscale(cluster: &Cluster, replicas: u64) {
+    let mut service = cluster.service("web");
+    service.autoscale(replicas, "load".into(), Timestamp(0));
+    cluster.put(vec![Change::Put(service.into())]).await;
+}
+
+/// Changes a service as it was read, and returns the resulting number of replicas.
+async fn update(
+    cluster: &Cluster,
+    mut read: Service,
+    change: impl FnOnce(&mut ServiceSpec),
+) -> Result<u64, String> {
+    change(&mut read.spec);
+    cluster
+        .control
+        .update_service(read.id, read.meta.version, read.spec)
+        .await
+        .map_err(|error| error.message)?;
+    Ok(cluster.service("web").spec.replicas().unwrap())
+}
+
+fn scale(replicas: u64) -> impl FnOnce(&mut ServiceSpec) {
+    move |spec| spec.mode = Mode::Replicated { replicas }
+}
+
+#[tokio::test]
+async fn concurrent_update_neither_fails_nor_reverts_decisions() {
+    for last in [3, 5, 15] {
+        let cluster = cluster_with("drover.autoscale=2..20").await;
+        let read = cluster.service("web");
+        for replicas in 3..=last {
+            autoscale(&cluster, replicas).await;
+        }
+
+        assert_eq!(update(&cluster, read, |spec| spec.task.force_update += 1).await, Ok(last));
+    }
+}
+
+#[tokio::test]
+async fn decision_keeps_the_rollback_target_and_a_rollback_keeps_the_count() {
+    let cluster = cluster_with("image=good drover.autoscale=2..20").await;
+    update(&cluster, cluster.service("web"), |spec| spec.task.container.image = "bad".into()).await.unwrap();
+    let read = cluster.service("web");
+    autoscale(&cluster, 9).await;
+
+    cluster.control.rollback_service(read.id, read.meta.version).await.unwrap();
+
+    let spec = cluster.service("web").spec;
+    assert_eq!((spec.task.container.image.as_str(), spec.replicas()), ("good", Some(9)));
+}
+
+#[tokio::test]
+async fn count_stays_within_the_bounds() {
+    let cluster = cluster_with("x0 publish=80:80 drover.autoscale=0..5").await;
+    let web = || cluster.service("web");
+    let raise =
+        |spec: &mut ServiceSpec| drop(spec.labels.insert(label::AUTOSCALE.name.into(), "3..4".into()));
+    assert_eq!(web().spec.replicas(), Some(1));
+
+    let read = web();
+    autoscale(&cluster, 2).await;
+    assert_eq!(update(&cluster, read, scale(5)).await, Ok(5));
+    assert!(update(&cluster, web(), scale(6)).await.unwrap_err().contains("--autoscale none"));
+    assert_eq!(update(&cluster, web(), scale(0)).await, Ok(0));
+    assert_eq!(update(&cluster, web(), |spec| spec.task.force_update += 1).await, Ok(1));
+    assert_eq!(update(&cluster, web(), raise).await, Ok(3));
+}
+
+#[tokio::test]
+async fn settings_that_cannot_work_are_refused_with_a_remedy() {
+    let cluster = Cluster::new().await;
+    for (words, remedy) in [
+        ("global cpu=1 drover.autoscale=1..3", "--mode replicated"),
+        ("drover.autoscale=1..3", "--autoscale-target"),
+        ("publish=80:80 drover.autoscale=1..3 drover.autoscale.target=requests=4", "add a route"),
+        ("cpu=1 drover.autoscale=1..3 drover.autoscale.target=memory=50%", "--reserve-memory"),
+        ("host=80:80 drover.autoscale=0..1", "a minimum of 1"),
+        ("drover.balance_requests=80", "overlay network"),
+    ] {
+        let error = cluster.control.create_service(spec(&format!("web {words}"))).await.unwrap_err();
+
+        assert!(error.message.contains(remedy), "{words}: {error}");
+    }
+}
+
+#[test]
+fn settings_without_effect_are_warned_about() {
+    let view = testkit::notation::parse("cluster | node a");
+    let warnings = |words| control::spec_warnings(&view, &spec(&format!("web {words}"))).join("\n");
+
+    assert_eq!(warnings("drover.route=http://a.test drover.max_concurrency=4 drover.queue.length=9"), "");
+    for (words, expected) in [
+        ("drover.autoscale.target=cpu=1", "without --autoscale"),
+        ("publish=80:80 drover.max_concurrency=4", "without a route"),
+        ("drover.route=http://a.test drover.queue.length=9", "without --max-concurrency"),
+        ("volume=data drover.autoscale=1..3", "bound to local volumes"),
+        ("on=back drover.autoscale=0..1", "short connections"),
+    ] {
+        assert!(warnings(words).contains(expected), "{words}: {}", warnings(words));
+    }
+}
