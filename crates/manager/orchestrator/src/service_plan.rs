@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{Meta, Service, Task, TaskId, TaskState, TaskStatus, Timestamp, Version};
+use model::{
+    Meta, Service, SpecVersion, Task, TaskId, TaskState, TaskStatus, Timestamp, UpdateState, Version,
+};
 use store::{Draft, Env, ServiceExtent, Touched, View};
 
 use crate::eviction::Evictions;
@@ -78,7 +80,7 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
         self.slots.remove_others(self.draft, self.service.spec_version);
     }
 
-    /// Creates a task of the current version. While the service waits for dependencies, it is only prepared.
+    /// Creates a task. While the service waits for dependencies, it is only prepared.
     pub(crate) fn create(&mut self, key: SlotKey, desired: TaskState) {
         let desired = if self.service.is_awaiting_dependencies { TaskState::Ready } else { desired };
         let now = self.env.now;
@@ -90,7 +92,7 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
             id: TaskId::from_bits((self.env.next_id)()),
             meta: Meta { version: Version(0), created_at: now, updated_at: now },
             service: self.service.id,
-            spec_version: self.service.spec_version,
+            spec_version: self.version_for(key),
             slot,
             desired_state: desired,
             node,
@@ -101,6 +103,20 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
             running_since: None,
         };
         self.slots.add(self.draft, task);
+    }
+
+    /// Returns the version for a new task, which is the current one. But an autoscaled service must still be able to grow
+    /// after that version has failed, so slots that its paused update has not reached get the previous one.
+    fn version_for(&self, key: SlotKey) -> SpecVersion {
+        let Service { spec, spec_version, previous, update_status, .. } = &*self.service;
+        let is_paused = update_status.as_ref().is_some_and(|status| status.state == UpdateState::Paused);
+        let is_reached = || {
+            self.slots.get(key).and_then(Slot::newest).is_some_and(|task| task.spec_version == *spec_version)
+        };
+        match previous {
+            Some(previous) if is_paused && spec.autoscale_bounds().is_some() && !is_reached() => previous.1,
+            Some(_) | None => *spec_version,
+        }
     }
 
     /// Creates a task in each of these empty slots, which are ordered. Only the first one is added to `slots`.

@@ -67,8 +67,9 @@ fn failed<'a>(service: &Service, slots: &'a Slots, monitor: Duration) -> Vec<&'a
 fn roll_back(service_plan: &mut ServicePlan<'_, '_>, message: String) {
     let started_at = Some(service_plan.env.now);
     let service = Arc::make_mut(&mut service_plan.service);
-    if let Some(previous) = service.previous.take() {
-        (service.spec, service.spec_version) = *previous;
+    if let Some(previous) = service.rollback_target() {
+        (service.spec, service.spec_version) = previous;
+        service.previous = None;
         service.spec_based_on = service.meta.version;
     }
     let state = UpdateState::RollbackStarted;
