@@ -20,8 +20,6 @@ pub struct LoadQuery {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct LoadSources {
-    /// The name of the service.
-    pub name: String,
     /// Set for its traffic through the proxy.
     pub proxy: bool,
     /// Set for the connections of its tasks.
@@ -49,6 +47,8 @@ pub struct ProxyLoad {
     pub requests: f64,
     /// The connections that wait for a replica.
     pub held_connections: f64,
+    /// Set if clients wait for a replica, or were rejected.
+    pub has_backlog: bool,
 }
 
 /// The load of a task. Values that were not measured are absent.

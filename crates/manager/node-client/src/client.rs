@@ -63,7 +63,15 @@ impl NodeClient {
         path: &str,
         body: Body,
     ) -> Result<Incoming, Error> {
-        let request = Request::builder().method(method).uri(path).body(body);
+        self.call_with(node, Request::builder().method(method).uri(path).body(body)).await
+    }
+
+    /// Does the same for a request with headers.
+    pub(crate) async fn call_with(
+        &self,
+        node: NodeId,
+        request: http::Result<Request<Body>>,
+    ) -> Result<Incoming, Error> {
         let response = self.send(node, request.map_err(|_invalid| Error::InvalidPath)?).await?;
         let (status, body) = (response.status(), response.into_body());
         if status.is_success() {

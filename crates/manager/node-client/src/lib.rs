@@ -9,6 +9,7 @@ mod client;
 mod connector;
 mod error;
 mod legacy;
+mod load;
 mod network;
 mod usage;
 mod volume;
@@ -16,6 +17,7 @@ mod volume_move;
 
 pub use client::NodeClient;
 pub use error::Error;
+pub use load::LoadStream;
 pub use usage::USAGE_TIMEOUT;
 pub use volume::Archive;
 pub use volume_move::VolumeClient;
