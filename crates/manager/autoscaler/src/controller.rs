@@ -1,0 +1,153 @@
+//! The loop of the leader.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use consensus::Proposer;
+use extension_json::{LoadQuery, LoadReport};
+use model::{NodeId, Service, ServiceId, Version};
+use node_client::NodeClient;
+use store::{Change, View};
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+use crate::observation::{self, Observer, REPORT_AGE_MAX, Received};
+use crate::scaler::{Decision, Scaler};
+use crate::status::{Status, Statuses};
+use crate::streams::Streams;
+
+/// The time between two decisions, except for a service without replicas.
+const INTERVAL: Duration = Duration::from_millis(100);
+/// The pause after no further replica could be placed. Finding that out takes a planning pass.
+const PLACEMENT_BACKOFF: Duration = Duration::from_secs(1);
+/// Streams wait while this many reports are queued.
+const REPORT_QUEUE_CAPACITY: usize = 1024;
+
+/// Scales services while this manager is the leader. Returns when the manager stops.
+pub async fn run(proposer: Proposer, client: NodeClient, statuses: Arc<Statuses>) {
+    let mut roles = proposer.statuses();
+    loop {
+        statuses.replace(BTreeMap::new());
+        let is_leader = roles.wait_for(|status| status.is_leader() || status.stopped.is_some()).await;
+        if !is_leader.is_ok_and(|status| status.stopped.is_none()) {
+            return;
+        }
+        tokio::select! {
+            () = lead(&proposer, client.clone(), &statuses) => return,
+            _ = roles.wait_for(|status| !status.is_leader() || status.stopped.is_some()) => {}
+        }
+    }
+}
+
+async fn lead(proposer: &Proposer, client: NodeClient, statuses: &Statuses) {
+    let (epoch, mut views) = (Instant::now(), proposer.views());
+    let (sender, mut arrivals) = mpsc::channel(REPORT_QUEUE_CAPACITY);
+    let mut streams = Streams::new(client, sender, epoch);
+    let (mut services, mut reports) = (Services::default(), BTreeMap::<NodeId, Received>::new());
+    let mut known_index = None;
+    loop {
+        views.mark_unchanged();
+        let (view, now) = (proposer.view(), epoch.elapsed());
+        if known_index.replace(view.index()) != Some(view.index()) {
+            services.reconcile(&view, now);
+            streams.reconcile(&view, services.query());
+            reports.retain(|_, received| now < received.at + REPORT_AGE_MAX);
+        }
+        let changes = services
+            .decide(&Observer { view: &view, reports: &reports, now, log_time: proposer.now() }, statuses);
+        drop(view);
+        if !changes.is_empty()
+            && let Err(error) = proposer.propose_in_parts(changes).await
+        {
+            tracing::debug!(%error, "cannot scale yet, deciding again");
+        }
+        let deadline = Instant::now() + INTERVAL;
+        while let Ok(Some((node, received))) = tokio::time::timeout_at(deadline, arrivals.recv()).await {
+            let is_urgent = has_traffic_at_zero(&proposer.view(), &received.report);
+            reports.insert(node, received);
+            if is_urgent || Instant::now() >= deadline {
+                break;
+            }
+        }
+        if services.0.is_empty() && views.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+fn has_traffic_at_zero(view: &View, report: &LoadReport) -> bool {
+    let mut services = report.proxy.iter().flatten().filter_map(|(id, _)| view.service(id.parse().ok()?));
+    services.any(|service| service.spec.replicas() == Some(0))
+}
+
+/// The autoscaled services. Each write of a spec has another key, so that a manual `scale` starts the down delay again.
+#[derive(Default)]
+struct Services(BTreeMap<(ServiceId, Version), Tracked>);
+
+struct Tracked {
+    service: Arc<Service>,
+    scaler: Scaler,
+    unplaceable_until: Duration,
+}
+
+impl Services {
+    fn reconcile(&mut self, view: &View, now: Duration) {
+        let mut known = std::mem::take(&mut self.0);
+        let autoscaled = view.services().filter(|service| service.spec.autoscale_bounds().is_some());
+        self.0.extend(autoscaled.cloned().filter_map(|service| {
+            let key = (service.id, service.spec_based_on);
+            let tracked = match known.remove(&key) {
+                Some(tracked) => Tracked { service, ..tracked },
+                None => Tracked { scaler: Scaler::new(&service.spec, now)?, service, unplaceable_until: now },
+            };
+            Some((key, tracked))
+        }));
+    }
+
+    fn query(&self) -> LoadQuery {
+        let services = self.0.values().map(|tracked| &tracked.service);
+        LoadQuery {
+            services: services.map(|it| (it.id.to_string(), observation::sources(&it.spec))).collect(),
+        }
+    }
+
+    fn decide(&mut self, observer: &Observer<'_>, published: &Statuses) -> Vec<Change> {
+        let (mut changes, mut statuses) = (Vec::new(), BTreeMap::new());
+        for tracked in self.0.values_mut() {
+            let observation = observer.observe(&tracked.service);
+            let decision = tracked.scaler.decide(&observation, observer.now);
+            if let Some(Decision { replicas, reason }) = decision.and_then(|it| tracked.fit(it, observer)) {
+                let mut service = Service::clone(&tracked.service);
+                service.autoscale(replicas, reason, observer.log_time);
+                changes.push(Change::Put(service.into()));
+            }
+            let loads = tracked.scaler.loads().collect();
+            statuses.insert(
+                tracked.service.id,
+                Status { loads, has_traffic: observation.has_traffic, hold: observation.hold },
+            );
+        }
+        published.replace(statuses);
+        changes
+    }
+}
+
+impl Tracked {
+    /// Limits a decision to the replicas that the cluster can place: an update would not get past a pending one.
+    fn fit(&mut self, decision: Decision, observer: &Observer<'_>) -> Option<Decision> {
+        let current = self.service.spec.replicas()?;
+        if decision.replicas <= current.max(1) {
+            return Some(decision);
+        }
+        if observer.now < self.unplaceable_until {
+            return None;
+        }
+        let limit =
+            explanation::placement_limit(observer.view, &self.service, decision.replicas, observer.log_time);
+        let Some(limit) = limit else { return Some(decision) };
+        self.unplaceable_until = observer.now + PLACEMENT_BACKOFF;
+        let reason = format!("{}; further replicas cannot be placed", decision.reason);
+        (limit.replicas > current).then_some(Decision { replicas: limit.replicas, reason })
+    }
+}

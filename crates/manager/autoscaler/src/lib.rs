@@ -1,0 +1,20 @@
+//! Sets the number of replicas of autoscaled services from their load.
+//!
+//! * [`run`] is the controller. While its manager is the leader, it receives reports from all nodes (`streams`), adds them
+//!   up (`observation`), and proposes what a pure function decides (`scaler`).
+//! * [`Statuses`] has the present load of each service, for `service why`.
+//!
+//! Measurements are only in the memory of the leader, so a new leader waits for the whole down delay again. The crate
+//! neither creates nor stops tasks: the orchestrator follows the number in the spec.
+
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod average;
+mod controller;
+mod observation;
+mod scaler;
+mod status;
+mod streams;
+
+pub use controller::run;
+pub use status::Statuses;

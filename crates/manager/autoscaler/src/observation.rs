@@ -1,0 +1,245 @@
+//! Adds up the reports of nodes for one service, and finds what is missing; pure.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use extension_json::{LOAD_HEARTBEAT, LoadQuery, LoadReport, LoadSources};
+use model::{
+    FormatVersion, LoadSignal, Node, NodeId, NodeState, Service, ServiceSpec, Task, TaskState, Timestamp,
+    UpdateState,
+};
+use store::View;
+
+/// The age at which a report counts as missing.
+pub(crate) const REPORT_AGE_MAX: Duration = LOAD_HEARTBEAT.saturating_mul(3);
+/// The time after it has become ready for which a replica may still be busy with its start.
+const WARM_UP: Duration = Duration::from_secs(5);
+/// Workers are not trusted, and one infinite value would stay in an average for ever.
+const VALUE_MAX: f64 = 1e15;
+
+/// A report with the query that it answers, and the time of its arrival.
+pub(crate) struct Received {
+    pub report: LoadReport,
+    pub query: Arc<LoadQuery>,
+    pub at: Duration,
+}
+
+/// The state and the load of a service at one time.
+#[derive(Debug, Default)]
+pub(crate) struct Observation {
+    pub replicas: u64,
+    pub warm_replicas: u64,
+    /// The totals of what was measured.
+    pub load: BTreeMap<LoadSignal, f64>,
+    /// Set if the service has just been used in any way.
+    pub has_traffic: bool,
+    /// Set if clients wait in a proxy, or are rejected.
+    pub has_demand: bool,
+    /// The time of the oldest report that was used.
+    pub measured_at: Duration,
+    pub hold: Option<Hold>,
+}
+
+/// A reason not to scale down.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Hold {
+    Update,
+    /// Without replicas, a service that has never started would satisfy those that depend on it.
+    NoneReady,
+    WarmUp,
+    /// The name of a node, and the cause.
+    Unmeasured(String, &'static str),
+}
+
+/// Returns what nodes have to measure for a service.
+pub(crate) fn sources(spec: &ServiceSpec) -> LoadSources {
+    let targets = spec.load_targets().unwrap_or_default();
+    let has = |signal| targets.contains_key(&signal);
+    let scales_from_zero = spec.labels.extensions().autoscale.scales_from_zero();
+    let bypasses_proxy = spec.endpoint.host_ports().next().is_some()
+        || !spec.task.networks.is_empty() && spec.labels.extensions().traffic.balanced_ports.is_empty();
+    LoadSources {
+        proxy: has(LoadSignal::Requests) || scales_from_zero,
+        sockets: has(LoadSignal::Connections) || scales_from_zero && bypasses_proxy,
+        cgroups: has(LoadSignal::Cpu) || has(LoadSignal::Memory),
+    }
+}
+
+/// All that the leader knows at one time.
+pub(crate) struct Observer<'a> {
+    pub view: &'a View,
+    pub reports: &'a BTreeMap<NodeId, Received>,
+    /// The monotonic time of reports.
+    pub now: Duration,
+    /// The time of the log.
+    pub log_time: Timestamp,
+}
+
+impl Observer<'_> {
+    pub fn observe(&self, service: &Service) -> Observation {
+        let (id, sources) = (service.id.to_string(), sources(&service.spec));
+        let replicas = service.spec.replicas().unwrap_or_default();
+        let mut observation = Observation { replicas, measured_at: self.now, ..Observation::default() };
+        let is_up = |node: &&Arc<Node>| node.status.state != NodeState::Down;
+        let mut has_ready_task = false;
+        let tasks = self.view.tasks_of_service(service.id);
+        for task in tasks.filter(|task| task.is_live() && task.status.state == TaskState::Running) {
+            let Some(node) = task.node.and_then(|node| self.view.node(node)).filter(is_up) else { continue };
+            has_ready_task = true;
+            self.add_task(&mut observation, task, node, &sources);
+        }
+        // Clients may reach the proxy of any node.
+        for node in self.view.nodes().take_while(|_| sources.proxy).filter(is_up) {
+            self.add_proxy(&mut observation, &id, node);
+        }
+        if is_updating(service) {
+            observation.hold = Some(Hold::Update);
+        } else if !has_ready_task && replicas > 0 {
+            observation.hold = Some(Hold::NoneReady);
+        }
+        observation
+    }
+
+    fn add_task(&self, observation: &mut Observation, task: &Task, node: &Node, sources: &LoadSources) {
+        let is_warm = self.log_time.duration_since(task.meta.updated_at) >= WARM_UP;
+        observation.warm_replicas += u64::from(is_warm);
+        if !sources.sockets && !sources.cgroups {
+            return;
+        }
+        let Some(received) = self.report_of(observation, node) else { return };
+        let load = received.report.tasks.get(&task.id.to_string()).copied().unwrap_or_default();
+        observation.has_traffic |= load.connections.is_some_and(|count| count > 0.0);
+        if sources.cgroups && !is_warm {
+            observation.hold.get_or_insert(Hold::WarmUp);
+        }
+        for (signal, value, is_needed) in [
+            (LoadSignal::Connections, load.connections, sources.sockets),
+            (LoadSignal::Cpu, load.cpu, sources.cgroups && is_warm),
+            (LoadSignal::Memory, load.memory_bytes, sources.cgroups && is_warm),
+        ] {
+            match value {
+                _ if !is_needed => {}
+                Some(value) => observation.add(signal, value),
+                None => observation.miss(node, "a replica is not measured"),
+            }
+        }
+    }
+
+    fn add_proxy(&self, observation: &mut Observation, service: &str, node: &Node) {
+        let Some(Received { report, query, .. }) = self.report_of(observation, node) else { return };
+        if !query.services.get(service).is_some_and(|sources| sources.proxy) {
+            return observation.miss(node, "it has not reported yet");
+        }
+        let Some(loads) = &report.proxy else { return observation.miss(node, "its proxy does not answer") };
+        if let Some(load) = loads.get(service) {
+            observation.has_traffic = true;
+            observation.has_demand |= load.has_backlog;
+            observation.add(LoadSignal::Requests, load.requests);
+            observation.add(LoadSignal::Connections, load.held_connections);
+        }
+    }
+
+    fn report_of(&self, observation: &mut Observation, node: &Node) -> Option<&Received> {
+        let received = self.reports.get(&node.id).filter(|received| self.now < received.at + REPORT_AGE_MAX);
+        match received {
+            Some(received) => observation.measured_at = observation.measured_at.min(received.at),
+            None if is_too_old(node) => observation.miss(node, "upgrade Drover on it"),
+            None => observation.miss(node, "it does not report"),
+        }
+        received
+    }
+}
+
+impl Observation {
+    fn add(&mut self, signal: LoadSignal, value: f64) {
+        *self.load.entry(signal).or_default() += value.clamp(0.0, VALUE_MAX);
+    }
+
+    fn miss(&mut self, node: &Node, cause: &'static str) {
+        if !mutant::is_active("missing-load-is-zero") {
+            self.hold = Some(Hold::Unmeasured(node.name(), cause));
+        }
+    }
+}
+
+/// Returns `true` if a node lacks the route for its load.
+pub(crate) fn is_too_old(node: &Node) -> bool {
+    node.format_version().is_some_and(|version| version < FormatVersion::V4)
+}
+
+fn is_updating(service: &Service) -> bool {
+    service.update_status.as_ref().is_some_and(|status| match status.state {
+        UpdateState::Updating
+        | UpdateState::Paused
+        | UpdateState::RollbackStarted
+        | UpdateState::RollbackPaused => true,
+        UpdateState::Completed | UpdateState::RollbackCompleted => false,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use extension_json::{ProxyLoad, TaskLoad};
+    use testkit::notation::{NOW, id_bits, parse};
+
+    use super::*;
+
+    /// Observes a cluster in which only node `a` reports: 3 requests, and one CPU for each task of any node.
+    fn observe(nodes: &str, service: &str, change: fn(&mut Received)) -> Observation {
+        let view = parse(&format!(
+            "node a format=4 | {nodes} | web drover.autoscale=1..9 drover.autoscale.target={service}"
+        ));
+        let service = view.service_by_name("web").unwrap();
+        let load = TaskLoad { connections: None, cpu: Some(1.0), memory_bytes: Some(1.0) };
+        let report = LoadReport {
+            proxy: Some(
+                [(service.id.to_string(), ProxyLoad { requests: 3.0, ..ProxyLoad::default() })].into(),
+            ),
+            tasks: view.tasks().map(|task| (task.id.to_string(), load)).collect(),
+        };
+        let query =
+            Arc::new(LoadQuery { services: [(service.id.to_string(), sources(&service.spec))].into() });
+        let mut received = Received { report, query, at: REPORT_AGE_MAX };
+        change(&mut received);
+        let reports = [(NodeId::from_bits(id_bits("a")), received)].into();
+        Observer { view: &view, reports: &reports, now: REPORT_AGE_MAX, log_time: NOW }.observe(service)
+    }
+
+    fn unmeasured(node: &str, cause: &'static str) -> Option<Hold> {
+        Some(Hold::Unmeasured(node.to_owned(), cause))
+    }
+
+    #[test]
+    fn requests_need_a_current_report_of_each_node_that_is_not_down() {
+        let hold = |nodes, change| observe(nodes, "requests=1 : 1→a running", change).hold;
+
+        assert_eq!(hold("node b down", |_| {}), None);
+        assert_eq!(hold("node b format=4", |_| {}), unmeasured("b", "it does not report"));
+        assert_eq!(hold("node b format=3", |_| {}), unmeasured("b", "upgrade Drover on it"));
+        assert_eq!(hold("node b down", |it| it.at = Duration::ZERO), unmeasured("a", "it does not report"));
+        assert_eq!(
+            hold("node b down", |it| it.report.proxy = None),
+            unmeasured("a", "its proxy does not answer")
+        );
+        assert_eq!(
+            hold("node b down", |it| it.query = Arc::default()),
+            unmeasured("a", "it has not reported yet")
+        );
+    }
+
+    #[test]
+    fn cpu_counts_only_for_warm_tasks_of_the_reporting_node() {
+        for (rest, cpu, hold) in [
+            (": 1→a running, 2→a running, 3→a starting", Some(2.0), None),
+            (": 1→a running, 2→a running 1s made=1s", Some(1.0), Some(Hold::WarmUp)),
+            (": 1→a running, 2→b running", Some(1.0), unmeasured("b", "it does not report")),
+            (": 1→a starting", None, Some(Hold::NoneReady)),
+            ("status=paused : 1→a running", Some(1.0), Some(Hold::Update)),
+        ] {
+            let observed = observe("node b format=4", &format!("cpu=1 {rest}"), |_| {});
+
+            assert_eq!((observed.load.get(&LoadSignal::Cpu).copied(), observed.hold), (cpu, hold), "{rest}");
+        }
+    }
+}
