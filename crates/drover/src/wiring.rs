@@ -155,6 +155,7 @@ fn controller_resources(config: &Config) -> ControllerResources {
         acme: Arc::new(acme::HttpsConnector { proxies: config.registries.proxies().clone() }),
         backups: config.backups.clone().map(BackupSchedule::new),
         state_history: Arc::default(),
+        autoscaling: Arc::default(),
     }
 }
 

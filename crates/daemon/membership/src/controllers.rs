@@ -12,6 +12,7 @@ use control::Control;
 use dispatcher::{Dispatcher, ManagerAddresses};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use node_client::NodeClient;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -38,6 +39,7 @@ pub const CONTROLLERS: &[Controller] = &[
     Controller { name: "certificates", create: certificates },
     Controller { name: "backups", create: backups },
     Controller { name: "state-history", create: state_history },
+    Controller { name: "autoscaler", create: autoscaler },
 ];
 
 type Loop = BoxFuture<'static, ()>;
@@ -56,6 +58,7 @@ pub struct ControllerResources {
     /// `None` if no backups are scheduled.
     pub backups: Option<BackupSchedule>,
     pub state_history: Arc<StateHistory>,
+    pub autoscaling: Arc<autoscaler::Statuses>,
 }
 
 /// Everything from which controllers are created.
@@ -108,6 +111,11 @@ fn backups(context: &mut Context) -> Loop {
         // `Manager::stop` takes the end of a controller for the end of the log.
         None => std::future::pending().boxed(),
     }
+}
+
+fn autoscaler(context: &mut Context) -> Loop {
+    let client = NodeClient::new(context.dispatcher.clone());
+    autoscaler::run(context.proposer(), client, context.resources.autoscaling.clone()).boxed()
 }
 
 fn state_history(context: &mut Context) -> Loop {

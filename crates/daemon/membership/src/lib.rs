@@ -188,6 +188,11 @@ impl Member {
         &self.resources.state_history
     }
 
+    /// Returns the load of autoscaled services, which is known while this host is the leader.
+    pub fn autoscaling(&self) -> &autoscaler::Statuses {
+        &self.resources.autoscaling
+    }
+
     /// Returns the status of scheduled backups, if there are any and this host is a manager.
     pub fn backup_status(&self) -> Option<backup_schedule::Status> {
         let schedule = self.resources.backups.as_ref()?;

@@ -103,6 +103,7 @@ fn resources() -> ControllerResources {
         acme: Arc::new(acme::HttpsConnector::default()),
         backups: None,
         state_history: Arc::default(),
+        autoscaling: Arc::default(),
     }
 }
 

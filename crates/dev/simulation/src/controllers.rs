@@ -3,6 +3,7 @@
 //! Routes get certificates and managers make backups during the whole run. Each run also has one [`Procedure`].
 
 mod acme_server;
+mod autoscaling;
 mod backups;
 mod procedures;
 mod routes;
@@ -19,6 +20,7 @@ use crate::cluster::Cluster;
 use crate::convergence::require;
 use crate::{Workload, convergence, faults, history, operator, workload};
 pub use acme_server::{DIRECTORY as ACME_DIRECTORY, observe_assignments};
+pub use autoscaling::report_load;
 pub use backups::check_files as check_backups;
 pub use procedures::Procedure;
 
@@ -33,6 +35,7 @@ pub fn resources(workload: Workload, disk: Arc<dyn FileSystem>) -> ControllerRes
         acme: Arc::new(acme_server::Connector),
         backups: (workload == Workload::Controllers).then(|| backups::schedule(disk)),
         state_history: Arc::default(),
+        autoscaling: Arc::default(),
     }
 }
 

@@ -34,7 +34,8 @@ const VOLUMES: [(&str, &str); 6] = [
 ];
 
 /// The mutants within controllers. Each controller is also a mutant itself, so that none can be added without a check.
-const CONTROLLERS: [(&str, &str); 2] = [
+const CONTROLLERS: [(&str, &str); 3] = [
+    ("missing-load-is-zero", "a service is scaled down although a node has not reported its load"),
     ("challenge-not-awaited", "a validation is requested before all nodes have the challenge"),
     ("backups-not-pruned", "old backups are not removed"),
 ];

@@ -28,7 +28,8 @@ pub enum Procedure {
     AfterFaults(fn(&mut Cluster)),
 }
 
-const PROCEDURES: [Procedure; 5] = [
+const PROCEDURES: [Procedure; 6] = [
+    Procedure::BeforeFaults(super::autoscaling::follow_load),
     Procedure::BeforeFaults(promote),
     Procedure::BeforeFaults(rotate_ca),
     Procedure::BeforeFaults(join_again),

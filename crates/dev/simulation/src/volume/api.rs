@@ -1,4 +1,4 @@
-//! The part of the Engine API of a simulated host that imports volumes, for connections of managers.
+//! The part of the Engine API of a simulated host that imports volumes and reports load, for connections of managers.
 
 use axum::Router;
 use axum::body::Body;
@@ -19,7 +19,10 @@ pub fn serve(host: HostId) -> mpsc::Sender<Tunnel> {
     let (sender, mut connections) = mpsc::channel(1);
     tokio::spawn(async move {
         while let Some(tunnel) = connections.recv().await {
-            let routes = Router::new().route("/drover/volumes/{name}/import", post(import)).with_state(host);
+            let routes = Router::new()
+                .route("/drover/volumes/{name}/import", post(import))
+                .route("/drover/load", post(crate::controllers::report_load))
+                .with_state(host);
             let service = TowerToHyperService::new(routes);
             tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(tunnel), service));
         }
