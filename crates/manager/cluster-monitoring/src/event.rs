@@ -69,6 +69,9 @@ fn service_attributes(before: Option<&model::Service>, after: &model::Service) -
     let image = |service: &model::Service| Some(service.spec.task.container.image.clone());
     add_change(&mut attributes, "image", image(before), image(after));
     add_change(&mut attributes, "replicas", replicas(before), replicas(after));
+    if let Some(decision) = after.scaling_decisions.first().filter(|it| it.based_on >= before.meta.version) {
+        attributes.insert("autoscale.reason".to_owned(), decision.reason.clone());
+    }
     add_change(&mut attributes, "updatestate", update(before), update(after));
     attributes
 }
