@@ -12,6 +12,9 @@ const LOG_TAIL: &str = "500";
 pub(crate) async fn explain(engine: &EngineClient, service: &str) -> Result<String, Error> {
     let explanation: Explanation = engine.get(Route::new(format!("/drover/services/{service}/why"))).await?;
     let mut text = format!("{} of {} run\n", explanation.running, explanation.wanted);
+    if !explanation.autoscaling.is_empty() {
+        text.push_str(&format!("{}\n", explanation.autoscaling));
+    }
     for finding in explanation.findings {
         text.push_str(&format!("\n{}: {}\n  {}\n", finding.tasks.join(", "), finding.state, finding.reason));
         for node in finding.nodes {

@@ -82,6 +82,7 @@ pub(crate) async fn until_interrupted(
 async fn poll(context: &mut Context, name: &str, is_quiet: bool, target: TargetSpec) -> Result<()> {
     let mut display = ProgressDisplay::new(is_quiet);
     let mut stable_since: Option<Instant> = None;
+    let mut stable_mode = None;
     loop {
         let service = fetch(context, name).await?;
         let monitor = monitor_period(&service);
@@ -116,10 +117,11 @@ async fn poll(context: &mut Context, name: &str, is_quiet: bool, target: TargetS
             bail!("job {name} cannot complete: {failure}");
         }
         if progress.is_converged {
+            stable_mode = service.spec.mode.replicated;
             let since = *stable_since.get_or_insert_with(Instant::now);
             let remaining = monitor.saturating_sub(since.elapsed());
             display.show_stabilizing(&mut context.console, remaining)?;
-        } else if stable_since.take().is_some() {
+        } else if stable_since.take().is_some() && stable_mode == service.spec.mode.replicated {
             display.set_footer(&mut context.console, "verify: Detected task failure")?;
         }
         tokio::time::sleep(POLL).await;

@@ -112,6 +112,10 @@ fn replicas(service: &Service) -> String {
         let all = status.desired_tasks + status.completed_tasks;
         return format!("{counts} ({}/{all} completed)", status.completed_tasks);
     }
+    let counts = match service.spec.autoscale_bounds() {
+        Some(bounds) => format!("{counts} (autoscale {bounds})"),
+        None => counts,
+    };
     let placement = service.spec.task_template.placement.as_ref();
     match placement.map(|placement| placement.max_replicas) {
         Some(max) if max > 0 => format!("{counts} (max {max} per node)"),

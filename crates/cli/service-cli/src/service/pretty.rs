@@ -30,6 +30,9 @@ pub(super) fn page(service: &Service, networks: &[String], now: Time) -> String 
         spec.labels.iter().for_each(|(key, value)| page.line(format!(" {key}={value}")));
     }
     page.mode(&spec.mode);
+    if let Some(bounds) = spec.autoscale_bounds() {
+        page.line(format!(" Autoscale:\t{bounds}"));
+    }
     if let Some(status) = &service.update_status {
         page.update_status(status, now);
     }

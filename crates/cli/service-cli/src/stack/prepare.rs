@@ -316,8 +316,18 @@ fn complete_spec(
         if !desired.has_replicas() && current.spec.mode.replicated.is_some() {
             spec.mode.clone_from(&current.spec.mode);
         }
+        keep_autoscaled_replicas(&mut spec, &current.spec);
     }
     Ok(spec)
+}
+
+/// Keeps the present number of replicas of an autoscaled service: `replicas` in a file is only its first one.
+fn keep_autoscaled_replicas(spec: &mut ServiceSpec, current: &ServiceSpec) {
+    if let (Some(bounds), Some(mode), Some(current)) =
+        (spec.autoscale_bounds(), &mut spec.mode.replicated, current.mode.replicated)
+    {
+        mode.replicas = current.replicas.map(|replicas| replicas.clamp(bounds.min, bounds.max));
+    }
 }
 
 /// Computes the difference between a service and its new spec.
@@ -380,7 +390,10 @@ impl Difference {
 fn fingerprint(current_state: &StackState) -> String {
     let mut lines: Vec<String> = Vec::new();
     for service in &current_state.services {
-        lines.push(format!("{} {}", service.id, serde_json::to_string(&service.spec).unwrap_or_default()));
+        let mut spec = service.spec.clone();
+        // A deployment keeps this number, whatever it is by then.
+        spec.mode.replicated.take_if(|_| service.spec.autoscale_bounds().is_some());
+        lines.push(format!("{} {}", service.id, serde_json::to_string(&spec).unwrap_or_default()));
     }
     lines.extend(current_state.networks.iter().map(|network| network.id.clone()));
     lines.extend(current_state.secrets.iter().chain(&current_state.configs).map(|secret| secret.id.clone()));

@@ -106,6 +106,7 @@ pub(super) async fn until_converged(
 ) -> Result<()> {
     let mut display = ProgressDisplay::new(is_quiet);
     let mut stable_since: Option<Instant> = None;
+    let mut stable_modes = Vec::new();
     let mut failures = Failures::new();
     let mut deployed = BTreeMap::new();
     loop {
@@ -140,7 +141,10 @@ pub(super) async fn until_converged(
             .map(monitor_period)
             .max()
             .unwrap_or_default();
+        // Replicas that were added meanwhile are no failure.
+        let modes: Vec<_> = services.iter().map(|service| service.spec.mode.replicated).collect();
         if progress.is_converged {
+            stable_modes = modes;
             let since = *stable_since.get_or_insert_with(Instant::now);
             let remaining = stable_period.saturating_sub(since.elapsed());
             if remaining.is_zero() {
@@ -151,7 +155,7 @@ pub(super) async fn until_converged(
                 return Ok(());
             }
             display.show_stabilizing(&mut context.console, remaining)?;
-        } else if stable_since.take().is_some() {
+        } else if stable_since.take().is_some() && stable_modes == modes {
             display.set_footer(&mut context.console, "verify: Detected task failure")?;
         }
         tokio::time::sleep(POLL).await;
