@@ -1,5 +1,7 @@
 //! The running containers with their resource usage, for metrics.
 
+use std::collections::BTreeMap;
+
 use container::Stats;
 use container_json::Resources;
 use engine_json::{Labels, Time};
@@ -26,7 +28,22 @@ pub struct ContainerMetrics {
 impl Engine {
     /// Returns all running containers with their resource usage.
     pub async fn metrics(&self) -> Result<Vec<ContainerMetrics>, Error> {
-        let mut stats = self.containers().all_stats().await?;
+        Ok(self.with_records(self.containers().all_stats().await?))
+    }
+
+    /// Returns the running containers whose labels are selected, without reading the usage of the others.
+    pub async fn metrics_of(&self, is_selected: impl Fn(&Labels) -> bool) -> Vec<ContainerMetrics> {
+        let (mut entries, mut stats) = (self.table().all(), BTreeMap::new());
+        entries.retain(|entry| is_selected(&entry.record().config.labels));
+        for entry in entries {
+            if let Ok(usage) = self.containers().stats(&entry.id).await {
+                stats.insert(entry.id.to_string(), usage);
+            }
+        }
+        self.with_records(stats)
+    }
+
+    fn with_records(&self, mut stats: BTreeMap<String, Stats>) -> Vec<ContainerMetrics> {
         let running = self.table().all().into_iter().filter_map(|entry| {
             let stats = stats
                 .remove(entry.id.as_str())
@@ -44,6 +61,6 @@ impl Engine {
                 stats,
             })
         });
-        Ok(running.collect())
+        running.collect()
     }
 }
