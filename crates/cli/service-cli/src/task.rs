@@ -90,7 +90,7 @@ fn row(task: &Task, name: String, node: String, options: &Options, now: Time) ->
             capitalized(&task.status.state),
             duration::human(now.since(task.status.timestamp)).to_lowercase()
         ),
-        "Error": error(&task.status.err, options.no_trunc),
+        "Error": error(task.status.problem(), options.no_trunc),
         "Ports": ports(&task.status.port_status.ports),
     })
 }

@@ -131,8 +131,16 @@ impl Task {
 }
 
 impl TaskStatus {
+    const AWAITING_PORTS: &str = "waits for";
+
+    /// Returns the error, or the ports that a running task waits for. These are in the message, since clients show an
+    /// error as a failure.
+    pub fn problem(&self) -> &str {
+        if self.message.starts_with(Self::AWAITING_PORTS) { &self.message } else { &self.err }
+    }
+
     fn from_task(task: &model::Task) -> Self {
-        let model::TaskStatus { state, at, message, err, container, ports } = &task.status;
+        let model::TaskStatus { state, at, message, err, container, ports, listeners: _ } = &task.status;
         let container = container.map(|model::ContainerStatus { pid, exit_code }| ContainerStatus {
             container_id: container_id(task.id),
             pid,
@@ -141,7 +149,10 @@ impl TaskStatus {
         Self {
             timestamp: (*at).into(),
             state: state.as_str().into(),
-            message: message.to_string(),
+            message: match task.is_awaiting_ports() {
+                true => format!("{} {}", Self::AWAITING_PORTS, task.awaited_ports()),
+                false => message.to_string(),
+            },
             err: err.to_string(),
             container_status: container,
             port_status: PortStatus { ports: ports.iter().map(PortConfig::from).collect() },

@@ -26,6 +26,7 @@ mod network;
 mod node;
 pub mod node_attribute;
 mod placement;
+mod readiness;
 mod resources;
 mod restart;
 mod scaling;
@@ -82,6 +83,7 @@ pub use node::{
     Plugin, PortFailure, Role, TlsInfo,
 };
 pub use placement::{Constraint, Operator, Placement};
+pub use readiness::{ExpectedPorts, Listeners, PortSet};
 pub use resources::{GenericResource, Limits, Reservations, ReservedResources, Resources, SwapLimit};
 pub use restart::{RestartCondition, RestartPolicy};
 pub use route::LabelFormat;

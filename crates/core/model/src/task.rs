@@ -1,10 +1,11 @@
 //! Tasks: the replicas of a service.
 
 use std::net::Ipv4Addr;
+use std::sync::Arc;
 
 use crate::{
-    GenericResource, Meta, NetworkId, NodeId, PublishedPort, ServiceId, SpecVersion, StatusText, TaskId,
-    TaskState, TaskTemplateId, TaskVolume, Timestamp,
+    ExpectedPorts, GenericResource, Listeners, Meta, NetworkId, NodeId, PublishedPort, ServiceId,
+    SpecVersion, StatusText, TaskId, TaskState, TaskTemplateId, TaskVolume, Timestamp,
 };
 
 /// A replica of a service. It refers to its spec by version instead of containing a copy.
@@ -34,8 +35,11 @@ pub struct Task {
     pub volumes: Box<[TaskVolume]>,
     /// The observed status. Written by: the core up to `Assigned`, then the task's agent through `dispatcher`.
     pub status: TaskStatus,
-    /// The time at which the node first reported the task as running, kept after its end. Written by: `dispatcher`.
+    /// The time at which the node first reported the task as running, or as listening if it had to wait for that.
+    /// Kept after its end. Written by: `dispatcher`.
     pub running_since: Option<Timestamp>,
+    /// Absent if there are none. Written by: `orchestrator`.
+    pub ports: Option<Arc<ExpectedPorts>>,
 }
 
 impl Task {
@@ -49,7 +53,11 @@ impl Task {
         if status.state == TaskState::Running {
             self.running_since.get_or_insert(status.at);
         }
+        let was_awaiting_ports = self.is_awaiting_ports();
         self.status = status;
+        if was_awaiting_ports && self.is_ready() {
+            self.running_since = Some(self.status.at);
+        }
     }
 
     /// Returns `true` if the task should run and has not ended.
@@ -94,7 +102,7 @@ pub struct TaskAddress {
 pub struct TaskStatus {
     /// The observed state, which never moves backwards.
     pub state: TaskState,
-    /// The time at which the state was reached.
+    /// The time at which the state was reached, or a known port was opened.
     pub at: Timestamp,
     /// A description of the last event, in Swarm's words.
     pub message: StatusText,
@@ -104,13 +112,23 @@ pub struct TaskStatus {
     pub container: Option<ContainerStatus>,
     /// The ports published in host mode, as allocated by the node.
     pub ports: Box<[PublishedPort]>,
+    /// Absent if they are not observed: with a health check, without known ports, or on a node below format version 4.
+    pub listeners: Option<Arc<Listeners>>,
 }
 
 impl TaskStatus {
     /// Returns the status of a task that has no container.
     pub fn new(state: TaskState, at: Timestamp, message: impl Into<StatusText>) -> Self {
         let message = message.into();
-        Self { state, at, message, err: StatusText::default(), container: None, ports: Box::default() }
+        Self {
+            state,
+            at,
+            message,
+            err: StatusText::default(),
+            container: None,
+            ports: Box::default(),
+            listeners: None,
+        }
     }
 }
 

@@ -207,7 +207,8 @@ fn add_task(services: &mut BTreeMap<ServiceId, ServiceExtent>, task: &Task) {
     if let ServiceExtent::Slots(slots) =
         services.entry(task.service).or_insert_with(|| ServiceExtent::Slots(BTreeMap::new()))
     {
-        *slots.entry(task.slot).or_default() |= task.status.state < TaskState::Running;
+        *slots.entry(task.slot).or_default() |=
+            task.status.state < TaskState::Running || task.is_awaiting_ports();
     }
 }
 

@@ -138,18 +138,24 @@ fn task_state() -> impl Strategy<Value = TaskState> {
     select(TaskState::ALL.to_vec())
 }
 
+fn port_set() -> impl Strategy<Value = model::PortSet> {
+    vec(any::<u16>(), 0..3).prop_map(model::PortSet::from_iter)
+}
+
 pub(crate) fn task_status() -> impl Strategy<Value = TaskStatus> {
     let container =
         (any::<u32>(), any::<i32>()).prop_map(|(pid, exit_code)| ContainerStatus { pid, exit_code });
     let text = || prop_oneof![Just("started".to_owned()), text()];
-    (task_state(), time(), text(), text(), maybe(container), vec(port(), 0..3)).prop_map(
-        |(state, at, message, err, container, ports)| TaskStatus {
+    let listeners = (port_set(), port_set()).prop_map(|(open, closed)| model::Listeners { open, closed });
+    (task_state(), time(), text(), text(), maybe(container), vec(port(), 0..3), maybe(listeners)).prop_map(
+        |(state, at, message, err, container, ports, listeners)| TaskStatus {
             state,
             at,
             message: message.into(),
             err: err.into(),
             container,
             ports: ports.into(),
+            listeners: listeners.map(Into::into),
         },
     )
 }
@@ -158,8 +164,18 @@ pub(crate) fn task() -> BoxedStrategy<Task> {
     let address = (network_id(), address()).prop_map(|(network, address)| TaskAddress { network, address });
     let from = (service_id(), spec_version(), any::<u32>());
     let assigned = (vec(address, 0..3), generic(), vec(volume::task_volume(), 0..3));
-    (task_id(), meta(), from, task_state(), maybe(node_id()), assigned, (task_status(), maybe(time())))
-        .prop_map(|(id, meta, from, desired, node, assigned, (status, running_since))| {
+    let ports =
+        (port_set(), port_set()).prop_map(|(targets, required)| model::ExpectedPorts { targets, required });
+    (
+        task_id(),
+        meta(),
+        from,
+        task_state(),
+        maybe(node_id()),
+        assigned,
+        (task_status(), maybe(time()), maybe(ports)),
+    )
+        .prop_map(|(id, meta, from, desired, node, assigned, (status, running_since, ports))| {
             let ((service, spec_version, slot), (addresses, generic, volumes)) = (from, assigned);
             Task {
                 id,
@@ -174,6 +190,7 @@ pub(crate) fn task() -> BoxedStrategy<Task> {
                 volumes: volumes.into(),
                 status,
                 running_since,
+                ports: ports.map(Into::into),
             }
         })
         .boxed()

@@ -17,4 +17,4 @@ mod scenario;
 
 pub use cluster::{Stage, TestCluster, check};
 pub use describe::describe;
-pub use scenario::scenario;
+pub use scenario::{apply_event, scenario};

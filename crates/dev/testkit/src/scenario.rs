@@ -15,6 +15,7 @@ use crate::{describe, notation};
 /// pass 5s                    time passes
 /// web.1 running              the newest task of the slot reports this state; with →a the newest one on node a
 /// web.1 @a starting          the task is also assigned to node a
+/// web.1 running +80 -443     the task listens on port 80, and not on its known port 443
 /// node a down                the node is replaced by the one in the notation
 /// service web x3 v2          the service is updated; its endpoint is kept and its update status is cleared
 /// remove web | remove node a
@@ -36,7 +37,8 @@ pub fn scenario(stage: Stage, cluster: &str, steps: &[(&str, &str)]) {
     }
 }
 
-fn apply_event(cluster: &mut TestCluster, event: &str) {
+/// Applies one of the events of a [`scenario`].
+pub fn apply_event(cluster: &mut TestCluster, event: &str) {
     let (first, rest) = event.split_once(' ').unwrap_or((event, ""));
     match first {
         "pass" => cluster.advance_clock(seconds(rest)),
@@ -85,7 +87,16 @@ fn report_state(cluster: &mut TestCluster, label: &str, words: &str) {
         |task| task.id == id,
         |task| {
             let mut status = TaskStatus { at: now, ..task.status.clone() };
-            for word in words.split_whitespace() {
+            let ports = |sign| {
+                words
+                    .split_whitespace()
+                    .filter_map(|word| word.strip_prefix(sign)?.parse::<u16>().ok())
+                    .collect()
+            };
+            if words.contains(['+', '-']) {
+                status.listeners = Some(model::Listeners { open: ports('+'), closed: ports('-') }.into());
+            }
+            for word in words.split_whitespace().filter(|word| !word.starts_with(['+', '-'])) {
                 match word.strip_prefix('@') {
                     Some(node) => task.node = Some(NodeId::from_bits(notation::id_bits(node))),
                     None => status.state.advance_to(state_of(word)),

@@ -221,6 +221,8 @@ fn is_equivalent(before: &AssignmentItem, after: &AssignmentItem) -> bool {
                 volumes,
                 status: _,
                 running_since: _,
+                // The node reads only the targets, which never change.
+                ports: _,
             } = &**after;
             before.id == *id
                 && before.service == *service

@@ -101,6 +101,7 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
             status: TaskStatus::new(TaskState::New, now, "created"),
             volumes: Box::default(),
             running_since: None,
+            ports: None,
         };
         self.slots.add(self.draft, task);
     }

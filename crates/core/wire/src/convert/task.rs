@@ -1,8 +1,9 @@
 //! Conversion of tasks.
 
 use std::net::Ipv4Addr;
+use std::sync::Arc;
 
-use model::{SpecVersion, Task, TaskAddress, TaskStatus, Timestamp};
+use model::{ExpectedPorts, Listeners, PortSet, SpecVersion, Task, TaskAddress, TaskStatus, Timestamp};
 
 use crate::field::{convert_enum, convert_list, convert_optional, convert_required, to_messages};
 use crate::{Error, pb};
@@ -22,6 +23,7 @@ impl From<&Task> for pb::Task {
             volumes,
             status,
             running_since,
+            ports,
         } = task;
         Self {
             id: Some((*id).into()),
@@ -36,6 +38,7 @@ impl From<&Task> for pb::Task {
             volumes: to_messages(volumes),
             status: Some(status.into()),
             running_since: running_since.map(|time| time.0),
+            ports: ports.as_deref().map(Into::into),
         }
     }
 }
@@ -57,6 +60,7 @@ impl TryFrom<pb::Task> for Task {
             volumes,
             status,
             running_since,
+            ports,
         } = task;
         Ok(Self {
             id: convert_required(id, "id")?,
@@ -71,6 +75,7 @@ impl TryFrom<pb::Task> for Task {
             volumes: volumes.into_iter().map(Into::into).collect(),
             status: convert_required(status, "status")?,
             running_since: running_since.map(Timestamp),
+            ports: ports.map(|ports| Arc::new(ports.into())),
         })
     }
 }
@@ -93,7 +98,7 @@ impl TryFrom<pb::TaskAddress> for TaskAddress {
 
 impl From<&TaskStatus> for pb::TaskStatus {
     fn from(status: &TaskStatus) -> Self {
-        let TaskStatus { state, at, message, err, container, ports } = status;
+        let TaskStatus { state, at, message, err, container, ports, listeners } = status;
         Self {
             state: pb::TaskState::from(*state).into(),
             at: at.0,
@@ -101,6 +106,7 @@ impl From<&TaskStatus> for pb::TaskStatus {
             err: err.to_string(),
             container: container.as_ref().map(Into::into),
             ports: to_messages(ports),
+            listeners: listeners.as_deref().map(Into::into),
         }
     }
 }
@@ -109,7 +115,7 @@ impl TryFrom<pb::TaskStatus> for TaskStatus {
     type Error = Error;
 
     fn try_from(status: pb::TaskStatus) -> Result<Self, Error> {
-        let pb::TaskStatus { state, at, message, err, container, ports } = status;
+        let pb::TaskStatus { state, at, message, err, container, ports, listeners } = status;
         Ok(Self {
             state: convert_enum(state, "state")?,
             at: Timestamp(at),
@@ -117,8 +123,45 @@ impl TryFrom<pb::TaskStatus> for TaskStatus {
             err: err.into(),
             container: convert_optional(container, "container")?,
             ports: convert_list(ports, "ports")?.into(),
+            listeners: listeners.map(|listeners| Arc::new(listeners.into())),
         })
     }
 }
 
 same!(ContainerStatus { pid, exit_code });
+
+impl From<&ExpectedPorts> for pb::ExpectedPorts {
+    fn from(ports: &ExpectedPorts) -> Self {
+        let ExpectedPorts { targets, required } = ports;
+        Self { targets: port_numbers(targets), required: port_numbers(required) }
+    }
+}
+
+impl From<pb::ExpectedPorts> for ExpectedPorts {
+    fn from(ports: pb::ExpectedPorts) -> Self {
+        let pb::ExpectedPorts { targets, required } = ports;
+        Self { targets: port_set(targets), required: port_set(required) }
+    }
+}
+
+impl From<&Listeners> for pb::Listeners {
+    fn from(listeners: &Listeners) -> Self {
+        let Listeners { open, closed } = listeners;
+        Self { open: port_numbers(open), closed: port_numbers(closed) }
+    }
+}
+
+impl From<pb::Listeners> for Listeners {
+    fn from(listeners: pb::Listeners) -> Self {
+        let pb::Listeners { open, closed } = listeners;
+        Self { open: port_set(open), closed: port_set(closed) }
+    }
+}
+
+fn port_numbers(ports: &PortSet) -> Vec<u32> {
+    ports.iter().map(u32::from).collect()
+}
+
+fn port_set(numbers: Vec<u32>) -> PortSet {
+    numbers.into_iter().filter_map(|number| u16::try_from(number).ok()).collect()
+}

@@ -1,0 +1,111 @@
+//! Readiness of tasks without a health check: the TCP ports that they should listen on, and those that they do.
+
+use crate::{Protocol, ServiceSpec, Task, TaskState};
+
+/// A sorted set of TCP ports. It keeps the lowest [`PortSet::LEN_MAX`], since an image can expose thousands.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PortSet(Box<[u16]>);
+
+impl PortSet {
+    pub const LEN_MAX: usize = 64;
+
+    pub fn iter(&self) -> impl Iterator<Item = u16> {
+        self.0.iter().copied()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns the ports that are in both sets.
+    pub fn intersection(&self, other: &Self) -> Self {
+        self.iter().filter(|port| other.0.contains(port)).collect()
+    }
+
+    /// Returns `true` if a port is in both sets.
+    pub fn intersects(&self, other: &Self) -> bool {
+        self.iter().any(|port| other.0.contains(&port))
+    }
+}
+
+impl FromIterator<u16> for PortSet {
+    fn from_iter<I: IntoIterator<Item = u16>>(ports: I) -> Self {
+        let mut sorted = Vec::new();
+        for port in ports {
+            if let Err(position) = sorted.binary_search(&port) {
+                sorted.insert(position, port);
+                sorted.truncate(Self::LEN_MAX);
+            }
+        }
+        Self(sorted.into())
+    }
+}
+
+/// Writes `port 80` or `ports 80, 443`.
+impl std::fmt::Display for PortSet {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let ports: Vec<String> = self.iter().map(|port| port.to_string()).collect();
+        write!(f, "{} {}", if ports.len() == 1 { "port" } else { "ports" }, ports.join(", "))
+    }
+}
+
+/// The ports that managers expect of a task.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ExpectedPorts {
+    /// The [target ports](ServiceSpec::target_ports) when the task was created. With those that its image exposes,
+    /// they are its *known ports*, which its node observes.
+    pub targets: PortSet,
+    /// The task gets no traffic while one of these is a known port and closed.
+    pub required: PortSet,
+}
+
+/// The listening sockets of a task, as its node has observed them. A port that was open once stays so.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Listeners {
+    /// The ports that accept connections from other containers, known or not.
+    pub open: PortSet,
+    /// The known ports that do not.
+    pub closed: PortSet,
+}
+
+impl Task {
+    /// Returns `true` if the task runs and waits for no port. It may have been told to stop.
+    pub fn is_ready(&self) -> bool {
+        self.status.state == TaskState::Running && self.awaited_ports().is_empty()
+    }
+
+    /// Returns `true` if the task runs, but gets no traffic until it listens.
+    pub fn is_awaiting_ports(&self) -> bool {
+        self.status.state == TaskState::Running && !self.is_ready()
+    }
+
+    /// Returns the required ports that the task has not opened.
+    pub fn awaited_ports(&self) -> PortSet {
+        let both = self.ports.as_ref().zip(self.status.listeners.as_ref());
+        both.map(|(ports, listeners)| listeners.closed.intersection(&ports.required)).unwrap_or_default()
+    }
+}
+
+impl ServiceSpec {
+    /// Returns the TCP ports of the containers that published ports, routes and balanced requests lead to.
+    pub fn target_ports(&self) -> PortSet {
+        let published = self.endpoint.ports.iter().filter(|port| port.protocol == Protocol::Tcp);
+        let balanced = self.labels.extensions().traffic.balanced_ports.iter().copied();
+        let routes = self.routes();
+        let routed = routes.iter().map(|route| route.port);
+        published.map(|port| port.target).chain(routed).chain(balanced).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn port_set_keeps_the_lowest_ports() {
+        let ports: PortSet = (1..=u16::MAX).rev().chain([1]).collect();
+
+        assert!(ports.iter().eq(1..=64));
+        assert_eq!(PortSet::from_iter([443, 80]).to_string(), "ports 80, 443");
+    }
+}
