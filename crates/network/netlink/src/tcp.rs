@@ -1,6 +1,7 @@
 //! The TCP sockets of a network namespace, by sock_diag(7) and `linux/inet_diag.h`.
 
 use std::io;
+use std::net::IpAddr;
 
 use crate::reader::{Attributes, u16_at, u32_at};
 use crate::socket::Socket;
@@ -13,8 +14,12 @@ const SOCKET_BYTES: usize = 72;
 /// Requests the attribute `INET_DIAG_INFO`, a `tcp_info`.
 const WITH_INFO: u8 = 1 << (INFO - 1);
 const INFO: u16 = 2;
-/// The offsets of `tcpi_last_data_sent` and `tcpi_last_data_recv`, in milliseconds.
-const LAST_DATA_SENT_AT: usize = 44;
+/// The attribute `INET_DIAG_SKV6ONLY`, which listening IPv6 sockets have.
+const IPV6_ONLY: u16 = 11;
+/// The offsets of `idiag_src` and `idiag_dst`.
+const LOCAL_ADDRESS_AT: usize = 8;
+const PEER_ADDRESS_AT: usize = 24;
+/// The offset of `tcpi_last_data_recv`, in milliseconds.
 const LAST_DATA_RECEIVED_AT: usize = 52;
 /// The offsets of `tcpi_bytes_received` and `tcpi_bytes_sent`, eight bytes each.
 const BYTES_RECEIVED_AT: usize = 128;
@@ -43,29 +48,40 @@ pub enum SocketState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TcpSocket {
     pub state: SocketState,
+    /// IPv4-mapped addresses are given as IPv4.
+    pub local_address: IpAddr,
     pub local_port: u16,
-    /// The bytes in the receive queue that the process has not read.
-    pub receive_queue_bytes: u32,
+    pub peer_address: IpAddr,
+    /// Set if a listening socket has the option `IPV6_V6ONLY`.
+    pub is_ipv6_only: bool,
     /// The bytes in the send queue that the peer has not acknowledged; a FIN counts as one.
     pub send_queue_bytes: u32,
     pub has_received_data: bool,
     pub has_sent_data: bool,
-    /// The milliseconds since data was last sent, or since the connection was established.
-    pub last_sent_ms: u32,
     /// The milliseconds since data was last received, or since the connection was established.
     pub last_received_ms: u32,
 }
 
 /// Lists the TCP sockets of the namespace that `socket` was opened in.
 pub fn sockets(socket: &Socket) -> io::Result<Vec<TcpSocket>> {
+    list(socket, STATES)
+}
+
+/// Lists only the listening sockets, which spares the kernel a scan of all connections of the host.
+pub fn listeners(socket: &Socket) -> io::Result<Vec<TcpSocket>> {
+    list(socket, 1 << LISTEN)
+}
+
+fn list(socket: &Socket, states: u32) -> io::Result<Vec<TcpSocket>> {
     let mut found = Vec::new();
     for family in [libc::AF_INET as u8, libc::AF_INET6 as u8] {
-        socket.list(|sequence| request(sequence, family), |_, payload| found.extend(read(payload)))?;
+        socket
+            .list(|sequence| request(sequence, family, states), |_, payload| found.extend(read(payload)))?;
     }
     Ok(found)
 }
 
-fn request(sequence: u32, family: u8) -> Vec<u8> {
+fn request(sequence: u32, family: u8, states: u32) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(MESSAGE_BYTES as usize);
     bytes.extend(MESSAGE_BYTES.to_ne_bytes());
     bytes.extend(SOCK_DIAG_BY_FAMILY.to_ne_bytes());
@@ -73,7 +89,7 @@ fn request(sequence: u32, family: u8) -> Vec<u8> {
     bytes.extend(sequence.to_ne_bytes());
     bytes.extend(0u32.to_ne_bytes());
     bytes.extend([family, libc::IPPROTO_TCP as u8, WITH_INFO, 0]);
-    bytes.extend(STATES.to_ne_bytes());
+    bytes.extend(states.to_ne_bytes());
     // The zeros match any address and port.
     bytes.resize(MESSAGE_BYTES as usize, 0);
     bytes
@@ -92,13 +108,23 @@ fn read(payload: &[u8]) -> Option<TcpSocket> {
     let end = u32::from(payload.get(1) == Some(&CLOSE_WAIT));
     Some(TcpSocket {
         state,
+        local_address: address_at(payload, LOCAL_ADDRESS_AT)?,
         local_port: u16::from_be(u16_at(payload, 4)?),
-        receive_queue_bytes: u32_at(payload, 56)?.saturating_sub(end),
+        peer_address: address_at(payload, PEER_ADDRESS_AT)?,
+        is_ipv6_only: Attributes::after(SOCKET_BYTES, payload)
+            .any(|(kind, value)| kind == IPV6_ONLY && value == [1]),
         send_queue_bytes: u32_at(payload, 60)?,
         has_received_data: count_at(info, BYTES_RECEIVED_AT) > u64::from(end),
         has_sent_data: count_at(info, BYTES_SENT_AT) > 0,
-        last_sent_ms: u32_at(info, LAST_DATA_SENT_AT).unwrap_or(u32::MAX),
         last_received_ms: u32_at(info, LAST_DATA_RECEIVED_AT).unwrap_or(u32::MAX),
+    })
+}
+
+fn address_at(payload: &[u8], offset: usize) -> Option<IpAddr> {
+    let bytes = payload.get(offset..)?;
+    Some(match i32::from(*payload.first()?) {
+        libc::AF_INET => IpAddr::from(*bytes.first_chunk::<4>()?),
+        _ => IpAddr::from(*bytes.first_chunk::<16>()?).to_canonical(),
     })
 }
 

@@ -1,7 +1,8 @@
-//! In-flight requests of a container: client connections with a request that is not answered yet, as reported
-//! by the kernel. Used to drain a container before it is stopped.
+//! The TCP sockets of a container, as reported by the kernel: its listening ports for readiness, and the connections of
+//! its clients for draining and autoscaling.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -11,108 +12,111 @@ use netlink::{Protocol, Socket};
 use crate::Error;
 use crate::namespace::{NamespaceHandle, run_inside};
 
-/// The time for which a connection counts as busy after data was transferred, in milliseconds.
-const BUSY_MS: u32 = 200;
+/// The time that a new connection has for its first byte, in milliseconds.
+const FIRST_BYTE_MS: u32 = 200;
 
-/// The connections of a container's clients. Keeps the container's network namespace alive.
+/// The TCP sockets of a container. Keeps the container's network namespace alive.
 #[derive(Debug)]
-pub struct ClientConnections {
+pub struct ContainerSockets {
     /// `None` if the container has no namespace.
     socket: Option<Arc<Socket>>,
 }
 
-impl ClientConnections {
+impl ContainerSockets {
     /// Opens a socket in the namespace at `path`.
-    pub(crate) fn open(path: &Path) -> Result<ClientConnections, Error> {
+    pub(crate) fn open(path: &Path) -> Result<ContainerSockets, Error> {
         let Some(namespace) = NamespaceHandle::open(path)? else {
-            return Ok(ClientConnections { socket: None });
+            return Ok(ContainerSockets { socket: None });
         };
         let socket = run_inside(&namespace, "open a socket in a container", || {
             Socket::open(Protocol::SockDiag).map_err(Error::kernel("open a socket in a container"))
         })?;
-        Ok(ClientConnections { socket: Some(Arc::new(socket)) })
+        Ok(ContainerSockets { socket: Some(Arc::new(socket)) })
     }
 
-    /// Returns the number of connections with an unanswered request or recent data.
+    /// Returns the number of connections on which a response may be unfinished.
     pub async fn in_flight(&self) -> Result<usize, Error> {
         let Some(socket) = self.socket.clone() else { return Ok(0) };
         let result = tokio::task::spawn_blocking(move || tcp::sockets(&socket)).await;
         let sockets = result.map_err(|_| Error::Thread { action: "list a container's connections" })?;
         Ok(in_flight(&sockets.map_err(Error::kernel("list a container's connections"))?))
     }
+
+    /// Returns the number of established connections of clients. Blocks while the kernel scans those of the host.
+    pub fn established(&self) -> Result<usize, Error> {
+        let Some(socket) = &self.socket else { return Ok(0) };
+        let sockets = tcp::sockets(socket).map_err(Error::kernel("list a container's connections"))?;
+        Ok(inbound(&sockets).filter(|socket| socket.state == SocketState::Connected).count())
+    }
+
+    /// Returns the ports that accept connections from overlay networks, which use IPv4.
+    pub fn listening_ports(&self) -> Result<BTreeSet<u16>, Error> {
+        let Some(socket) = &self.socket else { return Ok(BTreeSet::new()) };
+        let listeners = tcp::listeners(socket).map_err(Error::kernel("list a container's ports"))?;
+        let is_reachable = |listener: &&TcpSocket| match listener.local_address {
+            IpAddr::V4(address) => !address.is_loopback(),
+            IpAddr::V6(address) => address.is_unspecified() && !listener.is_ipv6_only,
+        };
+        Ok(listeners.iter().filter(is_reachable).map(|listener| listener.local_port).collect())
+    }
 }
 
-/// Returns the number of busy client connections.
-///
-/// Client connections are those to listening ports. A connection without data for a while after a response is
-/// idle: a client that keeps it open will reconnect to another backend. One with an unanswered request is
-/// busy for as long as that takes. The kernel's timestamps are too coarse to tell a response from a request
-/// that follows immediately; such a request counts as answered.
-fn in_flight(sockets: &[TcpSocket]) -> usize {
+/// Returns the connections to listening ports, except those of the container to itself.
+fn inbound(sockets: &[TcpSocket]) -> impl Iterator<Item = &TcpSocket> {
     let listening = sockets.iter().filter(|socket| socket.state == SocketState::Listening);
     let listening: BTreeSet<u16> = listening.map(|socket| socket.local_port).collect();
-    let served = sockets.iter().filter(|socket| listening.contains(&socket.local_port));
-    served.filter(|socket| is_busy(socket)).count()
+    sockets.iter().filter(move |socket| {
+        let is_internal = socket.local_address.is_loopback() || socket.peer_address == socket.local_address;
+        !is_internal && listening.contains(&socket.local_port)
+    })
 }
 
-fn is_busy(socket: &TcpSocket) -> bool {
-    let TcpSocket {
-        state,
-        local_port: _,
-        receive_queue_bytes: unread,
-        send_queue_bytes: unsent,
-        has_received_data,
-        has_sent_data: has_answered,
-        last_sent_ms: sent_ago,
-        last_received_ms: received_ago,
-    } = *socket;
-    match state {
+/// Returns the number of connections on which a response may be unfinished.
+///
+/// TCP does not tell a response that pauses from one that is complete, so a connection that was used counts until it is
+/// closed. Proxies that parse HTTP know the difference, and close their idle connections to a task that drains.
+fn in_flight(sockets: &[TcpSocket]) -> usize {
+    let is_busy = |socket: &&TcpSocket| match socket.state {
         SocketState::Listening => false,
         SocketState::Connected => {
-            let waits = has_received_data && (!has_answered || received_ago < sent_ago);
-            unread > 0 || unsent > 0 || waits || sent_ago.min(received_ago) < BUSY_MS
+            socket.has_received_data || socket.has_sent_data || socket.last_received_ms < FIRST_BYTE_MS
         }
-        SocketState::Closing => unsent > 1,
-    }
+        SocketState::Closing => socket.send_queue_bytes > 1,
+    };
+    inbound(sockets).filter(is_busy).count()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn socket(state: SocketState, local_port: u16, queues: (u32, u32), ages: (u32, u32)) -> TcpSocket {
-        let ((unread, unsent), (sent_ago, received_ago)) = (queues, ages);
-        let (has_received_data, has_answered) = (true, true);
-        TcpSocket {
-            state,
-            local_port,
-            receive_queue_bytes: unread,
-            send_queue_bytes: unsent,
-            has_received_data,
-            has_sent_data: has_answered,
-            last_sent_ms: sent_ago,
-            last_received_ms: received_ago,
-        }
-    }
-
     #[test]
-    fn connections_count_while_data_is_in_flight() {
-        use SocketState::*;
-        let listener = socket(Listening, 80, (0, 128), (u32::MAX, u32::MAX));
-        let quiet = socket(Connected, 80, (0, 0), (9_000, 9_000));
+    fn used_connections_of_clients_count_until_they_are_closed() {
+        let unused = TcpSocket {
+            state: SocketState::Connected,
+            local_address: [10, 0, 0, 2].into(),
+            local_port: 80,
+            peer_address: [10, 0, 0, 3].into(),
+            is_ipv6_only: false,
+            send_queue_bytes: 0,
+            has_received_data: false,
+            has_sent_data: false,
+            last_received_ms: 9_000,
+        };
+        let listener = TcpSocket { state: SocketState::Listening, ..unused };
+        let used = TcpSocket { has_received_data: true, has_sent_data: true, ..unused };
+        let closed = TcpSocket { state: SocketState::Closing, ..used };
         let cases = [
-            ("response long ago", socket(Connected, 80, (0, 0), (5_000, 6_000)), 0),
-            ("response just now", socket(Connected, 80, (0, 0), (100, 6_000)), 1),
-            ("request without response", socket(Connected, 80, (0, 0), (7_000, 6_000)), 1),
-            ("first request without response", TcpSocket { has_sent_data: false, ..quiet }, 1),
-            ("first request with response", quiet, 0),
-            ("never used", TcpSocket { has_received_data: false, has_sent_data: false, ..quiet }, 0),
-            ("established just now", socket(Connected, 80, (0, 0), (10, 10)), 1),
-            ("unread data", socket(Connected, 80, (7, 0), (5_000, 6_000)), 1),
-            ("unacknowledged data", socket(Connected, 80, (0, 7), (5_000, 6_000)), 1),
-            ("outgoing connection", socket(Connected, 40_000, (7, 7), (1, 1)), 0),
-            ("closed with unacknowledged data", socket(Closing, 80, (0, 7), (1, 1)), 1),
-            ("closed with unacknowledged FIN", socket(Closing, 80, (0, 1), (1, 1)), 0),
+            ("never used", unused, 0),
+            ("established just now", TcpSocket { last_received_ms: 10, ..unused }, 1),
+            ("request without response", TcpSocket { has_sent_data: false, ..used }, 1),
+            ("stream without request", TcpSocket { has_received_data: false, ..used }, 1),
+            ("response that pauses", used, 1),
+            ("outgoing", TcpSocket { local_port: 40_000, ..used }, 0),
+            ("over loopback", TcpSocket { local_address: [127, 0, 0, 1].into(), ..used }, 0),
+            ("to its own address", TcpSocket { peer_address: used.local_address, ..used }, 0),
+            ("closed with unacknowledged data", TcpSocket { send_queue_bytes: 7, ..closed }, 1),
+            ("closed with unacknowledged FIN", TcpSocket { send_queue_bytes: 1, ..closed }, 0),
         ];
 
         for (name, socket, expected) in cases {

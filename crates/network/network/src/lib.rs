@@ -54,7 +54,7 @@ pub use container_filter::{RESOLVER, Resolver, ResolverSockets};
 pub use drift::Subject;
 pub use error::Error;
 pub use host_port::HostPort;
-pub use in_flight::ClientConnections;
+pub use in_flight::ContainerSockets;
 pub use interface_options::{InterfaceOptions, InterfaceSysctl};
 pub use ipv6::{Ipv6Interface, Ipv6Request, Ipv6Subnet};
 pub use local::{

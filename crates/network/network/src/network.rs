@@ -11,7 +11,7 @@ use crate::controller::NetworkController;
 use crate::namespace::{NamespaceHandle, run_on_thread};
 use crate::transparent_proxy::listen_on_unused_port;
 use crate::{
-    Attachment, AttachmentStatus, Bridge, ClientConnections, EndpointDelta, Error, Ipv4Net, Ipv6Subnet,
+    Attachment, AttachmentStatus, Bridge, ContainerSockets, EndpointDelta, Error, Ipv4Net, Ipv6Subnet,
     LocalAttachment, LocalAttachmentStatus, LocalInterface, LocalNetwork, Overlay, Protocol, ReconcileResult,
     Report, Resolver, ResolverSockets, Settings, Uplink,
 };
@@ -190,10 +190,10 @@ impl Network {
         run_on_thread(self.controller.namespace(), "open a container's resolver", operation).await
     }
 
-    /// Opens a handle to count the in-flight requests of a container.
-    pub async fn connections(&self, container_id: &str) -> Result<ClientConnections, Error> {
+    /// Opens a handle to observe the TCP sockets of a container.
+    pub async fn connections(&self, container_id: &str) -> Result<ContainerSockets, Error> {
         let path = self.controller.namespace_of(container_id)?;
-        let open = move || ClientConnections::open(&path);
+        let open = move || ContainerSockets::open(&path);
         run_on_thread(self.controller.namespace(), "open a socket in a container", open).await
     }
 

@@ -1,4 +1,4 @@
-//! In-flight requests of a container's clients.
+//! The connections and listening ports of a container.
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -9,7 +9,7 @@ const SERVER: Ipv4Addr = Ipv4Addr::new(10, 0, 1, 2);
 const CLIENT: Ipv4Addr = Ipv4Addr::new(10, 0, 1, 3);
 
 #[test]
-fn request_counts_until_it_is_answered_and_an_idle_connection_does_not() {
+fn used_connection_counts_until_it_is_closed_and_an_unused_one_does_not() {
     let lab = Lab::new(1, 1500);
     let one = lab.open(1);
     wait(one.apply(&[overlay("net", 4097, &[])])).unwrap();
@@ -37,29 +37,42 @@ fn request_counts_until_it_is_answered_and_an_idle_connection_does_not() {
     client_stream.write_all(b"ask").unwrap();
     eventually("the request arrives", || in_flight("server") == 1);
     server_stream.read_exact(&mut [0; 3]).unwrap();
-    let long_enough_to_be_idle = std::time::Instant::now() + std::time::Duration::from_millis(300);
-    while std::time::Instant::now() < long_enough_to_be_idle {
-        assert_eq!(in_flight("server"), 1, "it is not answered");
+    server_stream.write_all(b"first part").unwrap();
+    let end_of_pause = std::time::Instant::now() + std::time::Duration::from_millis(300);
+    while std::time::Instant::now() < end_of_pause {
+        assert_eq!(in_flight("server"), 1, "the response may go on");
     }
-    server_stream.write_all(b"answer").unwrap();
-    eventually("the answer is known to have arrived", || in_flight("server") == 0);
+    assert_eq!(connections_by_id.each_ref().map(|(_, sockets)| sockets.established().unwrap()), [1, 0, 0]);
+    drop(server_stream);
+    eventually("a closed connection is over", || in_flight("server") == 0);
 
-    let mut late = Vec::new();
-    eventually("a connection that waits to be accepted is busy", || {
-        late.push(connect());
-        in_flight("server") == 1
+    let mut late = connect();
+    late.write_all(b"ask").unwrap();
+    eventually("a connection that waits to be accepted is busy", || in_flight("server") == 1);
+}
+
+#[test]
+fn ports_listen_if_other_containers_can_connect_to_them() {
+    let lab = Lab::new(1, 1500);
+    let one = lab.open(1);
+    wait(one.apply(&[overlay("net", 4097, &[])])).unwrap();
+    let server = wait(one.attach("server", &on_overlay("net", SERVER))).unwrap();
+    let client = wait(one.attach("client", &on_overlay("net", CLIENT))).unwrap();
+    let addresses =
+        ["0.0.0.0:1", "10.0.1.2:2", "[::]:3", "[::ffff:10.0.1.2]:4", "127.0.0.1:5", "[::ffff:127.0.0.1]:6"];
+
+    let _listeners = inside(&server.namespace, move || {
+        let listeners = addresses.map(|address| TcpListener::bind(address).unwrap());
+        std::fs::write("/proc/sys/net/ipv6/bindv6only", "1").unwrap();
+        (listeners, TcpListener::bind("[::]:7").unwrap())
     });
 
-    let mut at_once = connect();
-    at_once.write_all(b"ask").unwrap();
-    let _late_accepted: Vec<TcpStream> = late.iter().map(|_| accept(&listener)).collect();
-    let mut accepted = accept(&listener);
-    accepted.read_exact(&mut [0; 3]).unwrap();
-    eventually("only a connection with a request is busy", || in_flight("server") == 1);
-    accepted.write_all(b"answer").unwrap();
-    eventually("it is answered", || in_flight("server") == 0);
-    drop((late, client_stream, at_once));
-    eventually("closed connections are over", || in_flight("server") == 0);
+    let ports = wait(one.connections("server")).unwrap().listening_ports().unwrap();
+    assert_eq!(ports, [1, 2, 3, 4].into());
+    for port in 1..=7 {
+        let connected = connect(&client.namespace, SocketAddr::from((SERVER, port)), DEADLINE);
+        assert_eq!(connected.is_ok(), ports.contains(&port), "{port}");
+    }
 }
 
 fn accept(listener: &TcpListener) -> TcpStream {
