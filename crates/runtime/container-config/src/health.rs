@@ -21,6 +21,18 @@ const DEFAULT_RETRIES: u32 = 3;
 /// The minimum for all durations.
 const DURATION_MIN: Duration = Duration::from_millis(1);
 
+/// The bounds of the pause before an early probe.
+const EARLY_DELAY_MIN: Duration = Duration::from_millis(50);
+const EARLY_DELAY_MAX: Duration = Duration::from_secs(5);
+
+/// Returns the pause before an early probe: one between the configured ones, which counts only if it succeeds.
+///
+/// The pause adds at most a twentieth to the time that the container is `up`. It is no shorter than the last probe, so
+/// that an expensive check leaves the CPU to the program.
+pub fn early_delay(up: Duration, last_probe: Duration) -> Duration {
+    (up / 20).max(last_probe).clamp(EARLY_DELAY_MIN, EARLY_DELAY_MAX)
+}
+
 /// The configuration of a health check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProbeConfig {
@@ -392,6 +404,16 @@ mod tests {
             (Status::Unhealthy, 100, 30),
         ] {
             assert_eq!(check.next_delay(status, seconds(uptime)), seconds(expected), "{status:?} {uptime}");
+        }
+    }
+
+    #[test]
+    fn early_probes_back_off() {
+        let millis = Duration::from_millis;
+        for (up, last_probe, expected) in
+            [(0, 0, 50), (2_000, 5, 100), (2_000, 700, 700), (900_000, 5, 5_000)]
+        {
+            assert_eq!(early_delay(millis(up), millis(last_probe)), millis(expected));
         }
     }
 

@@ -10,15 +10,19 @@ use engine_json::{Channel, Frame};
 use tokio::io::AsyncReadExt;
 use tokio::net::UnixStream;
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::events::Action;
 use crate::exec::{new_id, process_spec};
+use crate::record::Origin;
 use crate::table::ContainerEntry;
 use crate::{Engine, Error};
 
 /// The time for a killed probe to exit, and for the last output of an exited one.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
+/// An early probe is skipped unless it has this much more time than the last one took: it is killed when a configured
+/// one is due.
+const EARLY_TIMEOUT_MIN: Duration = Duration::from_millis(200);
 /// The exit code for probes that timed out or could not be executed.
 const EXIT_CODE_UNKNOWN: i32 = -1;
 
@@ -50,9 +54,19 @@ impl Engine {
         check: Option<ProbeConfig>,
     ) -> Infallible {
         let Some(check) = check else { return std::future::pending().await };
+        // Standalone containers keep Docker's timing.
+        let is_task = matches!(entry.record().origin, Origin::Task);
         loop {
             let status = entry.health.borrow().status;
-            sleep(check.next_delay(status, started.at.elapsed().unwrap_or_default())).await;
+            let due = Instant::now() + check.next_delay(status, started.at.elapsed().unwrap_or_default());
+            if is_task
+                && status == health::Status::Starting
+                && let Some(success) = self.probe_early(entry, started, &check, due).await
+            {
+                self.record_probe(entry, started, &check, success);
+                continue;
+            }
+            sleep_until(due).await;
             if self.is_paused(&entry.id) {
                 continue;
             }
@@ -61,29 +75,75 @@ impl Engine {
             if self.is_paused(&entry.id) {
                 continue;
             }
-            let mut has_changed = false;
-            entry.health.send_modify(|health| has_changed = health.record_probe(&check, started.at, probe));
-            if has_changed {
-                let status = entry.health.borrow().status;
-                self.publish_event(entry, Action::HealthStatus(status), []);
-            }
+            self.record_probe(entry, started, &check, probe);
         }
     }
 
+    fn record_probe(
+        &self,
+        entry: &ContainerEntry,
+        started: Started,
+        check: &ProbeConfig,
+        probe: ProbeResult,
+    ) {
+        let mut has_changed = false;
+        entry.health.send_modify(|health| has_changed = health.record_probe(check, started.at, probe));
+        if has_changed {
+            let status = entry.health.borrow().status;
+            self.publish_event(entry, Action::HealthStatus(status), []);
+        }
+    }
+
+    /// Probes until the next configured probe is `due`, and returns the first success. Failures leave no trace.
+    async fn probe_early(
+        &self,
+        entry: &ContainerEntry,
+        started: Started,
+        check: &ProbeConfig,
+        due: Instant,
+    ) -> Option<ProbeResult> {
+        let mut last_probe = Duration::ZERO;
+        loop {
+            let start =
+                Instant::now() + health::early_delay(started.at.elapsed().unwrap_or_default(), last_probe);
+            if start + last_probe + EARLY_TIMEOUT_MIN > due {
+                return None;
+            }
+            sleep_until(start).await;
+            if self.is_paused(&entry.id) {
+                continue;
+            }
+            let check = ProbeConfig { timeout: check.timeout.min(due - start), ..check.clone() };
+            let probe = self.probe_with_timeout(entry, &new_id(), &check).await;
+            if probe.code == 0 {
+                return Some(probe);
+            }
+            last_probe = start.elapsed();
+        }
+    }
+
+    /// Runs a probe, and publishes its events.
     async fn probe(&self, entry: &ContainerEntry, check: &ProbeConfig) -> ProbeResult {
-        let (start, id) = (SystemTime::now(), new_id());
+        let (id, command) = (new_id(), check.command.join(" "));
+        self.publish_event(entry, Action::ExecCreate(command.clone()), [("execID", id.clone())]);
+        self.publish_event(entry, Action::ExecStart(command), [("execID", id.clone())]);
+        let probe = self.probe_with_timeout(entry, &id, check).await;
+        self.publish_event(entry, Action::ExecDie, [("execID", id), ("exitCode", probe.code.to_string())]);
+        probe
+    }
+
+    async fn probe_with_timeout(&self, entry: &ContainerEntry, id: &str, check: &ProbeConfig) -> ProbeResult {
+        let start = SystemTime::now();
         let mut output = ProbeOutput::default();
-        let result = timeout(check.timeout, self.execute_probe(entry, &id, check, &mut output)).await;
+        let result = timeout(check.timeout, self.execute_probe(entry, id, check, &mut output)).await;
         let (code, output_text) = match result {
             Ok(Ok(code)) => (code, output.text()),
             Ok(Err(error)) => (EXIT_CODE_UNKNOWN, error.to_string()),
             Err(_) => {
-                self.kill_probe(entry, &id).await;
+                self.kill_probe(entry, id).await;
                 (EXIT_CODE_UNKNOWN, health::timeout_message(check.timeout, &output.text()))
             }
         };
-        let attributes = [("execID", id), ("exitCode", code.to_string())];
-        self.publish_event(entry, Action::ExecDie, attributes);
         ProbeResult { start, end: SystemTime::now(), code, output: output_text }
     }
 
@@ -102,9 +162,6 @@ impl Engine {
             ..ExecBody::default()
         };
         let process = process_spec(&containers.spec(&entry.id)?, &body);
-        let command = check.command.join(" ");
-        self.publish_event(entry, Action::ExecCreate(command.clone()), [("execID", id.to_owned())]);
-        self.publish_event(entry, Action::ExecStart(command), [("execID", id.to_owned())]);
         let mut stream = containers.exec(&entry.id, id, &process).await?;
         let reading = read_output(&mut stream, output);
         let mut reading = std::pin::pin!(reading);
