@@ -210,6 +210,14 @@ impl Engine {
         Ok(started)
     }
 
+    /// Returns the TCP ports that the image of a task exposes.
+    pub fn exposed_tcp_ports(&self, id: &ContainerId) -> Result<Vec<u16>, Error> {
+        let entry = self.entry(id)?;
+        let record = entry.record();
+        let ports = record.config.exposed_ports.keys();
+        Ok(ports.filter_map(|port| port.trim_end_matches("/tcp").parse().ok()).collect())
+    }
+
     /// Waits until the container of a task exits.
     pub async fn wait_task(&self, id: &ContainerId) -> Result<Exit, Error> {
         Ok(self.containers().wait(id).await?)

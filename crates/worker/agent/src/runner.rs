@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{ContainerSpec, ContainerStatus, TaskId, TaskState, TaskStatus, Timestamp};
+use model::{ContainerSpec, ContainerStatus, Listeners, PortSet, TaskId, TaskState, TaskStatus, Timestamp};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 
 use crate::backoff;
@@ -64,6 +64,7 @@ impl Runner {
     /// Runs until the assignment is withdrawn, and then removes the container.
     pub async fn run(mut self) {
         let task = self.assignments.borrow().task.id;
+        self.adopt_listeners().await;
         while self.assignments.has_changed().is_ok() {
             let desired = self.assignments.borrow_and_update().task.desired_state;
             match next_step(desired, self.status.state) {
@@ -86,6 +87,28 @@ impl Runner {
             self.stop().await;
         }
         remove_container(&*self.runtime, task).await;
+    }
+
+    /// Reports the open ports of a task that an older daemon has started, so that its successor waits for them. It has
+    /// no closed ones, and so stays in service.
+    async fn adopt_listeners(&mut self) {
+        if self.status.state == TaskState::Running
+            && self.status.listeners.is_none()
+            && let Some(Listeners { open, closed: _ }) = self.listeners().await
+            && !open.is_empty()
+        {
+            self.status.listeners = Some(Arc::new(Listeners { open, closed: PortSet::default() }));
+            self.send_status();
+        }
+    }
+
+    /// Returns the listeners of a task that can get traffic. Those of jobs are not observed.
+    async fn listeners(&self) -> Option<Listeners> {
+        let assignment = self.assignments.borrow().clone();
+        if assignment.task.addresses.is_empty() || assignment.task.desired_state != TaskState::Running {
+            return None;
+        }
+        self.runtime.listeners(&assignment).await
     }
 
     async fn prepare(&mut self) {
@@ -201,7 +224,10 @@ impl Runner {
             () = wait_for_stop(&mut self.assignments) => return,
         };
         match early_exit {
-            Ok(None) => self.report(TaskState::Running, "started", ""),
+            Ok(None) => {
+                self.status.listeners = self.listeners().await.map(Arc::new);
+                self.report(TaskState::Running, "started", "");
+            }
             // An update would take `Running` for a success, and stop the next replica.
             Ok(Some(exit)) => {
                 self.release().await;
@@ -226,6 +252,10 @@ impl Runner {
             exit = runtime.wait(task) => exit,
             error = wait_for_expiry(self.lease.as_ref()) => Err(error),
             _changed = self.assignments.changed() => return,
+            listeners = wait_for_listener(&*runtime, task, self.status.listeners.clone()) => {
+                self.status.listeners = listeners.map(Arc::new);
+                return self.report(TaskState::Running, "started", "");
+            }
         };
         if exit.is_err() {
             // The container may still run, so it is stopped before the task is reported as failed.
@@ -318,6 +348,10 @@ impl Runner {
         self.status.at = (self.clock)();
         self.status.message = message.into();
         self.status.err = err.chars().take(ERR_CHARS_MAX).collect::<String>().into();
+        self.send_status();
+    }
+
+    fn send_status(&self) {
         let task = self.assignments.borrow().task.id;
         // The agent only drops its receiver when the process ends.
         let _agent_gone = self.reports.send(StatusReport { task, status: self.status.clone() });
@@ -338,6 +372,18 @@ pub(crate) async fn remove_container(runtime: &dyn Runtime, task: TaskId) {
         tokio::time::sleep(backoff::delay(attempt, rand::random())).await;
     }
     tracing::error!(%task, "the container of a removed task remains until the daemon is restarted");
+}
+
+/// Waits until a task opens a known port; forever if none is closed.
+async fn wait_for_listener(
+    runtime: &dyn Runtime,
+    task: TaskId,
+    last: Option<Arc<Listeners>>,
+) -> Option<Listeners> {
+    match last.filter(|last| !last.closed.is_empty()) {
+        Some(last) => runtime.wait_for_listener(task, &last).await,
+        None => std::future::pending().await,
+    }
 }
 
 /// Waits until the lease of a task has expired, and returns the reason for its failure.

@@ -7,7 +7,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::Stream;
 pub use model::ImportMode;
-use model::{NodeDescription, PortFailure, PublishedPort, Secret, Task, TaskId, TaskTemplate, Timestamp};
+use model::{
+    Listeners, NodeDescription, PortFailure, PublishedPort, Secret, Task, TaskId, TaskTemplate, Timestamp,
+};
 use tokio::sync::watch;
 pub use wire::legacy::{VolumeError, VolumeErrorKind};
 
@@ -27,6 +29,16 @@ pub trait Runtime: Send + Sync + 'static {
     /// Waits until the container is healthy. Returns immediately if there is no health check, an error if the container is
     /// unhealthy, and never if it exits first.
     async fn wait_until_ready(&self, task: TaskId) -> Result<(), Error>;
+
+    /// Returns the listeners of a started container, or `None` if it has a health check or they cannot be observed.
+    async fn listeners(&self, _assignment: &TaskAssignment) -> Option<Listeners> {
+        None
+    }
+
+    /// Waits until the container listens on one of the ports that were closed. Returns `None` if that cannot be observed.
+    async fn wait_for_listener(&self, _task: TaskId, _last: &Listeners) -> Option<Listeners> {
+        None
+    }
 
     /// Waits until the container has exited. Returns an error if it becomes unhealthy.
     async fn wait(&self, task: TaskId) -> Result<Exit, Error>;

@@ -17,6 +17,7 @@ pub mod host;
 pub mod image_gc;
 mod ingress_table;
 mod inspect;
+mod listeners;
 mod network_error;
 pub mod network_report;
 mod networks;
@@ -112,6 +113,14 @@ impl agent::Runtime for Runtime {
 
     async fn wait_until_ready(&self, task: TaskId) -> Result<(), RuntimeError> {
         self.wait_for_health(task, &[HealthStatus::None, HealthStatus::Healthy]).await
+    }
+
+    async fn listeners(&self, assignment: &TaskAssignment) -> Option<model::Listeners> {
+        listeners::observe(&self.engine, assignment).await
+    }
+
+    async fn wait_for_listener(&self, task: TaskId, last: &model::Listeners) -> Option<model::Listeners> {
+        listeners::wait_for_change(&self.engine, &container_id(task), last).await
     }
 
     async fn wait(&self, task: TaskId) -> Result<Exit, RuntimeError> {

@@ -1,0 +1,86 @@
+//! Observes the ports on which tasks listen. The kernel announces no new listener, so its table is polled; connecting
+//! instead would show up in the program as a client.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use agent::TaskAssignment;
+use engine::{ContainerId, Engine, HealthStatus};
+use model::{Listeners, PortSet};
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep};
+
+use crate::container_id;
+
+const INTERVAL_MIN: Duration = Duration::from_millis(8);
+/// The interval for ports that are never opened.
+const INTERVAL_MAX: Duration = Duration::from_secs(10);
+/// The time between any two polls of this node, which bounds the cost when hundreds of tasks start.
+const POLL_SPACING: Duration = Duration::from_millis(1);
+
+/// Returns the listeners of a task, or `None` if they do not matter or cannot be observed.
+pub(crate) async fn observe(engine: &Engine, assignment: &TaskAssignment) -> Option<Listeners> {
+    let TaskAssignment { task, spec, .. } = assignment;
+    let id = container_id(task.id);
+    if engine.watch_health(&id).ok()?.borrow().status != HealthStatus::None {
+        return None;
+    }
+    let targets = task.ports.iter().flat_map(|ports| ports.targets.iter());
+    // Targets take precedence over an image that exposes a large range.
+    let known: PortSet = targets.chain(engine.exposed_tcp_ports(&id).ok()?).take(PortSet::LEN_MAX).collect();
+    // A task that an older manager has created has no targets, but its successor will.
+    if known.is_empty() && spec.endpoint.ports.is_empty() && spec.endpoint.route_format.is_none() {
+        return None;
+    }
+    let listening = engine.network().connections(&id).await.and_then(|sockets| sockets.listening_ports());
+    let listening = listening.inspect_err(|error| warn(&id, error)).ok()?;
+    let listeners = updated(&Listeners { open: PortSet::default(), closed: known }, &listening);
+    (listeners != Listeners::default()).then_some(listeners)
+}
+
+/// Waits until one of the closed ports listens. Returns `None` after an error, so that the task gets traffic.
+pub(crate) async fn wait_for_change(
+    engine: &Engine,
+    id: &ContainerId,
+    last: &Listeners,
+) -> Option<Listeners> {
+    static TURN: Mutex<()> = Mutex::const_new(());
+    let sockets = engine.network().connections(id).await.inspect_err(|error| warn(id, error)).ok()?;
+    let (initial_uptime, since) = (uptime(engine, id), Instant::now());
+    loop {
+        let turn = TURN.lock().await;
+        let listening = sockets.listening_ports().inspect_err(|error| warn(id, error)).ok()?;
+        if last.closed.iter().any(|port| listening.contains(&port)) {
+            return Some(updated(last, &listening));
+        }
+        sleep(POLL_SPACING).await;
+        drop(turn);
+        sleep(interval(initial_uptime + since.elapsed())).await;
+    }
+}
+
+fn uptime(engine: &Engine, id: &ContainerId) -> Duration {
+    match engine.containers().status(id).map(|status| status.phase) {
+        Ok(container::Phase::Running(started) | container::Phase::Paused(started)) => {
+            started.at.elapsed().unwrap_or_default()
+        }
+        Ok(container::Phase::Created | container::Phase::Exited(_)) | Err(_) => Duration::ZERO,
+    }
+}
+
+/// Returns the pause between polls, which adds at most half a percent to a slow start.
+fn interval(uptime: Duration) -> Duration {
+    (uptime / 200).clamp(INTERVAL_MIN, INTERVAL_MAX)
+}
+
+fn updated(last: &Listeners, listening: &BTreeSet<u16>) -> Listeners {
+    Listeners {
+        open: last.open.iter().chain(listening.iter().copied()).collect(),
+        closed: last.closed.iter().filter(|port| !listening.contains(port)).collect(),
+    }
+}
+
+fn warn(container: &str, error: &network::Error) {
+    let error = format::error_chain(error);
+    tracing::warn!(container, error, "a task gets traffic although its listening ports are unknown");
+}
