@@ -27,6 +27,7 @@ mod node;
 pub mod node_attribute;
 mod placement;
 mod readiness;
+mod rebalance;
 mod resources;
 mod restart;
 mod scaling;
@@ -84,6 +85,7 @@ pub use node::{
 };
 pub use placement::{Constraint, Operator, Placement};
 pub use readiness::{ExpectedPorts, Listeners, PortSet};
+pub use rebalance::{Rebalance, RebalanceState, TaskMove};
 pub use resources::{GenericResource, Limits, Reservations, ReservedResources, Resources, SwapLimit};
 pub use restart::{RestartCondition, RestartPolicy};
 pub use route::LabelFormat;

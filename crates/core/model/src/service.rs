@@ -3,8 +3,8 @@
 use crate::extension::{dependency, fencing, port, traffic};
 use crate::{
     ContainerSpec, Endpoint, EndpointSpec, Invalid, Labels, LogDriver, Meta, Mount, MountKind, Placement,
-    PredefinedNetwork, Reservations, Resources, RestartPolicy, ScalingDecision, ServiceId, ServiceLabels,
-    SpecVersion, TaskTemplateId, UpdateConfig, UpdateStatus, Version, check_name,
+    PredefinedNetwork, Rebalance, Reservations, Resources, RestartPolicy, ScalingDecision, ServiceId,
+    ServiceLabels, SpecVersion, TaskTemplateId, UpdateConfig, UpdateStatus, Version, check_name,
 };
 
 /// A service of the cluster.
@@ -34,6 +34,8 @@ pub struct Service {
     /// The latest decisions, newest first. Written by: `autoscaler`; cleared by `control` when a user sets the number of
     /// replicas.
     pub scaling_decisions: Vec<ScalingDecision>,
+    /// The latest rebalancing. Written by: `orchestrator`; started also by `control`.
+    pub rebalance: Option<Box<Rebalance>>,
 }
 
 impl Service {

@@ -24,6 +24,8 @@ pub enum Feature {
     Swap,
     /// A manager without it assigns any item of the kind.
     NamedReservations,
+    /// A manager without it stops one of the two tasks of a move at once.
+    Rebalancing,
     /// Labels, or spellings of their values, of this version. A manager without it ignores them.
     Labels(FormatVersion),
 }
@@ -39,6 +41,7 @@ impl Feature {
             | Self::Fencing
             | Self::StrictTraefik
             | Self::Swap
+            | Self::Rebalancing
             | Self::NamedReservations => FormatVersion::V4,
         }
     }
@@ -51,6 +54,7 @@ impl Feature {
             Self::VolumeBindings => "binding volumes",
             Self::Fencing => "fencing",
             Self::StrictTraefik => "reading the labels of Traefik strictly",
+            Self::Rebalancing => "rebalancing",
             Self::Swap => "configuring the swap of services",
             Self::NamedReservations => "reserving generic resources by name",
             Self::Labels(_) => "using these drover.* labels, or this spelling of their values,",
@@ -104,6 +108,7 @@ impl Object {
     fn named_feature(&self) -> Option<Feature> {
         match self {
             Self::VolumeBinding(_) => Some(Feature::VolumeBindings),
+            Self::Service(service) if service.rebalance.is_some() => Some(Feature::Rebalancing),
             Self::Task(task) if !task.volumes.is_empty() => Some(Feature::VolumeBindings),
             Self::Service(service)
                 if specs(service).any(|spec| is_fenced(&spec.labels.extensions().task)) =>

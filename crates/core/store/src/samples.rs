@@ -83,6 +83,7 @@ pub(crate) fn service(id: u128, name: &str) -> Service {
         endpoint: Endpoint::default(),
         update_status: None,
         scaling_decisions: Vec::new(),
+        rebalance: None,
         is_awaiting_dependencies: false,
     }
 }

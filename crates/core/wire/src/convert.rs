@@ -38,6 +38,7 @@ mod node;
 mod object;
 mod placement;
 mod policy;
+mod rebalance;
 mod resources;
 mod restart;
 mod routes;

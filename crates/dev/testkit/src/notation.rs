@@ -320,6 +320,7 @@ pub fn empty_service(name: &str) -> Service {
         endpoint: Endpoint::default(),
         update_status: None,
         scaling_decisions: Vec::new(),
+        rebalance: None,
         is_awaiting_dependencies: false,
     }
 }

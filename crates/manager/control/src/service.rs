@@ -138,6 +138,7 @@ impl Control {
             endpoint: Endpoint::default(),
             update_status: None,
             scaling_decisions: Vec::new(),
+            rebalance: None,
             is_awaiting_dependencies: !spec.labels.extensions().dependencies.is_empty(),
             spec,
         };
@@ -405,6 +406,7 @@ mod tests {
             endpoint: Endpoint::default(),
             update_status: None,
             scaling_decisions: Vec::new(),
+            rebalance: None,
             is_awaiting_dependencies: false,
         };
         let mut view = View::default();

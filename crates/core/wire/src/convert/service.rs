@@ -21,6 +21,7 @@ impl From<&Service> for pb::Service {
             update_status,
             is_awaiting_dependencies,
             scaling_decisions,
+            rebalance,
         } = service;
         Self {
             id: Some((*id).into()),
@@ -34,6 +35,7 @@ impl From<&Service> for pb::Service {
             update_status: to_optional_message(update_status),
             is_awaiting_dependencies: *is_awaiting_dependencies,
             scaling_decisions: to_messages(scaling_decisions),
+            rebalance: rebalance.as_deref().map(Into::into),
         }
     }
 }
@@ -54,6 +56,7 @@ impl TryFrom<pb::Service> for Service {
             update_status,
             is_awaiting_dependencies,
             scaling_decisions,
+            rebalance,
         } = service;
         Ok(Self {
             id: convert_required(id, "id")?,
@@ -65,6 +68,7 @@ impl TryFrom<pb::Service> for Service {
             spec_version_max: SpecVersion(spec_version_max),
             endpoint: convert_required(endpoint, "endpoint")?,
             update_status: convert_optional(update_status, "update_status")?,
+            rebalance: convert_optional(rebalance, "rebalance")?.map(Box::new),
             scaling_decisions: scaling_decisions.into_iter().map(Into::into).collect(),
             is_awaiting_dependencies,
         })

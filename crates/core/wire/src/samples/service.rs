@@ -91,6 +91,36 @@ fn scaling_decision() -> BoxedStrategy<model::ScalingDecision> {
         .boxed()
 }
 
+fn rebalance() -> BoxedStrategy<model::Rebalance> {
+    use model::RebalanceState::{Completed, Failed, Running};
+    let task_move =
+        any::<(u32, [u128; 4], Option<i64>)>().prop_map(|(slot, [old, new, from, to], ready_at)| {
+            model::TaskMove {
+                slot,
+                old: model::TaskId::from_bits(old),
+                new: model::TaskId::from_bits(new),
+                from: model::NodeId::from_bits(from),
+                to: model::NodeId::from_bits(to),
+                ready_at: ready_at.map(Timestamp),
+            }
+        });
+    let moves = vec(task_move, 0..3).boxed();
+    (0..3usize, any::<(i64, i64, Option<u64>, u64)>(), moves.clone(), moves, text())
+        .prop_map(|(state, (started_at, resume_at, nodes_hash, moved_count), moving, moved, message)| {
+            model::Rebalance {
+                state: [Running, Completed, Failed][state],
+                started_at: Timestamp(started_at),
+                resume_at: Timestamp(resume_at),
+                nodes_hash,
+                moving,
+                moved,
+                moved_count,
+                message,
+            }
+        })
+        .boxed()
+}
+
 pub(super) fn service() -> BoxedStrategy<Service> {
     let previous = maybe((service_spec(), spec_version()).prop_map(Box::new));
     let versions = (spec_version(), spec_version());
@@ -101,7 +131,7 @@ pub(super) fn service() -> BoxedStrategy<Service> {
         versions,
         previous,
         endpoint(),
-        (maybe(update_status()), any::<bool>(), vec(scaling_decision(), 0..3)),
+        (maybe(update_status()), any::<bool>(), vec(scaling_decision(), 0..3), maybe(rebalance())),
     )
         .prop_map(
             |(
@@ -111,7 +141,7 @@ pub(super) fn service() -> BoxedStrategy<Service> {
                 (spec_version, spec_version_max),
                 previous,
                 endpoint,
-                (update_status, held, scaling_decisions),
+                (update_status, held, scaling_decisions, rebalance),
             )| {
                 Service {
                     id,
@@ -125,6 +155,7 @@ pub(super) fn service() -> BoxedStrategy<Service> {
                     update_status,
                     is_awaiting_dependencies: held,
                     scaling_decisions,
+                    rebalance: rebalance.map(Box::new),
                 }
             },
         )

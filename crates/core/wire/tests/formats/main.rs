@@ -23,6 +23,7 @@ const FEATURES: [Feature; 7] = [
     Feature::Fencing,
     Feature::StrictTraefik,
     Feature::Swap,
+    Feature::Rebalancing,
 ];
 
 /// Returns the lines of `proto/formats/`, each with its version and the heading above it.
