@@ -30,6 +30,7 @@ mod network_use;
 mod node;
 mod omitempty;
 mod progress;
+mod rebalance;
 mod resources;
 mod route;
 mod secret;
@@ -82,6 +83,7 @@ pub use node::{
     TlsInfo, read_availability,
 };
 pub use progress::{Aux, Built, ErrorDetail, Progress, ProgressDetail, Pushed};
+pub use rebalance::{Rebalance, TaskMove};
 pub use resources::{
     DiscreteResource, GenericResource, Limits, NamedResource, Platform, Reservations, Resources,
 };
