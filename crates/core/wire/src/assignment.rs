@@ -137,6 +137,8 @@ pub struct AssignedEndpoint {
     pub is_node_down: bool,
     /// It can answer connections with the address of a client.
     pub accepts_client_address: bool,
+    /// It serves, but is not ready: it has its DNS names, and is no backend of the virtual IP.
+    pub is_waiting: bool,
 }
 
 /// The routes of a service.
@@ -413,6 +415,7 @@ mod tests {
                     hostname: "web-one".into(),
                     is_node_down: false,
                     accepts_client_address: false,
+                    is_waiting: true,
                 }),
                 AssignmentItem::Node(AssignedNode {
                     id: node,

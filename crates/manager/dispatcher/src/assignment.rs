@@ -372,7 +372,9 @@ impl<'a> NodeView<'a> {
         let spec = view.template(task.template_id()).filter(|_| !on.spec.ingress);
         let serving = self.is_live(host)
             && task.status.state == TaskState::Running
-            && task.desired_state <= TaskState::Complete;
+            && task.desired_state <= TaskState::Complete
+// Elsewhere a task has its DNS names before it is ready, since replicas may need them to start.
+&& (task.is_ready() || !on.spec.ingress);
         Some(AssignmentItem::Endpoint(AssignedEndpoint {
             network,
             task: task.id,
@@ -380,9 +382,10 @@ impl<'a> NodeView<'a> {
             address,
             node: host,
             serving,
+            is_waiting: serving && !task.is_ready(),
             name: spec.map(|spec| container_name(task, &spec.service_name)).unwrap_or_default(),
             hostname: spec.map(|spec| self.hostname(task, spec, host)).unwrap_or_default(),
-            is_node_down: on.spec.ingress && !self.is_live(host),
+            is_node_down: !self.is_live(host),
             accepts_client_address: on.spec.ingress && self.accepts_client_address(host),
         }))
     }

@@ -20,7 +20,7 @@ pub struct NetworkChange {
     pub ports: BTreeMap<(u16, Protocol), EndpointDelta<Backend>>,
     /// The backends of services with routes.
     pub routes: BTreeMap<ServiceId, EndpointDelta<Backend>>,
-    /// The tasks on the ingress network whose nodes have gone down.
+    /// The tasks whose nodes have gone down.
     pub lost_tasks: Vec<TaskId>,
 }
 
@@ -120,7 +120,7 @@ impl NetworkChange {
             .add(old.map(ServiceEndpoint::from_endpoint), new.map(ServiceEndpoint::from_endpoint));
         let backend = |endpoint: &AssignedEndpoint| {
             let address = context.virtual_ip(key, endpoint.service)?;
-            Some((address, endpoint.address))
+            (!endpoint.is_waiting).then_some((address, endpoint.address))
         };
         let (old, new) = (old.and_then(backend), new.and_then(backend));
         if old != new {
@@ -230,7 +230,7 @@ mod tests {
     const BACK: NetworkId = NetworkId::from_bits(2);
     const NODES: u128 = 3;
 
-    /// A task on a network: task, node, service, whether it serves, and whether it has a host name.
+    /// A task on a network: task, node, service, whether it serves, and whether it has a host name and waits.
     type TestTask = (u128, u8, u8, bool, bool);
 
     fn endpoint(network: NetworkId, (task, node, service, serving, is_named): TestTask) -> AssignmentItem {
@@ -245,6 +245,7 @@ mod tests {
             hostname: if is_named { "host".into() } else { String::new() },
             is_node_down: false,
             accepts_client_address: node != 0,
+            is_waiting: network == BACK && is_named,
         })
     }
 
@@ -319,7 +320,8 @@ mod tests {
         let overlays = state.overlays.iter();
         let backends = overlays.flat_map(|overlay| {
             overlay.services.iter().filter_map(|service| {
-                let members = overlay.endpoints.iter().filter(|member| member.service == service.id);
+                let members =
+                    overlay.endpoints.iter().filter(|member| member.service == service.id && member.is_ready);
                 Some(((overlay.id, service.virtual_ip?), members.map(|member| member.address).collect()))
             })
         });

@@ -112,6 +112,7 @@ mod tests {
             hostname: String::new(),
             is_node_down: false,
             accepts_client_address: false,
+            is_waiting: false,
         };
         let tasks = (2..2 + tasks).map(|task| AssignmentItem::Endpoint(endpoint(task)));
         let all_items =

@@ -26,7 +26,7 @@ pub struct NetworkState {
     pub networks: Vec<model::Network>,
     /// `None` in a state from the journal, which has no routes since they come with keys.
     pub routing: Option<Routing>,
-    /// The tasks on the ingress network whose nodes are down.
+    /// The tasks whose nodes are down.
     pub lost_tasks: Vec<TaskId>,
     /// The load balancing policies that differ from the default one.
     pub policies: BTreeMap<ServiceId, AssignedPolicy>,
@@ -93,6 +93,8 @@ pub struct ServiceEndpoint {
     pub name: String,
     /// The host name set by the service; empty if none.
     pub hostname: String,
+    /// It is a backend of the virtual IP.
+    pub is_ready: bool,
 }
 
 /// An endpoint on another node.
@@ -204,8 +206,9 @@ impl NetworkState {
             policies: policies(items),
             networks: networks.iter().map(to_model).collect(),
             routing: (revision != JOURNAL_REVISION).then(|| routing(items, &serving)),
-            lost_tasks: ingress
-                .iter()
+            lost_tasks: endpoints
+                .values()
+                .flatten()
                 .filter(|endpoint| endpoint.is_node_down)
                 .map(|endpoint| endpoint.task)
                 .collect(),
@@ -291,9 +294,10 @@ impl ServiceEndpoint {
             hostname,
             is_node_down: _,
             accepts_client_address: _,
+            is_waiting,
         } = endpoint;
         let (name, hostname) = (name.clone(), hostname.clone());
-        Self { task: *task, service: *service, address: *address, name, hostname }
+        Self { task: *task, service: *service, address: *address, name, hostname, is_ready: !is_waiting }
     }
 }
 
@@ -390,6 +394,7 @@ mod tests {
             hostname: String::new(),
             is_node_down: false,
             accepts_client_address: false,
+            is_waiting: false,
         })
     }
 

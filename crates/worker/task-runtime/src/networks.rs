@@ -447,10 +447,10 @@ fn endpoint_delta(id: NetworkId, change: &OverlayChange) -> network::EndpointDel
     }
 }
 
-/// Returns the virtual IPs of services, with the addresses of their tasks as backends.
+/// Returns the virtual IPs of services, with the addresses of their ready tasks as backends.
 fn virtual_ips(overlay: &agent::Overlay) -> Vec<VirtualIp> {
     let mut tasks: BTreeMap<ServiceId, Vec<Ipv4Addr>> = BTreeMap::new();
-    for endpoint in &overlay.endpoints {
+    for endpoint in overlay.endpoints.iter().filter(|endpoint| endpoint.is_ready) {
         tasks.entry(endpoint.service).or_default().push(endpoint.address);
     }
     let services = overlay.services.iter().filter_map(|service| Some((service.id, service.virtual_ip?)));

@@ -229,6 +229,7 @@ impl From<&AssignedEndpoint> for pb::AssignedEndpoint {
             hostname,
             is_node_down,
             accepts_client_address,
+            is_waiting,
         } = endpoint;
         Self {
             network: Some((*network).into()),
@@ -241,6 +242,7 @@ impl From<&AssignedEndpoint> for pb::AssignedEndpoint {
             hostname: hostname.clone(),
             is_node_down: *is_node_down,
             accepts_client_address: *accepts_client_address,
+            is_waiting: *is_waiting,
         }
     }
 }
@@ -260,6 +262,7 @@ impl TryFrom<pb::AssignedEndpoint> for AssignedEndpoint {
             hostname,
             is_node_down,
             accepts_client_address,
+            is_waiting,
         } = endpoint;
         Ok(Self {
             network: convert_required(network, "network")?,
@@ -272,6 +275,7 @@ impl TryFrom<pb::AssignedEndpoint> for AssignedEndpoint {
             hostname,
             is_node_down,
             accepts_client_address,
+            is_waiting,
         })
     }
 }

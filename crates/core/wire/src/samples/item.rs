@@ -5,11 +5,11 @@ use crate::assignment::{self, AssignmentItem};
 
 pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
     let ids = (network_id(), task_id(), service_id(), node_id());
-    let endpoint = (ids, address(), any::<[bool; 3]>(), text(), text()).prop_map(
+    let endpoint = (ids, address(), any::<[bool; 4]>(), text(), text()).prop_map(
         |(
             (network, task, service, node),
             address,
-            [serving, is_node_down, accepts_client_address],
+            [serving, is_node_down, accepts_client_address, is_waiting],
             name,
             hostname,
         )| assignment::AssignedEndpoint {
@@ -23,6 +23,7 @@ pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
             hostname,
             is_node_down,
             accepts_client_address,
+            is_waiting,
         },
     );
     let service = (network_id(), service_id(), text(), texts(), maybe(address()), vec(super::port(), 0..3))
