@@ -24,6 +24,9 @@ fn element(map: &str, key: &[u8]) -> Option<String> {
             .zip(port(8))
             .map(|(address, port)| format!("the published port {address}:{port}/{}", protocol(4))),
         "virtual" => address(0).map(|address| format!("the virtual IP {address}")),
+        "virtual_ports" => {
+            address(0).zip(port(4)).map(|(address, port)| format!("port {port} of the virtual IP {address}"))
+        }
         "counts" => address(0).map(|address| format!("the number of backends of {address}")),
         "backends" => address(0)
             .zip(slot(4))

@@ -5,7 +5,7 @@
 //! A host has one [`Table`] for its own bridges, one for those of networks that users created, an
 //! [`Ipv6Table`], a [`TransparentProxyTable`], and its own [`Firewall`], in which container traffic is accepted.
 //! Each container's namespace has the tables of
-//! [`balance`], [`dns_redirect`] and [`return_path`]. Every change is one transaction, and each table can be compared with its
+//! [`balance`], [`dns_redirect`], [`proxy_redirect`] and [`return_path`]. Every change is one transaction, and each table can be compared with its
 //! desired contents, as [`Difference`]s.
 //!
 //! It never creates links or namespaces, and never decides which ports or addresses exist.
@@ -25,6 +25,7 @@ pub mod iptables_legacy;
 mod ipv6;
 mod local;
 mod protocol;
+pub mod proxy_redirect;
 pub mod return_path;
 mod table;
 mod transparent_proxy;
