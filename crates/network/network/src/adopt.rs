@@ -22,6 +22,7 @@ use crate::ipv6_proxy::Ipv6Proxy;
 use crate::local::networks::Locals;
 use crate::namespace::{self, NamespaceHandle};
 use crate::overlay::OverlayNamespace;
+use crate::proxy_redirect::ProxyRedirects;
 use crate::record::AttachmentRecord;
 use crate::udp_conntrack::Conntrack;
 use crate::{Bridge, Config, Error, bridge, firewall, ipv6, underlay};
@@ -71,6 +72,7 @@ impl NetworkController {
             settings: settings.clone(),
             host_networks: Mutex::default(),
             interface_names: AtomicU32::new(any_number()),
+            redirects: ProxyRedirects::default(),
             ipv6_proxy: Ipv6Proxy::default(),
             locals,
             overlay_lock: Mutex::default(),

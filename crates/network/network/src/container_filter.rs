@@ -13,6 +13,7 @@ use packet_filter::{BackendTable, balance};
 
 use crate::drift::{Action, CheckResult, CheckScope, NamespaceSnapshot};
 use crate::namespace::{self, NamespaceHandle};
+use crate::proxy_redirect::{ProxyRedirects, RedirectState};
 use crate::return_path::ReturnPathState;
 use crate::{Difference, Error};
 
@@ -56,6 +57,7 @@ struct Filter {
     balanced: BalanceState,
     dns_target: Option<DnsTarget>,
     return_path: ReturnPathState,
+    redirect: RedirectState,
     verified: VerifiedTables,
 }
 
@@ -86,19 +88,20 @@ enum BalanceState {
 impl ContainerFilter {
     /// Creates the handle for a new namespace.
     pub(crate) fn fresh(path: PathBuf) -> ContainerFilter {
-        ContainerFilter::new(path, BalanceState::Missing)
+        ContainerFilter::new(path, BalanceState::Missing, RedirectState::Absent)
     }
 
     /// Creates the handle for a namespace of an earlier process.
     pub(crate) fn found(path: PathBuf) -> ContainerFilter {
-        ContainerFilter::new(path, BalanceState::Unknown)
+        ContainerFilter::new(path, BalanceState::Unknown, RedirectState::Unknown)
     }
 
-    fn new(path: PathBuf, balanced: BalanceState) -> ContainerFilter {
+    fn new(path: PathBuf, balanced: BalanceState, redirect: RedirectState) -> ContainerFilter {
         let filter = Filter {
             socket: None,
             balanced,
             dns_target: None,
+            redirect,
             return_path: ReturnPathState::default(),
             verified: VerifiedTables::default(),
         };
@@ -188,11 +191,12 @@ impl ContainerFilter {
             BalanceState::Applied(slots) => balance::diff(socket, slots, &mut filter.verified.balance)?,
             BalanceState::Missing | BalanceState::Unknown => Vec::new(),
         };
-        let mut repaired = Ok(());
+        let (redirect, mut repaired) = filter.redirect.reconcile(action, socket)?;
         if let Some(dns_target) = filter.dns_target.filter(|_| action == Action::Repair && !names.is_empty())
         {
-            repaired =
-                filter.change(Touched::Names, |socket| dns_redirect::redirect_queries(socket, dns_target));
+            repaired = repaired.and(
+                filter.change(Touched::Names, |socket| dns_redirect::redirect_queries(socket, dns_target)),
+            );
         }
         let is_unknown = matches!(filter.balanced, BalanceState::Unknown);
         if action == Action::Repair && (is_unknown || !balance.is_empty()) {
@@ -200,7 +204,19 @@ impl ContainerFilter {
             drop(guard);
             repaired = repaired.and(self.balance(desired));
         }
-        Ok(([names, balance].concat(), repaired))
+        Ok(([names, balance, redirect].concat(), repaired))
+    }
+
+    /// Redirects connections to the proxied virtual IPs of these networks.
+    pub(crate) fn redirect(&self, networks: &[&str], host: &ProxyRedirects) -> Result<(), Error> {
+        let filter = &mut *self.filter();
+        let Some(desired) = host.desired(networks).filter(|desired| !filter.redirect.is(desired)) else {
+            return Ok(());
+        };
+        let namespace = self.namespace()?;
+        filter.socket(&namespace)?;
+        let socket = filter.socket.as_ref().expect("it was just opened");
+        filter.redirect.set(desired, namespace, socket, host)
     }
 
     /// Installs a return path, unless the namespace has it already.

@@ -22,6 +22,7 @@ use crate::namespace::{self, NamespaceHandle};
 use crate::overlay::OverlayNamespace;
 use crate::plan::{Underlay, check};
 use crate::pool::AddressPool;
+use crate::proxy_redirect::ProxyRedirects;
 use crate::reconcile::Reconciler;
 use crate::record::AttachmentRecord;
 use crate::udp_conntrack::Conntrack;
@@ -53,6 +54,7 @@ pub(crate) struct NetworkController {
     pub(crate) host_networks: Mutex<Arc<[Ipv4Net]>>,
     pub(crate) interface_names: AtomicU32,
     pub(crate) ipv6_proxy: Ipv6Proxy,
+    pub(crate) redirects: ProxyRedirects,
     pub(crate) locals: Arc<Locals>,
     /// Held while overlays are created or removed, so that no two calls create the same one.
     pub(crate) overlay_lock: Mutex<()>,
@@ -512,7 +514,7 @@ impl NetworkController {
         let detached = ids.iter().map(|id| self.detach(id)).fold(Ok(()), Result::and);
         self.state().overlays.values().for_each(|overlay| overlay.set_desired(false));
         self.state().underlay = None;
-        detached.and(self.remove_unused_overlays())
+        detached.and(self.set_proxied(BTreeMap::new())).and(self.remove_unused_overlays())
     }
 
     pub(crate) fn destroy(&self) -> Result<(), Error> {

@@ -12,8 +12,8 @@ use crate::namespace::{NamespaceHandle, run_on_thread};
 use crate::transparent_proxy::listen_on_unused_port;
 use crate::{
     Attachment, AttachmentStatus, Bridge, ContainerSockets, EndpointDelta, Error, Ipv4Net, Ipv6Subnet,
-    LocalAttachment, LocalAttachmentStatus, LocalInterface, LocalNetwork, Overlay, Protocol, ReconcileResult,
-    Report, Resolver, ResolverSockets, Settings, Uplink,
+    LocalAttachment, LocalAttachmentStatus, LocalInterface, LocalNetwork, Overlay, Protocol,
+    ProxiedDestinations, ProxyClients, ReconcileResult, Report, Resolver, ResolverSockets, Settings, Uplink,
 };
 
 /// The configuration of a host's networks.
@@ -215,6 +215,22 @@ impl Network {
             controller.apply_deltas(&deltas)
         })
         .await
+    }
+
+    /// Sets the destinations, by overlay, whose TCP connections are redirected to the listeners of
+    /// [`Network::proxy_clients`]. Established connections go on.
+    pub async fn set_proxied(
+        &self,
+        destinations: BTreeMap<String, ProxiedDestinations>,
+    ) -> Result<(), Error> {
+        let controller = self.controller.clone();
+        let operation = move || controller.set_proxied(destinations);
+        run_on_thread(self.controller.namespace(), "redirect connections to the proxy", operation).await
+    }
+
+    /// Returns the containers on overlays with proxied destinations, now and after each change.
+    pub fn proxy_clients(&self) -> tokio::sync::watch::Receiver<ProxyClients> {
+        self.controller.redirects.clients.subscribe()
     }
 
     /// Sets the caller's revision of the configuration applied last, for [`Network::revision`].

@@ -1,5 +1,6 @@
 //! Synchronizes the virtual IPs in containers' namespaces with their overlays.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use packet_filter::BackendTable;
@@ -7,7 +8,7 @@ use packet_filter::BackendTable;
 use crate::container_filter::{ContainerFilter, Resolver, ResolverSockets};
 use crate::controller::{ContainerEntry, ContainerResources, NetworkController};
 use crate::overlay::OverlayNamespace;
-use crate::{Error, namespace};
+use crate::{Error, ProxiedDestinations, namespace};
 
 /// A container's packet filter, and the overlays that the container is attached to.
 type FilterAndOverlays = (Arc<ContainerFilter>, Vec<Arc<OverlayNamespace>>);
@@ -15,20 +16,36 @@ type FilterAndOverlays = (Arc<ContainerFilter>, Vec<Arc<OverlayNamespace>>);
 impl NetworkController {
     /// Updates the virtual IPs in all containers, even if some fail, and returns the first error.
     pub(crate) fn update_all_virtual_ips(&self) -> Result<(), Error> {
-        let containers: Vec<FilterAndOverlays> = {
-            let state = self.state();
-            let attached = state.containers.values().filter_map(|slot| match slot {
-                ContainerEntry::Attached(resources) => Some(filter_and_overlays(resources)),
-                ContainerEntry::Busy | ContainerEntry::Unreadable(_) => None,
-            });
-            attached.filter(|(_, overlays)| !overlays.is_empty()).collect()
-        };
-        containers.iter().map(apply_virtual_ips).fold(Ok(()), Result::and)
+        self.containers_on_overlays().iter().map(apply_virtual_ips).fold(Ok(()), Result::and)
+    }
+
+    /// Does the same for the redirects to the proxy.
+    pub(crate) fn set_proxied(
+        &self,
+        destinations: BTreeMap<String, ProxiedDestinations>,
+    ) -> Result<(), Error> {
+        self.redirects.set(destinations);
+        self.containers_on_overlays().iter().map(|entry| self.apply_redirect(entry)).fold(Ok(()), Result::and)
+    }
+
+    fn apply_redirect(&self, (inside, overlays): &FilterAndOverlays) -> Result<(), Error> {
+        let networks: Vec<&str> = overlays.iter().map(|overlay| overlay.id()).collect();
+        inside.redirect(&networks, &self.redirects)
+    }
+
+    fn containers_on_overlays(&self) -> Vec<FilterAndOverlays> {
+        let state = self.state();
+        let attached = state.containers.values().filter_map(|slot| match slot {
+            ContainerEntry::Attached(resources) => Some(filter_and_overlays(resources)),
+            ContainerEntry::Busy | ContainerEntry::Unreadable(_) => None,
+        });
+        attached.filter(|(_, overlays)| !overlays.is_empty()).collect()
     }
 
     /// Updates the virtual IPs in one container.
     pub(crate) fn update_virtual_ips(&self, id: &str) -> Result<(), Error> {
-        self.filter_and_overlays_of(id).map_or(Ok(()), |entry| apply_virtual_ips(&entry))
+        self.filter_and_overlays_of(id)
+            .map_or(Ok(()), |entry| self.apply_redirect(&entry).and(apply_virtual_ips(&entry)))
     }
 
     pub(crate) fn open_resolver(

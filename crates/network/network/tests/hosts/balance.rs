@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener, TcpStream, UdpSocket};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use network::{Network, Overlay, VirtualIp};
+use network::{Network, Overlay, ProxiedDestinations, VirtualIp};
 
 use crate::support::{
-    DEADLINE, Lab, connect, eventually, greeting, inside, is_reachable, on_overlay, overlay, wait,
+    DEADLINE, Lab, connect, differences, eventually, greeting, inside, is_reachable, on_overlay, overlay,
+    wait,
 };
 
 const A: Ipv4Addr = Ipv4Addr::new(10, 0, 1, 5);
@@ -305,4 +306,53 @@ fn datagrams_that_came_before_their_virtual_address_are_led_there() {
     apply(&one, &[A]);
 
     eventually("its datagrams arrive", || ask(&early).is_ok_and(|answer| answer == format!("a {C}")));
+}
+
+fn proxy_port(network: &Network, port: u16) {
+    let ports = [SocketAddrV4::new(WEB, port)].into();
+    let destinations = ProxiedDestinations { ports, ..ProxiedDestinations::default() };
+    wait(network.set_proxied([("net".to_owned(), destinations)].into())).unwrap();
+}
+
+#[test]
+fn only_proxied_ports_of_the_own_overlays_are_redirected_also_after_a_repair() {
+    let lab = Lab::new(1, 1500);
+    let one = lab.open(1);
+    let same_subnet = Overlay { network_id: "red".to_owned(), vni: 4098, ..standing_for(&[A]) };
+    wait(one.apply(&[standing_for(&[A]), same_subnet])).unwrap();
+    let a = wait(one.attach("a", &on_overlay("net", A))).unwrap();
+    let red = wait(one.attach("red", &on_overlay("red", A))).unwrap();
+    serve_as(&a.namespace, "a");
+
+    proxy_port(&one, 81);
+    assert_eq!(differences(&one), "");
+    lab.run_in(&a.namespace, "nft flush set ip drover_proxy virtual_ports");
+    wait(one.reconcile()).unwrap();
+
+    let clients: Vec<_> = one.proxy_clients().borrow().values().cloned().collect();
+    assert_eq!(clients.len(), 1);
+    let _redirected = connect(&a.namespace, (WEB, 81), DEADLINE).unwrap();
+    eventually("it is accepted", || clients[0].listener.accept().is_ok_and(|(_, from)| from.ip() == A));
+    assert_eq!(answered(&a.namespace, WEB), format!("a {A}"));
+    assert!(connect(&red.namespace, (WEB, 81), DEADLINE).is_err());
+    wait(one.detach("a")).unwrap();
+    assert!(one.proxy_clients().borrow().is_empty());
+}
+
+#[test]
+fn redirect_of_an_earlier_process_is_removed() {
+    let lab = Lab::new(1, 1500);
+    let one = lab.open(1);
+    apply(&one, &[A]);
+    proxy_port(&one, 80);
+    let a = wait(one.attach("a", &on_overlay("net", A))).unwrap();
+    serve_as(&a.namespace, "a");
+    drop(one);
+    let one = lab.open(1);
+    apply(&one, &[A]);
+    assert!(lab.run_in(&a.namespace, "nft list tables").contains("drover_proxy"));
+
+    wait(one.set_proxied(BTreeMap::new())).unwrap();
+
+    assert_eq!(answered(&a.namespace, WEB), format!("a {A}"));
 }
