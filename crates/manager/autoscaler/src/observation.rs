@@ -57,8 +57,7 @@ pub(crate) fn sources(spec: &ServiceSpec) -> LoadSources {
     let targets = spec.load_targets().unwrap_or_default();
     let has = |signal| targets.contains_key(&signal);
     let scales_from_zero = spec.labels.extensions().autoscale.scales_from_zero();
-    let bypasses_proxy = spec.endpoint.host_ports().next().is_some()
-        || !spec.task.networks.is_empty() && spec.labels.extensions().traffic.balanced_ports.is_empty();
+    let bypasses_proxy = spec.endpoint.host_ports().next().is_some();
     LoadSources {
         proxy: has(LoadSignal::Requests) || scales_from_zero,
         sockets: has(LoadSignal::Connections) || scales_from_zero && bypasses_proxy,

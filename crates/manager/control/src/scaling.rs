@@ -82,11 +82,6 @@ pub(crate) fn warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
                     that of removed ones";
         warnings.push(text.to_owned());
     }
-    if scales_from_zero && !spec.is_proxied() {
-        let text = "short connections to its virtual IP are not measured, so it may be scaled to 0 between them: for HTTP, \
-                    add --balance-requests";
-        warnings.push(text.to_owned());
-    }
     warnings.iter().map(|warning| format!("service {}: {warning}", spec.name)).collect()
 }
 

@@ -105,7 +105,6 @@ fn settings_without_effect_are_warned_about() {
         ("publish=80:80 drover.max_concurrency=4", "without a route"),
         ("drover.route=http://a.test drover.queue.length=9", "without --max-concurrency"),
         ("volume=data drover.autoscale=1..3", "bound to local volumes"),
-        ("on=back drover.autoscale=0..1", "short connections"),
     ] {
         assert!(warnings(words).contains(expected), "{words}: {}", warnings(words));
     }
