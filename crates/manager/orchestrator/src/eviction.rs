@@ -11,7 +11,7 @@ use store::View;
 use crate::node_loss::{self, NodeLoss};
 use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey, Slots};
-use crate::{restart, rollout};
+use crate::{readiness, restart, rollout};
 
 /// The time that a moved task has for each step until it runs. After it, the next task moves regardless.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -160,6 +160,6 @@ impl MoveBudget {
 /// Returns the slot's task that replaces a moved or updated one and does not run yet. A replacement of a failed task
 /// does not count, since it may fail forever.
 fn moving_task(slot: &Slot) -> Option<&Arc<Task>> {
-    let task = slot.desired_tasks().find(|task| task.status.state < TaskState::Running)?;
+    let task = slot.desired_tasks().find(|task| readiness::is_starting(slot, task))?;
     slot.before(task.id).first().filter(|previous| !previous.status.state.is_unrequested_end()).map(|_| task)
 }

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use model::{Mode, Service, TaskState, UpdateState};
+use model::{Mode, Service, UpdateState};
 use store::{Draft, Env};
 
 use crate::scope::Scope;
 use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey};
-use crate::{delayed_start, eviction, restart, rollout, scale};
+use crate::{delayed_start, eviction, readiness, restart, rollout, scale};
 
 /// Plans only the slots that changed, so that the cost of a failed task is independent of the size of the service.
 /// Returns `true` if this was sufficient. Otherwise the whole service has to be planned, on top of the changes made
@@ -53,7 +53,7 @@ pub(crate) fn plan(draft: &mut Draft, service: &Arc<Service>, scope: Scope<'_>, 
 /// does not run yet, or did not run until it `started`.
 fn affects_other_slots(slot: &Slot, started: bool) -> bool {
     let mut starting_tasks =
-        slot.desired_tasks().filter(|task| started || task.status.state < TaskState::Running);
+        slot.desired_tasks().filter(|task| started || readiness::is_starting(slot, task));
     starting_tasks.any(|task| {
         let previous = slot.before(task.id).first();
         // The replaced task may have exited by itself after the request to stop it.

@@ -16,6 +16,7 @@ mod global_job;
 mod incremental;
 mod node_loss;
 mod overcommit;
+mod readiness;
 mod reaper;
 mod replicated;
 mod replicated_job;
@@ -96,6 +97,7 @@ fn plan_service(
         None => remove_tasks(draft, id, scope),
     }
     node_loss::orphan_tasks(draft, id, scope, env.now);
+    readiness::plan(draft, id, scope, env.now);
     reaper::plan(draft, id, scope, env.now);
     template_labels::plan(draft, id);
 }

@@ -12,6 +12,7 @@ use model::{
     FailureAction, Service, Task, TaskState, Timestamp, UpdateConfig, UpdateOrder, UpdateState, UpdateStatus,
 };
 
+use crate::readiness;
 use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey};
 pub(crate) use failure_check::check_failures;
@@ -31,6 +32,9 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     if progress.dirty.is_empty() && progress.replacing == 0 {
         complete(service_plan, &config, &progress);
         return;
+    }
+    if let Some(time) = progress.listen_deadline {
+        service_plan.wake_at(time);
     }
     for key in progress.next_slots(config.parallelism) {
         update_slot(service_plan, key, config.order);
@@ -100,7 +104,7 @@ fn update_skipped_slots(service_plan: &mut ServicePlan<'_, '_>, order: UpdateOrd
 }
 
 /// Shuts down the other tasks of slots that have a task of the current version which can stay. With the start-first
-/// order, that task must be running, and a task of the previous version continues until the new one has passed the
+/// order, that task must be ready, and a task of the previous version continues until the new one has passed the
 /// monitoring period.
 fn finish(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig) {
     let mut outdated: Vec<Arc<Task>> = Vec::new();
@@ -111,7 +115,7 @@ fn finish(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig) {
                 && !service_plan.evictions.contains_key(&task.id)
         };
         let Some(current) = most_advanced(slot.desired_tasks().filter(is_current)) else { continue };
-        if config.order == UpdateOrder::StartFirst && current.status.state != TaskState::Running {
+        if config.order == UpdateOrder::StartFirst && !readiness::has_started(slot, current) {
             continue;
         }
         let trusted_at = progress::running_since(current).plus(progress::monitor(config));

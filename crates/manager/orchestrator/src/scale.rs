@@ -79,18 +79,19 @@ fn free_numbers(occupied: &[u32]) -> impl Iterator<Item = u32> {
 
 /// Returns the slots to remove so that only `kept_count` remain, in the order of removal.
 ///
-/// The order is Swarm's. Running slots are numbered per node by their slot number, followed by the others; slots with
+/// The order is Swarm's. Ready slots are numbered per node by their slot number, followed by the others; slots with
 /// a higher number on their node are removed first. So the nodes with the most tasks lose slots first. Slots without
-/// a node or with two tasks are removed before all others.
+/// a node, with two tasks or with one that waits for its ports are removed before all others.
 fn slots_to_remove(slots: &Slots, occupied: &[u32], kept_count: usize) -> Vec<u32> {
     let slot =
         |number: &u32| slots.get(SlotKey::Slot(*number)).expect("occupied slots were taken from these");
     let mut order: Vec<u32> = occupied.to_vec();
-    order.sort_by_key(|number| Reverse(is_running(slot(number))));
+    order.sort_by_key(|number| Reverse(is_ready(slot(number))));
     let mut on_node: BTreeMap<NodeId, usize> = BTreeMap::new();
     let mut ranked: Vec<(usize, u32)> = Vec::with_capacity(order.len());
     for number in order {
         let rank = match node_of(slot(&number)) {
+            Some(_) if slot(&number).desired_tasks().all(|task| task.is_awaiting_ports()) => usize::MAX,
             Some(node) => {
                 let count = on_node.entry(node).or_default();
                 *count += 1;
@@ -104,8 +105,8 @@ fn slots_to_remove(slots: &Slots, occupied: &[u32], kept_count: usize) -> Vec<u3
     ranked[kept_count..].iter().rev().map(|(_, number)| *number).collect()
 }
 
-fn is_running(slot: &Slot) -> bool {
-    slot.desired_tasks().any(|task| task.status.state == TaskState::Running)
+fn is_ready(slot: &Slot) -> bool {
+    slot.desired_tasks().any(|task| task.is_ready())
 }
 
 /// Returns the node of the slot's only desired task.

@@ -1,14 +1,17 @@
 //! The planning state of one service.
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::{
-    Meta, Service, SpecVersion, Task, TaskId, TaskState, TaskStatus, Timestamp, UpdateState, Version,
+    ExpectedPorts, Meta, Service, SpecVersion, Task, TaskId, TaskState, TaskStatus, Timestamp, UpdateState,
+    Version,
 };
 use store::{Draft, Env, ServiceExtent, Touched, View};
 
 use crate::eviction::Evictions;
+use crate::readiness;
 use crate::scope::Scope;
 use crate::slots::{Slot, SlotKey, Slots};
 
@@ -21,6 +24,8 @@ pub(crate) struct ServicePlan<'w, 'e> {
     /// The tasks that must not stay on their nodes.
     pub(crate) evictions: Evictions,
     pub(crate) env: &'w mut Env<'e>,
+    /// Shared by the tasks that this plan creates.
+    expected_ports: OnceCell<Option<Arc<ExpectedPorts>>>,
 }
 
 impl<'w, 'e> ServicePlan<'w, 'e> {
@@ -37,7 +42,7 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
         env: &'w mut Env<'e>,
     ) -> Self {
         let slots = Slots::of(draft.view(), &service, scope);
-        Self { draft, service, slots, evictions: Evictions::new(), env }
+        Self { draft, service, slots, evictions: Evictions::new(), env, expected_ports: OnceCell::new() }
     }
 
     pub(crate) fn view(&self) -> &View {
@@ -101,7 +106,10 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
             status: TaskStatus::new(TaskState::New, now, "created"),
             volumes: Box::default(),
             running_since: None,
-            ports: None,
+            ports: self
+                .expected_ports
+                .get_or_init(|| readiness::expected_ports(self.view(), &self.service))
+                .clone(),
         };
         self.slots.add(self.draft, task);
     }

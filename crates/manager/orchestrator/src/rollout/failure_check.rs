@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{FailureAction, Service, Task, UpdateState, UpdateStatus};
+use model::{FailureAction, Service, Task, Timestamp, UpdateState, UpdateStatus};
 
 use super::progress::{self, UpdateProgress};
 use super::{config_of, set_status};
@@ -11,7 +11,7 @@ use crate::service_plan::ServicePlan;
 use crate::slots::Slots;
 
 /// Pauses the update or rolls it back if the ratio of failed new tasks exceeds the limit. Tasks have failed if they
-/// ended unrequested before they ran or during the monitoring period.
+/// ended unrequested before they ran or during the monitoring period, or did not listen in time.
 pub(crate) fn check_failures(service_plan: &mut ServicePlan<'_, '_>) {
     let Some(status) = &service_plan.service.update_status else { return };
     let config = config_of(&service_plan.service);
@@ -29,7 +29,8 @@ pub(crate) fn check_failures(service_plan: &mut ServicePlan<'_, '_>) {
             _,
         ) => return,
     }
-    let failed = failed(&service_plan.service, &service_plan.slots, progress::monitor(&config));
+    let mut failed = failed(&service_plan.service, &service_plan.slots, progress::monitor(&config));
+    failed.extend(not_listening(&service_plan.service, &service_plan.slots, service_plan.env.now));
     let Some(last) = failed.last() else { return };
     let progress =
         UpdateProgress::of(&service_plan.service, &service_plan.slots, config.delay, service_plan.env.now);
@@ -37,7 +38,10 @@ pub(crate) fn check_failures(service_plan: &mut ServicePlan<'_, '_>) {
     if failed.len() as f64 <= f64::from(config.max_failure_ratio) * slot_count as f64 {
         return;
     }
-    let due_to = format!("due to failure or early termination of task {}", last.id);
+    let due_to = match last.is_awaiting_ports() {
+        true => format!("because task {} does not listen on {}", last.id, last.awaited_ports()),
+        false => format!("due to failure or early termination of task {}", last.id),
+    };
     let is_rollback = status.state == UpdateState::RollbackStarted;
     let status = status.clone();
     if is_rollback {
@@ -57,11 +61,24 @@ fn failed<'a>(service: &Service, slots: &'a Slots, monitor: Duration) -> Vec<&'a
     let new = slots.iter().flat_map(|(_, slot)| progress::tasks_of_update(slot, service));
     let ended = new.filter(|task| task.status.state.is_unrequested_end());
     let is_early = |task: &&Arc<Task>| {
-        task.running_since.is_none_or(|start| task.status.at.duration_since(start) <= monitor)
+        !task.awaited_ports().is_empty()
+            || task.running_since.is_none_or(|start| task.status.at.duration_since(start) <= monitor)
     };
     let mut failed: Vec<_> = ended.filter(is_early).collect();
     failed.sort_by_key(|task| (task.status.at, task.id));
     failed
+}
+
+/// Returns the new tasks that have waited too long for their ports.
+fn not_listening<'a>(
+    service: &Service,
+    slots: &'a Slots,
+    now: Timestamp,
+) -> impl Iterator<Item = &'a Arc<Task>> {
+    slots.iter().filter_map(move |(_, slot)| {
+        let task = *progress::tasks_of_update(slot, service).first()?;
+        (progress::listen_deadline(slot, task)? <= now).then_some(task)
+    })
 }
 
 fn roll_back(service_plan: &mut ServicePlan<'_, '_>, message: String) {

@@ -5,10 +5,13 @@ use std::time::Duration;
 
 use model::{Service, Task, TaskState, Timestamp, UpdateConfig};
 
+use crate::readiness;
 use crate::slots::{Slot, SlotKey, Slots};
 
 /// The default monitoring period, as in Swarm.
 const MONITOR_DEFAULT: Duration = Duration::from_secs(5);
+/// The time after which a new task that still waits for its ports counts as failed.
+const LISTEN_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
 /// The progress of a rolling update.
 #[derive(Debug, Default)]
@@ -26,6 +29,8 @@ pub(crate) struct UpdateProgress {
     pub(crate) delay_end: Option<Timestamp>,
     /// The time at which the last new task first ran or ended.
     pub(crate) last_outcome: Option<Timestamp>,
+    /// The earliest time at which a new task will have waited too long for its ports.
+    pub(crate) listen_deadline: Option<Timestamp>,
 }
 
 impl UpdateProgress {
@@ -37,7 +42,9 @@ impl UpdateProgress {
                 continue;
             }
             let new = tasks_of_update(slot, service);
-            if !new.is_empty() {
+            if let Some(deadline) = new.first().and_then(|task| listen_deadline(slot, task)) {
+                progress.count_waiting(deadline, now);
+            } else if !new.is_empty() {
                 progress.count(&new, has_standby(slot, service), delay, now);
             }
         }
@@ -52,6 +59,15 @@ impl UpdateProgress {
         };
         let free = workers.saturating_sub(self.replacing + self.delayed);
         self.dirty.iter().copied().take(free).collect()
+    }
+
+    fn count_waiting(&mut self, deadline: Timestamp, now: Timestamp) {
+        self.updated += 1;
+        if deadline > now {
+            self.replacing += 1;
+            self.listen_deadline =
+                Some(self.listen_deadline.map_or(deadline, |earlier| earlier.min(deadline)));
+        }
     }
 
     fn count(&mut self, new: &[&Arc<Task>], has_standby: bool, delay: Duration, now: Timestamp) {
@@ -80,6 +96,12 @@ impl UpdateProgress {
 pub(super) fn running_since(task: &Task) -> Timestamp {
     let reported = task.running_since.unwrap_or(task.status.at);
     reported.min(task.meta.updated_at).max(task.meta.created_at)
+}
+
+/// Returns the time until which an update waits for the ports of a new task, if it does.
+pub(super) fn listen_deadline(slot: &Slot, task: &Task) -> Option<Timestamp> {
+    let is_waiting = task.is_live() && task.is_awaiting_ports() && !readiness::has_started(slot, task);
+    is_waiting.then(|| running_since(task).plus(LISTEN_TIMEOUT))
 }
 
 /// Returns `true` if a task of another version keeps running beside a running one of the current version.

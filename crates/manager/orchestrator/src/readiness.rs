@@ -1,0 +1,114 @@
+//! Readiness: the ports that a task without a health check has to listen on before it gets traffic.
+//!
+//! Images expose and services publish ports that their programs never open. So a task waits only for the ports that
+//! ready replicas listen on: then there is evidence that the port is used, and a replica that can take the traffic.
+//! A service that scales from zero also waits without such a replica, since proxies hold its traffic.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::{ExpectedPorts, Listeners, PortSet, Service, ServiceId, Task, TaskState, Timestamp};
+use store::{Draft, ServiceExtent, Touched, View};
+
+use crate::scope::Scope;
+use crate::slots::Slot;
+
+/// The number of replicas from which a new task gets its required ports, so that the cost of creating it is independent
+/// of the size of the service. [`plan`] corrects the result.
+const SAMPLE_SIZE: usize = 32;
+/// The time within which ports count as opened together, by one task or by tasks that started together.
+const SETTLE_TIME: Duration = Duration::from_millis(250);
+/// The time that a listening task waits for further ports, which perhaps only an elected replica opens.
+const FURTHER_PORTS_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Returns the ports for a new task of the service.
+pub(crate) fn expected_ports(view: &View, service: &Service) -> Option<Arc<ExpectedPorts>> {
+    let targets = service.spec.target_ports();
+    let served = served_ports(live_tasks(view, service.id).take(SAMPLE_SIZE));
+    let required = if is_held(service, &served) { targets.clone() } else { served };
+    Some(ExpectedPorts { targets, required }).filter(|ports| *ports != ExpectedPorts::default()).map(Arc::new)
+}
+
+/// Returns `true` if a task runs, and an update or a move need not wait for its ports: it is ready, or the tasks before
+/// it did not listen on them either, as with a standby replica.
+pub(crate) fn has_started(slot: &Slot, task: &Task) -> bool {
+    if !task.is_awaiting_ports() {
+        return task.status.state == TaskState::Running;
+    }
+    let awaited = task.awaited_ports();
+    let mut previous = slot.before(task.id).iter().filter_map(|old| old.status.listeners.as_ref()).peekable();
+    previous.peek().is_some() && previous.all(|listeners| !listeners.open.intersects(&awaited))
+}
+
+/// Returns `true` if a task has neither [started](has_started) nor ended.
+pub(crate) fn is_starting(slot: &Slot, task: &Task) -> bool {
+    !task.status.state.is_terminal() && !has_started(slot, task)
+}
+
+/// Corrects the required ports of running tasks after other replicas have begun or ceased to listen.
+pub(crate) fn plan(draft: &mut Draft, id: ServiceId, scope: Scope<'_>, now: Timestamp) {
+    if scope.tasks(draft.view(), id).all(|task| task.status.listeners.is_none()) {
+        return;
+    }
+    let view = draft.view().clone();
+    let Some(service) = view.service(id) else { return };
+    let served = served_ports(live_tasks(&view, id));
+    let mut next_due: Option<Timestamp> = None;
+    for task in live_tasks(&view, id).filter(|task| task.status.state == TaskState::Running) {
+        let Some((required, delay)) = correction(&view, service, task, &served) else { continue };
+        let due = task.meta.updated_at.plus(delay);
+        if delay.is_zero() || due <= now {
+            let mut task = (**task).clone();
+            Arc::make_mut(task.ports.get_or_insert_default()).required = required;
+            draft.put(task);
+        } else {
+            next_due = Some(next_due.map_or(due, |earlier| earlier.min(due)));
+        }
+    }
+    if let Some(time) = next_due {
+        draft.wake_at(time, Touched::for_service(id, ServiceExtent::Whole));
+    }
+}
+
+/// Returns other required ports for a running task if they change its readiness, and the time for which the task has to
+/// be unchanged before.
+fn correction(view: &View, service: &Service, task: &Task, served: &PortSet) -> Option<(PortSet, Duration)> {
+    let Listeners { open, closed } = task.status.listeners.as_deref()?;
+    let missing = closed.intersection(served);
+    if task.is_ready() {
+        // A task that serves on any port stays in service.
+        return (open.is_empty() && !missing.is_empty()).then_some((missing, SETTLE_TIME));
+    }
+    let targets = &task.ports.as_ref()?.targets;
+    let delay = if is_held(service, served) && closed.intersects(targets) {
+        open.intersects(targets).then_some(SETTLE_TIME)?
+    } else if missing.is_empty() {
+        Duration::ZERO
+    } else {
+        (!open.is_empty() && !replaces_listener(view, task, &missing)).then_some(FURTHER_PORTS_TIMEOUT)?
+    };
+    Some((PortSet::default(), delay))
+}
+
+/// Returns `true` if another version has listened on one of the ports in the slot of the task.
+fn replaces_listener(view: &View, task: &Task, ports: &PortSet) -> bool {
+    view.tasks_of_slot(task.service, task.slot)
+        // All tasks of a global service have the number 0.
+        .filter(|old| old.spec_version != task.spec_version && (task.slot != 0 || old.node == task.node))
+        .filter_map(|old| old.status.listeners.as_ref())
+        .any(|listeners| listeners.open.intersects(ports))
+}
+
+/// Returns `true` if proxies hold the traffic of the service until a replica is ready.
+fn is_held(service: &Service, served: &PortSet) -> bool {
+    served.is_empty() && service.spec.labels.extensions().autoscale.scales_from_zero()
+}
+
+fn live_tasks(view: &View, id: ServiceId) -> impl Iterator<Item = &Arc<Task>> {
+    view.tasks_of_service(id).filter(|task| task.is_live())
+}
+
+fn served_ports<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> PortSet {
+    let listeners = tasks.filter(|task| task.is_ready()).filter_map(|task| task.status.listeners.as_ref());
+    listeners.flat_map(|listeners| listeners.open.iter()).collect()
+}

@@ -1,0 +1,147 @@
+//! Readiness of tasks without a health check, and what updates make of it.
+
+use model::TaskState;
+use testkit::{TestCluster, apply_event};
+
+const ONE: &str = "node a | web : 1→a running";
+const TWO: &str = "node a | web x2 : 1→a running, 2→a running";
+
+/// Checks the live tasks after each step, as `SLOTvVERSION`, with `?` if they wait for a port and `.` if they do not run
+/// yet. Returns the message of the update.
+#[track_caller]
+fn runs(cluster: &str, steps: &[(&str, &str)]) -> String {
+    let mut cluster = TestCluster::parse(cluster);
+    for (events, expected) in steps {
+        events.split(", ").for_each(|event| apply_event(&mut cluster, event));
+        // The second pass reacts to corrected ports.
+        for _ in 0..2 {
+            cluster.apply(&cluster.plan(orchestrator::plan));
+        }
+        let live = cluster.view.tasks().filter(|task| task.is_live()).map(|task| {
+            let mark = if task.status.state < TaskState::Running { "." } else { "?" };
+            format!("{}v{}{}", task.slot, task.spec_version.0, if task.is_ready() { "" } else { mark })
+        });
+        let mut live: Vec<String> = live.collect();
+        live.sort();
+        assert_eq!(live.join(" "), *expected, "after {events}");
+    }
+    cluster
+        .view
+        .services()
+        .flat_map(|service| &service.update_status)
+        .map(|status| status.message.to_string())
+        .collect()
+}
+
+#[test]
+fn task_waits_only_for_ports_that_a_ready_replica_listens_on() {
+    runs(
+        ONE,
+        &[
+            ("web.1 +80 +90 -443, service web x3", "1v1 2v1. 3v1."),
+            ("web.2 @a running +90 -80 -443, web.3 @a running -80 -90 -443", "1v1 2v1? 3v1?"),
+            ("web.3 +80 +90 -443", "1v1 2v1? 3v1"),
+            ("service web x2", "1v1 3v1"),
+        ],
+    );
+}
+
+#[test]
+fn all_tasks_get_traffic_while_none_listens() {
+    runs(
+        TWO,
+        &[
+            ("web.1 -80, web.2 -80, pass 1s", "1v1 2v1"),
+            ("web.1 +80", "1v1 2v1?"),
+            ("pass 999s", "1v1 2v1?"),
+            ("web.1 failed", "1v1. 2v1"),
+        ],
+    );
+}
+
+#[test]
+fn port_of_an_elected_replica_delays_the_others_for_a_minute() {
+    runs(
+        ONE,
+        &[
+            ("web.1 +80 +90, service web x2", "1v1 2v1."),
+            ("web.2 @a running +80 -90, pass 59s", "1v1 2v1?"),
+            ("pass 1s", "1v1 2v1"),
+            ("pass 1s", "1v1 2v1"),
+        ],
+    );
+}
+
+#[test]
+fn first_task_from_zero_waits_for_a_target_port() {
+    runs(
+        "node a | web drover.autoscale=0..1 publish=80:80 publish=443:443",
+        &[
+            ("pass 1s", "1v1."),
+            ("web.1 @a running +90 -80 -443, pass 99s", "1v1?"),
+            ("web.1 +80 +90 -443, pass 1s", "1v1"),
+        ],
+    );
+}
+
+#[test]
+fn start_first_monitors_a_task_from_the_time_it_listens() {
+    runs(
+        ONE,
+        &[
+            ("web.1 +80, service web v2 order=start-first", "1v1 1v2."),
+            ("web.1 @a running -80, pass 20s", "1v1 1v2?"),
+            ("web.1 +80", "1v1 1v2"),
+            ("pass 5s", "1v2"),
+        ],
+    );
+}
+
+#[test]
+fn replica_that_never_listened_is_updated_without_waiting() {
+    for (other, expected) in [("web.2 -80", "1v2 2v1 2v2."), ("web.2 +80", "1v2? 2v1 2v2.")] {
+        runs(
+            TWO,
+            &[
+                (&format!("web.1 -80, {other}, service web x2 v2 order=start-first"), "1v1 1v2. 2v1"),
+                ("web.1 @a running -80, pass 5s", expected),
+            ],
+        );
+    }
+}
+
+#[test]
+fn version_that_never_listens_fails_the_update() {
+    for (action, expected, outcome) in [
+        ("pause", "1v1 1v2? 2v1", "does not listen on port 80"),
+        ("rollback", "1v1 2v1", "rollback completed"),
+        ("continue", "1v1 1v2? 2v1 2v2.", "in progress"),
+    ] {
+        let message = runs(
+            TWO,
+            &[
+                (
+                    &format!("web.1 +80, web.2 +80, service web x2 v2 order=start-first on-failure={action}"),
+                    "1v1 1v2. 2v1",
+                ),
+                ("web.1 @a running +90 -80, pass 299s", "1v1 1v2? 2v1"),
+                ("pass 1s", expected),
+            ],
+        );
+
+        assert!(message.ends_with(outcome), "{message}");
+    }
+}
+
+#[test]
+fn stop_first_stops_the_next_replica_once_the_new_one_listens() {
+    runs(
+        TWO,
+        &[
+            ("web.1 +80, web.2 +80, service web x2 v2", "1v2. 2v1"),
+            ("pass 60s", "1v2. 2v1"),
+            ("web.1 @a running -80, pass 20s", "1v2? 2v1"),
+            ("web.1 +80", "1v2 2v2."),
+        ],
+    );
+}
