@@ -50,7 +50,7 @@ impl<'a> TaskInspector<'a> {
         findings
     }
 
-    /// Returns the reason why an active task does not run yet.
+    /// Returns the reason why an active task is not ready yet.
     fn waiting(&self, task: &Task) -> Option<Finding> {
         let node = || task.node.and_then(|node| self.view.node(node));
         let name = || node().map_or_else(|| "its node".to_owned(), |node| node.name());
@@ -92,6 +92,18 @@ impl<'a> TaskInspector<'a> {
             TaskState::Starting => (
                 format!("it was started on {}, and its health check has not succeeded yet", name()),
                 format!("drover service logs {} shows its output", self.service.spec.name),
+            ),
+            TaskState::Running if task.is_awaiting_ports() => (
+                format!(
+                    "it runs on {}, and gets no traffic until it listens on {}",
+                    name(),
+                    task.awaited_ports()
+                ),
+                format!(
+                    "drover service logs {} shows its output. It must listen on 0.0.0.0, not on 127.0.0.1; if it is not \
+                     meant to listen there, a health check (--health-cmd) decides instead",
+                    self.service.spec.name
+                ),
             ),
             TaskState::Running
             | TaskState::Complete
