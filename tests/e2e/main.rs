@@ -56,6 +56,7 @@ mod postgres_faults;
 mod published_ports;
 mod published_udp;
 mod python_sdk;
+mod readiness;
 mod registry;
 mod registry_private;
 mod remote_containers;

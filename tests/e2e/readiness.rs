@@ -1,0 +1,148 @@
+//! Readiness and draining: a task gets traffic once it can serve, and stops once its responses are complete.
+
+use std::thread;
+
+use crate::support::{Lab, Service, eventually, image_archive};
+
+/// A web server that listens once `$GATE` exists. Its page `parts` pauses until `/resume` exists.
+const SERVER: &str = r#"
+mkdir -p /www/cgi-bin; hostname >/www/index.html
+printf '%s\n' '#!/bin/sh' 'printf "Content-Type: text/plain\r\n\r\nbegin "' 'echo >>/begun' \
+    'until [ -e /resume ]; do sleep 0.1; done' 'echo end' >/www/cgi-bin/parts
+chmod +x /www/cgi-bin/parts
+until [ -e $GATE ]; do sleep 0.1; done
+exec httpd -f -p 80 -h /www"#;
+
+#[test]
+fn task_gets_traffic_and_replaces_another_once_it_listens() {
+    let lab = start("listens", 0);
+    let flags = "-e GATE=/go -p 8080:80 -p 8443:443 --update-order start-first --update-monitor 1ms";
+    let web = create_server(&lab, "web", flags);
+    let old = newest_container(&lab, "web");
+    lab.drover("m1", &format!("exec {old} touch /go")).success();
+    let get = || lab.drover("m1", "exec client timeout 5 wget -qO- http://web/").into_result();
+    let (old_page, _) = eventually(20, "the first task answers", get);
+    // A second replica waits once managers know that the first one listens.
+    lab.drover("m1", "service scale --detach web=2").success();
+    web.wait_for_error("waits for port 80");
+    lab.drover("m1", "service scale --detach web=1").success();
+    web.wait_until("the waiting replica is removed", |tasks| tasks.len() == 1);
+
+    lab.drover("m1", "service update --detach --force web").success();
+
+    web.wait_for_error("waits for port 80");
+    lab.sh("m1", "drover service why web || true").prints(&["no traffic until it listens on port 80"]);
+    let new = newest_container(&lab, "web");
+    eventually(20, "peers find the waiting task", || {
+        lab.drover("m1", &format!("exec client ping -c1 -W1 {new}")).into_result()
+    });
+    lab.run_lab("kill", &["--daemon", "m1"]).success();
+    lab.run_lab("start", &["m1"]).success();
+    eventually(20, "the daemon is back", get);
+    for _ in 0..10 {
+        assert_eq!(get().unwrap(), old_page);
+    }
+    lab.drover("m1", &format!("exec {new} touch /go")).success();
+    web.wait_until("the old task has stopped", |tasks| {
+        tasks.iter().any(|task| task.state.starts_with("Shutdown"))
+    });
+    assert_ne!(get().unwrap(), old_page);
+
+    let silent = create_server(
+        &lab,
+        "silent",
+        "-e GATE=/never -p 8081:80 --update-order start-first --update-monitor 1ms",
+    );
+    lab.drover("m1", "service update --detach --force silent").success();
+    silent.wait_until("it is replaced", |tasks| tasks.iter().any(|task| task.state.starts_with("Shutdown")));
+}
+
+#[test]
+fn early_probes_count_only_if_they_succeed() {
+    let lab = start("probes", 0);
+    let create = |name, interval, check| {
+        let health = format!("--health-retries 1 --health-interval {interval} --health-cmd '{check}'");
+        Service::create(&lab, "m1", name, &format!("--no-resolve-image --init {health} busybox sleep 999"))
+    };
+
+    let late = create("late", "1h", "echo >>/probes; [ $(wc -l </probes) -ge 4 ]");
+    let never = create("never", "1s", "false");
+
+    late.wait_until_running(1);
+    assert_eq!(late.tasks().unwrap().len(), 1);
+    never.wait_for_error("unhealthy");
+}
+
+#[test]
+fn responses_that_pause_are_finished_and_idle_connections_of_proxies_delay_nothing() {
+    let lab = start("pauses", 1);
+    let common = "--constraint node.hostname==m1 --label drover.drain.timeout=1h";
+    let proxy = lab.address("w1");
+    let route = format!("--header Host:shop.test http://{proxy}");
+    let paths = [
+        ("route", "--route http://shop.test", route),
+        ("http", "-p published=8080,target=80,app_protocol=http", format!("http://{proxy}:8080")),
+        ("tcp", "-p 8081:80", format!("http://{proxy}:8081")),
+        ("vip", "", "http://vip".to_owned()),
+    ];
+
+    thread::scope(|scope| {
+        for (name, flags, url) in &paths {
+            let (lab, flags) = (&lab, format!("-e GATE=/ {common} {flags}"));
+            scope.spawn(move || stop_during_response(lab, name, &flags, url));
+        }
+    });
+
+    let flags = "-p published=8082,target=8080,app_protocol=http --route http://pool.test drover/whoami";
+    let pooled = Service::create(&lab, "m1", "pooled", &format!("{common} {flags}"));
+    for port in [80, 8082] {
+        let get = format!("curl -fsS -m 5 --noproxy '*' -H Host:pool.test http://{proxy}:{port}/");
+        eventually(20, "the proxy has a connection", || lab.sh("m1", &get).into_result());
+    }
+    lab.drover("m1", "service scale --detach pooled=0").success();
+    pooled.wait_until("it has stopped", <[_]>::is_empty);
+}
+
+fn stop_during_response(lab: &Lab, name: &str, flags: &str, url: &str) {
+    let service = create_server(lab, name, flags);
+    let container = newest_container(lab, name);
+    let exec = |command: &str| lab.drover("m1", &format!("exec {container} {command}")).into_result();
+    let get =
+        |path: &str| lab.drover("m1", &format!("exec client timeout 60 wget -qO- {url}{path}")).into_result();
+    eventually(20, "the server answers", || get("/"));
+
+    let response = thread::scope(|scope| {
+        let response = scope.spawn(|| get("/cgi-bin/parts"));
+        eventually(20, "the response has begun", || exec("cat /begun"));
+        lab.drover("m1", &format!("service scale --detach {name}=0")).success();
+        exec("sh -c 'sleep 1.5; touch /resume'").ok();
+        response.join().unwrap()
+    });
+
+    assert_eq!(response.as_deref(), Ok("begin end"), "{name}");
+    service.wait_until("it has stopped", <[_]>::is_empty);
+}
+
+/// Starts a lab with the network `back`, and the container `client` on it.
+fn start(name: &str, workers: u8) -> Lab {
+    let lab = Lab::start(name, 1, workers);
+    lab.load_on_all_hosts(&image_archive("busybox"));
+    lab.drover("m1", "network create -d overlay --attachable back").success();
+    lab.drover("m1", "run -d --init --pull never --name client --network back busybox sleep 999").success();
+    lab
+}
+
+fn create_server<'a>(lab: &'a Lab, name: &'a str, flags: &str) -> Service<'a> {
+    let create =
+        format!("drover service create -d --no-resolve-image --init --network back --name {name} {flags}");
+    let argv: Vec<&str> = create.split_whitespace().chain(["busybox", "sh", "-c", SERVER]).collect();
+    lab.run("m1", &argv).success();
+    let service = Service::named(lab, "m1", name);
+    service.wait_until_running(1);
+    service
+}
+
+fn newest_container(lab: &Lab, service: &str) -> String {
+    let filter = format!("label=com.docker.swarm.service.name={service}");
+    lab.drover("m1", &format!("ps --latest --filter {filter} --format '{{{{.Names}}}}'")).success()
+}
