@@ -186,9 +186,13 @@ mod tests {
 
     /// Observes a cluster in which only node `a` reports: 3 requests, and one CPU for each task of any node.
     fn observe(nodes: &str, service: &str, change: fn(&mut Received)) -> Observation {
-        let view = parse(&format!(
+        let mut view = parse(&format!(
             "node a format=4 | {nodes} | web drover.autoscale=1..9 drover.autoscale.target={service}"
         ));
+        for task in view.clone().tasks() {
+            let meta = model::Meta { updated_at: task.status.at, ..task.meta };
+            view.apply_unchecked(&store::Change::Put(Task { meta, ..Task::clone(task) }.into()));
+        }
         let service = view.service_by_name("web").unwrap();
         let load = TaskLoad { connections: None, cpu: Some(1.0), memory_bytes: Some(1.0) };
         let report = LoadReport {
