@@ -32,6 +32,7 @@ mod manager_version;
 mod network;
 mod network_references;
 mod node;
+mod rebalance;
 mod reserved_ports;
 mod restore;
 mod route_status;
