@@ -102,6 +102,15 @@ class Services(TestCase):
         self.assertCountEqual([node["Name"] for node in finding["Nodes"]], ["m1", "w1"])
         self.assertEqual((forecast["Nodes"], list(forecast["Waiting"].values())), ({}, [1]))
 
+    def test_balanced_service_is_rebalanced_without_moves(self):
+        self.create_service("balanced")
+        path = "/drover/services/balanced/rebalance"
+
+        send(manager, "POST", path)
+
+        eventually("it is completed", lambda: send(manager, "GET", path).json()["State"] == "completed")
+        self.assertEqual(send(manager, "GET", path).json()["Moved"], [])
+
     def test_drain_forecast_names_unavailable_services(self) -> None:
         service = self.create_service("pinned", constraints=["node.hostname==w1"])
         eventually("the task has a node", lambda: [task for task in service.tasks() if task.get("NodeID")])

@@ -314,6 +314,7 @@ mod tests {
             ("POST /containers/create", "container create: "),
             ("POST /containers/web.1/exec", "container exec: web.1"),
             ("POST /services/create/update", "service update: create"),
+            ("POST /drover/services/web/rebalance", "service rebalance: web"),
             ("DELETE /services/auth", "service remove: auth"),
             ("DELETE /secrets/session", "secret remove: session"),
             ("DELETE /images/a/wait", "image remove: a/wait"),

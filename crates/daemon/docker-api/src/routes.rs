@@ -27,6 +27,7 @@ mod network_status;
 mod network_usage;
 mod node;
 mod openapi;
+mod rebalance;
 mod route_table;
 #[cfg(test)]
 mod route_table_tests;
@@ -84,6 +85,7 @@ fn all() -> Routes {
         .merge(binary::routes())
         .merge(service::routes())
         .merge(explanation::routes())
+        .merge(rebalance::routes())
         .merge(dry_run::routes())
         .merge(service_logs::routes())
         .merge(service_routes::routes())

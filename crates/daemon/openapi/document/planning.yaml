@@ -9,6 +9,22 @@ paths:
           description: The explanation.
           content: {application/json: {schema: {$ref: '#/components/schemas/Explanation'}}}
 
+  /drover/services/{id}/rebalance:
+    post:
+      operationId: rebalanceService
+      summary: Start to move the surplus tasks of a service to nodes that have fewer
+      x-drover-extension: true
+      responses:
+        '200': {description: 'Rebalancing has started, or was in progress.'}
+    get:
+      operationId: inspectRebalance
+      summary: Return the progress of the latest rebalancing of a service
+      x-drover-extension: true
+      responses:
+        '200':
+          description: The progress.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Rebalance'}}}
+
   /drover/forecast:
     post:
       operationId: dryRun
@@ -22,6 +38,25 @@ paths:
 
 components:
   schemas:
+    Rebalance:
+      type: object
+      description: The progress of rebalancing.
+      properties:
+        State: {type: string, enum: [running, completed, failed]}
+        StartedAt: {type: string, format: date-time}
+        Message: {type: string, description: 'What it waits for, why it has failed, or why no further task can move.'}
+        Moving: {type: array, items: {$ref: '#/components/schemas/TaskMove'}, description: The moves in progress.}
+        Moved: {type: array, items: {$ref: '#/components/schemas/TaskMove'}, description: 'The last 100 moves, oldest first.'}
+        MovedCount: {type: integer, description: The number of all finished moves.}
+
+    TaskMove:
+      type: object
+      description: The move of a replica, with the names of its task and of both nodes.
+      properties:
+        Task: {type: string}
+        From: {type: string}
+        To: {type: string}
+
     DryRunRequest:
       type: object
       description: The changes of a dry run.

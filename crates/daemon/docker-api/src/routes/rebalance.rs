@@ -1,0 +1,45 @@
+//! Routes that rebalance a service.
+
+use control::find;
+use engine_json as json;
+
+use super::route_table::Routes;
+use crate::permission::{Content, Permission};
+use crate::request::{App, Name, RouteResult};
+use crate::{ApiError, Status, respond};
+
+pub(super) fn routes() -> Routes {
+    Routes::default().post(Permission::Write, "/drover/services/{id}/rebalance", start).get(
+        Permission::Read(Content::Shared),
+        "/drover/services/{id}/rebalance",
+        inspect,
+    )
+}
+
+async fn start(app: App, Name(id): Name) -> RouteResult {
+    app.control()?.rebalance_service(&id).await?;
+    Ok(respond::empty())
+}
+
+async fn inspect(app: App, Name(id): Name) -> RouteResult {
+    let view = app.control()?.linearizable_view().await?;
+    let service = find::service(&view, &id)?;
+    let name = &service.spec.name;
+    let Some(rebalance) = &service.rebalance else {
+        return Err(ApiError::new(Status::NotFound, format!("service {name} has not been rebalanced")));
+    };
+    let node_name = |id| view.node(id).map_or_else(|| id.to_string(), |node| node.name());
+    let to_json = |task_move: &model::TaskMove| json::TaskMove {
+        task: format!("{name}.{}", task_move.slot),
+        from: node_name(task_move.from),
+        to: node_name(task_move.to),
+    };
+    Ok(respond::ok(&json::Rebalance {
+        state: rebalance.state.as_str().to_owned(),
+        started_at: rebalance.started_at.into(),
+        message: rebalance.message.clone(),
+        moving: rebalance.moving.iter().map(to_json).collect(),
+        moved: rebalance.moved.iter().map(to_json).collect(),
+        moved_count: rebalance.moved_count,
+    }))
+}
