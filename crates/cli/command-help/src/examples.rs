@@ -135,6 +135,10 @@ pub const EXAMPLES: &[Examples] = &[
         ],
     },
     Examples {
+        commands: &["service rebalance"],
+        lines: &[("Spread web again after a node has returned", "drover service rebalance web")],
+    },
+    Examples {
         commands: &["service rollback"],
         lines: &[("Undo the last update of web", "drover service rollback web")],
     },

@@ -10,6 +10,7 @@ pub(crate) mod mounted_image;
 mod pretty;
 pub(crate) mod progress;
 mod ps;
+mod rebalance;
 mod rm;
 mod rollback;
 mod scale;
@@ -36,6 +37,8 @@ pub enum Command {
     Ls(ls::Arguments),
     /// List the tasks of services
     Ps(ps::Arguments),
+    /// Move surplus tasks to nodes that have fewer
+    Rebalance(rebalance::Arguments),
     /// Remove services
     #[command(visible_alias = "remove")]
     Rm(rm::Arguments),
@@ -57,6 +60,7 @@ impl Command {
             Self::Logs(arguments) => logs::run(context, arguments).await,
             Self::Ls(arguments) => ls::run(context, arguments).await,
             Self::Ps(arguments) => ps::run(context, arguments).await,
+            Self::Rebalance(arguments) => rebalance::run(context, arguments).await,
             Self::Rm(arguments) => rm::run(context, arguments).await,
             Self::Rollback(arguments) => rollback::run(context, arguments).await,
             Self::Scale(arguments) => scale::run(context, arguments).await,
