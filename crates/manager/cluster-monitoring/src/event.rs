@@ -73,6 +73,8 @@ fn service_attributes(before: Option<&model::Service>, after: &model::Service) -
         attributes.insert("autoscale.reason".to_owned(), decision.reason.clone());
     }
     add_change(&mut attributes, "updatestate", update(before), update(after));
+    let rebalance = |service: &model::Service| Some(service.rebalance.as_ref()?.state.as_str().to_owned());
+    add_change(&mut attributes, "rebalancestate", rebalance(before), rebalance(after));
     attributes
 }
 

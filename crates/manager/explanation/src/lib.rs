@@ -15,6 +15,7 @@ mod disk_space;
 mod finding;
 mod global;
 mod port;
+mod rebalance;
 mod task;
 mod update;
 mod volume;
@@ -53,6 +54,7 @@ pub fn explain(view: &View, service: &Service, now: Timestamp) -> Explanation {
     }
     let mut findings: Vec<Finding> = [
         update::finding(service),
+        rebalance::finding(service),
         global::finding(view, service, now),
         port::finding(view, service),
         capacity::finding(view, service, now),
