@@ -17,6 +17,8 @@ pub(crate) struct Candidate {
     pub(crate) active: u32,
     /// The number of active tasks of the service being scheduled.
     pub(crate) service_tasks: u32,
+    /// The number of these that stop once their replacements run.
+    pub(crate) replaced_tasks: u32,
     /// The number of recent failures of the spec being scheduled.
     pub(crate) failures: u32,
     /// The resources used by the node's tasks; only computed if a request needs them.
@@ -54,11 +56,17 @@ impl Candidate {
             node,
             active,
             service_tasks: 0,
+            replaced_tasks: 0,
             failures: 0,
             usage: None,
             is_member: false,
             indexed_load: active,
         }
+    }
+
+    /// Returns the number of the service's tasks that count for spreading.
+    pub(crate) fn staying_tasks(&self) -> u32 {
+        self.service_tasks.saturating_sub(self.replaced_tasks)
     }
 
     /// Returns `true` if the node has enough free resources. A node without a description has none.

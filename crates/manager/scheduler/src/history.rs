@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::{NodeId, Task, TaskState, TaskTemplateId, Timestamp};
+use model::{NodeId, Service, Task, TaskState, TaskTemplateId, Timestamp, UpdateOrder, UpdateState};
 use store::View;
 
 /// The time for which a failure affects the ranking of its node, as in Swarm.
@@ -16,6 +16,8 @@ const FAILURES_MIN: u32 = 5;
 pub(crate) struct NodeHistory {
     /// The number of active tasks.
     pub(crate) active: u32,
+    /// The number of these that stop once their replacements run.
+    pub(crate) replaced: u32,
     /// The number of recent failures of the current version; 0 if it is below the threshold.
     pub(crate) failures: u32,
 }
@@ -36,16 +38,41 @@ impl ServiceHistory {
         let active = view.nodes_of_service(spec.service);
         let mut nodes: Vec<(NodeId, NodeHistory)> = active
             .map(|(node, active)| {
-                (node, NodeHistory { active, failures: failures.remove(&node).unwrap_or(0) })
+                (node, NodeHistory { active, replaced: 0, failures: failures.remove(&node).unwrap_or(0) })
             })
             .collect();
         if !failures.is_empty() {
             nodes.extend(
-                failures.into_iter().map(|(node, failures)| (node, NodeHistory { active: 0, failures })),
+                failures
+                    .into_iter()
+                    .map(|(node, failures)| (node, NodeHistory { active: 0, replaced: 0, failures })),
             );
             nodes.sort_unstable_by_key(|(node, _)| *node);
         }
-        Self(nodes)
+        let mut history = Self(nodes);
+        if let Some(service) = view.service(spec.service) {
+            history.count_replacements(view, service);
+        }
+        history
+    }
+
+    fn count_replacements(&mut self, view: &View, service: &Service) {
+        let live = |id| view.task(id).map(|task| &**task).filter(|task| task.is_live());
+        let moving = service.moves().iter().filter_map(|task_move| live(task_move.old));
+        for task in moving.chain(replaced_by_update(view, service)) {
+            self.change_node_of(task, |node| node.replaced += 1);
+        }
+        // A preassigned task must not count against itself; it is added when its node is confirmed.
+        let replacements = service.moves().iter().filter_map(|task_move| live(task_move.new));
+        for task in replacements.filter(|task| !holds_resources(task)) {
+            self.change_node_of(task, |node| node.active -= 1);
+        }
+    }
+
+    fn change_node_of(&mut self, task: &Task, change: impl FnOnce(&mut NodeHistory)) {
+        if let Ok(at) = self.0.binary_search_by_key(&task.node, |(node, _)| Some(*node)) {
+            change(&mut self.0[at].1);
+        }
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (NodeId, NodeHistory)> {
@@ -63,6 +90,29 @@ impl ServiceHistory {
         let mut nodes = nodes;
         nodes.all(|node| known_nodes.by_ref().find(|known_node| *known_node >= node) == Some(node))
     }
+}
+
+/// Returns the old tasks beside which a start-first update has created new ones.
+fn replaced_by_update<'a>(view: &'a View, service: &Service) -> Vec<&'a Task> {
+    let config = match service.update_status.as_ref().map(|status| status.state) {
+        Some(UpdateState::Updating) => &service.spec.update,
+        Some(UpdateState::RollbackStarted) => &service.spec.rollback,
+        Some(
+            UpdateState::Paused
+            | UpdateState::Completed
+            | UpdateState::RollbackPaused
+            | UpdateState::RollbackCompleted,
+        )
+        | None => &None,
+    };
+    let is_spread = service.spec.mode.has_slots() && !service.spec.binds_volumes();
+    if !is_spread || config.as_ref().is_none_or(|config| config.order != UpdateOrder::StartFirst) {
+        return Vec::new();
+    }
+    let live: Vec<&Task> =
+        view.tasks_of_service(service.id).map(|task| &**task).filter(|task| task.is_live()).collect();
+    let pairs = live.chunk_by(|a, b| a.slot == b.slot).filter(|slot| slot.len() > 1);
+    pairs.flatten().copied().filter(|task| task.spec_version != service.spec_version).collect()
 }
 
 /// Returns `true` if the reservations of the task are in use.

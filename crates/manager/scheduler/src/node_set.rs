@@ -132,6 +132,7 @@ impl<'a> NodeSet<'a> {
             let history = self.history.get(id).unwrap_or_default();
             (candidate.is_member, candidate.service_tasks, candidate.failures) =
                 (true, history.active, history.failures);
+            candidate.replaced_tasks = history.replaced;
             self.by_load.remove(&(candidate.indexed_load, id));
             self.members.push(index);
         }
@@ -159,7 +160,10 @@ impl<'a> NodeSet<'a> {
     pub(crate) fn ranks(&self) -> BTreeMap<Rank, Vec<NodeId>> {
         let mut ranks: BTreeMap<Rank, Vec<NodeId>> = BTreeMap::new();
         for (node, history) in self.history.iter().filter(|(node, _)| !self.indexes.contains_key(node)) {
-            ranks.entry((history.failures, history.active)).or_default().push(node);
+            ranks
+                .entry((history.failures, history.active.saturating_sub(history.replaced)))
+                .or_default()
+                .push(node);
         }
         ranks
     }

@@ -110,7 +110,7 @@ impl<'a> RankedNodes<'a> {
     /// Adds a node to its rank, which is later than the current one.
     fn add_to_rank(&mut self, node_set: &NodeSet<'_>, index: usize, filter_state: FilterState) {
         let candidate = node_set.candidate(index);
-        let rank = (candidate.failures, candidate.service_tasks);
+        let rank = (candidate.failures, candidate.staying_tasks());
         self.later.entry(rank).or_default().candidates.push((index, filter_state));
     }
 
@@ -180,7 +180,7 @@ fn split_by_labels<'a>(node_set: &NodeSet<'_>, indexes: Vec<usize>, labels: &[&S
     }
     let mut subtrees = Subtrees { branches: Vec::new(), order: BinaryHeap::new() };
     for part in parts.into_values() {
-        let tasks = part.iter().map(|index| u64::from(node_set.candidate(*index).service_tasks)).sum();
+        let tasks = part.iter().map(|index| u64::from(node_set.candidate(*index).staying_tasks())).sum();
         subtrees.order.push(Reverse((tasks, subtrees.branches.len())));
         subtrees.branches.push(split_by_labels(node_set, part, labels));
     }
