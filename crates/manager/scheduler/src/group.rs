@@ -50,6 +50,19 @@ impl TaskGroup {
         self
     }
 
+    pub(crate) fn request(&self) -> &SchedulingRequest {
+        &self.request
+    }
+
+    /// Starts the group with all nodes as its members, and computes their usage.
+    pub(crate) fn begin_with_all_nodes(&self, node_set: &mut NodeSet<'_>) {
+        node_set.begin_group(self.request.service, &self.history);
+        node_set.add_all_members();
+        for at in 0..node_set.members().len() {
+            node_set.load_usage(node_set.members()[at], &self.request);
+        }
+    }
+
     pub(crate) fn volumes(&self) -> &[VolumeRequirement] {
         &self.request.volumes
     }
@@ -96,12 +109,10 @@ impl TaskGroup {
         if let Some(reason) = blocking_reason(view, &self.request.volumes) {
             return format!("no suitable node ({reason})");
         }
-        node_set.begin_group(self.request.service, &self.history);
-        node_set.add_all_members();
+        self.begin_with_all_nodes(node_set);
         let mut refused = vec![0usize; self.filters.len()];
         for at in 0..node_set.members().len() {
             let index = node_set.members()[at];
-            node_set.load_usage(index, &self.request);
             let candidate = node_set.candidate(index);
             if let Some(first) =
                 self.filters.iter().position(|filter| !filter.check(&self.request, candidate))
@@ -123,12 +134,10 @@ impl TaskGroup {
 
     /// Returns the nodes that refuse another task, with their reasons.
     pub(crate) fn refusals(&self, view: &View, node_set: &mut NodeSet<'_>) -> Vec<NodeRefusal> {
-        node_set.begin_group(self.request.service, &self.history);
-        node_set.add_all_members();
+        self.begin_with_all_nodes(node_set);
         let mut refusals = Vec::new();
         for at in 0..node_set.members().len() {
             let index = node_set.members()[at];
-            node_set.load_usage(index, &self.request);
             let candidate = node_set.candidate(index);
             let rejecting_filter = self.filters.iter().find(|filter| !filter.check(&self.request, candidate));
             if let Some(filter) = rejecting_filter {

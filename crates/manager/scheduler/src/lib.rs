@@ -4,6 +4,7 @@
 //!   It binds replicas to the copies of their volumes in the same plan.
 //! * [`reconcile_bindings`]: keeps these bindings in step with the reports of nodes.
 //! * [`refusals`]: returns the reason why each node refuses further tasks, and a possible remedy.
+//! * [`surplus_tasks`]: returns the tasks that have to move for an even spread.
 //!
 //! Nodes are selected by a list of filters. Among the remaining ones, tasks are spread: the next task goes to the
 //! node with the fewest recent failures of the spec, then with the fewest tasks of the service, then with the fewest
@@ -23,12 +24,14 @@ mod preemption;
 mod refusal;
 mod request;
 mod spread;
+mod surplus;
 mod volume;
 
 use model::TaskState;
 use store::{Draft, Env, Touched};
 
 pub use crate::refusal::{NodeRefusal, refusals};
+pub use crate::surplus::{is_available, surplus_tasks};
 pub use crate::volume::{bound_volume_names, reconcile_bindings};
 
 /// Assigns a node to every pending task for which there is one, and writes the reason to all others.

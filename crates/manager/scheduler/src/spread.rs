@@ -59,11 +59,7 @@ struct RankedNode {
 impl<'a> DecisionTree<'a> {
     /// Creates the decision tree for the placement preferences. Preferences that are not labels are ignored.
     pub(crate) fn new(node_set: &mut NodeSet<'a>, preferences: &[String]) -> Self {
-        let is_label = |label: &&String| {
-            let label_name = label.to_ascii_lowercase();
-            label_name.starts_with("node.labels.") || label_name.starts_with("engine.labels.")
-        };
-        let labels: Vec<&String> = preferences.iter().filter(is_label).collect();
+        let labels = spread_labels(preferences);
         if !labels.is_empty() {
             node_set.add_all_members();
             return split_by_labels(node_set, node_set.members().to_vec(), &labels);
@@ -166,6 +162,15 @@ impl<'a> Subtrees<'a> {
         }
         None
     }
+}
+
+/// Returns the preferences that are labels.
+pub(crate) fn spread_labels(preferences: &[String]) -> Vec<&String> {
+    let is_label = |label: &&String| {
+        let label_name = label.to_ascii_lowercase();
+        label_name.starts_with("node.labels.") || label_name.starts_with("engine.labels.")
+    };
+    preferences.iter().filter(is_label).collect()
 }
 
 /// Splits nodes by their values of the first label, and each part by the remaining labels.

@@ -17,8 +17,7 @@ impl Filter for Ready {
     }
 
     fn check(&self, _: &SchedulingRequest, node: &Candidate) -> bool {
-        let node = &node.node;
-        node.status.state == NodeState::Ready && node.spec.availability == Availability::Active
+        crate::is_available(&node.node)
     }
 
     fn depends_on_tasks(&self) -> bool {
