@@ -15,12 +15,15 @@ use crate::{delayed_start, eviction, readiness, restart, rollout, scale};
 /// here.
 ///
 /// The changes of a slot follow from its own tasks, unless slots depend on each other: during an update, while tasks
-/// are evicted, and while the number of slots is wrong.
+/// are evicted or rebalanced, and while the number of slots is wrong.
 pub(crate) fn plan(draft: &mut Draft, service: &Arc<Service>, scope: Scope<'_>, env: &mut Env<'_>) -> bool {
     let Scope::Changed(changed) = scope else { return false };
     let status = service.update_status.as_ref().map(|status| status.state);
     let is_updating = matches!(status, Some(UpdateState::Updating | UpdateState::RollbackStarted));
-    if is_updating || !matches!(service.spec.mode, Mode::Replicated { .. }) {
+    if is_updating
+        || service.running_rebalance().is_some()
+        || !matches!(service.spec.mode, Mode::Replicated { .. })
+    {
         return false;
     }
     let mut service_plan = ServicePlan::with_scope(draft, Arc::clone(service), scope, env);

@@ -6,8 +6,8 @@
 //! * [`eligible_nodes`]: returns the nodes on which a global service may start tasks.
 //! * [`missing_dependencies`]: returns the services that another one waits for before its first start.
 //!
-//! It never chooses a node or an address, and never writes observed states. All delays are derived from the tasks, so
-//! that a new leader continues where the previous one stopped.
+//! It never chooses an address, and never writes observed states. `scheduler` chooses nodes, also for rebalancing. All
+//! delays are derived from stored objects, so that a new leader continues where the previous one stopped.
 
 mod delayed_start;
 mod eviction;
@@ -18,6 +18,7 @@ mod node_loss;
 mod overcommit;
 mod readiness;
 mod reaper;
+mod rebalance;
 mod replicated;
 mod replicated_job;
 mod restart;
@@ -60,10 +61,12 @@ fn affected_services(view: &View, touched: &Touched) -> BTreeSet<ServiceId> {
     match touched {
         Touched::Only { services, nodes, networks: _, cluster: false } => {
             let on_nodes = nodes.iter().flat_map(|node| view.tasks_on_node(*node)).map(|task| task.service);
-            // A node that is new or available again has no tasks yet through which global services could be found.
+            // A node that is new or available again has no tasks yet through which these services could be found.
             let all = view.services().take_while(|_| !nodes.is_empty());
-            let global = all.filter(|service| matches!(service.spec.mode, Mode::Global | Mode::GlobalJob));
-            services.keys().copied().chain(on_nodes).chain(global.map(|service| service.id)).collect()
+            let spreading = all.filter(|service| {
+                !service.spec.mode.has_slots() || service.spec.labels.extensions().is_rebalanced
+            });
+            services.keys().copied().chain(on_nodes).chain(spreading.map(|service| service.id)).collect()
         }
         Touched::Everything | Touched::Only { cluster: true, .. } => {
             // Every task has a spec, so the specs also lead to removed services.

@@ -53,7 +53,8 @@ fn is_lost(view: &View, task: &Task) -> bool {
     node_loss::loss_of(view, task) == Some(NodeLoss::Gone)
 }
 
-fn needs_replacement(view: &View, task: &Task) -> bool {
+/// Returns `true` if the task has ended or its node is lost.
+pub(crate) fn needs_replacement(view: &View, task: &Task) -> bool {
     task.status.state.is_terminal() || is_lost(view, task)
 }
 

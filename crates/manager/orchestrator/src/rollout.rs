@@ -17,6 +17,7 @@ use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey};
 pub(crate) use failure_check::check_failures;
 use progress::UpdateProgress;
+pub(crate) use progress::monitor;
 
 /// Finishes slots whose new task runs, updates further slots within the parallelism limit, and maintains the update
 /// status.
@@ -115,6 +116,9 @@ fn finish(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig) {
                 && !service_plan.evictions.contains_key(&task.id)
         };
         let Some(current) = most_advanced(slot.desired_tasks().filter(is_current)) else { continue };
+        if service_plan.service.moves().iter().any(|task_move| task_move.slot == current.slot) {
+            continue;
+        }
         if config.order == UpdateOrder::StartFirst && !readiness::has_started(slot, current) {
             continue;
         }

@@ -92,6 +92,20 @@ impl Slots {
         mark_for_removal(draft, slot.newest_first);
     }
 
+    /// Marks one task for removal, which takes it out of the history of its slot.
+    pub(crate) fn remove_task(&mut self, draft: &mut Draft, task: &Task) {
+        let Some(slot) = self.slots.get_mut(&self.key_of(task)) else { return };
+        mark_for_removal(draft, slot.newest_first.extract_if(.., |other| other.id == task.id));
+    }
+
+    /// Sets the node of a slot's newest task, which the scheduler has to confirm, and returns the id of the task.
+    pub(crate) fn preassign(&mut self, draft: &mut Draft, key: SlotKey, node: NodeId) -> Option<TaskId> {
+        let task = self.slots.get_mut(&key)?.newest_first.first_mut()?;
+        Arc::make_mut(task).node = Some(node);
+        draft.put(Arc::clone(task));
+        Some(task.id)
+    }
+
     /// Marks all tasks of other versions for removal.
     pub(crate) fn remove_others(&mut self, draft: &mut Draft, version: SpecVersion) {
         self.slots.retain(|_, slot| {
