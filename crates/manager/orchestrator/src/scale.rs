@@ -79,9 +79,8 @@ fn free_numbers(occupied: &[u32]) -> impl Iterator<Item = u32> {
 
 /// Returns the slots to remove so that only `kept_count` remain, in the order of removal.
 ///
-/// The order is Swarm's. Ready slots are numbered per node by their slot number, followed by the others; slots with
-/// a higher number on their node are removed first. So the nodes with the most tasks lose slots first. Slots without
-/// a node, with two tasks or with one that waits for its ports are removed before all others.
+/// Slots that are not ready go first, wherever they are. Otherwise the order is Swarm's: slots without a node or with
+/// two tasks, then the highest slots of the nodes with the most tasks.
 fn slots_to_remove(slots: &Slots, occupied: &[u32], kept_count: usize) -> Vec<u32> {
     let slot =
         |number: &u32| slots.get(SlotKey::Slot(*number)).expect("occupied slots were taken from these");
@@ -101,7 +100,7 @@ fn slots_to_remove(slots: &Slots, occupied: &[u32], kept_count: usize) -> Vec<u3
         };
         ranked.push((rank, number));
     }
-    ranked.sort_by_key(|(rank, _)| *rank);
+    ranked.sort_by_cached_key(|(rank, number)| (!is_running(slot(number)), *rank));
     ranked[kept_count..].iter().rev().map(|(_, number)| *number).collect()
 }
 
