@@ -424,8 +424,11 @@ fn apply_task_word(task: &mut TaskSpec, key: &str, value: &str) {
             let platform = Platform { architecture: architecture.into(), os: os.into() };
             task.placement.get_or_insert_default().platforms.push(platform);
         }
-        "volume" => task.container.mounts.push(Mount {
-            kind: MountKind::Volume(VolumeOptions::default()),
+        kind @ ("volume" | "image-mount") => task.container.mounts.push(Mount {
+            kind: match kind {
+                "volume" => MountKind::Volume(VolumeOptions::default()),
+                _ => MountKind::Image { subpath: String::new() },
+            },
             source: value.into(),
             target: format!("/{value}"),
             read_only: false,

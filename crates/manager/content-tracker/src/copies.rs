@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use image_reference::{Digest, Reference};
-use model::{Availability, Node, NodeId, NodeState, Service, ServiceId};
+use model::{Availability, MountKind, Node, NodeId, NodeState, Service};
 use store::View;
 
 use crate::tracker::Tracker;
@@ -16,18 +16,26 @@ const COPIES: usize = 2;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ImageCopy {
     pub node: NodeId,
-    pub service: ServiceId,
+    /// The id of the service, followed by the target of the mount for a mounted image.
+    pub owner: String,
     /// The image as in the specification of the service.
     pub image: String,
 }
 
 /// Returns the copies that nodes have to keep. Nodes that have an image already are preferred.
 pub(crate) fn plan(view: &View, tracker: &Tracker) -> BTreeSet<ImageCopy> {
-    view.services().flat_map(|service| copies_of(view, tracker, service)).collect()
+    let images = view.services().flat_map(images_by_owner);
+    images.flat_map(|(owner, image)| copies_of(view, tracker, &owner, image)).collect()
 }
 
-fn copies_of(view: &View, tracker: &Tracker, service: &Service) -> Vec<ImageCopy> {
-    let image = &service.spec.task.container.image;
+fn images_by_owner(service: &Service) -> impl Iterator<Item = (String, &str)> {
+    let container = &service.spec.task.container;
+    let mounts = container.mounts.iter().filter(|mount| matches!(mount.kind, MountKind::Image { .. }));
+    let mounted = mounts.map(|mount| (format!("{}{}", service.id, mount.target), mount.source.as_str()));
+    mounted.chain([(service.id.to_string(), container.image.as_str())])
+}
+
+fn copies_of(view: &View, tracker: &Tracker, owner: &str, image: &str) -> Vec<ImageCopy> {
     let Some(digest) = image.parse().ok().and_then(|image| local_digest(tracker, &image)) else {
         return Vec::new();
     };
@@ -39,7 +47,7 @@ fn copies_of(view: &View, tracker: &Tracker, service: &Service) -> Vec<ImageCopy
     candidates.sort_by_key(|node| Digest::of(&[digest.as_bytes(), &node.bits().to_be_bytes()].concat()));
     let missing = COPIES - holders.len();
     let nodes = holders.into_iter().chain(candidates.into_iter().take(missing));
-    nodes.map(|node| ImageCopy { node, service: service.id, image: image.clone() }).collect()
+    nodes.map(|node| ImageCopy { node, owner: owner.to_owned(), image: image.to_owned() }).collect()
 }
 
 /// Returns the digest of an image if no external registry has it.
@@ -103,6 +111,7 @@ mod tests {
         check(&format!("node a | node b | web image=shop:moved@{digest}"), &["a"], &["a", "b"]);
         check(&format!("node a | {pinned}"), &["a"], &["a"]);
         check(&format!("node a | node b | {pinned}"), &[], &[]);
+        check("node a | node b | web image=nginx:1 image-mount=shop:1", &["b"], &["a", "b"]);
         check("node a | node b | web image=shop:1", &["b"], &["a", "b"]);
         check(&format!("node a | node b | web image=localhost:5000/x@{digest}"), &["b"], &["a", "b"]);
     }

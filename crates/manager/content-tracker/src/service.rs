@@ -215,8 +215,8 @@ impl Leadership {
             self.announced_at = Instant::now();
         }
         for copy in copies.difference(&self.announced).cloned().collect::<Vec<_>>() {
-            let ImageCopy { node, service, image } = copy;
-            self.notify(node, Notice::Keep(pb::ImageToKeep { service_id: service.to_string(), image }));
+            let ImageCopy { node, owner, image } = copy;
+            self.notify(node, Notice::Keep(pb::ImageToKeep { service_id: owner, image }));
         }
         self.announced = copies;
     }

@@ -67,7 +67,7 @@ impl ImageGc {
     }
 
     /// Records that a container is about to be created from an image, which protects the image for some time.
-    pub async fn record_use(&self, image: Digest) {
+    async fn record_use(&self, image: Digest) {
         if let Err(error) = self.images.record_use(image).await {
             // The container is created anyway. If the image was just removed, that fails with its own error.
             tracing::warn!(%image, error = error.error_chain(), "cannot record the use of an image");

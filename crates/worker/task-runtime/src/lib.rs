@@ -75,7 +75,7 @@ impl agent::Runtime for Runtime {
         let container = &assignment.spec.task.container;
         let image = self.image(&container.image, assignment.spec.registry_auth.as_ref()).await?;
         self.image_gc.record_service(&assignment.task.service.to_string(), image.id).await;
-        self.pull_mounted_images(Arc::make_mut(&mut assignment.spec)).await?;
+        self.pull_mounted_images(assignment.task.service, Arc::make_mut(&mut assignment.spec)).await?;
         let assignment = &assignment;
         let attached = if container_spec::uses_host_network(assignment) {
             None
@@ -350,7 +350,11 @@ impl Runtime {
 
     /// Pulls the images of mounts. Where the name means another image on this node or none, as tasks move no tags, the
     /// mount gets the id instead.
-    async fn pull_mounted_images(&self, spec: &mut model::TaskTemplate) -> Result<(), RuntimeError> {
+    async fn pull_mounted_images(
+        &self,
+        service: model::ServiceId,
+        spec: &mut model::TaskTemplate,
+    ) -> Result<(), RuntimeError> {
         let container = &mut spec.task.container;
         for mount in container.mounts.iter_mut().filter(|mount| matches!(mount.kind, MountKind::Image { .. }))
         {
@@ -358,7 +362,7 @@ impl Runtime {
             let auth =
                 spec.registry_auth.as_ref().filter(|_| is_same_registry(&container.image, &mount.source));
             let mounted = self.image(&mount.source, auth).await?;
-            self.image_gc.record_use(mounted.id).await;
+            self.image_gc.record_service(&format!("{service}{}", mount.target), mounted.id).await;
             if self.images.find(&mount.source).is_none_or(|named| named.id != mounted.id) {
                 mount.source = mounted.id.to_string();
             }

@@ -22,7 +22,7 @@ pub struct ServiceImages {
     table: Mutex<Table>,
 }
 
-/// The images of each service, by service id.
+/// The images of each service, by service id. For a mounted image, the target of the mount follows the id.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 struct Table(BTreeMap<String, ServiceEntry>);
@@ -97,7 +97,8 @@ impl Table {
 
     /// Removes services without a container on this node whose last use is too long ago.
     fn remove_expired(&mut self, present: &BTreeSet<String>, now_s: u64) {
-        self.0.retain(|service, entry| {
+        self.0.retain(|key, entry| {
+            let service = key.split_once('/').map_or(key.as_str(), |(service, _target)| service);
             present.contains(service) || now_s.saturating_sub(entry.seen_s) < RETENTION_S
         });
     }
@@ -150,6 +151,7 @@ mod tests {
     fn expired_services_are_removed() {
         check("1:web=a 20:db=x", 31, "", "x");
         check("1:web=a 20:db=x", 31, "web", "a x");
+        check("1:web=a 1:web/www=b 1:web/bin=c", 31, "web", "a b c");
         check("1:web=a 29:web=a", 40, "", "a");
         check("1:web=a 1:web=b", 500, "web", "a b");
     }
