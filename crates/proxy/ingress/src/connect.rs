@@ -7,14 +7,13 @@ use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use load_balancer::{BackendGuard, TriedBackends};
 use nix::errno::Errno;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 
-use crate::backend::BackendGuard;
 use crate::client_address;
-use crate::p2c::TriedBackends;
 use crate::port::Port;
 
 /// The backoff after all backends have refused.

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Backend, HttpCounters, Transport};
+use crate::{BackendCounters, HttpCounters, Transport};
 
 /// The counters of a published port since it was opened.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -25,20 +25,4 @@ pub struct PortCounters {
     pub http: Option<HttpCounters>,
     /// The current backends.
     pub backends: Vec<BackendCounters>,
-}
-
-/// The counters of a backend since it was added to the table.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BackendCounters {
-    pub backend: Backend,
-    /// Connections, requests (on HTTP ports) or flows in flight.
-    pub active: usize,
-    /// Connections, requests or flows that were assigned to it.
-    pub total: u64,
-    /// Of these, the ones that it refused, did not answer in time, or reset before its first byte.
-    pub failed: u64,
-    /// Bytes sent to the backend.
-    pub bytes_in: u64,
-    /// Bytes received from the backend.
-    pub bytes_out: u64,
 }

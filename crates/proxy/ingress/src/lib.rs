@@ -20,8 +20,6 @@
 //! table changes, and uses nothing of the kernel but sockets.
 
 mod accept;
-mod backend;
-mod backend_registry;
 mod client_address;
 mod client_stream;
 mod connect;
@@ -32,7 +30,6 @@ mod http;
 mod http_metrics;
 mod ingress;
 mod listen;
-mod p2c;
 mod port;
 mod ports;
 mod read_buffer;
@@ -49,12 +46,13 @@ mod worker;
 mod worker_pool;
 mod worker_state;
 
-pub use counters::{BackendCounters, PortCounters};
+pub use counters::PortCounters;
 pub use http_metrics::HttpCounters;
 pub use ingress::{Config, Error, Ingress};
+pub use load_balancer::{Backend, BackendCounters};
 pub use router::{HostCertificate, Pem};
 pub use table::{
-    AppProtocol, Backend, EndpointDelta, ListenError, ListeningSockets, ProxyVersion, PublishedPort,
-    RouteDelta, RoutedService, Routing, Table, TcpPort, Timeouts, Transport,
+    AppProtocol, EndpointDelta, ListenError, ListeningSockets, ProxyVersion, PublishedPort, RouteDelta,
+    RoutedService, Routing, Table, TcpPort, Timeouts, Transport,
 };
 pub use tracer::Span;

@@ -4,12 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 
+use load_balancer::{BackendGuard, BackendRegistry, Candidate, PoolMember, TriedBackends, choose};
 use tokio::sync::watch;
 
-use crate::backend::{BackendGuard, PoolMember};
-use crate::backend_registry::BackendRegistry;
 use crate::http_metrics::HttpMetrics;
-use crate::p2c::{Candidate, TriedBackends, choose};
 use crate::timeouts::PortTimeouts;
 use crate::{
     AppProtocol, Backend, BackendCounters, PortCounters, PublishedPort, TcpPort, Timeouts, Transport,

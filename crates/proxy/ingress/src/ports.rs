@@ -8,9 +8,9 @@ use std::sync::mpsc;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use load_balancer::BackendRegistry;
 use tokio::sync::mpsc::UnboundedSender;
 
-use crate::backend_registry::BackendRegistry;
 use crate::listen::{Listener, listen};
 use crate::port::{Port, PortConfig, PortKey};
 use crate::worker::Command;

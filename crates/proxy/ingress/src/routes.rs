@@ -5,10 +5,10 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
+use load_balancer::BackendRegistry;
 use route::Route;
 use router::{Certificates, Pem, Router};
 
-use crate::backend_registry::BackendRegistry;
 use crate::port::{Port, PortConfig};
 use crate::{AppProtocol, Backend, PortCounters, RouteDelta, RoutedService, Routing, Timeouts, Transport};
 

@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::Ipv4Addr;
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
+use load_balancer::Backend;
 use route::Route;
 use router::{HostCertificate, Pem};
 use serde::{Deserialize, Serialize};
@@ -116,24 +117,6 @@ pub enum ProxyVersion {
     V1,
     /// The binary header.
     V2,
-}
-
-/// A replica that accepts connections.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Backend {
-    pub address: SocketAddr,
-    /// The id of its task.
-    pub task: String,
-    /// Connections and flows to it are opened with the address of their client as the source.
-    #[serde(default)]
-    pub preserves_client_address: bool,
-}
-
-impl Backend {
-    /// Creates a backend that sees the address of the proxy.
-    pub fn new(address: SocketAddr, task: impl Into<String>) -> Backend {
-        Backend { address, task: task.into(), preserves_client_address: false }
-    }
 }
 
 /// The backends that were added to and removed from a published port.

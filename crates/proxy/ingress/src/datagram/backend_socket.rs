@@ -6,13 +6,12 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use load_balancer::{BackendGuard, TriedBackends};
 use quinn_udp::UdpSocketState;
 use socket2::{Domain, Protocol, Socket, Type};
 
 use super::socket::{BatchedSocket, DatagramBatch};
-use crate::backend::BackendGuard;
 use crate::client_address;
-use crate::p2c::TriedBackends;
 
 /// Datagrams up to this size are kept until the backend replies, to resend them to another: the usual MTU, which
 /// requests fit.

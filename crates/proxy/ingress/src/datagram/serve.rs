@@ -4,6 +4,7 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use load_balancer::TriedBackends;
 use quinn_udp::UdpSocketState;
 use tokio::task::JoinHandle;
 
@@ -11,7 +12,6 @@ use super::backend_socket::{BackendSocket, FailoverState};
 use super::flows::{FlowKey, FlowTable};
 use super::socket::{BatchedSocket, DatagramBatch, detect_offload};
 use crate::client_address::LocalSubnets;
-use crate::p2c::TriedBackends;
 use crate::port::{Port, PortGuard};
 
 /// The time that a draining backend has for its last reply.

@@ -1,13 +1,12 @@
 //! Selects the connections to backends for one HTTP/1 request.
 
 use http1::Request;
+use load_balancer::{BackendGuard, TriedBackends};
 use tokio::net::TcpStream;
 
 use super::connection_pool::{self, Retry};
 use super::local_reply::ProxyError;
-use crate::backend::BackendGuard;
 use crate::connect::{ConnectError, connect_with_failover, shorten_keepalive};
-use crate::p2c::TriedBackends;
 use crate::port::Port;
 use crate::worker_state::WorkerState;
 

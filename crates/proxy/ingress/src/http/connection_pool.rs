@@ -6,9 +6,9 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use load_balancer::PoolMember;
 use tokio::net::TcpStream;
 
-use crate::backend::PoolMember;
 use crate::timer::{self, Tick};
 
 /// The limit of the idle time. Servers close idle connections after 5 s (Node.js) to 75 s (nginx). An idempotent

@@ -6,7 +6,8 @@
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use crate::backend::PoolMember;
+use load_balancer::PoolMember;
+
 use crate::port::Port;
 use crate::timer::Timer;
 

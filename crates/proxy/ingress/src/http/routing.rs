@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use http1::ProxyRole;
+use load_balancer::BackendGuard;
 use route::Scheme;
 use router::{AdmittedRequest, Fields, Reply, Request, Target, Targets};
 
-use crate::backend::BackendGuard;
 use crate::port::Port;
 use crate::routes::{Routes, RoutesSnapshot};
 

@@ -2,10 +2,10 @@
 
 use std::io;
 
+use load_balancer::BackendGuard;
 use tokio::io::{AsyncWriteExt, copy_bidirectional};
 use tokio::net::TcpStream;
 
-use crate::backend::BackendGuard;
 use crate::client_stream::ClientStream;
 use crate::stream::{BufferedData, RelayEnd, RetryBuffer, relay};
 

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use load_balancer::TriedBackends;
 use tokio::net::TcpStream;
 
 use super::proxy_protocol::header;
@@ -9,7 +10,6 @@ use super::relay::{BufferedData, RelayEnd, RetryBuffer, relay};
 use crate::AppProtocol;
 use crate::accept::ConnectionGuard;
 use crate::connect::{abort_on_close, connect_with_failover};
-use crate::p2c::TriedBackends;
 use crate::port::Port;
 use crate::worker_state::WorkerState;
 

@@ -5,12 +5,12 @@ use std::io;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 
+use load_balancer::BackendGuard;
 use tokio::io::AsyncWrite;
 use tokio::net::TcpStream;
 use tokio::task::yield_now;
 
 use super::retry_safety::is_safe_to_retry;
-use crate::backend::BackendGuard;
 use crate::connect::acknowledge;
 use crate::final_write;
 use crate::read_buffer::{self, ReadBudget};

@@ -5,11 +5,11 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use load_balancer::{HttpVersion, PoolMember};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use super::backend_connection::Http2Connection;
 use super::sender::{Http1Connection, Sender};
-use crate::backend::{HttpVersion, PoolMember};
 use crate::http::connection_pool::{AGE_MAX_WITHOUT_RETRY, Retry};
 
 /// The limit of the idle time of a connection, except for the first one of HTTP/2.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use http::Response;
 use http::request::Parts;
 use http::uri::Authority;
+use load_balancer::{BackendGuard, HttpVersion, PoolMember, TriedBackends};
 
 use super::client_pool::{self, LastConnect};
 use super::fields::{convert, is_grpc};
@@ -14,12 +15,10 @@ use super::response_body::BackendBody;
 use super::sender::{SendError, Sender};
 use super::stream_timer::StreamTimer;
 use super::version_probe::detect_http_version;
-use crate::backend::{BackendGuard, HttpVersion, PoolMember};
 use crate::connect::{connect_with_failover, shorten_keepalive};
 use crate::http::connection_pool::Retry;
 use crate::http::local_reply::ProxyError;
 use crate::http::lost_backend::LostBackendWatch;
-use crate::p2c::TriedBackends;
 use crate::port::Port;
 use crate::worker_state::WorkerState;
 

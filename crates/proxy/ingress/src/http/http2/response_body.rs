@@ -8,12 +8,12 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use http_body_util::Either;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
+use load_balancer::BackendGuard;
 use router::Gzip;
 
 use super::active_requests::ActiveRequestGuard;
 use super::backend_connection::Download;
 use super::stream_timer::StreamTimer;
-use crate::backend::BackendGuard;
 use crate::http::observation::Observation;
 use crate::port::Port;
 use crate::worker_state::ActiveGuard;

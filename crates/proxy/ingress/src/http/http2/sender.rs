@@ -9,13 +9,13 @@ use http::{Request, Response};
 use http_body_util::{Either, Empty};
 use hyper::client::conn::http1::{Builder, SendRequest};
 use hyper_util::rt::TokioIo;
+use load_balancer::{HttpVersion, PoolMember};
 use tokio::net::TcpStream;
 
 use super::backend_connection::{Http2Connection, StreamPermit};
 use super::client_pool;
 use super::request_body::RequestBody;
 use super::response_body::BackendBody;
-use crate::backend::{HttpVersion, PoolMember};
 
 /// An HTTP/1 connection, which carries one request at a time.
 pub(super) type Http1Connection = SendRequest<Either<RequestBody, Empty<Bytes>>>;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use load_balancer::HttpVersion;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::backend::HttpVersion;
 use crate::http::client::PREFACE;
 
 /// The time after which the probe closes its sending side, in case an HTTP/1 server waits for more.

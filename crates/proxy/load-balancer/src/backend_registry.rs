@@ -13,7 +13,7 @@ use crate::backend::PoolMember;
 
 /// The backends of all ports, by the id of their task.
 #[derive(Debug, Default)]
-pub(crate) struct BackendRegistry {
+pub struct BackendRegistry {
     tasks: Mutex<BTreeMap<String, Vec<Weak<PoolMember>>>>,
     /// The number of tasks at which unused entries are removed again.
     prune_threshold: AtomicUsize,
@@ -22,7 +22,7 @@ pub(crate) struct BackendRegistry {
 
 impl BackendRegistry {
     /// Creates and registers the runtime state of a backend that was added to the table.
-    pub(crate) fn register(&self, backend: Backend) -> Arc<PoolMember> {
+    pub fn register(&self, backend: Backend) -> Arc<PoolMember> {
         let member = Arc::new(PoolMember::new(backend, self.ended.clone()));
         let task = member.backend.task.clone();
         let count = self.with_tasks(|tasks| {
@@ -37,7 +37,7 @@ impl BackendRegistry {
     }
 
     /// Removes the backends that nobody references.
-    pub(crate) fn prune(&self) {
+    pub fn prune(&self) {
         self.with_tasks(|tasks| {
             tasks.retain(|_, members| {
                 members.retain(|member| member.strong_count() > 0);
@@ -48,7 +48,7 @@ impl BackendRegistry {
     }
 
     /// Returns the number of connections, requests and flows in flight to a task.
-    pub(crate) fn in_flight(&self, task: &str) -> usize {
+    pub fn in_flight(&self, task: &str) -> usize {
         self.with_tasks(|tasks| {
             let members = tasks.get(task).into_iter().flatten();
             members.filter_map(Weak::upgrade).map(|member| member.active()).sum()
@@ -56,7 +56,7 @@ impl BackendRegistry {
     }
 
     /// Records that the nodes of draining tasks are down.
-    pub(crate) fn mark_lost(&self, lost_tasks: &[String]) {
+    pub fn mark_lost(&self, lost_tasks: &[String]) {
         self.with_tasks(|tasks| {
             let members = lost_tasks.iter().filter_map(|task| tasks.get(task)).flatten();
             members.filter_map(Weak::upgrade).for_each(|member| member.mark_lost());
@@ -64,7 +64,7 @@ impl BackendRegistry {
     }
 
     /// Waits until nothing is in flight to a draining task. Returns what is left after `deadline`.
-    pub(crate) async fn drained(&self, task: &str, deadline: Duration) -> usize {
+    pub async fn drained(&self, task: &str, deadline: Duration) -> usize {
         let drained = async {
             loop {
                 let ended = self.ended.notified();

@@ -1,23 +1,58 @@
 //! The runtime state of one backend: its counters, ejection after a failure, and draining.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
 use crate::p2c::Candidate;
-use crate::{Backend, BackendCounters};
 
 /// The next id.
 static MEMBERS: AtomicU64 = AtomicU64::new(1);
 
+/// A replica that accepts connections.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Backend {
+    pub address: SocketAddr,
+    /// The id of its task.
+    pub task: String,
+    /// Connections and flows to it are opened with the address of their client as the source.
+    #[serde(default)]
+    pub preserves_client_address: bool,
+}
+
+impl Backend {
+    /// Creates a backend that sees the address of the proxy.
+    pub fn new(address: SocketAddr, task: impl Into<String>) -> Backend {
+        Backend { address, task: task.into(), preserves_client_address: false }
+    }
+}
+
+/// The counters of a backend since it was added to the table.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackendCounters {
+    pub backend: Backend,
+    /// Connections, requests (on HTTP ports) or flows in flight.
+    pub active: usize,
+    /// Connections, requests or flows that were assigned to it.
+    pub total: u64,
+    /// Of these, the ones that it refused, did not answer in time, or reset before its first byte.
+    pub failed: u64,
+    /// Bytes sent to the backend.
+    pub bytes_in: u64,
+    /// Bytes received from the backend.
+    pub bytes_out: u64,
+}
+
 /// The state of a backend, shared by all worker threads.
 #[derive(Debug)]
-pub(crate) struct PoolMember {
+pub struct PoolMember {
     /// Unique among all backends since the start of the process.
-    pub(crate) id: u64,
-    pub(crate) backend: Backend,
+    pub id: u64,
+    pub backend: Backend,
     created_at: Instant,
     active: AtomicUsize,
     total: AtomicU64,
@@ -38,7 +73,7 @@ pub(crate) struct PoolMember {
 
 /// The version of HTTP that a backend speaks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum HttpVersion {
+pub enum HttpVersion {
     Http1,
     Http2,
 }
@@ -49,12 +84,12 @@ const HTTP2: u8 = 2;
 
 /// A guard that counts as an active connection, request or flow of a backend until it is dropped.
 #[derive(Debug)]
-pub(crate) struct BackendGuard {
+pub struct BackendGuard {
     member: Arc<PoolMember>,
 }
 
 impl PoolMember {
-    pub(crate) fn new(backend: Backend, ended: Arc<Notify>) -> PoolMember {
+    pub fn new(backend: Backend, ended: Arc<Notify>) -> PoolMember {
         PoolMember {
             id: MEMBERS.fetch_add(1, Ordering::Relaxed),
             backend,
@@ -72,7 +107,7 @@ impl PoolMember {
         }
     }
 
-    pub(crate) fn state(&self) -> Candidate {
+    pub fn state(&self) -> Candidate {
         let active = self.active.load(Ordering::Relaxed);
         match self.ejected_until_ms.load(Ordering::Relaxed) {
             0 => Candidate::Available(active),
@@ -82,7 +117,7 @@ impl PoolMember {
     }
 
     /// Returns the detected version of HTTP.
-    pub(crate) fn http_version(&self) -> Option<HttpVersion> {
+    pub fn http_version(&self) -> Option<HttpVersion> {
         match self.http_version.load(Ordering::Relaxed) {
             HTTP1 => Some(HttpVersion::Http1),
             HTTP2 => Some(HttpVersion::Http2),
@@ -90,7 +125,7 @@ impl PoolMember {
         }
     }
 
-    pub(crate) fn set_http_version(&self, http_version: HttpVersion) {
+    pub fn set_http_version(&self, http_version: HttpVersion) {
         let number = match http_version {
             HttpVersion::Http1 => HTTP1,
             HttpVersion::Http2 => HTTP2,
@@ -99,7 +134,7 @@ impl PoolMember {
     }
 
     /// Counts a new connection, request or flow, unless the backend is draining.
-    pub(crate) fn begin(self: &Arc<Self>) -> Option<BackendGuard> {
+    pub fn begin(self: &Arc<Self>) -> Option<BackendGuard> {
         // Incremented before the check: either this call sees that the backend is draining, or whoever drains it sees
         // the counter.
         self.active.fetch_add(1, Ordering::SeqCst);
@@ -112,29 +147,29 @@ impl PoolMember {
     }
 
     /// Starts draining: no new connections, requests or flows.
-    pub(crate) fn start_draining(&self) {
+    pub fn start_draining(&self) {
         self.is_draining.store(true, Ordering::SeqCst);
     }
 
-    pub(crate) fn is_draining(&self) -> bool {
+    pub fn is_draining(&self) -> bool {
         self.is_draining.load(Ordering::SeqCst)
     }
 
     /// Records that the node of a draining backend is down.
-    pub(crate) fn mark_lost(&self) {
+    pub fn mark_lost(&self) {
         self.is_lost.store(self.is_draining(), Ordering::Relaxed);
     }
 
-    pub(crate) fn is_lost(&self) -> bool {
+    pub fn is_lost(&self) -> bool {
         self.is_lost.load(Ordering::Relaxed)
     }
 
     /// Returns the number of connections, requests and flows in flight.
-    pub(crate) fn active(&self) -> usize {
+    pub fn active(&self) -> usize {
         self.active.load(Ordering::SeqCst)
     }
 
-    pub(crate) fn counters(&self) -> BackendCounters {
+    pub fn counters(&self) -> BackendCounters {
         BackendCounters {
             backend: self.backend.clone(),
             active: self.active.load(Ordering::Relaxed),
@@ -151,38 +186,38 @@ impl PoolMember {
 }
 
 impl BackendGuard {
-    pub(crate) fn member(&self) -> &Arc<PoolMember> {
+    pub fn member(&self) -> &Arc<PoolMember> {
         &self.member
     }
 
-    pub(crate) fn backend(&self) -> &Backend {
+    pub fn backend(&self) -> &Backend {
         &self.member.backend
     }
 
     /// Returns `true` if the backend is ejected after a failure.
-    pub(crate) fn is_ejected(&self) -> bool {
+    pub fn is_ejected(&self) -> bool {
         matches!(self.member.state(), Candidate::Ejected(_))
     }
 
     /// Records a failure, and ejects the backend for a while.
-    pub(crate) fn record_failure(&self, ejection_time: Duration) {
+    pub fn record_failure(&self, ejection_time: Duration) {
         self.member.failed.fetch_add(1, Ordering::Relaxed);
         let until = self.member.age_ms() + ejection_time.as_millis() as u64;
         self.member.ejected_until_ms.store(until, Ordering::Relaxed);
     }
 
     /// Records a success, which ends an ejection.
-    pub(crate) fn record_success(&self) {
+    pub fn record_success(&self) {
         if self.member.ejected_until_ms.load(Ordering::Relaxed) != 0 {
             self.member.ejected_until_ms.store(0, Ordering::Relaxed);
         }
     }
 
-    pub(crate) fn count_in(&self, bytes: usize) {
+    pub fn count_in(&self, bytes: usize) {
         self.member.bytes_in.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    pub(crate) fn count_out(&self, bytes: usize) {
+    pub fn count_out(&self, bytes: usize) {
         self.member.bytes_out.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 }

@@ -7,7 +7,7 @@ const SCANNED_MAX: usize = 16;
 
 /// The load balancer's view of a backend.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Candidate {
+pub enum Candidate {
     /// The backend may be used; the number is its active connections.
     Available(usize),
     /// The backend failed a moment ago and is used only if no other is left.
@@ -21,30 +21,30 @@ const TRIED_MAX: usize = 8;
 
 /// The ids of the backends that were tried for one client, without a heap allocation.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct TriedBackends {
+pub struct TriedBackends {
     /// 0 is not a valid id.
     ids: [u64; TRIED_MAX],
     count: usize,
 }
 
 impl TriedBackends {
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    pub(crate) fn is_full(&self) -> bool {
+    pub fn is_full(&self) -> bool {
         self.count == TRIED_MAX
     }
 
-    pub(crate) fn count(&self) -> usize {
+    pub fn count(&self) -> usize {
         self.count
     }
 
-    pub(crate) fn contains(&self, id: u64) -> bool {
+    pub fn contains(&self, id: u64) -> bool {
         self.ids[..self.count].contains(&id)
     }
 
-    pub(crate) fn add(&mut self, id: u64) {
+    pub fn add(&mut self, id: u64) {
         if let Some(slot) = self.ids.get_mut(self.count) {
             *slot = id;
             self.count += 1;
@@ -52,7 +52,7 @@ impl TriedBackends {
     }
 
     /// Allows another attempt with a backend.
-    pub(crate) fn forget(&mut self, id: u64) {
+    pub fn forget(&mut self, id: u64) {
         if let Some(index) = self.ids[..self.count].iter().position(|tried| *tried == id) {
             self.count -= 1;
             self.ids.swap(index, self.count);
@@ -64,7 +64,7 @@ impl TriedBackends {
 ///
 /// `random` returns a number below its argument. Two choices keep the load nearly even without a global view. Unlike
 /// "least connections" they do not send a burst of clients to a single new backend.
-pub(crate) fn choose(
+pub fn choose(
     count: usize,
     state: impl Fn(usize) -> Candidate,
     mut random: impl FnMut(usize) -> usize,
