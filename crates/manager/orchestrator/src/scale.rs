@@ -90,7 +90,6 @@ fn slots_to_remove(slots: &Slots, occupied: &[u32], kept_count: usize) -> Vec<u3
     let mut ranked: Vec<(usize, u32)> = Vec::with_capacity(order.len());
     for number in order {
         let rank = match node_of(slot(&number)) {
-            Some(_) if slot(&number).desired_tasks().all(|task| task.is_awaiting_ports()) => usize::MAX,
             Some(node) => {
                 let count = on_node.entry(node).or_default();
                 *count += 1;
@@ -100,7 +99,7 @@ fn slots_to_remove(slots: &Slots, occupied: &[u32], kept_count: usize) -> Vec<u3
         };
         ranked.push((rank, number));
     }
-    ranked.sort_by_cached_key(|(rank, number)| (!is_running(slot(number)), *rank));
+    ranked.sort_by_cached_key(|(rank, number)| (!is_ready(slot(number)), *rank));
     ranked[kept_count..].iter().rev().map(|(_, number)| *number).collect()
 }
 
