@@ -58,6 +58,7 @@ mod scaling {
 
     #[test]
     fn scale_down_removes_non_running_tasks_first() {
+        plans("node a | node b | web x2 : 1→b starting, 2→a running, 3→a running", "web.1→b to-remove");
         plans("node a | web x2 : 1→a starting, 2→a running, 3→a running", "web.1→a to-remove");
     }
 

@@ -17,7 +17,7 @@ pub const SERVICES: [&str; 16] = [
     "rival x1 publish=80:8081 restart=none",
     "rack x5 where=node.labels.rack==r1 parallel=0 on-failure=continue pause=2s",
     "both x2 host=9000:81 cpu=2 on=back publish=443 order=start-first ratio=0.5",
-    "many x12 where=node.labels.rack!=r3",
+    "many x12 where=node.labels.rack!=r3 drover.rebalance=true",
     "agent global cpu=0.5 on=back",
     "log global order=start-first where=node.labels.rack==r2 restart=failure",
     "sums job=2/4 attempts=2 cpu=0.5",

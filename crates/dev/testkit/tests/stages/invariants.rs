@@ -38,8 +38,8 @@ fn slots<'a>(view: &'a View, service: &Service) -> Slots<'a> {
     slots
 }
 
-/// Checks that a slot has at most one live task, or two with `start-first`, and that a service has as many slots as
-/// requested.
+/// Checks that a slot has at most one live task, or two with `start-first` or in a move, and that a service has as
+/// many slots as requested.
 fn check_slots(view: &View, service: &Service) {
     let name = &service.spec.name;
     let order = service.spec.update.as_ref().map_or(UpdateOrder::StopFirst, |config| config.order);
@@ -50,7 +50,8 @@ fn check_slots(view: &View, service: &Service) {
     let mut active = 0;
     for (slot, tasks) in &slots {
         let live: Vec<_> = tasks.iter().filter(|task| task.is_live()).collect();
-        let max = if order == UpdateOrder::StartFirst { 2 } else { 1 };
+        let is_moving = service.moves().iter().any(|task_move| task_move.slot == slot.0);
+        let max = if order == UpdateOrder::StartFirst || is_moving { 2 } else { 1 };
         assert!(live.len() <= max, "{} tasks live in slot {slot:?} of {name}", live.len());
         let is_done = tasks.iter().any(|task| task.status.state == TaskState::Complete);
         assert!(!service.spec.mode.is_job() || !is_done || live.is_empty(), "{slot:?} of {name} runs again");

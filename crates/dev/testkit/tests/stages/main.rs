@@ -2,6 +2,7 @@
 
 mod events;
 mod invariants;
+mod rebalance;
 
 use std::sync::Arc;
 use std::time::Duration;
