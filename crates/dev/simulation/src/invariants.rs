@@ -87,7 +87,7 @@ fn check_view(history: &mut History, view: View) {
     history.views.insert(index, view);
 }
 
-/// Checks that a slot has at most one live task, or two with `start-first`.
+/// Checks that a slot has at most one live task, or two with `start-first` or in a move.
 fn check_slots(view: &View) {
     for service in view.services() {
         let is_start_first =
@@ -98,7 +98,10 @@ fn check_slots(view: &View) {
             let count: &mut u32 = live_counts.entry(slot).or_default();
             *count += 1;
             assert!(
-                *count <= 1 + u32::from(is_start_first),
+                *count
+                    <= 1 + u32::from(
+                        is_start_first || service.moves().iter().any(|task_move| task_move.slot == task.slot)
+                    ),
                 "{count} tasks live in slot {} of {}",
                 task.slot,
                 service.spec.name
