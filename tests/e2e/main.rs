@@ -57,6 +57,7 @@ mod published_ports;
 mod published_udp;
 mod python_sdk;
 mod readiness;
+mod rebalancing;
 mod registry;
 mod registry_private;
 mod remote_containers;

@@ -96,6 +96,10 @@ fn deploy_is_checked_on_its_effective_values(lab: &Lab, docker: Docker<'_>, api:
     let is_refused = |response: String, reason: &str| assert!(response.contains(reason), "{response}");
     let id = docker("ci", &format!("{create} --name create busybox")).success();
     let service: Value = serde_json::from_str(&api("GET", &format!("/services/{id}"), &Value::Null)).unwrap();
+    docker("root", "service create -d --no-resolve-image --replicas 0 --name foreign busybox").success();
+    is_refused(api("POST", "/drover/services/foreign/rebalance", &Value::Null), "stack");
+    docker("root", "service rm foreign").success();
+    assert_eq!(api("POST", "/drover/services/create/rebalance", &Value::Null), "");
     let update = format!("/services/create/update?version={}", service["Version"]["Index"]);
 
     let mut spec = service["Spec"].clone();
