@@ -317,6 +317,17 @@ fn start_first_update_spreads_evenly() {
     }
 }
 
+#[test]
+fn batches_and_their_record_are_bounded() {
+    let mut cluster = Cluster::new(&[(210, ""), (0, "")], "parallel=0");
+
+    cluster.request();
+
+    assert_eq!(cluster.spread(), [210, 100]);
+    cluster.settle();
+    assert_eq!((cluster.status().moved_count, cluster.status().moved.len()), (105, 100));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 48, failure_persistence: None, ..ProptestConfig::default() })]
 
