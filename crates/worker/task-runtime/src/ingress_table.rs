@@ -1,14 +1,16 @@
 //! Conversion of published ports and routes to the table of the ingress proxy.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
 use agent::{EndpointDelta, NetworkState};
 use ingress::{
-    AppProtocol, Backend, HostCertificate, Pem, ProxyVersion, RouteDelta, RoutedService, Routing, Table,
-    TcpPort, Timeouts, Transport,
+    AppProtocol, Backend, HostCertificate, Pem, Policy, ProxyVersion, RouteDelta, RoutedService, Routing,
+    Table, TcpPort, Timeouts, Transport,
 };
-use model::{ForwardingMode, PortTimeouts, Protocol, ProxyProtocolVersion, SecretData, ServiceId};
+use model::{
+    ForwardingMode, PortTimeouts, Protocol, ProxyProtocolVersion, SecretData, ServiceId, TrafficPolicy,
+};
 
 /// Returns the table with the published ports of a state, and with those of the routes.
 pub(crate) fn table(state: &NetworkState, routing: Routing) -> Table {
@@ -20,12 +22,14 @@ pub(crate) fn table(state: &NetworkState, routing: Routing) -> Table {
         table.ports.entry(*port).or_default().tcp = Some(TcpPort { carries, backends: Vec::new() });
     }
     table.routing = routing;
+    table.policies = policies(state);
     for port in &state.ports {
         let backends = port.backends.iter().map(backend).collect();
         let published = table.ports.entry(port.published).or_default();
         match port.protocol {
             Protocol::Tcp => {
                 published.tcp = Some(TcpPort { carries: app_protocol(port.forwarding_mode), backends });
+                published.tcp_service_id = port.service_id.to_string();
                 published.tcp_service.clone_from(&port.service);
                 published.tcp_timeouts = timeouts(port.timeouts);
             }
@@ -39,6 +43,30 @@ pub(crate) fn table(state: &NetworkState, routing: Routing) -> Table {
         }
     }
     table
+}
+
+fn policies(state: &NetworkState) -> BTreeMap<String, Policy> {
+    let policies = state.policies.iter().map(|(service, assigned)| {
+        let TrafficPolicy {
+            max_concurrency,
+            queue_length,
+            queue_timeout,
+            retries_delivered,
+            outlier_errors,
+            balanced_ports: _,
+        } = assigned.traffic;
+        let policy = Policy {
+            max_concurrency,
+            queue_length,
+            queue_timeout,
+            retries_delivered,
+            outlier_errors,
+            holds_from_zero: assigned.scales_from_zero,
+            is_measured: assigned.is_autoscaled,
+        };
+        (service.to_string(), policy)
+    });
+    policies.collect()
 }
 
 pub(crate) fn service_ports(table: &Table) -> BTreeSet<(network::Protocol, u16)> {
