@@ -135,3 +135,31 @@ fn mounted_image_is_pinned_and_follows_its_tag() {
     assert_ne!(source("shop_web"), first);
     assert_eq!(source("single"), source("shop_web"));
 }
+
+#[test]
+fn deployment_keeps_a_digest_only_for_the_tag_in_its_file() {
+    let lab = Lab::start("kept-digest", 1, 0);
+    let [drover, _] = Client::both(&lab, "m1");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("compose.yaml");
+    // No registry listens on this port.
+    let hotfix = format!("localhost:1/app:2@sha256:{}", "a".repeat(64));
+    let deploy = |tag: u8, when: &str| {
+        fs::write(
+            &file,
+            format!("services: {{a: {{image: 'localhost:1/app:{tag}', deploy: {{replicas: 0}}}}}}"),
+        )
+        .unwrap();
+        drover.run(&format!("stack deploy --resolve-image {when} -c {} shop", file.display())).success();
+        drover.run("service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} shop_a").success()
+    };
+    deploy(1, "never");
+
+    for (tag, when, expected) in
+        [(1, "always", "localhost:1/app:1"), (1, "changed", "localhost:1/app:1"), (2, "always", &hotfix)]
+    {
+        drover.run(&format!("service update -d --no-resolve-image --image {hotfix} shop_a")).success();
+
+        assert_eq!(deploy(tag, when).trim(), expected, "{tag} {when}");
+    }
+}

@@ -4,6 +4,7 @@ mod config;
 mod deploy;
 mod dry_run;
 mod files;
+mod images;
 mod ls;
 mod plan;
 mod port_transfer;

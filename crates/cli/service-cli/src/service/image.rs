@@ -5,6 +5,7 @@ use engine_json::{Distribution, Platform, ServiceSpec};
 use image_reference::Reference;
 
 /// An image pinned to its digest.
+#[derive(Clone)]
 pub(crate) struct PinnedImage {
     /// The name with the digest.
     pub image: String,
@@ -30,7 +31,7 @@ impl UnresolvedImage {
         self.warn_of_kept_image(context, image_of(current));
     }
 
-    pub(super) fn warn_of_kept_image(&self, context: &mut Context, kept: &str) {
+    pub(crate) fn warn_of_kept_image(&self, context: &mut Context, kept: &str) {
         let Self { image, cause } = self;
         context.console.write_error_line(&format!(
             "image {image} could not be accessed on a registry: the service keeps {kept}\nCause: {cause}\n"

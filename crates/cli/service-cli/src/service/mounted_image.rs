@@ -21,11 +21,7 @@ pub(crate) fn pinned_in<'s>(spec: &'s ServiceSpec, tag: &str) -> Option<&'s str>
 }
 
 /// Returns a tag with its digest. If the registry fails, warns and keeps the digest of the `current` spec.
-pub(crate) async fn resolve(
-    context: &mut Context,
-    tag: &str,
-    current: Option<&ServiceSpec>,
-) -> Result<String, Error> {
+async fn resolve(context: &mut Context, tag: &str, current: Option<&ServiceSpec>) -> Result<String, Error> {
     let unresolved = match query_registry(context, tag).await? {
         Ok(pinned) => return Ok(pinned.image),
         Err(unresolved) => unresolved,

@@ -1,26 +1,21 @@
 //! The plan of a deployment: the difference between the compose files and the cluster.
 
-use std::collections::BTreeMap;
-
 use anyhow::{Result, bail};
-use build_cli::BuiltImage;
-use clap::{Args, ValueEnum};
+use clap::Args;
 use client::{Context, Route, percent_encode_path};
-use compose::{BuildMode, FileReference, IMAGE_LABEL, Network, ObjectKind, Stack};
+use compose::{BuildMode, FileReference, Network, ObjectKind, Stack};
 use engine_json::{
     ConfigReference, FileTarget, Info, NetworkCreate, NetworkInspect, PortConfig, SecretKind,
     SecretReference, Service, ServiceSpec,
 };
-use image_reference::Reference;
 use serde_json::Value;
 
 use super::files::ComposeFileOptions;
+use super::images::{ImageResolver, ResolveImage};
 use super::prune::{self, Orphan};
 use super::state::StackState;
 use super::versions::SecretVersions;
 use super::{dry_run, port_transfer, shared_volumes};
-use crate::service::image::{PinnedImage, image_of, query_registry};
-use crate::service::mounted_image;
 
 /// Flags that `stack deploy` and `stack plan` share.
 #[derive(Debug, Args)]
@@ -38,16 +33,6 @@ pub(super) struct DeployOptions {
     /// Query the registry to resolve image digests and supported platforms
     #[arg(long, value_name = "WHEN", default_value = "always")]
     resolve_image: ResolveImage,
-}
-
-/// The deployments that resolve image tags to digests.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum ResolveImage {
-    /// With each deployment.
-    Always,
-    /// If the file names another image than before.
-    Changed,
-    Never,
 }
 
 /// The changes that a deployment makes.
@@ -114,13 +99,12 @@ impl DeployOptions {
         let current_state = StackState::fetch(context, &self.stack).await?;
         let networks = networks(context, &stack, &current_state).await?;
         let versions = SecretVersions::resolve(context, &stack, &current_state).await?;
-        let images = self.images(context, &stack, &current_state, &built).await?;
+        let mut images = ImageResolver::new(self.resolve_image, built);
         let mut services = Vec::new();
         for desired in &stack.services {
             let current = current_state.service(&desired.spec.name);
-            let pinned = images.get(image_of(&desired.spec)).and_then(Option::as_ref);
-            let mut spec = complete_spec(desired, current, pinned, &versions)?;
-            self.pin_mounted_images(context, &mut spec, current, &built).await?;
+            let mut spec = complete_spec(desired, current, &versions)?;
+            images.pin(context, &mut spec, current.map(|service| &service.spec)).await?;
             services.push(diff_service(current, spec)?);
         }
         port_transfer::find(&mut services);
@@ -147,75 +131,6 @@ impl DeployOptions {
         dry_run::check(context, &plan).await?;
         Ok(plan)
     }
-
-    async fn pin_mounted_images(
-        &self,
-        context: &mut Context,
-        spec: &mut ServiceSpec,
-        current: Option<&Service>,
-        built: &BTreeMap<String, BuiltImage>,
-    ) -> Result<()> {
-        let current = current.map(|service| &service.spec);
-        for name in mounted_image::unpinned(spec) {
-            let kept = current.and_then(|spec| mounted_image::pinned_in(spec, name));
-            *name = match (find_built(built, name), self.resolve_image, kept) {
-                (Some(built), _, _) => built.reference.clone(),
-                (None, ResolveImage::Changed | ResolveImage::Never, Some(kept)) => kept.to_owned(),
-                (None, ResolveImage::Never, None) => continue,
-                (None, ResolveImage::Always | ResolveImage::Changed, _) => {
-                    mounted_image::resolve(context, name, current).await?
-                }
-            };
-        }
-        Ok(())
-    }
-
-    /// Resolves each distinct image to its digest.
-    async fn images(
-        &self,
-        context: &mut Context,
-        stack: &Stack,
-        current_state: &StackState,
-        built: &BTreeMap<String, BuiltImage>,
-    ) -> Result<BTreeMap<String, Option<PinnedImage>>> {
-        let mut images = BTreeMap::new();
-        for service in &stack.services {
-            let current = current_state.service(&service.spec.name);
-            let should_resolve = match self.resolve_image {
-                ResolveImage::Always => true,
-                ResolveImage::Changed => {
-                    current.is_none_or(|current| !has_same_image(&current.spec, &service.spec))
-                }
-                ResolveImage::Never => false,
-            };
-            let image = image_of(&service.spec);
-            if let Some(built) = find_built(built, image) {
-                let pinned =
-                    PinnedImage { image: built.reference.clone(), platforms: vec![built.platform.clone()] };
-                images.insert(image.to_owned(), Some(pinned));
-            } else if should_resolve && !images.contains_key(image) {
-                let resolved = query_registry(context, image).await?;
-                images.insert(
-                    image.to_owned(),
-                    resolved
-                        .map_err(|unresolved| {
-                            unresolved.warn_of_update(context, current.map(|current| &current.spec))
-                        })
-                        .ok(),
-                );
-            }
-        }
-        Ok(images)
-    }
-}
-
-fn find_built<'b>(built: &'b BTreeMap<String, BuiltImage>, name: &str) -> Option<&'b BuiltImage> {
-    built.get(&name.parse::<Reference>().ok()?.familiar())
-}
-
-/// Returns `true` if both specs were created from the same image name.
-fn has_same_image(one: &ServiceSpec, other: &ServiceSpec) -> bool {
-    one.labels.get(IMAGE_LABEL) == other.labels.get(IMAGE_LABEL)
 }
 
 /// Returns the networks to create, or an error if an external network does not exist.
@@ -268,29 +183,14 @@ fn has_settings(network: &NetworkInspect, wanted: &NetworkCreate) -> bool {
         && pools.all(|pool| network.ipam.config.iter().any(|existing| existing.subnet == pool.subnet))
 }
 
-/// Completes a spec with data that is not in compose files: image digests, ids, and manual changes such as a scale.
+/// Completes a spec with data that is not in compose files: ids, and manual changes such as a scale.
 fn complete_spec(
     desired: &compose::Service,
     current: Option<&Service>,
-    pinned: Option<&PinnedImage>,
     versions: &SecretVersions,
 ) -> Result<ServiceSpec> {
     let mut spec = desired.spec.clone();
-    let same_image_service =
-        current.filter(|current| pinned.is_none() && has_same_image(&current.spec, &spec));
     let container = spec.task_template.container_spec.get_or_insert_default();
-    let platforms = match (pinned, same_image_service) {
-        (Some(pinned), _) => {
-            container.image.clone_from(&pinned.image);
-            pinned.platforms.clone()
-        }
-        // The tag was not resolved again, so that the current digest stays.
-        (None, Some(current)) => {
-            image_of(&current.spec).clone_into(&mut container.image);
-            current.spec.task_template.placement.clone().unwrap_or_default().platforms
-        }
-        (None, None) => Vec::new(),
-    };
     let resolve = |kind: SecretKind, reference: &FileReference| {
         let FileReference { name, file, uid, gid, mode } = reference.clone();
         let (name, id) = versions.resolved.get(&(kind, name)).cloned().unwrap_or_default();
@@ -307,10 +207,6 @@ fn complete_spec(
     let version_of =
         |name: &str| Some(versions.resolved.get(&(SecretKind::Secret, name.to_owned()))?.0.clone());
     ::route::rename_certificate_secrets(&mut spec.labels, version_of);
-    let placement = spec.task_template.placement.get_or_insert_default();
-    if placement.platforms.is_empty() {
-        placement.platforms = platforms;
-    }
     if let Some(current) = current {
         spec.task_template.force_update = current.spec.task_template.force_update;
         if !desired.has_replicas() && current.spec.mode.replicated.is_some() {

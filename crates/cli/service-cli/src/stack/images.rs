@@ -1,0 +1,116 @@
+//! The digests that a deployment gives to the images in its files.
+
+use std::collections::BTreeMap;
+
+use build_cli::BuiltImage;
+use clap::ValueEnum;
+use client::{Context, Error};
+use compose::IMAGE_LABEL;
+use engine_json::ServiceSpec;
+use image_reference::Reference;
+
+use crate::service::image::{PinnedImage, UnresolvedImage, image_of, query_registry};
+use crate::service::mounted_image;
+
+/// The deployments that resolve image tags to digests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(super) enum ResolveImage {
+    /// With each deployment.
+    Always,
+    /// If the file names another image than before.
+    Changed,
+    Never,
+}
+
+/// The resolver of one deployment. It queries each name once, so that all services get the same digest.
+pub(super) struct ImageResolver {
+    mode: ResolveImage,
+    built: BTreeMap<String, BuiltImage>,
+    queried: BTreeMap<String, Result<PinnedImage, UnresolvedImage>>,
+}
+
+impl ImageResolver {
+    pub(super) fn new(mode: ResolveImage, built: BTreeMap<String, BuiltImage>) -> Self {
+        Self { mode, built, queried: BTreeMap::new() }
+    }
+
+    /// Pins the images of a service's containers and mounts.
+    pub(super) async fn pin(
+        &mut self,
+        context: &mut Context,
+        spec: &mut ServiceSpec,
+        current: Option<&ServiceSpec>,
+    ) -> Result<(), Error> {
+        let kept = current.and_then(|current| kept_image(current, image_of(spec)));
+        let has_same_label =
+            current.is_some_and(|current| current.labels.get(IMAGE_LABEL) == spec.labels.get(IMAGE_LABEL));
+        let pinned = match kept {
+            Some(kept) if has_same_label && !self.renews(image_of(spec)) => Some(kept),
+            kept => self.resolve(context, image_of(spec), kept).await?,
+        };
+        let placement = spec.task_template.placement.get_or_insert_default();
+        if let Some(PinnedImage { image, platforms }) = pinned {
+            spec.task_template.container_spec.get_or_insert_default().image = image;
+            if placement.platforms.is_empty() {
+                placement.platforms = platforms;
+            }
+        }
+        for name in mounted_image::unpinned(spec) {
+            let kept = current.and_then(|current| mounted_image::pinned_in(current, name));
+            let pinned =
+                match kept.map(|image| PinnedImage { image: image.to_owned(), platforms: Vec::new() }) {
+                    Some(kept) if !self.renews(name) => Some(kept),
+                    kept => self.resolve(context, name, kept).await?,
+                };
+            if let Some(pinned) = pinned {
+                *name = pinned.image;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns `true` if a name gets a new digest although it has not changed.
+    fn renews(&self, name: &str) -> bool {
+        self.mode == ResolveImage::Always || self.built.contains_key(&familiar(name))
+    }
+
+    /// Returns the image that a name means now, or `kept` if its registry fails.
+    async fn resolve(
+        &mut self,
+        context: &mut Context,
+        name: &str,
+        kept: Option<PinnedImage>,
+    ) -> Result<Option<PinnedImage>, Error> {
+        if let Some(built) = self.built.get(&familiar(name)) {
+            return Ok(Some(PinnedImage {
+                image: built.reference.clone(),
+                platforms: vec![built.platform.clone()],
+            }));
+        }
+        if self.mode == ResolveImage::Never {
+            return Ok(None);
+        }
+        if !self.queried.contains_key(name) {
+            self.queried.insert(name.to_owned(), query_registry(context, name).await?);
+        }
+        match (&self.queried[name], kept.as_ref().filter(|kept| kept.image.contains('@'))) {
+            (Ok(pinned), _) => return Ok(Some(pinned.clone())),
+            (Err(unresolved), Some(kept)) => unresolved.warn_of_kept_image(context, &kept.image),
+            (Err(unresolved), None) => unresolved.warn(context),
+        }
+        Ok(kept)
+    }
+}
+
+/// Returns the image of a service if it has this name. After `service update --image`, the label of the stack does not tell.
+fn kept_image(current: &ServiceSpec, name: &str) -> Option<PinnedImage> {
+    let image = image_of(current);
+    let tag = image.split_once('@').map_or(image, |(tag, _digest)| tag);
+    let has_name = [image, tag].map(familiar).contains(&familiar(name));
+    let platforms = current.task_template.placement.clone().unwrap_or_default().platforms;
+    has_name.then(|| PinnedImage { image: image.to_owned(), platforms })
+}
+
+fn familiar(name: &str) -> String {
+    name.parse::<Reference>().map_or_else(|_| name.to_owned(), |reference| reference.familiar())
+}
