@@ -60,18 +60,9 @@ impl ServiceHistory {
         let live = |id| view.task(id).map(|task| &**task).filter(|task| task.is_live());
         let moving = service.moves().iter().filter_map(|task_move| live(task_move.old));
         for task in moving.chain(replaced_by_update(view, service)) {
-            self.change_node_of(task, |node| node.replaced += 1);
-        }
-        // A preassigned task must not count against itself; it is added when its node is confirmed.
-        let replacements = service.moves().iter().filter_map(|task_move| live(task_move.new));
-        for task in replacements.filter(|task| !holds_resources(task)) {
-            self.change_node_of(task, |node| node.active -= 1);
-        }
-    }
-
-    fn change_node_of(&mut self, task: &Task, change: impl FnOnce(&mut NodeHistory)) {
-        if let Ok(at) = self.0.binary_search_by_key(&task.node, |(node, _)| Some(*node)) {
-            change(&mut self.0[at].1);
+            if let Ok(at) = self.0.binary_search_by_key(&task.node, |(node, _)| Some(*node)) {
+                self.0[at].1.replaced += 1;
+            }
         }
     }
 

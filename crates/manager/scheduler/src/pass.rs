@@ -191,7 +191,7 @@ impl<'a> Pass<'a> {
         unassigned
     }
 
-    /// Checks whether the preassigned nodes of global services accept their tasks.
+    /// Checks whether the preassigned nodes of global services and of moves accept their tasks.
     fn confirm(&mut self, group: &TaskGroup, spec: &TaskTemplate, tasks: &[&'a Arc<Task>]) {
         if tasks.is_empty() {
             return;
@@ -203,7 +203,10 @@ impl<'a> Pass<'a> {
                     let generic = self.named_resources.assign(self.view, node, spec);
                     self.node_set.add_names(node, &generic);
                     let message = self.confirmed_message.clone();
-                    let decision = Decision::Assign { node, generic, volumes: Vec::new(), message };
+                    // The tasks of global services have no slots, and so no bindings.
+                    let volumes =
+                        if task.slot == 0 { Vec::new() } else { self.bind(group, spec, task, node) };
+                    let decision = Decision::Assign { node, generic, volumes, message };
                     self.decisions.push((TaskKey::of(task), decision));
                 }
                 Err(reason) => self.wait(&[task], &reason.to_string().into()),
