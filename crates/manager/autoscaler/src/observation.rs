@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use extension_json::{LOAD_HEARTBEAT, LoadQuery, LoadReport, LoadSources};
 use model::{
-    FormatVersion, LoadSignal, Node, NodeId, NodeState, Service, ServiceSpec, Task, TaskState, Timestamp,
-    UpdateState,
+    FormatVersion, LoadSignal, Node, NodeId, NodeState, Service, ServiceSpec, Task, Timestamp, UpdateState,
 };
 use store::View;
 
@@ -78,15 +77,16 @@ pub(crate) struct Observer<'a> {
 impl Observer<'_> {
     pub fn observe(&self, service: &Service) -> Observation {
         let (id, sources) = (service.id.to_string(), sources(&service.spec));
+        let targets = service.spec.load_targets().unwrap_or_default();
         let replicas = service.spec.replicas().unwrap_or_default();
         let mut observation = Observation { replicas, measured_at: self.now, ..Observation::default() };
         let is_up = |node: &&Arc<Node>| node.status.state != NodeState::Down;
         let mut has_ready_task = false;
         let tasks = self.view.tasks_of_service(service.id);
-        for task in tasks.filter(|task| task.is_live() && task.status.state == TaskState::Running) {
+        for task in tasks.filter(|task| task.is_live() && task.is_ready()) {
             let Some(node) = task.node.and_then(|node| self.view.node(node)).filter(is_up) else { continue };
             has_ready_task = true;
-            self.add_task(&mut observation, task, node, &sources);
+            self.add_task(&mut observation, task, node, &sources, &targets);
         }
         // Clients may reach the proxy of any node.
         for node in self.view.nodes().take_while(|_| sources.proxy).filter(is_up) {
@@ -100,7 +100,14 @@ impl Observer<'_> {
         observation
     }
 
-    fn add_task(&self, observation: &mut Observation, task: &Task, node: &Node, sources: &LoadSources) {
+    fn add_task(
+        &self,
+        observation: &mut Observation,
+        task: &Task,
+        node: &Node,
+        sources: &LoadSources,
+        targets: &BTreeMap<LoadSignal, f64>,
+    ) {
         let is_warm = self.log_time.duration_since(task.meta.updated_at) >= WARM_UP;
         observation.warm_replicas += u64::from(is_warm);
         if !sources.sockets && !sources.cgroups {
@@ -114,8 +121,8 @@ impl Observer<'_> {
         }
         for (signal, value, is_needed) in [
             (LoadSignal::Connections, load.connections, sources.sockets),
-            (LoadSignal::Cpu, load.cpu, sources.cgroups && is_warm),
-            (LoadSignal::Memory, load.memory_bytes, sources.cgroups && is_warm),
+            (LoadSignal::Cpu, load.cpu, targets.contains_key(&LoadSignal::Cpu) && is_warm),
+            (LoadSignal::Memory, load.memory_bytes, targets.contains_key(&LoadSignal::Memory) && is_warm),
         ] {
             match value {
                 _ if !is_needed => {}

@@ -4,6 +4,7 @@
 //!   the names of node-exporter, so that existing dashboards work.
 //! * [`NodeMetrics::usage`] returns current usage, and that of the last hour.
 //! * [`NodeMetrics::sample`] records the latter, and has to run all the time.
+//! * [`NodeMetrics::watch_load`] streams the load of autoscaled services.
 //! * [`trace_export`] sends the traces of the ingress proxy to an OpenTelemetry collector.
 //!
 //! Values are read when they are requested. Between requests, one reading each ten seconds is all that happens.
@@ -12,6 +13,7 @@ mod container_metrics;
 mod history;
 mod host_metrics;
 mod ingress_metrics;
+mod load;
 mod node_metrics;
 mod procfs;
 mod reading;

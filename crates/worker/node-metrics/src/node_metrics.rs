@@ -5,7 +5,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use dataplane::Dataplane;
 use engine::{ContainerMetrics, Engine};
-use extension_json::{INTERVAL_SECONDS, ObjectKind, ObjectUsage, UsageReport};
+use extension_json::{INTERVAL_SECONDS, LoadQuery, LoadReport, ObjectKind, ObjectUsage, UsageReport};
+use futures_util::Stream;
 use ingress::PortCounters;
 use prometheus_text::{DURATION_BOUNDS_SECONDS, Encoder};
 use tokio::task::spawn_blocking;
@@ -72,6 +73,11 @@ impl NodeMetrics {
             duration_bounds: DURATION_BOUNDS_SECONDS.to_vec(),
             missing_nodes: Vec::new(),
         }
+    }
+
+    /// Measures the load of services until the stream is dropped.
+    pub fn watch_load(&self, query: LoadQuery) -> impl Stream<Item = LoadReport> + use<> {
+        crate::load::reports(self.engine.clone(), self.dataplane.clone(), query)
     }
 
     /// Records the usage of each interval, forever.

@@ -11,7 +11,7 @@ use crate::container_metrics::working_set;
 use crate::procfs;
 
 /// The label with the service id of a container.
-const SERVICE_LABEL: &str = "com.docker.swarm.service.id";
+pub(crate) const SERVICE_LABEL: &str = "com.docker.swarm.service.id";
 /// The beginnings of the names of interfaces whose traffic stays on the host, or is counted by another one.
 const INNER_INTERFACES: [&str; 7] = ["lo", "veth", "br", "docker", "virbr", "vxlan", "tap"];
 

@@ -1,0 +1,52 @@
+//! The CPU, memory and connections of tasks.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use engine::Engine;
+use extension_json::{LoadQuery, TaskLoad};
+
+use crate::container_metrics::working_set;
+use crate::reading::SERVICE_LABEL;
+
+/// The last reading of the CPU time of each task, in nanoseconds.
+#[derive(Default)]
+pub(super) struct TaskMeter(BTreeMap<String, (Instant, u64)>);
+
+impl TaskMeter {
+    /// Returns the load of the tasks of the query. What cannot be read is left out, and counts as unknown.
+    pub async fn measure(&mut self, engine: &Engine, query: &LoadQuery) -> BTreeMap<String, TaskLoad> {
+        let sources_of = |labels: &engine_json::Labels| {
+            query
+                .services
+                .get(labels.get(SERVICE_LABEL)?)
+                .filter(|sources| sources.sockets || sources.cgroups)
+        };
+        let containers = engine.metrics_of(|labels| sources_of(labels).is_some()).await;
+        let (previous, now, mut loads) = (std::mem::take(&mut self.0), Instant::now(), BTreeMap::new());
+        for container in containers {
+            let task = container.labels.get(container_json::TASK_LABEL);
+            let (Some(task), Some(sources)) = (task, sources_of(&container.labels)) else { continue };
+            let mut load = TaskLoad::default();
+            if sources.cgroups {
+                let cpu_ns = container.stats.cpu.total_ns;
+                self.0.insert(task.clone(), (now, cpu_ns));
+                load.cpu = previous.get(task).map(|(at, before)| {
+                    cpu_ns.saturating_sub(*before) as f64 / (now - *at).as_nanos() as f64
+                });
+                // A process uses memory, so 0 stands for a missing controller.
+                load.memory_bytes = Some(working_set(&container.stats) as f64).filter(|bytes| *bytes > 0.0);
+            }
+            if sources.sockets {
+                load.connections = connections(engine, &container.id).await;
+            }
+            loads.insert(task.clone(), load);
+        }
+        loads
+    }
+}
+
+async fn connections(engine: &Engine, container: &str) -> Option<f64> {
+    let sockets = engine.network().connections(container).await.ok()?;
+    Some(tokio::task::spawn_blocking(move || sockets.established()).await.ok()?.ok()? as f64)
+}
