@@ -42,6 +42,15 @@ class System(TestCase):
         eventually("the cluster has usage", lambda: send(manager, "GET", "/drover/usage").json()["Objects"])
         eventually("the node has usage", lambda: send(manager, "GET", "/drover/usage/node").json()["Objects"])
 
+    def test_load_of_tasks_is_streamed(self) -> None:
+        [task] = running_tasks(self.create_service("measured", constraints=["node.role==manager"]), 1)
+        query = {"Services": {task["ServiceID"]: {"Cgroups": True}}}
+
+        with send(manager, "POST", "/drover/load", json=query, stream=True) as response:
+            report = json.loads(next(response.iter_lines()))
+
+        self.assertIn("MemoryBytes", report["Tasks"][task["ID"]])
+
     def test_web_interface_is_served(self) -> None:
         self.assertIn("main.js", send(manager, "GET", "/ui").text)
         self.assertIn("javascript", send(manager, "GET", "/ui/main.js").headers["Content-Type"])

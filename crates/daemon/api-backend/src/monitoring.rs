@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use cluster_monitoring::EventLog;
-use extension_json::UsageReport;
-use model::Timestamp;
+use extension_json::{LoadQuery, LoadReport, UsageReport};
+use futures_util::stream::BoxStream;
+use model::{ServiceId, Timestamp};
 use node_metrics::UsageQuery;
 use tokio::sync::watch;
 
@@ -17,6 +18,12 @@ pub trait Monitoring: Send + Sync + 'static {
 
     /// Returns the resource usage of this node and its tasks.
     async fn usage(&self, query: UsageQuery) -> UsageReport;
+
+    /// Measures the load of services on this node, until the stream is dropped.
+    fn watch_load(&self, query: LoadQuery) -> BoxStream<'static, LoadReport>;
+
+    /// Returns the load of an autoscaled service on all nodes, if this host is the leader.
+    fn describe_load(&self, service: ServiceId) -> Option<String>;
 
     /// Returns the changes of the cluster state since a time, as lines with one `WatchEvent` each.
     fn state_history(&self, since: Timestamp) -> Vec<Arc<str>>;

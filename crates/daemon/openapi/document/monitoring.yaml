@@ -38,6 +38,19 @@ paths:
           description: The usage.
           content: {application/json: {schema: {$ref: '#/components/schemas/UsageReport'}}}
 
+  /drover/load:
+    post:
+      operationId: watchLoad
+      summary: Stream the load of services on this node
+      x-drover-extension: true
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/LoadQuery'}}}
+      responses:
+        '200':
+          description: Reports, one per line, after each change and at least every 2 s.
+          content: {application/x-ndjson: {schema: {$ref: '#/components/schemas/LoadReport'}}}
+
   /drover/watch:
     get:
       operationId: watchState
@@ -72,6 +85,54 @@ paths:
 
 components:
   schemas:
+    LoadQuery:
+      type: object
+      description: What a node is asked to measure.
+      properties:
+        Services:
+          type: object
+          additionalProperties: {$ref: '#/components/schemas/LoadSources'}
+          description: By the ids of services.
+
+    LoadSources:
+      type: object
+      description: The sources of the load of a service.
+      properties:
+        Proxy: {type: boolean, description: Measures its traffic through the proxy.}
+        Sockets: {type: boolean, description: Measures the connections of its tasks.}
+        Cgroups: {type: boolean, description: Measures the CPU and memory of its tasks.}
+
+    LoadReport:
+      type: object
+      description: The present load on one node.
+      required: [Tasks]
+      properties:
+        Proxy:
+          type: object
+          additionalProperties: {$ref: '#/components/schemas/ProxyLoad'}
+          description: The services that have traffic, by id; absent if the proxy does not answer.
+        Tasks:
+          type: object
+          additionalProperties: {$ref: '#/components/schemas/TaskLoad'}
+          description: By the ids of tasks.
+
+    ProxyLoad:
+      type: object
+      description: The traffic of a service through one proxy.
+      required: [Requests, HeldConnections, HasBacklog]
+      properties:
+        Requests: {type: number, description: 'Requests in flight or queued, and those that would be if none were rejected.'}
+        HeldConnections: {type: number, description: Connections that wait for a replica.}
+        HasBacklog: {type: boolean, description: Clients wait for a replica or were rejected.}
+
+    TaskLoad:
+      type: object
+      description: The load of a task. Values that were not measured are absent.
+      properties:
+        Connections: {type: number}
+        Cpu: {type: number, description: Number of busy CPUs.}
+        MemoryBytes: {type: number}
+
     UsageReport:
       type: object
       description: Current and past resource usage.

@@ -103,6 +103,7 @@ components:
         Name: {type: string}
         Running: {type: integer, description: Number of tasks in their desired state.}
         Wanted: {type: integer, description: Number of desired tasks.}
+        Autoscaling: {type: string, description: 'The load of an autoscaled service, and the last decision.'}
         Findings:
           type: array
           items: {$ref: '#/components/schemas/Finding'}

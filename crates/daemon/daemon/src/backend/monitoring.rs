@@ -5,8 +5,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use cluster_monitoring::EventLog;
 use docker_api::backend::{Monitoring, Swarm};
-use extension_json::UsageReport;
-use model::Timestamp;
+use extension_json::{LoadQuery, LoadReport, UsageReport};
+use futures_util::stream::BoxStream;
+use model::{ServiceId, Timestamp};
 use node_metrics::UsageQuery;
 use prometheus_text::Encoder;
 use tokio::sync::watch;
@@ -30,6 +31,14 @@ impl Monitoring for Daemon {
     async fn usage(&self, query: UsageQuery) -> UsageReport {
         let node = self.membership().node.map(|node| node.to_string()).unwrap_or_default();
         self.node_metrics.usage(&node, &query).await
+    }
+
+    fn watch_load(&self, query: LoadQuery) -> BoxStream<'static, LoadReport> {
+        Box::pin(self.node_metrics.watch_load(query))
+    }
+
+    fn describe_load(&self, service: ServiceId) -> Option<String> {
+        self.member.autoscaling().describe(service)
     }
 
     fn state_history(&self, since: Timestamp) -> Vec<Arc<str>> {

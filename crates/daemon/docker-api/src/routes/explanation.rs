@@ -2,8 +2,10 @@
 
 use control::find;
 use engine_json as json;
+use model::{ScalingDecision, Service};
 
 use super::route_table::Routes;
+use crate::Access;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Name, RouteResult};
 use crate::respond;
@@ -22,9 +24,40 @@ async fn why(app: App, Name(id): Name) -> RouteResult {
         name: service.spec.name.clone(),
         running,
         wanted: desired,
-        autoscaling: String::new(),
+        autoscaling: autoscaling(&app, service).await.unwrap_or_default(),
         findings: findings.into_iter().map(finding).collect(),
     }))
+}
+
+/// Returns the load and the last decision of an autoscaled service.
+async fn autoscaling(app: &App, service: &Service) -> Option<String> {
+    let replicas = service.spec.autoscale_bounds().and(service.spec.replicas())?;
+    let load = match app.backend.describe_load(service.id) {
+        Some(load) => load,
+        None => match ask_leader(app, service).await {
+            Some(text) => return Some(text),
+            None => "the leader has not reported the load, and does not scale down without it".to_owned(),
+        },
+    };
+    let decision = service.scaling_decisions.first().filter(|decision| decision.to == replicas);
+    let decision = decision.map(|ScalingDecision { at, from, reason, .. }| {
+        let time = json::Time::from(*at).to_fixed_width();
+        format!("; scaled from {from} at {} UTC on {} ({reason})", &time[11..19], &time[..10])
+    });
+    Some(format!(
+        "{replicas} replica{}: {load}{}",
+        if replicas == 1 { "" } else { "s" },
+        decision.unwrap_or_default()
+    ))
+}
+
+async fn ask_leader(app: &App, service: &Service) -> Option<String> {
+    let status = app.control().ok()?.proposer().status();
+    // During an election, two managers may take each other for the leader.
+    if status.is_leader() || app.access == Access::Forwarded {
+        return None;
+    }
+    Some(app.nodes.explanation(status.leader?.node_id.parse().ok()?, service.id).await.ok()?.autoscaling)
 }
 
 fn finding(finding: explanation::Finding) -> json::Finding {

@@ -126,10 +126,9 @@ async fn create(
     }
     let mut spec: model::ServiceSpec = spec.try_into()?;
     resolve_networks(&app, &mut spec).await?;
-    let mode = spec.mode.clone();
     let mut warnings = control::spec_warnings(&control.view(), &spec);
     let id = control.create_service(spec).await?;
-    warnings.extend(placement_warning(&control, id, &mode).await);
+    warnings.extend(placement_warning(&control, id).await);
     let created =
         json::ServiceCreated { id: id.to_string(), warnings: (!warnings.is_empty()).then_some(warnings) };
     Ok(respond::json(StatusCode::CREATED, &created))
@@ -151,7 +150,14 @@ async fn update(
     let id = service.id;
     let mut warnings = match query.text("rollback") {
         rollback @ ("" | "none") => {
+            let lacks_replicas = spec.mode.replicated.is_none_or(|mode| mode.replicas.is_none());
             let mut spec: model::ServiceSpec = check_spec(spec, version)?.try_into()?;
+            if lacks_replicas
+                && spec.autoscale_bounds().is_some()
+                && let Some(replicas) = service.replicas_at(based_on)
+            {
+                spec.mode = Mode::Replicated { replicas };
+            }
             resolve_networks(&app, &mut spec).await?;
             let mut warnings = control::spec_warnings(&view, &spec);
             // Only `service update` of docker 29 sends this value.
@@ -167,17 +173,21 @@ async fn update(
         }
         other => return Err(ApiError::bad_request(format!("unrecognized rollback option {other}"))),
     };
-    warnings.extend(placement_warning(&control, id, &service.spec.mode).await);
+    warnings.extend(placement_warning(&control, id).await);
     Ok(respond::ok(&json::ServiceUpdated { warnings: (!warnings.is_empty()).then_some(warnings) }))
 }
 
-/// Returns a warning if a global service gets no task, since there is then no task either that could show the reason.
-async fn placement_warning(control: &Control, id: ServiceId, mode: &Mode) -> Option<String> {
-    if mode.has_slots() {
+/// Returns a warning if a global service gets no task, or the maximum of an autoscaled one does not fit. There is then no
+/// pending task that could show the reason.
+async fn placement_warning(control: &Control, id: ServiceId) -> Option<String> {
+    let spec = &control.view().service(id)?.clone().spec;
+    if spec.mode.has_slots() && spec.autoscale_bounds().is_none() {
         return None;
     }
-    let view = control.linearizable_view().await.ok()?;
-    explanation::no_eligible_node_warning(&view, view.service(id)?, json::Time::now().into())
+    let (view, now) = (control.linearizable_view().await.ok()?, json::Time::now().into());
+    let service = view.service(id)?;
+    explanation::no_eligible_node_warning(&view, service, now)
+        .or_else(|| explanation::unreachable_maximum_warning(&view, service, now))
 }
 
 async fn remove(app: App, Name(id): Name) -> RouteResult {

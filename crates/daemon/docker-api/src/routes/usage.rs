@@ -1,9 +1,10 @@
-//! The route for the resource usage of nodes and tasks, now and in the last hour.
+//! The routes for the resource usage of nodes and tasks, now and in the last hour.
 
 use std::collections::BTreeSet;
 
 use control::find;
-use extension_json::{ObjectKind, SeriesSubject, UsageQuery, UsageReport};
+use extension_json::{LoadQuery, ObjectKind, SeriesSubject, UsageQuery, UsageReport};
+use futures_util::StreamExt;
 use model::{NodeId, NodeState};
 use node_client::USAGE_TIMEOUT;
 use store::View;
@@ -12,15 +13,23 @@ use super::route_table::Routes;
 use crate::ApiError;
 use crate::forward::find_task;
 use crate::permission::{Content, Permission};
-use crate::request::{App, Query, RouteResult};
+use crate::request::{App, Json, Query, RouteResult};
 use crate::respond;
 
 pub(super) fn routes() -> Routes {
-    Routes::default().get(Permission::Read(Content::Shared), "/drover/usage", cluster_usage).get(
-        Permission::Read(Content::Shared),
-        "/drover/usage/node",
-        node_usage,
-    )
+    Routes::default()
+        .get(Permission::Read(Content::Shared), "/drover/usage", cluster_usage)
+        .get(Permission::Read(Content::Shared), "/drover/usage/node", node_usage)
+        .post(Permission::Inspect, "/drover/load", load)
+}
+
+/// Streams the load of services on this node, for the autoscaler.
+async fn load(app: App, Json(query): Json<LoadQuery>) -> RouteResult {
+    let lines = app
+        .backend
+        .watch_load(query)
+        .map(|report| (serde_json::to_string(&report).expect("the keys of a report are text") + "\n").into());
+    Ok(respond::stream("application/x-ndjson", lines))
 }
 
 /// Responds with the usage of this node, with past usage of the node, or of one task or service.

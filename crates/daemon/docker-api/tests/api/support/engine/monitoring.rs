@@ -5,8 +5,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use cluster_monitoring::EventLog;
 use docker_api::backend::{Monitoring, Swarm};
-use extension_json::{ObjectKind, ObjectUsage, UsagePoint, UsageReport};
-use model::Timestamp;
+use extension_json::{LoadQuery, LoadReport, ObjectKind, ObjectUsage, UsagePoint, UsageReport};
+use futures_util::stream::BoxStream;
+use model::{ServiceId, Timestamp};
 use node_metrics::{SeriesSubject, UsageQuery};
 use tokio::sync::watch;
 
@@ -34,6 +35,14 @@ impl Monitoring for FakeEngine {
             series: cpu.map(|cpu| (7, usage(cpu))).into_iter().collect(),
             ..UsageReport::default()
         }
+    }
+
+    fn watch_load(&self, _query: LoadQuery) -> BoxStream<'static, LoadReport> {
+        Box::pin(futures_util::stream::iter([LoadReport::default()]))
+    }
+
+    fn describe_load(&self, _service: ServiceId) -> Option<String> {
+        None
     }
 
     fn state_history(&self, since: Timestamp) -> Vec<Arc<str>> {
