@@ -5,6 +5,7 @@
 
 mod api_versions;
 mod attached_containers;
+mod autoscaling;
 mod backup;
 mod backup_schedule;
 mod build_cache_property;
