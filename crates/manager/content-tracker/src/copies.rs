@@ -24,7 +24,7 @@ pub(crate) struct ImageCopy {
 
 /// Returns the copies that nodes have to keep. Nodes that have an image already are preferred.
 pub(crate) fn plan(view: &View, tracker: &Tracker) -> BTreeSet<ImageCopy> {
-    let images = view.services().flat_map(images_by_owner);
+    let images = view.services().flat_map(|service| images_by_owner(service));
     images.flat_map(|(owner, image)| copies_of(view, tracker, &owner, image)).collect()
 }
 
