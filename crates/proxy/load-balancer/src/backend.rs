@@ -1,6 +1,7 @@
 //! The runtime state of one backend: its counters, ejection after a failure, and draining.
 
 use std::net::SocketAddr;
+use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -9,6 +10,8 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
 use crate::p2c::Candidate;
+use crate::service::Replica;
+use crate::{ResponseClass, Service, Unit};
 
 /// The next id.
 static MEMBERS: AtomicU64 = AtomicU64::new(1);
@@ -53,8 +56,11 @@ pub struct PoolMember {
     /// Unique among all backends since the start of the process.
     pub id: u64,
     pub backend: Backend,
+    pub(crate) service: Arc<Service>,
+    pub(crate) replica: Arc<Replica>,
     created_at: Instant,
-    active: AtomicUsize,
+    /// What is in flight, by [`Unit`].
+    active: [AtomicUsize; 2],
     total: AtomicU64,
     failed: AtomicU64,
     bytes_in: AtomicU64,
@@ -86,15 +92,28 @@ const HTTP2: u8 = 2;
 #[derive(Debug)]
 pub struct BackendGuard {
     member: Arc<PoolMember>,
+    unit: Unit,
+    is_measured: bool,
+    /// It counts against the limit of concurrency.
+    has_permit: bool,
+    /// Its response decides whether an ejected replica returns.
+    is_probe: bool,
 }
 
 impl PoolMember {
-    pub fn new(backend: Backend, ended: Arc<Notify>) -> PoolMember {
+    pub(crate) fn new(
+        backend: Backend,
+        service: Arc<Service>,
+        replica: Arc<Replica>,
+        ended: Arc<Notify>,
+    ) -> PoolMember {
         PoolMember {
             id: MEMBERS.fetch_add(1, Ordering::Relaxed),
             backend,
+            service,
+            replica,
             created_at: Instant::now(),
-            active: AtomicUsize::new(0),
+            active: Default::default(),
             total: AtomicU64::new(0),
             failed: AtomicU64::new(0),
             bytes_in: AtomicU64::new(0),
@@ -107,13 +126,29 @@ impl PoolMember {
         }
     }
 
-    pub fn state(&self) -> Candidate {
-        let active = self.active.load(Ordering::Relaxed);
-        match self.ejected_until_ms.load(Ordering::Relaxed) {
-            0 => Candidate::Available(active),
-            until if self.age_ms() >= until => Candidate::Available(active),
-            _ => Candidate::Ejected(active),
+    pub(crate) fn state(&self) -> Candidate {
+        let health = &self.replica.health;
+        let is_outlier = health.is_ejected() && !health.is_probe_due(Instant::now());
+        if is_outlier || self.has_failed_recently() {
+            Candidate::Ejected(self.active())
+        } else {
+            Candidate::Available(self.active())
         }
+    }
+
+    /// Returns `true` unless the backend fails for other clients too. The errors of a single sticky client all come from
+    /// one replica, and must not end the other sessions on it.
+    pub(crate) fn keeps_sticky_clients(&self) -> bool {
+        !self.has_failed_recently() && !self.replica.health.has_failed_probe()
+    }
+
+    pub(crate) fn is_full(&self, limit: Option<NonZeroU32>) -> bool {
+        limit.is_some_and(|limit| self.replica.permits.load(Ordering::Relaxed) >= limit.get())
+    }
+
+    fn has_failed_recently(&self) -> bool {
+        let until = self.ejected_until_ms.load(Ordering::Relaxed);
+        until != 0 && self.age_ms() < until
     }
 
     /// Returns the detected version of HTTP.
@@ -134,11 +169,13 @@ impl PoolMember {
     }
 
     /// Counts a new connection, request or flow, unless the backend is draining.
-    pub fn begin(self: &Arc<Self>) -> Option<BackendGuard> {
+    pub(crate) fn begin(self: &Arc<Self>, unit: Unit) -> Option<BackendGuard> {
         // Incremented before the check: either this call sees that the backend is draining, or whoever drains it sees
         // the counter.
-        self.active.fetch_add(1, Ordering::SeqCst);
-        let guard = BackendGuard { member: self.clone() };
+        self.active[unit as usize].fetch_add(1, Ordering::SeqCst);
+        let is_measured = self.service.begin_measurement(unit);
+        let guard =
+            BackendGuard { member: self.clone(), unit, is_measured, has_permit: false, is_probe: false };
         if self.is_draining() {
             return None;
         }
@@ -147,7 +184,7 @@ impl PoolMember {
     }
 
     /// Starts draining: no new connections, requests or flows.
-    pub fn start_draining(&self) {
+    pub(crate) fn start_draining(&self) {
         self.is_draining.store(true, Ordering::SeqCst);
     }
 
@@ -156,7 +193,7 @@ impl PoolMember {
     }
 
     /// Records that the node of a draining backend is down.
-    pub fn mark_lost(&self) {
+    pub(crate) fn mark_lost(&self) {
         self.is_lost.store(self.is_draining(), Ordering::Relaxed);
     }
 
@@ -166,13 +203,17 @@ impl PoolMember {
 
     /// Returns the number of connections, requests and flows in flight.
     pub fn active(&self) -> usize {
-        self.active.load(Ordering::SeqCst)
+        self.active_of(Unit::Request) + self.active_of(Unit::Connection)
+    }
+
+    pub(crate) fn active_of(&self, unit: Unit) -> usize {
+        self.active[unit as usize].load(Ordering::SeqCst)
     }
 
     pub fn counters(&self) -> BackendCounters {
         BackendCounters {
             backend: self.backend.clone(),
-            active: self.active.load(Ordering::Relaxed),
+            active: self.active(),
             total: self.total.load(Ordering::Relaxed),
             failed: self.failed.load(Ordering::Relaxed),
             bytes_in: self.bytes_in.load(Ordering::Relaxed),
@@ -196,7 +237,7 @@ impl BackendGuard {
 
     /// Returns `true` if the backend is ejected after a failure.
     pub fn is_ejected(&self) -> bool {
-        matches!(self.member.state(), Candidate::Ejected(_))
+        self.member.has_failed_recently()
     }
 
     /// Records a failure, and ejects the backend for a while.
@@ -206,10 +247,45 @@ impl BackendGuard {
         self.member.ejected_until_ms.store(until, Ordering::Relaxed);
     }
 
-    /// Records a success, which ends an ejection.
+    /// Records a success, which ends the ejection after a failure.
     pub fn record_success(&self) {
         if self.member.ejected_until_ms.load(Ordering::Relaxed) != 0 {
             self.member.ejected_until_ms.store(0, Ordering::Relaxed);
+        }
+    }
+
+    /// Records the head of a response, for outlier detection.
+    pub fn record_response(&mut self, class: ResponseClass) {
+        match std::mem::take(&mut self.is_probe) {
+            true => self.member.service.record_probe(&self.member, class),
+            false => self.member.service.record_response(&self.member, class),
+        }
+    }
+
+    /// Makes this request the probe of its ejected replica. Returns `false` if none is due.
+    pub(crate) fn begin_probe(&mut self) -> bool {
+        self.is_probe = self.member.replica.health.begin_probe(Instant::now());
+        self.is_probe
+    }
+
+    /// Counts this request against a limit of concurrency. Returns `false` if the replica is at that limit.
+    pub(crate) fn acquire_permit(&mut self, limit: NonZeroU32) -> bool {
+        let add = |permits| (permits < limit.get()).then(|| permits + 1);
+        self.has_permit =
+            self.member.replica.permits.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok();
+        self.has_permit
+    }
+
+    /// Returns `true` if this request counts against a limit of concurrency.
+    pub fn has_permit(&self) -> bool {
+        self.has_permit
+    }
+
+    /// Stops counting against the limit of concurrency, and lets the next request in.
+    pub fn release_permit(&mut self) {
+        if std::mem::take(&mut self.has_permit) {
+            self.member.replica.permits.fetch_sub(1, Ordering::Relaxed);
+            self.member.service.queue.dispatch();
         }
     }
 
@@ -224,10 +300,17 @@ impl BackendGuard {
 
 impl Drop for BackendGuard {
     fn drop(&mut self) {
-        let before = self.member.active.fetch_sub(1, Ordering::SeqCst);
+        let before = self.member.active[self.unit as usize].fetch_sub(1, Ordering::SeqCst);
         if before == 1 && self.member.is_draining() {
             self.member.ended.notify_waiters();
         }
+        if self.is_probe {
+            self.member.replica.health.end_probe(Instant::now());
+        }
+        if self.is_measured {
+            self.member.service.end_measurement();
+        }
+        self.release_permit();
     }
 }
 
@@ -237,15 +320,15 @@ mod tests {
 
     fn member() -> Arc<PoolMember> {
         let address = "127.0.0.1:1".parse().unwrap();
-        Arc::new(PoolMember::new(Backend::new(address, "t"), Arc::default()))
+        crate::BackendRegistry::default().register(Backend::new(address, "t"), &Arc::default())
     }
 
     #[test]
     fn active_count_lasts_until_the_guard_is_dropped() {
         let member = member();
 
-        let first = member.begin();
-        let second = member.begin();
+        let first = member.begin(Unit::Request);
+        let second = member.begin(Unit::Request);
         assert_eq!(member.state(), Candidate::Available(2));
         drop((first, second));
 
@@ -256,11 +339,11 @@ mod tests {
     #[test]
     fn draining_backend_finishes_active_requests_and_accepts_no_more() {
         let member = member();
-        let guard = member.begin();
+        let guard = member.begin(Unit::Request);
 
         member.start_draining();
 
-        assert!(member.begin().is_none());
+        assert!(member.begin(Unit::Request).is_none());
         assert_eq!((member.active(), member.counters().total), (1, 1));
         drop(guard);
         assert_eq!(member.active(), 0);
@@ -269,7 +352,7 @@ mod tests {
     #[test]
     fn ejection_ends_after_a_timeout_or_a_response() {
         let member = member();
-        let guard = member.begin().unwrap();
+        let guard = member.begin(Unit::Request).unwrap();
 
         guard.record_failure(Duration::from_secs(60));
         assert_eq!(member.state(), Candidate::Ejected(1));

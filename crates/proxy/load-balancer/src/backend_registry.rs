@@ -1,66 +1,52 @@
 //! The registry of backends that are in the table or still have something in flight, by task. It tells when a task is
 //! drained and can be stopped.
 
-use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::Notify;
 
-use crate::Backend;
-use crate::backend::PoolMember;
+use crate::member_index::MemberIndex;
+use crate::{Backend, PoolMember, Service, Services, lock};
 
-/// The backends of all ports, by the id of their task.
+/// The backends of all ports, by the id of their task, and their services.
 #[derive(Debug, Default)]
 pub struct BackendRegistry {
-    tasks: Mutex<BTreeMap<String, Vec<Weak<PoolMember>>>>,
-    /// The number of tasks at which unused entries are removed again.
-    prune_threshold: AtomicUsize,
+    pub services: Services,
+    members: Mutex<MemberIndex>,
     ended: Arc<Notify>,
 }
 
 impl BackendRegistry {
     /// Creates and registers the runtime state of a backend that was added to the table.
-    pub fn register(&self, backend: Backend) -> Arc<PoolMember> {
-        let member = Arc::new(PoolMember::new(backend, self.ended.clone()));
-        let task = member.backend.task.clone();
-        let count = self.with_tasks(|tasks| {
-            tasks.entry(task).or_default().push(Arc::downgrade(&member));
-            tasks.len()
-        });
-        // The threshold doubles, so that the cost per task is constant on average.
-        if count > self.prune_threshold.load(Ordering::Relaxed) {
-            self.prune();
-        }
+    pub fn register(&self, backend: Backend, service: &Arc<Service>) -> Arc<PoolMember> {
+        let mut of_service = lock(&service.members);
+        let replica = of_service.of_task(&backend.task).next().map(|member| member.replica.clone());
+        let member = Arc::new(PoolMember::new(
+            backend,
+            service.clone(),
+            replica.unwrap_or_default(),
+            self.ended.clone(),
+        ));
+        of_service.insert(&member);
+        lock(&self.members).insert(&member);
         member
     }
 
     /// Removes the backends that nobody references.
     pub fn prune(&self) {
-        self.with_tasks(|tasks| {
-            tasks.retain(|_, members| {
-                members.retain(|member| member.strong_count() > 0);
-                !members.is_empty()
-            });
-            self.prune_threshold.store(2 * tasks.len(), Ordering::Relaxed);
-        });
+        lock(&self.members).prune();
     }
 
     /// Returns the number of connections, requests and flows in flight to a task.
     pub fn in_flight(&self, task: &str) -> usize {
-        self.with_tasks(|tasks| {
-            let members = tasks.get(task).into_iter().flatten();
-            members.filter_map(Weak::upgrade).map(|member| member.active()).sum()
-        })
+        lock(&self.members).of_task(task).map(|member| member.active()).sum()
     }
 
     /// Records that the nodes of draining tasks are down.
     pub fn mark_lost(&self, lost_tasks: &[String]) {
-        self.with_tasks(|tasks| {
-            let members = lost_tasks.iter().filter_map(|task| tasks.get(task)).flatten();
-            members.filter_map(Weak::upgrade).for_each(|member| member.mark_lost());
-        });
+        let members = lock(&self.members);
+        lost_tasks.iter().flat_map(|task| members.of_task(task)).for_each(|member| member.mark_lost());
     }
 
     /// Waits until nothing is in flight to a draining task. Returns what is left after `deadline`.
@@ -81,10 +67,5 @@ impl BackendRegistry {
             Ok(()) => 0,
             Err(_) => self.in_flight(task),
         }
-    }
-
-    fn with_tasks<T>(&self, operation: impl FnOnce(&mut BTreeMap<String, Vec<Weak<PoolMember>>>) -> T) -> T {
-        // Each step leaves the map consistent.
-        operation(&mut self.tasks.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }

@@ -7,20 +7,20 @@ const SCANNED_MAX: usize = 16;
 
 /// The load balancer's view of a backend.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Candidate {
+pub(crate) enum Candidate {
     /// The backend may be used; the number is its active connections.
     Available(usize),
     /// The backend failed a moment ago and is used only if no other is left.
     Ejected(usize),
-    /// The backend was already tried for this client.
-    Tried,
+    /// The backend was already tried for this client, or is at its limit.
+    Excluded,
 }
 
 /// The limit of attempts for one client.
 const TRIED_MAX: usize = 8;
 
 /// The ids of the backends that were tried for one client, without a heap allocation.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TriedBackends {
     /// 0 is not a valid id.
     ids: [u64; TRIED_MAX],
@@ -60,11 +60,11 @@ impl TriedBackends {
     }
 }
 
-/// Returns the index of the backend to use, below `count`, or `None` if all were tried.
+/// Returns the index of the backend to use, below `count`, or `None` if all are excluded.
 ///
 /// `random` returns a number below its argument. Two choices keep the load nearly even without a global view. Unlike
 /// "least connections" they do not send a burst of clients to a single new backend.
-pub fn choose(
+pub(crate) fn choose(
     count: usize,
     state: impl Fn(usize) -> Candidate,
     mut random: impl FnMut(usize) -> usize,
@@ -76,11 +76,11 @@ pub fn choose(
     }
     let if_available = |index: usize| match state(index) {
         Candidate::Available(active) => Some(active),
-        Candidate::Ejected(_) | Candidate::Tried => None,
+        Candidate::Ejected(_) | Candidate::Excluded => None,
     };
     let if_ejected = |index: usize| match state(index) {
         Candidate::Ejected(active) => Some(active),
-        Candidate::Available(_) | Candidate::Tried => None,
+        Candidate::Available(_) | Candidate::Excluded => None,
     };
     two_of(count, if_available, &mut random).or_else(|| two_of(count, if_ejected, &mut random))
 }
@@ -96,7 +96,7 @@ fn two_at_once(
         (Candidate::Available(one), Candidate::Available(other)) => {
             Some(if other < one { second } else { first })
         }
-        (Candidate::Available(_) | Candidate::Ejected(_) | Candidate::Tried, _) => None,
+        (Candidate::Available(_) | Candidate::Ejected(_) | Candidate::Excluded, _) => None,
     }
 }
 
@@ -131,7 +131,7 @@ fn two_of(
 mod tests {
     use proptest::prelude::*;
 
-    use super::Candidate::{Available, Ejected, Tried};
+    use super::Candidate::{Available, Ejected, Excluded};
     use super::*;
 
     /// Picks among `states` with the given random numbers.
@@ -152,9 +152,9 @@ mod tests {
     #[test]
     fn failed_backend_is_used_only_as_the_last_resort() {
         check(&[Ejected(0), Available(9)], &[], Some(1));
-        check(&[Ejected(0), Tried], &[], Some(0));
-        check(&[Ejected(5), Ejected(2), Tried], &[0, 0], Some(1));
-        check(&[Tried, Tried], &[], None);
+        check(&[Ejected(0), Excluded], &[], Some(0));
+        check(&[Ejected(5), Ejected(2), Excluded], &[0, 0], Some(1));
+        check(&[Excluded, Excluded], &[], None);
         check(&[], &[], None);
     }
 
@@ -169,7 +169,7 @@ mod tests {
         assert_eq!(choose(1000, state, |below| below - 1), Some(998));
 
         assert_eq!(lookups.get(), 2);
-        assert_eq!(choose(1000, |index| if index == 7 { Available(1) } else { Tried }, |_| 0), Some(7));
+        assert_eq!(choose(1000, |index| if index == 7 { Available(1) } else { Excluded }, |_| 0), Some(7));
     }
 
     #[test]
@@ -187,7 +187,7 @@ mod tests {
 
     fn states() -> impl Strategy<Value = Vec<Candidate>> {
         let state =
-            prop_oneof![(0..20usize).prop_map(Available), (0..20usize).prop_map(Ejected), Just(Tried),];
+            prop_oneof![(0..20usize).prop_map(Available), (0..20usize).prop_map(Ejected), Just(Excluded),];
         proptest::collection::vec(state, 0..24)
     }
 
@@ -207,7 +207,7 @@ mod tests {
                     prop_assert!(available_count == 1 || worse_count.count() >= 2);
                 }
                 Some(Ejected(_)) => prop_assert_eq!(available_count, 0),
-                Some(Tried) => prop_assert!(false, "a tried backend was chosen again"),
+                Some(Excluded) => prop_assert!(false, "a tried backend was chosen again"),
                 None => prop_assert_eq!(available_count + avoided, 0),
             }
         }

@@ -1,0 +1,226 @@
+//! The queue of a service: requests and connections that wait for a replica, first in, first out.
+//!
+//! Whoever frees or adds capacity picks backends for the waiting clients, so that no new client can overtake them.
+//! Clients that can use the same backends form a class. Only the first of each class is examined, and a class that has to
+//! wait, such as the sticky clients of a busy replica, does not block the others.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout_at};
+
+use crate::pool::Position;
+use crate::{Attempts, BackendGuard, HeldServices, PickError, Service, TriedBackends, Unit, Upstream, lock};
+
+/// The interval at which a waiting client looks for backends whose ejection has ended, which is no event.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The places beyond the length of the queue for clients whose backend has failed. They were admitted before.
+const FAILOVER_PLACES: usize = 1024;
+
+/// The reason for which a client gets no backend.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Rejection {
+    /// There is no backend to wait for.
+    NoBackend,
+    QueueFull,
+    QueueTimeout,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Queue {
+    service_id: String,
+    held: Arc<HeldServices>,
+    state: Mutex<State>,
+    /// The number of waiters, for reading without the lock.
+    length: AtomicUsize,
+    next_sequence: AtomicU64,
+    pub(crate) overflows: AtomicU64,
+    pub(crate) timeouts: AtomicU64,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// No class is empty.
+    classes: BTreeMap<Class, BTreeMap<Rank, Waiter>>,
+    /// The service is among the [`HeldServices`].
+    is_held: bool,
+}
+
+/// What determines the backends that a client can use.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Class {
+    upstream_address: usize,
+    unit: Unit,
+    sticky: Option<u64>,
+    tried: TriedBackends,
+}
+
+/// The order of the queue. Clients whose backend has failed come first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    is_new: bool,
+    sequence: u64,
+}
+
+#[derive(Debug)]
+struct Waiter {
+    upstream: Arc<Upstream>,
+    sender: oneshot::Sender<Outcome>,
+}
+
+type Outcome = Result<BackendGuard, Rejection>;
+
+/// A place in the queue, which is given up when this is dropped.
+struct Place<'s> {
+    service: &'s Service,
+    class: Class,
+    rank: Rank,
+    is_measured: bool,
+}
+
+impl Attempts {
+    /// Waits in the queue of the service for a backend that was not tried. Dropping the future leaves the queue.
+    pub async fn wait(&mut self, upstream: &Arc<Upstream>) -> Result<BackendGuard, Rejection> {
+        let service = upstream.pool().service.clone();
+        let (queue, policy) = (&service.queue, service.policy());
+        let deadline = *self.deadline.get_or_insert_with(|| Instant::now() + policy.queue_timeout);
+        let upstream_address = Arc::as_ptr(upstream).addr();
+        let class = Class { upstream_address, unit: self.unit, sticky: self.sticky, tried: self.tried };
+        let rank = Rank { is_new: !self.had_backend, sequence: queue.next_sequence.fetch_add(1, Relaxed) };
+        let length_max = usize::from(policy.queue_length) + if rank.is_new { 0 } else { FAILOVER_PLACES };
+        let (sender, mut receiver) = oneshot::channel();
+        let _place =
+            Place { service: &service, class, rank, is_measured: service.begin_measurement(self.unit) };
+        queue.enter(class, rank, Waiter { upstream: upstream.clone(), sender }, length_max);
+        loop {
+            match timeout_at(deadline.min(Instant::now() + RECHECK_INTERVAL), &mut receiver).await {
+                Ok(outcome) => {
+                    return outcome.unwrap_or(Err(Rejection::NoBackend)).inspect(|guard| self.record(guard));
+                }
+                Err(_) if Instant::now() < deadline => queue.dispatch(),
+                Err(_) => {
+                    queue.timeouts.fetch_add(1, Relaxed);
+                    return Err(Rejection::QueueTimeout);
+                }
+            }
+        }
+    }
+}
+
+impl Queue {
+    pub(crate) fn new(service_id: &str, held: Arc<HeldServices>) -> Queue {
+        Queue { service_id: service_id.to_owned(), held, ..Queue::default() }
+    }
+
+    pub(crate) fn length(&self) -> usize {
+        self.length.load(Relaxed)
+    }
+
+    pub(crate) fn count(&self, unit: Unit) -> usize {
+        let state = lock(&self.state);
+        state.classes.iter().filter(|(class, _)| class.unit == unit).map(|(_, waiters)| waiters.len()).sum()
+    }
+
+    /// Gives backends to as many waiters as possible. Called after each change that may allow that.
+    pub(crate) fn dispatch(&self) {
+        notify(self.update(|state| self.assign(state)));
+    }
+
+    fn enter(&self, class: Class, rank: Rank, waiter: Waiter, length_max: usize) {
+        notify(self.update(|state| {
+            state.classes.entry(class).or_default().insert(rank, waiter);
+            let mut outcomes = self.assign(state);
+            if state.length() > length_max
+                && let Some(waiter) = state.remove(&class, rank)
+            {
+                self.overflows.fetch_add(1, Relaxed);
+                outcomes.push((waiter, Err(Rejection::QueueFull)));
+            }
+            outcomes
+        }));
+    }
+
+    /// Removes the waiters that need not wait any longer, in their order.
+    fn assign(&self, state: &mut State) -> Vec<(Waiter, Outcome)> {
+        let mut outcomes = Vec::new();
+        let mut heads = BTreeMap::new();
+        heads.extend(state.classes.keys().filter_map(|class| state.head(class)));
+        while let Some((rank, class)) = heads.pop_first() {
+            let Some(outcome) = self.pick(&state.classes[&class][&rank].upstream, &class) else { continue };
+            outcomes.push((state.remove(&class, rank).expect("the waiter was just read"), outcome));
+            heads.extend(state.head(&class));
+        }
+        outcomes
+    }
+
+    /// Returns `None` if the class has to wait.
+    fn pick(&self, upstream: &Upstream, class: &Class) -> Option<Outcome> {
+        loop {
+            let pool = upstream.pool();
+            // The port was removed, or belongs to another service by now.
+            if !std::ptr::eq(&pool.service.queue, self) {
+                return Some(Err(Rejection::NoBackend));
+            }
+            match pool.pick(class.unit, class.sticky, &class.tried, Position::First) {
+                Ok(Some(guard)) => return Some(Ok(guard)),
+                Ok(None) => {}
+                Err(PickError::NoBackend) => return Some(Err(Rejection::NoBackend)),
+                Err(PickError::Busy) => return None,
+            }
+        }
+    }
+
+    /// Changes the state, and publishes what is derived from it.
+    fn update<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
+        let mut state = lock(&self.state);
+        let result = change(&mut state);
+        self.length.store(state.length(), Relaxed);
+        let mut heads = state.classes.values().filter_map(BTreeMap::first_key_value);
+        let is_held = heads.any(|(_, waiter)| !waiter.upstream.has_backends());
+        match (std::mem::replace(&mut state.is_held, is_held), is_held) {
+            (false, true) => self.held.insert(&self.service_id),
+            (true, false) => self.held.remove(&self.service_id),
+            (false, false) | (true, true) => {}
+        }
+        result
+    }
+}
+
+/// Wakes waiters. The queue must be unlocked: the backend of a client that has just left is dispatched again.
+fn notify(outcomes: Vec<(Waiter, Outcome)>) {
+    for (waiter, outcome) in outcomes {
+        drop(waiter.sender.send(outcome));
+    }
+}
+
+impl State {
+    fn length(&self) -> usize {
+        self.classes.values().map(BTreeMap::len).sum()
+    }
+
+    fn head(&self, class: &Class) -> Option<(Rank, Class)> {
+        Some((*self.classes.get(class)?.first_key_value()?.0, *class))
+    }
+
+    fn remove(&mut self, class: &Class, rank: Rank) -> Option<Waiter> {
+        let waiters = self.classes.get_mut(class)?;
+        let waiter = waiters.remove(&rank);
+        if waiters.is_empty() {
+            self.classes.remove(class);
+        }
+        waiter
+    }
+}
+
+impl Drop for Place<'_> {
+    fn drop(&mut self) {
+        self.service.queue.update(|state| state.remove(&self.class, self.rank));
+        if self.is_measured {
+            self.service.end_measurement();
+        }
+    }
+}
