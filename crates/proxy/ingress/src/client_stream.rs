@@ -1,14 +1,15 @@
 //! The connection of an HTTP client, with or without TLS.
 
+use std::future::poll_fn;
 use std::io::{self, IoSlice, Write};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use tokio::io::{AsyncBufRead, AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncBufRead, AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 
-use crate::final_write;
+use crate::{final_write, timer};
 
 /// With TLS, written bytes may stay in a buffer until the stream is flushed.
 pub(crate) enum ClientStream {
@@ -53,6 +54,16 @@ impl ClientStream {
                 plain.poll_peek(context, &mut ReadBuf::new(&mut [0])).map_ok(|bytes| bytes == 0)
             }
             ClientStream::Tls(tls) => Pin::new(&mut **tls).poll_fill_buf(context).map_ok(<[u8]>::is_empty),
+        }
+    }
+
+    /// Waits until the client has closed its sending side or reset the connection, and consumes nothing.
+    pub(crate) async fn closed(&mut self) {
+        if let Ok(false) = poll_fn(|context| self.poll_peek_end(context)).await {
+            // With unread data the socket stays readable, so that there is no event to wait for.
+            while self.socket().ready(Interest::READABLE).await.is_ok_and(|ready| !ready.is_read_closed()) {
+                tokio::time::sleep(timer::TICK).await;
+            }
         }
     }
 

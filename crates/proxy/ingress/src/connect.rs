@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use load_balancer::{BackendGuard, TriedBackends};
+use load_balancer::{Attempts, BackendGuard, PickError, TriedBackends};
 use nix::errno::Errno;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpSocket, TcpStream};
@@ -36,8 +36,8 @@ pub(crate) struct ConnectPolicy {
 /// The error of [`connect_with_failover`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ConnectError {
-    /// All backends of the port were already tried, or there is none.
-    NoBackend,
+    /// The backends that were not tried are busy, so that the client has to wait in the queue.
+    Busy,
     Refused,
     /// At least one backend did not answer in time.
     TimedOut,
@@ -48,37 +48,43 @@ pub(crate) enum ConnectError {
 /// be about to listen. `source` is the address of the client, for backends that are to see it.
 pub(crate) async fn connect_with_failover(
     port: &Port,
-    mut first: Option<BackendGuard>,
-    tried: &mut TriedBackends,
+    first: BackendGuard,
+    attempts: &mut Attempts,
     source: Option<Ipv4Addr>,
     policy: &ConnectPolicy,
 ) -> Result<(BackendGuard, TcpStream), ConnectError> {
-    let mut attempts = FuturesUnordered::new();
-    let mut outcome = ConnectError::NoBackend;
+    let mut connecting = FuturesUnordered::new();
+    let mut outcome = ConnectError::Refused;
+    let (mut chosen, mut failed) = (Some(first), None);
     let began = Instant::now();
     loop {
-        let further = || if tried.count() < policy.attempts_max { port.pick(tried) } else { None };
-        let next = first.take().or_else(further);
-        let is_next = next.is_some();
-        if let Some(counted) = next {
-            attempts.push(attempt(counted, port, source, policy));
-        } else if attempts.is_empty() {
-            if outcome != ConnectError::Refused || began.elapsed() >= policy.refused {
-                return Err(outcome);
+        let next = match chosen.take() {
+            Some(counted) => Ok(counted),
+            None if attempts.tried.count() < policy.attempts_max => attempts.next_backend(&port.upstream),
+            None => Err(PickError::NoBackend),
+        };
+        let is_next = next.is_ok();
+        match (next, failed.take().filter(BackendGuard::has_permit)) {
+            (Ok(counted), _) => connecting.push(attempt(counted, port, source, policy)),
+            (Err(PickError::Busy), _) => return Err(ConnectError::Busy),
+            (Err(PickError::NoBackend), _) if !connecting.is_empty() => {}
+            (Err(PickError::NoBackend), with_permit) => {
+                if outcome != ConnectError::Refused || began.elapsed() >= policy.refused {
+                    return Err(outcome);
+                }
+                // The permit is kept, or the whole queue would be let in to be refused too.
+                tokio::time::sleep(REFUSED_BACKOFF).await;
+                attempts.tried = TriedBackends::default();
+                chosen = with_permit.filter(|counted| !counted.member().is_draining());
+                chosen.iter().for_each(|counted| attempts.tried.add(counted.member().id));
+                continue;
             }
-            tokio::time::sleep(REFUSED_BACKOFF).await;
-            *tried = TriedBackends::default();
-            continue;
         }
         tokio::select! {
-            Some(reached) = attempts.next() => match reached {
-                Ok(connected) => return Ok(connected),
+            Some((counted, connected)) = connecting.next() => match connected {
+                Ok(server) => return Ok((counted, server)),
                 Err(ConnectError::TimedOut) => outcome = ConnectError::TimedOut,
-                Err(ConnectError::Refused | ConnectError::NoBackend) => {
-                    if outcome != ConnectError::TimedOut {
-                        outcome = ConnectError::Refused;
-                    }
-                }
+                Err(ConnectError::Refused | ConnectError::Busy) => failed = Some(counted),
             },
             () = tokio::time::sleep(policy.attempt_delay), if is_next => {}
         }
@@ -91,7 +97,7 @@ async fn attempt(
     port: &Port,
     source: Option<Ipv4Addr>,
     policy: &ConnectPolicy,
-) -> Result<(BackendGuard, TcpStream), ConnectError> {
+) -> (BackendGuard, Result<TcpStream, ConnectError>) {
     let source = source.filter(|_| counted.backend().preserves_client_address);
     let connecting = connect_with_fallback(counted.backend().address, source, policy.attempt_delay / 2);
     tokio::pin!(connecting);
@@ -105,15 +111,15 @@ async fn attempt(
     match connected {
         Ok(Ok(server)) => {
             counted.record_success();
-            Ok((counted, server))
+            (counted, Ok(server))
         }
         Ok(Err(error)) => {
             if !is_slow && !is_local_error(&error) {
                 counted.record_failure(policy.ejection_time);
             }
-            Err(ConnectError::Refused)
+            (counted, Err(ConnectError::Refused))
         }
-        Err(_) => Err(ConnectError::TimedOut),
+        Err(_) => (counted, Err(ConnectError::TimedOut)),
     }
 }
 

@@ -32,6 +32,11 @@ pub(crate) fn trim_backends() {
 /// Closes all idle connections, of clients and to backends.
 pub(crate) fn close_idle() {
     idle_connections::clear();
+    close_pooled();
+}
+
+/// Closes all idle connections to backends.
+pub(crate) fn close_pooled() {
     connection_pool::clear();
     http2::clear();
 }

@@ -1,5 +1,6 @@
 //! The handle of the proxy: configuration, start, updates and shutdown.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::num::NonZero;
@@ -7,6 +8,7 @@ use std::sync::{Arc, Once, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use load_balancer::{HeldServices, Load, ServiceCounters};
 use nix::sys::resource::{Resource, getrlimit};
 use tokio::sync::mpsc::unbounded_channel;
 use tokio::sync::oneshot;
@@ -236,13 +238,15 @@ impl Ingress {
     /// Returns the ports that could not be opened. They are retried every second and with the next table. The number
     /// of a closed port is free when this function returns, which may have to wait for the workers.
     pub fn apply(&self, table: Table) -> Vec<ListenError> {
-        let Table { ports, routing, local_subnets } = table;
+        let Table { ports, routing, local_subnets, policies } = table;
         if !ports.is_empty() {
             self.limit_warning.call_once(|| log_connection_limit(self.connections_max));
         }
         self.shared.local_subnets.set(local_subnets);
-        self.shared.routes.apply(routing, &self.ports.registry);
-        let problems = self.ports.apply(ports);
+        let problems = self.ports.registry.services.update(&policies, || {
+            self.shared.routes.apply(routing, &self.ports.registry);
+            self.ports.apply(ports)
+        });
         if let Some(retry) = self.retry.as_ref().filter(|_| !problems.is_empty()) {
             let _ = retry.send(());
         }
@@ -277,6 +281,21 @@ impl Ingress {
     /// Returns the traffic counters of each port, and of each service behind a port with routes.
     pub fn counters(&self) -> Vec<PortCounters> {
         [self.ports.counters(), self.shared.routes.counters()].concat()
+    }
+
+    /// Returns the counters of the queue, the ejections and the retries of each service.
+    pub fn service_counters(&self) -> Vec<ServiceCounters> {
+        self.ports.registry.services.counters()
+    }
+
+    /// Returns the load of each measured service, by id.
+    pub fn load(&self) -> BTreeMap<String, Load> {
+        self.ports.registry.services.load()
+    }
+
+    /// Returns a handle to wait for clients of services without replicas, while tables are applied.
+    pub fn held_services(&self) -> Arc<HeldServices> {
+        self.ports.registry.services.held()
     }
 
     /// Sets the share of HTTP requests that begin a trace, from 0 to 1. Callers decide for their own traces, unless the
@@ -315,6 +334,7 @@ impl Ingress {
     pub async fn shutdown(mut self, grace: Duration) {
         self.end_retrying();
         self.ports.close_sockets();
+        self.ports.registry.services.stop_holding();
         let mut finished = Vec::new();
         for worker in &self.workers {
             let (done_sender, receiver) = oneshot::channel();

@@ -7,6 +7,8 @@
 //! backend that is in no table any more is drained: it gets nothing new, and [`Ingress::drained`] waits until
 //! its last connection, request or flow has ended.
 //!
+//! The crate `load-balancer` makes that choice, under the [`Policy`] of the service.
+//!
 //! Ports for routes are shared by services: the crate `router` chooses one for each request by its host and path, after
 //! TLS was terminated here.
 //!
@@ -49,7 +51,7 @@ mod worker_state;
 pub use counters::PortCounters;
 pub use http_metrics::HttpCounters;
 pub use ingress::{Config, Error, Ingress};
-pub use load_balancer::{Backend, BackendCounters};
+pub use load_balancer::{Backend, BackendCounters, HeldServices, Load, Policy, ServiceCounters};
 pub use router::{HostCertificate, Pem};
 pub use table::{
     AppProtocol, EndpointDelta, ListenError, ListeningSockets, ProxyVersion, PublishedPort, RouteDelta,

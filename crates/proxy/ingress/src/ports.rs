@@ -60,8 +60,10 @@ impl Ports {
 
     /// Makes the open ports equal to those of the table, as far as possible.
     pub(crate) fn apply(&self, ports: BTreeMap<u16, PublishedPort>) -> Vec<ListenError> {
-        let mut desired: BTreeMap<PortKey, PortConfig> =
-            ports.into_iter().flat_map(|(number, published)| PortConfig::of(number, published)).collect();
+        let mut desired: BTreeMap<PortKey, PortConfig> = ports
+            .into_iter()
+            .flat_map(|(number, published)| PortConfig::of(number, published, &self.registry.services))
+            .collect();
         let mut state = self.state();
         let is_removed = |key: &PortKey, _: &mut Open| !desired.contains_key(key);
         let removed: BTreeMap<PortKey, Open> = state.open.extract_if(.., is_removed).collect();

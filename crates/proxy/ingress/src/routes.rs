@@ -44,7 +44,7 @@ impl Routes {
         let mut removed = std::mem::take(&mut *upstreams);
         let mut routes = Vec::new();
         for (id, service) in services {
-            let ports = update_upstreams(&service, removed.entry(id.clone()).or_default(), registry);
+            let ports = update_upstreams(&id, &service, removed.entry(id.clone()).or_default(), registry);
             for route in service.routes {
                 if !route.certificate_secrets.is_empty() {
                     certificates.entry(route.host.to_string()).or_default().pem =
@@ -90,6 +90,7 @@ impl fmt::Debug for Routes {
 
 /// Returns the upstreams of a service. Those that it had before are taken out of `previous`.
 fn update_upstreams(
+    id: &str,
     service: &RoutedService,
     previous: &mut BTreeMap<UpstreamKey, Arc<Port>>,
     registry: &Arc<BackendRegistry>,
@@ -104,6 +105,7 @@ fn update_upstreams(
         let config = PortConfig {
             protocol: AppProtocol::Http,
             service: name,
+            service_state: registry.services.get(id, &service.name),
             backends,
             timeouts: Timeouts::default(),
         };

@@ -8,7 +8,7 @@ use std::net::Ipv4Addr;
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
-use load_balancer::Backend;
+use load_balancer::{Backend, Policy};
 use route::Route;
 use router::{HostCertificate, Pem};
 use serde::{Deserialize, Serialize};
@@ -24,6 +24,9 @@ pub struct Table {
     /// and see the address of the proxy instead.
     #[serde(default)]
     pub local_subnets: Vec<(Ipv4Addr, u8)>,
+    /// The policies of services, by id. Other services have the default policy.
+    #[serde(default)]
+    pub policies: BTreeMap<String, Policy>,
 }
 
 /// What the ports with [`AppProtocol::RoutedHttp`] and [`AppProtocol::RoutedHttps`] serve.
@@ -62,6 +65,9 @@ pub struct PublishedPort {
     pub tcp: Option<TcpPort>,
     /// The backends of the UDP port; without any, datagrams are dropped.
     pub udp: Option<Vec<Backend>>,
+    /// The id of the service behind the TCP port. Without one, the port shares no state with others.
+    #[serde(default)]
+    pub tcp_service_id: String,
     /// The names of the services behind the two ports, for metrics and traces.
     #[serde(default)]
     pub tcp_service: String,

@@ -71,7 +71,7 @@ async fn open(mut stream: TcpStream, state: &WorkerState) -> Option<AcceptedConn
         if let Some(targets) = routes.router.select_passthrough(server_name) {
             return Some(AcceptedConnection::Passthrough(
                 stream,
-                targets.choose(Port::has_backends).upstream.clone(),
+                targets.choose(|port| port.upstream.accepts_clients()).upstream.clone(),
                 received,
             ));
         }

@@ -106,13 +106,18 @@ impl EventLoop {
 
     async fn run(mut self, mut commands: mpsc::UnboundedReceiver<Command>) {
         let mut trim = tokio::time::interval(TRIM);
+        let state = self.context.state.clone();
         // The task ends with the runtime.
-        tokio::spawn(async {
+        tokio::spawn(async move {
             let mut tick = tokio::time::interval(timer::TICK);
             loop {
                 tick.tick().await;
                 timer::tick();
                 http::close_expired();
+                // No table tells a draining worker that a task stops, which waits for its connections to close.
+                if state.is_draining() {
+                    http::close_pooled();
+                }
             }
         });
         loop {

@@ -23,7 +23,7 @@ impl Reply {
         Reply::new(status, "").with_field("Location", location)
     }
 
-    pub(crate) fn with_field(self, name: &'static str, value: impl Into<Vec<u8>>) -> Reply {
+    pub fn with_field(self, name: &'static str, value: impl Into<Vec<u8>>) -> Reply {
         Reply { field: Some((name, value.into())), ..self }
     }
 }

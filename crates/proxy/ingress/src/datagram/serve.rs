@@ -112,7 +112,7 @@ impl UdpPort {
     fn begin(self: &Arc<Self>, key: FlowKey, mut tried: TriedBackends) -> Option<Arc<BackendSocket>> {
         let source = self.local_subnets.source_for(key.client);
         let backend_socket = loop {
-            let counted = self.port.pick(&mut tried)?;
+            let counted = self.port.upstream.pick_for_flow(&mut tried)?;
             match BackendSocket::open(counted, tried, source, self.offload.clone()) {
                 Ok(backend_socket) => break Arc::new(backend_socket),
                 Err(error) => {

@@ -1,11 +1,12 @@
 //! Selects the connections to backends for one HTTP/1 request.
 
 use http1::Request;
-use load_balancer::{BackendGuard, TriedBackends};
+use load_balancer::{Attempts, BackendGuard, PickError, PoolMember};
 use tokio::net::TcpStream;
 
 use super::connection_pool::{self, Retry};
 use super::local_reply::ProxyError;
+use crate::client_stream::ClientStream;
 use crate::connect::{ConnectError, connect_with_failover, shorten_keepalive};
 use crate::port::Port;
 use crate::worker_state::WorkerState;
@@ -20,69 +21,72 @@ pub(super) struct BackendConnection {
 
 /// Selects connections for a request, one after another.
 pub(super) struct BackendSelector {
-    first: Option<BackendGuard>,
-    tried: TriedBackends,
-    /// A backend accepted the request and closed the connection without a response.
-    has_broken: bool,
-    /// A pooled connection was closed by its backend, so that others are probably stale too.
-    is_pool_stale: bool,
+    pub(super) attempts: Attempts,
+    /// The error if no further backend is found.
+    problem: ProxyError,
 }
 
 impl BackendSelector {
-    /// Creates a selector that begins with a backend, if one was chosen already.
-    pub(super) fn new(first: Option<BackendGuard>) -> BackendSelector {
-        BackendSelector { first, tried: TriedBackends::default(), has_broken: false, is_pool_stale: false }
+    pub(super) fn new(attempts: Attempts) -> BackendSelector {
+        BackendSelector { attempts, problem: ProxyError::NoBackend }
     }
 
+    /// Returns the next connection, or `None` if the client has left the queue.
     pub(super) async fn next(
         &mut self,
         port: &Port,
         request: &Request,
+        client: &mut ClientStream,
         state: &WorkerState,
-    ) -> Result<BackendConnection, ProxyError> {
-        let is_first = self.tried.is_empty();
-        let Some(counted) = port.pick_after(self.first.take(), &mut self.tried) else {
-            // A request on a pooled connection may have been delivered too, which 503 would deny.
-            return Err(match (self.has_broken || self.is_pool_stale, is_first) {
-                (true, _) => ProxyError::BackendClosed,
-                (false, true) => ProxyError::NoBackend,
-                (false, false) => ProxyError::Unreachable,
-            });
-        };
-        let repeat = if request.is_idempotent { Retry::Allowed } else { Retry::Forbidden };
-        if !self.is_pool_stale
-            && let Some(server) = connection_pool::take(counted.member(), repeat)
-        {
-            return Ok(BackendConnection { counted, server, is_reused: true });
-        }
-        // Boxed, as the future is large and rarely needed.
-        match Box::pin(connect_with_failover(
-            port,
-            Some(counted),
-            &mut self.tried,
-            None,
-            &state.connect_policy,
-        ))
-        .await
-        {
-            Ok((counted, server)) => {
-                shorten_keepalive(&server);
-                Ok(BackendConnection { counted, server, is_reused: false })
+    ) -> Result<Option<BackendConnection>, ProxyError> {
+        // The futures are boxed, as they are large and rarely needed.
+        loop {
+            let counted = match self.attempts.next_backend(&port.upstream) {
+                Ok(counted) => counted,
+                Err(PickError::NoBackend) => return Err(self.problem),
+                Err(PickError::Busy) => tokio::select! {
+                    biased;
+                    waited = Box::pin(self.attempts.wait(&port.upstream)) => {
+                        waited.map_err(|rejection| self.problem.after(rejection))?
+                    }
+                    () = Box::pin(client.closed()) => return Ok(None),
+                },
+            };
+            if let Some(server) = self.pooled(counted.member(), request) {
+                return Ok(Some(BackendConnection { counted, server, is_reused: true }));
             }
-            Err(_) if self.has_broken => Err(ProxyError::BackendClosed),
-            Err(ConnectError::TimedOut) => Err(ProxyError::BackendTimeout),
-            Err(ConnectError::Refused | ConnectError::NoBackend) => Err(ProxyError::Unreachable),
+            let policy = &state.connect_policy;
+            match Box::pin(connect_with_failover(port, counted, &mut self.attempts, None, policy)).await {
+                Ok((counted, server)) => {
+                    shorten_keepalive(&server);
+                    return Ok(Some(BackendConnection { counted, server, is_reused: false }));
+                }
+                Err(error @ ConnectError::Busy) => self.problem = self.problem.after_connect(error),
+                Err(error) => return Err(self.problem.after_connect(error)),
+            }
         }
     }
 
+    fn pooled(&self, member: &PoolMember, request: &Request) -> Option<TcpStream> {
+        // The only retry must not be spent on a stale connection.
+        if self.problem == ProxyError::BackendClosed {
+            return None;
+        }
+        let can_retry = request.is_idempotent && self.attempts.can_retry_delivered(member);
+        connection_pool::take(member, if can_retry { Retry::Allowed } else { Retry::Forbidden })
+    }
+
     /// Records that a backend closed the connection before it answered.
-    pub(super) fn record_disconnect(&mut self, connection: &BackendConnection, state: &WorkerState) {
+    pub(super) fn record_disconnect(
+        &mut self,
+        connection: &BackendConnection,
+        port: &Port,
+        state: &WorkerState,
+    ) {
+        self.problem = ProxyError::BackendClosed;
         if connection.is_reused {
-            // It may have closed an idle connection, which says nothing about a new one.
-            self.is_pool_stale = true;
-            self.tried.forget(connection.counted.member().id);
+            self.attempts.record_stale_connection(connection.counted.member(), &port.upstream);
         } else {
-            self.has_broken = true;
             connection.counted.record_failure(state.connect_policy.ejection_time);
         }
     }

@@ -6,6 +6,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use http1::{Head, Request, Response, ResponseContext, Version};
+use load_balancer::{Attempts, ResponseClass, Unit};
 use router::{AdmittedRequest, Reply};
 
 use super::backend_selector::{BackendConnection, BackendSelector};
@@ -47,12 +48,12 @@ pub(crate) async fn exchange(
 ) -> Disposition {
     let _busy = state.begin();
     let keeps_alive = request.keeps_alive && !state.is_draining();
-    let (mut route, mut first_backend) = (None, None);
+    let (mut route, mut attempts) = (None, Attempts::new(Unit::Request));
     if client.parser.caller.role.is_edge() {
         // Hashing a password may wait for others, and the connection must not be evicted meanwhile.
         timer.set_work(state.timeouts.of(port).stall);
         match route_request(client, &request, &mut head, state).await {
-            Ok(RoutedRequest { admitted, backend }) => (route, first_backend) = (Some(admitted), backend),
+            Ok(routed) => (route, attempts) = (Some(routed.admitted), routed.attempts),
             Err(RefusedRequest { reply, upstream }) => {
                 upstream.as_deref().unwrap_or(port).http_metrics().record(reply.status, Duration::ZERO);
                 let is_reusable = keeps_alive && request.version == Version::Http11 && request.body.is_done();
@@ -78,18 +79,21 @@ pub(crate) async fn exchange(
     if let Err(fault) = begin_result {
         return exchange.refuse(body_error(fault)).await;
     }
-    let mut selector = BackendSelector::new(first_backend);
+    let mut selector = BackendSelector::new(attempts);
     loop {
-        let mut connection = match selector.next(port, &exchange.request, state).await {
-            Ok(connection) => connection,
+        let next = selector.next(port, &exchange.request, &mut exchange.client.stream, state).await;
+        let mut connection = match next {
+            Ok(Some(connection)) => connection,
+            Ok(None) => return Disposition::Close,
             Err(problem) => {
                 port.count_refused();
                 return exchange.refuse(problem).await;
             }
         };
-        let ended = exchange.run(&mut connection, state.timeouts.of(port).stall, timer).await;
-        if ended == Outcome::BackendClosed && exchange.prepare_retry() {
-            selector.record_disconnect(&connection, state);
+        let ended =
+            exchange.run(&mut connection, &selector.attempts, state.timeouts.of(port).stall, timer).await;
+        if ended == Outcome::BackendClosed && exchange.prepare_retry(&connection, &mut selector.attempts) {
+            selector.record_disconnect(&connection, port, state);
             continue;
         }
         if matches!(ended, Outcome::BackendClosed | Outcome::TimedOut) {
@@ -176,6 +180,14 @@ enum Outcome {
 }
 
 impl Outcome {
+    fn of_request_fault(fault: request_stream::Fault) -> Outcome {
+        if fault == request_stream::Fault::Client {
+            Outcome::ClientClosed
+        } else {
+            Outcome::BadBody(body_error(fault))
+        }
+    }
+
     fn of_response_fault(fault: response_stream::Fault, half_close: &HalfCloseWatch) -> Outcome {
         match fault {
             // The backend has taken the FIN for a cancellation, which is neither a failure nor to be retried.
@@ -192,6 +204,7 @@ impl Exchange<'_> {
     async fn run(
         &mut self,
         connection: &mut BackendConnection,
+        attempts: &Attempts,
         stall_timeout: Duration,
         timer: &mut Timer,
     ) -> Outcome {
@@ -210,10 +223,7 @@ impl Exchange<'_> {
                     Poll::Ready(Ok(())) => (is_sending, is_all_sent) = (false, true),
                     // The backend may have sent a response before it closed.
                     Poll::Ready(Err(request_stream::Fault::Server)) => is_sending = false,
-                    Poll::Ready(Err(request_stream::Fault::Client)) => {
-                        return Poll::Ready(Outcome::ClientClosed);
-                    }
-                    Poll::Ready(Err(fault)) => return Poll::Ready(Outcome::BadBody(body_error(fault))),
+                    Poll::Ready(Err(fault)) => return Poll::Ready(Outcome::of_request_fault(fault)),
                 }
             }
             let response_context = ResponseContext {
@@ -224,7 +234,11 @@ impl Exchange<'_> {
             };
             let reply =
                 ResponseOptions { context: response_context, route: *route, task: &counted.backend().task };
+            let had_head = response_stream.response().is_some();
             let passed = response_stream.poll(server, &mut client.stream, context, &reply, &mut received);
+            if let Some(response) = response_stream.response().filter(|_| !had_head) {
+                counted.record_response(ResponseClass::of(response.status, None));
+            }
             if response_stream.has_begun() {
                 request_stream.discard_retry_buffer();
             }
@@ -239,9 +253,8 @@ impl Exchange<'_> {
                 Poll::Ready(Ok(()))
                     if is_sending && response_stream.response().is_some_and(Response::is_upgrade) => {}
                 Poll::Ready(Ok(())) => {
-                    return Poll::Ready(Outcome::Done {
-                        is_writable: is_all_sent && !half_close.is_forwarded(),
-                    });
+                    let is_writable = is_all_sent && !half_close.is_forwarded();
+                    return Poll::Ready(Outcome::Done { is_writable });
                 }
                 Poll::Ready(Err(fault)) => {
                     return Poll::Ready(Outcome::of_response_fault(fault, &half_close));
@@ -250,8 +263,9 @@ impl Exchange<'_> {
             if !is_sending && half_close.poll(client, request, server, context).is_ready() {
                 return Poll::Ready(Outcome::ClientClosed);
             }
+            let can_retry = || attempts.can_retry_delivered(counted.member());
             if let Some(watch) = lost_backend.as_mut().filter(|_| request_stream.is_replayable())
-                && watch.poll(counted.member(), port, context).is_ready()
+                && watch.poll(counted.member(), port, can_retry, context).is_ready()
             {
                 return Poll::Ready(Outcome::BackendClosed);
             }
@@ -260,21 +274,26 @@ impl Exchange<'_> {
         .await
     }
 
-    /// Rewinds the request for another backend. Returns `false` if a retry is impossible or not safe.
-    fn prepare_retry(&mut self) -> bool {
-        let may_repeat = self.request.is_idempotent || self.request_stream.is_unsent();
-        let can_repeat = self.request_stream.is_replayable() && !self.response_stream.has_begun();
-        if may_repeat && can_repeat {
+    /// Rewinds the request for another backend. Returns `false` if a retry is impossible, not safe or not allowed.
+    fn prepare_retry(&mut self, failed: &BackendConnection, attempts: &mut Attempts) -> bool {
+        if !self.request_stream.is_replayable() || self.response_stream.has_begun() {
+            return false;
+        }
+        let may_repeat = self.request_stream.is_unsent()
+            || self.request.is_idempotent && attempts.retry_delivered(failed.counted.member());
+        if may_repeat {
             self.request_stream.rewind();
         }
-        may_repeat && can_repeat
+        may_repeat
     }
 
     /// Decides on the further use of both connections.
-    async fn finish(mut self, ended: Outcome, connection: BackendConnection) -> Disposition {
+    async fn finish(mut self, ended: Outcome, mut connection: BackendConnection) -> Disposition {
         self.observation.set_task(&connection.counted.backend().task);
         if let Some(response) = self.response_stream.response() {
             self.observation.set_status(response.status);
+        } else if matches!(ended, Outcome::BadResponse(_)) {
+            connection.counted.record_response(ResponseClass::Error);
         }
         match ended {
             Outcome::Done { is_writable } => self.release_connections(is_writable, connection).await,
@@ -289,13 +308,15 @@ impl Exchange<'_> {
     }
 
     /// Releases both connections after a response: to a tunnel, to the pool, or for the next request.
-    async fn release_connections(self, is_writable: bool, connection: BackendConnection) -> Disposition {
+    async fn release_connections(self, is_writable: bool, mut connection: BackendConnection) -> Disposition {
         let Exchange { client, request, request_stream, response_stream, observation, .. } = self;
         // What follows on an upgraded connection does not belong to the request.
         drop(observation);
         let Some(response) = response_stream.response().copied() else { return Disposition::Reset };
         let rest = response_stream.into_rest();
         if response.is_upgrade() {
+            // A few idle WebSockets would otherwise block their replica.
+            connection.counted.release_permit();
             let buffered_data =
                 BufferedData { to_backend: std::mem::take(&mut client.parser.buffered), to_client: rest };
             let mut server = connection.server;

@@ -5,11 +5,13 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use http::StatusCode;
 use http1::RequestError;
+use load_balancer::Rejection;
 use router::Reply;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
 use crate::client_stream::ClientStream;
+use crate::connect::ConnectError;
 
 /// The limit for writing a local reply, and for the lingering close.
 const LINGERING_TIMEOUT: Duration = Duration::from_secs(2);
@@ -27,6 +29,8 @@ pub(crate) enum ProxyError {
     /// The head of the request did not arrive in time.
     RequestTimeout,
     NoBackend,
+    QueueFull,
+    QueueTimeout,
     /// No backend accepted a connection.
     Unreachable,
     /// A backend accepted the request and closed the connection.
@@ -47,13 +51,33 @@ pub(crate) enum Persistence {
 }
 
 impl ProxyError {
+    /// Returns the error of a request that gets no further backend after this error.
+    pub(crate) fn after(self, rejection: Rejection) -> ProxyError {
+        match rejection {
+            // The request may have been processed, which 503 would deny.
+            _ if self == ProxyError::BackendClosed => self,
+            Rejection::NoBackend => self,
+            Rejection::QueueFull => ProxyError::QueueFull,
+            Rejection::QueueTimeout => ProxyError::QueueTimeout,
+        }
+    }
+
+    /// Returns the error of a request that could not connect after this error.
+    pub(crate) fn after_connect(self, error: ConnectError) -> ProxyError {
+        match error {
+            _ if self == ProxyError::BackendClosed => self,
+            ConnectError::TimedOut => ProxyError::BackendTimeout,
+            ConnectError::Refused | ConnectError::Busy => ProxyError::Unreachable,
+        }
+    }
+
     pub(crate) fn status(self) -> u16 {
         match self {
             ProxyError::Refused(refusal) => refusal.status(),
             ProxyError::BadBody => 400,
             ProxyError::BodyTooLarge => 413,
             ProxyError::RequestTimeout => 408,
-            ProxyError::NoBackend => 503,
+            ProxyError::NoBackend | ProxyError::QueueFull | ProxyError::QueueTimeout => 503,
             ProxyError::Unreachable
             | ProxyError::BackendClosed
             | ProxyError::BackendRefused
@@ -69,6 +93,8 @@ impl ProxyError {
             ProxyError::BodyTooLarge => Reply::body_too_large().text,
             ProxyError::RequestTimeout => "the request header did not arrive in time\n".to_owned(),
             ProxyError::NoBackend => "no replica of the service is ready\n".to_owned(),
+            ProxyError::QueueFull => "too many requests wait for a replica of the service\n".to_owned(),
+            ProxyError::QueueTimeout => "no replica of the service became available in time\n".to_owned(),
             ProxyError::Unreachable => "no replica of the service accepts connections\n".to_owned(),
             ProxyError::BackendClosed => "the replica closed the connection before it answered\n".to_owned(),
             ProxyError::BackendRefused => "the replica refused the request\n".to_owned(),
@@ -80,7 +106,9 @@ impl ProxyError {
 
 impl From<ProxyError> for Reply {
     fn from(error: ProxyError) -> Reply {
-        Reply::new(error.status(), error.text())
+        let reply = Reply::new(error.status(), error.text());
+        let is_overload = matches!(error, ProxyError::QueueFull | ProxyError::QueueTimeout);
+        if is_overload { reply.with_field("Retry-After", "1") } else { reply }
     }
 }
 

@@ -21,12 +21,19 @@ impl LostBackendWatch {
         LostBackendWatch(Timer::work(CHECK_INTERVAL))
     }
 
-    /// Ready once the node of the backend is down, and another backend exists. Without one, waiting is the only chance.
-    pub(super) fn poll(&mut self, member: &PoolMember, port: &Port, context: &mut Context<'_>) -> Poll<()> {
+    /// Ready once the node of the backend is down, and the request can go to another. Otherwise waiting is the only
+    /// chance.
+    pub(super) fn poll(
+        &mut self,
+        member: &PoolMember,
+        port: &Port,
+        can_retry: impl Fn() -> bool,
+        context: &mut Context<'_>,
+    ) -> Poll<()> {
         loop {
             ready!(self.0.poll(context));
             self.0.set_work(CHECK_INTERVAL);
-            if member.is_lost() && port.has_backends() {
+            if member.is_lost() && port.upstream.has_backends() && can_retry() {
                 return Poll::Ready(());
             }
         }

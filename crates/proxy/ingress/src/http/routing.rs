@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use http1::ProxyRole;
-use load_balancer::BackendGuard;
+use load_balancer::{Attempts, PickError, PoolMember, Unit};
 use route::Scheme;
 use router::{AdmittedRequest, Fields, Reply, Request, Target, Targets};
 
@@ -16,8 +16,7 @@ pub(super) const FORWARDED_PREFIX: &str = "X-Forwarded-Prefix";
 /// A request that is forwarded to a service.
 pub(super) struct RoutedRequest {
     pub(super) admitted: AdmittedRequest<Port>,
-    /// `None` if the service has no backend.
-    pub(super) backend: Option<BackendGuard>,
+    pub(super) attempts: Attempts,
 }
 
 /// A request that the proxy answers itself.
@@ -29,9 +28,8 @@ pub(super) struct RefusedRequest {
 
 struct Selection {
     target: Arc<Target<Port>>,
-    backend: Option<BackendGuard>,
-    /// The backend is that of the client's cookie.
-    is_sticky: bool,
+    /// The backend that the client's cookie names.
+    sticky: Option<Arc<PoolMember>>,
 }
 
 pub(super) fn scheme(role: ProxyRole) -> Scheme {
@@ -42,27 +40,36 @@ pub(super) async fn route<F: Fields>(
     request: &Request<'_, F>,
     routes: &Routes,
 ) -> Result<RoutedRequest, RefusedRequest> {
-    let Selection { target, backend, is_sticky } =
+    let (Selection { target, sticky }, mut attempts) =
         select_with_retry(request, routes).map_err(|reply| RefusedRequest { reply, upstream: None })?;
+    if !target.route.policy.users.is_empty() {
+        // Checking a password takes time, in which wrong ones must neither occupy replicas nor add any.
+        attempts.cancel_counted_reservation();
+    }
     let admitted = target.admit(request).await;
     let mut admitted =
         admitted.map_err(|reply| RefusedRequest { reply, upstream: Some(target.upstream.clone()) })?;
-    if let Some(backend) = backend.as_ref().filter(|_| is_sticky) {
-        admitted.set_sticky_task(&backend.backend().task);
+    if let Some(member) = sticky {
+        admitted.set_sticky_task(&member.backend.task);
     }
-    Ok(RoutedRequest { admitted, backend })
+    Ok(RoutedRequest { admitted, attempts })
 }
 
 /// Selects again if there is no backend: another thread may just have replaced the route, or removed the last backend of
 /// one of its services.
-fn select_with_retry<F: Fields>(request: &Request<'_, F>, routes: &Routes) -> Result<Selection, Reply> {
+fn select_with_retry<F: Fields>(
+    request: &Request<'_, F>,
+    routes: &Routes,
+) -> Result<(Selection, Attempts), Reply> {
     let mut previous = None;
     loop {
         let snapshot = routes.snapshot();
         let selection = select(request, &snapshot)?;
+        let mut attempts = selection.sticky.as_deref().map_or(Attempts::new(Unit::Request), Attempts::sticky);
+        let port = &selection.target.upstream;
         let is_final = || previous.is_some_and(|previous| Arc::ptr_eq(&previous, &routes.snapshot()));
-        if selection.backend.is_some() || is_final() {
-            return Ok(selection);
+        if attempts.reserve(&port.upstream) != Err(PickError::NoBackend) || is_final() {
+            return Ok((selection, attempts));
         }
         previous = Some(snapshot);
     }
@@ -74,9 +81,8 @@ fn select<F: Fields>(request: &Request<'_, F>, routes: &RoutesSnapshot) -> Resul
     }
     let targets = routes.router.select(request)?;
     Ok(select_sticky(targets, request.fields).unwrap_or_else(|| {
-        let target = targets.choose(Port::has_backends).clone();
-        let backend = target.upstream.pick(&mut Default::default());
-        Selection { target, backend, is_sticky: false }
+        let target = targets.choose(|port| port.upstream.accepts_clients()).clone();
+        Selection { target, sticky: None }
     }))
 }
 
@@ -84,8 +90,11 @@ fn select_sticky(targets: &Targets<Port>, fields: &impl Fields) -> Option<Select
     /// Nested routes have a cookie each. The limit bounds the searches that a client can cause.
     const COOKIES_MAX: usize = 8;
     targets.iter().find_map(|target| {
-        let backend =
-            target.sticky_tasks(fields).take(COOKIES_MAX).find_map(|task| target.upstream.pick_task(task))?;
-        Some(Selection { target: target.clone(), backend: Some(backend), is_sticky: true })
+        let port = &target.upstream;
+        let member = target
+            .sticky_tasks(fields)
+            .take(COOKIES_MAX)
+            .find_map(|task| port.upstream.sticky_member(task))?;
+        Some(Selection { target: target.clone(), sticky: Some(member) })
     })
 }

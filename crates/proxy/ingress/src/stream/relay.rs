@@ -46,6 +46,11 @@ impl RetryBuffer {
         RetryBuffer { sent: None, limit: 0, client_closed: false }
     }
 
+    /// Returns `true` if the client has sent nothing.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.sent.as_ref().is_some_and(Vec::is_empty)
+    }
+
     fn note(&mut self, bytes: &[u8]) {
         if let Some(sent) = &mut self.sent {
             if sent.len() + bytes.len() <= self.limit {

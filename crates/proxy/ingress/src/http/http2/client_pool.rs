@@ -154,7 +154,8 @@ mod tests {
     async fn request_that_cannot_be_repeated_needs_a_connection_used_just_before() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let member = Arc::new(PoolMember::new(Backend::new(address, "t"), Arc::default()));
+        let member =
+            load_balancer::BackendRegistry::default().register(Backend::new(address, "t"), &Arc::default());
         let stream = TcpStream::connect(address).await.unwrap();
         let sender = Sender::handshake(&member, stream, HttpVersion::Http1).await.unwrap();
         let Sender::Http1(mut sender) = sender else { panic!("an HTTP/1 connection") };

@@ -11,6 +11,7 @@ use http::{Method, Request, Response, StatusCode, Uri, Version};
 use http_body_util::{Either, Full};
 use http1::{ClientInfo, RequestError};
 use hyper::body::{Body, Incoming};
+use load_balancer::{Attempts, Unit};
 use router::{AdmittedRequest, Fields, Reply};
 
 use super::active_requests::ActiveRequestGuard;
@@ -47,40 +48,39 @@ pub(super) async fn forward(
             return Ok(local_reply(reply, is_head));
         }
     };
-    let (route, first_backend) =
-        routed.map_or((None, None), |routed| (Some(routed.admitted), routed.backend));
+    let (route, attempts) = routed
+        .map_or((None, Attempts::new(Unit::Request)), |routed| (Some(routed.admitted), routed.attempts));
     let port = route.as_ref().map_or(port, |route| route.target.upstream.clone());
     let mut observation =
         Observation::begin(port.clone(), &state.tracer, state.tracer.begin_http2(&mut parts));
     let timer = StreamTimer::start(state.timeouts.of(&port).stall);
     let limit = route.as_ref().and_then(AdmittedRequest::body_limit_bytes).map(BodyLimit::new);
     let body = (!body.is_end_stream()).then(|| RequestBody::new(body, timer.clone(), limit.clone()));
-    let problem =
-        match PendingRequest::new(parts, host, body).serve(&port, first_backend, &state, &timer).await {
-            Ok((response, guard)) => {
-                let (mut parts, body) = response.into_parts();
-                let (status, task) = (parts.status.as_u16(), &guard.backend().task);
-                timer.restart();
-                observation.set_status(status);
-                observation.set_task(task);
-                remove_hop_by_hop(&mut parts.headers);
-                parts.version = Version::HTTP_2;
-                let gzip = route.and_then(|route| route.filter_response(status, &mut parts.headers, task));
-                let encoding = gzip.map_or(Encoding::Identity, Encoding::Gzip);
-                let body = ResponseBody { body, encoding, timer, _held: (guard, busy, counted, observation) };
-                return Ok(Response::from_parts(parts, Either::Left(body)));
-            }
-            Err(_) if limit.is_some_and(|limit| limit.is_exceeded()) => ProxyError::BodyTooLarge,
-            Err(Failure::Reset(reason)) => {
-                observation.set_status(ProxyError::BackendClosed.status());
-                return Err(reason.into());
-            }
-            Err(Failure::Cancelled) => return Err(h2::Reason::CANCEL.into()),
-            Err(Failure::Local(problem)) => {
-                port.count_refused();
-                problem
-            }
-        };
+    let problem = match PendingRequest::new(parts, host, body, attempts).serve(&port, &state, &timer).await {
+        Ok((response, guard)) => {
+            let (mut parts, body) = response.into_parts();
+            let (status, task) = (parts.status.as_u16(), &guard.backend().task);
+            timer.restart();
+            observation.set_status(status);
+            observation.set_task(task);
+            remove_hop_by_hop(&mut parts.headers);
+            parts.version = Version::HTTP_2;
+            let gzip = route.and_then(|route| route.filter_response(status, &mut parts.headers, task));
+            let encoding = gzip.map_or(Encoding::Identity, Encoding::Gzip);
+            let body = ResponseBody { body, encoding, timer, _held: (guard, busy, counted, observation) };
+            return Ok(Response::from_parts(parts, Either::Left(body)));
+        }
+        Err(_) if limit.is_some_and(|limit| limit.is_exceeded()) => ProxyError::BodyTooLarge,
+        Err(Failure::Reset(reason)) => {
+            observation.set_status(ProxyError::BackendClosed.status());
+            return Err(reason.into());
+        }
+        Err(Failure::Cancelled) => return Err(h2::Reason::CANCEL.into()),
+        Err(Failure::Local(problem)) => {
+            port.count_refused();
+            problem
+        }
+    };
     observation.set_status(problem.status());
     Ok(local_reply(problem.into(), is_head))
 }

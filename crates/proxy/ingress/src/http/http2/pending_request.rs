@@ -3,10 +3,10 @@
 use std::future::poll_fn;
 use std::time::Duration;
 
-use http::Response;
 use http::request::Parts;
 use http::uri::Authority;
-use load_balancer::{BackendGuard, HttpVersion, PoolMember, TriedBackends};
+use http::{HeaderName, HeaderValue, Response};
+use load_balancer::{Attempts, BackendGuard, HttpVersion, PickError, PoolMember, Rejection, ResponseClass};
 
 use super::client_pool::{self, LastConnect};
 use super::fields::{convert, is_grpc};
@@ -15,7 +15,7 @@ use super::response_body::BackendBody;
 use super::sender::{SendError, Sender};
 use super::stream_timer::StreamTimer;
 use super::version_probe::detect_http_version;
-use crate::connect::{connect_with_failover, shorten_keepalive};
+use crate::connect::{ConnectError, connect_with_failover, shorten_keepalive};
 use crate::http::connection_pool::Retry;
 use crate::http::local_reply::ProxyError;
 use crate::http::lost_backend::LostBackendWatch;
@@ -43,7 +43,7 @@ pub(super) struct PendingRequest {
     parts: Parts,
     host: Authority,
     body: Option<RequestBody>,
-    tried: TriedBackends,
+    attempts: Attempts,
 }
 
 /// A connection to the backend that serves a request.
@@ -55,34 +55,40 @@ struct BackendConnection {
 }
 
 impl PendingRequest {
-    pub(super) fn new(parts: Parts, host: Authority, body: Option<RequestBody>) -> PendingRequest {
-        PendingRequest { parts, host, body, tried: TriedBackends::default() }
+    pub(super) fn new(
+        parts: Parts,
+        host: Authority,
+        body: Option<RequestBody>,
+        attempts: Attempts,
+    ) -> PendingRequest {
+        PendingRequest { parts, host, body, attempts }
     }
 
     /// Sends the request until a backend answers, or until it is not safe or not possible to repeat it.
     pub(super) async fn serve(
         mut self,
         port: &Port,
-        mut first: Option<BackendGuard>,
         state: &WorkerState,
         timer: &StreamTimer,
     ) -> Result<(Response<BackendBody>, BackendGuard), Failure> {
         const TIMED_OUT: Failure = Failure::Local(ProxyError::BackendTimeout);
         let (has_body, ejection_time) = (self.body.is_some(), state.connect_policy.ejection_time);
-        let (mut problem, mut refusals, mut is_pool_stale) = (ProxyError::NoBackend, 0, false);
+        let (mut problem, mut refusals) = (ProxyError::NoBackend, 0);
         for _ in 0..ATTEMPTS_MAX {
-            let Some(counted) = port.pick_after(first.take(), &mut self.tried) else { break };
+            let next = self.next_backend(port, timer).await;
+            let counted = next.map_err(|rejection| Failure::Local(problem.after(rejection)))?;
             let connection = match self.pooled(counted.member()) {
                 Some(sender) => Some(BackendConnection { counted, sender, is_reused: true }),
                 None => {
                     let member = counted.member().clone();
                     // Boxed, as the future is large and rarely needed.
                     let connecting = Box::pin(self.connect(counted, port, state));
-                    timer.limit(unless_lost(connecting, &member, port)).await.ok_or(TIMED_OUT)?.flatten()
+                    let connecting = unless_lost(connecting, &member, port, || true);
+                    timer.limit(connecting).await.ok_or(TIMED_OUT)?.flatten()
                 }
             };
-            let Some(BackendConnection { counted, sender, is_reused }) = connection else {
-                problem = ProxyError::Unreachable;
+            let Some(BackendConnection { mut counted, sender, is_reused }) = connection else {
+                problem = problem.after_connect(ConnectError::Refused);
                 continue;
             };
             // Pinned here, since an async function keeps two copies of a future that it is given.
@@ -90,6 +96,7 @@ impl PendingRequest {
             let error = match sent {
                 Some(Ok(response)) => {
                     counted.record_success();
+                    counted.record_response(classify(&response));
                     return Ok((response, counted));
                 }
                 Some(Err(error)) => error,
@@ -98,7 +105,7 @@ impl PendingRequest {
                     return Err(TIMED_OUT);
                 }
             };
-            problem = if error == SendError::Refused {
+            problem = if error == SendError::Refused && !self.attempts.is_retry() {
                 ProxyError::BackendRefused
             } else {
                 ProxyError::BackendClosed
@@ -109,14 +116,16 @@ impl PendingRequest {
                 SendError::Cancelled => return Err(Failure::Cancelled),
                 _ if !can_repeat => break,
                 SendError::Closed if !self.parts.method.is_idempotent() => break,
-                SendError::Unprocessed => self.tried.forget(counted.member().id),
-                // The backend may have closed an idle connection, which says nothing about another one.
-                SendError::Closed if is_reused && !is_pool_stale => {
-                    is_pool_stale = true;
-                    self.tried.forget(counted.member().id);
+                SendError::Unprocessed => self.attempts.tried.forget(counted.member().id),
+                SendError::Closed if !self.attempts.retry_delivered(counted.member()) => {
+                    counted.record_failure(ejection_time);
+                    break;
+                }
+                SendError::Closed if is_reused => {
+                    self.attempts.record_stale_connection(counted.member(), &port.upstream);
                 }
                 SendError::Refused if refusals < REFUSALS_MAX => {
-                    self.tried.forget(counted.member().id);
+                    self.attempts.tried.forget(counted.member().id);
                     tokio::time::sleep(REFUSAL_BACKOFF * refusals).await;
                     refusals += 1;
                 }
@@ -124,6 +133,19 @@ impl PendingRequest {
             }
         }
         Err(Failure::Local(problem))
+    }
+
+    /// Returns a backend that was not tried. If the client resets its stream, hyper drops the future, which leaves the
+    /// queue.
+    async fn next_backend(&mut self, port: &Port, timer: &StreamTimer) -> Result<BackendGuard, Rejection> {
+        match self.attempts.next_backend(&port.upstream) {
+            Ok(counted) => Ok(counted),
+            Err(PickError::NoBackend) => Err(Rejection::NoBackend),
+            // Boxed, as the future is large and rarely needed. The time in the queue does not count as idle.
+            Err(PickError::Busy) => {
+                Box::pin(self.attempts.wait(&port.upstream)).await.inspect(|_| timer.restart())
+            }
+        }
     }
 
     async fn send(
@@ -137,7 +159,10 @@ impl PendingRequest {
         let can_repeat = parts.method.is_idempotent() && self.body.is_none();
         let mut sending = std::pin::pin!(sender.send(counted.member(), parts, &mut self.body));
         if can_repeat {
-            return unless_lost(&mut sending, counted.member(), port).await.unwrap_or(Err(SendError::Closed));
+            let can_retry = || self.attempts.can_retry_delivered(counted.member());
+            return unless_lost(&mut sending, counted.member(), port, can_retry)
+                .await
+                .unwrap_or(Err(SendError::Closed));
         }
         sending.await
     }
@@ -156,9 +181,15 @@ impl PendingRequest {
 
     /// Returns an open connection to a backend.
     fn pooled(&self, member: &PoolMember) -> Option<Sender> {
-        let can_repeat = self.parts.method.is_idempotent() && self.body.is_none();
-        let retry = if can_repeat { Retry::Allowed } else { Retry::Forbidden };
-        client_pool::take(member, retry, member.http_version().unwrap_or_else(|| self.presumed_version()))
+        let version = member.http_version().unwrap_or_else(|| self.presumed_version());
+        // The only retry must not be spent on a stale connection. HTTP/2 announces its end with GOAWAY.
+        if self.attempts.is_retry() && version == HttpVersion::Http1 {
+            return None;
+        }
+        let can_repeat = self.parts.method.is_idempotent()
+            && self.body.is_none()
+            && self.attempts.can_retry_delivered(member);
+        client_pool::take(member, if can_repeat { Retry::Allowed } else { Retry::Forbidden }, version)
     }
 
     /// Returns a connection to the given backend, or to another if that accepts none.
@@ -197,7 +228,7 @@ impl PendingRequest {
         let mut probed = None;
         loop {
             let connecting =
-                connect_with_failover(port, Some(counted), &mut self.tried, None, &state.connect_policy);
+                connect_with_failover(port, counted, &mut self.attempts, None, &state.connect_policy);
             let stream;
             (counted, stream) = connecting.await.ok()?;
             shorten_keepalive(&stream);
@@ -217,12 +248,25 @@ impl PendingRequest {
     }
 }
 
+fn classify(response: &Response<BackendBody>) -> ResponseClass {
+    static GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
+    ResponseClass::of(
+        response.status().as_u16(),
+        response.headers().get(&GRPC_STATUS).map(HeaderValue::as_bytes),
+    )
+}
+
 /// Runs a future. Returns `None` if the node of its backend goes down first.
-async fn unless_lost<T>(future: impl Future<Output = T>, member: &PoolMember, port: &Port) -> Option<T> {
+async fn unless_lost<T>(
+    future: impl Future<Output = T>,
+    member: &PoolMember,
+    port: &Port,
+    can_retry: impl Fn() -> bool,
+) -> Option<T> {
     let mut watch = LostBackendWatch::start();
     tokio::select! {
         biased;
         output = future => Some(output),
-        () = poll_fn(|context| watch.poll(member, port, context)) => None,
+        () = poll_fn(|context| watch.poll(member, port, &can_retry, context)) => None,
     }
 }
