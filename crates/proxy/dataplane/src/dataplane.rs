@@ -12,7 +12,9 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-use ingress::{EndpointDelta, PortCounters, RouteDelta, Routing, Span, Table, Transport};
+use ingress::{
+    EndpointDelta, Load, PortCounters, RouteDelta, Routing, ServiceCounters, Span, Table, Transport,
+};
 
 use crate::message::{Hello, ListenFailure, Reply, Request, diff, removal};
 use crate::process::{Arguments, SUBCOMMAND};
@@ -148,6 +150,49 @@ impl Dataplane {
             Some(Reply::Counters(counters)) => Ok(counters),
             _ => Err(io::ErrorKind::UnexpectedEof.into()),
         }
+    }
+
+    /// Returns the counters of all services. Blocks until they are received.
+    pub fn service_counters(&self) -> io::Result<Vec<ServiceCounters>> {
+        match self.query(&Request::ServiceCounters, Duration::ZERO)? {
+            Some(Reply::ServiceCounters(counters)) => Ok(counters),
+            _ => Err(io::ErrorKind::UnexpectedEof.into()),
+        }
+    }
+
+    /// Returns the load of each measured service in the table, by id; none if no process is to run. Blocks until it is
+    /// received.
+    pub fn load(&self) -> io::Result<BTreeMap<String, Load>> {
+        let is_absent = |error: &io::Error| {
+            matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused)
+        };
+        match self.query(&Request::Load, Duration::ZERO) {
+            Ok(Some(Reply::Load(load))) => Ok(load),
+            Err(error) if is_absent(&error) && self.shared.state().namespace.is_none() => Ok(BTreeMap::new()),
+            Err(error) => Err(error),
+            _ => Err(io::ErrorKind::UnexpectedEof.into()),
+        }
+    }
+
+    /// Returns the ids of the services that have waiting clients and no replica. Blocks until they differ from `known`,
+    /// at most for `timeout`. Tables can be applied meanwhile.
+    pub fn wait_for_held(&self, known: &BTreeSet<String>, timeout: Duration) -> io::Result<BTreeSet<String>> {
+        match self.query(&Request::WaitForHeld { known: known.clone(), timeout }, timeout)? {
+            Some(Reply::Held(services)) => Ok(services),
+            _ => Err(io::ErrorKind::UnexpectedEof.into()),
+        }
+    }
+
+    /// Sends a request on a connection of its own. Fails if no process runs, or one of another build, which may not know
+    /// the request. The process may wait for `delay` before it replies.
+    fn query(&self, request: &Request, delay: Duration) -> io::Result<Option<Reply>> {
+        let (stream, hello) = self.shared.connect()?;
+        if hello.build != self.shared.config.build {
+            return Err(io::Error::new(io::ErrorKind::Unsupported, "the process is of another build"));
+        }
+        stream.set_read_timeout(Some(TIMEOUT.saturating_add(delay)))?;
+        frame::send(&stream, request)?;
+        frame::receive(&stream)
     }
 
     /// Has the process of an earlier daemon, of any build, close these TCP ports and stop retrying them. The UDP ports of
@@ -377,6 +422,9 @@ fn receive_reply(stream: &UnixStream) -> io::Result<Vec<ListenFailure>> {
         Some(Reply::Done(problems)) => Ok(problems),
         Some(
             Reply::Counters(_)
+            | Reply::ServiceCounters(_)
+            | Reply::Load(_)
+            | Reply::Held(_)
             | Reply::Spans(_)
             | Reply::Routing(_)
             | Reply::StoredFds(_)

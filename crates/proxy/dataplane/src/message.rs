@@ -1,12 +1,13 @@
 //! The messages between the daemon and the process. Builds of different versions exchange them, so that the
 //! serialized names must stay.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
+use std::time::Duration;
 
 use ingress::{
-    EndpointDelta, HostCertificate, ListenError, PortCounters, PublishedPort, RouteDelta, RoutedService,
-    Routing, Span, Table, Transport,
+    EndpointDelta, HostCertificate, ListenError, Load, Policy, PortCounters, PublishedPort, RouteDelta,
+    RoutedService, Routing, ServiceCounters, Span, Table, Transport,
 };
 use serde::{Deserialize, Serialize};
 
@@ -42,6 +43,12 @@ pub(crate) enum Request {
     Trace { ratio: f64 },
     /// Send the traffic counters of all ports.
     Counters,
+    /// Send the counters of all services.
+    ServiceCounters,
+    /// Send the load of the measured services.
+    Load,
+    /// Send the services whose clients wait for a first replica, once they differ from the known ones.
+    WaitForHeld { known: BTreeSet<String>, timeout: Duration },
     /// Send the spans of traced requests, and forget them.
     TakeSpans,
     /// Store the attached sockets for a later daemon, in place of those of the same name.
@@ -67,6 +74,9 @@ pub(crate) enum Reply {
     /// The request was executed; these ports could not be opened.
     Done(Vec<ListenFailure>),
     Counters(Vec<PortCounters>),
+    ServiceCounters(Vec<ServiceCounters>),
+    Load(BTreeMap<String, Load>),
+    Held(BTreeSet<String>),
     Spans(Vec<Span>),
     Routing(Routing),
     /// The number of frames with stored sockets that follow.
@@ -112,9 +122,11 @@ pub(crate) struct TableChange {
     services: MapChange<String, RoutedService>,
     certificates: MapChange<String, HostCertificate>,
     local_subnets: Vec<(Ipv4Addr, u8)>,
+    #[serde(default)]
+    policies: MapChange<String, Policy>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 struct MapChange<K: Ord, V> {
     put: BTreeMap<K, V>,
     removed: Vec<K>,
@@ -122,12 +134,13 @@ struct MapChange<K: Ord, V> {
 
 /// Returns the request that turns one table into another.
 pub(crate) fn diff(before: &Table, after: &Table) -> Request {
-    let Table { ports, routing: Routing { services, certificates }, local_subnets } = after;
+    let Table { ports, routing: Routing { services, certificates }, local_subnets, policies } = after;
     Request::Change(TableChange {
         ports: MapChange::between(&before.ports, ports),
         services: MapChange::between(&before.routing.services, services),
         certificates: MapChange::between(&before.routing.certificates, certificates),
         local_subnets: local_subnets.clone(),
+        policies: MapChange::between(&before.policies, policies),
     })
 }
 
@@ -139,10 +152,11 @@ pub(crate) fn removal(ports: Vec<u16>) -> Request {
 
 impl TableChange {
     pub(crate) fn apply(self, table: &mut Table) {
-        let TableChange { ports, services, certificates, local_subnets } = self;
+        let TableChange { ports, services, certificates, local_subnets, policies } = self;
         ports.apply(&mut table.ports);
         services.apply(&mut table.routing.services);
         certificates.apply(&mut table.routing.certificates);
+        policies.apply(&mut table.policies);
         table.local_subnets = local_subnets;
     }
 }

@@ -1,5 +1,6 @@
 //! The process: executes the requests of daemons, and keeps its state when they disconnect.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs::File;
 use std::io;
@@ -11,7 +12,7 @@ use std::process::ExitCode;
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::time::Duration;
 
-use ingress::{Ingress, ListeningSockets, Table};
+use ingress::{HeldServices, Ingress, ListeningSockets, Table};
 use nix::sched::{CloneFlags, setns};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tracing_subscriber::EnvFilter;
@@ -216,6 +217,11 @@ fn serve_connection(
     while let Some((request, sockets)) = frame::receive_with(stream)? {
         match execute(request, sockets, stream, shared)? {
             NextStep::Reply(reply) => frame::send(stream, &reply)?,
+            NextStep::WaitForHeld(held, known, timeout) => {
+                let Some(services) = held.wait(&known, timeout) else { break };
+                // The daemon may have ended meanwhile, which the next read shows.
+                let _ = frame::send(stream, &Reply::Held(services));
+            }
             NextStep::Receive => {}
             NextStep::Close => break,
             NextStep::Exit(reason) => {
@@ -230,6 +236,7 @@ fn serve_connection(
 /// What a control connection does after a request, when the state is unlocked again.
 enum NextStep {
     Reply(Reply),
+    WaitForHeld(Arc<HeldServices>, BTreeSet<String>, Duration),
     /// The request was answered with descriptors, which are sent under the lock.
     Receive,
     /// The process is exiting already.
@@ -268,7 +275,6 @@ fn execute(
             ingress.mark_lost(&tasks);
             ingress.problems()
         }
-        Request::Routing => return Ok(NextStep::Reply(Reply::Routing(table.routing.clone()))),
         Request::Log { level } => {
             set_log_level(&level);
             Vec::new()
@@ -277,8 +283,14 @@ fn execute(
             ingress.set_trace_ratio(ratio);
             Vec::new()
         }
-        Request::Counters => return Ok(NextStep::Reply(Reply::Counters(ingress.counters()))),
-        Request::TakeSpans => return Ok(NextStep::Reply(Reply::Spans(ingress.take_spans()))),
+        Request::Routing => return reply(Reply::Routing(table.routing.clone())),
+        Request::Counters => return reply(Reply::Counters(ingress.counters())),
+        Request::ServiceCounters => return reply(Reply::ServiceCounters(ingress.service_counters())),
+        Request::Load => return reply(Reply::Load(ingress.load())),
+        Request::WaitForHeld { known, timeout } => {
+            return Ok(NextStep::WaitForHeld(ingress.held_services(), known, timeout));
+        }
+        Request::TakeSpans => return reply(Reply::Spans(ingress.take_spans())),
         Request::StoreFds { name } => {
             stored_sockets.insert(name, sockets);
             Vec::new()
@@ -306,7 +318,11 @@ fn execute(
         }
         Request::End => return Ok(NextStep::Exit(ExitReason::Stopped(stream.try_clone()?))),
     };
-    Ok(NextStep::Reply(Reply::Done(problems.into_iter().map(ListenFailure::from).collect())))
+    reply(Reply::Done(problems.into_iter().map(ListenFailure::from).collect()))
+}
+
+fn reply(reply: Reply) -> io::Result<NextStep> {
+    Ok(NextStep::Reply(reply))
 }
 
 fn hand_over(stream: &UnixStream, stored_sockets: &[ListeningSockets]) -> io::Result<()> {
