@@ -9,6 +9,7 @@
 //!
 //! Values are read when they are requested. Between requests, one reading each ten seconds is all that happens.
 
+mod balancer_metrics;
 mod container_metrics;
 mod history;
 mod host_metrics;

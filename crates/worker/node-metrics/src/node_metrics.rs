@@ -13,7 +13,7 @@ use tokio::task::spawn_blocking;
 
 use crate::history::{History, UsageQuery, slot};
 use crate::reading::{HostFiles, Reading, Subject, UsageBetween};
-use crate::{container_metrics, host_metrics, ingress_metrics};
+use crate::{balancer_metrics, container_metrics, host_metrics, ingress_metrics};
 
 /// The age up to which a reading counts as current. However many clients ask, counters are read once in this time.
 const READING_AGE_MAX: Duration = Duration::from_secs(1);
@@ -44,9 +44,12 @@ impl NodeMetrics {
     /// Writes all metrics of the node.
     pub async fn write(&self, mut encoder: Encoder) -> Encoder {
         let (containers, ports) = (self.containers().await, self.ports().await);
+        let dataplane = self.dataplane.clone();
         let writing = spawn_blocking(move || {
             container_metrics::write(&mut encoder, &containers);
             ingress_metrics::write(&mut encoder, &ports);
+            // A process that runs and does not answer was reported with the ports.
+            balancer_metrics::write(&mut encoder, &dataplane.service_counters().unwrap_or_default());
             host_metrics::write(&mut encoder);
             encoder
         });
