@@ -23,14 +23,14 @@ fn publish(ingress: &Ingress, backends: &[SocketAddr]) -> u16 {
 
 /// A request or response: start line, header fields and body.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Message {
-    first: String,
+pub struct Message {
+    pub first: String,
     fields: BTreeMap<String, String>,
-    body: String,
+    pub body: String,
 }
 
 impl Message {
-    fn field(&self, name: &str) -> &str {
+    pub fn field(&self, name: &str) -> &str {
         self.fields.get(name).map_or("", String::as_str)
     }
 }
@@ -73,7 +73,7 @@ fn read(reader: &mut impl BufRead, has_body: bool) -> Option<Message> {
 
 /// Starts a backend that answers each request with the result of `answer`, and closes the connection if that is
 /// `None`.
-fn web(answer: impl Fn(&Message) -> Option<String> + Send + Sync + 'static) -> SocketAddr {
+pub fn web(answer: impl Fn(&Message) -> Option<String> + Send + Sync + 'static) -> SocketAddr {
     backend(move |mut stream| {
         let mut reader = BufReader::new(stream.try_clone().unwrap());
         while let Some(request) = read(&mut reader, true) {
@@ -85,12 +85,12 @@ fn web(answer: impl Fn(&Message) -> Option<String> + Send + Sync + 'static) -> S
     })
 }
 
-fn ok(body: &str) -> String {
+pub fn ok(body: &str) -> String {
     format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len())
 }
 
 /// Starts a backend that answers with its name.
-fn named(name: &'static str) -> SocketAddr {
+pub fn named(name: &'static str) -> SocketAddr {
     web(move |_| Some(ok(name)))
 }
 
@@ -106,27 +106,27 @@ fn echo_request() -> SocketAddr {
 }
 
 /// A client's connection.
-struct Client {
-    stream: TcpStream,
+pub struct Client {
+    pub stream: TcpStream,
     reader: BufReader<TcpStream>,
 }
 
 impl Client {
-    fn new(port: u16) -> Client {
+    pub fn new(port: u16) -> Client {
         let stream = connect(port);
         let reader = BufReader::new(stream.try_clone().unwrap());
         Client { stream, reader }
     }
 
-    fn send(&mut self, text: &str) {
+    pub fn send(&mut self, text: &str) {
         self.stream.write_all(text.as_bytes()).unwrap();
     }
 
-    fn read(&mut self) -> Message {
+    pub fn read(&mut self) -> Message {
         read(&mut self.reader, true).unwrap()
     }
 
-    fn ask(&mut self, text: &str) -> Message {
+    pub fn ask(&mut self, text: &str) -> Message {
         self.send(text);
         self.read()
     }
@@ -137,8 +137,8 @@ impl Client {
     }
 }
 
-const GET: &str = "GET /path?query HTTP/1.1\r\nHost: shop:80\r\n\r\n";
-const POST: &str = "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 4\r\n\r\nbody";
+pub const GET: &str = "GET /path?query HTTP/1.1\r\nHost: shop:80\r\n\r\n";
+pub const POST: &str = "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 4\r\n\r\nbody";
 
 #[test]
 fn requests_of_one_connection_are_spread() {

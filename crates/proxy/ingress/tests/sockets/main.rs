@@ -3,14 +3,17 @@
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
 mod datagrams;
+mod failing_replicas;
 mod hostile_clients;
 mod http;
 mod http2;
 mod http2_backends;
 mod limit;
 mod nginx;
+mod overload;
 mod proxy;
 mod routes;
+mod service;
 mod spellings;
 mod support;
 mod timeouts;

@@ -20,7 +20,7 @@ const PROTOCOLS: [&str; 2] = ["--http1.1", "--http2"];
 
 /// A proxy with both ports of routes.
 pub struct EdgeProxy {
-    ingress: Ingress,
+    pub ingress: Ingress,
     pub http: u16,
     https: u16,
     /// The certificate of [`HOST`], and its key.
@@ -54,7 +54,7 @@ impl EdgeProxy {
         }
     }
 
-    fn table(&self, services: &[Service<'_>]) -> Table {
+    pub fn table(&self, services: &[Service<'_>]) -> Table {
         let service = |(index, (urls, options, backends)): (usize, &Service<'_>)| {
             let options = options.split_whitespace().map(|option| option.split_once('=').unwrap());
             let labels = options.map(|(name, value)| (format!("drover.route.{name}"), value.to_owned()));
