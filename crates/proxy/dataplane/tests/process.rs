@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use dataplane::{Config, DaemonSockets, Dataplane, FdStore, SocketFile};
-use ingress::{Backend, Table};
+use ingress::{Backend, Policy, Table};
 use nix::fcntl::{Flock, FlockArg};
 
 const DEADLINE: Duration = Duration::from_secs(10);
@@ -30,6 +30,7 @@ fn main() -> ExitCode {
         ("another_build_takes_over_without_a_refused_client", another_build),
         ("another_network_begins_afresh", another_network),
         ("any_handle_reads_the_traffic_counters", counters),
+        ("held_client_is_reported_while_tables_are_applied", held_client),
         ("a_killed_process_is_started_again", killed),
         ("it_is_tried_until_it_starts", tried),
         ("an_ended_process_lets_go_of_its_ports", ended),
@@ -136,6 +137,33 @@ fn eventually(description: &str, condition: impl Fn() -> bool) {
         assert!(Instant::now() < end, "{description} did not become true");
         std::thread::sleep(Duration::from_millis(5));
     }
+}
+
+fn held_client(host: &Host) {
+    let handle = host.handle("a");
+    assert!(handle.load().unwrap().is_empty(), "no process is to run");
+    host.publish(&handle, "net");
+    let apply = |replicas| {
+        let mut table = host.table();
+        let port = table.ports.get_mut(&host.port).unwrap();
+        port.tcp_service_id = "id".into();
+        port.tcp.as_mut().unwrap().backends.truncate(replicas);
+        table
+            .policies
+            .insert("id".into(), Policy { holds_from_zero: true, is_measured: true, ..Policy::default() });
+        handle.apply("net", File::open("/proc/self/ns/net").unwrap(), table).unwrap();
+    };
+    let watcher = handle.clone();
+    let held = std::thread::spawn(move || watcher.wait_for_held(&BTreeSet::new(), DEADLINE));
+
+    apply(0);
+    let mut client = host.connect().unwrap();
+
+    assert_eq!(held.join().unwrap().unwrap(), ["id".to_owned()].into());
+    assert_eq!((handle.load().unwrap()["id"].waiting, handle.service_counters().unwrap()[0].waiting), (1, 1));
+    assert!(host.handle("b").load().is_err());
+    apply(1);
+    assert!(echoes(&mut client));
 }
 
 fn counters(host: &Host) {
