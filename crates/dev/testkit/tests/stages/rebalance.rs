@@ -7,6 +7,7 @@ use proptest::prelude::*;
 use store::{Draft, View, Wakeups};
 use testkit::{TestCluster, notation};
 
+use crate::events::{Event, SERVICES, any_event, apply_event};
 use crate::{invariants, plan_as_leader};
 
 const OPTION: &str = "drover.rebalance=true";
@@ -332,7 +333,10 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 48, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn even_spread_is_reached_with_the_fewest_moves(mut counts in prop::collection::vec(0..7usize, 2..6), parallelism in 0..4) {
+    fn even_spread_is_reached_with_the_fewest_moves(
+        mut counts in prop::collection::vec(0..7usize, 2..6),
+        parallelism in 0..4,
+    ) {
         counts[0] += 1;
         let nodes: Vec<_> = counts.iter().map(|count| (*count, "")).collect();
         let mut cluster = Cluster::new(&nodes, &format!("{OPTION} parallel={parallelism}"));
@@ -341,17 +345,47 @@ proptest! {
 
         counts.sort_unstable();
         let total: usize = counts.iter().sum();
-        let surplus: usize = counts.iter().enumerate().map(|(at, count)| count.saturating_sub((total + at) / counts.len())).sum();
+        let surplus: usize =
+            counts.iter().enumerate().map(|(at, count)| count.saturating_sub((total + at) / counts.len())).sum();
         let spread = cluster.spread();
         prop_assert!(spread.iter().max().unwrap() - spread.iter().min().unwrap() <= 1);
         prop_assert_eq!(cluster.status().moved_count, surplus as u64);
     }
 
     #[test]
-    fn rebalancing_ends_and_never_oscillates(nodes in prop::collection::vec((0..6usize, 0..4usize, 0..3, 0..2), 1..6), parallelism in 0..4) {
-        let words: Vec<_> = nodes.iter().map(|(count, free, zone, rack)| format!("cpu={} label.zone={zone} label.rack={rack}", count + free)).collect();
+    fn invariants_hold_for_any_events_during_moves(events in prop::collection::vec(any_event(), 1..30)) {
+        let web = SERVICES.iter().position(|service| service.starts_with("web ")).unwrap();
+        let mut cluster = Cluster::new(&[(6, "cpu=4"), (0, "cpu=4"), (0, "cpu=4")], &format!("{OPTION} cpu=0.5 parallel=2"));
+        cluster.pass(10);
+
+        for event in events {
+            let event = match event {
+                Event::Create(_) | Event::Remove(_) => Event::AdvanceClock(10),
+                Event::Scale(_, replicas) => Event::Scale(web, replicas),
+                Event::Update(number) if number % 2 == 0 => Event::Update(web),
+                other => other,
+            };
+            let before = cluster.inner.view.clone();
+            cluster.inner.advance_clock(Duration::from_millis(1));
+            apply_event(&mut cluster.inner, &event);
+            plan_as_leader(&mut cluster.inner, &before, &mut cluster.wakeups);
+            invariants::check(&before, &cluster.inner.view, cluster.inner.now);
+        }
+        cluster.settle();
+
+        prop_assert_eq!(cluster.status().moving, []);
+    }
+
+    #[test]
+    fn rebalancing_ends_and_never_oscillates(
+        nodes in prop::collection::vec((0..6usize, 0..4usize, 0..3, 0..2), 1..6),
+        parallelism in 0..4,
+    ) {
+        let describe = |(count, free, zone, rack)| format!("cpu={} label.zone={zone} label.rack={rack}", count + free);
+        let words: Vec<_> = nodes.iter().copied().map(describe).collect();
         let nodes: Vec<_> = nodes.iter().zip(&words).map(|(node, words)| (node.0, &**words)).chain([(4, "cpu=4")]).collect();
-        let mut cluster = Cluster::new(&nodes, &format!("{OPTION} cpu=1 spread=node.labels.zone spread=node.labels.rack parallel={parallelism}"));
+        let preferences = "spread=node.labels.zone spread=node.labels.rack";
+        let mut cluster = Cluster::new(&nodes, &format!("{OPTION} cpu=1 {preferences} parallel={parallelism}"));
 
         cluster.settle();
         let moved = cluster.status().moved;
