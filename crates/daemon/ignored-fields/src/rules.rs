@@ -9,6 +9,7 @@ use engine_json::{
     ApiVersion, DryRunRequest, InitRequest, JoinRequest, NetworkCreate, NodeSpec, RegistryAuth, SecretSpec,
     ServiceSpec, SwarmSpec, UnlockKey, UserCreate,
 };
+use extension_json::LoadQuery;
 use label::Object;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -276,6 +277,7 @@ impl RequestBody for RegistryAuth {
 impl RequestBody for DryRunRequest {}
 impl RequestBody for ExecStart {}
 impl RequestBody for JoinRequest {}
+impl RequestBody for LoadQuery {}
 impl RequestBody for NetworkDisconnect {}
 impl RequestBody for UnlockKey {}
 impl RequestBody for UserCreate {}
