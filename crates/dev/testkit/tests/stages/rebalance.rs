@@ -115,7 +115,8 @@ impl Cluster {
 }
 
 fn is_new(task: &Task) -> bool {
-    task.status.state == TaskState::Assigned && task.desired_state == TaskState::Running
+    (TaskState::Assigned..TaskState::Running).contains(&task.status.state)
+        && task.desired_state == TaskState::Running
 }
 
 #[test]
