@@ -59,8 +59,8 @@ fn replicas_follow_requests_down_to_zero_and_across_a_change_of_the_leader() {
     wait_for_why(&lab, follower, "shop", &["0 replicas"]);
     lab.drover(follower, "events --since 10m --until 0s --filter type=service")
         .prints(&["autoscale.reason=a request or connection is waiting", "autoscale.reason=low load for 1s"]);
-    lab.drover(follower, "service inspect --format {{.PreviousSpec}}{{.UpdateStatus}} shop")
-        .prints(&["<nil><nil>"]);
+    let stored = lab.drover(follower, "service inspect shop").success();
+    assert!(!stored.contains("PreviousSpec") && !stored.contains("UpdateStatus"), "{stored}");
 }
 
 #[test]
