@@ -15,8 +15,9 @@ use socket2::SockRef;
 
 use crate::http::{Client, GET, named, ok, web};
 use crate::http2;
+use crate::overload::{BLOCK, blocking, send};
 use crate::service::Service;
-use crate::support::{backend, connect, eventually, refusing, wait};
+use crate::support::{backend, connect, eventually, refusing, task, wait};
 
 const UNAVAILABLE: &str = "HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n";
 const CRASH: &str = "GET /crash HTTP/1.1\r\nHost: h\r\n\r\n";
@@ -130,4 +131,19 @@ fn undelivered_request_fails_over_without_retries() {
 
         (0..10).for_each(|_| assert_eq!(Client::new(service.port).ask(GET).body, "a"));
     }
+}
+
+#[test]
+fn request_stays_with_a_lost_replica_without_retries() {
+    let policy = Policy { retries_delivered: false, is_measured: true, ..Policy::default() };
+    let (lost, release) = blocking();
+    let service = Service::start(Http, policy, &[lost]);
+    let mut client = send(&service.ingress, service.port, BLOCK);
+
+    service.update(policy, &[named("other")]);
+    service.ingress.mark_lost(&[task(lost)]);
+    eventually("the loss was noticed", || service.load().request_time > Duration::from_millis(600));
+
+    drop(release);
+    assert_eq!(client.read().body, "old");
 }

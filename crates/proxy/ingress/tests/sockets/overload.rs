@@ -10,7 +10,7 @@ use std::sync::{Mutex, mpsc};
 use std::time::Duration;
 
 use ingress::AppProtocol::{Bytes, Http};
-use ingress::{Backend, Ingress, Policy, Table};
+use ingress::{Backend, Config, Ingress, Policy, Table};
 
 use crate::http::{Client, GET, POST, named, ok, web};
 use crate::http2;
@@ -19,7 +19,7 @@ use crate::service::{ID, Service, table, wait_for_queue};
 use crate::support::{DEADLINE, connect, echo, eventually, publish, refusing, task, wait};
 
 const UNAVAILABLE: &str = "HTTP/1.1 503 Service Unavailable";
-const BLOCK: &str = "GET /block HTTP/1.1\r\nHost: shop.test\r\n\r\n";
+pub const BLOCK: &str = "GET /block HTTP/1.1\r\nHost: shop.test\r\n\r\n";
 const ROUTED: &str = "GET / HTTP/1.1\r\nHost: shop.test\r\n\r\n";
 
 fn limited() -> Policy {
@@ -31,7 +31,7 @@ fn holding() -> Policy {
 }
 
 /// Starts a backend that answers requests for `/block` once the sender is dropped.
-fn blocking() -> (SocketAddr, mpsc::Sender<()>) {
+pub fn blocking() -> (SocketAddr, mpsc::Sender<()>) {
     let (release, released) = mpsc::channel();
     let released = Mutex::new(released);
     let address = web(move |request| {
@@ -44,7 +44,7 @@ fn blocking() -> (SocketAddr, mpsc::Sender<()>) {
 }
 
 /// Sends a request, and waits until it is in flight or queued.
-fn send(ingress: &Ingress, port: u16, request: &str) -> Client {
+pub fn send(ingress: &Ingress, port: u16, request: &str) -> Client {
     let (before, mut client) = (ingress.load()[ID].requests, Client::new(port));
     client.send(request);
     eventually("the request has arrived", || ingress.load()[ID].requests > before);
@@ -232,7 +232,7 @@ fn routes_and_ports_share_the_limit_of_a_replica() {
 #[test]
 fn sticky_request_waits_for_its_replica_and_blocks_no_other() {
     let (edge, (replica, release)) = (EdgeProxy::start(&[]), blocking());
-    let mut table = edge.table(&[("http://shop.test", "sticky_cookie=s", &[replica])]);
+    let mut table = edge.table(&[("http://shop.test", "sticky=s", &[replica])]);
     table.routing.services.get_mut(ID).unwrap().backends =
         ["a", "b"].map(|id| Backend::new(replica, id)).into();
     table.policies.insert(ID.into(), limited());
@@ -264,4 +264,18 @@ fn weighted_route_holds_the_share_of_a_service_without_replicas() {
     edge.ingress.apply(scaled);
 
     assert_eq!(client.read().body, "first");
+}
+
+#[test]
+fn queue_waits_while_its_only_replica_refuses_connections() {
+    let config = Config { threads: 2, refused_timeout: DEADLINE, ..Config::default() };
+    let (ingress, crashed) = (Ingress::start(config).unwrap(), refusing());
+    let port = publish(&ingress, |port| table(port, Http, limited(), &[crashed]));
+    let clients = [POST; 3].map(|text| send(&ingress, port, text));
+    eventually("the first has tried again", || ingress.counters()[0].backends[0].failed > 3);
+    assert_eq!(ingress.load()[ID].waiting, 2);
+
+    ingress.apply(table(port, Http, limited(), &[named("new")]));
+
+    assert_eq!(clients.map(|mut client| client.read().body), ["new"; 3]);
 }
