@@ -28,6 +28,7 @@ mod dns;
 mod docker_client;
 mod engine_api;
 mod failed_deployments;
+mod failing_replicas;
 mod first_steps;
 mod global;
 mod golden_output;
