@@ -9,15 +9,15 @@ use futures_util::FutureExt;
 use http1::{ClientInfo, ProxyRole};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc::error::SendError;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 
 use crate::client_stream::ClientStream;
-use crate::port::{Port, PortGuard};
+use crate::port::{Port, PortGuard, PortKind};
 use crate::timer::EvictionScope;
 use crate::worker::Command;
 use crate::worker_pool::{ConnectionSlot, WorkerPool};
 use crate::worker_state::WorkerState;
-use crate::{AppProtocol, http, stream, timer, tls};
+use crate::{AppProtocol, http, stream, timer, tls, virtual_ip};
 
 /// The context in which a worker serves connections.
 #[derive(Clone)]
@@ -33,8 +33,17 @@ pub(crate) struct ConnectionContext {
 /// A guard that counts as an open connection of its port, of its worker and of the process until it is dropped.
 pub(crate) struct ConnectionGuard {
     pub(crate) port_guard: PortGuard,
+    /// The listener that has accepted a redirected connection.
+    _listener: Option<PortGuard>,
     _slot: ConnectionSlot,
     _open: watch::Receiver<()>,
+}
+
+impl ConnectionGuard {
+    /// Makes it a connection of another port. It still counts for the one that accepted it.
+    pub(crate) fn redirect_to(self, port: &Arc<Port>) -> ConnectionGuard {
+        ConnectionGuard { port_guard: port.track_connection(), _listener: Some(self.port_guard), ..self }
+    }
 }
 
 /// Accepts connections until stopped, and then those that are left in the kernel's accept queue.
@@ -42,11 +51,12 @@ pub(crate) async fn accept(
     listener: TcpListener,
     port: Arc<Port>,
     context: ConnectionContext,
-    mut stop: oneshot::Receiver<()>,
+    stop: impl Future,
 ) {
     /// The backoff when descriptors or memory are exhausted: a connection may end meanwhile.
     const PAUSE: Duration = Duration::from_millis(20);
     let mut is_logged = false;
+    let mut stop = std::pin::pin!(stop);
     loop {
         // One connection waits here for a permit, the others in the kernel's accept queue.
         let next = async {
@@ -135,17 +145,29 @@ pub(crate) fn serve_handed_off(command: Command, context: &ConnectionContext) {
     }
 }
 
-/// Spawns the task of a connection. Each protocol has its own future, so that it is no larger than needed.
 fn begin(
     (stream, address): (TcpStream, SocketAddr),
     port: Arc<Port>,
     slot: ConnectionSlot,
     context: &ConnectionContext,
 ) {
-    let guard =
-        ConnectionGuard { port_guard: port.track_connection(), _slot: slot, _open: context.open.clone() };
+    let guard = ConnectionGuard {
+        port_guard: port.track_connection(),
+        _listener: None,
+        _slot: slot,
+        _open: context.open.clone(),
+    };
     let state = context.state.clone();
-    let protocol = port.snapshot().protocol;
+    if let PortKind::Container(origin) = &port.kind {
+        tokio::spawn(virtual_ip::serve(stream, address, origin.clone(), guard, state));
+    } else {
+        serve(stream, address, guard, state);
+    }
+}
+
+/// Spawns the task of a connection. Each protocol has its own future, so that it is no larger than needed.
+pub(crate) fn serve(stream: TcpStream, address: SocketAddr, guard: ConnectionGuard, state: Arc<WorkerState>) {
+    let protocol = guard.port_guard.port().snapshot().protocol;
     match protocol {
         AppProtocol::Bytes | AppProtocol::ProxyProtocol(_) => {
             tokio::spawn(async move {

@@ -15,6 +15,7 @@ use tokio::time::timeout;
 
 use crate::client_address;
 use crate::port::Port;
+use crate::virtual_ip::Redirect;
 
 /// The backoff after all backends have refused.
 const REFUSED_BACKOFF: Duration = Duration::from_millis(20);
@@ -99,7 +100,13 @@ async fn attempt(
     policy: &ConnectPolicy,
 ) -> (BackendGuard, Result<TcpStream, ConnectError>) {
     let source = source.filter(|_| counted.backend().preserves_client_address);
-    let connecting = connect_with_fallback(counted.backend().address, source, policy.attempt_delay / 2);
+    let address = counted.backend().address;
+    let connecting = async {
+        match port.redirect() {
+            Some(redirect) => connect_in_container(address, redirect).await,
+            None => connect_with_fallback(address, source, policy.attempt_delay / 2).await,
+        }
+    };
     tokio::pin!(connecting);
     let limit = port.timeouts.connect.or(policy.attempt_delay + policy.attempt_timeout);
     let mut connected = timeout(policy.attempt_delay.min(limit), &mut connecting).await;
@@ -145,15 +152,26 @@ async fn connect_with_fallback(
     }
 }
 
-/// Connects to a backend and delays the last ACK of the handshake, so that it goes with the first data: one packet
-/// less. Without data to send, [`acknowledge`] has to be called.
 async fn connect(address: SocketAddr, source: Option<Ipv4Addr>) -> io::Result<TcpStream> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    source.map_or(Ok(()), |source| client_address::bind(&socket, source))?;
+    connect_socket(socket, address).await
+}
+
+async fn connect_in_container(backend: SocketAddr, redirect: &Redirect) -> io::Result<TcpStream> {
+    let server = connect_socket(redirect.socket()?, SocketAddr::new(backend.ip(), redirect.port)).await?;
+    // A half-closed connection would keep the namespace of a removed container for hours.
+    shorten_keepalive(&server);
+    Ok(server)
+}
+
+/// Connects to a backend and delays the last ACK of the handshake, so that it goes with the first data: one packet
+/// less. Without data to send, [`acknowledge`] has to be called.
+async fn connect_socket(socket: TcpSocket, address: SocketAddr) -> io::Result<TcpStream> {
     socket.set_nodelay(true)?;
     // TCP keepalive ends connections to backends whose node has died.
     socket.set_keepalive(true)?;
     SockRef::from(&socket).set_tcp_quickack(false)?;
-    source.map_or(Ok(()), |source| client_address::bind(&socket, source))?;
     socket.connect(address).await
 }
 

@@ -21,7 +21,7 @@ pub(crate) use session::serve;
 
 use std::time::Duration;
 
-use crate::port::Port;
+use crate::port::{Namespace, Port};
 
 /// Closes expired idle connections to backends, and those to draining ones.
 pub(crate) fn trim_backends() {
@@ -39,6 +39,12 @@ pub(crate) fn close_idle() {
 pub(crate) fn close_pooled() {
     connection_pool::clear();
     http2::clear();
+}
+
+/// Closes the idle connections from a container to backends.
+pub(crate) fn close_pooled_of(container: u64) {
+    connection_pool::clear_namespace(Namespace::Container(container));
+    http2::clear_namespace(Namespace::Container(container));
 }
 
 /// The timeouts of HTTP connections.

@@ -1,6 +1,6 @@
 //! The handle of the proxy: configuration, start, updates and shutdown.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
 use std::num::NonZero;
@@ -18,10 +18,13 @@ use crate::datagram;
 use crate::http;
 use crate::ports::Ports;
 use crate::timeouts::UNLIMITED;
+use crate::virtual_ip::{Container, Containers};
 use crate::worker::{Command, WorkerThread};
 use crate::worker_pool::WorkerPool;
 use crate::worker_state::{SharedState, WorkerState};
-use crate::{EndpointDelta, ListenError, ListeningSockets, PortCounters, RouteDelta, Span, Table};
+use crate::{
+    EndpointDelta, ListenError, ListeningSockets, PortCounters, RouteDelta, Span, Table, VirtualIpDelta,
+};
 
 /// The interval at which ports that could not be opened are retried.
 const RETRY: Duration = Duration::from_secs(1);
@@ -172,6 +175,7 @@ pub enum Error {
 #[derive(Debug)]
 pub struct Ingress {
     ports: Arc<Ports>,
+    containers: Containers,
     workers: Vec<WorkerThread>,
     shared: SharedState,
     /// Wakes the retry thread; closing the channel ends it.
@@ -230,7 +234,16 @@ impl Ingress {
         let retrying =
             std::thread::Builder::new().name("ingress-retry".into()).spawn(run).map_err(Error::Retry)?;
         let (retry, retrying, limit_warning) = (Some(retry), Some(retrying), Once::new());
-        Ok(Ingress { ports, workers, shared, retry, retrying, connections_max, limit_warning })
+        Ok(Ingress {
+            ports,
+            containers: Containers::default(),
+            workers,
+            shared,
+            retry,
+            retrying,
+            connections_max,
+            limit_warning,
+        })
     }
 
     /// Replaces the table: opens and closes ports and sets their backends. Established connections go on.
@@ -238,13 +251,14 @@ impl Ingress {
     /// Returns the ports that could not be opened. They are retried every second and with the next table. The number
     /// of a closed port is free when this function returns, which may have to wait for the workers.
     pub fn apply(&self, table: Table) -> Vec<ListenError> {
-        let Table { ports, routing, local_subnets, policies } = table;
+        let Table { ports, routing, local_subnets, policies, virtual_ips } = table;
         if !ports.is_empty() {
             self.limit_warning.call_once(|| log_connection_limit(self.connections_max));
         }
         self.shared.local_subnets.set(local_subnets);
         let problems = self.ports.registry.services.update(&policies, || {
             self.shared.routes.apply(routing, &self.ports.registry);
+            self.containers.destinations.apply(virtual_ips, &self.ports.registry);
             self.ports.apply(ports)
         });
         if let Some(retry) = self.retry.as_ref().filter(|_| !problems.is_empty()) {
@@ -265,6 +279,22 @@ impl Ingress {
     pub fn apply_route_deltas(&self, deltas: &[RouteDelta]) {
         self.shared.routes.apply_deltas(deltas);
         self.ports.trim();
+    }
+
+    /// Does the same for virtual IPs.
+    pub fn apply_virtual_ip_deltas(&self, deltas: &[VirtualIpDelta]) {
+        self.containers.destinations.apply_deltas(deltas);
+        self.ports.trim();
+    }
+
+    /// Serves the listener of a container, or changes the networks of a known one. Ids must not be used again.
+    pub fn put_container(&self, id: u64, container: Container) -> io::Result<()> {
+        self.containers.put(id, container, &self.workers[id as usize % self.workers.len()])
+    }
+
+    /// Closes the listeners of all other containers. Established connections go on.
+    pub fn retain_containers(&self, ids: &BTreeSet<u64>) {
+        self.containers.retain(ids);
     }
 
     /// Records that the nodes of tasks are down, after these were removed. Idempotent HTTP requests that wait for one of

@@ -13,13 +13,14 @@
 //! TLS was terminated here.
 //!
 //! Listeners belong to the caller's network namespace. Connections to backends are made on worker threads, which
-//! [`Config::on_thread_start`] may move to another namespace.
+//! [`Config::on_thread_start`] may move to another namespace. For a [`VirtualIp`], both are in the namespace of the
+//! [`Container`] that calls it.
 //!
 //! [`Ingress::counters`] has the metrics of each port. Once enabled, [`Ingress::take_spans`] returns traces of HTTP
 //! requests, which continue those of their callers.
 //!
 //! The crate runs no health checks beside the connections it makes, never breaks established connections when the
-//! table changes, and uses nothing of the kernel but sockets.
+//! table changes, and uses nothing of the kernel but sockets and their namespaces.
 
 mod accept;
 mod client_address;
@@ -44,6 +45,7 @@ mod timer;
 mod tls;
 mod trace_context;
 mod tracer;
+mod virtual_ip;
 mod worker;
 mod worker_pool;
 mod worker_state;
@@ -55,6 +57,7 @@ pub use load_balancer::{Backend, BackendCounters, HeldServices, Load, Policy, Se
 pub use router::{HostCertificate, Pem};
 pub use table::{
     AppProtocol, EndpointDelta, ListenError, ListeningSockets, ProxyVersion, PublishedPort, RouteDelta,
-    RoutedService, Routing, Table, TcpPort, Timeouts, Transport,
+    RoutedService, Routing, Table, TcpPort, Timeouts, Transport, VirtualIp, VirtualIpDelta,
 };
 pub use tracer::Span;
+pub use virtual_ip::Container;

@@ -8,6 +8,7 @@ use tokio::sync::watch;
 
 use crate::http_metrics::HttpMetrics;
 use crate::timeouts::PortTimeouts;
+use crate::virtual_ip::{Origin, Redirect};
 use crate::{AppProtocol, Backend, PortCounters, PublishedPort, TcpPort, Timeouts, Transport};
 
 /// The number and the transport protocol of a port.
@@ -29,6 +30,7 @@ pub(crate) struct PortConfig {
 #[derive(Debug)]
 pub(crate) struct Port {
     pub(crate) key: PortKey,
+    pub(crate) kind: PortKind,
     pub(crate) timeouts: PortTimeouts,
     pub(crate) upstream: Arc<Upstream>,
     snapshot: RwLock<Arc<PortSnapshot>>,
@@ -39,6 +41,23 @@ pub(crate) struct Port {
     refused: AtomicU64,
     /// Created with the first request.
     http: OnceLock<HttpMetrics>,
+}
+
+#[derive(Debug)]
+pub(crate) enum PortKind {
+    /// A published port, or a route.
+    Published,
+    /// The listener in a container. Like a published port, it has a share of the limit of connections.
+    Container(Arc<Origin>),
+    /// The port of a virtual IP, as one connection of a container sees it.
+    Redirected(Redirect),
+}
+
+/// The network namespace of a connection to a backend. Pools never mix them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) enum Namespace {
+    Worker,
+    Container(u64),
 }
 
 /// An immutable snapshot of a port's configuration, replaced as a whole.
@@ -95,22 +114,57 @@ impl PortConfig {
 
 impl Port {
     pub(crate) fn new(key: PortKey, config: PortConfig, registry: Arc<BackendRegistry>) -> Port {
-        let port = Port {
+        let snapshot = PortSnapshot { protocol: config.protocol, service: String::new() };
+        let port = Port::with_upstream(key, PortKind::Published, snapshot, Arc::new(Upstream::new(registry)));
+        port.replace(config);
+        port
+    }
+
+    pub(crate) fn with_upstream(
+        key: PortKey,
+        kind: PortKind,
+        snapshot: PortSnapshot,
+        upstream: Arc<Upstream>,
+    ) -> Port {
+        Port {
             key,
+            kind,
             timeouts: PortTimeouts::default(),
-            upstream: Arc::new(Upstream::new(registry)),
-            snapshot: RwLock::new(Arc::new(PortSnapshot {
-                protocol: config.protocol,
-                service: String::new(),
-            })),
+            upstream,
+            snapshot: RwLock::new(Arc::new(snapshot)),
             changes: watch::Sender::new(()),
             active: AtomicUsize::new(0),
             total: AtomicU64::new(0),
             refused: AtomicU64::new(0),
             http: OnceLock::new(),
-        };
-        port.replace(config);
-        port
+        }
+    }
+
+    pub(crate) fn redirect(&self) -> Option<&Redirect> {
+        if let PortKind::Redirected(redirect) = &self.kind { Some(redirect) } else { None }
+    }
+
+    /// Returns the number that clients connect to.
+    pub(crate) fn number(&self) -> u16 {
+        self.redirect().map_or(self.key.0, |redirect| redirect.port)
+    }
+
+    /// Returns the namespace from which backends are reached.
+    pub(crate) fn namespace(&self) -> Namespace {
+        self.redirect().map_or(Namespace::Worker, |redirect| Namespace::Container(redirect.container()))
+    }
+
+    /// Returns `true` if HTTP clients have to reconnect, since their virtual IP is no longer proxied.
+    pub(crate) fn is_closing(&self) -> bool {
+        self.redirect().is_some_and(Redirect::is_removed)
+    }
+
+    /// Waits until [`Port::is_closing`].
+    pub(crate) async fn closing(&self) {
+        match self.redirect() {
+            Some(redirect) => redirect.removed().await,
+            None => std::future::pending().await,
+        }
     }
 
     /// Replaces the backends; one that stays keeps its counters and connections.

@@ -1,7 +1,7 @@
 //! The input of the proxy: published ports and their backends. It is also sent to the proxy's process as JSON, so
 //! that the serialized names must stay.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
 use std::net::Ipv4Addr;
@@ -27,6 +27,34 @@ pub struct Table {
     /// The policies of services, by id. Other services have the default policy.
     #[serde(default)]
     pub policies: BTreeMap<String, Policy>,
+    /// The virtual IPs whose connections are redirected to the proxy, by any unique key.
+    #[serde(default)]
+    pub virtual_ips: BTreeMap<String, VirtualIp>,
+}
+
+/// The address of a service on a network.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VirtualIp {
+    pub network: String,
+    pub address: Ipv4Addr,
+    pub service_id: String,
+    /// The name of the service, for metrics and traces.
+    pub service: String,
+    /// The ports on which each request is balanced.
+    pub http_ports: BTreeSet<u16>,
+    /// Connections to all other TCP ports are forwarded as they are.
+    pub has_all_ports: bool,
+    /// Their ports are ignored: a connection keeps the one that its client chose.
+    pub backends: Vec<Backend>,
+}
+
+/// The backends that were added to and removed from a virtual IP.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VirtualIpDelta {
+    /// The key in [`Table::virtual_ips`].
+    pub key: String,
+    pub removed: Vec<Backend>,
+    pub added: Vec<Backend>,
 }
 
 /// What the ports with [`AppProtocol::RoutedHttp`] and [`AppProtocol::RoutedHttps`] serve.
@@ -173,6 +201,13 @@ impl Routing {
 }
 
 impl Table {
+    /// Adds and removes backends of a virtual IP. Does nothing if it is not in the table.
+    pub fn apply_virtual_ip_delta(&mut self, delta: &VirtualIpDelta) {
+        if let Some(virtual_ip) = self.virtual_ips.get_mut(&delta.key) {
+            apply_delta(&mut virtual_ip.backends, &delta.removed, &delta.added);
+        }
+    }
+
     /// Adds and removes backends of a port. Does nothing if the port is not published.
     pub fn apply_delta(&mut self, delta: &EndpointDelta) {
         let EndpointDelta { port, transport, removed, added } = delta;

@@ -52,7 +52,7 @@ impl BackendSelector {
                     () = Box::pin(client.closed()) => return Ok(None),
                 },
             };
-            if let Some(server) = self.pooled(counted.member(), request) {
+            if let Some(server) = self.pooled(port, counted.member(), request) {
                 return Ok(Some(BackendConnection { counted, server, is_reused: true }));
             }
             let policy = &state.connect_policy;
@@ -67,13 +67,17 @@ impl BackendSelector {
         }
     }
 
-    fn pooled(&self, member: &PoolMember, request: &Request) -> Option<TcpStream> {
+    fn pooled(&self, port: &Port, member: &PoolMember, request: &Request) -> Option<TcpStream> {
         // The only retry must not be spent on a stale connection.
         if self.problem == ProxyError::BackendClosed {
             return None;
         }
         let can_retry = request.is_idempotent && self.attempts.can_retry_delivered(member);
-        connection_pool::take(member, if can_retry { Retry::Allowed } else { Retry::Forbidden })
+        connection_pool::take(
+            port.namespace(),
+            member,
+            if can_retry { Retry::Allowed } else { Retry::Forbidden },
+        )
     }
 
     /// Records that a backend closed the connection before it answered.

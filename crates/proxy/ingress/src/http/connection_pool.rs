@@ -9,6 +9,7 @@ use std::time::Duration;
 use load_balancer::PoolMember;
 use tokio::net::TcpStream;
 
+use crate::port::Namespace;
 use crate::timer::{self, Tick};
 
 /// The limit of the idle time. Servers close idle connections after 5 s (Node.js) to 75 s (nginx). An idempotent
@@ -23,10 +24,10 @@ thread_local! {
     static POOL: RefCell<ConnectionPool> = RefCell::default();
 }
 
-/// The idle connections by the id of their backend.
+/// The idle connections by their namespace and the id of their backend.
 #[derive(Default)]
 struct ConnectionPool {
-    members: HashMap<u64, IdleStreams>,
+    members: HashMap<(Namespace, u64), IdleStreams>,
     count: usize,
 }
 
@@ -44,9 +45,9 @@ pub(crate) enum Retry {
 }
 
 /// Takes an open connection to a backend out of the pool.
-pub(crate) fn take(member: &PoolMember, repeat: Retry) -> Option<TcpStream> {
+pub(crate) fn take(namespace: Namespace, member: &PoolMember, repeat: Retry) -> Option<TcpStream> {
     POOL.with_borrow_mut(|idle| {
-        let waiting = idle.members.get_mut(&member.id)?;
+        let waiting = idle.members.get_mut(&(namespace, member.id))?;
         while let Some((stream, since)) = waiting.streams.pop() {
             idle.count -= 1;
             if repeat == Retry::Forbidden && since.elapsed() > AGE_MAX_WITHOUT_RETRY {
@@ -64,12 +65,12 @@ pub(crate) fn take(member: &PoolMember, repeat: Retry) -> Option<TcpStream> {
 }
 
 /// Returns a connection to the pool.
-pub(crate) fn put(member: &Arc<PoolMember>, stream: TcpStream) {
+pub(crate) fn put(namespace: Namespace, member: &Arc<PoolMember>, stream: TcpStream) {
     POOL.with_borrow_mut(|idle| {
         if member.is_draining() || idle.count >= CONNECTIONS_MAX {
             return;
         }
-        let waiting = idle.members.entry(member.id);
+        let waiting = idle.members.entry((namespace, member.id));
         let waiting = waiting.or_insert_with(|| IdleStreams { member: member.clone(), streams: Vec::new() });
         waiting.streams.push((stream, timer::now()));
         idle.count += 1;
@@ -87,6 +88,16 @@ pub(crate) fn trim() {
             !waiting.streams.is_empty()
         });
         idle.count = idle.members.values().map(|waiting| waiting.streams.len()).sum();
+    });
+}
+
+/// Closes the connections of a namespace.
+pub(crate) fn clear_namespace(namespace: Namespace) {
+    // The pool is gone once the thread ends.
+    let _ = POOL.try_with(|idle| {
+        let idle = &mut *idle.borrow_mut();
+        let closed = idle.members.extract_if(|key, _| key.0 == namespace);
+        idle.count -= closed.map(|(_, waiting)| waiting.streams.len()).sum::<usize>();
     });
 }
 

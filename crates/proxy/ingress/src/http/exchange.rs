@@ -47,7 +47,7 @@ pub(crate) async fn exchange(
     timer: &mut Timer,
 ) -> Disposition {
     let _busy = state.begin();
-    let keeps_alive = request.keeps_alive && !state.is_draining();
+    let keeps_alive = request.keeps_alive && !state.is_draining() && !port.is_closing();
     let (mut route, mut attempts) = (None, Attempts::new(Unit::Request));
     if client.parser.caller.role.is_edge() {
         // Hashing a password may wait for others, and the connection must not be evicted meanwhile.
@@ -309,7 +309,7 @@ impl Exchange<'_> {
 
     /// Releases both connections after a response: to a tunnel, to the pool, or for the next request.
     async fn release_connections(self, is_writable: bool, mut connection: BackendConnection) -> Disposition {
-        let Exchange { client, request, request_stream, response_stream, observation, .. } = self;
+        let Exchange { client, request, port, request_stream, response_stream, observation, .. } = self;
         // What follows on an upgraded connection does not belong to the request.
         drop(observation);
         let Some(response) = response_stream.response().copied() else { return Disposition::Reset };
@@ -328,7 +328,7 @@ impl Exchange<'_> {
             };
         }
         if request.keeps_backend && response.keeps_alive && is_writable && rest.is_empty() {
-            connection_pool::put(connection.counted.member(), connection.server);
+            connection_pool::put(port.namespace(), connection.counted.member(), connection.server);
         }
         match (response.keeps_client, request_stream.is_fully_read()) {
             (true, _) => Disposition::KeepAlive,

@@ -19,7 +19,7 @@ mod sender;
 mod stream_timer;
 mod version_probe;
 
-pub(super) use client_pool::{clear, trim};
+pub(super) use client_pool::{clear, clear_namespace, trim};
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -66,6 +66,8 @@ pub(super) async fn serve(
         .auto_date_header(false)
         .serve_connection(io, service);
     let mut connection = pin!(connection);
+    let (draining, port_closing) = (pin!(state.drain_started()), pin!(port.closing()));
+    let closing = futures_util::future::select(draining, port_closing);
     // Errors concern the client alone.
     tokio::select! {
         _ = connection.as_mut() => {}
@@ -77,7 +79,7 @@ pub(super) async fn serve(
                 () = count.idle(timer, || state.timeouts.of(port).head) => {}
             }
         }
-        () = state.drain_started() => {
+        _ = closing => {
             connection.as_mut().graceful_shutdown();
             let _ = connection.await;
         }

@@ -51,10 +51,11 @@ pub(super) fn insert(connection: IdleConnection, state: &Arc<WorkerState>) {
     }
 }
 
-/// Closes the connections whose timeout has passed, except for those that have just become readable.
+/// Closes the connections whose timeout has passed or whose port is closing, unless they have just become readable.
 pub(crate) fn close_expired() {
     let is_alive = |connection: &IdleConnection| {
-        !connection.timer.is_expired() || connection.stream.peek(&mut [0]).is_ok()
+        let has_ended = connection.timer.is_expired() || connection.guard.port_guard.port().is_closing();
+        !has_ended || connection.stream.peek(&mut [0]).is_ok()
     };
     IDLE_CONNECTIONS
         .with_borrow_mut(|connections| connections.clients.retain(|_, connection| is_alive(connection)));

@@ -50,7 +50,7 @@ impl<P: Deref<Target = Port>> Drop for Observation<P> {
         self.port.http_metrics().record(self.status, duration);
         if let Some(Trace { tracer, span, task }) = self.trace.take() {
             let snapshot = self.port.snapshot();
-            let (status, port, service) = (self.status, self.port.key.0, &snapshot.service);
+            let (status, port, service) = (self.status, self.port.number(), &snapshot.service);
             tracer.end(span, duration, &Outcome { status, port, service, task: &task });
         }
     }

@@ -11,6 +11,8 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 use super::backend_connection::Http2Connection;
 use super::sender::{Http1Connection, Sender};
 use crate::http::connection_pool::{AGE_MAX_WITHOUT_RETRY, Retry};
+use crate::port::Namespace;
+use crate::virtual_ip;
 
 /// The limit of the idle time of a connection, except for the first one of HTTP/2.
 const AGE_MAX: Duration = Duration::from_secs(30);
@@ -18,7 +20,7 @@ const AGE_MAX: Duration = Duration::from_secs(30);
 const PRESUMPTION_TIME: Duration = Duration::from_secs(1);
 
 thread_local! {
-    static SENDERS: RefCell<HashMap<u64, Senders>> = RefCell::default();
+    static SENDERS: RefCell<HashMap<(Namespace, u64), Senders>> = RefCell::default();
 }
 
 /// The connections to one backend.
@@ -44,10 +46,15 @@ pub(super) enum LastConnect {
 
 /// Takes an open connection out of the pool, or shares one. Without a retry, an HTTP/1 connection must have been
 /// used just before, so that the backend is not about to close it.
-pub(super) fn take(member: &PoolMember, retry: Retry, http_version: HttpVersion) -> Option<Sender> {
+pub(super) fn take(
+    namespace: Namespace,
+    member: &PoolMember,
+    retry: Retry,
+    http_version: HttpVersion,
+) -> Option<Sender> {
     let age_max = if retry == Retry::Allowed { AGE_MAX } else { AGE_MAX_WITHOUT_RETRY };
     SENDERS.with_borrow_mut(|senders| {
-        let senders = senders.get_mut(&member.id)?;
+        let senders = senders.get_mut(&(namespace, member.id))?;
         if http_version == HttpVersion::Http2 {
             return senders.shared.iter_mut().find_map(Http2Connection::reserve).map(Sender::Http2);
         }
@@ -62,16 +69,16 @@ pub(super) fn take(member: &PoolMember, retry: Retry, http_version: HttpVersion)
 }
 
 /// Adds an HTTP/2 connection to the pool.
-pub(super) fn share(member: &Arc<PoolMember>, connection: Http2Connection) {
-    keep(member, |senders| {
+pub(super) fn share(namespace: Namespace, member: &Arc<PoolMember>, connection: Http2Connection) {
+    keep(namespace, member, |senders| {
         senders.shared.retain_mut(Http2Connection::is_open);
         senders.shared.push(connection);
     });
 }
 
 /// Returns an HTTP/1 connection to the pool, once its response has ended.
-pub(super) fn put_back(member: Arc<PoolMember>, mut sender: Http1Connection) {
-    let put = move |sender| keep(&member, |senders| senders.idle.push((sender, Instant::now())));
+pub(super) fn put_back(namespace: Namespace, member: Arc<PoolMember>, mut sender: Http1Connection) {
+    let put = move |sender| keep(namespace, &member, |senders| senders.idle.push((sender, Instant::now())));
     // A short response has ended already, and needs no task.
     if sender.is_ready() {
         return put(sender);
@@ -84,13 +91,13 @@ pub(super) fn put_back(member: Arc<PoolMember>, mut sender: Http1Connection) {
 }
 
 /// Records that a backend has closed a version probe without an answer.
-pub(super) fn record_failed_probe(member: &Arc<PoolMember>) {
-    keep(member, |senders| senders.probe_failed_at = Some(Instant::now()));
+pub(super) fn record_failed_probe(namespace: Namespace, member: &Arc<PoolMember>) {
+    keep(namespace, member, |senders| senders.probe_failed_at = Some(Instant::now()));
 }
 
 /// Returns `true` if a version probe has failed so recently that it is not repeated yet.
-pub(super) fn has_probe_failed(member: &PoolMember) -> bool {
-    SENDERS.with_borrow(|senders| senders.get(&member.id).is_some_and(Senders::has_probe_failed))
+pub(super) fn has_probe_failed(namespace: Namespace, member: &PoolMember) -> bool {
+    SENDERS.with_borrow(|senders| senders.get(&(namespace, member.id)).is_some_and(Senders::has_probe_failed))
 }
 
 impl Senders {
@@ -106,20 +113,24 @@ impl Senders {
 
 /// Waits for the right to connect to a backend: a burst of requests opens a single connection if that can carry them
 /// all.
-pub(super) async fn lock_connect(member: &Arc<PoolMember>) -> OwnedMutexGuard<LastConnect> {
+pub(super) async fn lock_connect(
+    namespace: Namespace,
+    member: &Arc<PoolMember>,
+) -> OwnedMutexGuard<LastConnect> {
     let connect_lock = SENDERS.with_borrow_mut(|senders| {
-        let senders = senders.entry(member.id).or_insert_with(|| Senders::new(member));
+        let senders = senders.entry((namespace, member.id)).or_insert_with(|| Senders::new(member));
         senders.connect_lock.clone()
     });
     connect_lock.lock_owned().await
 }
 
-fn keep(member: &Arc<PoolMember>, keep: impl FnOnce(&mut Senders)) {
-    if member.is_draining() {
+fn keep(namespace: Namespace, member: &Arc<PoolMember>, keep: impl FnOnce(&mut Senders)) {
+    let is_cleared = matches!(namespace, Namespace::Container(id) if !virtual_ip::has_connections(id));
+    if is_cleared || member.is_draining() {
         return;
     }
     SENDERS.with_borrow_mut(|senders| {
-        let entry = senders.entry(member.id);
+        let entry = senders.entry((namespace, member.id));
         keep(entry.or_insert_with(|| Senders::new(member)));
     });
 }
@@ -136,6 +147,12 @@ pub(crate) fn trim() {
             !senders.member.is_draining() && !is_empty
         });
     });
+}
+
+/// Closes the idle connections of a namespace.
+pub(crate) fn clear_namespace(namespace: Namespace) {
+    // The pool is gone once the thread ends.
+    let _ = SENDERS.try_with(|senders| senders.borrow_mut().retain(|key, _| key.0 != namespace));
 }
 
 /// Closes all idle connections.
@@ -157,14 +174,14 @@ mod tests {
         let member =
             load_balancer::BackendRegistry::default().register(Backend::new(address, "t"), &Arc::default());
         let stream = TcpStream::connect(address).await.unwrap();
-        let sender = Sender::handshake(&member, stream, HttpVersion::Http1).await.unwrap();
+        let sender = Sender::handshake(Namespace::Worker, &member, stream, HttpVersion::Http1).await.unwrap();
         let Sender::Http1(mut sender) = sender else { panic!("an HTTP/1 connection") };
         sender.ready().await.unwrap();
         let since = Instant::now().checked_sub(Duration::from_secs(5)).unwrap();
 
-        keep(&member, |senders| senders.idle.push((sender, since)));
+        keep(Namespace::Worker, &member, |senders| senders.idle.push((sender, since)));
 
-        assert!(take(&member, Retry::Forbidden, HttpVersion::Http1).is_none());
-        assert!(take(&member, Retry::Allowed, HttpVersion::Http1).is_some());
+        assert!(take(Namespace::Worker, &member, Retry::Forbidden, HttpVersion::Http1).is_none());
+        assert!(take(Namespace::Worker, &member, Retry::Allowed, HttpVersion::Http1).is_some());
     }
 }

@@ -77,7 +77,7 @@ impl PendingRequest {
         for _ in 0..ATTEMPTS_MAX {
             let next = self.next_backend(port, timer).await;
             let counted = next.map_err(|rejection| Failure::Local(problem.after(rejection)))?;
-            let connection = match self.pooled(counted.member()) {
+            let connection = match self.pooled(port, counted.member()) {
                 Some(sender) => Some(BackendConnection { counted, sender, is_reused: true }),
                 None => {
                     let member = counted.member().clone();
@@ -157,7 +157,8 @@ impl PendingRequest {
         let mut parts = self.parts.clone();
         convert(&mut parts, &self.host, sender.http_version());
         let can_repeat = parts.method.is_idempotent() && self.body.is_none();
-        let mut sending = std::pin::pin!(sender.send(counted.member(), parts, &mut self.body));
+        let mut sending =
+            std::pin::pin!(sender.send(port.namespace(), counted.member(), parts, &mut self.body));
         if can_repeat {
             let can_retry = || self.attempts.can_retry_delivered(counted.member());
             return unless_lost(&mut sending, counted.member(), port, can_retry)
@@ -173,14 +174,14 @@ impl PendingRequest {
     }
 
     /// Returns the version for a backend; `None` if it has to be probed.
-    fn http_version(&self, member: &PoolMember) -> Option<HttpVersion> {
-        member
-            .http_version()
-            .or_else(|| client_pool::has_probe_failed(member).then(|| self.presumed_version()))
+    fn http_version(&self, port: &Port, member: &PoolMember) -> Option<HttpVersion> {
+        member.http_version().or_else(|| {
+            client_pool::has_probe_failed(port.namespace(), member).then(|| self.presumed_version())
+        })
     }
 
     /// Returns an open connection to a backend.
-    fn pooled(&self, member: &PoolMember) -> Option<Sender> {
+    fn pooled(&self, port: &Port, member: &PoolMember) -> Option<Sender> {
         let version = member.http_version().unwrap_or_else(|| self.presumed_version());
         // The only retry must not be spent on a stale connection. HTTP/2 announces its end with GOAWAY.
         if self.attempts.is_retry() && version == HttpVersion::Http1 {
@@ -189,7 +190,12 @@ impl PendingRequest {
         let can_repeat = self.parts.method.is_idempotent()
             && self.body.is_none()
             && self.attempts.can_retry_delivered(member);
-        client_pool::take(member, if can_repeat { Retry::Allowed } else { Retry::Forbidden }, version)
+        client_pool::take(
+            port.namespace(),
+            member,
+            if can_repeat { Retry::Allowed } else { Retry::Forbidden },
+            version,
+        )
     }
 
     /// Returns a connection to the given backend, or to another if that accepts none.
@@ -200,12 +206,12 @@ impl PendingRequest {
         state: &WorkerState,
     ) -> Option<BackendConnection> {
         // With HTTP/1 each request needs a connection of its own.
-        if self.http_version(counted.member()) == Some(HttpVersion::Http1) {
+        if self.http_version(port, counted.member()) == Some(HttpVersion::Http1) {
             return self.open(counted, port, state).await;
         }
         let (id, was_ejected) = (counted.member().id, counted.is_ejected());
-        let mut last_connect = client_pool::lock_connect(counted.member()).await;
-        if let Some(sender) = self.pooled(counted.member()) {
+        let mut last_connect = client_pool::lock_connect(port.namespace(), counted.member()).await;
+        if let Some(sender) = self.pooled(port, counted.member()) {
             return Some(BackendConnection { counted, sender, is_reused: true });
         }
         // An earlier request that held the lock may have found out that the backend refuses.
@@ -234,14 +240,16 @@ impl PendingRequest {
             shorten_keepalive(&stream);
             let member = counted.member();
             let is_probed = probed == Some(member.id);
-            if let Some(version) = self.http_version(member).or(is_probed.then(|| self.presumed_version())) {
-                let sender = Sender::handshake(member, stream, version).await?;
+            if let Some(version) =
+                self.http_version(port, member).or(is_probed.then(|| self.presumed_version()))
+            {
+                let sender = Sender::handshake(port.namespace(), member, stream, version).await?;
                 return Some(BackendConnection { counted, sender, is_reused: false });
             }
             // The probe ends before the next connection begins: some servers serve one at a time.
             match detect_http_version(stream).await {
                 Some(version) => member.set_http_version(version),
-                None => client_pool::record_failed_probe(member),
+                None => client_pool::record_failed_probe(port.namespace(), member),
             }
             probed = Some(member.id);
         }

@@ -16,6 +16,7 @@ use super::backend_connection::{Http2Connection, StreamPermit};
 use super::client_pool;
 use super::request_body::RequestBody;
 use super::response_body::BackendBody;
+use crate::port::Namespace;
 
 /// An HTTP/1 connection, which carries one request at a time.
 pub(super) type Http1Connection = SendRequest<Either<RequestBody, Empty<Bytes>>>;
@@ -44,6 +45,7 @@ pub(super) enum SendError {
 impl Sender {
     /// Performs the handshake on a new connection. Returns `None` if that fails.
     pub(super) async fn handshake(
+        namespace: Namespace,
         member: &Arc<PoolMember>,
         stream: TcpStream,
         http_version: HttpVersion,
@@ -59,7 +61,7 @@ impl Sender {
             HttpVersion::Http2 => {
                 let (connection, permit) = Http2Connection::handshake(stream).await?;
                 member.set_http_version(HttpVersion::Http2);
-                client_pool::share(member, connection);
+                client_pool::share(namespace, member, connection);
                 Some(Sender::Http2(permit))
             }
         }
@@ -75,6 +77,7 @@ impl Sender {
     /// Sends a request, and waits for the head of its response. If that fails, the caller keeps the body where possible.
     pub(super) async fn send(
         self,
+        namespace: Namespace,
         member: &Arc<PoolMember>,
         mut parts: Parts,
         body: &mut Option<RequestBody>,
@@ -90,7 +93,7 @@ impl Sender {
         let outgoing = body.take().map_or_else(|| Either::Right(Empty::new()), Either::Left);
         match sender.try_send_request(Request::from_parts(parts, outgoing)).await {
             Ok(response) => {
-                client_pool::put_back(member.clone(), sender);
+                client_pool::put_back(namespace, member.clone(), sender);
                 Ok(response.map(Either::Left))
             }
             Err(mut failed) => {

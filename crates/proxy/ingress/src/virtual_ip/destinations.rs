@@ -1,0 +1,126 @@
+//! The ports of the virtual IPs in the table, with their backends.
+
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
+use std::sync::Arc;
+
+use load_balancer::{BackendRegistry, Upstream};
+use tokio::sync::watch;
+
+use crate::{AppProtocol, Backend, VirtualIp, VirtualIpDelta};
+
+/// Stands for the ports of a virtual IP that have no destination of their own.
+const OTHER_PORTS: u16 = 0;
+
+/// The destinations of all containers.
+#[derive(Debug, Default)]
+pub(crate) struct Destinations(watch::Sender<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    /// By the key in the table, and by port.
+    ports: BTreeMap<String, BTreeMap<u16, Arc<Destination>>>,
+    /// The keys by network and address: subnets may overlap.
+    keys: BTreeMap<String, BTreeMap<Ipv4Addr, String>>,
+    /// The networks of each container.
+    networks: BTreeMap<u64, Vec<String>>,
+}
+
+/// One HTTP port of a virtual IP, or all its other ports.
+#[derive(Debug)]
+pub(super) struct Destination {
+    pub(super) protocol: AppProtocol,
+    pub(super) service: String,
+    pub(super) upstream: Arc<Upstream>,
+    /// It has left the table. HTTP clients are made to reconnect, and the last backends serve them until then.
+    pub(super) is_removed: watch::Sender<bool>,
+}
+
+impl Destinations {
+    pub(crate) fn apply(&self, virtual_ips: BTreeMap<String, VirtualIp>, registry: &Arc<BackendRegistry>) {
+        self.0.send_modify(|state| {
+            let mut previous = std::mem::take(&mut state.ports);
+            state.keys.clear();
+            for (key, virtual_ip) in virtual_ips {
+                let VirtualIp { network, address, service_id, service, http_ports, has_all_ports, backends } =
+                    virtual_ip;
+                let ports = http_ports.into_iter().chain(has_all_ports.then_some(OTHER_PORTS)).map(|port| {
+                    let kept = previous.get_mut(&key).and_then(|ports| ports.remove(&port));
+                    let destination = kept.unwrap_or_else(|| Destination::new(port, &service, registry));
+                    destination
+                        .upstream
+                        .replace(registry.services.get(&service_id, &service), at_port(&backends, port));
+                    (port, destination)
+                });
+                state.ports.insert(key.clone(), ports.collect());
+                state.keys.entry(network).or_default().insert(address, key);
+            }
+            for removed in previous.values().flat_map(BTreeMap::values) {
+                removed.is_removed.send_replace(true);
+                if !removed.upstream.has_backends() {
+                    // Held clients would wait for a backend that is never added.
+                    removed.upstream.replace(None, Vec::new());
+                }
+            }
+        });
+    }
+
+    pub(crate) fn apply_deltas(&self, deltas: &[VirtualIpDelta]) {
+        let state = self.0.borrow();
+        for VirtualIpDelta { key, removed, added } in deltas {
+            for (port, destination) in state.ports.get(key).into_iter().flatten() {
+                destination.upstream.apply_delta(&at_port(removed, *port), &at_port(added, *port));
+            }
+        }
+    }
+
+    pub(super) fn set_networks(&self, container: u64, networks: Vec<String>) {
+        self.0.send_modify(|state| drop(state.networks.insert(container, networks)));
+    }
+
+    pub(super) fn remove_container(&self, container: u64) {
+        self.0.send_modify(|state| drop(state.networks.remove(&container)));
+    }
+
+    /// Waits until an address is a destination on a network of the container.
+    pub(super) async fn find(&self, container: u64, address: SocketAddrV4) -> Option<Arc<Destination>> {
+        let mut changes = self.0.subscribe();
+        let state = changes.wait_for(|state| state.find(container, address).is_some()).await.ok()?;
+        state.find(container, address).cloned()
+    }
+}
+
+impl State {
+    fn find(&self, container: u64, address: SocketAddrV4) -> Option<&Arc<Destination>> {
+        // The last network comes first, as in the container's packet filter.
+        self.networks.get(&container)?.iter().rev().find_map(|network| {
+            let ports = self.ports.get(self.keys.get(network)?.get(address.ip())?)?;
+            ports.get(&address.port()).or_else(|| ports.get(&OTHER_PORTS))
+        })
+    }
+}
+
+impl Destination {
+    fn new(port: u16, service: &str, registry: &Arc<BackendRegistry>) -> Arc<Destination> {
+        Arc::new(Destination {
+            protocol: if port == OTHER_PORTS { AppProtocol::Bytes } else { AppProtocol::Http },
+            service: service.to_owned(),
+            upstream: Arc::new(Upstream::new(registry.clone())),
+            is_removed: watch::Sender::new(false),
+        })
+    }
+}
+
+impl Drop for Destination {
+    fn drop(&mut self) {
+        // Drains the backends, which closes their pooled connections.
+        self.upstream.replace(None, Vec::new());
+    }
+}
+
+fn at_port(backends: &[Backend], port: u16) -> Vec<Backend> {
+    backends
+        .iter()
+        .map(|backend| Backend::new(SocketAddr::new(backend.address.ip(), port), &backend.task))
+        .collect()
+}
