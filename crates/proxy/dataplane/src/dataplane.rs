@@ -13,9 +13,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use ingress::{
-    EndpointDelta, Load, PortCounters, RouteDelta, Routing, ServiceCounters, Span, Table, Transport,
+    Container, EndpointDelta, Load, PortCounters, RouteDelta, Routing, ServiceCounters, Span, Table,
+    Transport, VirtualIpDelta,
 };
 
+use crate::containers::{self, Containers};
 use crate::message::{Hello, ListenFailure, Reply, Request, diff, removal};
 use crate::process::{Arguments, SUBCOMMAND};
 use crate::{DaemonSockets, frame, stored_fds};
@@ -45,7 +47,7 @@ pub struct Config {
     pub trace_ratio: f64,
 }
 
-/// The network name of a process that only stores sockets.
+/// The network name of a process without published ports.
 const NO_NETWORK: &str = "none";
 
 /// The error type for updates of the process.
@@ -75,6 +77,7 @@ struct State {
     /// The name of the network with the backends, and its namespace; `None` if no process is to run.
     namespace: Option<(String, File)>,
     desired: Table,
+    containers: Containers,
     /// The connection to the process, and the table that was sent over it.
     connection: Option<(UnixStream, Table)>,
     /// Sockets that are stored in each process that this handle starts.
@@ -101,6 +104,25 @@ impl Dataplane {
         self.shared.update(&mut state)
     }
 
+    /// Applies a table without ports and routes, which needs no network.
+    pub fn apply_without_network(&self, table: Table) -> Result<Vec<ListenFailure>, Error> {
+        self.apply(NO_NETWORK, File::open("/proc/self/ns/net").map_err(Error::Start)?, table)
+    }
+
+    /// Sets the containers that call virtual IPs, by ids that are never used again. Blocks until they are served, unless
+    /// this handle has applied no table yet.
+    pub fn set_containers(&self, desired: BTreeMap<u64, Container>) -> Result<(), Error> {
+        let mut state = self.shared.state();
+        let sent = std::mem::replace(&mut state.containers, desired);
+        if let Some((stream, _)) = &state.connection
+            && containers::send(stream, &sent, &state.containers).is_ok()
+        {
+            return Ok(());
+        }
+        state.connection = None;
+        self.shared.update(&mut state).map(drop)
+    }
+
     /// Adds and removes backends of ports in the last table. Blocks until the change is in force.
     pub fn apply_deltas(&self, deltas: Vec<EndpointDelta>) -> Result<Vec<ListenFailure>, Error> {
         let change = |table: &mut Table| deltas.iter().for_each(|delta| table.apply_delta(delta));
@@ -111,6 +133,12 @@ impl Dataplane {
     pub fn apply_route_deltas(&self, deltas: Vec<RouteDelta>) -> Result<Vec<ListenFailure>, Error> {
         let change = |table: &mut Table| deltas.iter().for_each(|delta| table.routing.apply_delta(delta));
         self.change(change, &Request::ApplyRouteDeltas(deltas.clone()))
+    }
+
+    /// Does the same for virtual IPs.
+    pub fn apply_virtual_ip_deltas(&self, deltas: Vec<VirtualIpDelta>) -> Result<Vec<ListenFailure>, Error> {
+        let change = |table: &mut Table| deltas.iter().for_each(|delta| table.apply_virtual_ip_delta(delta));
+        self.change(change, &Request::ApplyVirtualIpDeltas(deltas.clone()))
     }
 
     /// Retries the requests that wait for removed tasks whose nodes are down.
@@ -294,6 +322,7 @@ impl Shared {
         let tracing = Request::Trace { ratio: self.config.trace_ratio };
         ask(&stream, &tracing).map_err(Error::Update)?;
         let problems = ask(&stream, &Request::Replace(state.desired.clone())).map_err(Error::Update)?;
+        containers::send(&stream, &Containers::new(), &state.containers).map_err(Error::Update)?;
         for (name, sockets) in &state.stored {
             store(&stream, name, sockets).map_err(Error::Update)?;
         }
@@ -412,12 +441,12 @@ fn store(stream: &UnixStream, name: &str, sockets: &[OwnedFd]) -> io::Result<()>
     receive_reply(stream).map(drop)
 }
 
-fn ask(stream: &UnixStream, request: &Request) -> io::Result<Vec<ListenFailure>> {
+pub(crate) fn ask(stream: &UnixStream, request: &Request) -> io::Result<Vec<ListenFailure>> {
     frame::send(stream, request)?;
     receive_reply(stream)
 }
 
-fn receive_reply(stream: &UnixStream) -> io::Result<Vec<ListenFailure>> {
+pub(crate) fn receive_reply(stream: &UnixStream) -> io::Result<Vec<ListenFailure>> {
     match frame::receive(stream)? {
         Some(Reply::Done(problems)) => Ok(problems),
         Some(

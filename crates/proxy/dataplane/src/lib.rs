@@ -12,6 +12,7 @@
 //! Both sides exchange requests and replies over a Unix socket (`message`, `frame`). The process makes no decisions:
 //! the last table stays in force until a daemon changes it.
 
+mod containers;
 mod dataplane;
 mod fd_store;
 mod frame;

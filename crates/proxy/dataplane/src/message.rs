@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use ingress::{
     EndpointDelta, HostCertificate, ListenError, Load, Policy, PortCounters, PublishedPort, RouteDelta,
-    RoutedService, Routing, ServiceCounters, Span, Table, Transport,
+    RoutedService, Routing, ServiceCounters, Span, Table, Transport, VirtualIp, VirtualIpDelta,
 };
 use serde::{Deserialize, Serialize};
 
 use crate::DaemonSockets;
+use crate::containers::ContainerChange;
 
 /// The first message of the process on each connection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,6 +34,10 @@ pub(crate) enum Request {
     ApplyDeltas(Vec<EndpointDelta>),
     /// Add and remove backends of services with routes.
     ApplyRouteDeltas(Vec<RouteDelta>),
+    /// Add and remove backends of virtual IPs.
+    ApplyVirtualIpDeltas(Vec<VirtualIpDelta>),
+    /// Change the containers that call virtual IPs.
+    Containers(ContainerChange),
     /// Retry requests that wait for these tasks, whose nodes are down.
     MarkLost(Vec<String>),
     /// Send the routes and certificates of the table.
@@ -124,9 +129,11 @@ pub(crate) struct TableChange {
     local_subnets: Vec<(Ipv4Addr, u8)>,
     #[serde(default)]
     policies: MapChange<String, Policy>,
+    #[serde(default)]
+    virtual_ips: MapChange<String, VirtualIp>,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 struct MapChange<K: Ord, V> {
     put: BTreeMap<K, V>,
     removed: Vec<K>,
@@ -134,13 +141,15 @@ struct MapChange<K: Ord, V> {
 
 /// Returns the request that turns one table into another.
 pub(crate) fn diff(before: &Table, after: &Table) -> Request {
-    let Table { ports, routing: Routing { services, certificates }, local_subnets, policies } = after;
+    let Table { ports, routing: Routing { services, certificates }, local_subnets, policies, virtual_ips } =
+        after;
     Request::Change(TableChange {
         ports: MapChange::between(&before.ports, ports),
         services: MapChange::between(&before.routing.services, services),
         certificates: MapChange::between(&before.routing.certificates, certificates),
         local_subnets: local_subnets.clone(),
         policies: MapChange::between(&before.policies, policies),
+        virtual_ips: MapChange::between(&before.virtual_ips, virtual_ips),
     })
 }
 
@@ -152,12 +161,19 @@ pub(crate) fn removal(ports: Vec<u16>) -> Request {
 
 impl TableChange {
     pub(crate) fn apply(self, table: &mut Table) {
-        let TableChange { ports, services, certificates, local_subnets, policies } = self;
+        let TableChange { ports, services, certificates, local_subnets, policies, virtual_ips } = self;
         ports.apply(&mut table.ports);
         services.apply(&mut table.routing.services);
         certificates.apply(&mut table.routing.certificates);
         policies.apply(&mut table.policies);
+        virtual_ips.apply(&mut table.virtual_ips);
         table.local_subnets = local_subnets;
+    }
+}
+
+impl<K: Ord, V> Default for MapChange<K, V> {
+    fn default() -> Self {
+        Self { put: BTreeMap::new(), removed: Vec::new() }
     }
 }
 

@@ -12,7 +12,7 @@ use std::process::ExitCode;
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::time::Duration;
 
-use ingress::{HeldServices, Ingress, ListeningSockets, Table};
+use ingress::{HeldServices, Ingress, ListenError, ListeningSockets, RouteDelta, Table, VirtualIpDelta};
 use nix::sched::{CloneFlags, setns};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tracing_subscriber::EnvFilter;
@@ -266,11 +266,9 @@ fn execute(
             deltas.iter().for_each(|delta| table.apply_delta(delta));
             ingress.apply_deltas(&deltas)
         }
-        Request::ApplyRouteDeltas(deltas) => {
-            deltas.iter().for_each(|delta| table.routing.apply_delta(delta));
-            ingress.apply_route_deltas(&deltas);
-            ingress.problems()
-        }
+        Request::ApplyRouteDeltas(deltas) => apply_route_deltas(&deltas, table, ingress),
+        Request::ApplyVirtualIpDeltas(deltas) => apply_virtual_ip_deltas(&deltas, table, ingress),
+        Request::Containers(change) => change.apply(sockets, ingress).map(|()| Vec::new())?,
         Request::MarkLost(tasks) => {
             ingress.mark_lost(&tasks);
             ingress.problems()
@@ -323,6 +321,22 @@ fn execute(
 
 fn reply(reply: Reply) -> io::Result<NextStep> {
     Ok(NextStep::Reply(reply))
+}
+
+fn apply_route_deltas(deltas: &[RouteDelta], table: &mut Table, ingress: &Ingress) -> Vec<ListenError> {
+    deltas.iter().for_each(|delta| table.routing.apply_delta(delta));
+    ingress.apply_route_deltas(deltas);
+    ingress.problems()
+}
+
+fn apply_virtual_ip_deltas(
+    deltas: &[VirtualIpDelta],
+    table: &mut Table,
+    ingress: &Ingress,
+) -> Vec<ListenError> {
+    deltas.iter().for_each(|delta| table.apply_virtual_ip_delta(delta));
+    ingress.apply_virtual_ip_deltas(deltas);
+    ingress.problems()
 }
 
 fn hand_over(stream: &UnixStream, stored_sockets: &[ListeningSockets]) -> io::Result<()> {
