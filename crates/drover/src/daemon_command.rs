@@ -163,9 +163,11 @@ impl Tasks {
         Ok(())
     }
 
-    /// Serves the registry, the metrics and the Engine API.
+    /// Serves the proxied virtual IPs, the registry, the metrics and the Engine API.
     async fn start_servers(&mut self, config: &Config, assembly: Assembly, listeners: &mut Listeners) {
-        let Assembly { daemon, registry, manager_connections } = assembly;
+        let Assembly { daemon, registry, dataplane, manager_connections } = assembly;
+        let network = daemon.engine.network().clone();
+        self.spawn_until_stopped(task_runtime::send_proxy_clients_forever(network, dataplane));
         if let Some(server) =
             registry::listen(registry, daemon.engine.network().clone(), daemon.clone()).await
         {

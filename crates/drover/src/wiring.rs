@@ -39,6 +39,7 @@ pub const SOCKET_STORE_SOCKET: &str = "listeners.sock";
 pub struct Assembly {
     pub daemon: Arc<Daemon>,
     pub registry: Option<NodeRegistry>,
+    pub dataplane: Dataplane,
     /// The connections of managers to the Engine API of this host.
     pub manager_connections: mpsc::Receiver<Tunnel>,
 }
@@ -73,7 +74,7 @@ pub async fn assemble(config: &Config, id: String) -> anyhow::Result<Assembly> {
         member,
         overlays: parts.overlays,
     });
-    Ok(Assembly { daemon, registry, manager_connections })
+    Ok(Assembly { daemon, registry, dataplane: parts.dataplane, manager_connections })
 }
 
 async fn open_node_parts(

@@ -45,7 +45,7 @@ pub(crate) fn table(state: &NetworkState, routing: Routing) -> Table {
     table
 }
 
-fn policies(state: &NetworkState) -> BTreeMap<String, Policy> {
+pub(crate) fn policies(state: &NetworkState) -> BTreeMap<String, Policy> {
     let policies = state.policies.iter().map(|(service, assigned)| {
         let TrafficPolicy {
             max_concurrency,

@@ -23,6 +23,7 @@ pub mod network_report;
 mod networks;
 mod overlays;
 mod port_failures;
+mod proxied_services;
 mod reserved_ports;
 mod volumes;
 
@@ -51,6 +52,7 @@ pub use dns_server::DnsServer;
 pub use network_error::NetworkError;
 pub use networks::Networks;
 pub use overlays::{Cluster, ClusterAccess, Overlays};
+pub use proxied_services::send_proxy_clients_forever;
 
 /// The container runtime of this node's tasks.
 pub struct Runtime {

@@ -16,6 +16,7 @@ use tokio::task::spawn_blocking;
 
 use super::DnsServer;
 use crate::ingress_table::{self, port_delta, route_delta, service_ports};
+use crate::proxied_services::{self, VirtualIps};
 use crate::reserved_ports::ReservedPorts;
 use crate::{NetworkError, clock, port_failures};
 
@@ -42,13 +43,15 @@ pub struct Networks {
     network: Network,
     dns_server: DnsServer,
     dataplane: Dataplane,
-    /// Set if published ports were served when the last state was applied.
+    /// Set if the proxy got a table when the last state was applied.
     serves_ports: Arc<Mutex<bool>>,
     applied: watch::Sender<BTreeSet<String>>,
     /// The applied networks, as objects of the cluster.
     cluster_networks: watch::Sender<Vec<model::Network>>,
     /// The services whose names and virtual IPs are applied.
     services: watch::Sender<BTreeSet<(NetworkId, ServiceId)>>,
+    /// Those whose virtual IPs are in the table of the proxy.
+    proxied: watch::Sender<BTreeSet<(NetworkId, ServiceId)>>,
     /// Written while `serves_ports` is locked, so that an older result never replaces a newer one.
     port_failures: watch::Sender<Vec<PortFailure>>,
     /// The TCP ports of the daemon.
@@ -71,6 +74,7 @@ impl Networks {
             applied,
             cluster_networks,
             services: watch::Sender::default(),
+            proxied: watch::Sender::default(),
             port_failures: watch::Sender::default(),
             reserved_ports: Arc::default(),
             data_path_port: watch::Sender::default(),
@@ -249,12 +253,16 @@ impl Networks {
         self.dns_server.set_overlays(&state.overlays);
         self.dns_server.resume_pending().await;
         self.network.apply(&overlays).await?;
+        let virtual_ips = proxied_services::virtual_ips(&state);
+        // Comes before the table, with which the proxy closes the listeners of an earlier daemon.
+        let redirected = self.network.set_proxied(proxied_services::destinations(&virtual_ips)).await;
         self.network.set_revision(state.revision);
         self.data_path_port.send_replace(overlays.first().map(|overlay| overlay.port));
         self.cluster_networks.send_replace(state.networks.clone());
         self.services.send_replace(named_services(&state));
         self.applied.send_replace(overlays.iter().map(|overlay| overlay.network_id.clone()).collect());
-        self.publish(&state).await
+        self.publish(&state, virtual_ips).await?;
+        Ok(redirected?)
     }
 
     /// Applies added and removed tasks to the networks and published ports.
@@ -276,19 +284,34 @@ impl Networks {
             if !routes.is_empty() {
                 self.change_table(move |dataplane| dataplane.apply_route_deltas(routes)).await?;
             }
+            let virtual_ips = proxied_services::deltas(&self.proxied.borrow(), &overlays);
+            if !virtual_ips.is_empty() {
+                self.change_table(move |dataplane| dataplane.apply_virtual_ip_deltas(virtual_ips)).await?;
+            }
             self.mark_lost(&lost_tasks).await?;
         }
         self.network.set_revision(revision);
         Ok(())
     }
 
-    /// Serves the published ports through the ingress network.
-    async fn publish(&self, state: &NetworkState) -> Result<(), NetworkError> {
+    /// Serves the published ports through the ingress network, and the proxied virtual IPs.
+    async fn publish(&self, state: &NetworkState, virtual_ips: VirtualIps) -> Result<(), NetworkError> {
         let mut serves_ports = self.serves_ports.lock().await;
         let dataplane = self.dataplane.clone();
+        self.proxied.send_replace(virtual_ips.keys().copied().collect());
+        let virtual_ips = proxied_services::table_entries(virtual_ips);
         let Some(ingress_overlay) = state.overlays.iter().find(|overlay| overlay.ingress_number.is_some())
         else {
-            if std::mem::take(&mut *serves_ports) {
+            if !virtual_ips.is_empty() {
+                let table = ingress::Table {
+                    virtual_ips,
+                    policies: ingress_table::policies(state),
+                    ..ingress::Table::default()
+                };
+                *serves_ports = true;
+                self.change_table(move |dataplane| dataplane.apply_without_network(table)).await?;
+                self.mark_lost(&state.lost_tasks).await?;
+            } else if std::mem::take(&mut *serves_ports) {
                 spawn_blocking(move || dataplane.stop()).await?;
             }
             self.network.set_service_ports(BTreeSet::new());
@@ -303,6 +326,7 @@ impl Networks {
             None => spawn_blocking(move || dataplane.routing()).await?,
         };
         let mut table = ingress_table::table(state, routing);
+        table.virtual_ips = virtual_ips;
         self.withheld_ports.send_replace(self.reserved_ports().remove_from(&mut table));
         let bridges = Bridge::ALL.map(|bridge| self.network.subnet_of(bridge));
         table.local_subnets =
