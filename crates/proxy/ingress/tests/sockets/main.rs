@@ -17,3 +17,4 @@ mod service;
 mod spellings;
 mod support;
 mod timeouts;
+mod virtual_ips;
