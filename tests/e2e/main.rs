@@ -8,6 +8,7 @@ mod attached_containers;
 mod autoscaling;
 mod backup;
 mod backup_schedule;
+mod between_services;
 mod build_cache_property;
 mod build_git;
 mod build_options;
