@@ -1,6 +1,6 @@
 //! Rebalancing, by the command and by the option.
 
-use crate::support::{Lab, Load, Service, eventually, fetch_from_replicas};
+use crate::support::{Lab, Load, Service, Task, eventually, fetch_from_replicas};
 
 #[test]
 fn surplus_tasks_move_without_failed_requests() {
@@ -56,4 +56,37 @@ fn obstacles_and_failures_are_reported(lab: &Lab) {
 
     drover("service why local").prints(&["rebalancing failed", "only-on-w1"]);
     assert_eq!(running_ids(), before);
+}
+
+#[test]
+fn rebalancing_survives_the_leader_and_forced_updates_spread_evenly() {
+    let lab = Lab::start("rebalance-leader", 3, 0);
+    let leader = eventually(30, "there is a leader", || lab.leader("m1"));
+    let host = lab.hosts_except(&[&leader])[0];
+    let drover = |args: &str| lab.drover(host, args);
+    let flags = format!(
+        "--replicas 3 --constraint node.hostname=={host} --update-order start-first --update-monitor"
+    );
+    let [web, api] = [("web", "2s"), ("api", "100ms")].map(|(name, monitor)| {
+        let service = Service::create(&lab, host, name, &format!("{flags} {monitor} drover/whoami"));
+        service.wait_until_running(3);
+        drover(&format!("service update --detach --constraint-rm node.hostname=={host} {name}")).success();
+        service
+    });
+    let is_spread = |tasks: &[Task]| {
+        lab.hosts()
+            .iter()
+            .all(|host| tasks.iter().filter(|task| task.is_running() && task.node == *host).count() == 1)
+    };
+    drover("service update --force api").success();
+    api.wait_until("each node has a task", is_spread);
+    drover(&format!("node update --availability pause {leader}")).success();
+
+    drover("service rebalance --detach web").success();
+    lab.run_lab("kill", &["--daemon", &leader]).success();
+
+    web.wait_until("a task has moved", |tasks| {
+        let running = || tasks.iter().filter(|task| task.is_running());
+        (running().count(), running().filter(|task| task.node == host).count()) == (3, 2)
+    });
 }
