@@ -58,7 +58,8 @@ fn wait_for_update(lab: &Lab, web: Service<'_>, state: &str) -> usize {
 fn image_is_changed(lab: &Lab, web: Service<'_>) {
     let dir = tempfile::tempdir().unwrap();
     lab.load_on_all_hosts(&box_archive(dir.path()));
-    lab.drover("m1", "service update --detach --image test/box:1 --args 'sleep 1000' web").success();
+    lab.drover("m1", "service update --detach --image test/box:1 --args 'busybox httpd -f -p 8080' web")
+        .success();
     wait_for_update(lab, web, "completed");
     let (tasks, _) = web.wait_until_running(4);
     assert!(tasks.iter().all(|task| task.image.starts_with("test/box:1")), "{tasks:?}");
