@@ -75,7 +75,7 @@ struct Waiter {
 type Outcome = Result<BackendGuard, Rejection>;
 
 /// A place in the queue, which is given up when this is dropped.
-struct Place<'s> {
+struct QueueGuard<'s> {
     service: &'s Service,
     class: Class,
     rank: Rank,
@@ -93,8 +93,8 @@ impl Attempts {
         let rank = Rank { is_new: !self.had_backend, sequence: queue.next_sequence.fetch_add(1, Relaxed) };
         let length_max = usize::from(policy.queue_length) + if rank.is_new { 0 } else { FAILOVER_PLACES };
         let (sender, mut receiver) = oneshot::channel();
-        let _place =
-            Place { service: &service, class, rank, is_measured: service.begin_measurement(self.unit) };
+        let _queued =
+            QueueGuard { service: &service, class, rank, is_measured: service.begin_measurement(self.unit) };
         queue.enter(class, rank, Waiter { upstream: upstream.clone(), sender }, length_max);
         loop {
             match timeout_at(deadline.min(Instant::now() + RECHECK_INTERVAL), &mut receiver).await {
@@ -216,7 +216,7 @@ impl State {
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for QueueGuard<'_> {
     fn drop(&mut self) {
         self.service.queue.update(|state| state.remove(&self.class, self.rank));
         if self.is_measured {
