@@ -18,7 +18,7 @@ use crate::convergence::{self, require};
 use crate::history;
 use crate::host::{Crash, HostId};
 
-const SERVICE: &str = "shop delay=0s publish=80:80 drover.port.80.app_protocol=http drover.autoscale=0..3 \
+const SERVICE: &str = "shop delay=0s publish=90:80 drover.port.80.app_protocol=http drover.autoscale=0..3 \
                        drover.autoscale.target=requests=1 drover.autoscale.down_delay=1s";
 const ENTRY: HostId = HostId(4);
 
