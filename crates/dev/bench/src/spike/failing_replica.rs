@@ -46,11 +46,13 @@ fn failures(recording: &Recording) -> (f64, String) {
 }
 
 /// Starts HAProxy on each node, since each of Drover's proxies has to detect the replica too.
+///
+/// The failing replica passes the checks, so the default of `rise` would bring it back after 4 s instead of 30 s.
 fn start_haproxy(lab: &Lab) -> Result<Vec<BackgroundProcess>> {
     let mut config = format!(
         "global\n maxconn 256\ndefaults\n mode http\n timeout connect 5s\n timeout client 60s\n timeout server 60s\n\
          listen replicas\n bind :{HAPROXY_PORT}\n balance leastconn\n \
-         default-server check observe layer7 error-limit 5 on-error mark-down downinter 15s\n"
+         default-server check observe layer7 error-limit 5 on-error mark-down rise 15\n"
     );
     for (number, address) in lab.task_addresses(SERVICE, REPLICA_PORT)?.iter().enumerate() {
         writeln!(config, " server s{number} {address}")?;
