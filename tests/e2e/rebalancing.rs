@@ -61,7 +61,7 @@ fn obstacles_and_failures_are_reported(lab: &Lab) {
 #[test]
 fn rebalancing_survives_the_leader_and_forced_updates_spread_evenly() {
     let lab = Lab::start("rebalance-leader", 3, 0);
-    let leader = eventually(30, "there is a leader", || lab.leader("m1"));
+    let (leader, _) = eventually(30, "there is a leader", || lab.leader("m1"));
     let host = lab.hosts_except(&[&leader])[0];
     let drover = |args: &str| lab.drover(host, args);
     let flags = format!(

@@ -41,11 +41,11 @@ impl Cluster {
     }
 
     fn service(&self) -> Service {
-        Service::clone(self.inner.view.services().next().unwrap())
+        Service::clone(self.inner.view.services().next().expect("there is one"))
     }
 
     fn status(&self) -> Rebalance {
-        *self.service().rebalance.unwrap()
+        *self.service().rebalance.expect("it was started")
     }
 
     fn spread(&self) -> Vec<u32> {
