@@ -1,21 +1,31 @@
 //! Virtual IPs behind the proxy: requests are balanced, clients are held from zero, and networks stay isolated.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::{Ipv4Addr, TcpStream};
+use std::net::Ipv4Addr;
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::MetadataExt;
+use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use nix::sched::{CloneFlags, setns};
-
-use crate::support::{Lab, Service, eventually};
+use crate::support::{BackgroundProcess, Lab, PYTHON, Service, eventually};
 
 const PORT: u16 = 8080;
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// Connects, writes its own address to the socket on its standard input, and relays between the two.
+const RELAY: &str = r"
+import select, socket, sys
+test = socket.socket(fileno=0)
+service = socket.create_connection(sys.argv[1:3], int(sys.argv[3]))
+test.sendall(service.getsockname()[0].encode() + b'\n')
+while data := (source := select.select([test, service], [], [])[0][0]).recv(65536):
+    (service if source is test else test).sendall(data)
+";
 
 /// A running container, in whose network namespace the test opens connections.
 struct Container {
@@ -23,7 +33,11 @@ struct Container {
 }
 
 /// A keep-alive connection.
-struct Connection(BufReader<TcpStream>);
+struct Connection {
+    stream: BufReader<UnixStream>,
+    own_address: Ipv4Addr,
+    _relay: BackgroundProcess,
+}
 
 impl Container {
     fn run(lab: &Lab, host: &str, name: &str, network: &str) -> Self {
@@ -39,14 +53,20 @@ impl Container {
     }
 
     fn try_connect(&self, address: Ipv4Addr, timeout: Duration) -> io::Result<Connection> {
-        let namespace = File::open(&self.namespace).unwrap();
-        let connect = move || {
-            setns(namespace, CloneFlags::CLONE_NEWNET).unwrap();
-            TcpStream::connect_timeout(&(address, PORT).into(), timeout)
-        };
-        let stream = thread::spawn(connect).join().unwrap()?;
-        stream.set_read_timeout(Some(TIMEOUT))?;
-        Ok(Connection(BufReader::new(stream)))
+        let (stream, of_relay) = UnixStream::pair()?;
+        stream.set_read_timeout(Some(2 * TIMEOUT))?;
+        let relay = BackgroundProcess::start_redirected(
+            Command::new("nsenter")
+                .arg(format!("--net={}", self.namespace.display()))
+                .args([PYTHON, "-Sc", RELAY])
+                .args([address.to_string(), PORT.to_string(), timeout.as_secs().to_string()])
+                .stdin(OwnedFd::from(of_relay))
+                .stderr(Stdio::null()),
+        );
+        let (mut stream, mut line) = (BufReader::new(stream), String::new());
+        stream.read_line(&mut line)?;
+        let own_address = line.trim().parse().map_err(|_| io::ErrorKind::NotConnected)?;
+        Ok(Connection { stream, own_address, _relay: relay })
     }
 
     fn connect(&self, address: Ipv4Addr) -> Connection {
@@ -71,21 +91,21 @@ impl Connection {
         let fields = text.lines().filter_map(|line| line.split_once(": "));
         let fields: BTreeMap<_, _> =
             fields.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-        let own_address = self.0.get_ref().local_addr().unwrap().ip();
+        let own_address = self.own_address;
         assert!(fields["client"].starts_with(&format!("{own_address}:")), "{own_address}: {text}");
         Ok(fields)
     }
 
     fn exchange(&mut self) -> io::Result<String> {
-        self.0.get_mut().write_all(b"GET /?wait=5 HTTP/1.1\r\nHost: api\r\n\r\n")?;
+        self.stream.get_mut().write_all(b"GET /?wait=5 HTTP/1.1\r\nHost: api\r\n\r\n")?;
         let mut head = String::new();
-        while self.0.read_line(&mut head)? > 2 {}
+        while self.stream.read_line(&mut head)? > 2 {}
         if !head.starts_with("HTTP/1.1 200") {
             return Err(io::Error::other(format!("answered {head:?}")));
         }
         let head = head.to_lowercase();
         let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")).unwrap();
-        io::read_to_string((&mut self.0).take(length.parse().unwrap()))
+        io::read_to_string((&mut self.stream).take(length.parse().unwrap()))
     }
 
     fn wait_for_replicas(&mut self, count: usize) {
@@ -177,11 +197,11 @@ fn pooled_connection_follows_scaling_and_updates() {
     let mut joined = outsider.connect(address);
     assert!(joined.get().unwrap().contains_key("header forwarded"));
     lab.drover("w1", "network disconnect back outsider").success();
-    joined.0.get_ref().set_read_timeout(Some(Duration::from_millis(300))).unwrap();
+    joined.stream.get_ref().set_read_timeout(Some(Duration::from_millis(300))).unwrap();
     assert!(joined.get().is_err() && outsider.try_connect(address, Duration::from_secs(1)).is_err());
 
     lab.drover("m1", "service update --detach --label-rm drover.balance_requests api").success();
-    assert_eq!(pooled.0.read(&mut [0]).unwrap(), 0, "the client is made to reconnect");
+    assert_eq!(pooled.stream.read(&mut [0]).unwrap(), 0, "the client is made to reconnect");
     assert!(!client.connect(address).get().unwrap().contains_key("header forwarded"));
 }
 
