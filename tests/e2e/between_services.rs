@@ -8,7 +8,7 @@ use std::os::fd::OwnedFd;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
@@ -17,10 +17,10 @@ use crate::support::{BackgroundProcess, Lab, PYTHON, Service, eventually};
 
 const PORT: u16 = 8080;
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// Connects, writes its own address to the socket on its standard input, and relays between the two.
+/// Connects, writes its own address to the socket on its standard output, and relays between the two.
 const RELAY: &str = r"
 import select, socket, sys
-test = socket.socket(fileno=0)
+test = socket.socket(fileno=1)
 service = socket.create_connection(sys.argv[1:3], int(sys.argv[3]))
 test.sendall(service.getsockname()[0].encode() + b'\n')
 while data := (source := select.select([test, service], [], [])[0][0]).recv(65536):
@@ -60,8 +60,7 @@ impl Container {
                 .arg(format!("--net={}", self.namespace.display()))
                 .args([PYTHON, "-Sc", RELAY])
                 .args([address.to_string(), PORT.to_string(), timeout.as_secs().to_string()])
-                .stdin(OwnedFd::from(of_relay))
-                .stderr(Stdio::null()),
+                .stdout(OwnedFd::from(of_relay)),
         );
         let (mut stream, mut line) = (BufReader::new(stream), String::new());
         stream.read_line(&mut line)?;
