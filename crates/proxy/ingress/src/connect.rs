@@ -13,12 +13,14 @@ use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 
-use crate::client_address;
 use crate::port::Port;
 use crate::virtual_ip::Redirect;
+use crate::{AppProtocol, client_address};
 
 /// The backoff after all backends have refused.
 const REFUSED_BACKOFF: Duration = Duration::from_millis(20);
+/// The same for held connections, of which a whole queue may wait for many seconds.
+const HELD_BACKOFF: Duration = Duration::from_millis(50);
 /// The idle time before TCP keepalive probes on HTTP connections to backends, and their interval.
 const KEEPALIVE: TcpKeepalive =
     TcpKeepalive::new().with_time(Duration::from_secs(20)).with_interval(Duration::from_secs(10));
@@ -65,18 +67,21 @@ pub(crate) async fn connect_with_failover(
             None => Err(PickError::NoBackend),
         };
         let is_next = next.is_ok();
-        match (next, failed.take().filter(BackendGuard::has_permit)) {
+        match (next, failed.take()) {
             (Ok(counted), _) => connecting.push(attempt(counted, port, source, policy)),
             (Err(PickError::Busy), _) => return Err(ConnectError::Busy),
             (Err(PickError::NoBackend), _) if !connecting.is_empty() => {}
-            (Err(PickError::NoBackend), with_permit) => {
-                if outcome != ConnectError::Refused || began.elapsed() >= policy.refused {
+            (Err(PickError::NoBackend), failed) => {
+                let is_held = failed.as_ref().is_some_and(|counted| is_held(port, counted));
+                if outcome != ConnectError::Refused || began.elapsed() >= policy.refused && !is_held {
                     return Err(outcome);
                 }
-                // The permit is kept, or the whole queue would be let in to be refused too.
-                tokio::time::sleep(REFUSED_BACKOFF).await;
+                // The permit is kept, or the whole queue would be let in to be refused too. A held connection
+                // still counts as demand.
+                let kept = failed.filter(|counted| is_held || counted.has_permit());
+                tokio::time::sleep(if is_held { HELD_BACKOFF } else { REFUSED_BACKOFF }).await;
                 attempts.tried = TriedBackends::default();
-                chosen = with_permit.filter(|counted| !counted.member().is_draining());
+                chosen = kept.filter(|counted| !counted.member().is_draining());
                 chosen.iter().for_each(|counted| attempts.tried.add(counted.member().id));
                 continue;
             }
@@ -90,6 +95,14 @@ pub(crate) async fn connect_with_failover(
             () = tokio::time::sleep(policy.attempt_delay), if is_next => {}
         }
     }
+}
+
+/// Returns `true` if a connection waits for a new replica to listen. Managers do not know the ports that clients of a
+/// virtual IP use, unless these are balanced, so that the replica is in the table from its start.
+fn is_held(port: &Port, refused: &BackendGuard) -> bool {
+    port.redirect().is_some()
+        && port.snapshot().protocol == AppProtocol::Bytes
+        && refused.member().may_be_starting()
 }
 
 /// Connects to one backend, which is ejected as soon as it is slow.

@@ -151,6 +151,12 @@ impl PoolMember {
         until != 0 && self.age_ms() < until
     }
 
+    /// Returns `true` if its service holds clients, and it was added within the time that these may wait.
+    pub fn may_be_starting(&self) -> bool {
+        let policy = self.service.policy();
+        policy.holds_from_zero && self.created_at.elapsed() < policy.queue_timeout
+    }
+
     /// Returns the detected version of HTTP.
     pub fn http_version(&self) -> Option<HttpVersion> {
         match self.http_version.load(Ordering::Relaxed) {
