@@ -16,6 +16,8 @@ const GROWTH_MAX: u64 = 10;
 const STEPS_PER_DELAY: u32 = 5;
 /// A longer gap in the measurements restarts the down delay. Each new node, replica or stream causes a shorter one.
 const GAP_MAX: Duration = Duration::from_secs(10);
+/// The time that averages get to catch up after such a gap.
+const GAP_RECOVERY: Duration = Duration::from_secs(1);
 /// The longest time for which one observation counts.
 const WEIGHT_MAX: Duration = Duration::from_millis(200);
 
@@ -34,7 +36,8 @@ pub(crate) struct Scaler {
     /// When each number of replicas was last needed within the down delay; the highest and oldest first.
     peaks: VecDeque<(u64, Duration)>,
     replicas: u64,
-    changed_at: Duration,
+    /// The earliest time of the next step down.
+    next_step_at: Duration,
     observed_at: Duration,
     /// The last time without missing measurements.
     complete_at: Duration,
@@ -53,7 +56,7 @@ impl Scaler {
                 .collect(),
             peaks: [(replicas, now)].into(),
             replicas,
-            changed_at: now,
+            next_step_at: now,
             observed_at: now,
             complete_at: now,
         })
@@ -98,14 +101,20 @@ impl Scaler {
             Some(Hold::Update | Hold::NoneReady) => true,
             Some(Hold::WarmUp | Hold::Unmeasured(..)) => now > self.complete_at + GAP_MAX,
         };
-        let needed = match self.loads().map(|load| load.replicas()).max().unwrap_or(0) {
+        let mut needed = match self.loads().map(|load| load.replicas()).max().unwrap_or(0) {
             _ if restarts_delay || observation.replicas > self.replicas => observation.replicas,
             // An idle replica still uses memory, and a short request is in flight at no measurement.
             0 | 1 => u64::from(observation.has_traffic),
             needed => needed.min(self.bounds.max),
         };
         if observation.replicas != self.replicas {
-            (self.replicas, self.changed_at) = (observation.replicas, now);
+            self.replicas = observation.replicas;
+            self.next_step_at = now + self.down_delay / STEPS_PER_DELAY;
+        }
+        if observation.hold.is_some() {
+            // The averages may lack a part of the load, so what was needed last still counts.
+            needed = needed.max(self.peaks.back().map_or(0, |(count, _)| *count));
+            self.next_step_at = self.next_step_at.max(now + GAP_RECOVERY);
         }
         while self.peaks.pop_back_if(|(count, _)| *count <= needed).is_some() {}
         self.peaks.push_back((needed, now));
@@ -128,10 +137,10 @@ impl Scaler {
     }
 
     fn scale_down(&self, observation: &Observation) -> Option<Decision> {
-        let is_due = observation.measured_at >= self.changed_at + self.down_delay / STEPS_PER_DELAY;
+        let is_due = observation.measured_at >= self.next_step_at;
         let needed = self.peaks.front()?.0;
         let replicas = needed.max(self.step_floor(needed)).max(self.bounds.min);
-        if observation.hold.is_some() || !is_due || replicas >= self.replicas {
+        if !is_due || replicas >= self.replicas {
             return None;
         }
         let delay = format::duration::go_duration(self.down_delay.as_nanos() as i64);

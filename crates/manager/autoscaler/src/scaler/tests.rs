@@ -178,3 +178,16 @@ fn report_from_before_the_end_of_the_delay_does_not_scale_down() {
 
     assert_eq!(run.wait(4), 1);
 }
+
+#[test]
+fn short_gap_in_the_measurements_is_not_low_load() {
+    let mut run = Run::new(4, "1..8", &format!("{SHOP} drover.autoscale.down_delay=1s"));
+    run.observation.hold = Some(Hold::Unmeasured("w1".into(), "it does not report"));
+    run.wait(5);
+
+    run.observation.hold = None;
+    run.observation.load.insert(LoadSignal::Requests, 13.0);
+    run.wait(10);
+
+    assert_eq!(run.changes, []);
+}
