@@ -133,7 +133,19 @@ fn mounted_image_is_pinned_and_follows_its_tag() {
     deploy("always").prints(&["Updating service"]);
     drover.run(&format!("service update -d --mount-add {mount} single")).success();
     assert_ne!(source("shop_web"), first);
-    assert_eq!(source("single"), source("shop_web"));
+    let second = source("shop_web");
+    assert_eq!(source("single"), second);
+
+    let write = |name: &str| {
+        let service = service.replace("[{", &format!("[{{type: image, source: '{name}', target: /0}}, {{"));
+        fs::write(dir.path().join("compose.yaml"), format!("services: {{web: {service}}}")).unwrap();
+    };
+    write(first.trim());
+    deploy("changed").success();
+    deploy("changed").prints(&["Keeping service"]);
+    write("assets");
+    deploy("changed").success();
+    assert_eq!(source("shop_web").trim(), second.trim().repeat(2));
 }
 
 #[test]

@@ -98,3 +98,13 @@ pub(crate) async fn query_registry(
     let image = if has_digest { image } else { format!("{image}@{}", distribution.descriptor.digest) };
     Ok(Ok(PinnedImage { image, platforms }))
 }
+
+/// Returns `true` if an image is this name, or this name with a digest.
+pub(crate) fn has_name(image: &str, name: &str) -> bool {
+    let tag = image.split_once('@').map_or(image, |(tag, _digest)| tag);
+    [image, tag].map(familiar).contains(&familiar(name))
+}
+
+pub(crate) fn familiar(name: &str) -> String {
+    name.parse::<Reference>().map_or_else(|_| name.to_owned(), |reference| reference.familiar())
+}

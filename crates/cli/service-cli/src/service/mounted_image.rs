@@ -1,47 +1,46 @@
 //! Pins the images of mounts to their digests, so that all replicas have the same files and a new image updates them.
 
 use client::{Context, Error};
-use engine_json::ServiceSpec;
+use engine_json::{Mount, ServiceSpec, TaskSpec};
 use image_reference::Reference;
 
-use super::image::query_registry;
+use super::image::{has_name, query_registry};
 
-/// Returns the names of the mounted images that have a tag and no digest.
-pub(crate) fn unpinned(spec: &mut ServiceSpec) -> impl Iterator<Item = &mut String> {
-    let mounts = spec.task_template.container_spec.iter_mut().flat_map(|container| &mut container.mounts);
-    let names = mounts.filter(|mount| mount.kind == "image").map(|mount| &mut mount.source);
-    names.filter(|name| name.parse::<Reference>().is_ok_and(|reference| reference.digest().is_none()))
+/// Returns the mounts of images that have a tag and no digest.
+pub(crate) fn unpinned(task: &mut TaskSpec) -> impl Iterator<Item = &mut Mount> {
+    let mounts = task.container_spec.iter_mut().flat_map(|container| &mut container.mounts);
+    mounts.filter(|mount| mount.kind == "image" && is_tag(&mount.source))
 }
 
-/// Returns the name with a digest under which a spec mounts a tag.
-pub(crate) fn pinned_in<'s>(spec: &'s ServiceSpec, tag: &str) -> Option<&'s str> {
-    let prefix = format!("{}@", tag.parse::<Reference>().ok()?.familiar());
+fn is_tag(name: &str) -> bool {
+    let id = name.strip_prefix("sha256:").unwrap_or(name);
+    let is_id = id.len() >= 12 && id.bytes().all(|byte| byte.is_ascii_hexdigit());
+    !is_id && name.parse::<Reference>().is_ok_and(|reference| reference.digest().is_none())
+}
+
+/// Returns the image that a spec has at the target of a mount, if it has the same tag.
+pub(crate) fn kept_in<'s>(spec: &'s ServiceSpec, mount: &Mount) -> Option<&'s str> {
     let mut mounts = spec.task_template.container_spec.iter().flat_map(|container| &container.mounts);
-    Some(&mounts.find(|mount| mount.kind == "image" && mount.source.starts_with(&prefix))?.source)
+    let current = mounts.find(|current| current.kind == mount.kind && current.target == mount.target)?;
+    has_name(&current.source, &mount.source).then_some(&current.source)
 }
 
-/// Returns a tag with its digest. If the registry fails, warns and keeps the digest of the `current` spec.
-async fn resolve(context: &mut Context, tag: &str, current: Option<&ServiceSpec>) -> Result<String, Error> {
-    let unresolved = match query_registry(context, tag).await? {
-        Ok(pinned) => return Ok(pinned.image),
-        Err(unresolved) => unresolved,
-    };
-    let kept = current.and_then(|spec| pinned_in(spec, tag));
-    match kept {
-        Some(kept) => unresolved.warn_of_kept_image(context, kept),
-        None => unresolved.warn(context),
-    }
-    Ok(kept.unwrap_or(tag).to_owned())
-}
-
-/// Pins all mounted images of a spec.
+/// Pins all mounted images of a spec. If a registry fails, warns and keeps the digest of the `current` spec.
 pub(super) async fn pin(
     context: &mut Context,
     spec: &mut ServiceSpec,
     current: Option<&ServiceSpec>,
 ) -> Result<(), Error> {
-    for name in unpinned(spec) {
-        *name = resolve(context, name, current).await?;
+    for mount in unpinned(&mut spec.task_template) {
+        let kept = current.and_then(|spec| kept_in(spec, mount)).filter(|kept| kept.contains('@'));
+        match (query_registry(context, &mount.source).await?, kept) {
+            (Ok(pinned), _) => mount.source = pinned.image,
+            (Err(unresolved), Some(kept)) => {
+                unresolved.warn_of_kept_image(context, kept);
+                kept.clone_into(&mut mount.source);
+            }
+            (Err(unresolved), None) => unresolved.warn(context),
+        }
     }
     Ok(())
 }

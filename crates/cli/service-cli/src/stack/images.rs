@@ -7,9 +7,8 @@ use clap::ValueEnum;
 use client::{Context, Error};
 use compose::IMAGE_LABEL;
 use engine_json::ServiceSpec;
-use image_reference::Reference;
 
-use crate::service::image::{PinnedImage, UnresolvedImage, image_of, query_registry};
+use crate::service::image::{PinnedImage, UnresolvedImage, familiar, has_name, image_of, query_registry};
 use crate::service::mounted_image;
 
 /// The deployments that resolve image tags to digests.
@@ -55,16 +54,18 @@ impl ImageResolver {
                 placement.platforms = platforms;
             }
         }
-        for name in mounted_image::unpinned(spec) {
-            let kept = current.and_then(|current| mounted_image::pinned_in(current, name));
+        for mount in mounted_image::unpinned(&mut spec.task_template) {
+            let (label, name) = (format!("{IMAGE_LABEL}{}", mount.target), mount.source.clone());
+            let has_same_label = current.is_some_and(|current| current.labels.get(&label) == Some(&name));
+            let kept = current.and_then(|current| mounted_image::kept_in(current, mount));
             let pinned =
                 match kept.map(|image| PinnedImage { image: image.to_owned(), platforms: Vec::new() }) {
-                    Some(kept) if !self.renews(name) => Some(kept),
-                    kept => self.resolve(context, name, kept).await?,
+                    Some(kept) if has_same_label && !self.renews(&name) => Some(kept),
+                    kept => self.resolve(context, &name, kept).await?,
                 };
-            if let Some(pinned) = pinned {
-                *name = pinned.image;
-            }
+            mount.source = pinned.map_or(name.clone(), |pinned| pinned.image);
+            // The next deployment could not tell otherwise whether the digest came from the file.
+            spec.labels.insert(label, name);
         }
         Ok(())
     }
@@ -105,12 +106,6 @@ impl ImageResolver {
 /// Returns the image of a service if it has this name. After `service update --image`, the label of the stack does not tell.
 fn kept_image(current: &ServiceSpec, name: &str) -> Option<PinnedImage> {
     let image = image_of(current);
-    let tag = image.split_once('@').map_or(image, |(tag, _digest)| tag);
-    let has_name = [image, tag].map(familiar).contains(&familiar(name));
     let platforms = current.task_template.placement.clone().unwrap_or_default().platforms;
-    has_name.then(|| PinnedImage { image: image.to_owned(), platforms })
-}
-
-fn familiar(name: &str) -> String {
-    name.parse::<Reference>().map_or_else(|_| name.to_owned(), |reference| reference.familiar())
+    has_name(image, name).then(|| PinnedImage { image: image.to_owned(), platforms })
 }
