@@ -383,8 +383,7 @@ mod tests {
     #[test]
     fn every_item_kind_round_trips() {
         let (network, task, node) = (NetworkId::from_bits(1), TaskId::from_bits(2), NodeId::from_bits(3));
-        let service = ServiceId::from_bits(4);
-        let address = Ipv4Addr::new(10, 0, 0, 9);
+        let (service, address) = (ServiceId::from_bits(4), Ipv4Addr::new(10, 0, 0, 9));
         let assignment = Assignment {
             sequence: 3,
             revision: 17,
