@@ -64,7 +64,7 @@ pub struct ExpectedPorts {
 pub struct Listeners {
     /// The ports that accept connections from other containers, known or not.
     pub open: PortSet,
-    /// The known ports that do not.
+    /// The known ports that do not. Empty with a health check, which decides instead.
     pub closed: PortSet,
 }
 

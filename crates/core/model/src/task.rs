@@ -112,7 +112,7 @@ pub struct TaskStatus {
     pub container: Option<ContainerStatus>,
     /// The ports published in host mode, as allocated by the node.
     pub ports: Box<[PublishedPort]>,
-    /// Absent if they are not observed: with a health check, without known ports, or on a node below format version 4.
+    /// Absent if they are not observed: without known ports, or on a node below format version 4.
     pub listeners: Option<Arc<Listeners>>,
 }
 

@@ -87,3 +87,20 @@ pub enum UpdateState {
     /// The rollback completed.
     RollbackCompleted,
 }
+
+impl UpdateState {
+    /// Returns `true` while an update or a rollback replaces tasks.
+    pub fn is_in_progress(self) -> bool {
+        matches!(self, Self::Updating | Self::RollbackStarted)
+    }
+
+    /// Returns `true` if an update or a rollback has paused after failures.
+    pub fn is_paused(self) -> bool {
+        matches!(self, Self::Paused | Self::RollbackPaused)
+    }
+
+    /// Returns `true` if an update or a rollback has completed.
+    pub fn is_completed(self) -> bool {
+        matches!(self, Self::Completed | Self::RollbackCompleted)
+    }
+}

@@ -19,7 +19,7 @@ use crate::{delayed_start, eviction, readiness, restart, rollout, scale};
 pub(crate) fn plan(draft: &mut Draft, service: &Arc<Service>, scope: Scope<'_>, env: &mut Env<'_>) -> bool {
     let Scope::Changed(changed) = scope else { return false };
     let status = service.update_status.as_ref().map(|status| status.state);
-    let is_updating = matches!(status, Some(UpdateState::Updating | UpdateState::RollbackStarted));
+    let is_updating = status.is_some_and(UpdateState::is_in_progress);
     if is_updating
         || service.running_rebalance().is_some()
         || !matches!(service.spec.mode, Mode::Replicated { .. })

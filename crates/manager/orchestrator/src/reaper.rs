@@ -106,7 +106,7 @@ fn needed_for_decisions(service: &Service, slot: &Slot) -> BTreeSet<TaskId> {
     let waiting = slot.desired_tasks().filter(|task| task.desired_state < TaskState::Running);
     let predecessors = waiting.filter_map(|task| slot.before(task.id).first());
     let state = service.update_status.as_ref().map(|status| status.state);
-    let is_updated = matches!(state, Some(UpdateState::Updating | UpdateState::RollbackStarted));
+    let is_updated = state.is_some_and(UpdateState::is_in_progress);
     let is_previous_version = |task: &&Arc<Task>| is_updated && task.spec_version != service.spec_version;
     let previous_version = slot.tasks().iter().find(is_previous_version);
     predecessors.chain(slot.newest()).chain(previous_version).map(|task| task.id).collect()

@@ -102,7 +102,7 @@ fn hash_nodes(view: &View) -> u64 {
 /// Returns the reason why no task can move until a user acts.
 fn obstacle(service_plan: &ServicePlan<'_, '_>) -> Option<&'static str> {
     let state = service_plan.service.update_status.as_ref().map(|status| status.state);
-    let is_paused = matches!(state, Some(UpdateState::Paused | UpdateState::RollbackPaused));
+    let is_paused = state.is_some_and(UpdateState::is_paused);
     service_plan
         .service
         .spec
@@ -113,7 +113,7 @@ fn obstacle(service_plan: &ServicePlan<'_, '_>) -> Option<&'static str> {
 fn reason_to_wait(service_plan: &ServicePlan<'_, '_>) -> Option<&'static str> {
     let state = service_plan.service.update_status.as_ref().map(|status| status.state);
     let mut evicted = service_plan.evictions.keys().filter_map(|id| service_plan.view().task(*id));
-    if matches!(state, Some(UpdateState::Updating | UpdateState::RollbackStarted)) {
+    if state.is_some_and(UpdateState::is_in_progress) {
         Some("waiting for the update in progress")
     } else if service_plan.service.is_awaiting_dependencies {
         Some("waiting for the services that it depends on")

@@ -75,27 +75,23 @@ pub(crate) fn needs_update(service_plan: &ServicePlan<'_, '_>) -> bool {
 
 /// Returns `true` if an update is in progress; starts one if there are dirty slots.
 fn is_in_progress(service_plan: &mut ServicePlan<'_, '_>) -> bool {
-    match service_plan.service.update_status.as_ref().map(|status| status.state) {
-        Some(UpdateState::Paused | UpdateState::RollbackPaused) => false,
-        Some(UpdateState::Updating | UpdateState::RollbackStarted) => true,
-        Some(UpdateState::Completed | UpdateState::RollbackCompleted) => false,
-        None => {
-            let is_needed = needs_update(service_plan);
-            if is_needed {
-                let (state, message) = (UpdateState::Updating, "update in progress".into());
-                let started_at = Some(service_plan.env.now);
-                set_status(service_plan, UpdateStatus { state, started_at, completed_at: None, message });
-            }
-            is_needed
-        }
+    if needs_update(service_plan) {
+        start(service_plan);
     }
+    service_plan.service.update_status.as_ref().is_some_and(|status| status.state.is_in_progress())
+}
+
+fn start(service_plan: &mut ServicePlan<'_, '_>) {
+    let (state, message) = (UpdateState::Updating, "update in progress".into());
+    let started_at = Some(service_plan.env.now);
+    set_status(service_plan, UpdateStatus { state, started_at, completed_at: None, message });
 }
 
 /// Updates slots that a finished update skipped because their nodes were unavailable. All are updated at once, as in
 /// Swarm.
 fn update_skipped_slots(service_plan: &mut ServicePlan<'_, '_>, order: UpdateOrder) {
     let state = service_plan.service.update_status.as_ref().map(|status| status.state);
-    if !matches!(state, Some(UpdateState::Completed | UpdateState::RollbackCompleted)) {
+    if !state.is_some_and(UpdateState::is_completed) {
         return;
     }
     let slots = service_plan.slots.iter().filter(|(_, slot)| progress::is_dirty(slot, &service_plan.service));

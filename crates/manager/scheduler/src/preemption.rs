@@ -47,7 +47,7 @@ fn may_preempt(view: &View, spec: &TaskTemplate) -> bool {
     let has_limit = spec.task.placement.as_ref().is_some_and(|placement| placement.max_replicas > 0);
     service.template_id() == spec.id
         && service.spec_version_max.0 > 1
-        && !matches!(state, Some(UpdateState::Paused | UpdateState::RollbackPaused))
+        && !state.is_some_and(UpdateState::is_paused)
         && (has_limit || !ResourceRequest::of(spec).is_empty())
 }
 

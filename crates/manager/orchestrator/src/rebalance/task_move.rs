@@ -84,8 +84,8 @@ fn assess(
         return Outcome::Obsolete;
     }
     let slot = service_plan.slots.get(SlotKey::Slot(new.slot));
-    let is_ready = slot.is_some_and(|slot| readiness::has_started(slot, new));
-    task_move.ready_at = is_ready.then(|| task_move.ready_at.unwrap_or(now));
+    let has_started = slot.is_some_and(|slot| readiness::has_started(slot, new));
+    task_move.ready_at = has_started.then(|| task_move.ready_at.unwrap_or(now));
     let (deadline, problem) = match task_move.ready_at {
         Some(time) => (time.plus(rollout::monitor(&rollout::config_of(&service_plan.service))), None),
         None if is_placed => (new.meta.created_at.plus(READINESS_TIMEOUT), Some("did not become ready")),

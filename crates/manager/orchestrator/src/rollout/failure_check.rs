@@ -15,19 +15,8 @@ use crate::slots::Slots;
 pub(crate) fn check_failures(service_plan: &mut ServicePlan<'_, '_>) {
     let Some(status) = &service_plan.service.update_status else { return };
     let config = config_of(&service_plan.service);
-    match (status.state, config.failure_action) {
-        (
-            UpdateState::Updating | UpdateState::RollbackStarted,
-            FailureAction::Pause | FailureAction::Rollback,
-        ) => {}
-        (UpdateState::Updating | UpdateState::RollbackStarted, FailureAction::Continue)
-        | (
-            UpdateState::Paused
-            | UpdateState::Completed
-            | UpdateState::RollbackPaused
-            | UpdateState::RollbackCompleted,
-            _,
-        ) => return,
+    if !status.state.is_in_progress() || config.failure_action == FailureAction::Continue {
+        return;
     }
     let mut failed = failed(&service_plan.service, &service_plan.slots, progress::monitor(&config));
     failed.extend(not_listening(&service_plan.service, &service_plan.slots, service_plan.env.now));
