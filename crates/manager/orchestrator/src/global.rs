@@ -29,6 +29,9 @@ pub(crate) fn plan(
     }
     let selector = NodeSelector::new(service_plan.view(), &service_plan.service);
     exclude_nodes(&mut service_plan, &selector, excess_tasks);
+    if service_plan.view().nodes().any(|node| selector.can_add_task(node)) {
+        rollout::start_from_zero(&mut service_plan);
+    }
     restart::plan(&mut service_plan);
     create_missing(&mut service_plan, &selector);
     rollout::plan(&mut service_plan);

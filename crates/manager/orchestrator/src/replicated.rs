@@ -31,6 +31,9 @@ pub(crate) fn plan(
         &service_plan.slots,
         excess_tasks,
     );
+    if replicas > 0 {
+        rollout::start_from_zero(&mut service_plan);
+    }
     rebalance::advance_moves(&mut service_plan);
     restart::plan(&mut service_plan);
     scale::plan(&mut service_plan, replicas);

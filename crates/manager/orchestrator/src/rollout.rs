@@ -81,6 +81,22 @@ fn is_in_progress(service_plan: &mut ServicePlan<'_, '_>) -> bool {
     service_plan.service.update_status.as_ref().is_some_and(|status| status.state.is_in_progress())
 }
 
+/// Starts an update that has no task to replace, so that the first tasks of its version are monitored. Call it before
+/// these are created.
+pub(crate) fn start_from_zero(service_plan: &mut ServicePlan<'_, '_>) {
+    let Service { id, spec_version, previous, update_status, .. } = &*service_plan.service;
+    let is_history = |task: &Arc<Task>| {
+        task.spec_version != *spec_version
+            && (task.desired_state.is_stop() || task.status.state.is_terminal())
+    };
+    if update_status.is_none()
+        && previous.as_ref().is_some_and(|previous| previous.1 != *spec_version)
+        && service_plan.view().tasks_of_service(*id).all(is_history)
+    {
+        start(service_plan);
+    }
+}
+
 fn start(service_plan: &mut ServicePlan<'_, '_>) {
     let (state, message) = (UpdateState::Updating, "update in progress".into());
     let started_at = Some(service_plan.env.now);

@@ -145,3 +145,52 @@ fn stop_first_stops_the_next_replica_once_the_new_one_listens() {
         ],
     );
 }
+
+#[test]
+fn update_from_zero_is_monitored() {
+    let options = "drover.autoscale=0..2 publish=80:80";
+    for (action, events, expected, outcome) in [
+        ("rollback", "web.1 @a failed", "1v1.", "rolled back due to failure"),
+        ("pause", "web.1 @a failed", "1v2.", "paused due to failure"),
+        ("rollback", "web.1 @a running -80, pass 300s", "1v1.", "does not listen on port 80"),
+        ("rollback", "web.1 @a running +80, pass 4s", "1v2", "in progress"),
+        ("rollback", "web.1 @a running +80, pass 5s", "1v2", "update completed"),
+    ] {
+        let message = runs(
+            &format!("node a | web x0 {options}"),
+            &[(&format!("service web v2 {options} on-failure={action}"), "1v2."), (events, expected)],
+        );
+
+        assert!(message.contains(outcome), "{events}: {message}");
+    }
+}
+
+#[test]
+fn update_without_running_tasks_is_monitored_in_each_mode() {
+    for (cluster, mode, slot) in [
+        ("node a | web x0", "x1", 1),
+        ("node a | web : 1→a failed", "x1", 1),
+        ("node a | node b drain | web global : 0→b shutdown to-shutdown", "global", 0),
+    ] {
+        let (update, failure) = (format!("service web {mode} v2"), format!("pass 9s, web.{slot} @a failed"));
+        let new = format!("{slot}v2.");
+
+        let message = runs(cluster, &[(&update, &new), (&failure, &new)]);
+
+        assert!(message.starts_with("update paused"), "{cluster}: {message}");
+    }
+}
+
+#[test]
+fn standby_does_not_fail_an_update_from_zero() {
+    let message = runs(
+        "node a | web x0",
+        &[
+            ("service web x2 v2", "1v2. 2v2."),
+            ("web.1 @a running +80, web.2 @a running -80, pass 1s", "1v2 2v2?"),
+            ("pass 300s", "1v2 2v2?"),
+        ],
+    );
+
+    assert_eq!(message, "update completed");
+}

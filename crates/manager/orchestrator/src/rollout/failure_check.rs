@@ -47,7 +47,7 @@ pub(crate) fn check_failures(service_plan: &mut ServicePlan<'_, '_>) {
 /// Returns the new tasks that ended unrequested before the end of their monitoring period, ordered by the time of
 /// their end.
 fn failed<'a>(service: &Service, slots: &'a Slots, monitor: Duration) -> Vec<&'a Arc<Task>> {
-    let new = slots.iter().flat_map(|(_, slot)| progress::tasks_of_update(slot, service));
+    let new = progress::tasks_of_update(service, slots).flat_map(|(_, new)| new);
     let ended = new.filter(|task| task.status.state.is_unrequested_end());
     let is_early = |task: &&Arc<Task>| {
         !task.awaited_ports().is_empty()
@@ -64,8 +64,8 @@ fn not_listening<'a>(
     slots: &'a Slots,
     now: Timestamp,
 ) -> impl Iterator<Item = &'a Arc<Task>> {
-    slots.iter().filter_map(move |(_, slot)| {
-        let task = *progress::tasks_of_update(slot, service).first()?;
+    progress::tasks_of_update(service, slots).filter_map(move |(slot, new)| {
+        let task = *new.first()?;
         (progress::listen_deadline(slot, task)? <= now).then_some(task)
     })
 }

@@ -35,13 +35,9 @@ pub(crate) struct UpdateProgress {
 
 impl UpdateProgress {
     pub(crate) fn of(service: &Service, slots: &Slots, delay: Duration, now: Timestamp) -> Self {
-        let mut progress = Self::default();
-        for (key, slot) in slots.iter() {
-            if is_dirty(slot, service) {
-                progress.dirty.push(key);
-                continue;
-            }
-            let new = tasks_of_update(slot, service);
+        let dirty = slots.iter().filter(|(_, slot)| is_dirty(slot, service)).map(|(key, _)| key).collect();
+        let mut progress = Self { dirty, ..Self::default() };
+        for (slot, new) in tasks_of_update(service, slots) {
             if let Some(deadline) = new.first().and_then(|task| listen_deadline(slot, task)) {
                 progress.count_waiting(deadline, now);
             } else if !new.is_empty() {
@@ -122,15 +118,26 @@ pub(crate) fn final_monitor(config: &UpdateConfig) -> Duration {
     if config.delay >= monitor { config.delay + Duration::from_secs(1) } else { monitor }
 }
 
-/// Returns the tasks that the current update created in a slot, newest first. If the slot never had a task of another
-/// version, it was created by scaling and not by the update.
-pub(crate) fn tasks_of_update<'a>(slot: &'a Slot, service: &Service) -> Vec<&'a Arc<Task>> {
-    if slot.tasks().iter().all(|task| task.spec_version == service.spec_version) {
-        return Vec::new();
-    }
+/// Returns the tasks that the current update created in each slot, newest first.
+///
+/// A slot that never had another version was added by scaling, and counts only if the update replaces no task. Even
+/// then, it may be a standby that does not listen while another replica does.
+pub(super) fn tasks_of_update<'a>(
+    service: &Service,
+    slots: &'a Slots,
+) -> impl Iterator<Item = (&'a Slot, Vec<&'a Arc<Task>>)> {
+    let slots = || slots.iter().map(|(_, slot)| slot);
+    let is_added = |slot: &Slot| slot.tasks().iter().all(|task| task.spec_version == service.spec_version);
+    let is_unused = |slot: &Slot| slot.desired_tasks().next().is_none() && is_dirty(slot, service);
+    let is_from_zero = slots().all(|slot| is_added(slot) || is_unused(slot));
+    let is_served = slots().flat_map(Slot::desired_tasks).any(|task| task.is_ready());
+    let is_standby =
+        move |slot: &Slot| is_served && slot.desired_tasks().any(|task| task.is_awaiting_ports());
     let started_at = service.update_status.as_ref().and_then(|status| status.started_at);
-    let is_since = |task: &&Arc<Task>| started_at.is_none_or(|start| task.meta.created_at >= start);
-    slot.newest_of(service.spec_version).filter(is_since).collect()
+    let is_since = move |task: &&Arc<Task>| started_at.is_none_or(|start| task.meta.created_at >= start);
+    slots()
+        .filter(move |slot| !is_added(slot) || is_from_zero && !is_standby(slot))
+        .map(move |slot| (slot, slot.newest_of(service.spec_version).filter(is_since).collect()))
 }
 
 /// Returns `true` if the slot has no task of the current version, and none was tried. If one was tried and ended, the
