@@ -115,17 +115,31 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
     }
 
     /// Returns the version for a new task, which is the current one. But an autoscaled service must still be able to grow
-    /// after that version has failed, so slots that its paused update has not reached get the previous one.
+    /// after that version has failed, so slots that its paused update has not reached get one that works.
     fn version_for(&self, key: SlotKey) -> SpecVersion {
-        let Service { spec, spec_version, previous, update_status, .. } = &*self.service;
-        let is_paused = update_status.as_ref().is_some_and(|status| status.state == UpdateState::Paused);
+        let Service { spec, spec_version, update_status, .. } = &*self.service;
         let is_reached = || {
             self.slots.get(key).and_then(Slot::newest).is_some_and(|task| task.spec_version == *spec_version)
         };
-        match previous {
-            Some(previous) if is_paused && spec.autoscale_bounds().is_some() && !is_reached() => previous.1,
+        match update_status {
+            Some(status)
+                if status.state.is_paused() && spec.autoscale_bounds().is_some() && !is_reached() =>
+            {
+                self.serving_version(status.state).unwrap_or(*spec_version)
+            }
             Some(_) | None => *spec_version,
         }
+    }
+
+    /// Returns the version of the oldest ready task, since the previous version may have failed too.
+    fn serving_version(&self, state: UpdateState) -> Option<SpecVersion> {
+        let Service { id, spec_version, previous, .. } = &*self.service;
+        let ready = self.view().tasks_of_service(*id).filter(|task| task.is_live() && task.is_ready());
+        let oldest = ready.min_by_key(|task| task.meta.created_at).map(|task| task.spec_version);
+        if state == UpdateState::RollbackPaused {
+            return oldest;
+        }
+        oldest.filter(|version| version != spec_version).or(previous.as_ref().map(|previous| previous.1))
     }
 
     /// Creates a task in each of these empty slots, which are ordered. Only the first one is added to `slots`.

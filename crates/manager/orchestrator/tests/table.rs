@@ -706,6 +706,18 @@ mod updating {
     }
 
     #[test]
+    fn autoscaled_service_grows_with_the_serving_version_after_two_failures() {
+        for state in ["paused", "rollback_paused"] {
+            plans(
+                &format!(
+                    "node a | web x2 v3 previous=v2 status={state} drover.autoscale=1..5 : 1→a running v1"
+                ),
+                "+web.2 running",
+            );
+        }
+    }
+
+    #[test]
     fn automatic_rollback_keeps_the_replicas_of_an_autoscaled_service() {
         let mut cluster = testkit::TestCluster::parse(
             "node a | web drover.autoscale=1..5 previous=v1 x3 v2 status=updating/10s on-failure=rollback : 1→a failed made=5s 0s, 1→a shutdown v1 to-shutdown",
