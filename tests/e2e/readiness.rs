@@ -58,6 +58,22 @@ fn task_gets_traffic_and_replaces_another_once_it_listens() {
 }
 
 #[test]
+fn successor_waits_with_ports_in_host_mode_and_after_a_health_check_is_removed() {
+    let lab = start("successor", 0);
+    for (name, flags) in [("direct", "-p mode=host,target=80"), ("checked", "-p 8080:80 --health-cmd true")] {
+        let flags = format!("--no-resolve-image --init --update-order start-first {flags}");
+        let program = "busybox sh -c 'sleep ${DELAY:-1}; exec httpd -f -p 80'";
+        let service = Service::create(&lab, "m1", name, &format!("{flags} {program}"));
+        service.wait_until_running(1);
+
+        let update = "service update --detach --update-monitor 1h --no-healthcheck --env-add DELAY=999";
+        lab.drover("m1", &format!("{update} {name}")).success();
+
+        service.wait_for_error("waits for port 80");
+    }
+}
+
+#[test]
 fn early_probes_count_only_if_they_succeed() {
     let lab = start("probes", 0);
     let create = |name, interval, check| {

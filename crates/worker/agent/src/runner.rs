@@ -3,7 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{ContainerSpec, ContainerStatus, Listeners, PortSet, TaskId, TaskState, TaskStatus, Timestamp};
+use model::{
+    ContainerSpec, ContainerStatus, Listeners, PortSet, PredefinedNetwork, TaskId, TaskState, TaskStatus,
+    Timestamp,
+};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 
 use crate::backoff;
@@ -105,7 +108,7 @@ impl Runner {
     /// Returns the listeners of a task that can get traffic. Those of jobs are not observed.
     async fn listeners(&self) -> Option<Listeners> {
         let assignment = self.assignments.borrow().clone();
-        if assignment.task.addresses.is_empty() || assignment.task.desired_state != TaskState::Running {
+        if !has_observable_ports(&assignment) || assignment.task.desired_state != TaskState::Running {
             return None;
         }
         self.runtime.listeners(&assignment).await
@@ -246,13 +249,14 @@ impl Runner {
     }
 
     async fn wait_for_exit(&mut self) {
-        let task = self.assignments.borrow().task.id;
+        let assignment = self.assignments.borrow().clone();
+        let task = assignment.task.id;
         let runtime = self.runtime.clone();
         let exit = tokio::select! {
             exit = runtime.wait(task) => exit,
             error = wait_for_expiry(self.lease.as_ref()) => Err(error),
             _changed = self.assignments.changed() => return,
-            listeners = wait_for_listener(&*runtime, task, self.status.listeners.clone()) => {
+            listeners = wait_for_listener(&*runtime, &assignment, self.status.listeners.clone()) => {
                 self.status.listeners = listeners.map(Arc::new);
                 return self.report(TaskState::Running, "started", "");
             }
@@ -374,14 +378,21 @@ pub(crate) async fn remove_container(runtime: &dyn Runtime, task: TaskId) {
     tracing::error!(%task, "the container of a removed task remains until the daemon is restarted");
 }
 
-/// Waits until a task opens a known port; forever if none is closed.
+/// Returns `true` if clients reach a task, and it has sockets of its own, unlike on the host network.
+fn has_observable_ports(TaskAssignment { task, spec, .. }: &TaskAssignment) -> bool {
+    let mut networks = spec.task.networks.iter().map(|network| PredefinedNetwork::find(&network.target));
+    (!task.addresses.is_empty() || spec.endpoint.host_ports().next().is_some())
+        && networks.all(|network| network != Some(PredefinedNetwork::Host))
+}
+
+/// Waits until a task opens a known port; forever if its ports are not observed.
 async fn wait_for_listener(
     runtime: &dyn Runtime,
-    task: TaskId,
+    assignment: &TaskAssignment,
     last: Option<Arc<Listeners>>,
 ) -> Option<Listeners> {
-    match last.filter(|last| !last.closed.is_empty()) {
-        Some(last) => runtime.wait_for_listener(task, &last).await,
+    match last {
+        Some(last) => runtime.wait_for_listener(assignment, &last).await,
         None => std::future::pending().await,
     }
 }

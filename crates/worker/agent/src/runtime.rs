@@ -30,13 +30,13 @@ pub trait Runtime: Send + Sync + 'static {
     /// unhealthy, and never if it exits first.
     async fn wait_until_ready(&self, task: TaskId) -> Result<(), Error>;
 
-    /// Returns the listeners of a started container, or `None` if it has a health check or they cannot be observed.
+    /// Returns the listeners of a started container, or `None` if they cannot be observed.
     async fn listeners(&self, _assignment: &TaskAssignment) -> Option<Listeners> {
         None
     }
 
     /// Waits until the container listens on one of the ports that were closed. Returns `None` if that cannot be observed.
-    async fn wait_for_listener(&self, _task: TaskId, _last: &Listeners) -> Option<Listeners> {
+    async fn wait_for_listener(&self, _assignment: &TaskAssignment, _last: &Listeners) -> Option<Listeners> {
         None
     }
 

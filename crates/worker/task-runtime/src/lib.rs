@@ -121,8 +121,12 @@ impl agent::Runtime for Runtime {
         listeners::observe(&self.engine, assignment).await
     }
 
-    async fn wait_for_listener(&self, task: TaskId, last: &model::Listeners) -> Option<model::Listeners> {
-        listeners::wait_for_change(&self.engine, &container_id(task), last).await
+    async fn wait_for_listener(
+        &self,
+        assignment: &TaskAssignment,
+        last: &model::Listeners,
+    ) -> Option<model::Listeners> {
+        listeners::wait_for_change(&self.engine, assignment, last).await
     }
 
     async fn wait(&self, task: TaskId) -> Result<Exit, RuntimeError> {

@@ -19,12 +19,45 @@ const INTERVAL_MAX: Duration = Duration::from_secs(10);
 const POLL_SPACING: Duration = Duration::from_millis(1);
 
 /// Returns the listeners of a task, or `None` if they do not matter or cannot be observed.
+///
+/// A task with a health check waits for no port. Its open ones are reported for a successor without a check.
 pub(crate) async fn observe(engine: &Engine, assignment: &TaskAssignment) -> Option<Listeners> {
+    let mut listeners = read(engine, assignment).await?;
+    if has_health_check(engine, &container_id(assignment.task.id)) {
+        listeners.closed = PortSet::default();
+    }
+    Some(listeners)
+}
+
+/// Waits until a known port is opened. Returns `None` after an error, so that the task gets traffic.
+pub(crate) async fn wait_for_change(
+    engine: &Engine,
+    assignment: &TaskAssignment,
+    last: &Listeners,
+) -> Option<Listeners> {
+    let id = container_id(assignment.task.id);
+    if !has_health_check(engine, &id) {
+        return wait_for_port(engine, &id, last).await;
+    }
+    // A check can pass before the program listens.
+    let mut current = read(engine, assignment).await;
+    while let Some(listeners) = current {
+        let next = updated(last, &listeners.open.iter().collect());
+        if next != *last {
+            return Some(next);
+        }
+        current = wait_for_port(engine, &id, &listeners).await;
+    }
+    std::future::pending().await
+}
+
+fn has_health_check(engine: &Engine, id: &ContainerId) -> bool {
+    engine.watch_health(id).is_ok_and(|health| health.borrow().status != HealthStatus::None)
+}
+
+async fn read(engine: &Engine, assignment: &TaskAssignment) -> Option<Listeners> {
     let TaskAssignment { task, spec, .. } = assignment;
     let id = container_id(task.id);
-    if engine.watch_health(&id).ok()?.borrow().status != HealthStatus::None {
-        return None;
-    }
     let targets = task.ports.iter().flat_map(|ports| ports.targets.iter());
     // Targets take precedence over an image that exposes a large range.
     let known: PortSet = targets.chain(engine.exposed_tcp_ports(&id).ok()?).take(PortSet::LEN_MAX).collect();
@@ -38,13 +71,12 @@ pub(crate) async fn observe(engine: &Engine, assignment: &TaskAssignment) -> Opt
     (listeners != Listeners::default()).then_some(listeners)
 }
 
-/// Waits until one of the closed ports listens. Returns `None` after an error, so that the task gets traffic.
-pub(crate) async fn wait_for_change(
-    engine: &Engine,
-    id: &ContainerId,
-    last: &Listeners,
-) -> Option<Listeners> {
+/// Waits until one of the closed ports listens; forever if none is closed.
+async fn wait_for_port(engine: &Engine, id: &ContainerId, last: &Listeners) -> Option<Listeners> {
     static TURN: Mutex<()> = Mutex::const_new(());
+    if last.closed.is_empty() {
+        return std::future::pending().await;
+    }
     let sockets = engine.network().connections(id).await.inspect_err(|error| warn(id, error)).ok()?;
     let (initial_uptime, since) = (uptime(engine, id), Instant::now());
     loop {
