@@ -61,6 +61,9 @@ pub struct TaskStatus {
     pub container_status: Option<ContainerStatus>,
     /// Host-mode ports.
     pub port_status: PortStatus,
+    /// The ports that a running task has to listen on before it gets traffic; an extension of Drover.
+    #[serde(skip_serializing_if = "empty")]
+    pub awaited_ports: Vec<u16>,
 }
 
 /// The container of a task.
@@ -131,12 +134,10 @@ impl Task {
 }
 
 impl TaskStatus {
-    const AWAITING_PORTS: &str = "waits for";
-
     /// Returns the error, or the ports that a running task waits for. These are in the message, since clients show an
     /// error as a failure.
     pub fn problem(&self) -> &str {
-        if self.message.starts_with(Self::AWAITING_PORTS) { &self.message } else { &self.err }
+        if self.awaited_ports.is_empty() { &self.err } else { &self.message }
     }
 
     fn from_task(task: &model::Task) -> Self {
@@ -150,10 +151,11 @@ impl TaskStatus {
             timestamp: (*at).into(),
             state: state.as_str().into(),
             message: match task.is_awaiting_ports() {
-                true => format!("{} {}", Self::AWAITING_PORTS, task.awaited_ports()),
+                true => format!("waits for {}", task.awaited_ports()),
                 false => message.to_string(),
             },
             err: err.to_string(),
+            awaited_ports: task.awaited_ports().iter().filter(|_| task.is_awaiting_ports()).collect(),
             container_status: container,
             port_status: PortStatus { ports: ports.iter().map(PortConfig::from).collect() },
         }
