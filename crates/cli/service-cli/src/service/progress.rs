@@ -43,7 +43,7 @@ pub(crate) enum LineStatus {
     NotCreated,
     /// The task is in this state.
     InState(String),
-    /// The task failed or cannot be scheduled, for this reason.
+    /// The task failed, cannot be scheduled or does not listen, for this reason.
     Failing(String),
 }
 
@@ -90,10 +90,10 @@ pub(crate) fn service_progress(
     if let Some(replicated) = mode.replicated {
         let replicas = replicated.replicas.unwrap_or(1);
         let slots = current_by_slot(tasks, nodes, |task| task.slot.to_string());
-        return replicated_progress(slots, replicas, verb);
+        return replicated_progress(service, slots, replicas, verb);
     }
     let tasks = current_by_slot(tasks, nodes, |task| task.node_id.clone());
-    let running = tasks.values().filter(|task| is_running(task)).count();
+    let running = running_count(service, tasks.values().copied());
     let lines = tasks
         .iter()
         .map(|(node, task)| TaskLine { label: short_id(node).to_owned(), stage: line_status(task) });
@@ -108,10 +108,15 @@ pub(crate) fn service_progress(
     }
 }
 
-fn replicated_progress(slots: BTreeMap<String, &Task>, replicas: u64, verb: &str) -> Progress {
+fn replicated_progress(
+    service: &Service,
+    slots: BTreeMap<String, &Task>,
+    replicas: u64,
+    verb: &str,
+) -> Progress {
     let mut tasks: Vec<&Task> = slots.into_values().collect();
     tasks.sort_by_key(|task| task.slot);
-    let running = tasks.iter().filter(|task| is_running(task)).count() as u64;
+    let running = running_count(service, tasks.iter().copied()) as u64;
     let count = usize::try_from(replicas).unwrap_or(usize::MAX);
     let width = replicas.to_string().len();
     let line = |at: usize, task: Option<&&Task>| TaskLine {
@@ -201,15 +206,25 @@ fn state_rank(state: &str) -> usize {
     STARTUP_STATES.iter().position(|step| *step == state).map_or(STARTUP_STATES.len() + 1, |at| at + 1)
 }
 
+/// Returns the number of tasks that need not be waited for. One that waits for a port may be a standby that never
+/// listens, so it counts if another one is ready and no update is in progress.
+fn running_count<'a>(service: &Service, tasks: impl Iterator<Item = &'a Task>) -> usize {
+    let (ready, waiting): (Vec<_>, Vec<_>) =
+        tasks.filter(|task| is_running(task)).partition(|task| task.status.awaited_ports.is_empty());
+    let state = service.update_status.as_ref().map(|status| status.state.as_str());
+    let is_updating = matches!(state, Some("updating" | "rollback_started"));
+    if is_updating || ready.is_empty() { ready.len() } else { ready.len() + waiting.len() }
+}
+
 fn is_running(task: &Task) -> bool {
     task.desired_state == "running" && task.status.state == "running"
 }
 
 fn line_status(task: &Task) -> LineStatus {
-    if task.status.err.is_empty() {
+    if task.status.problem().is_empty() {
         return LineStatus::InState(task.status.state.clone());
     }
-    LineStatus::Failing(ellipsize(&task.status.err.replace('\n', " "), ERROR_CHARACTERS_MAX))
+    LineStatus::Failing(ellipsize(&task.status.problem().replace('\n', " "), ERROR_CHARACTERS_MAX))
 }
 
 #[cfg(test)]
@@ -254,6 +269,23 @@ mod tests {
             .map(|line| line.show().split(" [").next().unwrap().trim().to_owned())
             .collect();
         assert_eq!(rendered, lines, "{text}");
+    }
+
+    #[test]
+    fn task_that_waits_for_a_port_converges_only_as_a_standby() {
+        let mut tasks = tasks("1 running running a | 2 running running a");
+        tasks[0].status.awaited_ports = vec![80];
+        for (replicas, state, expected) in
+            [(1, "completed", false), (2, "updating", false), (2, "completed", true)]
+        {
+            let spec = serde_json::json!({"Mode": {"Replicated": {"Replicas": replicas}}});
+            let service = serde_json::json!({"Spec": spec, "UpdateStatus": {"State": state}});
+            let service = serde_json::from_value(service).unwrap();
+
+            let progress = service_progress(&service, &tasks[..replicas], &["a".to_owned()].into(), false);
+
+            assert_eq!(progress.is_converged, expected, "{replicas} {state}");
+        }
     }
 
     #[test]
