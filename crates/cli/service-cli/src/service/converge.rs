@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 use client::{Console, Context, Route};
-use engine_json::{Explanation, Filters, Finding, Node, Service, Task, UpdateConfig};
+use engine_json::{Explanation, Filters, Finding, Node, Replicated, Service, Task, UpdateConfig};
 
 use super::progress::{LineStatus, Progress, TaskLine, service_progress};
 use super::{ConvergeOptions, fetch};
@@ -81,15 +81,14 @@ pub(crate) async fn until_interrupted(
 
 async fn poll(context: &mut Context, name: &str, is_quiet: bool, target: TargetSpec) -> Result<()> {
     let mut display = ProgressDisplay::new(is_quiet);
-    let mut stable_since: Option<Instant> = None;
-    let mut stable_mode = None;
+    let mut stability = Stability::default();
     loop {
         let service = fetch(context, name).await?;
         let monitor = monitor_period(&service);
-        let is_verified = stable_since.is_some_and(|since| since.elapsed() >= monitor);
+        let is_verified = stability.remaining(monitor) == Some(Duration::ZERO);
         let state = update_state(&service, target)?;
         let is_done = match state {
-            UpdateState::Completed => is_verified || stable_since.is_none(),
+            UpdateState::Completed => is_verified || stability.since.is_none(),
             UpdateState::InProgress => is_verified,
             // The old tasks may be stable, but the outcome is that of the rollback.
             UpdateState::RollingBack => false,
@@ -113,18 +112,40 @@ async fn poll(context: &mut Context, name: &str, is_quiet: bool, target: TargetS
         if progress.is_converged && service.job_status.is_some() {
             return display.set_footer(&mut context.console, "job complete");
         }
-        if let Some(failure) = progress.failure {
+        if let Some(failure) = &progress.failure {
             bail!("job {name} cannot complete: {failure}");
         }
-        if progress.is_converged {
-            stable_mode = service.spec.mode.replicated;
-            let since = *stable_since.get_or_insert_with(Instant::now);
-            let remaining = monitor.saturating_sub(since.elapsed());
-            display.show_stabilizing(&mut context.console, remaining)?;
-        } else if stable_since.take().is_some() && stable_mode == service.spec.mode.replicated {
+        if stability.detect_failure(std::slice::from_ref(&service), &progress) {
             display.set_footer(&mut context.console, "verify: Detected task failure")?;
+        } else if let Some(remaining) = stability.remaining(monitor) {
+            display.show_stabilizing(&mut context.console, remaining)?;
         }
         tokio::time::sleep(POLL).await;
+    }
+}
+
+/// Tracks for how long services have been converged.
+#[derive(Default)]
+pub(crate) struct Stability {
+    since: Option<Instant>,
+    replicas: Vec<Option<Replicated>>,
+}
+
+impl Stability {
+    /// Records a poll. Returns `true` if the services have ceased to be converged without having been scaled.
+    pub(crate) fn detect_failure(&mut self, services: &[Service], progress: &Progress) -> bool {
+        let replicas: Vec<_> = services.iter().map(|service| service.spec.mode.replicated).collect();
+        if !progress.is_converged {
+            return self.since.take().is_some() && self.replicas == replicas;
+        }
+        self.since.get_or_insert_with(Instant::now);
+        self.replicas = replicas;
+        false
+    }
+
+    /// Returns the rest of the monitor period, or `None` if the services have not converged.
+    pub(crate) fn remaining(&self, monitor: Duration) -> Option<Duration> {
+        self.since.map(|since| monitor.saturating_sub(since.elapsed()))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Waits for the services of a stack to converge.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Result, bail};
 use client::{Context, Route};
@@ -9,7 +9,7 @@ use engine_json::{Node, Service, Task, Time};
 
 use super::stack_filter;
 use crate::service::converge::{
-    ProgressDisplay, check_update_failure, has_no_eligible_node, is_rolling_back, monitor_period,
+    ProgressDisplay, Stability, check_update_failure, has_no_eligible_node, is_rolling_back, monitor_period,
     warn_of_unavailable_ports,
 };
 use crate::service::progress::{LineStatus, Progress, TaskLine, service_progress};
@@ -105,8 +105,7 @@ pub(super) async fn until_converged(
     is_quiet: bool,
 ) -> Result<()> {
     let mut display = ProgressDisplay::new(is_quiet);
-    let mut stable_since: Option<Instant> = None;
-    let mut stable_modes = Vec::new();
+    let mut stability = Stability::default();
     let mut failures = Failures::new();
     let mut deployed = BTreeMap::new();
     loop {
@@ -141,12 +140,9 @@ pub(super) async fn until_converged(
             .map(monitor_period)
             .max()
             .unwrap_or_default();
-        // Replicas that were added meanwhile are no failure.
-        let modes: Vec<_> = services.iter().map(|service| service.spec.mode.replicated).collect();
-        if progress.is_converged {
-            stable_modes = modes;
-            let since = *stable_since.get_or_insert_with(Instant::now);
-            let remaining = stable_period.saturating_sub(since.elapsed());
+        if stability.detect_failure(&services, &progress) {
+            display.set_footer(&mut context.console, "verify: Detected task failure")?;
+        } else if let Some(remaining) = stability.remaining(stable_period) {
             if remaining.is_zero() {
                 display.set_footer(&mut context.console, &format!("verify: Stack {stack} converged"))?;
                 for service in &services {
@@ -155,8 +151,6 @@ pub(super) async fn until_converged(
                 return Ok(());
             }
             display.show_stabilizing(&mut context.console, remaining)?;
-        } else if stable_since.take().is_some() && stable_modes == modes {
-            display.set_footer(&mut context.console, "verify: Detected task failure")?;
         }
         tokio::time::sleep(POLL).await;
     }
