@@ -131,6 +131,7 @@ components:
           $ref: '#/components/schemas/ContainerStatus'
           description: The container, once there is one.
         PortStatus: {$ref: '#/components/schemas/PortStatus', description: Host-mode ports.}
+        AwaitedPorts: {type: array, items: {type: integer}, description: The ports that a running task has to listen on before it gets traffic. Docker lacks this field.}
 
     ContainerStatus:
       type: object
