@@ -114,7 +114,7 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
         self.slots.add(self.draft, task);
     }
 
-    /// Returns the version for a new task, which is the current one. But an autoscaled service must still be able to grow
+    /// Returns the version for a new task, which is the current one. But a replicated service must still be able to grow
     /// after that version has failed, so slots that its paused update has not reached get one that works.
     fn version_for(&self, key: SlotKey) -> SpecVersion {
         let Service { spec, spec_version, update_status, .. } = &*self.service;
@@ -122,9 +122,7 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
             self.slots.get(key).and_then(Slot::newest).is_some_and(|task| task.spec_version == *spec_version)
         };
         match update_status {
-            Some(status)
-                if status.state.is_paused() && spec.autoscale_bounds().is_some() && !is_reached() =>
-            {
+            Some(status) if status.state.is_paused() && spec.replicas().is_some() && !is_reached() => {
                 self.serving_version(status.state).unwrap_or(*spec_version)
             }
             Some(_) | None => *spec_version,

@@ -706,12 +706,10 @@ mod updating {
     }
 
     #[test]
-    fn autoscaled_service_grows_with_the_serving_version_after_two_failures() {
+    fn service_grows_with_the_serving_version_after_two_failures() {
         for state in ["paused", "rollback_paused"] {
             plans(
-                &format!(
-                    "node a | web x2 v3 previous=v2 status={state} drover.autoscale=1..5 : 1→a running v1"
-                ),
+                &format!("node a | web x2 v3 previous=v2 status={state} : 1→a running v1"),
                 "+web.2 running",
             );
         }
