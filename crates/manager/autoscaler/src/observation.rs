@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use extension_json::{LOAD_HEARTBEAT, LoadQuery, LoadReport, LoadSources};
 use model::{
-    FormatVersion, LoadSignal, Node, NodeId, NodeState, Service, ServiceSpec, Task, Timestamp, UpdateState,
+    FormatVersion, LoadSignal, Node, NodeId, NodeState, Service, ServiceSpec, Task, TaskState, Timestamp,
 };
 use store::View;
 
@@ -35,6 +35,8 @@ pub(crate) struct Observation {
     pub has_traffic: bool,
     /// Set if clients wait in a proxy, or are rejected.
     pub has_demand: bool,
+    /// Set if the replicas have exited successfully, and are not restarted.
+    pub has_exited: bool,
     /// The time of the oldest report that was used.
     pub measured_at: Duration,
     pub hold: Option<Hold>,
@@ -96,8 +98,19 @@ impl Observer<'_> {
             observation.hold = Some(Hold::Update);
         } else if !has_ready_task && replicas > 0 {
             observation.hold = Some(Hold::NoneReady);
+            observation.has_exited = self.has_exited(service);
         }
         observation
+    }
+
+    fn has_exited(&self, service: &Service) -> bool {
+        let tasks = || self.view.tasks_of_service(service.id);
+        // The minimum age keeps a program that exits at once from being started in a busy loop.
+        let is_over = |task: &Arc<Task>| {
+            task.desired_state.is_stop() && self.log_time.duration_since(task.meta.created_at) >= WARM_UP
+        };
+        let newest = tasks().max_by_key(|task| task.meta.created_at);
+        tasks().all(is_over) && newest.is_some_and(|task| task.status.state == TaskState::Complete)
     }
 
     fn add_task(
@@ -175,13 +188,7 @@ pub(crate) fn is_too_old(node: &Node) -> bool {
 }
 
 fn is_updating(service: &Service) -> bool {
-    service.update_status.as_ref().is_some_and(|status| match status.state {
-        UpdateState::Updating
-        | UpdateState::Paused
-        | UpdateState::RollbackStarted
-        | UpdateState::RollbackPaused => true,
-        UpdateState::Completed | UpdateState::RollbackCompleted => false,
-    })
+    service.update_status.as_ref().is_some_and(|status| !status.state.is_completed())
 }
 
 #[cfg(test)]
@@ -236,6 +243,22 @@ mod tests {
             hold("node b down", |it| it.query = Arc::default()),
             unmeasured("a", "it has not reported yet")
         );
+    }
+
+    #[test]
+    fn service_has_exited_once_no_task_is_left_to_restart() {
+        for (tasks, expected) in [
+            ("1→a complete to-shutdown", true),
+            ("1→a complete to-shutdown 0s made=1s", false),
+            ("1→a complete to-shutdown, 1→a ready to-ready", false),
+            ("1→a failed to-shutdown", false),
+        ] {
+            assert_eq!(
+                observe("node b", &format!("cpu=1 : {tasks}"), |_| {}).has_exited,
+                expected,
+                "{tasks}"
+            );
+        }
     }
 
     #[test]

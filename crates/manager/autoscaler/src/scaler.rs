@@ -70,6 +70,9 @@ impl Scaler {
             let wake = || Decision { replicas: 1, reason: "a request or connection is waiting".to_owned() };
             return observation.has_demand.then(wake);
         }
+        if observation.has_exited && self.bounds.min == 0 {
+            return Some(Decision { replicas: 0, reason: "all replicas have exited".to_owned() });
+        }
         self.scale_up(observation).or_else(|| self.scale_down(observation))
     }
 

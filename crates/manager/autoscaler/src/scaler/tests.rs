@@ -191,3 +191,14 @@ fn short_gap_in_the_measurements_is_not_low_load() {
 
     assert_eq!(run.changes, []);
 }
+
+#[test]
+fn service_whose_replicas_have_exited_goes_to_zero_despite_traffic() {
+    for (bounds, expected) in [("0..2", 0), ("1..2", 1)] {
+        let mut run = Run::new(1, bounds, SHOP);
+        run.observation.hold = Some(Hold::NoneReady);
+        (run.observation.has_exited, run.observation.has_traffic) = (true, true);
+
+        assert_eq!(run.wait(1), expected, "{bounds}");
+    }
+}
