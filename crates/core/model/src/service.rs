@@ -1,6 +1,6 @@
 //! Services: task template, number of replicas and endpoint.
 
-use crate::extension::{dependency, fencing, port, traffic};
+use crate::extension::{dependency, fencing, port};
 use crate::{
     ContainerSpec, Endpoint, EndpointSpec, Invalid, Labels, LogDriver, Meta, Mount, MountKind, Placement,
     PredefinedNetwork, Rebalance, Reservations, Resources, RestartPolicy, ScalingDecision, ServiceId,
@@ -83,7 +83,6 @@ impl ServiceSpec {
         port::validate(&self.labels.extensions().ports, &self.endpoint)?;
         self.parse_routes().map_err(|error| Invalid::because(error.to_string()))?;
         fencing::validate(self)?;
-        traffic::validate(self)?;
         dependency::validate(&self.name, &self.labels.extensions().dependencies)?;
         self.validate_networks()
     }

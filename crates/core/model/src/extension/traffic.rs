@@ -5,7 +5,7 @@ use std::num::{NonZeroU16, NonZeroU32};
 use std::time::Duration;
 
 use super::Reader;
-use crate::{EndpointMode, Invalid, LabelError, PredefinedNetwork, ServiceSpec};
+use crate::LabelError;
 
 const QUEUE_TIMEOUT_MAX: Duration = Duration::from_secs(60 * 60);
 /// Each port costs an element of an nftables set in the network namespace of every client.
@@ -54,22 +54,6 @@ pub(super) fn read(reader: &mut Reader<'_>) -> TrafficPolicy {
         outlier_errors: reader.value(&label::OUTLIER_ERRORS, count).unwrap_or(default.outlier_errors),
         balanced_ports: reader.value(&label::BALANCE_REQUESTS, ports).unwrap_or_default(),
     }
-}
-
-/// Refuses balanced ports for a service that cannot have a virtual IP.
-pub(crate) fn validate(spec: &ServiceSpec) -> Result<(), Invalid> {
-    if spec.labels.extensions().traffic.balanced_ports.is_empty() {
-        return Ok(());
-    }
-    let mut networks = spec.task.networks.iter().map(|network| PredefinedNetwork::find(&network.target));
-    let remedy = if networks.any(|network| network == Some(PredefinedNetwork::Host)) {
-        "an overlay network instead of the host network"
-    } else if spec.endpoint.mode == EndpointMode::Dnsrr {
-        "the endpoint mode vip instead of dnsrr"
-    } else {
-        return Ok(());
-    };
-    Err(Invalid::because(format!("{} needs a virtual IP: use {remedy}", label::BALANCE_REQUESTS.name)))
 }
 
 fn queue_timeout(text: &str) -> Result<Duration, LabelError> {

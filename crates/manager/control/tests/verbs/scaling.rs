@@ -87,6 +87,7 @@ async fn settings_that_cannot_work_are_refused_with_a_remedy() {
         ("cpu=1 drover.autoscale=1..3 drover.autoscale.target=memory=50%", "--reserve-memory"),
         ("host=80:80 drover.autoscale=0..1", "a minimum of 1"),
         ("drover.balance_requests=80", "overlay network"),
+        ("dnsrr drover.balance_requests=80", "--endpoint-mode vip"),
     ] {
         let error = cluster.control.create_service(spec(&format!("web {words}"))).await.unwrap_err();
 
