@@ -18,11 +18,6 @@ impl ServiceSpec {
             .chain(volumes.flat_map(|volume| label::warnings(Object::Volume, &volume.labels)))
     }
 
-    /// Returns the bounds of an autoscaled service.
-    pub fn autoscale_bounds(&self) -> Option<model::ReplicaBounds> {
-        model::ServiceLabels::from(self.labels.clone()).extensions().autoscale.bounds
-    }
-
     /// Returns the texts with which the daemon warns about them.
     pub fn label_warnings(&self) -> Vec<String> {
         self.ineffective_labels().map(|warning| format!("service {}: {warning}", self.name)).collect()

@@ -273,6 +273,11 @@ impl From<&model::Mode> for Mode {
 }
 
 impl ServiceSpec {
+    /// Returns the bounds of an autoscaled service.
+    pub fn autoscale_bounds(&self) -> Option<model::ReplicaBounds> {
+        model::ServiceLabels::from(self.labels.clone()).extensions().autoscale.bounds
+    }
+
     /// Returns the spec as the API returns it after an update.
     pub fn normalized(self) -> Result<Self, Invalid> {
         model::ServiceSpec::try_from(self).map(|spec| Self::from(&spec))
