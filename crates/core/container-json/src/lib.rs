@@ -65,3 +65,5 @@ pub use wait::{WaitError, WaitResponse};
 
 /// The label of a container that has the id of its task.
 pub const TASK_LABEL: &str = "com.docker.swarm.task.id";
+/// The label of a container that has the id of its service.
+pub const SERVICE_LABEL: &str = "com.docker.swarm.service.id";

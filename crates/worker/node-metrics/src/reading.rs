@@ -10,8 +10,6 @@ use ingress::PortCounters;
 use crate::container_metrics::working_set;
 use crate::procfs;
 
-/// The label with the service id of a container.
-pub(crate) const SERVICE_LABEL: &str = "com.docker.swarm.service.id";
 /// The beginnings of the names of interfaces whose traffic stays on the host, or is counted by another one.
 const INNER_INTERFACES: [&str; 7] = ["lo", "veth", "br", "docker", "virbr", "vxlan", "tap"];
 
@@ -55,8 +53,10 @@ impl Reading {
     pub fn new(containers: &[ContainerMetrics], host: &HostFiles, ports: &[PortCounters]) -> Self {
         let tasks = containers.iter().filter_map(|container| {
             let label = |name: &str| container.labels.get(name).cloned();
-            let subject =
-                Subject::Task { service: label(SERVICE_LABEL)?, task: label(container_json::TASK_LABEL)? };
+            let subject = Subject::Task {
+                service: label(container_json::SERVICE_LABEL)?,
+                task: label(container_json::TASK_LABEL)?,
+            };
             Some((subject, counters(container)))
         });
         let subjects = tasks.chain([(Subject::Node, host.counters())]).collect();

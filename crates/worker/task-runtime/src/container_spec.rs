@@ -105,7 +105,7 @@ fn labels(assignment: &TaskAssignment, node: NodeId) -> BTreeMap<String, String>
         (TASK_LABEL, task.id.to_string()),
         ("com.docker.swarm.task.name", assignment.container_name()),
         ("com.docker.swarm.node.id", node.to_string()),
-        ("com.docker.swarm.service.id", task.service.to_string()),
+        (container_json::SERVICE_LABEL, task.service.to_string()),
         ("com.docker.swarm.service.name", spec.service_name.clone()),
     ];
     let mut labels = spec.task.container.labels.to_map();

@@ -23,8 +23,6 @@ use services::ServiceImages;
 
 /// Interval between checks of the disk usage, which also grows without new images. A check is one system call.
 const CHECK_INTERVAL: Duration = Duration::from_secs(300);
-/// The label with the service id of a task's container.
-const SERVICE_LABEL: &str = "com.docker.swarm.service.id";
 
 /// The services of the cluster.
 #[async_trait]
@@ -149,7 +147,9 @@ impl ImageGc {
 
     fn services_with_containers(&self) -> BTreeSet<String> {
         let containers = self.engine.containers().list().into_iter();
-        containers.filter_map(|mut container| container.labels.remove(SERVICE_LABEL)).collect()
+        containers
+            .filter_map(|mut container| container.labels.remove(container_json::SERVICE_LABEL))
+            .collect()
     }
 }
 

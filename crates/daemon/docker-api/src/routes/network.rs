@@ -17,7 +17,7 @@ use crate::respond;
 use crate::{ApiError, Status};
 
 /// The label with the service name of a task's container.
-const SERVICE_LABEL: &str = "com.docker.swarm.service.name";
+const SERVICE_NAME_LABEL: &str = "com.docker.swarm.service.name";
 
 pub(super) fn routes() -> Routes {
     Routes::default()
@@ -207,7 +207,7 @@ async fn resolve_network(
 /// Rejects a container of a service, whose networks are those in the service's spec.
 async fn reject_service_container(app: &App, container: &str, network: &str) -> Result<(), ApiError> {
     let container = app.engine.container(container, DiskUsageQuery::Skip).await?;
-    let Some(service) = container.config.labels.get(SERVICE_LABEL) else { return Ok(()) };
+    let Some(service) = container.config.labels.get(SERVICE_NAME_LABEL) else { return Ok(()) };
     let text = format!(
         "container {} is a task of service {service} and has the service's networks: use service update \
          --network-add or --network-rm {network}",

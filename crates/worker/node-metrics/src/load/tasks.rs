@@ -7,7 +7,6 @@ use engine::Engine;
 use extension_json::{LoadQuery, TaskLoad};
 
 use crate::container_metrics::working_set;
-use crate::reading::SERVICE_LABEL;
 
 /// The last reading of the CPU time of each task, in nanoseconds.
 #[derive(Default)]
@@ -19,7 +18,7 @@ impl TaskMeter {
         let sources_of = |labels: &engine_json::Labels| {
             query
                 .services
-                .get(labels.get(SERVICE_LABEL)?)
+                .get(labels.get(container_json::SERVICE_LABEL)?)
                 .filter(|sources| sources.sockets || sources.cgroups)
         };
         let containers = engine.metrics_of(|labels| sources_of(labels).is_some()).await;
