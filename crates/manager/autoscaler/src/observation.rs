@@ -94,7 +94,7 @@ impl Observer<'_> {
         for node in self.view.nodes().take_while(|_| sources.proxy).filter(is_up) {
             self.add_proxy(&mut observation, &id, node);
         }
-        if is_updating(service) {
+        if service.is_rolling_out() {
             observation.hold = Some(Hold::Update);
         } else if !has_ready_task && replicas > 0 {
             observation.hold = Some(Hold::NoneReady);
@@ -185,10 +185,6 @@ impl Observation {
 /// Returns `true` if a node lacks the route for its load.
 pub(crate) fn is_too_old(node: &Node) -> bool {
     node.format_version().is_some_and(|version| version < FormatVersion::V4)
-}
-
-fn is_updating(service: &Service) -> bool {
-    service.update_status.as_ref().is_some_and(|status| !status.state.is_completed())
 }
 
 #[cfg(test)]

@@ -7,6 +7,20 @@ use crate::{Error, ErrorKind, routes};
 
 const HTTP_PATHS: &str = "a route, a published port with app_protocol=http, or --balance-requests";
 
+/// The labels that set the number of replicas, and how the load is distributed among them.
+const LABELS: [&label::Label; 10] = [
+    &label::AUTOSCALE,
+    &label::AUTOSCALE_TARGET,
+    &label::AUTOSCALE_DOWN_DELAY,
+    &label::MAX_CONCURRENCY,
+    &label::QUEUE_LENGTH,
+    &label::QUEUE_TIMEOUT,
+    &label::RETRIES,
+    &label::OUTLIER_ERRORS,
+    &label::BALANCE_REQUESTS,
+    &label::REBALANCE,
+];
+
 /// Refuses settings that cannot work.
 pub(crate) fn check(spec: &ServiceSpec) -> Result<(), Error> {
     let refuse = |text: &str| Err(Error::new(ErrorKind::Invalid, text));
@@ -116,6 +130,17 @@ pub(crate) fn keep_replicas(
         return Err(Error::new(ErrorKind::Invalid, text));
     }
     Ok(())
+}
+
+/// Returns `true` if the specs differ in the number of replicas or the labels for scaling, and in nothing else.
+pub(crate) fn is_only_change(current: &ServiceSpec, next: &ServiceSpec) -> bool {
+    let ServiceSpec { name: _, labels, mode, task, update, rollback, endpoint } = current;
+    let is_other = |(name, _): &(&String, &String)| LABELS.iter().all(|label| label.name != *name);
+    (mode, labels) != (&next.mode, &next.labels)
+        && labels.iter().filter(is_other).eq(next.labels.iter().filter(is_other))
+        && crate::service::has_same_tasks(current, next)
+        && (&task.placement, update, rollback, endpoint)
+            == (&next.task.placement, &next.update, &next.rollback, &next.endpoint)
 }
 
 /// Returns `true` for a spec of `docker stack deploy`. It has the names of all networks, whereas `scale` and `update` send

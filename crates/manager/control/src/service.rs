@@ -194,21 +194,26 @@ impl Control {
             next.spec_version = rollback_version.unwrap_or(service.spec_version);
             changes.extend(self.refresh_template(view, &next));
         }
-        let continues_update = rollback_version.is_none()
-            && next.spec_version == service.spec_version
-            && has_unfinished_update(view, service);
+        let keeps_version = rollback_version.is_none() && next.spec_version == service.spec_version;
+        // Scaling is the first reaction to a version that misbehaves, and must not resume its update.
+        let keeps_status =
+            keeps_version && service.is_rolling_out() && scaling::is_only_change(&previous_spec, &next.spec);
+        let continues_update = keeps_status || keeps_version && has_unfinished_update(view, service);
         match next.previous.as_mut().filter(|_| continues_update) {
             // The version that is being rolled out may be broken, and must not become the target of a rollback.
             Some(target) if next.spec.mode != previous_spec.mode => target.0.mode = next.spec.mode.clone(),
             Some(_) => {}
+            None if keeps_status => {}
             None => next.previous = Some(Box::new((previous_spec, service.spec_version))),
         }
-        next.update_status = rollback_version.map(|_| UpdateStatus {
-            state: UpdateState::RollbackStarted,
-            started_at: Some((self.clock)()),
-            completed_at: None,
-            message: "manually requested rollback".into(),
-        });
+        if !keeps_status {
+            next.update_status = rollback_version.map(|_| UpdateStatus {
+                state: UpdateState::RollbackStarted,
+                started_at: Some((self.clock)()),
+                completed_at: None,
+                message: "manually requested rollback".into(),
+            });
+        }
         changes.push(Change::Put(next.into()));
         changes
     }

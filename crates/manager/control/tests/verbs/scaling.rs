@@ -1,4 +1,4 @@
-use model::{Mode, Service, ServiceSpec, Timestamp};
+use model::{Mode, Service, ServiceSpec, Timestamp, UpdateState, UpdateStatus};
 use store::Change;
 
 use crate::support::{Cluster, spec};
@@ -108,5 +108,52 @@ fn settings_without_effect_are_warned_about() {
         ("volume=data drover.autoscale=1..3", "bound to local volumes"),
     ] {
         assert!(warnings(words).contains(expected), "{words}: {}", warnings(words));
+    }
+}
+
+fn set_label(name: &str, text: &str) -> impl FnOnce(&mut ServiceSpec) {
+    move |spec| drop(spec.labels.insert(name.into(), text.into()))
+}
+
+/// Returns a cluster whose service is in this state between the images `good` and `bad`.
+async fn cluster_in(state: UpdateState) -> Cluster {
+    let cluster = cluster_with("image=good").await;
+    update(&cluster, cluster.service("web"), |spec| spec.task.container.image = "bad".into()).await.unwrap();
+    let update_status =
+        Some(UpdateStatus { state, started_at: None, completed_at: None, message: "".into() });
+    cluster.put(vec![Change::Put(Service { update_status, ..cluster.service("web") }.into())]).await;
+    cluster
+}
+
+#[tokio::test]
+async fn scaling_keeps_the_status_and_the_rollback_target_of_an_unfinished_update() {
+    use UpdateState::{Paused, RollbackPaused, RollbackStarted, Updating};
+    for state in [Updating, Paused, RollbackStarted, RollbackPaused] {
+        let cluster = cluster_in(state).await;
+        let web = || cluster.service("web");
+
+        update(&cluster, web(), scale(4)).await.unwrap();
+        update(&cluster, web(), set_label(label::AUTOSCALE.name, "3..8")).await.unwrap();
+        update(&cluster, web(), scale(6)).await.unwrap();
+
+        let (target, _) = web().rollback_target().unwrap();
+        assert_eq!(web().update_status.map(|status| status.state), Some(state));
+        assert_eq!((target.task.container.image.as_str(), target.replicas()), ("good", Some(6)));
+    }
+}
+
+#[tokio::test]
+async fn other_writes_reset_the_update_status() {
+    let cases: [(_, fn(&mut ServiceSpec)); 3] = [
+        (UpdateState::Paused, |_| {}),
+        (UpdateState::Paused, |spec| set_label("team", "shop")(spec)),
+        (UpdateState::RollbackCompleted, |spec| scale(4)(spec)),
+    ];
+    for (state, change) in cases {
+        let cluster = cluster_in(state).await;
+
+        update(&cluster, cluster.service("web"), change).await.unwrap();
+
+        assert_eq!(cluster.service("web").update_status, None);
     }
 }
