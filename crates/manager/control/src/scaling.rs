@@ -115,8 +115,15 @@ pub(crate) fn keep_replicas(
     read_version: Version,
     spec: &mut ServiceSpec,
 ) -> Result<(), Error> {
-    let bounds = service.spec.autoscale_bounds().and(spec.autoscale_bounds());
-    let (Some(bounds), Some(requested)) = (bounds, spec.replicas()) else { return Ok(()) };
+    let current = service.spec.autoscale_bounds().and(service.spec.replicas());
+    let (Some(current), Some(requested)) = (current, spec.replicas()) else { return Ok(()) };
+    let Some(bounds) = spec.autoscale_bounds() else {
+        if service.replicas_at(read_version) == Some(requested) && !is_from_file(spec, &service.spec) {
+            // Autoscaling ends, so nothing would start the service from zero.
+            spec.mode = Mode::Replicated { replicas: current.max(1) };
+        }
+        return Ok(());
+    };
     if service.replicas_at(read_version).is_none_or(|read| read == requested)
         || is_from_file(spec, &service.spec)
     {

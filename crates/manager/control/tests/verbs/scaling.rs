@@ -157,3 +157,15 @@ async fn other_writes_reset_the_update_status() {
         assert_eq!(cluster.service("web").update_status, None);
     }
 }
+
+#[tokio::test]
+async fn end_of_autoscaling_leaves_a_replica_unless_the_count_is_changed() {
+    for (current, requested, expected) in [(0, 0, 1), (3, 3, 3), (3, 0, 0), (0, 7, 7)] {
+        let cluster = cluster_with("publish=80:80 drover.autoscale=0..5").await;
+        autoscale(&cluster, current).await;
+        let mut read = cluster.service("web");
+        read.spec.labels.edit(|labels| labels.remove(label::AUTOSCALE.name));
+
+        assert_eq!(update(&cluster, read, scale(requested)).await, Ok(expected));
+    }
+}
