@@ -18,12 +18,12 @@ struct Window {
 const COUNT_WINDOWS: &[Window] = &[
     Window { seconds: 0.3, factor: 2.0, deviations: 6.0 },
     Window { seconds: 3.0, factor: 1.3, deviations: 3.0 },
-    Window { seconds: 60.0, factor: 1.1, deviations: 0.5 },
+    Window { seconds: 60.0, factor: model::AutoscaleSettings::TOLERANCE, deviations: 0.5 },
 ];
 /// Without the shortest window, since a garbage collection or a health check is no spike.
 const RESOURCE_WINDOWS: &[Window] = &[
     Window { seconds: 3.0, factor: 1.3, deviations: 0.0 },
-    Window { seconds: 60.0, factor: 1.1, deviations: 0.0 },
+    Window { seconds: 60.0, factor: model::AutoscaleSettings::TOLERANCE, deviations: 0.0 },
 ];
 
 /// The averages of the total load of a service, from the shortest window to the longest.

@@ -1,6 +1,9 @@
 //! The checks of the settings for autoscaling and load balancing, and the number of replicas after a write of a user.
 
-use model::{EndpointMode, LoadSignal, Mode, PredefinedNetwork, STACK_LABEL, Service, ServiceSpec, Version};
+use model::{
+    AutoscaleSettings, EndpointMode, LoadSignal, Mode, PredefinedNetwork, STACK_LABEL, Service, ServiceSpec,
+    Version,
+};
 use store::View;
 
 use crate::{Error, ErrorKind, routes};
@@ -96,7 +99,36 @@ pub(crate) fn warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
                     that of removed ones";
         warnings.push(text.to_owned());
     }
+    if bounds.is_some() {
+        let targets = spec.load_targets().unwrap_or_default().into_iter();
+        warnings
+            .extend(targets.filter_map(|(signal, target)| unreachable_target(view, &spec, signal, target)));
+    }
     warnings.iter().map(|warning| format!("service {}: {warning}", spec.name)).collect()
+}
+
+/// Returns a warning if no replica can use enough CPU or memory to exceed its target.
+fn unreachable_target(view: &View, spec: &ServiceSpec, signal: LoadSignal, target: f64) -> Option<String> {
+    let amount = |nano_cpus: u64, memory_bytes: u64| match signal {
+        LoadSignal::Cpu => nano_cpus as f64 / 1e9,
+        LoadSignal::Memory => memory_bytes as f64,
+        LoadSignal::Requests | LoadSignal::Connections => 0.0,
+    };
+    let is_too_low = |most: f64| most > 0.0 && most <= target * AutoscaleSettings::TOLERANCE;
+    let limits = spec.task.resources.as_ref().and_then(|resources| resources.limits.as_ref());
+    let nodes = view.nodes().filter_map(|node| node.description.as_ref());
+    let name = signal.as_str();
+    let ceiling = if limits.is_some_and(|limits| is_too_low(amount(limits.nano_cpus, limits.memory_bytes))) {
+        format!("--limit-{name}")
+    } else if is_too_low(nodes.map(|node| amount(node.nano_cpus, node.memory_bytes)).fold(0.0, f64::max)) {
+        "the size of the largest node".to_owned()
+    } else {
+        return None;
+    };
+    Some(format!(
+        "the target for {name} adds no replicas, since it is near or above {ceiling}: lower --autoscale-target; a \
+         percentage is written as {name}=70%"
+    ))
 }
 
 /// Brings the replicas of an autoscaled service into its bounds. A new version of its tasks gets at least one, which shows

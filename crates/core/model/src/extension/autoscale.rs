@@ -68,6 +68,9 @@ impl LoadSignal {
 }
 
 impl AutoscaleSettings {
+    /// The multiple of its target that a lasting load has to exceed before replicas are added.
+    pub const TOLERANCE: f64 = 1.1;
+
     /// Returns `true` if proxies hold requests and connections while the service has no replica.
     pub fn scales_from_zero(&self) -> bool {
         self.bounds.is_some_and(|bounds| bounds.min == 0)

@@ -169,3 +169,23 @@ async fn end_of_autoscaling_leaves_a_replica_unless_the_count_is_changed() {
         assert_eq!(update(&cluster, read, scale(requested)).await, Ok(expected));
     }
 }
+
+#[test]
+fn target_that_no_replica_can_exceed_is_warned_about() {
+    let view = testkit::notation::parse("cluster | node a cpu=1 | node b cpu=2");
+    for (target, nano_cpus, expected) in [
+        ("cpu=70", 0, Some("largest node")),
+        ("cpu=1", 500_000_000, Some("--limit-cpu")),
+        ("cpu=95%", 500_000_000, Some("--limit-cpu")),
+        ("memory=1G", 0, Some("--limit-memory")),
+        ("cpu=1.5,memory=90%,connections=500", 0, None),
+    ] {
+        let mut spec = spec(&format!("web drover.autoscale=1..3 drover.autoscale.target={target}"));
+        spec.task.resources.get_or_insert_default().limits =
+            Some(model::Limits { nano_cpus, memory_bytes: 100 << 20, pids: 0 });
+
+        let warnings = control::spec_warnings(&view, &spec).join("\n");
+
+        assert!(expected.map_or(warnings.is_empty(), |text| warnings.contains(text)), "{target}: {warnings}");
+    }
+}
