@@ -104,9 +104,15 @@ impl Scaler {
             Some(Hold::Update | Hold::NoneReady) => true,
             Some(Hold::WarmUp | Hold::Unmeasured(..)) => now > self.complete_at + GAP_MAX,
         };
-        let mut needed = match self.loads().map(|load| load.replicas()).max().unwrap_or(0) {
+        // Idle replicas keep their memory, but fewer of them would not use more each.
+        let is_unused = self.bounds.min == 0 && !observation.has_traffic;
+        let is_idle_memory = |load: &SignalLoad| {
+            is_unused && load.signal == LoadSignal::Memory && load.replicas() <= self.replicas
+        };
+        let loads = self.loads().filter(|load| !is_idle_memory(load));
+        let mut needed = match loads.map(|load| load.replicas()).max().unwrap_or(0) {
             _ if restarts_delay || observation.replicas > self.replicas => observation.replicas,
-            // An idle replica still uses memory, and a short request is in flight at no measurement.
+            // An idle replica still uses some CPU, and a short request is in flight at no measurement.
             0 | 1 => u64::from(observation.has_traffic),
             needed => needed.min(self.bounds.max),
         };

@@ -202,3 +202,18 @@ fn service_whose_replicas_have_exited_goes_to_zero_despite_traffic() {
         assert_eq!(run.wait(1), expected, "{bounds}");
     }
 }
+
+#[test]
+fn memory_of_unused_replicas_does_not_keep_them_from_zero() {
+    for (has_traffic, expected) in [(true, 4), (false, 0)] {
+        let mut run = Run::new(4, "0..8", "drover.autoscale.target=memory=32MB");
+        run.observation.has_traffic = has_traffic;
+
+        for _ in 0..900 {
+            run.observation.load.insert(LoadSignal::Memory, 28e6 * run.observation.replicas as f64);
+            run.wait(1);
+        }
+
+        assert_eq!(run.observation.replicas, expected, "{:?}", run.changes);
+    }
+}
