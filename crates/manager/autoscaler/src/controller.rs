@@ -125,7 +125,7 @@ impl Services {
             let loads = tracked.scaler.loads().collect();
             statuses.insert(
                 tracked.service.id,
-                Status { loads, has_traffic: observation.has_traffic, hold: observation.hold },
+                Status { loads, has_traffic: observation.has_traffic, blocker: observation.blocker },
             );
         }
         published.replace(statuses);

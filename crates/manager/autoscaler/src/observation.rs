@@ -34,17 +34,17 @@ pub(crate) struct Observation {
     /// Set if the service has just been used in any way.
     pub has_traffic: bool,
     /// Set if clients wait in a proxy, or are rejected.
-    pub has_demand: bool,
+    pub has_backlog: bool,
     /// Set if the replicas have exited successfully, and are not restarted.
     pub has_exited: bool,
     /// The time of the oldest report that was used.
     pub measured_at: Duration,
-    pub hold: Option<Hold>,
+    pub blocker: Option<ScaleDownBlocker>,
 }
 
 /// A reason not to scale down.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Hold {
+pub(crate) enum ScaleDownBlocker {
     Update,
     /// Without replicas, a service that has never started would satisfy those that depend on it.
     NoneReady,
@@ -95,9 +95,9 @@ impl Observer<'_> {
             self.add_proxy(&mut observation, &id, node);
         }
         if service.is_rolling_out() {
-            observation.hold = Some(Hold::Update);
+            observation.blocker = Some(ScaleDownBlocker::Update);
         } else if !has_ready_task && replicas > 0 {
-            observation.hold = Some(Hold::NoneReady);
+            observation.blocker = Some(ScaleDownBlocker::NoneReady);
             observation.has_exited = self.has_exited(service);
         }
         observation
@@ -130,7 +130,7 @@ impl Observer<'_> {
         let load = received.report.tasks.get(&task.id.to_string()).copied().unwrap_or_default();
         observation.has_traffic |= load.connections.is_some_and(|count| count > 0.0);
         if sources.cgroups && !is_warm {
-            observation.hold.get_or_insert(Hold::WarmUp);
+            observation.blocker.get_or_insert(ScaleDownBlocker::WarmUp);
         }
         for (signal, value, is_needed) in [
             (LoadSignal::Connections, load.connections, sources.sockets),
@@ -153,7 +153,7 @@ impl Observer<'_> {
         let Some(loads) = &report.proxy else { return observation.miss(node, "its proxy does not answer") };
         if let Some(load) = loads.get(service) {
             observation.has_traffic = true;
-            observation.has_demand |= load.has_backlog;
+            observation.has_backlog |= load.has_backlog;
             observation.add(LoadSignal::Requests, load.requests);
             observation.add(LoadSignal::Connections, load.held_connections);
         }
@@ -163,7 +163,7 @@ impl Observer<'_> {
         let received = self.reports.get(&node.id).filter(|received| self.now < received.at + REPORT_AGE_MAX);
         match received {
             Some(received) => observation.measured_at = observation.measured_at.min(received.at),
-            None if is_too_old(node) => observation.miss(node, "upgrade Drover on it"),
+            None if lacks_load_route(node) => observation.miss(node, "upgrade Drover on it"),
             None => observation.miss(node, "it does not report"),
         }
         received
@@ -177,13 +177,13 @@ impl Observation {
 
     fn miss(&mut self, node: &Node, cause: &'static str) {
         if !mutant::is_active("missing-load-is-zero") {
-            self.hold = Some(Hold::Unmeasured(node.name(), cause));
+            self.blocker = Some(ScaleDownBlocker::Unmeasured(node.name(), cause));
         }
     }
 }
 
-/// Returns `true` if a node lacks the route for its load.
-pub(crate) fn is_too_old(node: &Node) -> bool {
+/// Returns `true` if the format version of a node is too old to report load.
+pub(crate) fn lacks_load_route(node: &Node) -> bool {
     node.format_version().is_some_and(|version| version < FormatVersion::V4)
 }
 
@@ -219,24 +219,27 @@ mod tests {
         Observer { view: &view, reports: &reports, now: REPORT_AGE_MAX, log_time: NOW }.observe(service)
     }
 
-    fn unmeasured(node: &str, cause: &'static str) -> Option<Hold> {
-        Some(Hold::Unmeasured(node.to_owned(), cause))
+    fn unmeasured(node: &str, cause: &'static str) -> Option<ScaleDownBlocker> {
+        Some(ScaleDownBlocker::Unmeasured(node.to_owned(), cause))
     }
 
     #[test]
     fn requests_need_a_current_report_of_each_node_that_is_not_down() {
-        let hold = |nodes, change| observe(nodes, "requests=1 : 1→a running", change).hold;
+        let blocker = |nodes, change| observe(nodes, "requests=1 : 1→a running", change).blocker;
 
-        assert_eq!(hold("node b down", |_| {}), None);
-        assert_eq!(hold("node b format=4", |_| {}), unmeasured("b", "it does not report"));
-        assert_eq!(hold("node b format=3", |_| {}), unmeasured("b", "upgrade Drover on it"));
-        assert_eq!(hold("node b down", |it| it.at = Duration::ZERO), unmeasured("a", "it does not report"));
+        assert_eq!(blocker("node b down", |_| {}), None);
+        assert_eq!(blocker("node b format=4", |_| {}), unmeasured("b", "it does not report"));
+        assert_eq!(blocker("node b format=3", |_| {}), unmeasured("b", "upgrade Drover on it"));
         assert_eq!(
-            hold("node b down", |it| it.report.proxy = None),
+            blocker("node b down", |it| it.at = Duration::ZERO),
+            unmeasured("a", "it does not report")
+        );
+        assert_eq!(
+            blocker("node b down", |it| it.report.proxy = None),
             unmeasured("a", "its proxy does not answer")
         );
         assert_eq!(
-            hold("node b down", |it| it.query = Arc::default()),
+            blocker("node b down", |it| it.query = Arc::default()),
             unmeasured("a", "it has not reported yet")
         );
     }
@@ -259,16 +262,20 @@ mod tests {
 
     #[test]
     fn cpu_counts_only_for_warm_tasks_of_the_reporting_node() {
-        for (rest, cpu, hold) in [
+        for (rest, cpu, blocker) in [
             (": 1→a running, 2→a running, 3→a starting", Some(2.0), None),
-            (": 1→a running, 2→a running 1s made=1s", Some(1.0), Some(Hold::WarmUp)),
+            (": 1→a running, 2→a running 1s made=1s", Some(1.0), Some(ScaleDownBlocker::WarmUp)),
             (": 1→a running, 2→b running", Some(1.0), unmeasured("b", "it does not report")),
-            (": 1→a starting", None, Some(Hold::NoneReady)),
-            ("status=paused : 1→a running", Some(1.0), Some(Hold::Update)),
+            (": 1→a starting", None, Some(ScaleDownBlocker::NoneReady)),
+            ("status=paused : 1→a running", Some(1.0), Some(ScaleDownBlocker::Update)),
         ] {
             let observed = observe("node b format=4", &format!("cpu=1 {rest}"), |_| {});
 
-            assert_eq!((observed.load.get(&LoadSignal::Cpu).copied(), observed.hold), (cpu, hold), "{rest}");
+            assert_eq!(
+                (observed.load.get(&LoadSignal::Cpu).copied(), observed.blocker),
+                (cpu, blocker),
+                "{rest}"
+            );
         }
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use model::{LoadSignal, ReplicaBounds, ServiceSpec};
 
 use crate::average::Averages;
-use crate::observation::{Hold, Observation};
+use crate::observation::{Observation, ScaleDownBlocker};
 use crate::status::SignalLoad;
 
 /// The limit of replicas as a multiple of those that have warmed up. A backlog grows while new replicas start, although
@@ -68,7 +68,7 @@ impl Scaler {
         self.record_peak(observation, now);
         if self.replicas == 0 {
             let wake = || Decision { replicas: 1, reason: "a request or connection is waiting".to_owned() };
-            return observation.has_demand.then(wake);
+            return observation.has_backlog.then(wake);
         }
         if observation.has_exited && self.bounds.min == 0 {
             return Some(Decision { replicas: 0, reason: "all replicas have exited".to_owned() });
@@ -96,13 +96,15 @@ impl Scaler {
     }
 
     fn record_peak(&mut self, observation: &Observation, now: Duration) {
-        let restarts_delay = match observation.hold {
+        let restarts_delay = match observation.blocker {
             None => {
                 self.complete_at = now;
                 false
             }
-            Some(Hold::Update | Hold::NoneReady) => true,
-            Some(Hold::WarmUp | Hold::Unmeasured(..)) => now > self.complete_at + GAP_MAX,
+            Some(ScaleDownBlocker::Update | ScaleDownBlocker::NoneReady) => true,
+            Some(ScaleDownBlocker::WarmUp | ScaleDownBlocker::Unmeasured(..)) => {
+                now > self.complete_at + GAP_MAX
+            }
         };
         // Idle replicas keep their memory, but fewer of them would not use more each.
         let is_unused = self.bounds.min == 0 && !observation.has_traffic;
@@ -120,7 +122,7 @@ impl Scaler {
             self.replicas = observation.replicas;
             self.next_step_at = now + self.down_delay / STEPS_PER_DELAY;
         }
-        if observation.hold.is_some() {
+        if observation.blocker.is_some() {
             // The averages may lack a part of the load, so what was needed last still counts.
             needed = needed.max(self.peaks.back().map_or(0, |(count, _)| *count));
             self.next_step_at = self.next_step_at.max(now + GAP_RECOVERY);

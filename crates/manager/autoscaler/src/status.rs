@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 
 use model::{LoadSignal, ServiceId};
 
-use crate::observation::Hold;
+use crate::observation::ScaleDownBlocker;
 
 /// The total load of a service by one signal, and the target of each replica.
 pub(crate) struct SignalLoad {
@@ -39,7 +39,7 @@ impl fmt::Display for SignalLoad {
 pub(crate) struct Status {
     pub loads: Vec<SignalLoad>,
     pub has_traffic: bool,
-    pub hold: Option<Hold>,
+    pub blocker: Option<ScaleDownBlocker>,
 }
 
 /// The latest observation of each autoscaled service; empty unless this manager is the leader.
@@ -50,16 +50,16 @@ impl Statuses {
     /// Returns the load of a service, and what keeps it from scaling down.
     pub fn describe(&self, service: ServiceId) -> Option<String> {
         let statuses = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let Status { loads, has_traffic, hold } = statuses.get(&service)?;
+        let Status { loads, has_traffic, blocker } = statuses.get(&service)?;
         let mut parts: Vec<String> = loads.iter().map(ToString::to_string).collect();
         if parts.is_empty() {
             parts.push(if *has_traffic { "it has traffic" } else { "no traffic is measured" }.to_owned());
         }
-        parts.extend(hold.as_ref().map(|hold| match hold {
-            Hold::Update => "not scaling down during an update".to_owned(),
-            Hold::NoneReady => "not scaling down before a replica is ready".to_owned(),
-            Hold::WarmUp => "not scaling down while replicas warm up".to_owned(),
-            Hold::Unmeasured(node, cause) => {
+        parts.extend(blocker.as_ref().map(|blocker| match blocker {
+            ScaleDownBlocker::Update => "not scaling down during an update".to_owned(),
+            ScaleDownBlocker::NoneReady => "not scaling down before a replica is ready".to_owned(),
+            ScaleDownBlocker::WarmUp => "not scaling down while replicas warm up".to_owned(),
+            ScaleDownBlocker::Unmeasured(node, cause) => {
                 format!("not scaling down without the load of node {node} ({cause})")
             }
         }));

@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
-use crate::observation::{REPORT_AGE_MAX, Received, is_too_old};
+use crate::observation::{REPORT_AGE_MAX, Received, lacks_load_route};
 
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 /// Short, since a request may be waiting on the node.
@@ -42,7 +42,7 @@ impl Streams {
     /// Opens and closes streams, so that each node that can answer the query does.
     pub fn reconcile(&mut self, view: &View, query: LoadQuery) {
         let has_services = !query.services.is_empty();
-        let is_asked = |node: &Node| node.status.state != NodeState::Down && !is_too_old(node);
+        let is_asked = |node: &Node| node.status.state != NodeState::Down && !lacks_load_route(node);
         let is_new_query = *self.reader.query != query;
         if is_new_query {
             self.reader.query = Arc::new(query);

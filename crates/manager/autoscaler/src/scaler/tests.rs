@@ -147,7 +147,7 @@ fn last_replica_stays_with_any_traffic_and_returns_at_once() {
     }
     assert_eq!(run.wait(2), 0);
 
-    run.observation.has_demand = true;
+    run.observation.has_backlog = true;
     run.tick();
 
     assert_eq!(run.observation.replicas, 1);
@@ -155,16 +155,17 @@ fn last_replica_stays_with_any_traffic_and_returns_at_once() {
 
 #[test]
 fn updates_and_missing_measurements_scale_up_but_never_down() {
-    for hold in [Hold::Update, Hold::Unmeasured("w1".into(), "it does not report")] {
+    for blocker in [ScaleDownBlocker::Update, ScaleDownBlocker::Unmeasured("w1".into(), "it does not report")]
+    {
         let mut run = Run::new(4, "0..8", SHOP);
-        run.observation.hold = Some(hold);
+        run.observation.blocker = Some(blocker);
 
         assert_eq!(run.wait(900), 4);
         run.observation.load.insert(LoadSignal::Requests, 500.0);
         assert_eq!(run.wait(1), 8);
         run.observation.load.clear();
         assert_eq!(run.wait(900), 8);
-        run.observation.hold = None;
+        run.observation.blocker = None;
         assert_eq!((run.wait(299), run.wait(2)), (8, 4));
     }
 }
@@ -182,10 +183,10 @@ fn report_from_before_the_end_of_the_delay_does_not_scale_down() {
 #[test]
 fn short_gap_in_the_measurements_is_not_low_load() {
     let mut run = Run::new(4, "1..8", &format!("{SHOP} drover.autoscale.down_delay=1s"));
-    run.observation.hold = Some(Hold::Unmeasured("w1".into(), "it does not report"));
+    run.observation.blocker = Some(ScaleDownBlocker::Unmeasured("w1".into(), "it does not report"));
     run.wait(5);
 
-    run.observation.hold = None;
+    run.observation.blocker = None;
     run.observation.load.insert(LoadSignal::Requests, 13.0);
     run.wait(10);
 
@@ -196,7 +197,7 @@ fn short_gap_in_the_measurements_is_not_low_load() {
 fn service_whose_replicas_have_exited_goes_to_zero_despite_traffic() {
     for (bounds, expected) in [("0..2", 0), ("1..2", 1)] {
         let mut run = Run::new(1, bounds, SHOP);
-        run.observation.hold = Some(Hold::NoneReady);
+        run.observation.blocker = Some(ScaleDownBlocker::NoneReady);
         (run.observation.has_exited, run.observation.has_traffic) = (true, true);
 
         assert_eq!(run.wait(1), expected, "{bounds}");
