@@ -17,7 +17,7 @@ use rand::Rng;
 use tokio::sync::{Notify, mpsc, watch};
 
 use crate::host::HostId;
-use crate::{history, invariants, volume};
+use crate::{engine_api, history, invariants, volume};
 
 /// The longest time for which the container of a job runs.
 const JOB_MILLIS_MAX: u64 = 300;
@@ -230,7 +230,7 @@ impl membership::NodeEnvironment for FakeHost {
     }
 
     fn api_connections(&self) -> mpsc::Sender<Tunnel> {
-        volume::api::serve(self.0.host)
+        engine_api::serve(self.0.host)
     }
 
     fn for_worker(&self, _node: NodeId, _manager_port: u16) -> Arc<dyn WorkerEnvironment> {

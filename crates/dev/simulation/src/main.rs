@@ -11,6 +11,7 @@ mod clock;
 mod cluster;
 mod controllers;
 mod convergence;
+mod engine_api;
 mod fake_runtime;
 mod faults;
 mod history;

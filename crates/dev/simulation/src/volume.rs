@@ -2,7 +2,6 @@
 //!
 //! The content of a copy is a list of writes. A container writes when it starts and when it exits.
 
-pub mod api;
 mod copies;
 pub mod faults;
 mod invariants;

@@ -36,7 +36,7 @@ async fn import(
     body: Body,
 ) -> (StatusCode, &'static str) {
     let archive = body.into_data_stream().map(|chunk| chunk.map_err(std::io::Error::other));
-    match super::import(host, &name, Box::pin(archive)).await {
+    match crate::volume::import(host, &name, Box::pin(archive)).await {
         Ok(()) => (StatusCode::OK, "{}"),
         Err(_) => (StatusCode::CONFLICT, ""),
     }
