@@ -9,7 +9,7 @@ const JOB: &str = "{mode: replicated-job, restart_policy: {condition: none}}";
 #[test]
 fn failed_deployment_fails_again_and_can_be_rolled_back() {
     let lab = Lab::start("failed-deploy", 1, 0);
-    let [drover, _] = Client::both(&lab, "m1");
+    let [drover, docker] = Client::both(&lab, "m1");
     drover.load("busybox");
     let file = tempfile::NamedTempFile::new().unwrap();
     let deploy = |stack: &str, command: &str, settings: &str| {
@@ -29,6 +29,12 @@ fn failed_deployment_fails_again_and_can_be_rolled_back() {
         deploy("web", "/missing", SERVICE).fails_with(&["update paused", "web_a"]);
         deploy("job", "/missing", JOB).fails_with(&["job_a"]);
     }
+    let status = || drover.run("service inspect -f {{.UpdateStatus.StartedAt}} web_a").success();
+    let paused = status();
+    docker.run("service scale -d web_a=1").success();
+    docker.run("service update -d --replicas 3 web_a").success();
+    drover.run("service scale web_a=2").fails_with(&["update paused", "The change is applied"]);
+    assert_eq!(status(), paused);
     for command in ["update -d web_a", "update -d web_a", "scale -d web_a=4"] {
         drover.run(&format!("service {command}")).success();
     }

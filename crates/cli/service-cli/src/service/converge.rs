@@ -48,6 +48,29 @@ pub(super) async fn wait_for_rollback(
     wait_for(context, name, options, TargetSpec::PreviousSpec).await
 }
 
+/// Waits like [`wait`] after a change of the service `before`. Scaling leaves an unfinished update or rollback as it is.
+pub(super) async fn wait_after_change(
+    context: &mut Context,
+    name: &str,
+    before: &Service,
+    options: &ConvergeOptions,
+) -> Result<()> {
+    let started_at = |service: &Service| service.update_status.as_ref().and_then(|status| status.started_at);
+    let is_kept = (is_paused(before) || is_rolling_back(before))
+        && started_at(before).is_some()
+        && started_at(&fetch(context, name).await?) == started_at(before);
+    if !is_kept {
+        return wait(context, name, options).await;
+    }
+    check_update_failure(before).or_else(|error| {
+        bail!(
+            "{error}\nThe change is applied, but scaling resumes nothing: deploy a version that works, or resume with \
+             `drover service update {name}`"
+        )
+    })?;
+    wait_for_rollback(context, name, options).await
+}
+
 async fn wait_for(
     context: &mut Context,
     name: &str,
@@ -194,6 +217,14 @@ fn update_state(service: &Service, target: TargetSpec) -> Result<UpdateState> {
 /// Returns an error if the last update or rollback of a service failed.
 pub(crate) fn check_update_failure(service: &Service) -> Result<()> {
     update_state(service, TargetSpec::NewSpec).map(drop)
+}
+
+/// Returns `true` if the update or rollback of a service is paused.
+pub(super) fn is_paused(service: &Service) -> bool {
+    service
+        .update_status
+        .as_ref()
+        .is_some_and(|status| matches!(status.state.as_str(), "paused" | "rollback_paused"))
 }
 
 /// Returns `true` if a service is returning to its previous spec.

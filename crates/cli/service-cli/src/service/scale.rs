@@ -3,6 +3,7 @@
 use anyhow::{Result, anyhow, bail};
 use clap::Args;
 use client::{Context, combine_failures};
+use engine_json::Service;
 
 use super::{ConvergeOptions, UpdateKind, converge, fetch_existing, submit_update};
 
@@ -19,20 +20,21 @@ pub struct Arguments {
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let scales = arguments.scales.iter().map(|text| parse_scale(text)).collect::<Result<Vec<_>>>()?;
     let mut failures: Vec<String> = Vec::new();
-    let mut scaled: Vec<&str> = Vec::new();
+    let mut scaled: Vec<(&str, Service)> = Vec::new();
     for (name, replicas) in scales {
         let outcome = match parse_replicas(replicas) {
             Ok(replicas) => scale(context, name, replicas).await,
             Err(error) => Err(error),
         };
         match outcome {
-            Ok(()) => scaled.push(name),
+            Ok(before) => scaled.push((name, before)),
             Err(error) => failures.push(format!("{name}: {error:#}")),
         }
     }
     if !arguments.waiting.is_detached() {
-        for name in scaled {
-            if let Err(error) = converge::wait(context, name, &arguments.waiting).await {
+        for (name, before) in scaled {
+            if let Err(error) = converge::wait_after_change(context, name, &before, &arguments.waiting).await
+            {
                 failures.push(format!("{name}: {error:#}"));
             }
         }
@@ -49,7 +51,8 @@ fn parse_replicas(replicas: &str) -> Result<u64> {
     replicas.parse().map_err(|_| anyhow!("invalid replicas value {replicas}: it must be a whole number"))
 }
 
-async fn scale(context: &mut Context, name: &str, replicas: u64) -> Result<()> {
+/// Returns the service as it was before.
+async fn scale(context: &mut Context, name: &str, replicas: u64) -> Result<Service> {
     let service = fetch_existing(context, name).await?;
     let mut spec = service.spec.clone();
     match (&mut spec.mode.replicated, &mut spec.mode.replicated_job) {
@@ -57,6 +60,10 @@ async fn scale(context: &mut Context, name: &str, replicas: u64) -> Result<()> {
         (None, Some(job)) => job.total_completions = Some(replicas),
         (None, None) => bail!("scale can only be used with replicated or replicated-job mode"),
     }
-    submit_update(context, &service, &spec, UpdateKind::Change).await?;
-    Ok(context.console.write_line(&format!("{name} scaled to {replicas}"))?)
+    // An update without a change would resume a paused one.
+    if spec != service.spec || !converge::is_paused(&service) {
+        submit_update(context, &service, &spec, UpdateKind::Change).await?;
+    }
+    context.console.write_line(&format!("{name} scaled to {replicas}"))?;
+    Ok(service)
 }

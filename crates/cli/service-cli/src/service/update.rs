@@ -60,7 +60,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     if arguments.waiting.is_detached() {
         return Ok(());
     }
-    converge::wait(context, &arguments.service, &arguments.waiting).await
+    converge::wait_after_change(context, &arguments.service, &service, &arguments.waiting).await
 }
 
 async fn networks(context: &Context, spec: &mut ServiceSpec, change: &UpdateFlags) -> Result<()> {

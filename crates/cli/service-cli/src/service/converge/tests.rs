@@ -137,3 +137,31 @@ async fn interrupt_ends_the_waiting_even_if_the_daemon_does_not_respond() {
         (0, "\nOperation continuing in background.\nUse `drover service ps web` to check progress.\n")
     );
 }
+
+fn status_with_start(state: &str) -> Value {
+    json!({"State": state, "StartedAt": "2024-01-01T00:00:00Z"})
+}
+
+#[tokio::test]
+async fn scaling_reports_that_an_update_stays_paused() {
+    for (command, is_sent) in
+        [("scale web=3", true), ("update --replicas 3 web", true), ("scale web=2", false)]
+    {
+        let outcome = fake::run(&format!("service {command}"), cluster(status_with_start("paused"))).await;
+
+        assert_eq!(outcome.code, 1);
+        assert!(outcome.err.contains("The change is applied"), "{}", outcome.err);
+        assert_eq!(outcome.requests.iter().any(|(route, _)| route.starts_with("POST")), is_sent, "{command}");
+    }
+}
+
+#[tokio::test]
+async fn scaling_during_a_rollback_succeeds_when_the_rollback_completes() {
+    let mut fake_responses = cluster(status_with_start("rollback_started"));
+    fake_responses
+        .insert("GET /services/web #4".to_owned(), (200, service(status_with_start("rollback_completed"))));
+
+    let outcome = fake::run("service scale web=3", fake_responses).await;
+
+    assert_eq!((outcome.code, outcome.err.as_str()), (0, ""));
+}
