@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::{
     ForwardingMode, Invalid, LoadSignal, LoadTarget, Mode, Protocol, ReplicaBounds, Service, ServiceSpec,
-    SpecVersion, Timestamp, UpdateState, Version,
+    SpecVersion, Timestamp, Version,
 };
 
 /// The number of decisions that a service keeps, for [`Service::replicas_at`].
@@ -27,13 +27,7 @@ pub struct ScalingDecision {
 impl Service {
     /// Returns `true` if an update or a rollback is running or paused.
     pub fn is_rolling_out(&self) -> bool {
-        self.update_status.as_ref().is_some_and(|status| match status.state {
-            UpdateState::Updating
-            | UpdateState::Paused
-            | UpdateState::RollbackStarted
-            | UpdateState::RollbackPaused => true,
-            UpdateState::Completed | UpdateState::RollbackCompleted => false,
-        })
+        self.update_status.as_ref().is_some_and(|status| !status.state.is_completed())
     }
 
     /// Sets the number of replicas as the autoscaler does. This is no update: it conflicts with none, and changes neither
