@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Mode, NodeState, Service, Task, TaskId, TaskState, TaskTemplateId, Timestamp};
+use model::{
+    Mode, NodeState, PortSet, Service, ServiceSpec, Task, TaskId, TaskState, TaskTemplateId, Timestamp,
+};
 use store::View;
 
 use crate::{Finding, NodeFinding, finding, waiting};
@@ -99,11 +101,7 @@ impl<'a> TaskInspector<'a> {
                     name(),
                     task.awaited_ports()
                 ),
-                format!(
-                    "drover service logs {} shows its output. It must listen on 0.0.0.0, not on 127.0.0.1; if it is not \
-                     meant to listen there, a health check (--health-cmd) decides instead",
-                    self.service.spec.name
-                ),
+                listen_help(&self.service.spec, &task.awaited_ports()),
             ),
             TaskState::Running
             | TaskState::Complete
@@ -200,6 +198,51 @@ impl<'a> TaskInspector<'a> {
         match node.and_then(|node| self.view.node(node)) {
             Some(node) => format!("{service}.{}", node.name()),
             None => format!("{service}.{}", task.slot),
+        }
+    }
+}
+
+/// Returns the remedies for a task that does not listen on these ports.
+fn listen_help(spec: &ServiceSpec, awaited: &PortSet) -> String {
+    let is_awaited = |port| awaited.iter().any(|it| it == port);
+    let is_routed = spec.routes().iter().any(|route| is_awaited(route.port));
+    let is_published = spec.endpoint.ports.iter().any(|port| is_awaited(port.target));
+    let is_balanced = spec.labels.extensions().traffic.balanced_ports.iter().any(|port| is_awaited(*port));
+    let settings = [
+        (is_routed, "the port of the route (drover.route.port=PORT)"),
+        (is_published, "the target of the published port"),
+        (is_balanced, "--balance-requests"),
+    ];
+    let settings: Vec<_> =
+        settings.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect();
+    let other_port = match settings.is_empty() {
+        true => String::new(),
+        false => format!("If it listens on another port, correct {}. ", settings.join(" and ")),
+    };
+    format!(
+        "drover service logs {} shows its output. {other_port}It must listen on 0.0.0.0, not on 127.0.0.1; if it is not \
+         meant to listen there, a health check (--health-cmd) decides instead",
+        spec.name
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn help_names_the_setting_that_leads_to_the_closed_port() {
+        let words =
+            "web drover.route=http://a.test drover.route.port=80 publish=90:81 drover.balance_requests=82";
+        let mut spec = testkit::notation::service(words).spec;
+        spec.endpoint.route_format = Some(model::LabelFormat::Drover);
+
+        for port in 80..=83 {
+            let help = listen_help(&spec, &PortSet::from_iter([port]));
+
+            let named =
+                ["drover.route.port", "published port", "--balance-requests"].map(|text| help.contains(text));
+            assert_eq!(named, [port == 80, port == 81, port == 82], "{help}");
         }
     }
 }
