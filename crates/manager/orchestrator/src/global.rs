@@ -29,7 +29,10 @@ pub(crate) fn plan(
     }
     let selector = NodeSelector::new(service_plan.view(), &service_plan.service);
     exclude_nodes(&mut service_plan, &selector, excess_tasks);
-    if service_plan.view().nodes().any(|node| selector.can_add_task(node)) {
+    // An update would take the exit of a program that runs once for a failure.
+    let newest = service_plan.slots.iter().filter_map(|(_, slot)| slot.newest());
+    let runs_once = newest.map(|task| task.status.state).any(|state| state == TaskState::Complete);
+    if !runs_once && service_plan.view().nodes().any(|node| selector.can_add_task(node)) {
         rollout::start_from_zero(&mut service_plan);
     }
     restart::plan(&mut service_plan);
