@@ -74,6 +74,23 @@ fn successor_waits_with_ports_in_host_mode_and_after_a_health_check_is_removed()
 }
 
 #[test]
+fn service_that_has_exited_goes_to_zero_and_its_broken_update_is_rolled_back() {
+    let lab = start("atzero", 0);
+    let flags = "--no-resolve-image --init -p 8080:80 --autoscale 0..1 --restart-condition on-failure";
+    let web = Service::create(&lab, "m1", "web", &format!("{flags} busybox true"));
+    eventually(30, "the service is at zero", || {
+        lab.sh("m1", "drover service ls | grep -F 0/0").into_result()
+    });
+    web.wait_until("its task is removed", <[_]>::is_empty);
+
+    lab.drover("m1", "service update --detach --update-failure-action rollback --args false web").success();
+
+    eventually(30, "the update is rolled back", || {
+        lab.sh("m1", "drover service inspect -f '{{.UpdateStatus.State}}' web | grep rollback").into_result()
+    });
+}
+
+#[test]
 fn early_probes_count_only_if_they_succeed() {
     let lab = start("probes", 0);
     let create = |name, interval, check| {
