@@ -170,7 +170,7 @@ pub(crate) fn serve(stream: TcpStream, address: SocketAddr, guard: ConnectionGua
     let protocol = guard.port_guard.port().snapshot().protocol;
     match protocol {
         AppProtocol::Bytes | AppProtocol::ProxyProtocol(_) => {
-            tokio::spawn(async move {
+            virtual_ip::spawn_watched(guard.port_guard.port().address_watch(), async move {
                 let _busy = state.begin();
                 stream::serve(stream, address, &guard, protocol, &state).await;
             });

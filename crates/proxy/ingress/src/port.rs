@@ -8,7 +8,7 @@ use tokio::sync::watch;
 
 use crate::http_metrics::HttpMetrics;
 use crate::timeouts::PortTimeouts;
-use crate::virtual_ip::{Origin, Redirect};
+use crate::virtual_ip::{AddressWatch, Origin, Redirect};
 use crate::{AppProtocol, Backend, PortCounters, PublishedPort, TcpPort, Timeouts, Transport};
 
 /// The number and the transport protocol of a port.
@@ -142,6 +142,11 @@ impl Port {
 
     pub(crate) fn redirect(&self) -> Option<&Redirect> {
         if let PortKind::Redirected(redirect) = &self.kind { Some(redirect) } else { None }
+    }
+
+    /// Returns the watch over the address of a client that is a container.
+    pub(crate) fn address_watch(&self) -> Option<AddressWatch> {
+        self.redirect().map(|redirect| redirect.address_watch.clone())
     }
 
     /// Returns the number that clients connect to.

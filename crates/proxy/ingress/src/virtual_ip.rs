@@ -4,11 +4,13 @@
 //! a container reaches nothing that it could not reach by itself, and backends see its address. Backends, queues and
 //! limits are shared by all containers; pooled connections are not.
 
+mod address_watch;
 mod connection;
 mod containers;
 mod destinations;
 mod namespace;
 
+pub(crate) use address_watch::{AddressWatch, spawn_watched};
 pub(crate) use connection::{Redirect, has_connections, serve};
 pub use containers::Container;
 pub(crate) use containers::{Containers, Origin};

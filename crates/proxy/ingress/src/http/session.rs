@@ -18,6 +18,7 @@ use crate::client_stream::ClientStream;
 use crate::connect::abort_on_close;
 use crate::port::Port;
 use crate::timer::Timer;
+use crate::virtual_ip::spawn_watched;
 use crate::worker_state::WorkerState;
 
 /// A client's connection and its timer.
@@ -72,7 +73,7 @@ pub(super) fn resume(connection: IdleConnection, state: &Arc<WorkerState>) {
 }
 
 fn begin(mut session: Session, guard: ConnectionGuard, state: Arc<WorkerState>) {
-    tokio::spawn(async move {
+    spawn_watched(guard.port_guard.port().address_watch(), async move {
         match session.serve(guard.port_guard.port(), &state).await {
             SessionEnd::Inactive => session.make_idle(guard, &state),
             // Many clients reconnect as soon as they see the connection end, and need the slot to be free by then.

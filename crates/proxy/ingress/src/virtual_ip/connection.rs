@@ -11,7 +11,7 @@ use socket2::SockRef;
 use tokio::net::{TcpSocket, TcpStream};
 
 use super::destinations::Destination;
-use super::{Origin, PORT_KEY, namespace};
+use super::{AddressWatch, Origin, PORT_KEY, namespace};
 use crate::accept::{self, ConnectionGuard};
 use crate::connect::abort_on_close;
 use crate::http;
@@ -33,6 +33,7 @@ pub(crate) struct Redirect {
     destination: Arc<Destination>,
     /// The port that the client connected to.
     pub(crate) port: u16,
+    pub(crate) address_watch: AddressWatch,
 }
 
 pub(crate) async fn serve(
@@ -47,7 +48,7 @@ pub(crate) async fn serve(
     let Ok(Some(destination)) = found else { return abort_on_close(&stream) };
     let snapshot = PortSnapshot { protocol: destination.protocol, service: destination.service.clone() };
     let upstream = destination.upstream.clone();
-    let kind = PortKind::Redirected(Redirect::new(origin, destination, original.port()));
+    let kind = PortKind::Redirected(Redirect::new(origin, address, destination, original.port()));
     let port = Arc::new(Port::with_upstream(PORT_KEY, kind, snapshot, upstream));
     accept::serve(stream, address, guard.redirect_to(&port), state);
 }
@@ -64,9 +65,9 @@ fn original_destination(stream: &TcpStream) -> Option<SocketAddrV4> {
 }
 
 impl Redirect {
-    fn new(origin: Arc<Origin>, destination: Arc<Destination>, port: u16) -> Redirect {
+    fn new(origin: Arc<Origin>, client: SocketAddr, destination: Arc<Destination>, port: u16) -> Redirect {
         CONNECTIONS.with_borrow_mut(|counts| *counts.entry(origin.id).or_default() += 1);
-        Redirect { origin, destination, port }
+        Redirect { address_watch: AddressWatch::start(&origin, client.ip()), origin, destination, port }
     }
 
     pub(crate) fn container(&self) -> u64 {
