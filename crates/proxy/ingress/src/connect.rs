@@ -188,11 +188,11 @@ async fn connect_socket(socket: TcpSocket, address: SocketAddr) -> io::Result<Tc
     socket.connect(address).await
 }
 
-/// Makes a request without a timeout fail within two minutes if the node of its backend dies, and not within the
+/// Makes a request without a timeout fail within two minutes if its peer has vanished, and not within the
 /// kernel's default of two hours.
-pub(crate) fn shorten_keepalive(server: &TcpStream) {
+pub(crate) fn shorten_keepalive(stream: &TcpStream) {
     // An error shows up in the next read.
-    let _ = SockRef::from(server).set_tcp_keepalive(&KEEPALIVE);
+    let _ = SockRef::from(stream).set_tcp_keepalive(&KEEPALIVE);
 }
 
 /// Sends the ACK that [`connect`] has delayed.

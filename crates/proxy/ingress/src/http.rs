@@ -3,6 +3,7 @@
 mod backend_selector;
 mod client;
 mod connection_pool;
+mod early_expiry;
 mod exchange;
 mod half_close;
 mod http2;
@@ -14,6 +15,7 @@ mod request_stream;
 mod response_stream;
 mod routing;
 mod session;
+mod stall;
 mod tunnel;
 
 pub(crate) use idle_connections::close_expired;
@@ -56,6 +58,8 @@ pub(crate) struct Timeouts {
     pub(crate) head: Duration,
     /// The time that a request may take without a byte in either direction.
     pub(crate) stall: Duration,
+    /// The same while a request with a permit waits for its client.
+    pub(crate) client_stall: Duration,
 }
 
 impl Timeouts {
@@ -65,6 +69,7 @@ impl Timeouts {
             idle: port.timeouts.idle.or(self.idle),
             head: port.timeouts.header.or(self.head),
             stall: port.timeouts.stream_idle.or(self.stall),
+            client_stall: port.timeouts.stream_idle.or(self.client_stall),
         }
     }
 }

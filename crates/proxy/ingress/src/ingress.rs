@@ -70,6 +70,8 @@ pub struct Config {
     pub head_timeout: Duration,
     /// The time that an HTTP request may take without a byte in either direction.
     pub stall_timeout: Duration,
+    /// The same while a request that counts against a limit of concurrency waits for its client to send or to read.
+    pub client_stall_timeout: Duration,
 }
 
 impl Default for Config {
@@ -98,6 +100,8 @@ impl Default for Config {
             head_timeout: Duration::from_secs(15),
             // Deadlines belong to the client; TCP keepalive detects peers that have vanished.
             stall_timeout: UNLIMITED,
+            // Below the default queue timeout, so that the next request is still waiting.
+            client_stall_timeout: Duration::from_secs(20),
         }
     }
 }
@@ -119,6 +123,7 @@ impl fmt::Debug for Config {
             idle_timeout,
             head_timeout,
             stall_timeout,
+            client_stall_timeout,
         } = self;
         f.debug_struct("Config")
             .field("threads", threads)
@@ -134,6 +139,7 @@ impl fmt::Debug for Config {
             .field("idle_timeout", idle_timeout)
             .field("head_timeout", head_timeout)
             .field("stall_timeout", stall_timeout)
+            .field("client_stall_timeout", client_stall_timeout)
             .finish_non_exhaustive()
     }
 }
@@ -154,8 +160,12 @@ impl Config {
             idle: self.flow_idle,
             ejection_time: self.ejection_time,
         };
-        let limits =
-            http::Timeouts { idle: self.idle_timeout, head: self.head_timeout, stall: self.stall_timeout };
+        let limits = http::Timeouts {
+            idle: self.idle_timeout,
+            head: self.head_timeout,
+            stall: self.stall_timeout,
+            client_stall: self.client_stall_timeout,
+        };
         WorkerState::new(connect_policy, limits, flows, shared)
     }
 }

@@ -151,3 +151,8 @@ fn splice_once(from: impl AsFd, to: impl AsFd, limit: usize) -> io::Result<usize
     let flags = SpliceFFlags::SPLICE_F_MOVE | SpliceFFlags::SPLICE_F_NONBLOCK;
     Ok(splice(from, None, to, None, limit, flags)?)
 }
+
+/// Returns the number of bytes that [`poll_drain`] has yet to write.
+pub(crate) fn pending_bytes(pipe: &Option<Pipe>) -> usize {
+    pipe.as_ref().map_or(0, |pipe| pipe.buffered)
+}

@@ -146,6 +146,11 @@ impl PoolMember {
         limit.is_some_and(|limit| self.replica.permits.load(Ordering::Relaxed) >= limit.get())
     }
 
+    /// Returns `true` if its service has a limit of one request per replica.
+    pub fn is_serial(&self) -> bool {
+        self.service.max_concurrency() == Some(NonZeroU32::MIN)
+    }
+
     fn has_failed_recently(&self) -> bool {
         let until = self.ejected_until_ms.load(Ordering::Relaxed);
         until != 0 && self.age_ms() < until

@@ -9,6 +9,7 @@ use std::time::Duration;
 use load_balancer::PoolMember;
 use tokio::net::TcpStream;
 
+use super::early_expiry::EarlyExpiry;
 use crate::port::Namespace;
 use crate::timer::{self, Tick};
 
@@ -35,6 +36,7 @@ struct ConnectionPool {
 struct IdleStreams {
     member: Arc<PoolMember>,
     streams: Vec<(TcpStream, Tick)>,
+    expiry: EarlyExpiry,
 }
 
 /// The permission to retry a request whose pooled connection turns out to be closed.
@@ -70,10 +72,22 @@ pub(crate) fn put(namespace: Namespace, member: &Arc<PoolMember>, stream: TcpStr
         if member.is_draining() || idle.count >= CONNECTIONS_MAX {
             return;
         }
-        let waiting = idle.members.entry((namespace, member.id));
-        let waiting = waiting.or_insert_with(|| IdleStreams { member: member.clone(), streams: Vec::new() });
+        let key = (namespace, member.id);
+        let waiting = idle.members.entry(key);
+        let waiting = waiting.or_insert_with(|| IdleStreams {
+            member: member.clone(),
+            streams: Vec::new(),
+            expiry: EarlyExpiry::default(),
+        });
         waiting.streams.push((stream, timer::now()));
+        waiting.expiry.restart(member, move || close_idle(key));
         idle.count += 1;
+    });
+}
+
+fn close_idle(key: (Namespace, u64)) {
+    POOL.with_borrow_mut(|idle| {
+        idle.count -= idle.members.remove(&key).map_or(0, |waiting| waiting.streams.len())
     });
 }
 

@@ -9,6 +9,7 @@ use http1::{Head, Request, Response, ResponseContext, Version};
 use load_balancer::{Attempts, ResponseClass, Unit};
 use router::{AdmittedRequest, Reply};
 
+use super::Timeouts;
 use super::backend_selector::{BackendConnection, BackendSelector};
 use super::client::ClientConnection;
 use super::connection_pool;
@@ -19,6 +20,7 @@ use super::observation::Observation;
 use super::request_stream::{self, RequestStream};
 use super::response_stream::{self, ResponseOptions, ResponseStream};
 use super::routing::{self, FORWARDED_PREFIX, RefusedRequest, RoutedRequest};
+use super::stall::{Awaited, StallWatch};
 use super::tunnel::tunnel;
 use crate::port::Port;
 use crate::stream::{BufferedData, RelayEnd};
@@ -90,8 +92,7 @@ pub(crate) async fn exchange(
                 return exchange.refuse(problem).await;
             }
         };
-        let ended =
-            exchange.run(&mut connection, &selector.attempts, state.timeouts.of(port).stall, timer).await;
+        let ended = exchange.run(&mut connection, &selector.attempts, state.timeouts.of(port), timer).await;
         if ended == Outcome::BackendClosed && exchange.prepare_retry(&connection, &mut selector.attempts) {
             selector.record_disconnect(&connection, port, state);
             continue;
@@ -175,11 +176,17 @@ enum Outcome {
     BackendClosed,
     /// The backend sent no valid response.
     BadResponse(&'static str),
-    /// The stall timeout has passed.
+    /// The backend has stalled.
     TimedOut,
+    /// The client has stopped sending or reading.
+    ClientStalled,
 }
 
 impl Outcome {
+    fn of_stall(awaited: Awaited) -> Outcome {
+        if awaited == Awaited::Backend { Outcome::TimedOut } else { Outcome::ClientStalled }
+    }
+
     fn of_request_fault(fault: request_stream::Fault) -> Outcome {
         if fault == request_stream::Fault::Client {
             Outcome::ClientClosed
@@ -205,7 +212,7 @@ impl Exchange<'_> {
         &mut self,
         connection: &mut BackendConnection,
         attempts: &Attempts,
-        stall_timeout: Duration,
+        timeouts: Timeouts,
         timer: &mut Timer,
     ) -> Outcome {
         let Exchange { client, request, port, route, keeps_alive, request_stream, response_stream, .. } =
@@ -214,7 +221,7 @@ impl Exchange<'_> {
         let (mut is_sending, mut is_all_sent) = (true, false);
         let mut half_close = HalfCloseWatch::default();
         let mut lost_backend = request.is_idempotent.then(LostBackendWatch::start);
-        timer.set_work(stall_timeout);
+        let mut stall = StallWatch::new(timer, timeouts, counted);
         poll_fn(|context| {
             let (mut sent, mut received) = (0, 0);
             if is_sending {
@@ -245,7 +252,6 @@ impl Exchange<'_> {
             if sent + received > 0 {
                 counted.count_in(sent);
                 counted.count_out(received);
-                timer.set_work(stall_timeout);
             }
             match passed {
                 Poll::Pending => {}
@@ -260,7 +266,7 @@ impl Exchange<'_> {
                     return Poll::Ready(Outcome::of_response_fault(fault, &half_close));
                 }
             }
-            if !is_sending && half_close.poll(client, request, server, context).is_ready() {
+            if !is_sending && half_close.poll(client, request, port, server, context).is_ready() {
                 return Poll::Ready(Outcome::ClientClosed);
             }
             let can_retry = || attempts.can_retry_delivered(counted.member());
@@ -269,7 +275,8 @@ impl Exchange<'_> {
             {
                 return Poll::Ready(Outcome::BackendClosed);
             }
-            timer.poll(context).map(|()| Outcome::TimedOut)
+            let awaited = Awaited::of(request_stream, response_stream);
+            stall.poll(awaited, sent + received, context).map(|()| Outcome::of_stall(awaited))
         })
         .await
     }
@@ -292,7 +299,7 @@ impl Exchange<'_> {
         self.observation.set_task(&connection.counted.backend().task);
         if let Some(response) = self.response_stream.response() {
             self.observation.set_status(response.status);
-        } else if matches!(ended, Outcome::BadResponse(_)) {
+        } else if matches!(ended, Outcome::BadResponse(_) | Outcome::TimedOut) {
             connection.counted.record_response(ResponseClass::Error);
         }
         match ended {
@@ -304,6 +311,7 @@ impl Exchange<'_> {
             Outcome::BackendClosed => self.refuse(ProxyError::BackendClosed).await,
             Outcome::BadResponse(reason) => self.refuse(ProxyError::BadResponse(reason)).await,
             Outcome::TimedOut => self.refuse(ProxyError::BackendTimeout).await,
+            Outcome::ClientStalled => self.refuse(ProxyError::BodyTimeout).await,
         }
     }
 

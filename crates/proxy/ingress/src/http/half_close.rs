@@ -12,6 +12,8 @@ use socket2::SockRef;
 use tokio::net::TcpStream;
 
 use super::client::ClientConnection;
+use crate::connect::shorten_keepalive;
+use crate::port::Port;
 use crate::timer::Timer;
 
 /// The delay of a FIN, so that backends that abort requests on it can still send quick responses. Also the interval at
@@ -37,29 +39,48 @@ impl HalfCloseWatch {
         &mut self,
         client: &mut ClientConnection,
         request: &Request,
+        port: &Port,
         server: &TcpStream,
         context: &mut Context<'_>,
     ) -> Poll<()> {
-        if self.timer.is_none() && ready!(client.stream.poll_peek_end(context)).is_err() {
-            return Poll::Ready(());
+        if self.timer.is_none() {
+            let Ok(has_ended) = ready!(client.stream.poll_peek_end(context)) else { return Poll::Ready(()) };
+            if has_ended {
+                // Only a probe shows that the client has left, if the backend neither answers nor closes.
+                shorten_keepalive(client.stream.socket());
+            }
+            // A container that has exited is about to lose the interface through which the FIN has to go.
+            if port.redirect().is_some() {
+                self.forward_end(client, request, server, context);
+            }
         }
-        let timer = self.timer.get_or_insert_with(|| Timer::work(DELAY));
         loop {
+            let timer = self.timer.get_or_insert_with(|| Timer::work(DELAY));
             ready!(timer.poll(context));
             timer.set_work(DELAY);
             if !matches!(client.stream.socket().take_error(), Ok(None)) {
                 return Poll::Ready(());
             }
-            // A FIN after `Connection: close`, or after further requests, is no sign that the client has left.
-            let may_have_left = request.keeps_alive && client.parser.buffered.is_empty();
-            if may_have_left
-                && !self.is_forwarded
-                && matches!(client.stream.poll_peek_end(context), Poll::Ready(Ok(true)))
-            {
-                // An error shows up in the next read.
-                let _ = SockRef::from(server).shutdown(Shutdown::Write);
-                self.is_forwarded = true;
-            }
+            self.forward_end(client, request, server, context);
+        }
+    }
+
+    fn forward_end(
+        &mut self,
+        client: &mut ClientConnection,
+        request: &Request,
+        server: &TcpStream,
+        context: &mut Context<'_>,
+    ) {
+        // A FIN after `Connection: close`, or after further requests, is no sign that the client has left.
+        let may_have_left = request.keeps_alive && client.parser.buffered.is_empty();
+        if may_have_left
+            && !self.is_forwarded
+            && matches!(client.stream.poll_peek_end(context), Poll::Ready(Ok(true)))
+        {
+            // An error shows up in the next read.
+            let _ = SockRef::from(server).shutdown(Shutdown::Write);
+            self.is_forwarded = true;
         }
     }
 }

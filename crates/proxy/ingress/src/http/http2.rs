@@ -18,6 +18,7 @@ mod response_body;
 mod sender;
 mod stream_timer;
 mod version_probe;
+mod watched_body;
 
 pub(super) use client_pool::{clear, clear_namespace, trim};
 

@@ -28,6 +28,8 @@ pub(crate) enum ProxyError {
     BodyTooLarge,
     /// The head of the request did not arrive in time.
     RequestTimeout,
+    /// The client has stopped sending the body.
+    BodyTimeout,
     NoBackend,
     QueueFull,
     QueueTimeout,
@@ -76,7 +78,7 @@ impl ProxyError {
             ProxyError::Refused(refusal) => refusal.status(),
             ProxyError::BadBody => 400,
             ProxyError::BodyTooLarge => 413,
-            ProxyError::RequestTimeout => 408,
+            ProxyError::RequestTimeout | ProxyError::BodyTimeout => 408,
             ProxyError::NoBackend | ProxyError::QueueFull | ProxyError::QueueTimeout => 503,
             ProxyError::Unreachable
             | ProxyError::BackendClosed
@@ -92,6 +94,7 @@ impl ProxyError {
             ProxyError::BadBody => "malformed chunked body\n".to_owned(),
             ProxyError::BodyTooLarge => Reply::body_too_large().text,
             ProxyError::RequestTimeout => "the request header did not arrive in time\n".to_owned(),
+            ProxyError::BodyTimeout => "the request body did not arrive in time\n".to_owned(),
             ProxyError::NoBackend => "no replica of the service is ready\n".to_owned(),
             ProxyError::QueueFull => "too many requests wait for a replica of the service\n".to_owned(),
             ProxyError::QueueTimeout => "no replica of the service became available in time\n".to_owned(),

@@ -69,6 +69,11 @@ impl RequestStream {
         self.body.is_done()
     }
 
+    /// Returns `true` if the backend was sent all that was read, and the client has more to send.
+    pub(crate) fn waits_for_client(&self) -> bool {
+        !self.body.is_done() && self.sent == self.buffer.len() && splice::pending_bytes(&self.pipe) == 0
+    }
+
     /// Returns `true` if everything read so far can be sent to another backend.
     pub(crate) fn is_replayable(&self) -> bool {
         self.is_replayable

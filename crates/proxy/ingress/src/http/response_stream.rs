@@ -49,6 +49,8 @@ pub(crate) struct ResponseStream {
     /// Used for long bodies.
     pipe: Option<Pipe>,
     has_no_pipe: bool,
+    /// The last poll ended in a write to the client.
+    is_writing: bool,
 }
 
 /// The reason for which a response cannot be forwarded any further.
@@ -76,6 +78,7 @@ impl ResponseStream {
             gzip: None,
             pipe: None,
             has_no_pipe: false,
+            is_writing: false,
         }
     }
 
@@ -92,6 +95,12 @@ impl ResponseStream {
     /// Returns `true` if the client was sent anything.
     pub(crate) fn has_sent_to_client(&self) -> bool {
         self.response.is_some() || self.written > 0 || !self.out.is_empty()
+    }
+
+    /// Returns the number of bytes that wait for the client to read, without those in the buffer of TLS. `None` if the
+    /// client has taken all.
+    pub(crate) fn backlog(&self) -> Option<usize> {
+        self.is_writing.then(|| self.out.len() - self.written + splice::pending_bytes(&self.pipe))
     }
 
     /// Returns the bytes that the backend sent after the response.
@@ -111,6 +120,7 @@ impl ResponseStream {
     ) -> Poll<Result<(), Fault>> {
         let mut budget = ReadBudget::default();
         loop {
+            self.is_writing = true;
             while self.written < self.out.len() {
                 let left = &self.out[self.written..];
                 let written = match self.is_last_write() {
@@ -126,6 +136,7 @@ impl ResponseStream {
             ready!(Pin::new(&mut *client).poll_flush(context)).map_err(|_| Fault::Client)?;
             ready!(splice::poll_drain(&mut self.pipe, client.socket(), context))
                 .map_err(|_| Fault::Client)?;
+            self.is_writing = false;
             if self.response.is_some() && self.body.is_done() {
                 return Poll::Ready(Ok(()));
             }

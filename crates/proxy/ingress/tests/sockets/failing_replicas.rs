@@ -2,22 +2,23 @@
 
 use std::io::{Read, Write};
 use std::net::SocketAddr;
+use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Duration;
 
-use http::Response;
-use http_body_util::Full;
+use http::{Request, Response};
+use http_body_util::{BodyExt, Full};
 use ingress::AppProtocol::{Bytes, Http};
-use ingress::Policy;
+use ingress::{Config, Ingress, Policy};
 use socket2::SockRef;
 
 use crate::http::{Client, GET, named, ok, web};
 use crate::http2;
 use crate::overload::{BLOCK, blocking, send};
-use crate::service::Service;
-use crate::support::{backend, connect, eventually, refusing, task, wait};
+use crate::service::{Service, table};
+use crate::support::{backend, connect, eventually, publish, refusing, task, wait};
 
 const UNAVAILABLE: &str = "HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n";
 const CRASH: &str = "GET /crash HTTP/1.1\r\nHost: h\r\n\r\n";
@@ -146,4 +147,42 @@ fn request_stays_with_a_lost_replica_without_retries() {
 
     drop(release);
     assert_eq!(client.read().body, "old");
+}
+
+#[test]
+fn broken_connection_of_an_http2_request_counts_against_its_replica() {
+    for response in ["", "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\npart"] {
+        let replica = backend(move |mut stream| {
+            let _ = stream.read(&mut [0; 4096]).and_then(|_| stream.write_all(response.as_bytes()));
+        });
+        let service = Service::start(Http, Policy::default(), &[replica]);
+
+        wait(async {
+            let request = Request::post("http://h/").body(Full::default()).unwrap();
+            if let Ok(response) = http2::client(service.port).await.send_request(request).await {
+                assert!(response.status() == 502 || response.collect().await.is_err());
+            }
+        });
+
+        assert_eq!(service.ingress.counters()[0].backends[0].failed, 1, "{response:?}");
+    }
+}
+
+#[test]
+fn replica_that_hangs_is_ejected() {
+    let policy = Policy { outlier_errors: NonZeroU32::new(1), ..Policy::default() };
+    let over_http1: fn(u16) = |port| drop(Client::new(port).ask(GET));
+    let over_http2 =
+        |port| drop(wait(async { http2::ask(&mut http2::client(port).await, http2::get("/")).await }));
+    for ask in [over_http1, over_http2] {
+        let backends = [http2::echo_request(false, "a"), http2::serve(false, |_| std::future::pending()).0];
+        let config = Config { threads: 1, stall_timeout: Duration::from_millis(500), ..Config::default() };
+        let ingress = Ingress::start(config).unwrap();
+        let port = publish(&ingress, |port| table(port, Http, policy, &backends));
+
+        eventually("the replica is ejected", || {
+            ask(port);
+            ingress.service_counters()[0].ejected == 1
+        });
+    }
 }

@@ -15,6 +15,7 @@ mod proxy;
 mod routes;
 mod service;
 mod spellings;
+mod stalled_clients;
 mod support;
 mod timeouts;
 mod virtual_ips;

@@ -16,13 +16,13 @@ use crate::http::{Client, GET, POST, named, ok, web};
 use crate::http2;
 use crate::routes::EdgeProxy;
 use crate::service::{ID, Service, table, wait_for_queue};
-use crate::support::{DEADLINE, connect, echo, eventually, publish, refusing, task, wait};
+use crate::support::{DEADLINE, backend, connect, echo, eventually, publish, refusing, task, wait};
 
 const UNAVAILABLE: &str = "HTTP/1.1 503 Service Unavailable";
 pub const BLOCK: &str = "GET /block HTTP/1.1\r\nHost: shop.test\r\n\r\n";
 const ROUTED: &str = "GET / HTTP/1.1\r\nHost: shop.test\r\n\r\n";
 
-fn limited() -> Policy {
+pub fn limited() -> Policy {
     Policy { max_concurrency: NonZeroU32::new(1), is_measured: true, ..Policy::default() }
 }
 
@@ -278,4 +278,25 @@ fn queue_waits_while_its_only_replica_refuses_connections() {
     ingress.apply(table(port, Http, limited(), &[named("new")]));
 
     assert_eq!(clients.map(|mut client| client.read().body), ["new"; 3]);
+}
+
+#[test]
+fn server_that_handles_one_connection_at_a_time_serves_all_nodes() {
+    let turn = Mutex::new(());
+    let serial = backend(move |mut stream| {
+        let _turn = turn.lock().unwrap();
+        stream.set_read_timeout(None).unwrap();
+        while let Ok(1..) = stream.read(&mut [0; 4096]) {
+            let _ = stream.write_all(ok("serial").as_bytes());
+        }
+    });
+    let nodes = [(); 2].map(|()| Service::start(Http, limited(), &[serial]));
+
+    for node in &nodes {
+        assert_eq!(Client::new(node.port).ask(GET).body, "serial");
+        assert_eq!(
+            wait(async { http2::ask(&mut http2::client(node.port).await, http2::get("/")).await }).2,
+            "serial"
+        );
+    }
 }

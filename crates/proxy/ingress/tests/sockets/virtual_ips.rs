@@ -2,18 +2,22 @@
 
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::Read;
+use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::num::NonZeroU32;
 use std::process::Command;
 use std::sync::Arc;
 use std::thread;
+use std::time::Duration;
 
 use hyper::client::conn::http2::{SendRequest, handshake};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use ingress::{Backend, Config, Container, Ingress, Table, VirtualIp};
+use ingress::{Backend, Config, Container, Ingress, Policy, Table, VirtualIp};
 use nix::sched::{CloneFlags, unshare};
 
-use crate::http2::{Sent, ask, echo_request, get};
+use crate::http::GET;
+use crate::http2::{Sent, ask, echo_request, get, serve};
+use crate::overload::limited;
 use crate::support::{DEADLINE, echo, eventually, line, wait};
 
 const VIRTUAL_IP: Ipv4Addr = Ipv4Addr::new(10, 0, 1, 2);
@@ -143,6 +147,36 @@ fn connection_waits_for_the_table_and_keeps_its_port_and_the_listener_itself_lea
 
         assert_eq!(direct.unwrap_err().kind(), std::io::ErrorKind::ConnectionReset);
         assert_eq!(line(&mut early), "database");
+    };
+    thread::spawn(container).join().unwrap();
+}
+
+#[test]
+fn load_of_a_container_outlives_its_listener_and_ends_with_its_address() {
+    let ingress = start();
+    let policies = [("blue".into(), Policy { max_concurrency: NonZeroU32::new(2), ..limited() })].into();
+    ingress.apply(Table { policies, ..table(&[("blue", &[5])]) });
+    let container = move || {
+        become_container(&ingress, 1, "blue");
+        translate("10.0.1.5", serve(false, |_| std::future::pending()).0);
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        let _streams = [HTTP_PORT, HTTP_PORT, 5432].map(|port| {
+            let mut stream = TcpStream::connect((VIRTUAL_IP, port)).unwrap();
+            stream.write_all(GET.as_bytes()).unwrap();
+            stream
+        });
+        let (mut client, _) = runtime.block_on(client());
+        let _response = client.send_request(get("/"));
+        let load = || ingress.load()["blue"];
+        eventually("all have arrived", || (load().requests, load().connections) == (3, 1));
+
+        ingress.retain_containers(&BTreeSet::new());
+        let checked = load().elapsed + Duration::from_millis(700);
+        eventually("the address was checked", || load().elapsed > checked);
+        assert_eq!((load().requests, load().connections), (3, 1));
+        sh("ip address del 10.0.1.1/24 dev lo");
+
+        eventually("no load is left", || (load().requests, load().connections) == (0, 0));
     };
     thread::spawn(container).join().unwrap();
 }

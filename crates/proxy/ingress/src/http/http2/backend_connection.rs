@@ -124,6 +124,8 @@ impl StreamPermit {
         // A task of its own, as the download is not polled while the client does not read.
         let upload = upload.zip(body.take()).map(|(mut upload, mut body)| {
             body.discard_retry_buffer();
+            // In a bidirectional stream, the client may have nothing to send.
+            body.limit_pauses(None);
             let stream = stream.clone();
             tokio::spawn(async move {
                 poll_fn(|context| upload.poll(&mut body, context)).await;

@@ -11,6 +11,7 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 use super::backend_connection::Http2Connection;
 use super::sender::{Http1Connection, Sender};
 use crate::http::connection_pool::{AGE_MAX_WITHOUT_RETRY, Retry};
+use crate::http::early_expiry::EarlyExpiry;
 use crate::port::Namespace;
 use crate::virtual_ip;
 
@@ -30,6 +31,7 @@ struct Senders {
     shared: Vec<Http2Connection>,
     /// HTTP/1 connections; the most recently used one is last.
     idle: Vec<(Http1Connection, Instant)>,
+    expiry: EarlyExpiry,
     /// Held while connecting, unless the backend speaks HTTP/1: others may share the new connection.
     connect_lock: Arc<Mutex<LastConnect>>,
     /// The time at which the backend last closed a version probe without an answer.
@@ -78,7 +80,13 @@ pub(super) fn share(namespace: Namespace, member: &Arc<PoolMember>, connection: 
 
 /// Returns an HTTP/1 connection to the pool, once its response has ended.
 pub(super) fn put_back(namespace: Namespace, member: Arc<PoolMember>, mut sender: Http1Connection) {
-    let put = move |sender| keep(namespace, &member, |senders| senders.idle.push((sender, Instant::now())));
+    let key = (namespace, member.id);
+    let put = move |sender| {
+        keep(namespace, &member, |senders| {
+            senders.idle.push((sender, Instant::now()));
+            senders.expiry.restart(&member, move || close_idle(key));
+        })
+    };
     // A short response has ended already, and needs no task.
     if sender.is_ready() {
         return put(sender);
@@ -86,6 +94,14 @@ pub(super) fn put_back(namespace: Namespace, member: Arc<PoolMember>, mut sender
     tokio::spawn(async move {
         if sender.ready().await.is_ok() {
             put(sender);
+        }
+    });
+}
+
+fn close_idle(key: (Namespace, u64)) {
+    SENDERS.with_borrow_mut(|senders| {
+        if let Some(senders) = senders.get_mut(&key) {
+            senders.idle.clear();
         }
     });
 }
@@ -103,7 +119,14 @@ pub(super) fn has_probe_failed(namespace: Namespace, member: &PoolMember) -> boo
 impl Senders {
     fn new(member: &Arc<PoolMember>) -> Senders {
         let (shared, idle) = (Vec::new(), Vec::new());
-        Senders { member: member.clone(), shared, idle, connect_lock: Arc::default(), probe_failed_at: None }
+        Senders {
+            member: member.clone(),
+            shared,
+            idle,
+            expiry: EarlyExpiry::default(),
+            connect_lock: Arc::default(),
+            probe_failed_at: None,
+        }
     }
 
     fn has_probe_failed(&self) -> bool {

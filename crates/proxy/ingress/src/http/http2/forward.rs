@@ -20,14 +20,15 @@ use super::pending_request::{Failure, PendingRequest};
 use super::request_body::{BodyLimit, RequestBody, discard};
 use super::response_body::{Encoding, ResponseBody};
 use super::stream_timer::StreamTimer;
+use super::watched_body::WatchedBody;
 use crate::http::local_reply::ProxyError;
 use crate::http::observation::Observation;
 use crate::http::routing::{self, FORWARDED_PREFIX, RefusedRequest, RoutedRequest};
 use crate::port::Port;
 use crate::worker_state::WorkerState;
 
-/// The body of a response: a backend's, or that of a local reply.
-type ProxyResponse = Either<ResponseBody, Full<Bytes>>;
+/// The body of a response: a backend's, the same with a time limit for the client, or that of a local reply.
+type ProxyResponse = Either<ResponseBody, Either<WatchedBody, Full<Bytes>>>;
 
 /// Serves one request. An error resets the client's stream with its code.
 pub(super) async fn forward(
@@ -67,8 +68,15 @@ pub(super) async fn forward(
             parts.version = Version::HTTP_2;
             let gzip = route.and_then(|route| route.filter_response(status, &mut parts.headers, task));
             let encoding = gzip.map_or(Encoding::Identity, Encoding::Gzip);
-            let body = ResponseBody { body, encoding, timer, _held: (guard, busy, counted, observation) };
-            return Ok(Response::from_parts(parts, Either::Left(body)));
+            let (ejection_time, _held) = (state.connect_policy.ejection_time, (busy, counted, observation));
+            let body = ResponseBody { body, encoding, timer, backend: guard, ejection_time, _held };
+            let body = match body.backend.has_permit() {
+                true => {
+                    Either::Right(Either::Left(WatchedBody::new(body, state.timeouts.of(&port).client_stall)))
+                }
+                false => Either::Left(body),
+            };
+            return Ok(Response::from_parts(parts, body));
         }
         Err(_) if limit.is_some_and(|limit| limit.is_exceeded()) => ProxyError::BodyTooLarge,
         Err(Failure::Reset(reason)) => {
@@ -120,7 +128,8 @@ async fn prepare(
 }
 
 fn local_reply(Reply { status, field, text }: Reply, is_head: bool) -> Response<ProxyResponse> {
-    let mut response = Response::new(Either::Right(Full::from(if is_head { String::new() } else { text })));
+    let body = Full::from(if is_head { String::new() } else { text });
+    let mut response = Response::new(Either::Right(Either::Right(body)));
     *response.status_mut() = StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_GATEWAY);
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
     field.iter().for_each(|(name, value)| Fields::append(response.headers_mut(), name, value));

@@ -91,6 +91,7 @@ impl PendingRequest {
                 problem = problem.after_connect(ConnectError::Refused);
                 continue;
             };
+            self.limit_upload_pauses(&counted, port, state);
             // Pinned here, since an async function keeps two copies of a future that it is given.
             let sent = timer.limit(std::pin::pin!(self.send(sender, &counted, port))).await;
             let error = match sent {
@@ -100,10 +101,7 @@ impl PendingRequest {
                     return Ok((response, counted));
                 }
                 Some(Err(error)) => error,
-                None => {
-                    counted.record_failure(ejection_time);
-                    return Err(TIMED_OUT);
-                }
+                None => return Err(record_timeout(counted, timer, ejection_time)),
             };
             problem = if error == SendError::Refused && !self.attempts.is_retry() {
                 ProxyError::BackendRefused
@@ -112,15 +110,14 @@ impl PendingRequest {
             };
             let can_repeat = self.body.as_mut().map_or(!has_body, RequestBody::rewind);
             match error {
-                SendError::Reset(reason) => return Err(Failure::Reset(reason)),
+                SendError::Reset(reason) => return Err(record_reset(counted, reason)),
                 SendError::Cancelled => return Err(Failure::Cancelled),
-                _ if !can_repeat => break,
-                SendError::Closed if !self.parts.method.is_idempotent() => break,
-                SendError::Unprocessed => self.attempts.tried.forget(counted.member().id),
-                SendError::Closed if !self.attempts.retry_delivered(counted.member()) => {
+                SendError::Closed if !(can_repeat && self.retry_delivered(counted.member())) => {
                     counted.record_failure(ejection_time);
                     break;
                 }
+                _ if !can_repeat => break,
+                SendError::Unprocessed => self.attempts.tried.forget(counted.member().id),
                 SendError::Closed if is_reused => {
                     self.attempts.record_stale_connection(counted.member(), &port.upstream);
                 }
@@ -133,6 +130,18 @@ impl PendingRequest {
             }
         }
         Err(Failure::Local(problem))
+    }
+
+    fn retry_delivered(&mut self, member: &PoolMember) -> bool {
+        self.parts.method.is_idempotent() && self.attempts.retry_delivered(member)
+    }
+
+    /// Keeps a stalled upload from holding a permit. Streams of gRPC pause between their messages.
+    fn limit_upload_pauses(&mut self, counted: &BackendGuard, port: &Port, state: &WorkerState) {
+        if let Some(body) = &mut self.body {
+            let is_limited = counted.has_permit() && !is_grpc(&self.parts);
+            body.limit_pauses(is_limited.then(|| state.timeouts.of(port).client_stall));
+        }
     }
 
     /// Returns a backend that was not tried. If the client resets its stream, hyper drops the future, which leaves the
@@ -243,7 +252,10 @@ impl PendingRequest {
             if let Some(version) =
                 self.http_version(port, member).or(is_probed.then(|| self.presumed_version()))
             {
-                let sender = Sender::handshake(port.namespace(), member, stream, version).await?;
+                let Some(sender) = Sender::handshake(port.namespace(), member, stream, version).await else {
+                    counted.record_failure(state.connect_policy.ejection_time);
+                    return None;
+                };
                 return Some(BackendConnection { counted, sender, is_reused: false });
             }
             // The probe ends before the next connection begins: some servers serve one at a time.
@@ -254,6 +266,24 @@ impl PendingRequest {
             probed = Some(member.id);
         }
     }
+}
+
+/// Counts a timeout against the backend, unless that waits for the client.
+fn record_timeout(mut counted: BackendGuard, timer: &StreamTimer, ejection_time: Duration) -> Failure {
+    if timer.waits_for_upload() {
+        return Failure::Local(ProxyError::BodyTimeout);
+    }
+    counted.record_failure(ejection_time);
+    counted.record_response(ResponseClass::Error);
+    Failure::Local(ProxyError::BackendTimeout)
+}
+
+/// Counts the reset of a stream like a 5xx response, if the backend reports an error of its own.
+fn record_reset(mut counted: BackendGuard, reason: h2::Reason) -> Failure {
+    if reason == h2::Reason::INTERNAL_ERROR {
+        counted.record_response(ResponseClass::Error);
+    }
+    Failure::Reset(reason)
 }
 
 fn classify(response: &Response<BackendBody>) -> ResponseClass {

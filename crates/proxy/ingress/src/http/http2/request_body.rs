@@ -4,7 +4,7 @@ use std::error::Error;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,6 +12,7 @@ use http_body_util::BodyExt;
 use hyper::body::{Body, Frame, Incoming};
 
 use super::stream_timer::StreamTimer;
+use crate::timer::Timer;
 
 /// The limit of the retry buffer, as in gRPC for Go. A backend that does not process a request is sent no more than its
 /// initial flow-control window, which is 64 KiB in nginx.
@@ -31,6 +32,9 @@ pub(super) struct RequestBody {
     buffered_bytes: usize,
     is_replayable: bool,
     limit: Option<BodyLimit>,
+    pause_max: Option<Duration>,
+    /// Runs while the client sends nothing, if pauses are limited.
+    pause: Option<Timer>,
 }
 
 /// The limit of a body whose length is not known in advance.
@@ -68,7 +72,19 @@ impl RequestBody {
             buffered_bytes: 0,
             is_replayable: true,
             limit,
+            pause_max: None,
+            pause: None,
         }
+    }
+
+    /// Sets the time without data from the client after which the request is cancelled.
+    pub(super) fn limit_pauses(&mut self, pause_max: Option<Duration>) {
+        (self.pause_max, self.pause) = (pause_max, None);
+    }
+
+    fn poll_pause(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        let Some(pause_max) = self.pause_max else { return Poll::Pending };
+        self.pause.get_or_insert_with(|| Timer::work(pause_max)).poll(context)
     }
 
     /// Starts again from the beginning. Returns `false` if that was discarded.
@@ -127,7 +143,12 @@ impl Body for RequestBody {
             return Poll::Ready(Some(Ok(frame)));
         }
         let client = self.client.as_mut().ok_or_else(|| h2::Error::from(h2::Reason::CANCEL))?;
-        let polled = ready!(Pin::new(client).poll_frame(context));
+        let polled = Pin::new(client).poll_frame(context);
+        self.timer.set_waits_for_upload(polled.is_pending());
+        let Poll::Ready(polled) = polled else {
+            return self.poll_pause(context).map(|()| Some(Err(h2::Error::from(h2::Reason::CANCEL).into())));
+        };
+        self.pause = None;
         self.timer.restart();
         let Some(frame) = polled.transpose()? else { return Poll::Ready(None) };
         if let Some(Err(error)) = self.limit.as_mut().map(|limit| limit.consume(&frame)) {

@@ -4,6 +4,7 @@ use std::error::Error;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::Either;
@@ -26,7 +27,9 @@ pub(super) struct ResponseBody {
     pub(super) body: BackendBody,
     pub(super) encoding: Encoding,
     pub(super) timer: StreamTimer,
-    pub(super) _held: (BackendGuard, ActiveGuard, ActiveRequestGuard, Observation<Arc<Port>>),
+    pub(super) backend: BackendGuard,
+    pub(super) ejection_time: Duration,
+    pub(super) _held: (ActiveGuard, ActiveRequestGuard, Observation<Arc<Port>>),
 }
 
 pub(super) enum Encoding {
@@ -61,6 +64,14 @@ impl ResponseBody {
     }
 }
 
+/// Returns `true` if the backend's connection has ended within the body. A failed upload causes other errors.
+fn is_broken_connection(error: &(dyn Error + 'static)) -> bool {
+    match error.downcast_ref::<h2::Error>() {
+        Some(error) => error.is_io() || error.is_go_away(),
+        None => error.source().is_some_and(<dyn Error>::is::<std::io::Error>),
+    }
+}
+
 impl Body for ResponseBody {
     type Data = Bytes;
     /// If it is an error of HTTP/2, hyper resets the client's stream with the same code.
@@ -71,11 +82,18 @@ impl Body for ResponseBody {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
         let polled = self.poll_encoded(context);
+        if matches!(&polled, Poll::Ready(Some(Err(error))) if is_broken_connection(&**error)) {
+            self.backend.record_failure(self.ejection_time);
+        }
         if polled.is_ready() {
             self.timer.restart();
             return polled;
         }
-        self.timer.poll(context).map(|()| Some(Err(h2::Error::from(h2::Reason::CANCEL).into())))
+        ready!(self.timer.poll(context));
+        if !self.timer.waits_for_upload() {
+            self.backend.record_failure(self.ejection_time);
+        }
+        Poll::Ready(Some(Err(h2::Error::from(h2::Reason::CANCEL).into())))
     }
 
     fn is_end_stream(&self) -> bool {

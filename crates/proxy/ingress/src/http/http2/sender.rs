@@ -96,6 +96,8 @@ impl Sender {
                 client_pool::put_back(namespace, member.clone(), sender);
                 Ok(response.map(Either::Left))
             }
+            // The body of the request has failed.
+            Err(failed) if failed.error().is_user() => Err(SendError::Cancelled),
             Err(mut failed) => {
                 if let Either::Left(unsent) = failed.take_message().ok_or(SendError::Closed)?.into_body() {
                     *body = Some(unsent);
