@@ -246,8 +246,8 @@ impl BackendGuard {
         &self.member.backend
     }
 
-    /// Returns `true` if the backend is ejected after a failure.
-    pub fn is_ejected(&self) -> bool {
+    /// Returns `true` if the backend is avoided after a failure.
+    pub fn has_failed_recently(&self) -> bool {
         self.member.has_failed_recently()
     }
 

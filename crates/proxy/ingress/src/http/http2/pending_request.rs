@@ -218,13 +218,13 @@ impl PendingRequest {
         if self.http_version(port, counted.member()) == Some(HttpVersion::Http1) {
             return self.open(counted, port, state).await;
         }
-        let (id, was_ejected) = (counted.member().id, counted.is_ejected());
+        let (id, had_failed) = (counted.member().id, counted.has_failed_recently());
         let mut last_connect = client_pool::lock_connect(port.namespace(), counted.member()).await;
         if let Some(sender) = self.pooled(port, counted.member()) {
             return Some(BackendConnection { counted, sender, is_reused: true });
         }
         // An earlier request that held the lock may have found out that the backend refuses.
-        if *last_connect == LastConnect::Failed && !was_ejected && counted.is_ejected() {
+        if *last_connect == LastConnect::Failed && !had_failed && counted.has_failed_recently() {
             return None;
         }
         let opened = self.open(counted, port, state).await;
