@@ -373,8 +373,8 @@ impl<'a> NodeView<'a> {
         let serving = self.is_live(host)
             && task.status.state == TaskState::Running
             && task.desired_state <= TaskState::Complete
-// Elsewhere a task has its DNS names before it is ready, since replicas may need them to start.
-&& (task.is_ready() || !on.spec.ingress);
+            // Elsewhere a task has its DNS names before it is ready, since replicas may need them to start.
+            && (task.is_ready() || !on.spec.ingress);
         Some(AssignmentItem::Endpoint(AssignedEndpoint {
             network,
             task: task.id,
