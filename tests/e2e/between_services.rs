@@ -237,6 +237,8 @@ fn requests_survive_the_daemon_and_the_dataplane_and_no_namespace_is_kept() {
     let holders = [dataplane(&lab, "m1", Some(second)), lab.daemon_pid("m1").unwrap()];
     let namespace = fs::metadata(&client.namespace).unwrap();
     assert!(has_open(holders[0], &namespace));
+    let mut in_flight = client.connect_balanced(address);
+    in_flight.stream.get_mut().write_all(b"GET /?wait=30000 HTTP/1.1\r\nHost: api\r\n\r\n").unwrap();
     lab.drover("m1", "rm --force client").success();
     eventually(10, "the namespace is released", || {
         holders.iter().find(|pid| has_open(**pid, &namespace)).map_or(Ok(()), |pid| Err(pid.to_string()))
