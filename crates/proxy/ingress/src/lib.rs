@@ -4,8 +4,7 @@
 //! returns the ports that could not be opened as [`ListenError`]s; these are retried in the background. The unit of
 //! load balancing depends on the port: a TCP connection, an HTTP request, or a UDP flow. Each goes to the less loaded
 //! of two random backends (power of two choices); one that cannot be reached is replaced before the client notices. A
-//! backend that is in no table any more is drained: it gets nothing new, and [`Ingress::drained`] waits until
-//! its last connection, request or flow has ended.
+//! backend that is in no table any more is drained: it gets nothing new, and its idle connections are closed.
 //!
 //! The crate `load-balancer` makes that choice, under the [`Policy`] of the service.
 //!
