@@ -210,9 +210,9 @@ fn memory_of_unused_replicas_does_not_keep_them_from_zero() {
         let mut run = Run::new(4, "0..8", "drover.autoscale.target=memory=32MB");
         run.observation.has_traffic = has_traffic;
 
-        for _ in 0..900 {
+        for _ in 0..4500 {
             run.observation.load.insert(LoadSignal::Memory, 28e6 * run.observation.replicas as f64);
-            run.wait(1);
+            run.tick();
         }
 
         assert_eq!(run.observation.replicas, expected, "{:?}", run.changes);
