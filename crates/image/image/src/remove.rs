@@ -111,7 +111,7 @@ impl ImageStore {
         mut in_use: Vec<ImageUse>,
     ) -> Result<Vec<Removed>, Error> {
         let (images, requested) = (self.clone(), name_or_id.to_owned());
-        run_blocking(move || {
+        self.run_removal(move || {
             let mut state = images.inner.lock_state();
             let id = resolve_image(state.index.tables(), &requested)?;
             in_use.extend(state.pinned_uses());
@@ -133,7 +133,7 @@ impl ImageStore {
     /// Removes images that no container uses, except for the embedded one.
     pub async fn prune(&self, filter: &PruneFilter, mut in_use: Vec<ImageUse>) -> Result<PruneResult, Error> {
         let (images, filter) = (self.clone(), filter.clone());
-        run_blocking(move || {
+        self.run_removal(move || {
             let mut state = images.inner.lock_state();
             in_use.extend(state.pinned_uses());
             // The copy of an image that has a tag on another node may be the only other one.
@@ -152,6 +152,16 @@ impl ImageStore {
             Ok(PruneResult { removed, reclaimed_bytes })
         })
         .await
+    }
+
+    /// Runs a removal and waits until the leader knows of it, so that the user's next command finds no removed tag.
+    async fn run_removal<T: Send + 'static>(
+        &self,
+        remove: impl FnOnce() -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let result = run_blocking(remove).await?;
+        self.inner.config.peers.announce().await;
+        Ok(result)
     }
 
     fn execute_removal(

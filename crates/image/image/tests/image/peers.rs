@@ -216,3 +216,19 @@ async fn new_images_and_tags_are_announced_before_their_operation_ends() {
 
     assert_eq!((after_load, leader.0.load(Ordering::Relaxed)), (1, 2));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn removals_are_announced_before_their_operation_ends() {
+    let leader = Arc::new(Leader::default());
+    let store = TestStore::open_with(|config| config.peers = leader.clone()).await;
+    store.load(sample()).await.unwrap();
+    store.images.tag("shop:1", &"shop:2".parse().unwrap()).await.unwrap();
+    leader.0.store(0, Ordering::Relaxed);
+
+    store.images.remove("shop:2", image::Force::No, Vec::new()).await.unwrap();
+    let after_removal = leader.0.load(Ordering::Relaxed);
+    let unused = PruneFilter { scope: image::PruneScope::Unused, ..PruneFilter::default() };
+    store.images.prune(&unused, Vec::new()).await.unwrap();
+
+    assert_eq!((after_removal, leader.0.load(Ordering::Relaxed)), (1, 2));
+}
