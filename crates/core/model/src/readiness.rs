@@ -81,7 +81,7 @@ impl Task {
 
     /// Returns the required ports that the task has not opened.
     pub fn awaited_ports(&self) -> PortSet {
-        let both = self.ports.as_ref().zip(self.status.listeners.as_ref());
+        let both = self.expected_ports.as_ref().zip(self.status.listeners.as_ref());
         both.map(|(ports, listeners)| listeners.closed.intersection(&ports.required)).unwrap_or_default()
     }
 }

@@ -38,8 +38,8 @@ pub struct Task {
     /// The time at which the node first reported the task as running, or as listening if it had to wait for that.
     /// Kept after its end. Written by: `dispatcher`.
     pub running_since: Option<Timestamp>,
-    /// Absent if there are none. Written by: `orchestrator`.
-    pub ports: Option<Arc<ExpectedPorts>>,
+    /// The ports that decide its readiness; absent if there are none. Written by: `orchestrator`.
+    pub expected_ports: Option<Arc<ExpectedPorts>>,
 }
 
 impl Task {
@@ -112,7 +112,7 @@ pub struct TaskStatus {
     pub container: Option<ContainerStatus>,
     /// The ports published in host mode, as allocated by the node.
     pub ports: Box<[PublishedPort]>,
-    /// Absent if they are not observed: without known ports, or on a node below format version 4.
+    /// The listening ports; absent if they are not observed: without known ports, or on a node below format version 4.
     pub listeners: Option<Arc<Listeners>>,
 }
 

@@ -114,7 +114,7 @@ pub(crate) fn task(id: u128, service: u128) -> Task {
         status: TaskStatus::new(TaskState::New, Timestamp(0), ""),
         volumes: Box::default(),
         running_since: None,
-        ports: None,
+        expected_ports: None,
     }
 }
 

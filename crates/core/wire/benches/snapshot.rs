@@ -41,7 +41,7 @@ fn task(n: u64) -> Task {
         },
         volumes: Box::default(),
         running_since: None,
-        ports: None,
+        expected_ports: None,
     }
 }
 

@@ -190,7 +190,7 @@ pub(crate) fn task() -> BoxedStrategy<Task> {
                 volumes: volumes.into(),
                 status,
                 running_since,
-                ports: ports.map(Into::into),
+                expected_ports: ports.map(Into::into),
             }
         })
         .boxed()

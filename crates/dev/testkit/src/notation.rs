@@ -470,7 +470,7 @@ fn task(text: &str, service: &Service, id: TaskId) -> Task {
         status: TaskStatus::new(state_of(state), time_before_now("1000s"), ""),
         volumes: Box::default(),
         running_since: None,
-        ports: None,
+        expected_ports: None,
     };
     let (mut addresses, mut generic) = (Vec::new(), Vec::new());
     for word in words {

@@ -84,7 +84,7 @@ fn check_reserved_labels(labels: &ServiceLabels) -> Result<(), Denied> {
         has_volumes_per_node: _,
         autoscale: _,
         traffic: _,
-        is_rebalanced: _,
+        has_auto_rebalance: _,
         ports: _,
         // Checked by `routes`.
         routes: _,

@@ -222,7 +222,7 @@ fn is_equivalent(before: &AssignmentItem, after: &AssignmentItem) -> bool {
                 status: _,
                 running_since: _,
                 // The node reads only the targets, which never change.
-                ports: _,
+                expected_ports: _,
             } = &**after;
             before.id == *id
                 && before.service == *service

@@ -64,7 +64,7 @@ fn affected_services(view: &View, touched: &Touched) -> BTreeSet<ServiceId> {
             // A node that is new or available again has no tasks yet through which these services could be found.
             let all = view.services().take_while(|_| !nodes.is_empty());
             let spreading = all.filter(|service| {
-                !service.spec.mode.has_slots() || service.spec.labels.extensions().is_rebalanced
+                !service.spec.mode.has_slots() || service.spec.labels.extensions().has_auto_rebalance
             });
             services.keys().copied().chain(on_nodes).chain(spreading.map(|service| service.id)).collect()
         }

@@ -59,7 +59,7 @@ pub(crate) fn plan(draft: &mut Draft, id: ServiceId, scope: Scope<'_>, now: Time
         let due = task.meta.updated_at.plus(delay);
         if delay.is_zero() || due <= now {
             let mut task = (**task).clone();
-            Arc::make_mut(task.ports.get_or_insert_default()).required = required;
+            Arc::make_mut(task.expected_ports.get_or_insert_default()).required = required;
             draft.put(task);
         } else {
             next_due = Some(next_due.map_or(due, |earlier| earlier.min(due)));
@@ -79,7 +79,7 @@ fn correction(view: &View, service: &Service, task: &Task, served: &PortSet) -> 
         // A task that serves on any port stays in service.
         return (open.is_empty() && !missing.is_empty()).then_some((missing, SETTLE_TIME));
     }
-    let targets = &task.ports.as_ref()?.targets;
+    let targets = &task.expected_ports.as_ref()?.targets;
     let delay = if is_held(service, served) && closed.intersects(targets) {
         open.intersects(targets).then_some(SETTLE_TIME)?
     } else if missing.is_empty() {

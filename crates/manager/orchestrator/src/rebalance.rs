@@ -73,7 +73,8 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
 fn follow_nodes(service_plan: &mut ServicePlan<'_, '_>) {
     let (service, now) = (&service_plan.service, service_plan.env.now);
     let last = service.rebalance.as_deref();
-    let nodes_hash = service.spec.labels.extensions().is_rebalanced.then(|| hash_nodes(service_plan.view()));
+    let nodes_hash =
+        service.spec.labels.extensions().has_auto_rebalance.then(|| hash_nodes(service_plan.view()));
     if nodes_hash == last.and_then(|last| last.nodes_hash) {
         return;
     }

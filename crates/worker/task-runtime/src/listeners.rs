@@ -58,7 +58,7 @@ fn has_health_check(engine: &Engine, id: &ContainerId) -> bool {
 async fn read(engine: &Engine, assignment: &TaskAssignment) -> Option<Listeners> {
     let TaskAssignment { task, spec, .. } = assignment;
     let id = container_id(task.id);
-    let targets = task.ports.iter().flat_map(|ports| ports.targets.iter());
+    let targets = task.expected_ports.iter().flat_map(|ports| ports.targets.iter());
     // Targets take precedence over an image that exposes a large range.
     let known: PortSet = targets.chain(engine.exposed_tcp_ports(&id).ok()?).take(PortSet::LEN_MAX).collect();
     // A task that an older manager has created has no targets, but its successor will.

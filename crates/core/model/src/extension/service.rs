@@ -18,7 +18,7 @@ pub struct ServiceExtensions {
     pub autoscale: AutoscaleSettings,
     pub traffic: TrafficPolicy,
     /// Set if surplus tasks move when a node joins or returns.
-    pub is_rebalanced: bool,
+    pub has_auto_rebalance: bool,
     /// The ports of the containers that have options.
     pub ports: BTreeMap<u16, PortOptions>,
     /// Read through [`ServiceSpec::routes`](crate::ServiceSpec::routes).
@@ -38,7 +38,7 @@ impl Extensions for ServiceExtensions {
             dependencies: reader.parse(&label::DEPENDS_ON, dependency::parse).unwrap_or_default(),
             autoscale: autoscale::read(reader),
             traffic: traffic::read(reader),
-            is_rebalanced: reader.boolean(&label::REBALANCE),
+            has_auto_rebalance: reader.boolean(&label::REBALANCE),
             routes: RouteCache::default(),
         }
     }

@@ -23,7 +23,7 @@ impl From<&Task> for pb::Task {
             volumes,
             status,
             running_since,
-            ports,
+            expected_ports,
         } = task;
         Self {
             id: Some((*id).into()),
@@ -38,7 +38,7 @@ impl From<&Task> for pb::Task {
             volumes: to_messages(volumes),
             status: Some(status.into()),
             running_since: running_since.map(|time| time.0),
-            ports: ports.as_deref().map(Into::into),
+            ports: expected_ports.as_deref().map(Into::into),
         }
     }
 }
@@ -75,7 +75,7 @@ impl TryFrom<pb::Task> for Task {
             volumes: volumes.into_iter().map(Into::into).collect(),
             status: convert_required(status, "status")?,
             running_since: running_since.map(Timestamp),
-            ports: ports.map(|ports| Arc::new(ports.into())),
+            expected_ports: ports.map(|ports| Arc::new(ports.into())),
         })
     }
 }

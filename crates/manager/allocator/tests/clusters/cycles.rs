@@ -34,7 +34,7 @@ fn new_task(number: u64) -> Task {
         status: TaskStatus::new(TaskState::New, NOW, ""),
         volumes: Box::default(),
         running_since: None,
-        ports: None,
+        expected_ports: None,
     }
 }
 

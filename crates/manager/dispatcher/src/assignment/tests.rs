@@ -594,7 +594,7 @@ fn task_of(random_change: &RandomChange) -> Task {
         status: model::TaskStatus::new(TaskState::ALL[*state], Timestamp(0), ""),
         volumes: Box::default(),
         running_since: None,
-        ports: None,
+        expected_ports: None,
     }
 }
 

@@ -93,7 +93,7 @@ impl Cluster {
             },
             volumes: Box::default(),
             running_since: None,
-            ports: None,
+            expected_ports: None,
         };
         self.put(vec![Change::Put(task.into())]).await;
         id
