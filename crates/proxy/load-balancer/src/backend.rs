@@ -127,8 +127,8 @@ impl PoolMember {
     }
 
     pub(crate) fn state(&self) -> Candidate {
-        let health = &self.replica.health;
-        let is_outlier = health.is_ejected() && !health.is_probe_due(Instant::now());
+        let outlier = &self.replica.outlier;
+        let is_outlier = outlier.is_ejected() && !outlier.is_probe_due(Instant::now());
         if is_outlier || self.has_failed_recently() {
             Candidate::Ejected(self.active())
         } else {
@@ -139,7 +139,7 @@ impl PoolMember {
     /// Returns `true` unless the backend fails for other clients too. The errors of a single sticky client all come from
     /// one replica, and must not end the other sessions on it.
     pub(crate) fn keeps_sticky_clients(&self) -> bool {
-        !self.has_failed_recently() && !self.replica.health.has_failed_probe()
+        !self.has_failed_recently() && !self.replica.outlier.has_failed_probe()
     }
 
     pub(crate) fn is_full(&self, limit: Option<NonZeroU32>) -> bool {
@@ -275,7 +275,7 @@ impl BackendGuard {
 
     /// Makes this request the probe of its ejected replica. Returns `false` if none is due.
     pub(crate) fn begin_probe(&mut self) -> bool {
-        self.is_probe = self.member.replica.health.begin_probe(Instant::now());
+        self.is_probe = self.member.replica.outlier.begin_probe(Instant::now());
         self.is_probe
     }
 
@@ -316,7 +316,7 @@ impl Drop for BackendGuard {
             self.member.ended.notify_waiters();
         }
         if self.is_probe {
-            self.member.replica.health.end_probe(Instant::now());
+            self.member.replica.outlier.end_probe(Instant::now());
         }
         if self.is_measured {
             self.member.service.end_measurement();

@@ -29,7 +29,7 @@ pub struct Load {
 
 /// The integral of a number of requests over time.
 #[derive(Debug)]
-pub(crate) struct Meter {
+pub(crate) struct RequestTimeCounter {
     epoch: u64,
     started_at: Instant,
     updated_at: Instant,
@@ -37,10 +37,10 @@ pub(crate) struct Meter {
     request_time: Duration,
 }
 
-impl Default for Meter {
-    fn default() -> Meter {
+impl Default for RequestTimeCounter {
+    fn default() -> RequestTimeCounter {
         let now = Instant::now();
-        Meter {
+        RequestTimeCounter {
             epoch: rand::random(),
             started_at: now,
             updated_at: now,
@@ -50,7 +50,7 @@ impl Default for Meter {
     }
 }
 
-impl Meter {
+impl RequestTimeCounter {
     pub(crate) fn add(&mut self, requests: i32, now: Instant) {
         self.request_time += (now - self.updated_at) * self.requests;
         self.updated_at = now;
@@ -75,15 +75,15 @@ mod tests {
 
     #[test]
     fn finished_and_open_requests_count_with_their_time() {
-        let mut meter = Meter::default();
-        let start = meter.started_at;
+        let mut counter = RequestTimeCounter::default();
+        let start = counter.started_at;
         let at = |milliseconds| start + Duration::from_millis(milliseconds);
 
         for (requests, time) in [(1, 10), (1, 20), (-1, 25), (-1, 30), (1, 90)] {
-            meter.add(requests, at(time));
+            counter.add(requests, at(time));
         }
 
-        let load = meter.read(at(100));
+        let load = counter.read(at(100));
         assert_eq!((load.request_time.as_millis(), load.elapsed.as_millis()), (35, 100));
     }
 }

@@ -35,7 +35,7 @@ impl ResponseClass {
 
 /// The recent responses of a replica, and its ejection.
 #[derive(Debug, Default)]
-pub(crate) struct Health {
+pub(crate) struct OutlierState {
     /// One bit per response, set for an error; the latest is the lowest.
     history: AtomicU64,
     consecutive_errors: AtomicU32,
@@ -50,7 +50,7 @@ struct Ejection {
     has_failed_probe: bool,
 }
 
-impl Health {
+impl OutlierState {
     /// Records a response, and returns the number of consecutive errors.
     pub(crate) fn record(&self, class: ResponseClass) -> u32 {
         let (history, is_error) = (self.history.load(Relaxed), class == ResponseClass::Error);
@@ -153,13 +153,14 @@ mod tests {
 
         for share in [0.05, 0.3, 0.6, 0.9, 1.0] {
             let mut random = rand::rngs::StdRng::seed_from_u64(1);
-            let mut replicas: [Health; 4] = Default::default();
+            let mut replicas: [OutlierState; 4] = Default::default();
 
             let ejections = (0..10_000).filter(|_| {
                 replicas.swap(0, random.random_range(0..4));
                 let status = if random.random_bool(share) { 500 } else { 200 };
                 let errors = replicas[0].record(ResponseClass::of(status, None));
-                errors >= 5 && is_outlier(errors, replicas[1..].iter().map(Health::error_rate).collect(), 0)
+                errors >= 5
+                    && is_outlier(errors, replicas[1..].iter().map(OutlierState::error_rate).collect(), 0)
             });
 
             assert!(ejections.count() <= 2, "{share}");
@@ -168,18 +169,18 @@ mod tests {
 
     #[test]
     fn ejection_time_grows_and_each_ejection_ends_with_one_probe() {
-        let (health, mut now) = (Health::default(), Instant::now());
+        let (outlier, mut now) = (OutlierState::default(), Instant::now());
 
         for seconds in [1, 2, 4, 8, 16, 30, 30] {
-            health.eject(now);
+            outlier.eject(now);
             now += Duration::from_secs(seconds);
-            assert_eq!(health.has_failed_probe(), seconds > 1);
-            assert!(!health.begin_probe(now - Duration::from_millis(1)));
-            assert_eq!([health.begin_probe(now), health.begin_probe(now)], [true, false]);
+            assert_eq!(outlier.has_failed_probe(), seconds > 1);
+            assert!(!outlier.begin_probe(now - Duration::from_millis(1)));
+            assert_eq!([outlier.begin_probe(now), outlier.begin_probe(now)], [true, false]);
         }
-        health.restore(now);
-        health.eject(now + EJECTION_TIME_MAX);
+        outlier.restore(now);
+        outlier.eject(now + EJECTION_TIME_MAX);
 
-        assert!(health.is_probe_due(now + EJECTION_TIME_MAX + EJECTION_TIME));
+        assert!(outlier.is_probe_due(now + EJECTION_TIME_MAX + EJECTION_TIME));
     }
 }

@@ -50,7 +50,7 @@ impl Pool {
         }
         let Some(mut guard) = member.begin(unit) else { return Ok(None) };
         // An ejected replica gets its probe, and other requests only as the last resort.
-        let needs_probe = unit == Unit::Request && sticky.is_none() && member.replica.health.is_ejected();
+        let needs_probe = unit == Unit::Request && sticky.is_none() && member.replica.outlier.is_ejected();
         if needs_probe && !guard.begin_probe() && self.has_available(tried) {
             return Ok(None);
         }

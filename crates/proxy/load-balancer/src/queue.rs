@@ -1,7 +1,7 @@
 //! The queue of a service: requests and connections that wait for a replica, first in, first out.
 //!
 //! Whoever frees or adds capacity picks backends for the waiting clients, so that no new client can overtake them.
-//! Clients that can use the same backends form a class. Only the first of each class is examined, and a class that has to
+//! Clients that can use the same backends form a subqueue. Only the first of each subqueue is examined, and one that has to
 //! wait, such as the sticky clients of a busy replica, does not block the others.
 
 use std::collections::BTreeMap;
@@ -44,16 +44,17 @@ pub(crate) struct Queue {
 
 #[derive(Debug, Default)]
 struct State {
-    /// No class is empty.
-    classes: BTreeMap<Class, BTreeMap<Rank, Waiter>>,
+    /// No subqueue is empty.
+    subqueues: BTreeMap<SubqueueKey, BTreeMap<Rank, Waiter>>,
     /// The service is among the [`HeldServices`].
     is_held: bool,
 }
 
 /// What determines the backends that a client can use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Class {
-    upstream_address: usize,
+struct SubqueueKey {
+    /// The memory address of the upstream, which its waiters keep alive.
+    upstream_id: usize,
     unit: Unit,
     sticky: Option<u64>,
     tried: TriedBackends,
@@ -77,7 +78,7 @@ type Outcome = Result<BackendGuard, Rejection>;
 /// A place in the queue, which is given up when this is dropped.
 struct QueueGuard<'s> {
     service: &'s Service,
-    class: Class,
+    key: SubqueueKey,
     rank: Rank,
     is_measured: bool,
 }
@@ -88,14 +89,14 @@ impl Attempts {
         let service = upstream.pool().service.clone();
         let (queue, policy) = (&service.queue, service.policy());
         let deadline = *self.deadline.get_or_insert_with(|| Instant::now() + policy.queue_timeout);
-        let upstream_address = Arc::as_ptr(upstream).addr();
-        let class = Class { upstream_address, unit: self.unit, sticky: self.sticky, tried: self.tried };
+        let upstream_id = Arc::as_ptr(upstream).addr();
+        let key = SubqueueKey { upstream_id, unit: self.unit, sticky: self.sticky, tried: self.tried };
         let rank = Rank { is_new: !self.had_backend, sequence: queue.next_sequence.fetch_add(1, Relaxed) };
         let length_max = usize::from(policy.queue_length) + if rank.is_new { 0 } else { FAILOVER_PLACES };
         let (sender, mut receiver) = oneshot::channel();
         let _queued =
-            QueueGuard { service: &service, class, rank, is_measured: service.begin_measurement(self.unit) };
-        queue.enter(class, rank, Waiter { upstream: upstream.clone(), sender }, length_max);
+            QueueGuard { service: &service, key, rank, is_measured: service.begin_measurement(self.unit) };
+        queue.enter(key, rank, Waiter { upstream: upstream.clone(), sender }, length_max);
         loop {
             match timeout_at(deadline.min(Instant::now() + RECHECK_INTERVAL), &mut receiver).await {
                 Ok(outcome) => {
@@ -122,7 +123,7 @@ impl Queue {
 
     pub(crate) fn count(&self, unit: Unit) -> usize {
         let state = lock(&self.state);
-        state.classes.iter().filter(|(class, _)| class.unit == unit).map(|(_, waiters)| waiters.len()).sum()
+        state.subqueues.iter().filter(|(key, _)| key.unit == unit).map(|(_, waiters)| waiters.len()).sum()
     }
 
     /// Gives backends to as many waiters as possible. Called after each change that may allow that.
@@ -130,12 +131,12 @@ impl Queue {
         notify(self.update(|state| self.assign(state)));
     }
 
-    fn enter(&self, class: Class, rank: Rank, waiter: Waiter, length_max: usize) {
+    fn enter(&self, key: SubqueueKey, rank: Rank, waiter: Waiter, length_max: usize) {
         notify(self.update(|state| {
-            state.classes.entry(class).or_default().insert(rank, waiter);
+            state.subqueues.entry(key).or_default().insert(rank, waiter);
             let mut outcomes = self.assign(state);
             if state.length() > length_max
-                && let Some(waiter) = state.remove(&class, rank)
+                && let Some(waiter) = state.remove(&key, rank)
             {
                 self.overflows.fetch_add(1, Relaxed);
                 outcomes.push((waiter, Err(Rejection::QueueFull)));
@@ -148,24 +149,24 @@ impl Queue {
     fn assign(&self, state: &mut State) -> Vec<(Waiter, Outcome)> {
         let mut outcomes = Vec::new();
         let mut heads = BTreeMap::new();
-        heads.extend(state.classes.keys().filter_map(|class| state.head(class)));
-        while let Some((rank, class)) = heads.pop_first() {
-            let Some(outcome) = self.pick(&state.classes[&class][&rank].upstream, &class) else { continue };
-            outcomes.push((state.remove(&class, rank).expect("the waiter was just read"), outcome));
-            heads.extend(state.head(&class));
+        heads.extend(state.subqueues.keys().filter_map(|key| state.head(key)));
+        while let Some((rank, key)) = heads.pop_first() {
+            let Some(outcome) = self.pick(&state.subqueues[&key][&rank].upstream, &key) else { continue };
+            outcomes.push((state.remove(&key, rank).expect("the waiter was just read"), outcome));
+            heads.extend(state.head(&key));
         }
         outcomes
     }
 
-    /// Returns `None` if the class has to wait.
-    fn pick(&self, upstream: &Upstream, class: &Class) -> Option<Outcome> {
+    /// Returns `None` if the subqueue has to wait.
+    fn pick(&self, upstream: &Upstream, key: &SubqueueKey) -> Option<Outcome> {
         loop {
             let pool = upstream.pool();
             // The port was removed, or belongs to another service by now.
             if !std::ptr::eq(&pool.service.queue, self) {
                 return Some(Err(Rejection::NoBackend));
             }
-            match pool.pick(class.unit, class.sticky, &class.tried, Position::First) {
+            match pool.pick(key.unit, key.sticky, &key.tried, Position::First) {
                 Ok(Some(guard)) => return Some(Ok(guard)),
                 Ok(None) => {}
                 Err(PickError::NoBackend) => return Some(Err(Rejection::NoBackend)),
@@ -179,7 +180,7 @@ impl Queue {
         let mut state = lock(&self.state);
         let result = change(&mut state);
         self.length.store(state.length(), Relaxed);
-        let mut heads = state.classes.values().filter_map(BTreeMap::first_key_value);
+        let mut heads = state.subqueues.values().filter_map(BTreeMap::first_key_value);
         let is_held = heads.any(|(_, waiter)| !waiter.upstream.has_backends());
         match (std::mem::replace(&mut state.is_held, is_held), is_held) {
             (false, true) => self.held.insert(&self.service_id),
@@ -199,18 +200,18 @@ fn notify(outcomes: Vec<(Waiter, Outcome)>) {
 
 impl State {
     fn length(&self) -> usize {
-        self.classes.values().map(BTreeMap::len).sum()
+        self.subqueues.values().map(BTreeMap::len).sum()
     }
 
-    fn head(&self, class: &Class) -> Option<(Rank, Class)> {
-        Some((*self.classes.get(class)?.first_key_value()?.0, *class))
+    fn head(&self, key: &SubqueueKey) -> Option<(Rank, SubqueueKey)> {
+        Some((*self.subqueues.get(key)?.first_key_value()?.0, *key))
     }
 
-    fn remove(&mut self, class: &Class, rank: Rank) -> Option<Waiter> {
-        let waiters = self.classes.get_mut(class)?;
+    fn remove(&mut self, key: &SubqueueKey, rank: Rank) -> Option<Waiter> {
+        let waiters = self.subqueues.get_mut(key)?;
         let waiter = waiters.remove(&rank);
         if waiters.is_empty() {
-            self.classes.remove(class);
+            self.subqueues.remove(key);
         }
         waiter
     }
@@ -218,7 +219,7 @@ impl State {
 
 impl Drop for QueueGuard<'_> {
     fn drop(&mut self) {
-        self.service.queue.update(|state| state.remove(&self.class, self.rank));
+        self.service.queue.update(|state| state.remove(&self.key, self.rank));
         if self.is_measured {
             self.service.end_measurement();
         }

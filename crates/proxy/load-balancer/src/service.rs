@@ -8,9 +8,9 @@ use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
 
-use crate::load::Meter;
+use crate::load::RequestTimeCounter;
 use crate::member_index::MemberIndex;
-use crate::outlier::{Health, is_outlier};
+use crate::outlier::{OutlierState, is_outlier};
 use crate::queue::Queue;
 use crate::retry_budget::RetryBudget;
 use crate::{HeldServices, Load, Policy, PoolMember, ResponseClass, Unit, lock};
@@ -26,7 +26,7 @@ pub struct Service {
     is_measured: AtomicBool,
     forbids_retries: AtomicBool,
     retry_budget: RetryBudget,
-    meter: Mutex<Meter>,
+    request_time: Mutex<RequestTimeCounter>,
     arrived: AtomicU64,
     ejections: AtomicU64,
     retries: AtomicU64,
@@ -38,7 +38,7 @@ pub struct Service {
 pub(crate) struct Replica {
     /// The requests that count against the limit of concurrency.
     pub(crate) permits: AtomicU32,
-    pub(crate) health: Health,
+    pub(crate) outlier: OutlierState,
 }
 
 /// The counters of a service since it was added to the table.
@@ -73,7 +73,7 @@ impl Service {
         self.is_measured.store(policy.is_measured, Relaxed);
         self.forbids_retries.store(!policy.retries_delivered, Relaxed);
         if policy.outlier_errors.is_none() {
-            lock(&self.members).all().for_each(|member| member.replica.health.restore(Instant::now()));
+            lock(&self.members).all().for_each(|member| member.replica.outlier.restore(Instant::now()));
         }
         self.queue.dispatch();
     }
@@ -101,13 +101,13 @@ impl Service {
     pub(crate) fn begin_measurement(&self, unit: Unit) -> bool {
         let is_measured = unit == Unit::Request && self.is_measured();
         if is_measured {
-            lock(&self.meter).add(1, Instant::now());
+            lock(&self.request_time).add(1, Instant::now());
         }
         is_measured
     }
 
     pub(crate) fn end_measurement(&self) {
-        lock(&self.meter).add(-1, Instant::now());
+        lock(&self.request_time).add(-1, Instant::now());
     }
 
     pub(crate) fn can_retry(&self) -> bool {
@@ -125,35 +125,35 @@ impl Service {
     }
 
     pub(crate) fn record_response(&self, member: &PoolMember, class: ResponseClass) {
-        let health = &member.replica.health;
-        let errors = health.record(class);
+        let outlier = &member.replica.outlier;
+        let errors = outlier.record(class);
         // The comparison visits all replicas, so it is not repeated for each further error.
         if errors == 0 || self.policy().outlier_errors.is_none_or(|limit| errors % limit != 0) {
             return;
         }
         // Held until the ejection, so that two threads cannot exceed the share together.
         let members = lock(&self.members);
-        if !health.is_ejected() && is_outlier_among(&members, member, errors) {
-            health.eject(Instant::now());
+        if !outlier.is_ejected() && is_outlier_among(&members, member, errors) {
+            outlier.eject(Instant::now());
             self.ejections.fetch_add(1, Relaxed);
         }
     }
 
     /// Records the response to a probe. A replica also returns if the others have become as bad, or too few.
     pub(crate) fn record_probe(&self, member: &PoolMember, class: ResponseClass) {
-        let health = &member.replica.health;
-        let errors = health.record(class);
+        let outlier = &member.replica.outlier;
+        let errors = outlier.record(class);
         let members = lock(&self.members);
-        if errors > 0 && health.is_ejected() && is_outlier_among(&members, member, errors) {
-            health.eject(Instant::now());
+        if errors > 0 && outlier.is_ejected() && is_outlier_among(&members, member, errors) {
+            outlier.eject(Instant::now());
         } else {
-            health.restore(Instant::now());
+            outlier.restore(Instant::now());
         }
     }
 
     pub(crate) fn load(&self) -> Load {
         let present = |unit| self.queue.count(unit) + self.sum(|member| member.active_of(unit));
-        let times = lock(&self.meter).read(Instant::now());
+        let times = lock(&self.request_time).read(Instant::now());
         Load {
             requests: present(Unit::Request),
             connections: present(Unit::Connection),
@@ -166,7 +166,7 @@ impl Service {
 
     pub(crate) fn counters(&self, name: String) -> ServiceCounters {
         let ejected =
-            lock(&self.members).one_per_task().filter(|member| member.replica.health.is_ejected()).count();
+            lock(&self.members).one_per_task().filter(|member| member.replica.outlier.is_ejected()).count();
         ServiceCounters {
             name,
             waiting: self.queue.length() as u64,
@@ -186,7 +186,7 @@ impl Service {
 
 fn is_outlier_among(members: &MemberIndex, member: &PoolMember, consecutive_errors: u32) -> bool {
     let others = members.one_per_task().filter(|other| !Arc::ptr_eq(&other.replica, &member.replica));
-    let (ejected, in_use): (Vec<_>, Vec<_>) = others.partition(|other| other.replica.health.is_ejected());
-    let error_rates = in_use.iter().map(|other| other.replica.health.error_rate()).collect();
+    let (ejected, in_use): (Vec<_>, Vec<_>) = others.partition(|other| other.replica.outlier.is_ejected());
+    let error_rates = in_use.iter().map(|other| other.replica.outlier.error_rate()).collect();
     is_outlier(consecutive_errors, error_rates, ejected.len())
 }

@@ -13,8 +13,8 @@ use futures_util::{Stream, stream};
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
-use proxy::ProxyMeter;
-use tasks::TaskMeter;
+use proxy::ProxySampler;
+use tasks::TaskSampler;
 
 /// The time between two readings of the proxy, with and without traffic.
 const BUSY_INTERVAL: Duration = Duration::from_millis(100);
@@ -26,8 +26,8 @@ struct Reporter {
     engine: Engine,
     dataplane: Dataplane,
     query: LoadQuery,
-    proxy: ProxyMeter,
-    tasks: TaskMeter,
+    proxy: ProxySampler,
+    tasks: TaskSampler,
     /// The services whose clients wait without any replica.
     held: BTreeSet<String>,
     report: LoadReport,
@@ -45,8 +45,8 @@ pub(crate) fn reports(
         engine,
         dataplane,
         query,
-        proxy: ProxyMeter::default(),
-        tasks: TaskMeter::default(),
+        proxy: ProxySampler::default(),
+        tasks: TaskSampler::default(),
         held: BTreeSet::new(),
         report: LoadReport::default(),
         tasks_due_at: Instant::now(),

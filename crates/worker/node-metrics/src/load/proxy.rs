@@ -11,9 +11,9 @@ const LINGER: Duration = Duration::from_millis(500);
 
 /// The last counters of each service, and the time in their epoch until which it is reported.
 #[derive(Default)]
-pub(super) struct ProxyMeter(BTreeMap<String, (Load, Duration)>);
+pub(super) struct ProxySampler(BTreeMap<String, (Load, Duration)>);
 
-impl ProxyMeter {
+impl ProxySampler {
     /// Returns the services that have traffic.
     pub fn measure(&mut self, counters: BTreeMap<String, Load>) -> BTreeMap<String, ProxyLoad> {
         let (mut previous, mut loads) = (std::mem::take(&mut self.0), BTreeMap::new());
@@ -65,10 +65,10 @@ mod tests {
             (Load { rejected: 200, ..busy }, Some((12.0, true))),
             (Load { epoch: 1, requests: 2, rejected: 200, ..busy }, Some((2.0, false))),
         ] {
-            let mut meter = ProxyMeter::default();
-            meter.measure([("web".to_owned(), Load::default())].into());
+            let mut sampler = ProxySampler::default();
+            sampler.measure([("web".to_owned(), Load::default())].into());
 
-            let loads = meter.measure([("web".to_owned(), now)].into());
+            let loads = sampler.measure([("web".to_owned(), now)].into());
 
             assert_eq!(loads.get("web").map(|load| (load.requests, load.has_backlog)), expected, "{now:?}");
         }

@@ -10,9 +10,9 @@ use crate::container_metrics::working_set;
 
 /// The last reading of the CPU time of each task, in nanoseconds.
 #[derive(Default)]
-pub(super) struct TaskMeter(BTreeMap<String, (Instant, u64)>);
+pub(super) struct TaskSampler(BTreeMap<String, (Instant, u64)>);
 
-impl TaskMeter {
+impl TaskSampler {
     /// Returns the load of the tasks of the query. What cannot be read is left out, and counts as unknown.
     pub async fn measure(&mut self, engine: &Engine, query: &LoadQuery) -> BTreeMap<String, TaskLoad> {
         let sources_of = |labels: &engine_json::Labels| {
