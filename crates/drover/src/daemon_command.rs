@@ -167,7 +167,7 @@ impl Tasks {
     async fn start_servers(&mut self, config: &Config, assembly: Assembly, listeners: &mut Listeners) {
         let Assembly { daemon, registry, dataplane, manager_connections } = assembly;
         let network = daemon.engine.network().clone();
-        self.spawn_until_stopped(task_runtime::send_proxy_clients_forever(network, dataplane));
+        self.spawn_until_stopped(task_runtime::send_container_listeners_forever(network, dataplane));
         if let Some(server) =
             registry::listen(registry, daemon.engine.network().clone(), daemon.clone()).await
         {

@@ -69,7 +69,7 @@ pub use network::{Config, Network};
 pub use packet_filter::proxy_redirect::ProxiedDestinations;
 pub use packet_filter::{Bridge, Protocol, VirtualIp};
 pub use plan::{EndpointDelta, Overlay, Peer};
-pub use proxy_redirect::{ProxyClient, ProxyClients};
+pub use proxy_redirect::{ContainerListener, ContainerListeners};
 pub use report::{ReconcileResult, RepairHistory, Report};
 pub use return_path::supports_transparent_proxies;
 pub use settings::{Ipv6SubnetPool, Settings, SubnetPool, default_subnets};

@@ -11,9 +11,9 @@ use crate::controller::NetworkController;
 use crate::namespace::{NamespaceHandle, run_on_thread};
 use crate::transparent_proxy::listen_on_unused_port;
 use crate::{
-    Attachment, AttachmentStatus, Bridge, ContainerSockets, EndpointDelta, Error, Ipv4Net, Ipv6Subnet,
-    LocalAttachment, LocalAttachmentStatus, LocalInterface, LocalNetwork, Overlay, Protocol,
-    ProxiedDestinations, ProxyClients, ReconcileResult, Report, Resolver, ResolverSockets, Settings, Uplink,
+    Attachment, AttachmentStatus, Bridge, ContainerListeners, ContainerSockets, EndpointDelta, Error,
+    Ipv4Net, Ipv6Subnet, LocalAttachment, LocalAttachmentStatus, LocalInterface, LocalNetwork, Overlay,
+    Protocol, ProxiedDestinations, ReconcileResult, Report, Resolver, ResolverSockets, Settings, Uplink,
 };
 
 /// The configuration of a host's networks.
@@ -218,7 +218,7 @@ impl Network {
     }
 
     /// Sets the destinations, by overlay, whose TCP connections are redirected to the listeners of
-    /// [`Network::proxy_clients`]. Established connections go on.
+    /// [`Network::container_listeners`]. Established connections go on.
     pub async fn set_proxied(
         &self,
         destinations: BTreeMap<String, ProxiedDestinations>,
@@ -228,9 +228,9 @@ impl Network {
         run_on_thread(self.controller.namespace(), "redirect connections to the proxy", operation).await
     }
 
-    /// Returns the containers on overlays with proxied destinations, now and after each change.
-    pub fn proxy_clients(&self) -> tokio::sync::watch::Receiver<ProxyClients> {
-        self.controller.redirects.clients.subscribe()
+    /// Returns the listeners in containers on overlays with proxied destinations, now and after each change.
+    pub fn container_listeners(&self) -> tokio::sync::watch::Receiver<ContainerListeners> {
+        self.controller.redirects.listeners.subscribe()
     }
 
     /// Sets the caller's revision of the configuration applied last, for [`Network::revision`].

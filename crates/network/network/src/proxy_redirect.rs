@@ -19,24 +19,24 @@ use crate::drift::Action;
 use crate::namespace::{NamespaceHandle, run_inside};
 use crate::{Difference, Error, RESOLVER};
 
-/// A container whose connections to some virtual IPs are redirected. Keeps its namespace alive.
+/// The listener to which a container's connections to some virtual IPs are redirected. Keeps the namespace alive.
 #[derive(Debug, Clone)]
-pub struct ProxyClient {
+pub struct ContainerListener {
     pub listener: Arc<TcpListener>,
     pub namespace: Arc<File>,
-    /// The ids of its overlays that have proxied virtual IPs.
+    /// The ids of the container's overlays that have proxied virtual IPs.
     pub networks: Vec<String>,
 }
 
-/// The clients by the inode of their listener, which differs from that of an earlier process.
-pub type ProxyClients = BTreeMap<u64, ProxyClient>;
+/// The listeners by their inode, which differs from that of an earlier process.
+pub type ContainerListeners = BTreeMap<u64, ContainerListener>;
 
 /// The redirects of a host.
 #[derive(Debug, Default)]
 pub(crate) struct ProxyRedirects {
     /// By network. Until they are set, the redirects of an earlier process stay.
     destinations: Mutex<Option<BTreeMap<String, ProxiedDestinations>>>,
-    pub(crate) clients: watch::Sender<ProxyClients>,
+    pub(crate) listeners: watch::Sender<ContainerListeners>,
 }
 
 /// The desired redirect of one container.
@@ -55,14 +55,14 @@ pub(crate) enum RedirectState {
     Applied(Box<AppliedRedirect>),
 }
 
-/// A redirect, whose client is published until it is dropped.
+/// A redirect, whose listener is published until it is dropped.
 #[derive(Debug)]
 pub(crate) struct AppliedRedirect {
     id: u64,
-    client: ProxyClient,
+    container: ContainerListener,
     table: ProxyRedirect,
     verified: VerifiedGeneration,
-    clients: watch::Sender<ProxyClients>,
+    listeners: watch::Sender<ContainerListeners>,
 }
 
 impl ProxyRedirects {
@@ -90,7 +90,7 @@ impl RedirectState {
             Self::Absent => desired.networks.is_empty(),
             Self::Unknown => false,
             Self::Applied(applied) => {
-                applied.client.networks == desired.networks
+                applied.container.networks == desired.networks
                     && applied.table.destinations == desired.destinations
             }
         }
@@ -110,7 +110,7 @@ impl RedirectState {
         } else if let Self::Applied(applied) = self {
             applied.replace(desired, socket)?;
         } else {
-            let mut applied = AppliedRedirect::open(namespace, host.clients.clone())?;
+            let mut applied = AppliedRedirect::open(namespace, host.listeners.clone())?;
             applied.replace(desired, socket)?;
             *self = Self::Applied(Box::new(applied));
         }
@@ -132,7 +132,7 @@ impl RedirectState {
 }
 
 impl AppliedRedirect {
-    fn open(namespace: NamespaceHandle, clients: watch::Sender<ProxyClients>) -> Result<Self, Error> {
+    fn open(namespace: NamespaceHandle, listeners: watch::Sender<ContainerListeners>) -> Result<Self, Error> {
         const ACTION: &str = "open the proxy's listener in a container";
         let open = || -> io::Result<_> {
             let listener = TcpListener::bind((RESOLVER, 0))?;
@@ -143,26 +143,26 @@ impl AppliedRedirect {
             Ok((nix::sys::stat::fstat(&listener)?.st_ino, listener.local_addr()?.port(), Arc::new(listener)))
         };
         let (id, port, listener) = run_inside(&namespace, ACTION, || open().map_err(Error::kernel(ACTION)))?;
-        let client =
-            ProxyClient { listener, namespace: Arc::new(namespace.into_file()), networks: Vec::new() };
+        let container =
+            ContainerListener { listener, namespace: Arc::new(namespace.into_file()), networks: Vec::new() };
         let table = ProxyRedirect {
             destinations: ProxiedDestinations::default(),
             listener: SocketAddrV4::new(RESOLVER, port),
         };
-        Ok(Self { id, client, table, verified: None, clients })
+        Ok(Self { id, container, table, verified: None, listeners })
     }
 
     fn replace(&mut self, desired: DesiredRedirect, socket: &Socket) -> Result<(), Error> {
         let table = ProxyRedirect { destinations: desired.destinations, listener: self.table.listener };
         table.replace(socket)?;
-        (self.table, self.client.networks) = (table, desired.networks);
-        self.clients.send_modify(|clients| drop(clients.insert(self.id, self.client.clone())));
+        (self.table, self.container.networks) = (table, desired.networks);
+        self.listeners.send_modify(|listeners| drop(listeners.insert(self.id, self.container.clone())));
         Ok(())
     }
 }
 
 impl Drop for AppliedRedirect {
     fn drop(&mut self) {
-        self.clients.send_if_modified(|clients| clients.remove(&self.id).is_some());
+        self.listeners.send_if_modified(|listeners| listeners.remove(&self.id).is_some());
     }
 }

@@ -9,14 +9,14 @@ use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 
-use ingress::{Container, Ingress};
+use ingress::{ContainerListener, Ingress};
 use serde::{Deserialize, Serialize};
 
 use crate::dataplane::{ask, receive_reply};
 use crate::frame;
 use crate::message::Request;
 
-pub(crate) type Containers = BTreeMap<u64, Container>;
+pub(crate) type Containers = BTreeMap<u64, ContainerListener>;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum ContainerChange {
@@ -28,7 +28,7 @@ pub(crate) enum ContainerChange {
 
 /// Makes the containers of a process the desired ones.
 pub(crate) fn send(stream: &UnixStream, sent: &Containers, desired: &Containers) -> io::Result<()> {
-    for (id, Container { listener, namespace, networks }) in desired {
+    for (id, ContainerListener { listener, namespace, networks }) in desired {
         if sent.get(id).is_none_or(|sent| sent.networks != *networks) {
             let request = Request::Containers(ContainerChange::Put { id: *id, networks: networks.clone() });
             frame::send_with(
@@ -49,7 +49,7 @@ impl ContainerChange {
                 let missing = |_| io::Error::other("a container came without its listener and namespace");
                 let [listener, namespace] = <[OwnedFd; 2]>::try_from(attached).map_err(missing)?;
                 let (listener, namespace) = (Arc::new(listener.into()), Arc::new(namespace.into()));
-                ingress.put_container(id, Container { listener, namespace, networks })?;
+                ingress.put_container(id, ContainerListener { listener, namespace, networks })?;
             }
             Self::Retain(ids) => ingress.retain_containers(&ids),
         }

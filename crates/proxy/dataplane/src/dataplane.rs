@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use ingress::{
-    Container, EndpointDelta, Load, PortCounters, RouteDelta, Routing, ServiceCounters, Span, Table,
+    ContainerListener, EndpointDelta, Load, PortCounters, RouteDelta, Routing, ServiceCounters, Span, Table,
     Transport, VirtualIpDelta,
 };
 
@@ -111,7 +111,7 @@ impl Dataplane {
 
     /// Sets the containers that call virtual IPs, by ids that are never used again. Blocks until they are served, unless
     /// this handle has applied no table yet.
-    pub fn set_containers(&self, desired: BTreeMap<u64, Container>) -> Result<(), Error> {
+    pub fn set_containers(&self, desired: BTreeMap<u64, ContainerListener>) -> Result<(), Error> {
         let mut state = self.shared.state();
         let sent = std::mem::replace(&mut state.containers, desired);
         if let Some((stream, _)) = &state.connection

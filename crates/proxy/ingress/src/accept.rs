@@ -158,8 +158,8 @@ fn begin(
         _open: context.open.clone(),
     };
     let state = context.state.clone();
-    if let PortKind::Container(origin) = &port.kind {
-        tokio::spawn(virtual_ip::serve(stream, address, origin.clone(), guard, state));
+    if let PortKind::ContainerListener(container) = &port.kind {
+        tokio::spawn(virtual_ip::serve(stream, address, container.clone(), guard, state));
     } else {
         serve(stream, address, guard, state);
     }

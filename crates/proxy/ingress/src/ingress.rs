@@ -18,7 +18,7 @@ use crate::datagram;
 use crate::http;
 use crate::ports::Ports;
 use crate::timeouts::UNLIMITED;
-use crate::virtual_ip::{Container, Containers};
+use crate::virtual_ip::{ContainerListener, Containers};
 use crate::worker::{Command, WorkerThread};
 use crate::worker_pool::WorkerPool;
 use crate::worker_state::{SharedState, WorkerState};
@@ -298,7 +298,7 @@ impl Ingress {
     }
 
     /// Serves the listener of a container, or changes the networks of a known one. Ids must not be used again.
-    pub fn put_container(&self, id: u64, container: Container) -> io::Result<()> {
+    pub fn put_container(&self, id: u64, container: ContainerListener) -> io::Result<()> {
         self.containers.put(id, container, &self.workers[id as usize % self.workers.len()])
     }
 

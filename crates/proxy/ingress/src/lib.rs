@@ -13,7 +13,7 @@
 //!
 //! Listeners belong to the caller's network namespace. Connections to backends are made on worker threads, which
 //! [`Config::on_thread_start`] may move to another namespace. For a [`VirtualIp`], both are in the namespace of the
-//! [`Container`] that calls it.
+//! calling container, which has a [`ContainerListener`].
 //!
 //! [`Ingress::counters`] has the metrics of each port. Once enabled, [`Ingress::take_spans`] returns traces of HTTP
 //! requests, which continue those of their callers.
@@ -59,4 +59,4 @@ pub use table::{
     RoutedService, Routing, Table, TcpPort, Timeouts, Transport, VirtualIp, VirtualIpDelta,
 };
 pub use tracer::Span;
-pub use virtual_ip::Container;
+pub use virtual_ip::ContainerListener;

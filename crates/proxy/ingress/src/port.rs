@@ -1,4 +1,6 @@
-//! The runtime state of one published port: its current backends and its counters.
+//! The runtime state of a port: its current backends and its counters.
+//!
+//! Routes and virtual IPs share the code that serves published ports, so each of them is a [`Port`] too: see [`PortKind`].
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, PoisonError, RwLock};
@@ -8,7 +10,7 @@ use tokio::sync::watch;
 
 use crate::http_metrics::HttpMetrics;
 use crate::timeouts::PortTimeouts;
-use crate::virtual_ip::{AddressWatch, Origin, Redirect};
+use crate::virtual_ip::{AddressWatch, ClientContainer, Redirect};
 use crate::{AppProtocol, Backend, PortCounters, PublishedPort, TcpPort, Timeouts, Transport};
 
 /// The number and the transport protocol of a port.
@@ -43,12 +45,13 @@ pub(crate) struct Port {
     http: OnceLock<HttpMetrics>,
 }
 
+/// What a [`Port`] stands for.
 #[derive(Debug)]
 pub(crate) enum PortKind {
     /// A published port, or a route.
     Published,
     /// The listener in a container. Like a published port, it has a share of the limit of connections.
-    Container(Arc<Origin>),
+    ContainerListener(Arc<ClientContainer>),
     /// The port of a virtual IP, as one connection of a container sees it.
     Redirected(Redirect),
 }
@@ -56,6 +59,7 @@ pub(crate) enum PortKind {
 /// The network namespace of a connection to a backend. Pools never mix them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Namespace {
+    /// The namespace of the worker threads, for published ports and routes.
     Worker,
     Container(u64),
 }
@@ -156,7 +160,7 @@ impl Port {
 
     /// Returns the namespace from which backends are reached.
     pub(crate) fn namespace(&self) -> Namespace {
-        self.redirect().map_or(Namespace::Worker, |redirect| Namespace::Container(redirect.container()))
+        self.redirect().map_or(Namespace::Worker, |redirect| Namespace::Container(redirect.container_id()))
     }
 
     /// Returns `true` if HTTP clients have to reconnect, since their virtual IP is no longer proxied.

@@ -12,8 +12,8 @@ mod namespace;
 
 pub(crate) use address_watch::{AddressWatch, spawn_watched};
 pub(crate) use connection::{Redirect, has_connections, serve};
-pub use containers::Container;
-pub(crate) use containers::{Containers, Origin};
+pub use containers::ContainerListener;
+pub(crate) use containers::{ClientContainer, Containers};
 pub(crate) use destinations::Destinations;
 
 /// Stands for all virtual IPs where idle connections are evicted by their port. It cannot be published.

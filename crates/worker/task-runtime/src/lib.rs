@@ -52,7 +52,7 @@ pub use dns_server::DnsServer;
 pub use network_error::NetworkError;
 pub use networks::Networks;
 pub use overlays::{Cluster, ClusterAccess, Overlays};
-pub use proxied_services::send_proxy_clients_forever;
+pub use proxied_services::send_container_listeners_forever;
 
 /// The container runtime of this node's tasks.
 pub struct Runtime {

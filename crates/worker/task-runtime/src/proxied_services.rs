@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use agent::{NetworkState, OverlayChange, ServiceEndpoint};
 use dataplane::Dataplane;
-use ingress::{Backend, Container, VirtualIp, VirtualIpDelta};
+use ingress::{Backend, VirtualIp, VirtualIpDelta};
 use model::{NetworkId, ServiceId};
-use network::{Network, ProxiedDestinations, ProxyClient};
+use network::{ContainerListener, Network, ProxiedDestinations};
 
 use crate::NetworkError;
 
@@ -79,17 +79,17 @@ fn backends(endpoints: &[ServiceEndpoint], service: ServiceId) -> Vec<Backend> {
 }
 
 /// Gives the proxy the listeners in the containers of this host, whenever they change.
-pub async fn send_proxy_clients_forever(network: Network, dataplane: Dataplane) -> Infallible {
-    let mut clients = network.proxy_clients();
+pub async fn send_container_listeners_forever(network: Network, dataplane: Dataplane) -> Infallible {
+    let mut listeners = network.container_listeners();
     loop {
-        let current = clients.borrow_and_update().clone().into_iter();
-        let containers = current.map(|(id, ProxyClient { listener, namespace, networks })| {
-            (id, Container { listener, namespace, networks })
+        let current = listeners.borrow_and_update().clone().into_iter();
+        let containers = current.map(|(id, ContainerListener { listener, namespace, networks })| {
+            (id, ingress::ContainerListener { listener, namespace, networks })
         });
         let dataplane = dataplane.clone();
         let send = move || dataplane.set_containers(containers.collect()).map_err(NetworkError::from);
         match tokio::task::spawn_blocking(send).await.map_err(NetworkError::from).flatten() {
-            Ok(()) => clients.changed().await.expect("`network` has the sender"),
+            Ok(()) => listeners.changed().await.expect("`network` has the sender"),
             Err(error) => {
                 let error = format::error_chain(&error);
                 tracing::warn!(error, "connections to virtual IPs wait for the proxy; retrying");

@@ -329,14 +329,14 @@ fn only_proxied_ports_of_the_own_overlays_are_redirected_also_after_a_repair() {
     lab.run_in(&a.namespace, "nft flush set ip drover_proxy virtual_ports");
     wait(one.reconcile()).unwrap();
 
-    let clients: Vec<_> = one.proxy_clients().borrow().values().cloned().collect();
+    let clients: Vec<_> = one.container_listeners().borrow().values().cloned().collect();
     assert_eq!(clients.len(), 1);
     let _redirected = connect(&a.namespace, (WEB, 81), DEADLINE).unwrap();
     eventually("it is accepted", || clients[0].listener.accept().is_ok_and(|(_, from)| from.ip() == A));
     assert_eq!(answered(&a.namespace, WEB), format!("a {A}"));
     assert!(connect(&red.namespace, (WEB, 81), DEADLINE).is_err());
     wait(one.detach("a")).unwrap();
-    assert!(one.proxy_clients().borrow().is_empty());
+    assert!(one.container_listeners().borrow().is_empty());
 }
 
 #[test]

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use super::{Origin, namespace};
+use super::{ClientContainer, namespace};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -27,10 +27,10 @@ thread_local! {
 pub(crate) struct AddressWatch(watch::Receiver<()>);
 
 impl AddressWatch {
-    pub(super) fn start(origin: &Origin, address: IpAddr) -> AddressWatch {
-        let key = (origin.id, address);
+    pub(super) fn start(container: &ClientContainer, address: IpAddr) -> AddressWatch {
+        let key = (container.id, address);
         let start = || {
-            tokio::spawn(check_periodically(key, origin.namespace.clone()));
+            tokio::spawn(check_periodically(key, container.namespace.clone()));
             watch::Sender::new(())
         };
         AddressWatch(WATCHES.with_borrow_mut(|watches| watches.entry(key).or_insert_with(start).subscribe()))

@@ -11,7 +11,7 @@ use socket2::SockRef;
 use tokio::net::{TcpSocket, TcpStream};
 
 use super::destinations::Destination;
-use super::{AddressWatch, Origin, PORT_KEY, namespace};
+use super::{AddressWatch, ClientContainer, PORT_KEY, namespace};
 use crate::accept::{self, ConnectionGuard};
 use crate::connect::abort_on_close;
 use crate::http;
@@ -29,7 +29,7 @@ thread_local! {
 /// The two ends of a redirected connection. It stays on the worker that created it.
 #[derive(Debug)]
 pub(crate) struct Redirect {
-    origin: Arc<Origin>,
+    container: Arc<ClientContainer>,
     destination: Arc<Destination>,
     /// The port that the client connected to.
     pub(crate) port: u16,
@@ -39,16 +39,17 @@ pub(crate) struct Redirect {
 pub(crate) async fn serve(
     stream: TcpStream,
     address: SocketAddr,
-    origin: Arc<Origin>,
+    container: Arc<ClientContainer>,
     guard: ConnectionGuard,
     state: Arc<WorkerState>,
 ) {
     let Some(original) = original_destination(&stream) else { return abort_on_close(&stream) };
-    let found = tokio::time::timeout(TABLE_TIMEOUT, origin.destinations.find(origin.id, original)).await;
+    let found =
+        tokio::time::timeout(TABLE_TIMEOUT, container.destinations.find(container.id, original)).await;
     let Ok(Some(destination)) = found else { return abort_on_close(&stream) };
     let snapshot = PortSnapshot { protocol: destination.protocol, service: destination.service.clone() };
     let upstream = destination.upstream.clone();
-    let kind = PortKind::Redirected(Redirect::new(origin, address, destination, original.port()));
+    let kind = PortKind::Redirected(Redirect::new(container, address, destination, original.port()));
     let port = Arc::new(Port::with_upstream(PORT_KEY, kind, snapshot, upstream));
     accept::serve(stream, address, guard.redirect_to(&port), state);
 }
@@ -65,18 +66,23 @@ fn original_destination(stream: &TcpStream) -> Option<SocketAddrV4> {
 }
 
 impl Redirect {
-    fn new(origin: Arc<Origin>, client: SocketAddr, destination: Arc<Destination>, port: u16) -> Redirect {
-        CONNECTIONS.with_borrow_mut(|counts| *counts.entry(origin.id).or_default() += 1);
-        Redirect { address_watch: AddressWatch::start(&origin, client.ip()), origin, destination, port }
+    fn new(
+        container: Arc<ClientContainer>,
+        client: SocketAddr,
+        destination: Arc<Destination>,
+        port: u16,
+    ) -> Redirect {
+        CONNECTIONS.with_borrow_mut(|counts| *counts.entry(container.id).or_default() += 1);
+        Redirect { address_watch: AddressWatch::start(&container, client.ip()), container, destination, port }
     }
 
-    pub(crate) fn container(&self) -> u64 {
-        self.origin.id
+    pub(crate) fn container_id(&self) -> u64 {
+        self.container.id
     }
 
     /// Creates a socket in the namespace of the container.
     pub(crate) fn socket(&self) -> io::Result<TcpSocket> {
-        namespace::socket_in(&self.origin.namespace)
+        namespace::socket_in(&self.container.namespace)
     }
 
     pub(crate) fn is_removed(&self) -> bool {
@@ -93,7 +99,7 @@ impl Drop for Redirect {
     /// Closes the pooled connections of a container with its last connection. If it has exited, its interfaces are about
     /// to be removed, after which backends would never see these connections end.
     fn drop(&mut self) {
-        let container = self.origin.id;
+        let container = self.container.id;
         let was_last = CONNECTIONS.try_with(|counts| {
             let mut counts = counts.borrow_mut();
             let left = *counts.entry(container).and_modify(|count| *count -= 1).or_default();

@@ -15,13 +15,13 @@ use crate::AppProtocol;
 use crate::port::{Port, PortKind, PortSnapshot};
 use crate::worker::{Command, WorkerThread};
 
-/// A container whose connections to virtual IPs are redirected to the proxy.
+/// The listener to which a container's connections to virtual IPs are redirected.
 #[derive(Debug, Clone)]
-pub struct Container {
-    /// The non-blocking listener inside its network namespace.
+pub struct ContainerListener {
+    /// The non-blocking listener inside the container's network namespace.
     pub listener: Arc<TcpListener>,
     pub namespace: Arc<File>,
-    /// The networks whose virtual IPs it can use.
+    /// The networks whose virtual IPs the container can use.
     pub networks: Vec<String>,
 }
 
@@ -32,9 +32,9 @@ pub(crate) struct Containers {
     listeners: Mutex<BTreeMap<u64, oneshot::Sender<()>>>,
 }
 
-/// A container, for as long as it has a listener or a connection.
+/// A container that calls virtual IPs, for as long as it has a listener or a connection.
 #[derive(Debug)]
-pub(crate) struct Origin {
+pub(crate) struct ClientContainer {
     pub(super) id: u64,
     pub(super) namespace: Arc<File>,
     pub(super) destinations: Arc<Destinations>,
@@ -42,14 +42,16 @@ pub(crate) struct Origin {
 
 impl Containers {
     /// Adds a container, or changes its networks. The worker hands connections off to the others as usual.
-    pub(crate) fn put(&self, id: u64, container: Container, worker: &WorkerThread) -> io::Result<()> {
-        let Container { listener, namespace, networks } = container;
+    pub(crate) fn put(&self, id: u64, container: ContainerListener, worker: &WorkerThread) -> io::Result<()> {
+        let ContainerListener { listener, namespace, networks } = container;
         if let Entry::Vacant(entry) = self.listeners.lock().unwrap_or_else(PoisonError::into_inner).entry(id)
         {
-            let origin = Arc::new(Origin { id, namespace, destinations: self.destinations.clone() });
+            let container =
+                Arc::new(ClientContainer { id, namespace, destinations: self.destinations.clone() });
             let snapshot = PortSnapshot { protocol: AppProtocol::Bytes, service: String::new() };
             let no_backends = Arc::new(Upstream::new(Arc::default()));
-            let port = Port::with_upstream(PORT_KEY, PortKind::Container(origin), snapshot, no_backends);
+            let port =
+                Port::with_upstream(PORT_KEY, PortKind::ContainerListener(container), snapshot, no_backends);
             let (stop_sender, stop) = oneshot::channel();
             // A worker that has ended needs no listener.
             let _ =
@@ -65,7 +67,7 @@ impl Containers {
     }
 }
 
-impl Drop for Origin {
+impl Drop for ClientContainer {
     fn drop(&mut self) {
         self.destinations.remove_container(self.id);
     }

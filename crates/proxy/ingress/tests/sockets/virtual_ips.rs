@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use hyper::client::conn::http2::{SendRequest, handshake};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use ingress::{Backend, Config, Container, Ingress, Policy, Table, VirtualIp};
+use ingress::{Backend, Config, ContainerListener, Ingress, Policy, Table, VirtualIp};
 use nix::sched::{CloneFlags, unshare};
 
 use crate::http::GET;
@@ -43,7 +43,9 @@ fn become_container(ingress: &Ingress, id: u64, network: &str) -> u16 {
     let address = listener.local_addr().unwrap();
     translate(&VIRTUAL_IP.to_string(), address);
     let namespace = Arc::new(File::open("/proc/thread-self/ns/net").unwrap());
-    ingress.put_container(id, Container { listener, namespace, networks: vec![network.into()] }).unwrap();
+    ingress
+        .put_container(id, ContainerListener { listener, namespace, networks: vec![network.into()] })
+        .unwrap();
     address.port()
 }
 
