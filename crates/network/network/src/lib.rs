@@ -18,6 +18,7 @@ mod bridge;
 mod bridge_address;
 mod container;
 mod container_filter;
+mod container_sockets;
 mod controller;
 mod data_path;
 mod drift;
@@ -25,7 +26,6 @@ mod error;
 mod firewall;
 mod host_networks;
 mod host_port;
-mod in_flight;
 mod interface_options;
 mod ipv6;
 mod ipv6_proxy;
@@ -52,10 +52,10 @@ mod virtual_ips;
 
 pub use container::{Attachment, AttachmentStatus, BridgeInterface, OverlayAddress, Uplink};
 pub use container_filter::{RESOLVER, Resolver, ResolverSockets};
+pub use container_sockets::ContainerSockets;
 pub use drift::Subject;
 pub use error::Error;
 pub use host_port::HostPort;
-pub use in_flight::ContainerSockets;
 pub use interface_options::{InterfaceOptions, InterfaceSysctl};
 pub use ipv6::{Ipv6Interface, Ipv6Request, Ipv6Subnet};
 pub use local::{

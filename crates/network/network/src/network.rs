@@ -191,7 +191,7 @@ impl Network {
     }
 
     /// Opens a handle to observe the TCP sockets of a container.
-    pub async fn connections(&self, container_id: &str) -> Result<ContainerSockets, Error> {
+    pub async fn container_sockets(&self, container_id: &str) -> Result<ContainerSockets, Error> {
         let path = self.controller.namespace_of(container_id)?;
         let open = move || ContainerSockets::open(&path);
         run_on_thread(self.controller.namespace(), "open a socket in a container", open).await

@@ -65,7 +65,8 @@ async fn read(engine: &Engine, assignment: &TaskAssignment) -> Option<Listeners>
     if known.is_empty() && spec.endpoint.ports.is_empty() && spec.endpoint.route_format.is_none() {
         return None;
     }
-    let listening = engine.network().connections(&id).await.and_then(|sockets| sockets.listening_ports());
+    let listening =
+        engine.network().container_sockets(&id).await.and_then(|sockets| sockets.listening_ports());
     let listening = listening.inspect_err(|error| warn(&id, error)).ok()?;
     let listeners = updated(&Listeners { open: PortSet::default(), closed: known }, &listening);
     (listeners != Listeners::default()).then_some(listeners)
@@ -77,7 +78,7 @@ async fn wait_for_port(engine: &Engine, id: &ContainerId, last: &Listeners) -> O
     if last.closed.is_empty() {
         return std::future::pending().await;
     }
-    let sockets = engine.network().connections(id).await.inspect_err(|error| warn(id, error)).ok()?;
+    let sockets = engine.network().container_sockets(id).await.inspect_err(|error| warn(id, error)).ok()?;
     let (initial_uptime, since) = (uptime(engine, id), Instant::now());
     loop {
         let turn = TURN.lock().await;

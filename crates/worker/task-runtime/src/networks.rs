@@ -44,7 +44,7 @@ pub struct Networks {
     dns_server: DnsServer,
     dataplane: Dataplane,
     /// Set if the proxy got a table when the last state was applied.
-    serves_ports: Arc<Mutex<bool>>,
+    has_proxy_table: Arc<Mutex<bool>>,
     applied: watch::Sender<BTreeSet<String>>,
     /// The applied networks, as objects of the cluster.
     cluster_networks: watch::Sender<Vec<model::Network>>,
@@ -52,7 +52,7 @@ pub struct Networks {
     services: watch::Sender<BTreeSet<(NetworkId, ServiceId)>>,
     /// Those whose virtual IPs are in the table of the proxy.
     proxied: watch::Sender<BTreeSet<(NetworkId, ServiceId)>>,
-    /// Written while `serves_ports` is locked, so that an older result never replaces a newer one.
+    /// Written while `has_proxy_table` is locked, so that an older result never replaces a newer one.
     port_failures: watch::Sender<Vec<PortFailure>>,
     /// The TCP ports of the daemon.
     reserved_ports: Arc<BTreeSet<u16>>,
@@ -70,7 +70,7 @@ impl Networks {
             network,
             dns_server,
             dataplane,
-            serves_ports: Arc::default(),
+            has_proxy_table: Arc::default(),
             applied,
             cluster_networks,
             services: watch::Sender::default(),
@@ -195,7 +195,7 @@ impl Networks {
         /// Long requests are checked less often.
         const CHECK_INTERVAL_MAX: Duration = Duration::from_millis(200);
         let idle = async {
-            let connections = self.network.connections(id).await?;
+            let connections = self.network.container_sockets(id).await?;
             let (mut idle_checks, mut pause) = (0, CHECK_INTERVAL);
             while idle_checks < IDLE_CHECKS {
                 tokio::time::sleep(if idle_checks == 0 { pause } else { CHECK_INTERVAL }).await;
@@ -274,10 +274,10 @@ impl Networks {
             self.network.apply_deltas(deltas).await?;
         }
         let ports: Vec<_> = ports.iter().filter_map(|(port, backends)| port_delta(*port, backends)).collect();
-        let serves_ports = self.serves_ports.lock().await;
+        let has_proxy_table = self.has_proxy_table.lock().await;
         let routes: Vec<_> =
             routes.iter().map(|(service, backends)| route_delta(*service, backends)).collect();
-        if *serves_ports {
+        if *has_proxy_table {
             if !ports.is_empty() {
                 self.change_table(move |dataplane| dataplane.apply_deltas(ports)).await?;
             }
@@ -296,7 +296,7 @@ impl Networks {
 
     /// Serves the published ports through the ingress network, and the proxied virtual IPs.
     async fn publish(&self, state: &NetworkState, virtual_ips: VirtualIps) -> Result<(), NetworkError> {
-        let mut serves_ports = self.serves_ports.lock().await;
+        let mut has_proxy_table = self.has_proxy_table.lock().await;
         let dataplane = self.dataplane.clone();
         self.proxied.send_replace(virtual_ips.keys().copied().collect());
         let virtual_ips = proxied_services::table_entries(virtual_ips);
@@ -308,10 +308,10 @@ impl Networks {
                     policies: ingress_table::policies(state),
                     ..ingress::Table::default()
                 };
-                *serves_ports = true;
+                *has_proxy_table = true;
                 self.change_table(move |dataplane| dataplane.apply_without_network(table)).await?;
                 self.mark_lost(&state.lost_tasks).await?;
-            } else if std::mem::take(&mut *serves_ports) {
+            } else if std::mem::take(&mut *has_proxy_table) {
                 spawn_blocking(move || dataplane.stop()).await?;
             }
             self.network.set_service_ports(BTreeSet::new());
@@ -332,12 +332,12 @@ impl Networks {
         table.local_subnets =
             bridges.iter().map(|net| (net.address(), net.prefix())).chain([NODE_SUBNET]).collect();
         self.network.set_service_ports(service_ports(&table));
-        *serves_ports = true;
+        *has_proxy_table = true;
         self.change_table(move |dataplane| dataplane.apply(&network, namespace.into_file(), table)).await?;
         self.mark_lost(&state.lost_tasks).await
     }
 
-    /// Changes the table of the proxy. `serves_ports` must be locked.
+    /// Changes the table of the proxy. `has_proxy_table` must be locked.
     async fn change_table(
         &self,
         change: impl FnOnce(Dataplane) -> Result<Vec<ListenFailure>, dataplane::Error> + Send + 'static,
@@ -382,8 +382,8 @@ impl Networks {
     async fn poll_port_failures(self) {
         loop {
             tokio::time::sleep(PORT_CHECK_INTERVAL).await;
-            let serves_ports = self.serves_ports.lock().await;
-            if !*serves_ports || self.port_failures.borrow().is_empty() {
+            let has_proxy_table = self.has_proxy_table.lock().await;
+            if !*has_proxy_table || self.port_failures.borrow().is_empty() {
                 return;
             }
             let dataplane = self.dataplane.clone();
@@ -397,7 +397,7 @@ impl Networks {
     /// Removes all networks and published ports of the cluster.
     pub async fn leave(&self) {
         let dataplane = self.dataplane.clone();
-        *self.serves_ports.lock().await = false;
+        *self.has_proxy_table.lock().await = false;
         if let Err(error) = spawn_blocking(move || dataplane.stop()).await {
             tracing::warn!(%error, "cannot stop serving published ports");
         }

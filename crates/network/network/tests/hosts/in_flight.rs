@@ -16,7 +16,7 @@ fn used_connection_counts_until_it_is_closed_and_an_unused_one_does_not() {
     let server = wait(one.attach("server", &on_overlay("net", SERVER))).unwrap();
     let client = wait(one.attach("client", &on_overlay("net", CLIENT))).unwrap();
     let connections_by_id =
-        ["server", "client", "unknown"].map(|id| (id, wait(one.connections(id)).unwrap()));
+        ["server", "client", "unknown"].map(|id| (id, wait(one.container_sockets(id)).unwrap()));
     let in_flight = |id: &str| {
         let (_, connections) = connections_by_id.iter().find(|(of, _)| *of == id).unwrap();
         wait(connections.in_flight()).unwrap()
@@ -67,7 +67,7 @@ fn ports_listen_if_other_containers_can_connect_to_them() {
         (listeners, TcpListener::bind("[::]:7").unwrap())
     });
 
-    let ports = wait(one.connections("server")).unwrap().listening_ports().unwrap();
+    let ports = wait(one.container_sockets("server")).unwrap().listening_ports().unwrap();
     assert_eq!(ports, [1, 2, 3, 4].into());
     for port in 1..=7 {
         let connected = connect(&client.namespace, SocketAddr::from((SERVER, port)), DEADLINE);

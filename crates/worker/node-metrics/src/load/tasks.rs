@@ -46,6 +46,6 @@ impl TaskSampler {
 }
 
 async fn connections(engine: &Engine, container: &str) -> Option<f64> {
-    let sockets = engine.network().connections(container).await.ok()?;
+    let sockets = engine.network().container_sockets(container).await.ok()?;
     Some(tokio::task::spawn_blocking(move || sockets.established()).await.ok()?.ok()? as f64)
 }
