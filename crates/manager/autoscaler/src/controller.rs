@@ -12,7 +12,7 @@ use store::{Change, View};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use crate::observation::{self, Observer, REPORT_AGE_MAX, Received};
+use crate::observation::{self, Observer, REPORT_AGE_MAX, ReceivedReport};
 use crate::scaler::{Decision, Scaler};
 use crate::status::{Status, Statuses};
 use crate::streams::Streams;
@@ -44,7 +44,7 @@ async fn lead(proposer: &Proposer, client: NodeClient, statuses: &Statuses) {
     let (epoch, mut views) = (Instant::now(), proposer.views());
     let (sender, mut arrivals) = mpsc::channel(REPORT_QUEUE_CAPACITY);
     let mut streams = Streams::new(client, sender, epoch);
-    let (mut services, mut reports) = (Services::default(), BTreeMap::<NodeId, Received>::new());
+    let (mut services, mut reports) = (Services::default(), BTreeMap::<NodeId, ReceivedReport>::new());
     let mut known_index = None;
     loop {
         views.mark_unchanged();
@@ -83,9 +83,9 @@ fn has_traffic_at_zero(view: &View, report: &LoadReport) -> bool {
 
 /// The autoscaled services. Each write of a spec has another key, so that a manual `scale` starts the down delay again.
 #[derive(Default)]
-struct Services(BTreeMap<(ServiceId, Version), Tracked>);
+struct Services(BTreeMap<(ServiceId, Version), AutoscaledService>);
 
-struct Tracked {
+struct AutoscaledService {
     service: Arc<Service>,
     scaler: Scaler,
     unplaceable_until: Duration,
@@ -98,8 +98,12 @@ impl Services {
         self.0.extend(autoscaled.cloned().filter_map(|service| {
             let key = (service.id, service.spec_based_on);
             let tracked = match known.remove(&key) {
-                Some(tracked) => Tracked { service, ..tracked },
-                None => Tracked { scaler: Scaler::new(&service.spec, now)?, service, unplaceable_until: now },
+                Some(tracked) => AutoscaledService { service, ..tracked },
+                None => AutoscaledService {
+                    scaler: Scaler::new(&service.spec, now)?,
+                    service,
+                    unplaceable_until: now,
+                },
             };
             Some((key, tracked))
         }));
@@ -133,7 +137,7 @@ impl Services {
     }
 }
 
-impl Tracked {
+impl AutoscaledService {
     /// Limits a decision to the replicas that the cluster can place: an update would not get past a pending one.
     fn fit(&mut self, decision: Decision, observer: &Observer<'_>) -> Option<Decision> {
         let current = self.service.spec.replicas()?;

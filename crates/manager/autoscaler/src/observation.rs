@@ -18,7 +18,7 @@ const WARM_UP: Duration = Duration::from_secs(5);
 const VALUE_MAX: f64 = 1e15;
 
 /// A report with the query that it answers, and the time of its arrival.
-pub(crate) struct Received {
+pub(crate) struct ReceivedReport {
     pub report: LoadReport,
     pub query: Arc<LoadQuery>,
     pub at: Duration,
@@ -69,7 +69,7 @@ pub(crate) fn sources(spec: &ServiceSpec) -> LoadSources {
 /// All that the leader knows at one time.
 pub(crate) struct Observer<'a> {
     pub view: &'a View,
-    pub reports: &'a BTreeMap<NodeId, Received>,
+    pub reports: &'a BTreeMap<NodeId, ReceivedReport>,
     /// The monotonic time of reports.
     pub now: Duration,
     /// The time of the log.
@@ -140,17 +140,19 @@ impl Observer<'_> {
             match value {
                 _ if !is_needed => {}
                 Some(value) => observation.add(signal, value),
-                None => observation.miss(node, "a replica is not measured"),
+                None => observation.record_missing(node, "a replica is not measured"),
             }
         }
     }
 
     fn add_proxy(&self, observation: &mut Observation, service: &str, node: &Node) {
-        let Some(Received { report, query, .. }) = self.report_of(observation, node) else { return };
+        let Some(ReceivedReport { report, query, .. }) = self.report_of(observation, node) else { return };
         if !query.services.get(service).is_some_and(|sources| sources.proxy) {
-            return observation.miss(node, "it has not reported yet");
+            return observation.record_missing(node, "it has not reported yet");
         }
-        let Some(loads) = &report.proxy else { return observation.miss(node, "its proxy does not answer") };
+        let Some(loads) = &report.proxy else {
+            return observation.record_missing(node, "its proxy does not answer");
+        };
         if let Some(load) = loads.get(service) {
             observation.has_traffic = true;
             observation.has_backlog |= load.has_backlog;
@@ -159,12 +161,12 @@ impl Observer<'_> {
         }
     }
 
-    fn report_of(&self, observation: &mut Observation, node: &Node) -> Option<&Received> {
+    fn report_of(&self, observation: &mut Observation, node: &Node) -> Option<&ReceivedReport> {
         let received = self.reports.get(&node.id).filter(|received| self.now < received.at + REPORT_AGE_MAX);
         match received {
             Some(received) => observation.measured_at = observation.measured_at.min(received.at),
-            None if lacks_load_route(node) => observation.miss(node, "upgrade Drover on it"),
-            None => observation.miss(node, "it does not report"),
+            None if is_too_old_to_report(node) => observation.record_missing(node, "upgrade Drover on it"),
+            None => observation.record_missing(node, "it does not report"),
         }
         received
     }
@@ -175,7 +177,7 @@ impl Observation {
         *self.load.entry(signal).or_default() += value.clamp(0.0, VALUE_MAX);
     }
 
-    fn miss(&mut self, node: &Node, cause: &'static str) {
+    fn record_missing(&mut self, node: &Node, cause: &'static str) {
         if !mutant::is_active("missing-load-is-zero") {
             self.blocker = Some(ScaleDownBlocker::Unmeasured(node.name(), cause));
         }
@@ -183,7 +185,7 @@ impl Observation {
 }
 
 /// Returns `true` if the format version of a node is too old to report load.
-pub(crate) fn lacks_load_route(node: &Node) -> bool {
+pub(crate) fn is_too_old_to_report(node: &Node) -> bool {
     node.format_version().is_some_and(|version| version < FormatVersion::V4)
 }
 
@@ -195,7 +197,7 @@ mod tests {
     use super::*;
 
     /// Observes a cluster in which only node `a` reports: 3 requests, and one CPU for each task of any node.
-    fn observe(nodes: &str, service: &str, change: fn(&mut Received)) -> Observation {
+    fn observe(nodes: &str, service: &str, change: fn(&mut ReceivedReport)) -> Observation {
         let mut view = parse(&format!(
             "node a format=4 | {nodes} | web drover.autoscale=1..9 drover.autoscale.target={service}"
         ));
@@ -213,7 +215,7 @@ mod tests {
         };
         let query =
             Arc::new(LoadQuery { services: [(service.id.to_string(), sources(&service.spec))].into() });
-        let mut received = Received { report, query, at: REPORT_AGE_MAX };
+        let mut received = ReceivedReport { report, query, at: REPORT_AGE_MAX };
         change(&mut received);
         let reports = [(NodeId::from_bits(id_bits("a")), received)].into();
         Observer { view: &view, reports: &reports, now: REPORT_AGE_MAX, log_time: NOW }.observe(service)

@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
-use crate::observation::{REPORT_AGE_MAX, Received, lacks_load_route};
+use crate::observation::{REPORT_AGE_MAX, ReceivedReport, is_too_old_to_report};
 
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 /// Short, since a request may be waiting on the node.
@@ -29,12 +29,12 @@ pub(crate) struct Streams {
 struct Reader {
     client: NodeClient,
     query: Arc<LoadQuery>,
-    reports: mpsc::Sender<(NodeId, Received)>,
+    reports: mpsc::Sender<(NodeId, ReceivedReport)>,
     epoch: Instant,
 }
 
 impl Streams {
-    pub fn new(client: NodeClient, reports: mpsc::Sender<(NodeId, Received)>, epoch: Instant) -> Self {
+    pub fn new(client: NodeClient, reports: mpsc::Sender<(NodeId, ReceivedReport)>, epoch: Instant) -> Self {
         let reader = Reader { client, query: Arc::default(), reports, epoch };
         Self { reader, tasks: JoinSet::new(), by_node: BTreeMap::new() }
     }
@@ -42,7 +42,7 @@ impl Streams {
     /// Opens and closes streams, so that each node that can answer the query does.
     pub fn reconcile(&mut self, view: &View, query: LoadQuery) {
         let has_services = !query.services.is_empty();
-        let is_asked = |node: &Node| node.status.state != NodeState::Down && !lacks_load_route(node);
+        let is_asked = |node: &Node| node.status.state != NodeState::Down && !is_too_old_to_report(node);
         let is_new_query = *self.reader.query != query;
         if is_new_query {
             self.reader.query = Arc::new(query);
@@ -74,7 +74,7 @@ impl Reader {
         loop {
             let report = stream.next().await?;
             *backoff = BACKOFF_MIN;
-            let received = Received { report, query: self.query.clone(), at: self.epoch.elapsed() };
+            let received = ReceivedReport { report, query: self.query.clone(), at: self.epoch.elapsed() };
             if self.reports.send((node, received)).await.is_err() {
                 return Ok(());
             }

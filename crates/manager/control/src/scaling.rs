@@ -8,7 +8,7 @@ use store::View;
 
 use crate::{Error, ErrorKind, routes};
 
-const HTTP_PATHS: &str = "a route, a published port with app_protocol=http, or --balance-requests";
+const HTTP_PROXY_OPTIONS: &str = "a route, a published port with app_protocol=http, or --balance-requests";
 
 /// The labels that set the number of replicas, and how the load is distributed among them.
 const LABELS: [&label::Label; 10] = [
@@ -43,12 +43,12 @@ pub(crate) fn check(spec: &ServiceSpec) -> Result<(), Error> {
     if targets.is_empty() && bounds.max > bounds.min.max(1) {
         return refuse(&format!(
             "autoscaling needs a target: set --autoscale-target to requests=N, connections=N, cpu=CPUS or memory=SIZE; \
-             or set --reserve-cpu; or set --max-concurrency with {HTTP_PATHS}"
+             or set --reserve-cpu; or set --max-concurrency with {HTTP_PROXY_OPTIONS}"
         ));
     }
     if targets.contains_key(&LoadSignal::Requests) && !spec.has_proxied_requests() {
         return refuse(&format!(
-            "no proxy counts the requests of this service: add {HTTP_PATHS}, or use another target"
+            "no proxy counts the requests of this service: add {HTTP_PROXY_OPTIONS}, or use another target"
         ));
     }
     let mut networks = spec.task.networks.iter().map(|network| PredefinedNetwork::find(&network.target));
@@ -79,14 +79,14 @@ pub(crate) fn warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
     let (extensions, bounds) = (spec.labels.extensions(), spec.autoscale_bounds());
     let (is_http, scales_from_zero) = (spec.has_proxied_requests(), extensions.autoscale.scales_from_zero());
     let has_queue = scales_from_zero || is_http && extensions.traffic.max_concurrency.is_some();
-    let queue_need = if is_http { "--max-concurrency, or autoscaling from 0" } else { HTTP_PATHS };
+    let queue_need = if is_http { "--max-concurrency, or autoscaling from 0" } else { HTTP_PROXY_OPTIONS };
     let mut warnings = Vec::new();
     for (label, has_effect, need) in [
         (&label::AUTOSCALE_TARGET, bounds.is_some(), "--autoscale"),
         (&label::AUTOSCALE_DOWN_DELAY, bounds.is_some(), "--autoscale"),
-        (&label::MAX_CONCURRENCY, is_http, HTTP_PATHS),
-        (&label::RETRIES, is_http, HTTP_PATHS),
-        (&label::OUTLIER_ERRORS, is_http, HTTP_PATHS),
+        (&label::MAX_CONCURRENCY, is_http, HTTP_PROXY_OPTIONS),
+        (&label::RETRIES, is_http, HTTP_PROXY_OPTIONS),
+        (&label::OUTLIER_ERRORS, is_http, HTTP_PROXY_OPTIONS),
         (&label::QUEUE_LENGTH, has_queue, queue_need),
         (&label::QUEUE_TIMEOUT, has_queue, queue_need),
     ] {
@@ -150,14 +150,16 @@ pub(crate) fn keep_replicas(
     let current = service.spec.autoscale_bounds().and(service.spec.replicas());
     let (Some(current), Some(requested)) = (current, spec.replicas()) else { return Ok(()) };
     let Some(bounds) = spec.autoscale_bounds() else {
-        if service.replicas_at(read_version) == Some(requested) && !is_from_file(spec, &service.spec) {
+        if service.replicas_at(read_version) == Some(requested)
+            && !is_from_docker_stack_deploy(spec, &service.spec)
+        {
             // Autoscaling ends, so nothing would start the service from zero.
             spec.mode = Mode::Replicated { replicas: current.max(1) };
         }
         return Ok(());
     };
     if service.replicas_at(read_version).is_none_or(|read| read == requested)
-        || is_from_file(spec, &service.spec)
+        || is_from_docker_stack_deploy(spec, &service.spec)
     {
         spec.mode = service.spec.mode.clone();
     } else if !(bounds.min..=bounds.max).contains(&requested) {
@@ -172,7 +174,7 @@ pub(crate) fn keep_replicas(
 }
 
 /// Returns `true` if the specs differ in the number of replicas or the labels for scaling, and in nothing else.
-pub(crate) fn is_only_change(current: &ServiceSpec, next: &ServiceSpec) -> bool {
+pub(crate) fn is_scaling_only(current: &ServiceSpec, next: &ServiceSpec) -> bool {
     let ServiceSpec { name: _, labels, mode, task, update, rollback, endpoint } = current;
     let is_other = |(name, _): &(&String, &String)| LABELS.iter().all(|label| label.name != *name);
     (mode, labels) != (&next.mode, &next.labels)
@@ -184,7 +186,7 @@ pub(crate) fn is_only_change(current: &ServiceSpec, next: &ServiceSpec) -> bool 
 
 /// Returns `true` for a spec of `docker stack deploy`. It has the names of all networks, whereas `scale` and `update` send
 /// the stored ids back.
-fn is_from_file(spec: &ServiceSpec, current: &ServiceSpec) -> bool {
+fn is_from_docker_stack_deploy(spec: &ServiceSpec, current: &ServiceSpec) -> bool {
     let (sent, stored) = (&spec.task.networks, &current.task.networks);
     spec.labels.contains_key(STACK_LABEL)
         && !sent.is_empty()

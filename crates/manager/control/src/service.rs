@@ -197,7 +197,7 @@ impl Control {
         let keeps_version = rollback_version.is_none() && next.spec_version == service.spec_version;
         // Scaling is the first reaction to a version that misbehaves, and must not resume its update.
         let keeps_status =
-            keeps_version && service.is_rolling_out() && scaling::is_only_change(&previous_spec, &next.spec);
+            keeps_version && service.is_rolling_out() && scaling::is_scaling_only(&previous_spec, &next.spec);
         let continues_update = keeps_status || keeps_version && has_unfinished_update(view, service);
         match next.previous.as_mut().filter(|_| continues_update) {
             // The version that is being rolled out may be broken, and must not become the target of a rollback.

@@ -44,7 +44,7 @@ impl ImageResolver {
         let has_same_label =
             current.is_some_and(|current| current.labels.get(IMAGE_LABEL) == spec.labels.get(IMAGE_LABEL));
         let pinned = match kept {
-            Some(kept) if has_same_label && !self.renews(image_of(spec)) => Some(kept),
+            Some(kept) if has_same_label && !self.must_resolve_again(image_of(spec)) => Some(kept),
             kept => self.resolve(context, image_of(spec), kept).await?,
         };
         let placement = spec.task_template.placement.get_or_insert_default();
@@ -60,7 +60,7 @@ impl ImageResolver {
             let kept = current.and_then(|current| mounted_image::kept_in(current, mount));
             let pinned =
                 match kept.map(|image| PinnedImage { image: image.to_owned(), platforms: Vec::new() }) {
-                    Some(kept) if has_same_label && !self.renews(&name) => Some(kept),
+                    Some(kept) if has_same_label && !self.must_resolve_again(&name) => Some(kept),
                     kept => self.resolve(context, &name, kept).await?,
                 };
             mount.source = pinned.map_or(name.clone(), |pinned| pinned.image);
@@ -71,7 +71,7 @@ impl ImageResolver {
     }
 
     /// Returns `true` if a name gets a new digest although it has not changed.
-    fn renews(&self, name: &str) -> bool {
+    fn must_resolve_again(&self, name: &str) -> bool {
         self.mode == ResolveImage::Always || self.built.contains_key(&familiar(name))
     }
 
