@@ -123,11 +123,9 @@ impl ServiceSpec {
         let resources = self.task.resources.as_ref()?;
         let reserved = resources.reservations.iter().map(|it| (it.nano_cpus, it.memory_bytes));
         let limits = resources.limits.iter().map(|it| (it.nano_cpus, it.memory_bytes));
-        let mut amounts = reserved.chain(limits).map(|(nano_cpus, memory_bytes)| match signal {
-            LoadSignal::Cpu => nano_cpus as f64 / 1e9,
-            LoadSignal::Memory => memory_bytes as f64,
-            LoadSignal::Requests | LoadSignal::Connections => 0.0,
-        });
+        let mut amounts = reserved
+            .chain(limits)
+            .map(|(nano_cpus, memory_bytes)| signal.resource_amount(nano_cpus, memory_bytes));
         amounts.find(|amount| *amount > 0.0)
     }
 }

@@ -109,11 +109,7 @@ pub(crate) fn warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
 
 /// Returns a warning if no replica can use enough CPU or memory to exceed its target.
 fn unreachable_target(view: &View, spec: &ServiceSpec, signal: LoadSignal, target: f64) -> Option<String> {
-    let amount = |nano_cpus: u64, memory_bytes: u64| match signal {
-        LoadSignal::Cpu => nano_cpus as f64 / 1e9,
-        LoadSignal::Memory => memory_bytes as f64,
-        LoadSignal::Requests | LoadSignal::Connections => 0.0,
-    };
+    let amount = |nano_cpus: u64, memory_bytes: u64| signal.resource_amount(nano_cpus, memory_bytes);
     let is_too_low = |most: f64| most > 0.0 && most <= target * AutoscaleSettings::TOLERANCE;
     let limits = spec.task.resources.as_ref().and_then(|resources| resources.limits.as_ref());
     let nodes = view.nodes().filter_map(|node| node.description.as_ref());

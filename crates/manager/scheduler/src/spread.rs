@@ -173,18 +173,23 @@ pub(crate) fn spread_labels(preferences: &[String]) -> Vec<&String> {
     preferences.iter().filter(is_label).collect()
 }
 
+/// Groups candidates by their value of a label, in the order of the values.
+pub(crate) fn group_by_label(node_set: &NodeSet<'_>, indexes: &[usize], label: &str) -> Vec<Vec<usize>> {
+    let mut parts: BTreeMap<String, Vec<usize>> = BTreeMap::new();
+    for &index in indexes {
+        let value = node_attribute::label_value(label, &node_set.candidate(index).node).unwrap_or_default();
+        parts.entry(value.to_owned()).or_default().push(index);
+    }
+    parts.into_values().collect()
+}
+
 /// Splits nodes by their values of the first label, and each part by the remaining labels.
 fn split_by_labels<'a>(node_set: &NodeSet<'_>, indexes: Vec<usize>, labels: &[&String]) -> DecisionTree<'a> {
     let Some((label, labels)) = labels.split_first() else {
         return DecisionTree::Leaf(RankedNodes::new(node_set, &indexes));
     };
-    let mut parts: BTreeMap<String, Vec<usize>> = BTreeMap::new();
-    for index in indexes {
-        let value = node_attribute::label_value(label, &node_set.candidate(index).node).unwrap_or_default();
-        parts.entry(value.to_owned()).or_default().push(index);
-    }
     let mut subtrees = Subtrees { branches: Vec::new(), order: BinaryHeap::new() };
-    for part in parts.into_values() {
+    for part in group_by_label(node_set, &indexes, label) {
         let tasks = part.iter().map(|index| u64::from(node_set.candidate(*index).staying_tasks())).sum();
         subtrees.order.push(Reverse((tasks, subtrees.branches.len())));
         subtrees.branches.push(split_by_labels(node_set, part, labels));

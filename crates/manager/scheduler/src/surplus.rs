@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{Availability, Node, NodeId, NodeState, Service, Task, Timestamp, node_attribute};
+use model::{Availability, Node, NodeId, NodeState, Service, Task, Timestamp};
 use store::View;
 
 use crate::group::TaskGroup;
 use crate::node_set::NodeSet;
-use crate::spread::spread_labels;
+use crate::spread::{group_by_label, spread_labels};
 
 /// Returns `true` if the node is ready and active.
 pub fn is_available(node: &Node) -> bool {
@@ -70,12 +70,8 @@ impl Tree {
         let Some((label, labels)) = labels.split_first() else {
             return Self::Split(indexes.iter().copied().map(Self::Node).collect());
         };
-        let mut parts: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
-        for index in indexes {
-            let value = node_attribute::label_value(label, &node_set.candidate(*index).node);
-            parts.entry(value.unwrap_or_default()).or_default().push(*index);
-        }
-        Self::Split(parts.values().map(|part| Self::new(node_set, part, labels)).collect())
+        let parts = group_by_label(node_set, indexes, label);
+        Self::Split(parts.iter().map(|part| Self::new(node_set, part, labels)).collect())
     }
 }
 

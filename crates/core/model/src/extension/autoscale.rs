@@ -11,7 +11,7 @@ use crate::LabelError;
 const DOWN_DELAY_DEFAULT: Duration = Duration::from_secs(5 * 60);
 const DOWN_DELAY_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 const REPLICAS_MAX: u64 = 10_000;
-/// Less is a number whose unit was forgotten.
+/// A smaller target is most likely a size without its unit.
 const MEMORY_MIN_BYTES: u64 = 1 << 20;
 
 /// The autoscaling settings of a service.
@@ -56,6 +56,15 @@ pub enum LoadTarget {
 
 impl LoadSignal {
     pub const ALL: [Self; 4] = [Self::Requests, Self::Connections, Self::Cpu, Self::Memory];
+
+    /// Returns the resource that the signal measures, in the unit of the signal; 0 if it measures neither.
+    pub fn resource_amount(self, nano_cpus: u64, memory_bytes: u64) -> f64 {
+        match self {
+            Self::Cpu => nano_cpus as f64 / 1e9,
+            Self::Memory => memory_bytes as f64,
+            Self::Requests | Self::Connections => 0.0,
+        }
+    }
 
     pub fn as_str(self) -> &'static str {
         match self {
