@@ -9,7 +9,7 @@ pub struct Rebalance {
     pub started_at: Timestamp,
     /// No move begins before this time.
     pub resume_at: Timestamp,
-    /// A hash of the available nodes, whose change starts rebalancing; absent without that option.
+    /// A hash of the available nodes, whose change starts rebalancing; absent without `--rebalance`.
     pub nodes_hash: Option<u64>,
     /// The moves in progress.
     pub moving: Vec<TaskMove>,

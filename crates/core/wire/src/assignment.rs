@@ -137,7 +137,7 @@ pub struct AssignedEndpoint {
     pub is_node_down: bool,
     /// It can answer connections with the address of a client.
     pub accepts_client_address: bool,
-    /// It serves, but is not ready: it has its DNS names, and is no backend of the virtual IP.
+    /// Set while the task waits for its ports: it is in DNS, but not a backend of the virtual IP.
     pub is_waiting: bool,
 }
 

@@ -76,12 +76,14 @@ async fn lead(proposer: &Proposer, client: NodeClient, statuses: &Statuses) {
     }
 }
 
+/// Returns `true` if the report has traffic for a service without replicas.
 fn has_traffic_at_zero(view: &View, report: &LoadReport) -> bool {
     let mut services = report.proxy.iter().flatten().filter_map(|(id, _)| view.service(id.parse().ok()?));
     services.any(|service| service.spec.replicas() == Some(0))
 }
 
-/// The autoscaled services. Each write of a spec has another key, so that a manual `scale` starts the down delay again.
+/// The autoscaled services. The key changes whenever a user writes the spec, so that a manual `scale` starts the
+/// down delay again.
 #[derive(Default)]
 struct Services(BTreeMap<(ServiceId, Version), AutoscaledService>);
 

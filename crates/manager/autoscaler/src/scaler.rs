@@ -18,7 +18,7 @@ const STEPS_PER_DELAY: u32 = 5;
 const GAP_MAX: Duration = Duration::from_secs(10);
 /// The time that averages get to catch up after such a gap.
 const GAP_RECOVERY: Duration = Duration::from_secs(1);
-/// The longest time for which one observation counts.
+/// The limit of the weight of one observation in the averages, so that one after a stall does not dominate.
 const WEIGHT_MAX: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -162,8 +162,8 @@ impl Scaler {
         Some(Decision { replicas, reason })
     }
 
-    /// Returns the fewest replicas after one step: half of them. Where they may then have several requests each, a step is
-    /// a tenth, since requests in flight rise steeply once they wait for each other.
+    /// Returns the fewest replicas after one step: half of them. A step shrinks, down to a tenth, to leave one
+    /// replica per expected request, since requests in flight rise steeply once they wait for each other.
     fn step_floor(&self, needed: u64) -> u64 {
         let requests =
             self.signals.get(&LoadSignal::Requests).map_or(0.0, |(target, _)| target * needed as f64);

@@ -25,7 +25,7 @@ impl Control {
     }
 }
 
-/// Returns a warning if the option has no effect.
+/// Returns a warning if `--rebalance` has no effect.
 pub(crate) fn warning(spec: &ServiceSpec) -> Option<String> {
     let obstacle = spec.rebalance_obstacle().filter(|_| spec.labels.extensions().has_auto_rebalance)?;
     Some(format!("--rebalance has no effect on service {}: {obstacle}", spec.name))

@@ -70,8 +70,8 @@ pub(crate) fn plan(draft: &mut Draft, id: ServiceId, scope: Scope<'_>, now: Time
     }
 }
 
-/// Returns other required ports for a running task if they change its readiness, and the time for which the task has to
-/// be unchanged before.
+/// Returns new required ports for a running task if they change its readiness, and the delay after the task's last change
+/// from which they apply.
 fn correction(view: &View, service: &Service, task: &Task, served: &PortSet) -> Option<(PortSet, Duration)> {
     let Listeners { open, closed } = task.status.listeners.as_deref()?;
     let missing = closed.intersection(served);
@@ -108,6 +108,7 @@ fn live_tasks(view: &View, id: ServiceId) -> impl Iterator<Item = &Arc<Task>> {
     view.tasks_of_service(id).filter(|task| task.is_live())
 }
 
+/// Returns the ports on which any ready task listens.
 fn served_ports<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> PortSet {
     let listeners = tasks.filter(|task| task.is_ready()).filter_map(|task| task.status.listeners.as_ref());
     listeners.flat_map(|listeners| listeners.open.iter()).collect()

@@ -1,6 +1,6 @@
 //! Rebalancing: moves surplus tasks in batches, each by starting its replacement first.
 //!
-//! The first failure ends it. It starts again only on request, or with the option when the available nodes change.
+//! The first failure ends it. It starts again only on request, or with `--rebalance` when the available nodes change.
 
 mod task_move;
 
@@ -69,7 +69,7 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     store(service_plan, rebalance);
 }
 
-/// Starts or postpones rebalancing when the available nodes change, and stops it when the option is removed.
+/// Starts or postpones rebalancing when the available nodes change, and stops it when `--rebalance` is removed.
 fn follow_nodes(service_plan: &mut ServicePlan<'_, '_>) {
     let (service, now) = (&service_plan.service, service_plan.env.now);
     let last = service.rebalance.as_deref();

@@ -5,6 +5,9 @@
 //! * A [`Service`] has what all its upstreams and all threads share: the [`Policy`], the queue, the retry budget,
 //!   outlier detection and the [`Load`]. A replica is identified by its task, whatever addresses it has.
 //!
+//! A backend is ejected in two independent ways: briefly after a failed connection (`backend`), and with all backends of
+//! its replica after consecutive error responses (`outlier`).
+//!
 //! Under the default policy, a request that succeeds takes no lock of its service and reads no clock. The crate does no
 //! I/O, and knows nothing of other nodes.
 

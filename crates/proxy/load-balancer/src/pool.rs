@@ -25,7 +25,9 @@ pub enum PickError {
 /// The position of a client relative to those in the queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Position {
+    /// At the head of its subqueue.
     First,
+    /// Not queued yet, and so behind all that are.
     Last,
 }
 

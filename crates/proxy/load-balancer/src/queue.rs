@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::pool::Position;
 use crate::{Attempts, BackendGuard, HeldServices, PickError, Service, TriedBackends, Unit, Upstream, lock};
 
-/// The interval at which a waiting client looks for backends whose ejection has ended, which is no event.
+/// The interval at which a waiting client looks for backends whose ejection has ended, since nothing announces that.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The places beyond the length of the queue for clients whose backend has failed. They were admitted before.
 const FAILOVER_PLACES: usize = 1024;

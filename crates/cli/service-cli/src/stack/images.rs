@@ -103,7 +103,7 @@ impl ImageResolver {
     }
 }
 
-/// Returns the image of a service if it has this name. After `service update --image`, the label of the stack does not tell.
+/// Returns the image of a service if it has this name. The stack's label is stale after `service update --image`.
 fn kept_image(current: &ServiceSpec, name: &str) -> Option<PinnedImage> {
     let image = image_of(current);
     let platforms = current.task_template.placement.clone().unwrap_or_default().platforms;
