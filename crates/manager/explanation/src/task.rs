@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    Mode, NodeState, PortSet, Service, ServiceSpec, Task, TaskId, TaskState, TaskTemplateId, Timestamp,
+    Mode, NodeState, PortSet, Protocol, Service, ServiceSpec, Task, TaskId, TaskState, TaskTemplateId,
+    Timestamp,
 };
 use store::View;
 
@@ -206,7 +207,8 @@ impl<'a> TaskInspector<'a> {
 fn listen_help(spec: &ServiceSpec, awaited: &PortSet) -> String {
     let is_awaited = |port| awaited.iter().any(|it| it == port);
     let is_routed = spec.routes().iter().any(|route| is_awaited(route.port));
-    let is_published = spec.endpoint.ports.iter().any(|port| is_awaited(port.target));
+    let is_published =
+        spec.endpoint.ports.iter().any(|port| port.protocol == Protocol::Tcp && is_awaited(port.target));
     let is_balanced = spec.labels.extensions().traffic.balanced_ports.iter().any(|port| is_awaited(*port));
     let settings = [
         (is_routed, "the port of the route (drover.route.port=PORT)"),
@@ -229,6 +231,16 @@ fn listen_help(spec: &ServiceSpec, awaited: &PortSet) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn help_does_not_blame_a_udp_port() {
+        let mut spec = testkit::notation::service("web publish=53:53").spec;
+        spec.endpoint.ports[0].protocol = Protocol::Udp;
+
+        let help = listen_help(&spec, &PortSet::from_iter([53]));
+
+        assert!(!help.contains("published port"), "{help}");
+    }
 
     #[test]
     fn help_names_the_setting_that_leads_to_the_closed_port() {
