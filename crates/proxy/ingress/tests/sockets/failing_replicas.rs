@@ -14,9 +14,9 @@ use ingress::AppProtocol::{Bytes, Http};
 use ingress::{Config, Ingress, Policy};
 use socket2::SockRef;
 
-use crate::http::{Client, GET, named, ok, web};
+use crate::http::{Client, GET, POST, named, ok, web};
 use crate::http2;
-use crate::overload::{BLOCK, blocking, send};
+use crate::overload::{BLOCK, blocking, limited, send};
 use crate::service::{Service, table};
 use crate::support::{backend, connect, eventually, publish, refusing, task, wait};
 
@@ -56,6 +56,30 @@ fn replica_with_errors_is_ejected_and_returns_after_a_probe() {
     IS_REPAIRED.store(true, SeqCst);
     eventually("the replica is probed", || client.ask(GET).body == "repaired");
     eventually("the replica has returned", || service.counters().ejected == 0);
+}
+
+#[test]
+fn ejected_replica_still_serves_if_no_other_is_left() {
+    let failing = web(|request| {
+        Some(if request.first.starts_with("POST") { ok("ejected") } else { UNAVAILABLE.into() })
+    });
+    for policy in [Policy::default(), limited()] {
+        // Waiting for the next probe must not pass for serving.
+        let policy = Policy { queue_length: 0, ..policy };
+        for remaining in [vec![failing], vec![failing, refusing()]] {
+            let service = Service::start(Http, policy, &[named("healthy"), failing]);
+            let mut client = Client::new(service.port);
+            eventually("the replica is ejected", || {
+                client.ask(GET);
+                service.counters().ejected == 1
+            });
+
+            service.update(policy, &remaining);
+
+            assert_eq!(service.counters().ejected, 1);
+            (0..10).for_each(|_| assert_eq!(client.ask(POST).body, "ejected", "{policy:?} {remaining:?}"));
+        }
+    }
 }
 
 #[test]
