@@ -1,8 +1,9 @@
 //! Managers in one process over loopback and mutual TLS.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::path::PathBuf;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use consensus::{Config, Raft, StartError, StateMachine, Status};
 pub use consensus::{Role, Start};
@@ -125,7 +126,7 @@ impl Hosts {
         start: Start,
     ) -> Result<Manager, StartError> {
         let listen_address = self.addresses.get(&raft_id).map_or("127.0.0.1:0", |address| address.as_str());
-        let listener = TcpListener::bind(listen_address).await.unwrap();
+        let listener = bind_when_free(listen_address).await;
         let address = listener.local_addr().unwrap().to_string();
         self.addresses.insert(raft_id, address.clone());
         let tls = self.tls(&node_id, identity::Role::Manager);
@@ -165,6 +166,19 @@ impl Hosts {
             manager.wait_until(|status| voters(status) == 3 && status.leader.is_some()).await;
         }
         managers
+    }
+}
+
+/// The listener of a crashed manager belongs to an aborted task, which the runtime drops a little later.
+async fn bind_when_free(address: &str) -> TcpListener {
+    let deadline = Instant::now() + CONDITION_TIMEOUT;
+    loop {
+        match TcpListener::bind(address).await {
+            Err(error) if error.kind() == ErrorKind::AddrInUse && Instant::now() < deadline => {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+            result => return result.unwrap(),
+        }
     }
 }
 
