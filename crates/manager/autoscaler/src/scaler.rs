@@ -162,12 +162,12 @@ impl Scaler {
         Some(Decision { replicas, reason })
     }
 
-    /// Returns the fewest replicas after one step: half of them. A step shrinks, down to a tenth, to leave one
+    /// Returns the fewest replicas after one step: half of them, or none of one. A step shrinks, down to a tenth, to leave one
     /// replica per expected request, since requests in flight rise steeply once they wait for each other.
     fn step_floor(&self, needed: u64) -> u64 {
         let requests =
             self.signals.get(&LoadSignal::Requests).map_or(0.0, |(target, _)| target * needed as f64);
-        (requests as u64).clamp(self.replicas / 2, self.replicas - self.replicas.div_ceil(10))
+        (requests as u64).max(self.replicas.div_ceil(2)).min(self.replicas - self.replicas.div_ceil(10))
     }
 }
 

@@ -132,7 +132,7 @@ fn small_lasting_excess_adds_replicas() {
 fn replicas_are_removed_after_the_delay_in_steps() {
     let mut run = Run::new(16, "3..20", SHOP);
 
-    assert_eq!([299, 30, 60, 60, 900].map(|seconds| run.wait(seconds)), [16, 14, 7, 3, 3]);
+    assert_eq!([299, 30, 60, 60, 900].map(|seconds| run.wait(seconds)), [16, 14, 7, 4, 3]);
 }
 
 #[test]
