@@ -8,6 +8,7 @@ use store::View;
 
 use crate::{Error, ErrorKind, routes};
 
+const PROXY_OPTIONS: &str = "a route, a tcp port published with ingress mode, or --balance-requests";
 const HTTP_PROXY_OPTIONS: &str = "a route, a published port with app_protocol=http, or --balance-requests";
 
 /// The labels that set the number of replicas, and how the load is distributed among them.
@@ -85,7 +86,7 @@ pub(crate) fn warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
         (&label::AUTOSCALE_TARGET, bounds.is_some(), "--autoscale"),
         (&label::AUTOSCALE_DOWN_DELAY, bounds.is_some(), "--autoscale"),
         (&label::MAX_CONCURRENCY, is_http, HTTP_PROXY_OPTIONS),
-        (&label::RETRIES, is_http, HTTP_PROXY_OPTIONS),
+        (&label::RETRIES, spec.is_proxied() || scales_from_zero, PROXY_OPTIONS),
         (&label::OUTLIER_ERRORS, is_http, HTTP_PROXY_OPTIONS),
         (&label::QUEUE_LENGTH, has_queue, queue_need),
         (&label::QUEUE_TIMEOUT, has_queue, queue_need),

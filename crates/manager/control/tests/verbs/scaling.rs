@@ -101,7 +101,9 @@ fn settings_without_effect_are_warned_about() {
     let warnings = |words| control::spec_warnings(&view, &spec(&format!("web {words}"))).join("\n");
 
     assert_eq!(warnings("drover.route=http://a.test drover.max_concurrency=4 drover.queue.length=9"), "");
+    assert_eq!(warnings("publish=80:80 drover.retries=0"), "");
     for (words, expected) in [
+        ("drover.retries=0", "without a route, a tcp port"),
         ("drover.autoscale.target=cpu=1", "without --autoscale"),
         ("publish=80:80 drover.max_concurrency=4", "without a route"),
         ("drover.route=http://a.test drover.queue.length=9", "without --max-concurrency"),
