@@ -24,4 +24,5 @@ mod update;
 
 pub use create::CreateFlags;
 pub use port::{count_ports, expand_port_ranges};
+pub use scaling::is_off;
 pub use update::UpdateFlags;

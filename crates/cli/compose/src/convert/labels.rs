@@ -14,7 +14,7 @@ pub(super) fn add_deploy_keys(labels: &mut Labels, deploy: &Node) -> Result<(), 
         };
         let text =
             value.items().iter().chain([value]).filter_map(Node::as_text).collect::<Vec<_>>().join(",");
-        if !text.is_empty() && labels.insert(label.name.to_owned(), text).is_some() {
+        if !flags::service::is_off(label, &text) && labels.insert(label.name.to_owned(), text).is_some() {
             return Err(value.problem(format!("the label {} sets this too: remove one of them", label.name)));
         }
     }
@@ -107,5 +107,15 @@ mod tests {
         let keys: BTreeSet<&str> = ROUTE.keys.iter().map(|key| key.name).collect();
 
         assert_eq!(keys, label::Group::Route.options().map(label::Label::option).chain(["url"]).collect());
+    }
+
+    #[test]
+    fn none_turns_an_option_off_as_with_its_flag() {
+        let labels = |deploy: &str| {
+            let file = format!("services: {{a: {{image: a, deploy: {{{deploy}}}}}}}");
+            stack(&[("compose.yaml", &file)]).unwrap().services.remove(0).spec.labels
+        };
+
+        assert_eq!(labels("autoscale: none, max_concurrency: none, balance_requests: none"), labels(""));
     }
 }

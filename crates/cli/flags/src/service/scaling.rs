@@ -44,21 +44,21 @@ pub(super) struct ScalingFlags {
 
 impl ScalingFlags {
     pub(super) fn apply(&self, labels: &mut Labels) -> Result<()> {
-        if self.autoscale.as_deref().is_some_and(is_off) {
+        if self.autoscale.as_deref().is_some_and(|text| is_off(&label::AUTOSCALE, text)) {
             labels.remove(label::AUTOSCALE_TARGET.name);
             labels.remove(label::AUTOSCALE_DOWN_DELAY.name);
         }
         let rebalance = self.rebalance.map(|is_on| if is_on { "true" } else { "" });
         for (label, text) in [
-            (&label::AUTOSCALE, self.autoscale.as_deref().map(empty_if_off)),
+            (&label::AUTOSCALE, self.autoscale.as_deref()),
             (&label::AUTOSCALE_TARGET, self.autoscale_target.as_deref()),
             (&label::AUTOSCALE_DOWN_DELAY, self.autoscale_down_delay.as_deref()),
-            (&label::MAX_CONCURRENCY, self.max_concurrency.as_deref().map(empty_if_off)),
+            (&label::MAX_CONCURRENCY, self.max_concurrency.as_deref()),
             (&label::QUEUE_LENGTH, self.queue_length.as_deref()),
             (&label::QUEUE_TIMEOUT, self.queue_timeout.as_deref()),
             (&label::RETRIES, self.retries.as_deref()),
             (&label::OUTLIER_ERRORS, self.outlier_errors.as_deref()),
-            (&label::BALANCE_REQUESTS, self.balance_requests.as_deref().map(empty_if_off)),
+            (&label::BALANCE_REQUESTS, self.balance_requests.as_deref()),
             (&label::REBALANCE, rebalance),
         ] {
             text.map_or(Ok(()), |text| set(labels, label, text))?;
@@ -67,17 +67,15 @@ impl ScalingFlags {
     }
 }
 
-fn is_off(text: &str) -> bool {
-    matches!(text, "" | "none" | "off" | "false")
+/// Returns `true` if the value of a flag or a compose key stands for the absence of its label.
+pub fn is_off(label: &Label, text: &str) -> bool {
+    let optional = [label::AUTOSCALE.name, label::MAX_CONCURRENCY.name, label::BALANCE_REQUESTS.name];
+    text.is_empty() || optional.contains(&label.name) && matches!(text, "none" | "off" | "false")
 }
 
-fn empty_if_off(text: &str) -> &str {
-    if is_off(text) { "" } else { text }
-}
-
-/// Sets a label, or removes it for an empty text.
+/// Sets a label, or removes it if the text turns it off.
 fn set(labels: &mut Labels, label: &Label, text: &str) -> Result<()> {
-    if text.is_empty() {
+    if is_off(label, text) {
         labels.remove(label.name);
         return Ok(());
     }
