@@ -47,26 +47,35 @@ pub(crate) fn table(state: &NetworkState, routing: Routing) -> Table {
 
 pub(crate) fn policies(state: &NetworkState) -> BTreeMap<String, Policy> {
     let policies = state.policies.iter().map(|(service, assigned)| {
-        let TrafficPolicy {
-            max_concurrency,
-            queue_length,
-            queue_timeout,
-            retries_delivered,
-            outlier_errors,
-            balanced_ports: _,
-        } = assigned.traffic;
         let policy = Policy {
-            max_concurrency,
-            queue_length,
-            queue_timeout,
-            retries_delivered,
-            outlier_errors,
             holds_from_zero: assigned.scales_from_zero,
             is_measured: assigned.is_autoscaled,
+            ..policy(&assigned.traffic)
         };
         (service.to_string(), policy)
     });
     policies.collect()
+}
+
+/// Returns the policy of a service that is not autoscaled.
+fn policy(traffic: &TrafficPolicy) -> Policy {
+    let TrafficPolicy {
+        max_concurrency,
+        queue_length,
+        queue_timeout,
+        retries_delivered,
+        outlier_errors,
+        balanced_ports: _,
+    } = *traffic;
+    Policy {
+        max_concurrency,
+        queue_length,
+        queue_timeout,
+        retries_delivered,
+        outlier_errors,
+        holds_from_zero: false,
+        is_measured: false,
+    }
 }
 
 pub(crate) fn service_ports(table: &Table) -> BTreeSet<(network::Protocol, u16)> {
@@ -147,5 +156,16 @@ fn app_protocol(forwarding_mode: ForwardingMode) -> AppProtocol {
         ForwardingMode::ProxyProtocol(ProxyProtocolVersion::V2) => {
             AppProtocol::ProxyProtocol(ProxyVersion::V2)
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Managers send no policy for a service with the defaults, so that the proxy uses its own.
+    #[test]
+    fn proxy_and_model_have_the_same_default_policy() {
+        assert_eq!(policy(&TrafficPolicy::default()), Policy::default());
     }
 }
