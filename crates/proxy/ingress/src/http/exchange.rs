@@ -220,7 +220,7 @@ impl Exchange<'_> {
         let BackendConnection { counted, server, .. } = connection;
         let (mut is_sending, mut is_all_sent) = (true, false);
         let mut half_close = HalfCloseWatch::default();
-        let mut lost_backend = request.is_idempotent.then(LostBackendWatch::start);
+        let mut lost_backend = LostBackendWatch::start();
         let mut stall = StallWatch::new(timer, timeouts, counted);
         poll_fn(|context| {
             let (mut sent, mut received) = (0, 0);
@@ -269,9 +269,10 @@ impl Exchange<'_> {
             if !is_sending && half_close.poll(client, request, port, server, context).is_ready() {
                 return Poll::Ready(Outcome::ClientClosed);
             }
-            let can_retry = || attempts.can_retry_delivered(counted.member());
-            if let Some(watch) = lost_backend.as_mut().filter(|_| request_stream.is_replayable())
-                && watch.poll(counted.member(), port, can_retry, context).is_ready()
+            let can_repeat = request.is_idempotent && request_stream.is_replayable();
+            let can_retry = || can_repeat && attempts.can_retry_delivered(counted.member());
+            if !response_stream.has_begun()
+                && lost_backend.poll(counted.member(), port, can_retry, context).is_ready()
             {
                 return Poll::Ready(Outcome::BackendClosed);
             }

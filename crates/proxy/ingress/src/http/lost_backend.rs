@@ -1,4 +1,4 @@
-//! Watches the backend of a request that may be retried.
+//! Watches the backend of a request that has no response yet.
 //!
 //! A frozen node closes no connection, and its kernel may even accept new ones. Only the managers can tell it from a
 //! slow one, by its heartbeats.
@@ -13,16 +13,21 @@ use crate::timer::Timer;
 
 /// Most requests end before the first check, and never cost more than the timer.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+/// The time that a lost backend has for a request that cannot be retried. Its node may have lost only its daemon.
+const GRACE_PERIOD: Duration = Duration::from_secs(5);
 
-pub(super) struct LostBackendWatch(Timer);
+pub(super) struct LostBackendWatch {
+    timer: Timer,
+    lost_for: Duration,
+}
 
 impl LostBackendWatch {
     pub(super) fn start() -> LostBackendWatch {
-        LostBackendWatch(Timer::work(CHECK_INTERVAL))
+        LostBackendWatch { timer: Timer::work(CHECK_INTERVAL), lost_for: Duration::ZERO }
     }
 
-    /// Ready once the node of the backend is down, and the request can go to another. Otherwise waiting is the only
-    /// chance.
+    /// Ready once the node of the backend is down, and the request can be retried or its grace period is over.
+    /// Without another backend, waiting is the only chance.
     pub(super) fn poll(
         &mut self,
         member: &PoolMember,
@@ -31,10 +36,13 @@ impl LostBackendWatch {
         context: &mut Context<'_>,
     ) -> Poll<()> {
         loop {
-            ready!(self.0.poll(context));
-            self.0.set_work(CHECK_INTERVAL);
-            if member.is_lost() && port.upstream.has_backends() && can_retry() {
-                return Poll::Ready(());
+            ready!(self.timer.poll(context));
+            self.timer.set_work(CHECK_INTERVAL);
+            if member.is_lost() && port.upstream.has_backends() {
+                if can_retry() || self.lost_for >= GRACE_PERIOD {
+                    return Poll::Ready(());
+                }
+                self.lost_for += CHECK_INTERVAL;
             }
         }
     }

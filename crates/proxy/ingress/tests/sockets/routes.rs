@@ -309,26 +309,45 @@ fn tls_is_passed_through_by_its_server_name() {
     outer.expect("http://shop.test:443/", &[" 400 ", "https://"]);
 }
 
+/// Returns the output of curl for a request whose backend is lost and replaced before it answers.
+fn ask_lost_backend(options: &str) -> String {
+    let (arrived, arrivals) = mpsc::channel();
+    let backends = pair(move |mut stream| {
+        // The version probe of HTTP/2 is not the request.
+        let mut method = [0; 3];
+        if stream.read_exact(&mut method).is_ok() && &method != b"PRI" {
+            let _ = arrived.send(());
+            let _ = stream.read_to_end(&mut Vec::new());
+        }
+    });
+    let edge = EdgeProxy::start(&[("https://shop.test", "", &backends[1..])]);
+
+    std::thread::scope(|scope| {
+        let client = scope.spawn(|| edge.curl(&format!("{options} https://shop.test/")));
+        arrivals.recv_timeout(DEADLINE).unwrap();
+        let (removed, added) = (members(&backends[1..]), members(&backends[..1]));
+        edge.ingress.apply_route_deltas(&[RouteDelta { service: "0".into(), removed, added }]);
+        edge.ingress.mark_lost(&[task(backends[1])]);
+        client.join().unwrap()
+    })
+}
+
 #[test]
 fn idempotent_request_to_a_lost_backend_is_retried() {
     for protocol in PROTOCOLS {
-        let (arrived, arrivals) = mpsc::channel();
-        let backends = pair(move |mut stream| {
-            let _ = arrived.send(());
-            let _ = stream.read_to_end(&mut Vec::new());
-        });
-        let edge = EdgeProxy::start(&[("https://shop.test", "", &backends[1..])]);
-
-        let output = std::thread::scope(|scope| {
-            let client = scope.spawn(|| edge.curl(&format!("{protocol} https://shop.test/")));
-            arrivals.recv_timeout(DEADLINE).unwrap();
-            let (removed, added) = (members(&backends[1..]), members(&backends[..1]));
-            edge.ingress.apply_route_deltas(&[RouteDelta { service: "0".into(), removed, added }]);
-            edge.ingress.mark_lost(&[task(backends[1])]);
-            client.join().unwrap()
-        });
+        let output = ask_lost_backend(protocol);
 
         assert!(output.ends_with("first"), "{protocol}: {output}");
+    }
+}
+
+#[test]
+fn post_to_a_lost_backend_fails_after_a_grace_period() {
+    let clients = PROTOCOLS
+        .map(|protocol| std::thread::spawn(move || ask_lost_backend(&format!("{protocol} --data a"))));
+
+    for output in clients.map(|client| client.join().unwrap()) {
+        assert!(output.contains(" 502 "), "{output}");
     }
 }
 

@@ -166,15 +166,9 @@ impl PendingRequest {
         let mut parts = self.parts.clone();
         convert(&mut parts, &self.host, sender.http_version());
         let can_repeat = parts.method.is_idempotent() && self.body.is_none();
-        let mut sending =
-            std::pin::pin!(sender.send(port.namespace(), counted.member(), parts, &mut self.body));
-        if can_repeat {
-            let can_retry = || self.attempts.can_retry_delivered(counted.member());
-            return unless_lost(&mut sending, counted.member(), port, can_retry)
-                .await
-                .unwrap_or(Err(SendError::Closed));
-        }
-        sending.await
+        let sending = std::pin::pin!(sender.send(port.namespace(), counted.member(), parts, &mut self.body));
+        let can_retry = || can_repeat && self.attempts.can_retry_delivered(counted.member());
+        unless_lost(sending, counted.member(), port, can_retry).await.unwrap_or(Err(SendError::Closed))
     }
 
     /// Returns the version for a backend that has not answered a version probe.
