@@ -111,3 +111,18 @@ fn stack_deploy_keeps_the_count_and_scale_sets_it() {
     lab.drover("m1", "service scale shop_web=0").fails_with(&["--autoscale none"]);
     lab.drover("m1", "service update --detach --autoscale none --replicas 0 shop_web").success();
 }
+
+#[test]
+fn anonymous_volumes_of_the_image_are_warned_about() {
+    let lab = Lab::start("autoscale-volume", 1, 0);
+    let drover = |args: &str| lab.drover("m1", args);
+    drover("create --name base --volume /data drover/whoami").success();
+    drover("commit base localhost/db").success();
+    let flags = "--detach --no-resolve-image --constraint node.role==worker";
+
+    let created = drover(&format!("service create --name db {flags} {HTTP} --autoscale 0..1 localhost/db"));
+    let updated = drover("service update --detach --mount-add source=data,target=/data db");
+
+    assert!(created.stderr.contains(r#"anonymous volumes ["/data"]"#), "{}", created.stderr);
+    assert!(updated.is_success() && !updated.stderr.contains("anonymous"), "{}", updated.stderr);
+}

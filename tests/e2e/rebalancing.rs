@@ -12,7 +12,7 @@ fn surplus_tasks_move_without_failed_requests() {
         &lab,
         "m1",
         "web",
-        &format!("{flags} --publish 8080:8080 drover/whoami --start-delay 1s"),
+        &format!("{flags} --publish 8080:8080 --mount target=/cache drover/whoami --start-delay 1s"),
     );
     let auto = Service::create(&lab, "m1", "auto", &format!("{flags} --rebalance drover/whoami"));
     let (before, _) = web.wait_until_running(4);
@@ -22,8 +22,11 @@ fn surplus_tasks_move_without_failed_requests() {
     let load = Load::start(&lab.addresses(&["m1"]), 8080);
 
     drover("node update --availability active w1").success();
-    drover("service rebalance web")
-        .prints(&["moved from m1 to w1", "web: moved 2 tasks; the tasks are spread evenly"]);
+    drover("service rebalance web").prints(&[
+        "moved from m1 to w1",
+        "web: moved 2 tasks; the tasks are spread evenly",
+        "anonymous volumes [\"/cache\"]",
+    ]);
 
     let (after, _) = web.wait_until_running(4);
     load.stop().assert_no_failures();

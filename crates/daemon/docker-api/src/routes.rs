@@ -1,5 +1,6 @@
 //! The routes of the Engine API, one file per kind of object.
 
+mod anonymous_volume;
 mod archive;
 mod attach;
 mod backup;

@@ -3,6 +3,7 @@
 use control::find;
 use engine_json as json;
 
+use super::anonymous_volume;
 use super::route_table::Routes;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Name, RouteResult};
@@ -28,6 +29,12 @@ async fn inspect(app: App, Name(id): Name) -> RouteResult {
     let Some(rebalance) = &service.rebalance else {
         return Err(ApiError::new(Status::NotFound, format!("service {name} has not been rebalanced")));
     };
+    let mut message = rebalance.message.clone();
+    if (rebalance.moved_count > 0 || !rebalance.moving.is_empty())
+        && let Some(warning) = anonymous_volume::warning(&app, &service.spec).await
+    {
+        message = if message.is_empty() { warning } else { format!("{message}; {warning}") };
+    }
     let node_name = |id| view.node(id).map_or_else(|| id.to_string(), |node| node.name());
     let to_json = |task_move: &model::TaskMove| json::TaskMove {
         task: format!("{name}.{}", task_move.slot),
@@ -37,7 +44,7 @@ async fn inspect(app: App, Name(id): Name) -> RouteResult {
     Ok(respond::ok(&json::Rebalance {
         state: rebalance.state.as_str().to_owned(),
         started_at: rebalance.started_at.into(),
-        message: rebalance.message.clone(),
+        message,
         moving: rebalance.moving.iter().map(to_json).collect(),
         moved: rebalance.moved.iter().map(to_json).collect(),
         moved_count: rebalance.moved_count,

@@ -127,6 +127,7 @@ async fn create(
     let mut spec: model::ServiceSpec = spec.try_into()?;
     resolve_networks(&app, &mut spec).await?;
     let mut warnings = control::spec_warnings(&control.view(), &spec);
+    warnings.extend(super::anonymous_volume::scaling_warning(&app, &spec).await);
     let id = control.create_service(spec).await?;
     warnings.extend(placement_warning(&control, id).await);
     let created =
@@ -160,6 +161,7 @@ async fn update(
             }
             resolve_networks(&app, &mut spec).await?;
             let mut warnings = control::spec_warnings(&view, &spec);
+            warnings.extend(super::anonymous_volume::scaling_warning(&app, &spec).await);
             // Only `service update` of docker 29 sends this value.
             if rollback == "none" {
                 warnings.extend(service_image::pin(&app, &view, service, &mut spec, credentials).await);
