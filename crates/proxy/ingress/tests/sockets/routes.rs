@@ -309,13 +309,12 @@ fn tls_is_passed_through_by_its_server_name() {
     outer.expect("http://shop.test:443/", &[" 400 ", "https://"]);
 }
 
-/// Returns the output of curl for a request whose backend is lost and replaced before it answers.
-fn ask_lost_backend(options: &str) -> String {
+/// Returns the output of curl for a request whose backend is lost and replaced once it has received `method`.
+fn ask_lost_backend(options: &str, method: &'static str) -> String {
     let (arrived, arrivals) = mpsc::channel();
     let backends = pair(move |mut stream| {
-        // The version probe of HTTP/2 is not the request.
-        let mut method = [0; 3];
-        if stream.read_exact(&mut method).is_ok() && &method != b"PRI" {
+        let mut start = vec![0; method.len()];
+        if stream.read_exact(&mut start).is_ok() && start == method.as_bytes() {
             let _ = arrived.send(());
             let _ = stream.read_to_end(&mut Vec::new());
         }
@@ -334,8 +333,9 @@ fn ask_lost_backend(options: &str) -> String {
 
 #[test]
 fn idempotent_request_to_a_lost_backend_is_retried() {
-    for protocol in PROTOCOLS {
-        let output = ask_lost_backend(protocol);
+    // `PRI` begins the version probe.
+    for (protocol, method) in [("--http1.1", "GET"), ("--http2", "PRI"), ("--http2", "GET")] {
+        let output = ask_lost_backend(protocol, method);
 
         assert!(output.ends_with("first"), "{protocol}: {output}");
     }
@@ -343,8 +343,9 @@ fn idempotent_request_to_a_lost_backend_is_retried() {
 
 #[test]
 fn post_to_a_lost_backend_fails_after_a_grace_period() {
-    let clients = PROTOCOLS
-        .map(|protocol| std::thread::spawn(move || ask_lost_backend(&format!("{protocol} --data a"))));
+    let clients = PROTOCOLS.map(|protocol| {
+        std::thread::spawn(move || ask_lost_backend(&format!("{protocol} --data a"), "POST"))
+    });
 
     for output in clients.map(|client| client.join().unwrap()) {
         assert!(output.contains(" 502 "), "{output}");
