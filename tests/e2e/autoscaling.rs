@@ -126,3 +126,20 @@ fn anonymous_volumes_of_the_image_are_warned_about() {
     assert!(created.stderr.contains(r#"anonymous volumes ["/data"]"#), "{}", created.stderr);
     assert!(updated.is_success() && !updated.stderr.contains("anonymous"), "{}", updated.stderr);
 }
+
+#[test]
+fn connections_include_the_queue_of_the_proxy_but_not_its_idle_pool() {
+    let lab = Lab::start("autoscale-pool", 1, 0);
+    let flags = "--autoscale 1..2 --autoscale-target connections=8 --max-concurrency 4";
+    Service::create(&lab, "m1", "shop", &format!("{HTTP} {flags} drover/whoami"));
+    eventually(20, "shop serves", || fetch(lab.address("m1"), PORT));
+
+    with_clients(&lab, "m1", || wait_for_why(&lab, "m1", "shop", &["2 of 2 run"]));
+
+    eventually(60, "the pool does not count", || {
+        // This keeps a connection in the pool.
+        fetch(lab.address("m1"), PORT).unwrap();
+        let text = lab.drover("m1", "service why shop").into_result()?;
+        if text.contains("replicas: 0 open connections") { Ok(()) } else { Err(text) }
+    });
+}

@@ -268,3 +268,31 @@ fn requests_and_connections_are_held_from_zero_without_an_ingress_network() {
             .fails_with(&["needs a virtual IP", remedy]);
     }
 }
+
+#[test]
+fn connection_from_before_the_lower_bound_of_zero_counts_as_traffic() {
+    let lab = Lab::start("earlier-connection", 1, 0);
+    let drover = |args: &str| lab.drover("m1", args);
+    drover("network create --driver overlay --attachable back").success();
+    let api = Service::create(&lab, "m1", "api", "--network back drover/whoami");
+    api.wait_until_running(1);
+    let (client, address) = (Container::run(&lab, "m1", "client", "back"), virtual_ip(&lab, "api"));
+    let connect = || client.try_connect(address, TIMEOUT).map_err(|error| error.to_string());
+    let (mut connection, _) = eventually(30, "api accepts", connect);
+    let wait_for_why = |expected: &str| {
+        eventually(30, expected, || {
+            let text = drover("service why api").into_result()?;
+            if text.contains(expected) { Ok(()) } else { Err(text) }
+        });
+    };
+
+    with_requests(
+        || drop(connection.get().unwrap()),
+        || {
+            drover("service update --detach --autoscale 0..1 --balance-requests 8080 api").success();
+            wait_for_why("it has traffic");
+        },
+    );
+
+    wait_for_why("no traffic is measured");
+}

@@ -1,6 +1,6 @@
 //! The load of autoscaled services.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -24,6 +24,8 @@ pub struct LoadSources {
     pub proxy: bool,
     /// Set for the connections of its tasks.
     pub sockets: bool,
+    /// The ports whose connections are left out, since proxies keep pools of them.
+    pub http_ports: BTreeSet<u16>,
     /// Set for the CPU and memory of its tasks.
     pub cgroups: bool,
 }
@@ -57,6 +59,8 @@ pub struct ProxyLoad {
 pub struct TaskLoad {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub connections: Option<f64>,
+    /// Set if a client has just sent data to any port.
+    pub is_receiving: bool,
     /// The number of busy CPUs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cpu: Option<f64>,

@@ -113,9 +113,7 @@ impl Services {
 
     fn query(&self) -> LoadQuery {
         let services = self.0.values().map(|tracked| &tracked.service);
-        LoadQuery {
-            services: services.map(|it| (it.id.to_string(), observation::sources(&it.spec))).collect(),
-        }
+        LoadQuery { services: services.map(|it| (it.id.to_string(), observation::sources(it))).collect() }
     }
 
     fn decide(&mut self, observer: &Observer<'_>, published: &Statuses) -> Vec<Change> {

@@ -1,12 +1,13 @@
 //! Adds up the reports of nodes for one service, and finds what is missing; pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use extension_json::{LOAD_HEARTBEAT, LoadQuery, LoadReport, LoadSources};
 use model::{
-    FormatVersion, LoadSignal, Node, NodeId, NodeState, Service, ServiceSpec, Task, TaskState, Timestamp,
+    FormatVersion, ForwardingMode, LoadSignal, Node, NodeId, NodeState, Service, ServiceSpec, Task,
+    TaskState, Timestamp,
 };
 use store::View;
 
@@ -54,16 +55,43 @@ pub(crate) enum ScaleDownBlocker {
 }
 
 /// Returns what nodes have to measure for a service.
-pub(crate) fn sources(spec: &ServiceSpec) -> LoadSources {
+pub(crate) fn sources(service: &Service) -> LoadSources {
+    let spec = &service.spec;
     let targets = spec.load_targets().unwrap_or_default();
     let has = |signal| targets.contains_key(&signal);
     let scales_from_zero = spec.labels.extensions().autoscale.scales_from_zero();
-    let bypasses_proxy = spec.endpoint.host_ports().next().is_some();
+    let bypasses_proxy = spec.endpoint.host_ports().next().is_some() || may_have_earlier_connections(service);
+    let http_ports = http_ports(spec);
     LoadSources {
-        proxy: has(LoadSignal::Requests) || scales_from_zero,
+        proxy: has(LoadSignal::Requests)
+            || scales_from_zero
+            || has(LoadSignal::Connections) && !http_ports.is_empty(),
         sockets: has(LoadSignal::Connections) || scales_from_zero && bypasses_proxy,
+        http_ports,
         cgroups: has(LoadSignal::Cpu) || has(LoadSignal::Memory),
     }
+}
+
+/// Returns `true` if tasks may have run before the lower bound became 0. Connections to the virtual IP from that time do
+/// not pass the proxy.
+fn may_have_earlier_connections(service: &Service) -> bool {
+    let has_kept_tasks = service.previous.as_ref().is_some_and(|previous| previous.1 == service.spec_version);
+    let mut decisions = service.scaling_decisions.iter();
+    let was_at_zero = decisions.any(|it| it.from == 0 && it.based_on > service.spec_based_on);
+    !service.spec.task.networks.is_empty() && has_kept_tasks && !was_at_zero
+}
+
+/// Returns the target ports to which proxies send HTTP requests, except those that are also published in host mode or
+/// as TCP ports.
+fn http_ports(spec: &ServiceSpec) -> BTreeSet<u16> {
+    let extensions = spec.labels.extensions();
+    let is_http = |target: &u16| extensions.port(*target).forwarding_mode == ForwardingMode::Http;
+    let (mut http, mut other): (BTreeSet<u16>, _) =
+        spec.endpoint.ingress_ports().map(|port| port.target).partition(is_http);
+    http.extend(spec.routes().iter().map(|route| route.port));
+    http.extend(&extensions.traffic.balanced_ports);
+    other.extend(spec.endpoint.host_ports().map(|port| port.target));
+    &http - &other
 }
 
 /// All that the leader knows at one time.
@@ -78,7 +106,7 @@ pub(crate) struct Observer<'a> {
 
 impl Observer<'_> {
     pub fn observe(&self, service: &Service) -> Observation {
-        let (id, sources) = (service.id.to_string(), sources(&service.spec));
+        let (id, sources) = (service.id.to_string(), sources(service));
         let targets = service.spec.load_targets().unwrap_or_default();
         let replicas = service.spec.replicas().unwrap_or_default();
         let mut observation = Observation { replicas, measured_at: self.now, ..Observation::default() };
@@ -128,7 +156,7 @@ impl Observer<'_> {
         }
         let Some(received) = self.report_of(observation, node) else { return };
         let load = received.report.tasks.get(&task.id.to_string()).copied().unwrap_or_default();
-        observation.has_traffic |= load.connections.is_some_and(|count| count > 0.0);
+        observation.has_traffic |= load.is_receiving || load.connections.is_some_and(|count| count > 0.0);
         if sources.cgroups && !is_warm {
             observation.blocker.get_or_insert(ScaleDownBlocker::WarmUp);
         }
@@ -147,9 +175,9 @@ impl Observer<'_> {
 
     fn add_proxy(&self, observation: &mut Observation, service: &str, node: &Node) {
         let Some(ReceivedReport { report, query, .. }) = self.report_of(observation, node) else { return };
-        if !query.services.get(service).is_some_and(|sources| sources.proxy) {
+        let Some(sources) = query.services.get(service).filter(|sources| sources.proxy) else {
             return observation.record_missing(node, "it has not reported yet");
-        }
+        };
         let Some(loads) = &report.proxy else {
             return observation.record_missing(node, "its proxy does not answer");
         };
@@ -158,6 +186,10 @@ impl Observer<'_> {
             observation.has_backlog |= load.has_backlog;
             observation.add(LoadSignal::Requests, load.requests);
             observation.add(LoadSignal::Connections, load.held_connections);
+            if !sources.http_ports.is_empty() {
+                // In place of the proxy's pool, which lacks queued requests and outlasts its clients.
+                observation.add(LoadSignal::Connections, load.requests);
+            }
         }
     }
 
@@ -206,15 +238,14 @@ mod tests {
             view.apply_unchecked(&store::Change::Put(Task { meta, ..Task::clone(task) }.into()));
         }
         let service = view.service_by_name("web").unwrap();
-        let load = TaskLoad { connections: None, cpu: Some(1.0), memory_bytes: Some(1.0) };
+        let load = TaskLoad { cpu: Some(1.0), memory_bytes: Some(1.0), ..TaskLoad::default() };
         let report = LoadReport {
             proxy: Some(
                 [(service.id.to_string(), ProxyLoad { requests: 3.0, ..ProxyLoad::default() })].into(),
             ),
             tasks: view.tasks().map(|task| (task.id.to_string(), load)).collect(),
         };
-        let query =
-            Arc::new(LoadQuery { services: [(service.id.to_string(), sources(&service.spec))].into() });
+        let query = Arc::new(LoadQuery { services: [(service.id.to_string(), sources(service))].into() });
         let mut received = ReceivedReport { report, query, at: REPORT_AGE_MAX };
         change(&mut received);
         let reports = [(NodeId::from_bits(id_bits("a")), received)].into();
@@ -278,6 +309,23 @@ mod tests {
                 (cpu, blocker),
                 "{rest}"
             );
+        }
+    }
+
+    #[test]
+    fn requests_count_in_place_of_the_connections_to_http_ports() {
+        for (words, ports, connections) in [
+            ("publish=90:80", vec![], None),
+            ("publish=90:80 drover.port.80.app_protocol=http", vec![80], Some(3.0)),
+            ("publish=90:80 drover.balance_requests=81", vec![81], Some(3.0)),
+            ("publish=90:80 drover.balance_requests=80", vec![], None),
+        ] {
+            let service = testkit::notation::service(&format!("web {words}"));
+
+            let observed = observe("node b down", &format!("connections=1 {words} : 1→a running"), |_| {});
+
+            assert_eq!(Vec::from_iter(sources(&service).http_ports), ports, "{words}");
+            assert_eq!(observed.load.get(&LoadSignal::Connections).copied(), connections, "{words}");
         }
     }
 }

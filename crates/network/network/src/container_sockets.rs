@@ -42,11 +42,11 @@ impl ContainerSockets {
         Ok(in_flight(&sockets.map_err(Error::kernel("list a container's connections"))?))
     }
 
-    /// Returns the number of established connections of clients. Blocks while the kernel scans those of the host.
-    pub fn established(&self) -> Result<usize, Error> {
-        let Some(socket) = &self.socket else { return Ok(0) };
+    /// Returns the established connections of clients. Blocks while the kernel scans those of the host.
+    pub fn established(&self) -> Result<Vec<TcpSocket>, Error> {
+        let Some(socket) = &self.socket else { return Ok(Vec::new()) };
         let sockets = tcp::sockets(socket).map_err(Error::kernel("list a container's connections"))?;
-        Ok(inbound(&sockets).filter(|socket| socket.state == SocketState::Connected).count())
+        Ok(inbound(&sockets).filter(|socket| socket.state == SocketState::Connected).copied().collect())
     }
 
     /// Returns the ports that accept connections from overlay networks, which use IPv4.

@@ -42,7 +42,10 @@ fn used_connection_counts_until_it_is_closed_and_an_unused_one_does_not() {
     while std::time::Instant::now() < end_of_pause {
         assert_eq!(in_flight("server"), 1, "the response may go on");
     }
-    assert_eq!(connections_by_id.each_ref().map(|(_, sockets)| sockets.established().unwrap()), [1, 0, 0]);
+    assert_eq!(
+        connections_by_id.each_ref().map(|(_, sockets)| sockets.established().unwrap().len()),
+        [1, 0, 0]
+    );
     drop(server_stream);
     eventually("a closed connection is over", || in_flight("server") == 0);
 

@@ -5,8 +5,12 @@ use std::time::Instant;
 
 use engine::Engine;
 use extension_json::{LoadQuery, TaskLoad};
+use tokio::task::spawn_blocking;
 
 use crate::container_metrics::working_set;
+
+/// The age up to which received data is reported, so that none falls between two readings.
+const RECENT_MS: u32 = 2 * super::TASK_INTERVAL.as_millis() as u32;
 
 /// The last reading of the CPU time of each task, in nanoseconds.
 #[derive(Default)]
@@ -36,16 +40,17 @@ impl TaskSampler {
                 // A process uses memory, so 0 stands for a missing controller.
                 load.memory_bytes = Some(working_set(&container.stats) as f64).filter(|bytes| *bytes > 0.0);
             }
-            if sources.sockets {
-                load.connections = connections(engine, &container.id).await;
+            if sources.sockets
+                && let Ok(sockets) = engine.network().container_sockets(&container.id).await
+                && let Ok(Ok(sockets)) = spawn_blocking(move || sockets.established()).await
+            {
+                let counted =
+                    sockets.iter().filter(|socket| !sources.http_ports.contains(&socket.local_port));
+                load.connections = Some(counted.count() as f64);
+                load.is_receiving = sockets.iter().any(|socket| socket.last_received_ms < RECENT_MS);
             }
             loads.insert(task.clone(), load);
         }
         loads
     }
-}
-
-async fn connections(engine: &Engine, container: &str) -> Option<f64> {
-    let sockets = engine.network().container_sockets(container).await.ok()?;
-    Some(tokio::task::spawn_blocking(move || sockets.established()).await.ok()?.ok()? as f64)
 }
