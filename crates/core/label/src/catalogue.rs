@@ -169,6 +169,17 @@ catalogue! {
         example: "true",
         summary: "[moves](../scaling.md#rebalancing) surplus tasks when a node joins or returns",
     };
+    PORT_HOST_IP = Label {
+        name: "drover.port.PORT.host_ip",
+        object: Object::Service,
+        value: Type::Text("`ADDRESS` or `ADDRESS:PUBLISHED/PROTOCOL` between commas"),
+        since: FormatVersion::V4,
+        change: Change::ReplacesTasks,
+        flag: Some("--publish"),
+        compose_key: Some("ports.host_ip"),
+        example: "127.0.0.1",
+        summary: "the [addresses of the nodes](../networks.md#host-addresses) on which the port is open",
+    };
     PORT_APP_PROTOCOL = Label {
         name: "drover.port.PORT.app_protocol",
         object: Object::Service,

@@ -1,7 +1,8 @@
 //! Service endpoints: endpoint mode, published ports and virtual IPs.
 
 use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
+use std::fmt;
+use std::net::{IpAddr, Ipv4Addr};
 
 use crate::{Invalid, LabelFormat, NetworkId};
 
@@ -35,6 +36,25 @@ pub struct PortSpec {
     /// The port outside; 0 allocates one.
     pub published: u16,
     pub mode: PublishMode,
+    /// The addresses of a node on which the port is open, sorted; empty for all. Written by
+    /// [`ServiceSpec::with_host_ips`](crate::ServiceSpec::with_host_ips). Allocated ports and tasks outlive the label.
+    pub host_ips: Vec<IpAddr>,
+}
+
+impl PortSpec {
+    /// Returns `true` if the port is not open on all addresses.
+    pub fn is_restricted(&self) -> bool {
+        !self.host_ips.is_empty()
+    }
+}
+
+impl fmt::Display for PortSpec {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.published != 0 {
+            write!(f, "{}:", self.published)?;
+        }
+        write!(f, "{}/{}", self.target, self.protocol.as_str())
+    }
 }
 
 /// A published port as allocated: a [`PortSpec`] whose `published` is never 0.

@@ -6,6 +6,7 @@ pub(crate) mod container;
 pub(crate) mod dependency;
 pub(crate) mod error;
 pub(crate) mod fencing;
+pub(crate) mod host_ip;
 pub(crate) mod port;
 mod reader;
 pub(crate) mod routes;

@@ -33,6 +33,12 @@ pub struct Node {
 }
 
 impl Node {
+    /// Returns `true` if the node has reported that it honours the host addresses of ports.
+    pub fn supports_host_ips(&self) -> bool {
+        let mut plugins = self.description.iter().flat_map(|description| &description.engine.plugins);
+        plugins.any(|plugin| (plugin.kind.as_str(), plugin.name.as_str()) == Plugin::HOST_IP)
+    }
+
     /// Returns the name to display: the one set by the user, or the hostname, or the id.
     pub fn name(&self) -> String {
         let hostname = self.description.as_ref().map(|description| description.hostname.as_str());
@@ -252,7 +258,7 @@ pub struct EngineDescription {
 /// A plugin (driver) of an engine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plugin {
-    /// `Network`, `Volume`, `Log`, `Registry`, `Ingress`, `Format`, `Condition`, `DaemonPort`, `RegistryPort` or
+    /// `Network`, `Volume`, `Log`, `Registry`, `Ingress`, `Ports`, `Format`, `Condition`, `DaemonPort`, `RegistryPort` or
     /// `RegistryMirror`.
     pub kind: String,
     pub name: String,
@@ -260,6 +266,7 @@ pub struct Plugin {
 
 impl Plugin {
     const CLIENT_ADDRESS: (&str, &str) = ("Ingress", "client-address");
+    const HOST_IP: (&str, &str) = ("Ports", "host-ip");
     const DISK_PRESSURE: (&str, &str) = ("Condition", "disk-pressure");
     const FORMAT: &str = "Format";
 
@@ -277,6 +284,11 @@ impl Plugin {
     /// Returns `true` for that plugin.
     pub fn is_client_address(&self) -> bool {
         (self.kind.as_str(), self.name.as_str()) == Self::CLIENT_ADDRESS
+    }
+
+    /// Returns the plugin of a node that honours the host addresses of ports.
+    pub fn host_ip() -> Self {
+        Self { kind: Self::HOST_IP.0.to_owned(), name: Self::HOST_IP.1.to_owned() }
     }
 
     /// Returns the plugin of a node whose disk is almost full; see [`Plugin::format`] for why it is a plugin.

@@ -1,6 +1,6 @@
 //! Services: task template, number of replicas and endpoint.
 
-use crate::extension::{dependency, fencing, port};
+use crate::extension::{dependency, fencing, host_ip, port};
 use crate::{
     ContainerSpec, Endpoint, EndpointSpec, Invalid, Labels, LogDriver, Meta, Mount, MountKind, Placement,
     PredefinedNetwork, Rebalance, Reservations, Resources, RestartPolicy, ScalingDecision, ServiceId,
@@ -80,6 +80,7 @@ impl ServiceSpec {
         }
         self.endpoint.validate()?;
         self.labels.validate()?;
+        host_ip::validate(self)?;
         port::validate(&self.labels.extensions().ports, &self.endpoint)?;
         self.parse_routes().map_err(|error| Invalid::because(error.to_string()))?;
         fencing::validate(self)?;

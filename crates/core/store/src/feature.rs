@@ -26,6 +26,8 @@ pub enum Feature {
     NamedReservations,
     /// A manager without it stops one of the two tasks of a move at once.
     Rebalancing,
+    /// A manager without it publishes the ports on all addresses.
+    HostAddresses,
     /// Labels, or spellings of their values, of this version. A manager without it ignores them.
     Labels(FormatVersion),
 }
@@ -41,6 +43,7 @@ impl Feature {
             | Self::Fencing
             | Self::StrictTraefik
             | Self::Swap
+            | Self::HostAddresses
             | Self::Rebalancing
             | Self::NamedReservations => FormatVersion::V4,
         }
@@ -55,6 +58,7 @@ impl Feature {
             Self::Fencing => "fencing",
             Self::StrictTraefik => "reading the labels of Traefik strictly",
             Self::Rebalancing => "rebalancing",
+            Self::HostAddresses => "publishing ports on host addresses",
             Self::Swap => "configuring the swap of services",
             Self::NamedReservations => "reserving generic resources by name",
             Self::Labels(_) => "using these drover.* labels, or this spelling of their values,",
@@ -109,6 +113,17 @@ impl Object {
         match self {
             Self::VolumeBinding(_) => Some(Feature::VolumeBindings),
             Self::Service(service) if service.rebalance.is_some() => Some(Feature::Rebalancing),
+            Self::Service(service)
+                if service
+                    .spec
+                    .endpoint
+                    .ports
+                    .iter()
+                    .chain(&service.endpoint.ports)
+                    .any(model::PortSpec::is_restricted) =>
+            {
+                Some(Feature::HostAddresses)
+            }
             Self::Task(task) if !task.volumes.is_empty() => Some(Feature::VolumeBindings),
             Self::Service(service)
                 if specs(service).any(|spec| is_fenced(&spec.labels.extensions().task)) =>

@@ -529,8 +529,18 @@ fn port(text: &str, mode: PublishMode) -> PortSpec {
         Some(_) => panic!("port: {text}"),
         None => (text, Protocol::Tcp),
     };
+    // `8080:80@127.0.0.1` has a host address.
+    let (text, address) = text.split_once('@').map_or((text, None), |(text, address)| (text, Some(address)));
+    let host_ips = address.iter().map(|address| address.parse().expect(address)).collect();
     let (published, target) = text.split_once(':').unwrap_or(("0", text));
-    PortSpec { name: String::new(), protocol, target: number(target), published: number(published), mode }
+    PortSpec {
+        name: String::new(),
+        protocol,
+        target: number(target),
+        published: number(published),
+        mode,
+        host_ips,
+    }
 }
 
 fn reservations_mut(task: &mut TaskSpec) -> &mut Reservations {

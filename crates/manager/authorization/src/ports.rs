@@ -23,11 +23,11 @@ pub(crate) fn check(
             "publishes port {port}, which is that of the cluster's registry; choose another port"
         ));
     }
-    let present = current.map_or(0, |current| current.ports.len());
-    if scope.is_restricted() && endpoint.ports.len() > present {
+    let present = current.map_or(0, listener_count);
+    if scope.is_restricted() && listener_count(endpoint) > present {
         let own = scope.view.services().filter(|service| scope.includes(&service.spec.labels));
-        let count =
-            own.map(|service| service.spec.endpoint.ports.len()).sum::<usize>() + endpoint.ports.len();
+        let count = own.map(|service| listener_count(&service.spec.endpoint)).sum::<usize>()
+            + listener_count(endpoint);
         if count.saturating_sub(present) > PORTS_MAX {
             return refuse(format!("publishes more than {PORTS_MAX} ports in the stacks of the user"));
         }
@@ -45,10 +45,16 @@ pub(crate) fn check(
     }
 }
 
+/// Counts each port once per address.
+fn listener_count(endpoint: &EndpointSpec) -> usize {
+    endpoint.ports.iter().map(|port| port.host_ips.len().max(1)).sum()
+}
+
 fn tcp_ports(endpoint: &EndpointSpec) -> BTreeSet<u16> {
     let EndpointSpec { mode: _, ports, route_format: _ } = endpoint;
-    let published = |PortSpec { name: _, protocol, target: _, published, mode: _ }: &PortSpec| {
-        (*protocol == Protocol::Tcp && *published != 0).then_some(*published)
-    };
+    let published =
+        |PortSpec { name: _, protocol, target: _, published, mode: _, host_ips: _ }: &PortSpec| {
+            (*protocol == Protocol::Tcp && *published != 0).then_some(*published)
+        };
     ports.iter().filter_map(published).collect()
 }

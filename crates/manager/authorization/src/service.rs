@@ -86,6 +86,7 @@ fn check_reserved_labels(labels: &ServiceLabels) -> Result<(), Denied> {
         traffic: _,
         has_auto_rebalance: _,
         ports: _,
+        host_ips: _,
         // Checked by `routes`.
         routes: _,
     } = labels.extensions();

@@ -43,7 +43,14 @@ mod tests {
 
     fn publishing(view: &View, published: u16, protocol: Protocol, mode: PublishMode) -> ServiceSpec {
         let mut spec = view.service_by_name("web").unwrap().spec.clone();
-        spec.endpoint.ports = vec![PortSpec { name: String::new(), protocol, target: 80, published, mode }];
+        spec.endpoint.ports = vec![PortSpec {
+            name: String::new(),
+            protocol,
+            target: 80,
+            published,
+            mode,
+            host_ips: Vec::new(),
+        }];
         spec
     }
 

@@ -366,7 +366,14 @@ mod tests {
     use store::Object;
 
     fn port(published: u16, mode: PublishMode) -> PortSpec {
-        PortSpec { name: String::new(), protocol: Protocol::Tcp, target: 80, published, mode }
+        PortSpec {
+            name: String::new(),
+            protocol: Protocol::Tcp,
+            target: 80,
+            published,
+            mode,
+            host_ips: Vec::new(),
+        }
     }
 
     fn spec(name: &str, ports: Vec<PortSpec>) -> ServiceSpec {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use label::{Group, Label};
 
 use super::Reader;
-use crate::{EndpointSpec, Invalid, LabelError, PortSpec, Protocol, PublishMode};
+use crate::{EndpointSpec, HostIps, Invalid, LabelError, PortSpec, Protocol, PublishMode};
 
 /// The resolution of the proxy's timeouts.
 const TIMEOUT_MIN: Duration = Duration::from_millis(1);
@@ -64,12 +64,35 @@ pub(super) fn read(reader: &mut Reader<'_>) -> BTreeMap<u16, PortOptions> {
         let known =
             label::split_port(name).and_then(|(target, option)| Some((target, Group::Port.find(option)?)));
         reader.record(match known {
+            Some((_, label)) if *label == label::PORT_HOST_IP => Ok(()),
             // A port such as `080` has no effect and gets a warning, but its value is validated.
             Some((target, label)) if label.for_port(target) != name => {
                 PortOptions::default().set(target, label, text)
             }
             Some((target, label)) => ports.entry(target).or_default().set(target, label, text),
             None => Err(LabelError::UnknownPortOption { name: name.to_owned() }),
+        });
+    }
+    ports
+}
+
+/// Returns the host addresses by target port.
+pub(super) fn read_host_ips(reader: &mut Reader<'_>) -> BTreeMap<u16, HostIps> {
+    let (mut ports, label) = (BTreeMap::new(), &label::PORT_HOST_IP);
+    for (name, text) in label::reserved(reader.labels) {
+        let Some((target, _)) = label::split_port(name).filter(|(_, option)| *option == label.option())
+        else {
+            continue;
+        };
+        reader.record(match HostIps::parse(text) {
+            _ if label.for_port(target) != name => {
+                Err(LabelError::UnknownPortOption { name: name.to_owned() })
+            }
+            Some(addresses) => {
+                ports.insert(target, addresses);
+                Ok(())
+            }
+            None => Err(LabelError::value(label, name, text)),
         });
     }
     ports
@@ -200,7 +223,7 @@ mod tests {
     }
 
     fn port(target: u16, protocol: Protocol, mode: PublishMode) -> PortSpec {
-        PortSpec { name: String::new(), protocol, target, published: 0, mode }
+        PortSpec { name: String::new(), protocol, target, published: 0, mode, host_ips: Vec::new() }
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{Extensions, ParsedLabels, Reader, autoscale, dependency, port, traffic};
-use crate::{AutoscaleSettings, Dependency, PortOptions, RouteCache, TaskExtensions, TrafficPolicy};
+use crate::{AutoscaleSettings, Dependency, HostIps, PortOptions, RouteCache, TaskExtensions, TrafficPolicy};
 
 /// The labels of a service.
 pub type ServiceLabels = ParsedLabels<ServiceExtensions>;
@@ -21,6 +21,8 @@ pub struct ServiceExtensions {
     pub has_auto_rebalance: bool,
     /// The ports of the containers that have options.
     pub ports: BTreeMap<u16, PortOptions>,
+    /// By port of the containers. Read through [`PortSpec::host_ips`](crate::PortSpec::host_ips).
+    pub host_ips: BTreeMap<u16, HostIps>,
     /// Read through [`ServiceSpec::routes`](crate::ServiceSpec::routes).
     pub routes: RouteCache,
 }
@@ -31,6 +33,7 @@ impl Extensions for ServiceExtensions {
     fn read(reader: &mut Reader<'_>) -> Self {
         Self {
             ports: port::read(reader),
+            host_ips: port::read_host_ips(reader),
             task: TaskExtensions::read(reader),
             has_volumes_per_node: reader
                 .value(&label::VOLUMES, |text| (text == "per-node").then_some(()))

@@ -47,7 +47,10 @@ fn each_label_of_the_catalogue_is_parsed_as_its_type() {
 
 #[test]
 fn templates_offer_only_the_labels_whose_changes_reach_them() {
-    for label in CATALOGUE.iter().filter(|label| label.object == Object::Service) {
+    // Host addresses reach templates as part of the ports.
+    for label in
+        CATALOGUE.iter().filter(|label| label.object == Object::Service && **label != label::PORT_HOST_IP)
+    {
         let replaces_tasks = ServiceLabels::default().change_replaces_tasks(&with(label, label.example));
 
         assert_eq!(has_effect::<TaskExtensions>(label), label.change != Change::Immediate, "{}", label.name);
