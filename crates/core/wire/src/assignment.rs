@@ -202,6 +202,8 @@ pub struct AssignedPort {
     pub timeouts: PortTimeouts,
     /// The proxy connects with the address of the client, to endpoints that accept that.
     pub preserves_client_address: bool,
+    /// The addresses of the node on which the port is open; empty for all.
+    pub host_ips: Vec<IpAddr>,
 }
 
 /// The DNS names of a service in a network.
@@ -329,6 +331,7 @@ mod tests {
                 forwarding_mode,
                 timeouts: PortTimeouts::default(),
                 preserves_client_address: false,
+                host_ips: Vec::new(),
             })
         };
         parts.iter().map(port).map(|item| (item.key(), item)).collect()
@@ -432,6 +435,7 @@ mod tests {
                     forwarding_mode: ForwardingMode::Http,
                     timeouts: PortTimeouts::default(),
                     preserves_client_address: false,
+                    host_ips: Vec::new(),
                 }),
                 AssignmentItem::Service(AssignedService {
                     network,

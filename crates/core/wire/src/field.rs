@@ -46,6 +46,17 @@ where
     values.into_iter().enumerate().map(convert).collect()
 }
 
+/// Parses IP addresses.
+pub(crate) fn convert_addresses(
+    texts: &[String],
+    field: &'static str,
+) -> Result<Vec<std::net::IpAddr>, Error> {
+    texts
+        .iter()
+        .map(|text| text.parse().map_err(|_| Error::field(field, format!("{text:?} is not an address"))))
+        .collect()
+}
+
 /// Converts a number to a smaller type.
 pub(crate) fn convert_number<N: TryFrom<u32>>(value: u32, field: &'static str) -> Result<N, Error> {
     N::try_from(value).map_err(|_| Error::field(field, format!("{value} is too large")))

@@ -11,11 +11,17 @@ use crate::assignment::{AssignmentItem, AssignmentItems, ItemKey, differences};
 use crate::field::{convert_list, convert_required};
 use crate::{Error, pb};
 
-/// The oldest format version that can read a journal without policies: all fields that were added since are optional.
+/// The oldest format version that can read a journal without policies and host addresses: all fields that were added since are optional.
 const FORMAT_VERSION: FormatVersion = FormatVersion::V1;
 
 /// The observed statuses of an agent's tasks.
 pub type Statuses = BTreeMap<TaskId, TaskStatus>;
+
+/// Returns `true` if the node opens a port of the item on single addresses.
+fn has_host_ips(item: &AssignmentItem) -> bool {
+    matches!(item, AssignmentItem::Port(port) if !port.host_ips.is_empty())
+        || matches!(item, AssignmentItem::TaskTemplate(spec) if spec.endpoint.host_ports().any(model::PortSpec::is_restricted))
+}
 
 /// Encodes the entry that leads from the state already written to the latest one; an empty written state results in a
 /// complete snapshot.
@@ -31,7 +37,7 @@ pub fn encode_entry(
         )
     };
     for (old_item, new_item) in differences(written.0, latest.0).filter(may_be_written) {
-        if matches!(new_item, Some(AssignmentItem::Policy(_))) {
+        if matches!(new_item, Some(AssignmentItem::Policy(_))) || new_item.is_some_and(has_host_ips) {
             entry.format_version = FormatVersion::V4.number();
         }
         match (old_item, new_item) {
@@ -164,8 +170,8 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
         #[test]
-        fn only_policies_require_version_4(item in samples::item()) {
-            let expected = if matches!(item, AssignmentItem::Policy(_)) { 4 } else { 1 };
+        fn only_policies_and_host_addresses_require_version_4(item in samples::item()) {
+            let expected = if matches!(item, AssignmentItem::Policy(_)) || has_host_ips(&item) { 4 } else { 1 };
 
             let (bytes, _) = written(&[(AssignmentItems::unit(item.key(), item), Statuses::new())]);
 

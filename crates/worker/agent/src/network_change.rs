@@ -293,6 +293,7 @@ mod tests {
                 forwarding_mode: traffic,
                 timeouts: PortTimeouts::default(),
                 preserves_client_address: id == 0,
+                host_ips: Vec::new(),
             })
         };
         let fixed = [network(INGRESS, true), network(BACK, false)].into_iter();

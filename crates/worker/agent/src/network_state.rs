@@ -116,6 +116,8 @@ pub struct PublishedPort {
     pub service: String,
     pub forwarding_mode: ForwardingMode,
     pub timeouts: PortTimeouts,
+    /// The addresses of the node on which the port is open; empty for all.
+    pub host_ips: Vec<IpAddr>,
     pub backends: Vec<Backend>,
 }
 
@@ -353,6 +355,7 @@ fn ports(items: &AssignmentItems, serving: &EndpointsByService<'_>) -> Vec<Publi
             service: port.service_name.clone(),
             forwarding_mode: port.forwarding_mode,
             timeouts: port.timeouts,
+            host_ips: port.host_ips.clone(),
             backends: backends(port),
         })
         .collect()
@@ -448,6 +451,7 @@ mod tests {
                 forwarding_mode: ForwardingMode::Http,
                 timeouts: PortTimeouts::default(),
                 preserves_client_address: false,
+                host_ips: Vec::new(),
             }),
         ];
         NetworkState::from_items(HERE, 9, &items.into_iter().map(|item| (item.key(), item)).collect())

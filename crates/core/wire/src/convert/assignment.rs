@@ -10,8 +10,8 @@ use crate::assignment::{
     AssignmentItem, ItemKey,
 };
 use crate::field::{
-    Choice, convert_enum, convert_list, convert_message, convert_number, convert_optional, convert_required,
-    required, to_messages,
+    Choice, convert_addresses, convert_enum, convert_list, convert_message, convert_number, convert_optional,
+    convert_required, required, to_messages,
 };
 use crate::{Error, pb};
 
@@ -108,6 +108,7 @@ impl From<&AssignmentItem> for pb::Item {
             AssignmentItem::Network(network) => Kind::Network(network.into()),
             AssignmentItem::Endpoint(endpoint) => Kind::Endpoint(endpoint.into()),
             AssignmentItem::Node(node) => Kind::Node(node.into()),
+            AssignmentItem::Port(port) if !port.host_ips.is_empty() => Kind::RestrictedPort(port.into()),
             AssignmentItem::Port(port) => Kind::Port(port.into()),
             AssignmentItem::Service(service) => Kind::Service(service.into()),
             AssignmentItem::Secret(secret) => Kind::Secret((&**secret).into()),
@@ -131,7 +132,7 @@ impl TryFrom<pb::Item> for AssignmentItem {
             Kind::Network(network) => Self::Network(convert_message(network, "network")?),
             Kind::Endpoint(endpoint) => Self::Endpoint(convert_message(endpoint, "endpoint")?),
             Kind::Node(node) => Self::Node(convert_message(node, "node")?),
-            Kind::Port(port) => Self::Port(convert_message(port, "port")?),
+            Kind::Port(port) | Kind::RestrictedPort(port) => Self::Port(convert_message(port, "port")?),
             Kind::Service(service) => Self::Service(convert_message(service, "service")?),
             Kind::Secret(secret) => Self::Secret(Arc::new(convert_message(secret, "secret")?)),
             Kind::Policy(policy) => Self::Policy(convert_message(policy, "policy")?),
@@ -320,6 +321,7 @@ impl From<&AssignedPort> for pb::AssignedPort {
             forwarding_mode,
             timeouts,
             preserves_client_address,
+            host_ips,
         } = port;
         let PortTimeouts { connect, header, idle, stream_idle } = timeouts;
         Self {
@@ -329,6 +331,7 @@ impl From<&AssignedPort> for pb::AssignedPort {
             service: Some((*service).into()),
             service_name: service_name.clone(),
             preserves_client_address: *preserves_client_address,
+            host_ips: host_ips.iter().map(ToString::to_string).collect(),
             connect_timeout: connect.as_ref().map(Into::into),
             header_timeout: header.as_ref().map(Into::into),
             idle_timeout: idle.as_ref().map(Into::into),
@@ -360,6 +363,7 @@ impl TryFrom<pb::AssignedPort> for AssignedPort {
             idle_timeout,
             stream_idle_timeout,
             preserves_client_address,
+            host_ips,
         } = port;
         Ok(Self {
             published: convert_number(published, "published")?,
@@ -368,6 +372,7 @@ impl TryFrom<pb::AssignedPort> for AssignedPort {
             service: convert_required(service, "service")?,
             service_name,
             forwarding_mode: convert_enum(forwarding_mode, "traffic")?,
+            host_ips: convert_addresses(&host_ips, "host_ips")?,
             preserves_client_address,
             timeouts: PortTimeouts {
                 connect: convert_optional(connect_timeout, "connect_timeout")?,

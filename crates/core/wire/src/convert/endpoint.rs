@@ -6,8 +6,8 @@ use model::{Endpoint, EndpointSpec, LabelFormat, PortSpec, VirtualIp};
 
 use super::routes;
 use crate::field::{
-    convert_enum, convert_list, convert_number, convert_optional, convert_required, to_messages,
-    to_optional_message,
+    convert_addresses, convert_enum, convert_list, convert_number, convert_optional, convert_required,
+    to_messages, to_optional_message,
 };
 use crate::{Error, pb};
 
@@ -39,12 +39,13 @@ impl TryFrom<pb::EndpointSpec> for EndpointSpec {
 
 impl From<&PortSpec> for pb::PortSpec {
     fn from(port: &PortSpec) -> Self {
-        let PortSpec { name, protocol, target, published, mode } = port;
+        let PortSpec { name, protocol, target, published, mode, host_ips } = port;
         Self {
             name: name.clone(),
             protocol: pb::Protocol::from(*protocol).into(),
             target: (*target).into(),
             published: (*published).into(),
+            host_ips: host_ips.iter().map(ToString::to_string).collect(),
             mode: pb::PublishMode::from(*mode).into(),
         }
     }
@@ -54,12 +55,13 @@ impl TryFrom<pb::PortSpec> for PortSpec {
     type Error = Error;
 
     fn try_from(port: pb::PortSpec) -> Result<Self, Error> {
-        let pb::PortSpec { name, protocol, target, published, mode } = port;
+        let pb::PortSpec { name, protocol, target, published, mode, host_ips } = port;
         Ok(Self {
             name,
             protocol: convert_enum(protocol, "protocol")?,
             target: convert_number(target, "target")?,
             published: convert_number(published, "published")?,
+            host_ips: convert_addresses(&host_ips, "host_ips")?,
             mode: convert_enum(mode, "mode")?,
         })
     }

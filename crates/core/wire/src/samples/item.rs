@@ -106,6 +106,7 @@ fn assigned_port() -> impl Strategy<Value = assignment::AssignedPort> {
                 forwarding_mode,
                 timeouts: PortTimeouts { connect, header, idle, stream_idle },
                 preserves_client_address: target % 2 == 0,
+                host_ips: service::host_ips(published),
             }
         },
     )

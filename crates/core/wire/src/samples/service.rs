@@ -2,6 +2,10 @@
 
 use super::*;
 
+pub(super) fn host_ips(seed: u16) -> Vec<IpAddr> {
+    [IpAddr::from([127, 0, 0, 1]), IpAddr::from([seed; 8])][..usize::from(seed % 3)].to_vec()
+}
+
 pub(super) fn port() -> BoxedStrategy<PortSpec> {
     let protocol = select(vec![Protocol::Tcp, Protocol::Udp, Protocol::Sctp]);
     let mode = select(vec![PublishMode::Ingress, PublishMode::Host]);
@@ -11,6 +15,7 @@ pub(super) fn port() -> BoxedStrategy<PortSpec> {
             protocol,
             target,
             published,
+            host_ips: host_ips(published),
             mode,
         })
         .boxed()

@@ -15,7 +15,7 @@ use comparison::compare;
 /// The fields, enum values and calls of `proto/`, as `build.rs` lists them.
 const DECLARED: &str = include_str!(concat!(env!("OUT_DIR"), "/declarations.txt"));
 /// The features, by their names in the headings of `proto/formats/`.
-const FEATURES: [Feature; 8] = [
+const FEATURES: [Feature; 9] = [
     Feature::Users,
     Feature::ImageRegistry,
     Feature::Routes,
@@ -23,6 +23,7 @@ const FEATURES: [Feature; 8] = [
     Feature::Fencing,
     Feature::StrictTraefik,
     Feature::Swap,
+    Feature::HostAddresses,
     Feature::Rebalancing,
 ];
 
