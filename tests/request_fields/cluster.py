@@ -36,6 +36,7 @@ def service(secret_id: str, config_id: str) -> list[Case]:
     return [
         kept(Labels={"a": "b"}, UpdateConfig=UPDATE_CONFIG, RollbackConfig=UPDATE_CONFIG),
         kept("EndpointSpec", Mode="dnsrr", Ports=[port]),
+        refused("EndpointSpec.Ports", [port | {"HostIPs": ["127.0.0.1"]}], "HostIPs"),
         kept("Mode", Replicated={"Replicas": 2}),
         kept("Mode", Global={}),
         kept("Mode", ReplicatedJob={"MaxConcurrent": 2, "TotalCompletions": 3}),

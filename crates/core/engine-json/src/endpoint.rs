@@ -1,5 +1,7 @@
 //! Endpoints of services: published ports and virtual IPs.
 
+use std::net::IpAddr;
+
 use model::{EndpointMode, Invalid, NetworkId, PortSpec, Protocol, PublishMode};
 use serde::{Deserialize, Serialize};
 
@@ -35,6 +37,10 @@ pub struct PortConfig {
     /// `ingress` or `host`; empty means `ingress`.
     #[serde(skip_serializing_if = "empty")]
     pub publish_mode: String,
+    /// The addresses on which an allocated port is open; empty for all. An extension. Specs have a label instead: see
+    /// [`move_host_ips_to_labels`](crate::move_host_ips_to_labels).
+    #[serde(rename = "HostIPs", skip_serializing_if = "empty")]
+    pub host_ips: Vec<IpAddr>,
 }
 
 /// The allocated endpoint of a service.
@@ -84,7 +90,9 @@ impl From<&model::EndpointSpec> for EndpointSpec {
             EndpointMode::Vip => "vip",
             EndpointMode::Dnsrr => "dnsrr",
         };
-        Self { mode: mode.into(), ports: ports.iter().map(PortConfig::from).collect() }
+        // A client that changes the label must not send the former addresses back.
+        let ports = ports.iter().map(|port| PortConfig { host_ips: Vec::new(), ..port.into() });
+        Self { mode: mode.into(), ports: ports.collect() }
     }
 }
 
@@ -92,7 +100,7 @@ impl TryFrom<PortConfig> for PortSpec {
     type Error = Invalid;
 
     fn try_from(port: PortConfig) -> Result<Self, Invalid> {
-        let PortConfig { name, protocol, target_port, published_port, publish_mode } = port;
+        let PortConfig { name, protocol, target_port, published_port, publish_mode, host_ips } = port;
         let protocol = match protocol.to_ascii_lowercase().as_str() {
             "" | "tcp" => Protocol::Tcp,
             "udp" => Protocol::Udp,
@@ -116,12 +124,19 @@ impl TryFrom<PortConfig> for PortSpec {
             u16::try_from(port)
                 .map_err(|_| Invalid::because(format!("invalid port {port}: the highest port is 65535")))
         };
-        Ok(Self { name, protocol, target: number(target_port)?, published: number(published_port)?, mode })
+        Ok(Self {
+            name,
+            protocol,
+            target: number(target_port)?,
+            published: number(published_port)?,
+            mode,
+            host_ips,
+        })
     }
 }
 
 impl From<&PortSpec> for PortConfig {
-    fn from(PortSpec { name, protocol, target, published, mode }: &PortSpec) -> Self {
+    fn from(PortSpec { name, protocol, target, published, mode, host_ips }: &PortSpec) -> Self {
         let mode = match mode {
             PublishMode::Ingress => "ingress",
             PublishMode::Host => "host",
@@ -132,6 +147,7 @@ impl From<&PortSpec> for PortConfig {
             target_port: (*target).into(),
             published_port: (*published).into(),
             publish_mode: mode.into(),
+            host_ips: host_ips.clone(),
         }
     }
 }

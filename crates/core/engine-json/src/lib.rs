@@ -20,6 +20,7 @@ mod error;
 mod event;
 mod explanation;
 mod filters;
+mod host_ip;
 mod image;
 mod label_warning;
 mod meta;
@@ -61,6 +62,7 @@ pub use error::ErrorBody;
 pub use event::{Actor, Event};
 pub use explanation::{Explanation, Finding, NodeFinding};
 pub use filters::{Filters, InvalidFilter};
+pub use host_ip::{move_host_ips_to_labels, parse_host_ip};
 pub use image::{
     DeletedImage, Descriptor, Distribution, GraphDriver, ImageConfig, ImageHistory, ImageInspect,
     ImageManifest, ImageSummary, ImagesPruned, ManifestImage, ManifestSize, OciPlatform, RootFs,

@@ -199,7 +199,8 @@ impl TryFrom<ServiceSpec> for model::ServiceSpec {
             update: update_config.map(model::UpdateConfig::try_from).transpose()?,
             rollback: rollback_config.map(model::UpdateConfig::try_from).transpose()?,
             endpoint: endpoint_spec.unwrap_or_default().try_into()?,
-        })
+        }
+        .with_host_ips())
     }
 }
 

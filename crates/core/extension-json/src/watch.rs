@@ -98,6 +98,9 @@ pub struct ServiceEntry {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct PortEntry {
+    /// The addresses on which it is open; empty for all.
+    #[serde(rename = "HostIPs", skip_serializing_if = "Vec::is_empty")]
+    pub host_ips: Vec<std::net::IpAddr>,
     pub published: u16,
     pub target: u16,
     /// `tcp`, `udp` or `sctp`.

@@ -252,6 +252,7 @@ components:
       description: A published port.
       required: [Published, Target, Protocol]
       properties:
+        HostIPs: {type: array, items: {type: string}, description: The addresses on which it is open; absent for all.}
         Published: {type: integer}
         Target: {type: integer}
         Protocol: {type: string, description: '`tcp`, `udp` or `sctp`.'}

@@ -99,6 +99,13 @@ components:
         TargetPort: {type: integer, description: The port of the container.}
         PublishedPort: {type: integer, description: The published port; 0 means that one is allocated.}
         PublishMode: {type: string, description: '`ingress` or `host`; empty means `ingress`.'}
+        HostIPs:
+          type: array
+          items: {type: string}
+          x-drover-extension: true
+          description: >-
+            The addresses on which the port of an endpoint or a task is open; absent for all. A spec sets them with the label
+            `drover.port.TARGET.host_ip`, and is refused if this field differs from it.
 
     Endpoint:
       type: object

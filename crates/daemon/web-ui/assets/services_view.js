@@ -88,7 +88,12 @@ function row(service, tasks, state, usage) {
 
 /** @param {Service} service */
 export function ports(service) {
-  return (service.Ports ?? []).map((port) => `${port.Published}→${port.Target}/${port.Protocol}`).join(", ");
+  return (service.Ports ?? [])
+    .flatMap((port) => {
+      const hosts = port.HostIPs?.map((address) => (address.includes(":") ? `[${address}]:` : `${address}:`)) ?? [""];
+      return hosts.map((host) => `${host}${port.Published}→${port.Target}/${port.Protocol}`);
+    })
+    .join(", ");
 }
 
 /**

@@ -3,7 +3,7 @@
 /**
  * @typedef {{ ID: string, Name: string, Role: string, Availability: string, State: string, Message?: string,
  *   Address?: string, CPUs: number, MemoryBytes: number, EngineVersion?: string }} ClusterNode
- * @typedef {{ Published: number, Target: number, Protocol: string }} Port
+ * @typedef {{ Published: number, Target: number, Protocol: string, HostIPs?: string[] }} Port
  * @typedef {{ ID: string, Name: string, Stack?: string, Mode: string, Replicas?: number, Image: string,
  *   SpecVersion: number, Ports?: Port[], UpdateState?: string, UpdateMessage?: string, HasPrevious?: boolean }} Service
  * @typedef {{ ID: string, Service: string, Slot?: number, Node?: string, State: string, DesiredState: string,

@@ -87,6 +87,7 @@ fn service_entry(service: &Service) -> ServiceEntry {
     };
     let update = service.update_status.as_ref().map(UpdateStatus::from);
     let ports = service.endpoint.ports.iter().map(|port| PortEntry {
+        host_ips: port.host_ips.clone(),
         published: port.published,
         target: port.target,
         protocol: port.protocol.as_str().to_owned(),
