@@ -23,6 +23,6 @@ mod secret;
 mod update;
 
 pub use create::CreateFlags;
-pub use port::{count_ports, expand_port_ranges};
+pub use port::{count_ports, expand_port_ranges, host_ip};
 pub use scaling::is_off;
 pub use update::UpdateFlags;

@@ -83,7 +83,8 @@ pub struct CreateFlags {
     placement_pref: Vec<String>,
     /// Publish a port, `PUBLISHED:TARGET[/PROTOCOL]` or `published=,target=,protocol=,mode=`, with `app_protocol=http`
     /// to balance HTTP requests individually, or `proxy_protocol=v1` or `v2` to send a PROXY protocol header with the
-    /// client's address, or `client_address=hide`. Timeouts: `connect_timeout=`, `header_timeout=`, `idle_timeout=`, `stream_idle_timeout=`
+    /// client's address, or `client_address=hide`. Timeouts: `connect_timeout=`, `header_timeout=`, `idle_timeout=`, `stream_idle_timeout=`.
+    /// `127.0.0.1:8080:80` or `host_ip=` opens it on that address only
     #[arg(short, long, value_name = "PORT", value_parser = Ports::parse)]
     publish: Vec<Ports>,
     /// Serve a URL on ports 80 and 443 of every node, such as `https://shop.example.com/api`. Options are labels, such as
@@ -138,6 +139,9 @@ impl CreateFlags {
             }),
             ..ServiceSpec::default()
         };
+        if let Some(endpoint) = &mut spec.endpoint_spec {
+            engine_json::move_host_ips_to_labels(&mut endpoint.ports, &mut spec.labels);
+        }
         self.scalars.apply(&mut spec)?;
         let is_job = spec.mode.replicated_job.is_some() || spec.mode.global_job.is_some();
         if is_job && (spec.update_config.is_some() || spec.rollback_config.is_some()) {

@@ -154,6 +154,9 @@ impl ListFlags {
         self.port_labels(spec);
         routes::edit(&mut spec.labels, &self.route_rm, &self.route_add)?;
         edit_optional(&mut spec.endpoint_spec, |endpoint| self.ports(&mut endpoint.ports));
+        if let Some(endpoint) = &mut spec.endpoint_spec {
+            engine_json::move_host_ips_to_labels(&mut endpoint.ports, &mut spec.labels);
+        }
         let task = &mut spec.task_template;
         edit_optional(&mut task.placement, |placement| self.placement(placement));
         edit_optional(&mut task.resources, |resources| {
@@ -276,10 +279,16 @@ impl ListFlags {
             return;
         }
         let is_removed = self.removed_ports();
-        ports.retain(|port| !is_removed(port));
+        // A port that is added again with addresses loses its former ones.
+        let mapping = |port: &PortConfig| (port.target_port, port.published_port, port.protocol.clone());
+        let added = self.publish_add.iter().flat_map(Ports::configs);
+        let replaced: BTreeSet<_> =
+            added.filter(|port| !port.host_ips.is_empty()).map(|port| mapping(&port)).collect();
+        ports.retain(|port| !is_removed(port) && !replaced.contains(&mapping(port)));
         let key = |port: &PortConfig| {
-            let PortConfig { name, protocol, target_port, published_port, publish_mode } = port.clone();
-            (target_port, published_port, protocol, publish_mode, name)
+            let PortConfig { name, protocol, target_port, published_port, publish_mode, host_ips } =
+                port.clone();
+            (target_port, published_port, protocol, publish_mode, name, host_ips)
         };
         let mut present: BTreeSet<_> = ports.iter().map(key).collect();
         ports.extend(

@@ -1,6 +1,7 @@
 //! Published ports, in short and long syntax.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::num::IntErrorKind;
 use std::ops::RangeInclusive;
 
@@ -22,8 +23,8 @@ pub(crate) struct Ports {
 }
 
 impl Ports {
-    /// Parses one `--publish`: `[PUBLISHED:]TARGET[/PROTOCOL]`, or
-    /// `published=,target=,protocol=,mode=,name=,app_protocol=,proxy_protocol=` and timeouts. Both accept ranges.
+    /// Parses one `--publish`: `[[ADDRESS:]PUBLISHED:]TARGET[/PROTOCOL]`, or
+    /// `published=,target=,protocol=,mode=,name=,host_ip=,app_protocol=,proxy_protocol=` and timeouts. Both accept ranges.
     pub(crate) fn parse(text: &str) -> Result<Self> {
         if text.contains('=') { parse_long(text) } else { parse_short(text) }
     }
@@ -87,6 +88,8 @@ fn parse_long(text: &str) -> Result<Ports> {
             }
             "target" => targets = number_or_range(value, "target")?,
             "published" => published = Some(number_or_range(value, "published")?),
+            "host_ip" if config.host_ips.is_empty() => config.host_ips.push(host_ip(value)?),
+            "host_ip" => return refuse("host_ip is given twice: repeat the flag for each address"),
             "name" => config.name = value.to_owned(),
             key => {
                 let Some(option) = Group::Port.find(key) else {
@@ -118,11 +121,10 @@ fn parse_long(text: &str) -> Result<Ports> {
 fn parse_short(text: &str) -> Result<Ports> {
     let (ports, protocol_name) = text.split_once('/').unwrap_or((text, "tcp"));
     let protocol = protocol(protocol_name)?;
-    let (published, target) = match ports.split(':').collect::<Vec<_>>().as_slice() {
-        [target] => (None, *target),
-        [published, target] => (Some(*published).filter(|text| !text.is_empty()), *target),
-        _ => return refuse("hostip is not supported"),
-    };
+    let mut parts = ports.rsplitn(3, ':');
+    let target = parts.next().unwrap_or_default();
+    let published = parts.next().filter(|text| !text.is_empty());
+    let host_ips = parts.map(host_ip).collect::<Result<_>>()?;
     if target.is_empty() {
         return refuse(format!("no port specified: {ports}<empty>"));
     }
@@ -132,7 +134,7 @@ fn parse_short(text: &str) -> Result<Ports> {
     let published = published
         .map(|text| range(text).ok_or_else(|| InvalidFlag::new(format!("invalid hostPort: {text}"))))
         .transpose()?;
-    let config = PortConfig { protocol, publish_mode: "ingress".into(), ..PortConfig::default() };
+    let config = PortConfig { protocol, host_ips, publish_mode: "ingress".into(), ..PortConfig::default() };
     if count_ports(&targets, published.as_ref()).is_none() {
         return refuse(format!("invalid ranges specified for container and host Ports: {ports}"));
     }
@@ -149,6 +151,15 @@ pub fn expand_port_ranges(
     let port = |(target_port, published_port)| PortConfig { target_port, published_port, ..config.clone() };
     let Some(published) = published else { return Some(targets.map(|target| port((target, 0))).collect()) };
     count_ports(&targets, Some(&published)).map(|_| targets.cycle().zip(published).map(port).collect())
+}
+
+/// Parses the host address of a port.
+pub fn host_ip(text: &str) -> Result<IpAddr> {
+    engine_json::parse_host_ip(text).ok_or_else(|| {
+        InvalidFlag::new(format!(
+            "invalid host address {text:?}: use an IP address, such as 127.0.0.1 or [::1]"
+        ))
+    })
 }
 
 fn protocol(text: &str) -> Result<String> {
@@ -252,7 +263,9 @@ mod tests {
         for (text, expected_error) in [
             ("a:b", "invalid containerPort: b"),
             ("a:80", "invalid hostPort: a"),
-            ("127.0.0.1:80:80", "hostip is not supported"),
+            ("localhost:80:80", "invalid host address"),
+            (":80:80", "invalid host address"),
+            ("target=80,host_ip=", "invalid host address"),
             ("80/icmp", "invalid proto: icmp"),
             ("1-3:1-2", "invalid ranges"),
             ("0:0", "invalid containerPort"),

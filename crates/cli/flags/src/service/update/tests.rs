@@ -178,3 +178,25 @@ fn autoscaling_is_turned_off_with_its_settings() {
     assert!(labels.contains("max_concurrency") && !labels.contains("autoscale"), "{labels}");
     assert!(changed("--autoscale 5..2", PLAIN).unwrap_err().contains("above the maximum"));
 }
+
+#[test]
+fn host_addresses_change_only_when_they_are_named() {
+    let before = r#"{"Name":"x","Labels":{"drover.port.80.host_ip":"127.0.0.1"},
+        "TaskTemplate":{"ContainerSpec":{"Image":"i"}},"Mode":{"Replicated":{"Replicas":1}},
+        "EndpointSpec":{"Ports":[{"Protocol":"tcp","TargetPort":80,"PublishedPort":81,"PublishMode":"ingress"}]}}"#;
+
+    for (flags, label, count) in [
+        ("--publish-add 81:80", Some("127.0.0.1"), 1),
+        ("--publish-add 82:80", Some("127.0.0.1"), 2),
+        ("--publish-add 127.0.0.2:81:80 --publish-add [::1]:81:80", Some("127.0.0.2,::1"), 1),
+        ("--publish-add 0.0.0.0:82:80", Some("127.0.0.1:81/tcp,0.0.0.0:82/tcp"), 2),
+        ("--publish-add target=80,host_ip=::1", Some("[::1]:0/tcp,127.0.0.1:81/tcp"), 2),
+        ("--publish-add 0.0.0.0:81:80", None, 1),
+        ("--publish-rm 80", None, 0),
+    ] {
+        let spec = edited(flags, before);
+
+        assert_eq!(spec["Labels"]["drover.port.80.host_ip"].as_str(), label, "{flags}");
+        assert_eq!(spec["EndpointSpec"]["Ports"].as_array().map_or(0, Vec::len), count, "{flags}");
+    }
+}
