@@ -117,6 +117,9 @@ fn changed_keys(before: AssignmentInput<'_>, after: AssignmentInput<'_>, node: N
         keys.extend(routes::keys(before.view).chain(routes::keys(after.view)));
         keys.extend(policy::keys(after.view));
     }
+    if supports_host_ips(before.view, node) != supports_host_ips(after.view, node) {
+        keys.extend(after.view.services().flat_map(|service| port_keys(service)));
+    }
     if before.managers != after.managers {
         keys.extend(before.managers.keys().chain(after.managers.keys()).map(|node| ItemKey::Node(*node)));
     }
@@ -440,8 +443,10 @@ impl<'a> NodeView<'a> {
     fn ports(&self) -> &BTreeMap<(u16, Protocol), AssignedPort> {
         self.ports.get_or_init(|| {
             let mut ports = BTreeMap::new();
+            // Other nodes would open a restricted port on all addresses.
+            let has_host_ips = supports_host_ips(self.input.view, self.node);
             for service in self.input.view.services() {
-                for port in ingress_ports(service) {
+                for port in ingress_ports(service).filter(|port| has_host_ips || !port.is_restricted()) {
                     let (published, protocol, target) = (port.published, port.protocol, port.target);
                     let options = service.spec.labels.extensions().port(target);
                     let service_name = service.spec.name.clone();
@@ -453,6 +458,7 @@ impl<'a> NodeView<'a> {
                         service_name,
                         forwarding_mode: options.forwarding_mode,
                         timeouts: options.timeouts,
+                        host_ips: port.host_ips.clone(),
                         preserves_client_address: options.preserves_client_address(protocol),
                     };
                     ports.entry((published, protocol)).or_insert(port);
@@ -516,6 +522,10 @@ fn service_keys(view: &View, service: &model::Service) -> impl Iterator<Item = I
 fn find_network(view: &View, target: &str) -> Option<NetworkId> {
     let by_id = target.parse().ok().and_then(|id| view.network(id));
     by_id.or_else(|| view.network_by_name(target)).map(|network| network.id)
+}
+
+fn supports_host_ips(view: &View, node: NodeId) -> bool {
+    view.node(node).is_some_and(|node| node.supports_host_ips())
 }
 
 fn port_keys(service: &model::Service) -> impl Iterator<Item = ItemKey> + '_ {

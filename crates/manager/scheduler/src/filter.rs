@@ -4,6 +4,7 @@ mod constraint;
 mod container_labels;
 mod disk_space;
 mod fencing;
+mod host_ip;
 mod host_port;
 mod max_replicas;
 mod platform;
@@ -63,6 +64,7 @@ pub(crate) const FILTERS: &[&dyn Filter] = &[
     &plugin::Plugin,
     &fencing::Fencing,
     &swap::Swap,
+    &host_ip::HostIps,
     &container_labels::ContainerLabels,
     &constraint::Constraints,
     &platform::Platforms,

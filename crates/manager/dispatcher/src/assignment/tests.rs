@@ -105,6 +105,21 @@ fn routes_and_certificates_reach_a_node_once_its_release_knows_them() {
 }
 
 #[test]
+fn restricted_port_reaches_only_nodes_that_honour_its_address() {
+    let views = ["format=4", "plugin=Ports:host-ip"]
+        .map(|node| notation::parse(&format!("node a {node} | db has=81:80@127.0.0.1")));
+    let (managers, node) = (ManagerAddresses::new(), node_id("a"));
+    let [old, new] = views.each_ref().map(|view| AssignmentInput { view, managers: &managers });
+
+    let sent = difference(old, new, node, 1).unwrap().put;
+
+    assert_eq!(describe(&complete(old, node)), ["node a"]);
+    assert!(matches!(&sent[..], [AssignmentItem::Port(port)] if port.host_ips == [Ipv4Addr::LOCALHOST]));
+    assert!(matches!(wire::pb::Item::from(&sent[0]).kind, Some(wire::pb::item::Kind::RestrictedPort(_))));
+    assert_eq!(difference(new, old, node, 2).unwrap().removed, [ItemKey::Port(81, Protocol::Tcp)]);
+}
+
+#[test]
 fn policy_follows_the_labels_and_reaches_only_nodes_that_know_policies() {
     let view = |version: u32, label: &str| {
         let mut view = notation::parse(&format!("node a plugin=Format:{version} | web"));
