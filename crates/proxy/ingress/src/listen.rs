@@ -1,10 +1,12 @@
 //! Opens the listening sockets of a published port.
 
+use std::collections::BTreeSet;
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
+use nix::sys::socket::{setsockopt, sockopt};
 use socket2::{Domain, Protocol, Socket, TcpKeepalive, Type};
 
 use crate::Transport;
@@ -40,34 +42,62 @@ impl Listener {
     }
 }
 
-/// Opens `count` sockets that share a port (`SO_REUSEPORT`), for all IPv4 and IPv6 addresses of this host.
+/// Returns `true` if the sockets listen on exactly these addresses, or on all if there are none.
+pub(crate) fn are_bound_to(listeners: &[Listener], host_ips: &BTreeSet<IpAddr>) -> bool {
+    let bound = listeners.iter().map(|listener| match listener {
+        Listener::Tcp(listener) => listener.local_addr(),
+        Listener::Udp(socket) => socket.local_addr(),
+    });
+    let bound: io::Result<BTreeSet<IpAddr>> = bound.map(|address| Ok(address?.ip())).collect();
+    bound.is_ok_and(|bound| {
+        if host_ips.is_empty() { bound.iter().all(IpAddr::is_unspecified) } else { bound == *host_ips }
+    })
+}
+
+/// Opens `count` sockets that share a port (`SO_REUSEPORT`) for each address in turn. Without addresses, they are for all
+/// IPv4 and IPv6 addresses of this host.
 ///
 /// The kernel spreads clients over them, so that each worker has a listener of its own.
-pub(crate) fn listen((port, transport): PortKey, count: usize) -> io::Result<Vec<Listener>> {
-    let (domain, address) = address(port);
+pub(crate) fn listen(
+    (port, transport): PortKey,
+    host_ips: &BTreeSet<IpAddr>,
+    count: usize,
+) -> io::Result<Vec<Listener>> {
+    let mut listeners = Vec::new();
+    for address in host_ips.iter().copied().chain(host_ips.is_empty().then(wildcard)) {
+        listeners.extend(listen_on(SocketAddr::new(address, port), transport, count)?);
+    }
+    Ok(listeners)
+}
+
+fn listen_on(address: SocketAddr, transport: Transport, count: usize) -> io::Result<Vec<Listener>> {
     // With `SO_REUSEPORT` the port would also be shared with foreign sockets that have the option; a plain bind fails
     // then.
-    let probe = socket(domain, transport)?;
+    let probe = socket(address, transport)?;
     probe.bind(&address.into())?;
     drop(probe);
-    (0..count).map(|_| listener(domain, transport, address)).collect()
+    (0..count).map(|_| listener(transport, address)).collect()
 }
 
 /// Returns the wildcard address: dual-stack, or IPv4 if the kernel has no IPv6.
-fn address(port: u16) -> (Domain, SocketAddr) {
+fn wildcard() -> IpAddr {
     if Socket::new(Domain::IPV6, Type::STREAM, None).is_ok() {
-        (Domain::IPV6, SocketAddr::from((Ipv6Addr::UNSPECIFIED, port)))
+        Ipv6Addr::UNSPECIFIED.into()
     } else {
-        (Domain::IPV4, SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)))
+        Ipv4Addr::UNSPECIFIED.into()
     }
 }
 
-fn socket(domain: Domain, transport: Transport) -> io::Result<Socket> {
+fn socket(address: SocketAddr, transport: Transport) -> io::Result<Socket> {
+    let domain = Domain::for_address(address);
     let socket = match transport {
         Transport::Tcp => Socket::new(domain, Type::STREAM, Some(Protocol::TCP))?,
         Transport::Udp => Socket::new(domain, Type::DGRAM, Some(Protocol::UDP))?,
     };
-    if domain == Domain::IPV6 {
+    if !address.ip().is_unspecified() {
+        // The address may be that of another node, or appear later, as that of a VPN does.
+        setsockopt(&socket, sockopt::IpFreebind, &true)?;
+    } else if domain == Domain::IPV6 {
         socket.set_only_v6(false)?;
     }
     if transport == Transport::Tcp {
@@ -77,8 +107,8 @@ fn socket(domain: Domain, transport: Transport) -> io::Result<Socket> {
     Ok(socket)
 }
 
-fn listener(domain: Domain, transport: Transport, address: SocketAddr) -> io::Result<Listener> {
-    let socket = socket(domain, transport)?;
+fn listener(transport: Transport, address: SocketAddr) -> io::Result<Listener> {
+    let socket = socket(address, transport)?;
     socket.set_reuse_port(true)?;
     socket.set_nonblocking(true)?;
     if transport == Transport::Udp {

@@ -2,6 +2,8 @@
 //!
 //! Routes and virtual IPs share the code that serves published ports, so each of them is a [`Port`] too: see [`PortKind`].
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 
@@ -26,6 +28,8 @@ pub(crate) struct PortConfig {
     pub(crate) service_state: Option<Arc<Service>>,
     pub(crate) backends: Vec<Backend>,
     pub(crate) timeouts: Timeouts,
+    /// The addresses on which it listens; empty for all.
+    pub(crate) host_ips: BTreeSet<IpAddr>,
 }
 
 /// A published port, shared by all worker threads.
@@ -83,8 +87,17 @@ impl PortConfig {
         published: PublishedPort,
         services: &Services,
     ) -> impl Iterator<Item = (PortKey, PortConfig)> {
-        let PublishedPort { tcp, udp, tcp_service_id, tcp_service, udp_service, tcp_timeouts, udp_timeouts } =
-            published;
+        let PublishedPort {
+            tcp,
+            udp,
+            tcp_service_id,
+            tcp_service,
+            udp_service,
+            tcp_timeouts,
+            udp_timeouts,
+            tcp_host_ips,
+            udp_host_ips,
+        } = published;
         let tcp = tcp.map(|tcp| {
             let TcpPort { carries: protocol, backends } = tcp;
             let service_state = services.get(&tcp_service_id, &tcp_service);
@@ -96,6 +109,7 @@ impl PortConfig {
                     service_state,
                     backends,
                     timeouts: tcp_timeouts,
+                    host_ips: tcp_host_ips,
                 },
             )
         });
@@ -109,6 +123,7 @@ impl PortConfig {
                     service_state: None,
                     backends,
                     timeouts: udp_timeouts,
+                    host_ips: udp_host_ips,
                 },
             )
         });

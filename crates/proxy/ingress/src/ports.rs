@@ -1,8 +1,9 @@
 //! The set of published ports: computes the difference to a new table, and opens and closes listeners in the calling
 //! thread.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::net::IpAddr;
 use std::os::fd::OwnedFd;
 use std::sync::mpsc;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,7 +12,7 @@ use std::time::Duration;
 use load_balancer::BackendRegistry;
 use tokio::sync::mpsc::UnboundedSender;
 
-use crate::listen::{Listener, listen};
+use crate::listen::{Listener, are_bound_to, listen};
 use crate::port::{Port, PortConfig, PortKey};
 use crate::worker::Command;
 use crate::{EndpointDelta, ListenError, ListeningSockets, PortCounters, PublishedPort, table};
@@ -40,17 +41,18 @@ struct State {
 #[derive(Debug)]
 struct Open {
     port: Arc<Port>,
+    host_ips: BTreeSet<IpAddr>,
     /// Duplicates of the listening sockets, to hand them over to another process.
     sockets: Vec<OwnedFd>,
 }
 
 impl Ports {
-    pub(crate) fn new(workers: Vec<UnboundedSender<Command>>, inherited: Vec<ListeningSockets>) -> Ports {
-        let listeners = |ListeningSockets { port, transport, sockets }| {
-            let sockets = sockets.into_iter().map(|socket| Listener::of(transport, socket));
-            ((port, transport), sockets.collect())
-        };
-        let inherited = inherited.into_iter().map(listeners).collect();
+    pub(crate) fn new(workers: Vec<UnboundedSender<Command>>, listening: Vec<ListeningSockets>) -> Ports {
+        let mut inherited = BTreeMap::<PortKey, Vec<Listener>>::new();
+        for ListeningSockets { port, transport, sockets } in listening {
+            let listeners = sockets.into_iter().map(|socket| Listener::of(transport, socket));
+            inherited.entry((port, transport)).or_default().extend(listeners);
+        }
         Ports {
             workers,
             registry: Arc::default(),
@@ -65,7 +67,9 @@ impl Ports {
             .flat_map(|(number, published)| PortConfig::of(number, published, &self.registry.services))
             .collect();
         let mut state = self.state();
-        let is_removed = |key: &PortKey, _: &mut Open| !desired.contains_key(key);
+        let is_removed = |key: &PortKey, open: &mut Open| {
+            desired.get(key).is_none_or(|config| config.host_ips != open.host_ips)
+        };
         let removed: BTreeMap<PortKey, Open> = state.open.extract_if(.., is_removed).collect();
         removed.values().for_each(|open| open.port.end());
         self.close(removed.keys());
@@ -127,12 +131,15 @@ impl Ports {
     }
 
     pub(crate) fn listening_sockets(&self) -> io::Result<Vec<ListeningSockets>> {
-        let state = self.state();
-        let open_ports = state.open.iter().map(|((port, transport), open)| {
-            let sockets = open.sockets.iter().map(OwnedFd::try_clone).collect::<io::Result<_>>()?;
-            Ok(ListeningSockets { port: *port, transport: *transport, sockets })
-        });
-        open_ports.collect()
+        let mut listening = Vec::new();
+        for (&(port, transport), open) in &self.state().open {
+            let per_address = open.sockets.len() / open.host_ips.len().max(1);
+            for sockets in open.sockets.chunks(per_address.max(1)) {
+                let sockets = sockets.iter().map(OwnedFd::try_clone).collect::<io::Result<_>>()?;
+                listening.push(ListeningSockets { port, transport, sockets });
+            }
+        }
+        Ok(listening)
     }
 
     /// Closes this side's duplicates, so that the ports are free once the workers have closed theirs.
@@ -141,10 +148,13 @@ impl Ports {
     }
 
     fn open(&self, state: &mut State, key: PortKey, config: PortConfig) {
-        let listeners = match state.inherited.remove(&key) {
-            Some(inherited) => Ok(inherited),
-            None => listen(key, self.workers.len()),
-        };
+        let host_ips = config.host_ips.clone();
+        // The addresses may have changed since the former process got its last table.
+        let listeners =
+            match state.inherited.remove(&key).filter(|listeners| are_bound_to(listeners, &host_ips)) {
+                Some(inherited) => Ok(inherited),
+                None => listen(key, &host_ips, self.workers.len()),
+            };
         let opened = listeners.and_then(|listeners| {
             let sockets = listeners.iter().map(Listener::copy).collect::<io::Result<_>>()?;
             Ok((listeners, sockets))
@@ -157,7 +167,7 @@ impl Ports {
                     // A worker that has ended needs no listener.
                     let _ = worker.send(Command::Listen(port.clone(), listener));
                 }
-                state.open.insert(key, Open { port, sockets });
+                state.open.insert(key, Open { port, host_ips, sockets });
             }
             Err(error) => {
                 state.waiting.insert(key, (config, error));

@@ -108,6 +108,7 @@ fn update_upstreams(
             service_state: registry.services.get(id, &service.name),
             backends,
             timeouts: Timeouts::default(),
+            host_ips: Default::default(),
         };
         let port = match previous.remove(key) {
             Some(port) => {

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
@@ -105,6 +105,11 @@ pub struct PublishedPort {
     pub tcp_timeouts: Timeouts,
     #[serde(default)]
     pub udp_timeouts: Timeouts,
+    /// The addresses on which the two ports are open; empty for all.
+    #[serde(default)]
+    pub tcp_host_ips: BTreeSet<IpAddr>,
+    #[serde(default)]
+    pub udp_host_ips: BTreeSet<IpAddr>,
 }
 
 /// The timeouts of a port. `None` stands for the default of the [`Config`](crate::Config), and zero for no limit.
@@ -171,7 +176,7 @@ pub enum Transport {
     Udp,
 }
 
-/// The listening sockets of a port, to hand over to another process. Clients that connect while no process accepts
+/// The listening sockets of a port on one address, to hand over to another process. Clients that connect while no process accepts
 /// wait in the kernel's accept queue.
 #[derive(Debug)]
 pub struct ListeningSockets {

@@ -1,0 +1,87 @@
+//! Ports that are open on single addresses.
+
+use std::net::{SocketAddr, TcpStream, UdpSocket};
+
+use ingress::{AppProtocol, Config, Ingress, Table};
+
+use crate::support::{DEADLINE, datagrams, echo, eventually, line, publish, start, table, wait};
+
+const ADDRESSES: [&str; 3] = ["127.0.0.2", "127.0.0.3", "::1"];
+
+fn on(addresses: &[&str], mut table: Table) -> Table {
+    for port in table.ports.values_mut() {
+        port.tcp_host_ips = addresses.iter().map(|address| address.parse().unwrap()).collect();
+        port.udp_host_ips.clone_from(&port.tcp_host_ips);
+    }
+    table
+}
+
+fn tcp(addresses: &[&str], port: u16, backend: SocketAddr) -> Table {
+    on(addresses, table(port, AppProtocol::Bytes, &[backend]))
+}
+
+#[track_caller]
+fn assert_open(ingress: &Ingress, port: u16, addresses: &[&str]) {
+    eventually("the port is open", || ingress.problems().is_empty());
+    let answers = |address: &&str| {
+        TcpStream::connect((*address, port)).is_ok_and(|mut stream| {
+            stream.set_read_timeout(Some(DEADLINE)).unwrap();
+            line(&mut stream) == "a"
+        })
+    };
+    let open: Vec<&str> = ADDRESSES.into_iter().filter(answers).collect();
+    assert_eq!(open, if addresses.is_empty() { &ADDRESSES } else { addresses });
+}
+
+#[test]
+fn port_follows_its_addresses() {
+    let (ingress, backend) = (start(), echo("a"));
+    let port = publish(&ingress, |port| tcp(&[], port, backend));
+
+    for addresses in [&ADDRESSES[..1], &ADDRESSES[1..]] {
+        ingress.apply(tcp(addresses, port, backend));
+
+        assert_open(&ingress, port, addresses);
+    }
+}
+
+#[test]
+fn inherited_sockets_are_used_only_for_the_same_addresses() {
+    let (mut ingress, backend) = (start(), echo("a"));
+    let port = publish(&ingress, |port| tcp(&[], port, backend));
+
+    for (addresses, is_same) in [(&ADDRESSES[1..], false), (&ADDRESSES[1..], true), (&ADDRESSES[..1], false)]
+    {
+        let sockets = ingress.listening_sockets().unwrap();
+        wait(ingress.shutdown(DEADLINE));
+        let queued =
+            addresses.iter().filter(|_| is_same).map(|address| TcpStream::connect((*address, port)).unwrap());
+        let mut queued: Vec<TcpStream> = queued.collect();
+        ingress = Ingress::resume(Config { threads: 3, ..Config::default() }, sockets).unwrap();
+        ingress.apply(tcp(addresses, port, backend));
+
+        assert_open(&ingress, port, addresses);
+        assert!(queued.iter_mut().all(|stream| line(stream) == "a"));
+    }
+}
+
+#[test]
+fn datagrams_arrive_only_at_the_addresses_of_their_port() {
+    let (ingress, backend) = (start(), UdpSocket::bind("127.0.0.1:0").unwrap());
+    backend.set_read_timeout(Some(DEADLINE)).unwrap();
+    let port =
+        publish(&ingress, |port| on(&ADDRESSES[1..], datagrams(port, &[backend.local_addr().unwrap()])));
+
+    for (address, is_open) in ADDRESSES.into_iter().zip([false, true, true]) {
+        let client = UdpSocket::bind((address, 0)).unwrap();
+        client.set_read_timeout(Some(DEADLINE)).unwrap();
+        client.connect((address, port)).unwrap();
+        client.send(b"?").unwrap();
+        if is_open {
+            backend.send_to(b"!", backend.recv_from(&mut [0]).unwrap().1).unwrap();
+        }
+
+        let expected = if is_open { Ok(1) } else { Err(std::io::ErrorKind::ConnectionRefused) };
+        assert_eq!(client.recv(&mut [0]).map_err(|error| error.kind()), expected, "{address}");
+    }
+}
