@@ -71,6 +71,7 @@ impl HostProperties {
         let others = [
             plugin("Network", "overlay"),
             Plugin::image_registry(),
+            Plugin::host_ip(),
             plugin("Volume", "local"),
             Plugin::format(model::FormatVersion::CURRENT),
         ];

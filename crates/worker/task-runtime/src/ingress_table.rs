@@ -32,11 +32,13 @@ pub(crate) fn table(state: &NetworkState, routing: Routing) -> Table {
                 published.tcp_service_id = port.service_id.to_string();
                 published.tcp_service.clone_from(&port.service);
                 published.tcp_timeouts = timeouts(port.timeouts);
+                published.tcp_host_ips.extend(&port.host_ips);
             }
             Protocol::Udp => {
                 published.udp = Some(backends);
                 published.udp_service.clone_from(&port.service);
                 published.udp_timeouts = timeouts(port.timeouts);
+                published.udp_host_ips.extend(&port.host_ips);
             }
             // Rejected when the service is created.
             Protocol::Sctp => {}
@@ -78,10 +80,17 @@ fn policy(traffic: &TrafficPolicy) -> Policy {
     }
 }
 
+/// Returns the ports that the firewall has to admit.
 pub(crate) fn service_ports(table: &Table) -> BTreeSet<(network::Protocol, u16)> {
+    let is_external =
+        |addresses: &BTreeSet<IpAddr>| addresses.is_empty() || !addresses.iter().all(IpAddr::is_loopback);
     let protocols = table.ports.iter().flat_map(|(number, port)| {
-        let tcp = port.tcp.is_some().then_some((network::Protocol::Tcp, *number));
-        tcp.into_iter().chain(port.udp.is_some().then_some((network::Protocol::Udp, *number)))
+        let tcp = (port.tcp.is_some() && is_external(&port.tcp_host_ips))
+            .then_some((network::Protocol::Tcp, *number));
+        tcp.into_iter().chain(
+            (port.udp.is_some() && is_external(&port.udp_host_ips))
+                .then_some((network::Protocol::Udp, *number)),
+        )
     });
     protocols.collect()
 }

@@ -415,7 +415,8 @@ impl Runtime {
             .host_ports()
             .try_for_each(|port| reserved.check(port))
             .map_err(|error| runtime_error(&error))?;
-        let host_ports = assignment.spec.endpoint.host_ports().map(host_port).collect::<Result<_, _>>()?;
+        let host_ports =
+            assignment.spec.endpoint.host_ports().map(host_ports).collect::<Result<Vec<_>, _>>()?.concat();
         let isolated =
             !assignment.networks.is_empty() && assignment.networks.iter().all(|network| network.internal);
         let dns = assignment.spec.task.container.dns.clone().unwrap_or_default();
@@ -442,7 +443,8 @@ fn is_same_registry(image: &str, other: &str) -> bool {
     matches!((image, other), (Ok(image), Ok(other)) if image.registry() == other.registry())
 }
 
-fn host_port(port: &model::PortSpec) -> Result<HostPort, RuntimeError> {
+/// Returns a port of the host for each address.
+fn host_ports(port: &model::PortSpec) -> Result<Vec<HostPort>, RuntimeError> {
     let protocol = match port.protocol {
         model::Protocol::Tcp => network::Protocol::Tcp,
         model::Protocol::Udp => network::Protocol::Udp,
@@ -453,12 +455,9 @@ fn host_port(port: &model::PortSpec) -> Result<HostPort, RuntimeError> {
             )));
         }
     };
-    Ok(HostPort {
-        host_ip: std::net::Ipv4Addr::UNSPECIFIED.into(),
-        published: port.published,
-        target: port.target,
-        protocol,
-    })
+    let all = port.host_ips.is_empty().then_some(std::net::Ipv4Addr::UNSPECIFIED.into());
+    let bind = |host_ip| HostPort { host_ip, published: port.published, target: port.target, protocol };
+    Ok(port.host_ips.iter().copied().chain(all).map(bind).collect())
 }
 
 fn published(port: &HostPort) -> PublishedPort {
@@ -472,6 +471,7 @@ fn published(port: &HostPort) -> PublishedPort {
         target: port.target,
         published: port.published,
         mode: PublishMode::Host,
+        host_ips: Vec::from_iter((!port.host_ip.is_unspecified()).then_some(port.host_ip)),
     }
 }
 

@@ -93,8 +93,14 @@ mod tests {
             (2377, Protocol::Udp, true),
             (4789, Protocol::Tcp, true),
         ] {
-            let port =
-                PortSpec { name: String::new(), protocol, target: 80, published, mode: PublishMode::Host };
+            let port = PortSpec {
+                name: String::new(),
+                protocol,
+                target: 80,
+                published,
+                mode: PublishMode::Host,
+                host_ips: Vec::new(),
+            };
             assert_eq!(reserved.check(&port).is_ok(), is_allowed, "{port:?}");
         }
     }
