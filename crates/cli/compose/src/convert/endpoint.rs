@@ -3,7 +3,8 @@
 use std::ops::RangeInclusive;
 
 use engine_json::{EndpointSpec, Labels, PortConfig};
-use flags::service::expand_port_ranges;
+use flags::service::{expand_port_ranges, host_ip};
+use model::HostIps;
 
 use crate::location::Problem;
 use crate::short_syntax;
@@ -23,9 +24,26 @@ pub(super) fn endpoint(node: &Node, deploy: &Node) -> Result<(EndpointSpec, Labe
             ports.push(port);
         }
     }
+    port_labels.extend(host_ip_labels(&mut ports, deploy)?);
     ports.sort_by_key(|port| port.published_port);
     let mode = deploy.read("endpoint_mode", |node| node.choice(&["vip", "dnsrr"]))?.unwrap_or_default();
     Ok((EndpointSpec { mode, ports }, port_labels))
+}
+
+/// Takes the addresses from the ports. A file may repeat them in labels, since `docker stack deploy` keeps only those.
+fn host_ip_labels(ports: &mut Vec<PortConfig>, deploy: &Node) -> Result<Labels, Problem> {
+    let given = deploy.labels_of("labels");
+    let mut labels = given.clone();
+    engine_json::move_host_ips_to_labels(ports, &mut labels);
+    for (name, text) in &given {
+        if labels.remove(name).and_then(|text| HostIps::parse(&text)) != HostIps::parse(text) {
+            let at = deploy.get("labels").unwrap_or(deploy);
+            return Err(at.problem(format!(
+                "the label {name} differs from the addresses in `ports`: remove one of them"
+            )));
+        }
+    }
+    Ok(labels)
 }
 
 /// Returns the ports of one entry, which may have ranges.
@@ -35,6 +53,7 @@ pub(crate) fn ports_of(item: &Node) -> Result<Vec<PortConfig>, Problem> {
     };
     let config = PortConfig {
         name: item.text_of("name"),
+        host_ips: Vec::from_iter(item.read("host_ip", address)?),
         protocol: item.read("protocol", |node| node.choice(&["tcp", "udp", "sctp"]))?.unwrap_or_default(),
         publish_mode: item
             .read("mode", |node| node.choice(&["ingress", "host"]))?
@@ -47,6 +66,11 @@ pub(crate) fn ports_of(item: &Node) -> Result<Vec<PortConfig>, Problem> {
             "the ranges of `published` and `target` must have the same length, unless `target` is one port",
         )
     })
+}
+
+/// An empty address is refused, since it is usually a variable that is not set.
+fn address(node: &Node) -> Result<std::net::IpAddr, Problem> {
+    host_ip(node.as_text().unwrap_or_default()).map_err(|error| node.problem(error.to_string()))
 }
 
 fn number_or_range(node: &Node) -> Result<RangeInclusive<u32>, Problem> {
@@ -69,6 +93,37 @@ mod tests {
             ports.map(|port| format!("{}:{}/{}", port.published_port, port.target_port, port.publish_mode));
         let labels = spec.labels.keys().filter(|key| key.starts_with("drover.port")).cloned();
         Ok(ports.chain(labels).collect::<Vec<_>>().join(" "))
+    }
+
+    #[test]
+    fn host_addresses_become_labels() {
+        for (keys, expected) in [
+            ("ports: ['127.0.0.1:81:80']", Ok("127.0.0.1")),
+            ("ports: ['127.0.0.1:81-82:79-80', '127.0.0.1::80/udp']", Ok("127.0.0.1")),
+            ("ports: ['[::1]:81:80', {target: 80, published: 81, host_ip: 127.0.0.1}]", Ok("127.0.0.1,::1")),
+            ("ports: ['127.0.0.1:81:80', '82:80']", Ok("127.0.0.1:81/tcp,0.0.0.0:82/tcp")),
+            ("ports: ['0.0.0.0:81:80', '[::]:81:80', '81:80']", Ok("")),
+            ("ports: ['[::1]:81:80'], deploy: {labels: {drover.port.80.host_ip: '[::1]'}}", Ok("[::1]")),
+            ("ports: ['[::1]:81:80'], deploy: {labels: {drover.port.80.host_ip: '::2'}}", Err("differs")),
+            ("ports: ['127.0.0.1:81:80', '81:80']", Err("both on all addresses")),
+            ("ports: ['localhost:81:80']", Err("invalid host address")),
+            ("ports: [':81:80']", Err("invalid host address")),
+            ("ports: [{target: 80, host_ip: ''}]", Err("invalid host address")),
+        ] {
+            let result = stack(&[("compose.yaml", &format!("services: {{a: {{image: x, {keys}}}}}"))]);
+
+            match expected {
+                Ok(label) => {
+                    let labels = result.unwrap().services.remove(0).spec.labels;
+                    assert_eq!(
+                        labels.get("drover.port.80.host_ip").map_or("", String::as_str),
+                        label,
+                        "{keys}"
+                    );
+                }
+                Err(reason) => assert!(result.unwrap_err().to_string().contains(reason), "{keys}"),
+            }
+        }
     }
 
     #[test]

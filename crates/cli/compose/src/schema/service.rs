@@ -270,7 +270,7 @@ const HEALTHCHECK_KEYS: &[Key] = &[
 static PORT: Table = Table {
     keys: PORT_KEYS,
     parse_short: Some(short_syntax::ports),
-    identity: &["target", "published", "protocol"],
+    identity: &["target", "published", "protocol", "host_ip"],
 };
 const PORT_KEYS: &[Key] = &[
     supported("target", ValueSyntax::Number, "80", "the container port, or a range such as `8500-8510`"),
@@ -294,7 +294,12 @@ const PORT_KEYS: &[Key] = &[
         "`http` balances requests individually; others are treated as `tcp`",
     ),
     supported("name", ValueSyntax::Scalar, "web", "the name in SRV records"),
-    ignored("host_ip", "ports are published on all addresses of a node"),
+    supported(
+        "host_ip",
+        ValueSyntax::Scalar,
+        "127.0.0.1",
+        "the [address](networks.md#host-addresses) on which the port is open; by default, all",
+    ),
 ];
 
 static ATTACHMENT: Table = table(ATTACHMENT_KEYS);
