@@ -9,6 +9,7 @@ use crate::{Error, ErrorKind};
 /// Refuses a new or changed label that would take a feature away from a node: the node has the feature, but cannot read
 /// this option or spelling. For example, it would stop serving all routes of the service.
 pub(crate) fn check(view: &View, spec: &ServiceSpec, current: Option<&ServiceSpec>) -> Result<(), Error> {
+    crate::host_ips::check(view, spec, current)?;
     check_labels(view, Object::Service, &spec.labels, current.map(|current| &*current.labels))?;
     let current = current.map(|current| &*current.task.container.labels);
     check_labels(view, Object::Container, &spec.task.container.labels, current)

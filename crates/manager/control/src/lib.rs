@@ -26,6 +26,7 @@ mod dry_run;
 mod error;
 pub mod find;
 mod former_node;
+mod host_ips;
 mod image_registry;
 mod label_support;
 mod manager_version;

@@ -27,6 +27,7 @@ pub fn spec_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
         crate::volume_warnings(view, spec),
         crate::route_warning::route_warnings(view, spec),
         scaling::warnings(view, spec),
+        crate::host_ips::warnings(view, spec),
         Vec::from_iter(crate::rebalance::warning(spec)),
     ]
     .concat()
