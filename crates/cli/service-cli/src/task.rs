@@ -106,7 +106,8 @@ fn error(text: &str, no_trunc: bool) -> String {
 fn ports(ports: &[PortConfig]) -> String {
     let formatted: Vec<String> = ports
         .iter()
-        .map(|port| format!("*:{}->{}/{}", port.published_port, port.target_port, port.protocol))
+        .flat_map(|port| port.hosts().into_iter().map(move |host| (host, port)))
+        .map(|(host, port)| format!("{host}:{}->{}/{}", port.published_port, port.target_port, port.protocol))
         .collect();
     formatted.join(",")
 }

@@ -132,6 +132,7 @@ fn ports(ports: &[PortConfig]) -> String {
         match ranges.last_mut() {
             Some((first, length))
                 if first.protocol == port.protocol
+                    && first.host_ips == port.host_ips
                     && first.published_port + *length == port.published_port
                     && first.target_port + *length == port.target_port =>
             {
@@ -146,11 +147,12 @@ fn ports(ports: &[PortConfig]) -> String {
 
 fn range(first: &PortConfig, length: u32) -> String {
     let PortConfig { published_port, target_port, protocol, .. } = first;
-    match length {
-        1 => format!("*:{published_port}->{target_port}/{protocol}"),
+    let mapping = match length {
+        1 => format!("{published_port}->{target_port}"),
         length => {
             let (last_published, last_target) = (published_port + length - 1, target_port + length - 1);
-            format!("*:{published_port}-{last_published}->{target_port}-{last_target}/{protocol}")
+            format!("{published_port}-{last_published}->{target_port}-{last_target}")
         }
-    }
+    };
+    first.hosts().iter().map(|host| format!("{host}:{mapping}/{protocol}")).collect::<Vec<_>>().join(", ")
 }

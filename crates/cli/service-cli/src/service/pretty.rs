@@ -210,6 +210,9 @@ impl Page {
                 " PublishedPort = {}\n  Protocol = {}\n  TargetPort = {}\n  PublishMode = {}",
                 port.published_port, port.protocol, port.target_port, port.publish_mode
             ));
+            if !port.host_ips.is_empty() {
+                self.line(format!("  HostIPs = {}", port.hosts().join(", ")));
+            }
         }
         let container = spec.task_template.container_spec.as_ref();
         if let Some(check) = container.and_then(|container| container.healthcheck.as_ref()) {

@@ -92,7 +92,12 @@ fn request(plan: &DeploymentPlan) -> DryRunRequest {
             container.configs.retain(|config| !config.config_id.is_empty());
         }
         let ports = spec.endpoint_spec.iter_mut().flat_map(|endpoint| &mut endpoint.ports);
-        ports.filter(|port| change.transferred_ports.contains(port)).for_each(|port| port.published_port = 0);
+        for port in ports.filter(|port| change.transferred_ports.contains(port)) {
+            port.published_port = 0;
+            // The label may name the published port.
+            spec.labels
+                .remove(&label::PORT_HOST_IP.for_port(u16::try_from(port.target_port).unwrap_or_default()));
+        }
         spec
     });
     DryRunRequest {
