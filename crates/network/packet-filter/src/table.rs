@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use netlink::nft::Expression::{Dnat, Equal, Jump, Load, Lookup, Mask};
+use netlink::nft::Expression::{Dnat, Equal, Jump, Load, Lookup, Mask, NotEqual};
 use netlink::nft::{
     self, Expression, Field, Hook, Map, MapKind, OUTPUT, Register, TYPE_ADDRESS, TYPE_PORT, TYPE_PROTOCOL,
     Transaction, VerifiedGeneration,
@@ -326,12 +326,15 @@ fn add_published(transaction: &mut Transaction) {
             Dnat(first),
         ],
     );
-    for (chain, hook) in [("prerouting", PREROUTING), ("output", OUTPUT)] {
-        transaction.add_chain(chain, Some(hook));
-        let local = RTN_LOCAL.to_ne_bytes();
-        transaction
-            .add_rule(chain, &[Load(Field::DestinationKind, first), Equal(first, &local), Jump(PUBLISHED)]);
-    }
+    let local = RTN_LOCAL.to_ne_bytes();
+    let redirect = [Load(Field::DestinationKind, first), Equal(first, &local), Jump(PUBLISHED)];
+    // The kernel drops a neighbour's packet for 127.0.0.1 only when it routes it, which is after the translation.
+    let not_loopback =
+        [Load(Field::Destination, first), Mask(first, [255, 0, 0, 0]), NotEqual(first, &[127, 0, 0, 0])];
+    transaction.add_chain("prerouting", Some(PREROUTING));
+    transaction.add_rule("prerouting", &[&not_loopback[..], &redirect].concat());
+    transaction.add_chain("output", Some(OUTPUT));
+    transaction.add_rule("output", &redirect);
 }
 
 /// Matches connections to published ports.
