@@ -15,8 +15,17 @@ pub const RULE: Rule = Rule {
 pub const CRATES: &[&str] =
     &["model", "store", "orchestrator", "allocator", "scheduler", "explanation", "authorization"];
 /// The only other crates that they may use.
-const LIBRARIES: &[&str] =
-    &["thiserror", "placeholder", "imbl", "image-reference", "format-version", "label", "route", "mutant"];
+const LIBRARIES: &[&str] = &[
+    "thiserror",
+    "placeholder",
+    "imbl",
+    "image-reference",
+    "format-version",
+    "label",
+    "route",
+    "schedule",
+    "mutant",
+];
 /// Words that their code may not contain.
 const WORDS: &[&str] = &[
     "async",
