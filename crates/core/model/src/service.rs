@@ -3,8 +3,8 @@
 use crate::extension::{dependency, fencing, host_ip, port};
 use crate::{
     ContainerSpec, Endpoint, EndpointSpec, Invalid, Labels, LogDriver, Meta, Mount, MountKind, Placement,
-    PredefinedNetwork, Rebalance, Reservations, Resources, RestartPolicy, ScalingDecision, ServiceId,
-    ServiceLabels, SpecVersion, TaskTemplateId, UpdateConfig, UpdateStatus, Version, check_name,
+    PredefinedNetwork, Rebalance, Reservations, Resources, RestartPolicy, ScalingDecision, ScheduleStatus,
+    ServiceId, ServiceLabels, SpecVersion, TaskTemplateId, UpdateConfig, UpdateStatus, Version, check_name,
 };
 
 /// A service of the cluster.
@@ -36,6 +36,8 @@ pub struct Service {
     pub scaling_decisions: Vec<ScalingDecision>,
     /// The latest rebalancing. Written by: `orchestrator`; started also by `control`.
     pub rebalance: Option<Box<Rebalance>>,
+    /// The runs of a scheduled job. Written by: `orchestrator`; manual runs are queued by `control`.
+    pub schedule_status: Option<Box<ScheduleStatus>>,
 }
 
 impl Service {

@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use crate::{
-    ExpectedPorts, GenericResource, Listeners, Meta, NetworkId, NodeId, PublishedPort, ServiceId,
+    ExpectedPorts, GenericResource, Listeners, Meta, NetworkId, NodeId, PublishedPort, RunNumber, ServiceId,
     SpecVersion, StatusText, TaskId, TaskState, TaskTemplateId, TaskVolume, Timestamp,
 };
 
@@ -22,6 +22,8 @@ pub struct Task {
     pub spec_version: SpecVersion,
     /// The slot number, from 1, or from 0 in a job; 0 if the mode has no slots. Written by: `orchestrator`.
     pub slot: u32,
+    /// The run of a scheduled job to which the task belongs. Written by: `orchestrator`.
+    pub run: Option<RunNumber>,
     /// Written by: `orchestrator`, and by `scheduler` when it preempts the task for its replacement.
     pub desired_state: TaskState,
     /// Absent until assigned. Written by: `scheduler`.

@@ -52,6 +52,7 @@ fn task(n: u64) -> Task {
         status: TaskStatus::new(TaskState::Running, Timestamp(1), "started"),
         volumes: Box::default(),
         running_since: None,
+        run: None,
         expected_ports: None,
     }
 }

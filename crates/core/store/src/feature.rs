@@ -26,6 +26,8 @@ pub enum Feature {
     NamedReservations,
     /// A manager without it stops one of the two tasks of a move at once.
     Rebalancing,
+    /// A manager without it drops the runs, and starts a scheduled job at once.
+    ScheduledJobs,
     /// A manager without it publishes the ports on all addresses.
     HostAddresses,
     /// Labels, or spellings of their values, of this version. A manager without it ignores them.
@@ -45,6 +47,7 @@ impl Feature {
             | Self::Swap
             | Self::HostAddresses
             | Self::Rebalancing
+            | Self::ScheduledJobs
             | Self::NamedReservations => FormatVersion::V4,
         }
     }
@@ -58,6 +61,7 @@ impl Feature {
             Self::Fencing => "fencing",
             Self::StrictTraefik => "reading the labels of Traefik strictly",
             Self::Rebalancing => "rebalancing",
+            Self::ScheduledJobs => "scheduling jobs",
             Self::HostAddresses => "publishing ports on host addresses",
             Self::Swap => "configuring the swap of services",
             Self::NamedReservations => "reserving generic resources by name",
@@ -113,6 +117,8 @@ impl Object {
         match self {
             Self::VolumeBinding(_) => Some(Feature::VolumeBindings),
             Self::Service(service) if service.rebalance.is_some() => Some(Feature::Rebalancing),
+            Self::Service(service) if service.schedule_status.is_some() => Some(Feature::ScheduledJobs),
+            Self::Task(task) if task.run.is_some() => Some(Feature::ScheduledJobs),
             Self::Service(service)
                 if service
                     .spec

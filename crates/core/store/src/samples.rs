@@ -84,6 +84,7 @@ pub(crate) fn service(id: u128, name: &str) -> Service {
         update_status: None,
         scaling_decisions: Vec::new(),
         rebalance: None,
+        schedule_status: None,
         is_awaiting_dependencies: false,
     }
 }
@@ -114,6 +115,7 @@ pub(crate) fn task(id: u128, service: u128) -> Task {
         status: TaskStatus::new(TaskState::New, Timestamp(0), ""),
         volumes: Box::default(),
         running_since: None,
+        run: None,
         expected_ports: None,
     }
 }

@@ -41,6 +41,7 @@ fn task(n: u64) -> Task {
         },
         volumes: Box::default(),
         running_since: None,
+        run: None,
         expected_ports: None,
     }
 }

@@ -42,6 +42,7 @@ mod rebalance;
 mod resources;
 mod restart;
 mod routes;
+mod run;
 mod secret;
 mod service;
 mod task;

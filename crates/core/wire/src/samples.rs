@@ -17,6 +17,7 @@ mod cluster;
 mod item;
 mod node;
 mod routes;
+mod run;
 mod service;
 mod task_spec;
 mod volume;
@@ -162,7 +163,7 @@ pub(crate) fn task_status() -> impl Strategy<Value = TaskStatus> {
 
 pub(crate) fn task() -> BoxedStrategy<Task> {
     let address = (network_id(), address()).prop_map(|(network, address)| TaskAddress { network, address });
-    let from = (service_id(), spec_version(), any::<u32>());
+    let from = (service_id(), spec_version(), any::<u32>(), any::<Option<model::RunNumber>>());
     let assigned = (vec(address, 0..3), generic(), vec(volume::task_volume(), 0..3));
     let ports =
         (port_set(), port_set()).prop_map(|(targets, required)| model::ExpectedPorts { targets, required });
@@ -176,7 +177,7 @@ pub(crate) fn task() -> BoxedStrategy<Task> {
         (task_status(), maybe(time()), maybe(ports)),
     )
         .prop_map(|(id, meta, from, desired, node, assigned, (status, running_since, ports))| {
-            let ((service, spec_version, slot), (addresses, generic, volumes)) = (from, assigned);
+            let ((service, spec_version, slot, run), (addresses, generic, volumes)) = (from, assigned);
             Task {
                 id,
                 meta,
@@ -190,6 +191,7 @@ pub(crate) fn task() -> BoxedStrategy<Task> {
                 volumes: volumes.into(),
                 status,
                 running_since,
+                run,
                 expected_ports: ports.map(Into::into),
             }
         })

@@ -321,6 +321,7 @@ pub fn empty_service(name: &str) -> Service {
         update_status: None,
         scaling_decisions: Vec::new(),
         rebalance: None,
+        schedule_status: None,
         is_awaiting_dependencies: false,
     }
 }
@@ -470,6 +471,7 @@ fn task(text: &str, service: &Service, id: TaskId) -> Task {
         status: TaskStatus::new(state_of(state), time_before_now("1000s"), ""),
         volumes: Box::default(),
         running_since: None,
+        run: None,
         expected_ports: None,
     };
     let (mut addresses, mut generic) = (Vec::new(), Vec::new());

@@ -141,6 +141,7 @@ impl Control {
             update_status: None,
             scaling_decisions: Vec::new(),
             rebalance: None,
+            schedule_status: None,
             is_awaiting_dependencies: !spec.labels.extensions().dependencies.is_empty(),
             spec,
         };
@@ -421,6 +422,7 @@ mod tests {
             update_status: None,
             scaling_decisions: Vec::new(),
             rebalance: None,
+            schedule_status: None,
             is_awaiting_dependencies: false,
         };
         let mut view = View::default();

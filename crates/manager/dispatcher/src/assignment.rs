@@ -224,6 +224,7 @@ fn is_equivalent(before: &AssignmentItem, after: &AssignmentItem) -> bool {
                 volumes,
                 status: _,
                 running_since: _,
+                run: _,
                 // The node reads only the targets, which never change.
                 expected_ports: _,
             } = &**after;

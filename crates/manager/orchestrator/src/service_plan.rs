@@ -106,6 +106,7 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
             status: TaskStatus::new(TaskState::New, now, "created"),
             volumes: Box::default(),
             running_since: None,
+            run: None,
             expected_ports: self
                 .expected_ports
                 .get_or_init(|| readiness::expected_ports(self.view(), &self.service))

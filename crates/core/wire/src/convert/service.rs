@@ -22,6 +22,7 @@ impl From<&Service> for pb::Service {
             is_awaiting_dependencies,
             scaling_decisions,
             rebalance,
+            schedule_status,
         } = service;
         Self {
             id: Some((*id).into()),
@@ -36,6 +37,7 @@ impl From<&Service> for pb::Service {
             is_awaiting_dependencies: *is_awaiting_dependencies,
             scaling_decisions: to_messages(scaling_decisions),
             rebalance: rebalance.as_deref().map(Into::into),
+            schedule_status: schedule_status.as_deref().map(Into::into),
         }
     }
 }
@@ -57,6 +59,7 @@ impl TryFrom<pb::Service> for Service {
             is_awaiting_dependencies,
             scaling_decisions,
             rebalance,
+            schedule_status,
         } = service;
         Ok(Self {
             id: convert_required(id, "id")?,
@@ -69,6 +72,7 @@ impl TryFrom<pb::Service> for Service {
             endpoint: convert_required(endpoint, "endpoint")?,
             update_status: convert_optional(update_status, "update_status")?,
             rebalance: convert_optional(rebalance, "rebalance")?.map(Box::new),
+            schedule_status: convert_optional(schedule_status, "schedule_status")?.map(Box::new),
             scaling_decisions: scaling_decisions.into_iter().map(Into::into).collect(),
             is_awaiting_dependencies,
         })

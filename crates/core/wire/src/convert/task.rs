@@ -3,7 +3,9 @@
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use model::{ExpectedPorts, Listeners, PortSet, SpecVersion, Task, TaskAddress, TaskStatus, Timestamp};
+use model::{
+    ExpectedPorts, Listeners, PortSet, RunNumber, SpecVersion, Task, TaskAddress, TaskStatus, Timestamp,
+};
 
 use crate::field::{convert_enum, convert_list, convert_optional, convert_required, to_messages};
 use crate::{Error, pb};
@@ -23,6 +25,7 @@ impl From<&Task> for pb::Task {
             volumes,
             status,
             running_since,
+            run,
             expected_ports,
         } = task;
         Self {
@@ -38,6 +41,7 @@ impl From<&Task> for pb::Task {
             volumes: to_messages(volumes),
             status: Some(status.into()),
             running_since: running_since.map(|time| time.0),
+            run: run.map_or(0, RunNumber::get),
             ports: expected_ports.as_deref().map(Into::into),
         }
     }
@@ -60,6 +64,7 @@ impl TryFrom<pb::Task> for Task {
             volumes,
             status,
             running_since,
+            run,
             ports,
         } = task;
         Ok(Self {
@@ -75,6 +80,7 @@ impl TryFrom<pb::Task> for Task {
             volumes: volumes.into_iter().map(Into::into).collect(),
             status: convert_required(status, "status")?,
             running_since: running_since.map(Timestamp),
+            run: RunNumber::new(run),
             expected_ports: ports.map(|ports| Arc::new(ports.into())),
         })
     }

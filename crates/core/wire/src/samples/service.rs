@@ -136,7 +136,13 @@ pub(super) fn service() -> BoxedStrategy<Service> {
         versions,
         previous,
         endpoint(),
-        (maybe(update_status()), any::<bool>(), vec(scaling_decision(), 0..3), maybe(rebalance())),
+        (
+            maybe(update_status()),
+            any::<bool>(),
+            vec(scaling_decision(), 0..3),
+            maybe(rebalance()),
+            maybe(super::run::schedule_status()),
+        ),
     )
         .prop_map(
             |(
@@ -146,7 +152,7 @@ pub(super) fn service() -> BoxedStrategy<Service> {
                 (spec_version, spec_version_max),
                 previous,
                 endpoint,
-                (update_status, held, scaling_decisions, rebalance),
+                (update_status, held, scaling_decisions, rebalance, schedule_status),
             )| {
                 Service {
                     id,
@@ -161,6 +167,7 @@ pub(super) fn service() -> BoxedStrategy<Service> {
                     is_awaiting_dependencies: held,
                     scaling_decisions,
                     rebalance: rebalance.map(Box::new),
+                    schedule_status,
                 }
             },
         )

@@ -15,7 +15,7 @@ use comparison::compare;
 /// The fields, enum values and calls of `proto/`, as `build.rs` lists them.
 const DECLARED: &str = include_str!(concat!(env!("OUT_DIR"), "/declarations.txt"));
 /// The features, by their names in the headings of `proto/formats/`.
-const FEATURES: [Feature; 9] = [
+const FEATURES: [Feature; 10] = [
     Feature::Users,
     Feature::ImageRegistry,
     Feature::Routes,
@@ -25,6 +25,7 @@ const FEATURES: [Feature; 9] = [
     Feature::Swap,
     Feature::HostAddresses,
     Feature::Rebalancing,
+    Feature::ScheduledJobs,
 ];
 
 /// Returns the lines of `proto/formats/`, each with its version and the heading above it.

@@ -34,6 +34,7 @@ fn new_task(number: u64) -> Task {
         status: TaskStatus::new(TaskState::New, NOW, ""),
         volumes: Box::default(),
         running_since: None,
+        run: None,
         expected_ports: None,
     }
 }

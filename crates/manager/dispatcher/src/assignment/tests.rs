@@ -609,6 +609,7 @@ fn task_of(random_change: &RandomChange) -> Task {
         status: model::TaskStatus::new(TaskState::ALL[*state], Timestamp(0), ""),
         volumes: Box::default(),
         running_since: None,
+        run: None,
         expected_ports: None,
     }
 }

@@ -93,6 +93,7 @@ impl Cluster {
             },
             volumes: Box::default(),
             running_since: None,
+            run: None,
             expected_ports: None,
         };
         self.put(vec![Change::Put(task.into())]).await;
