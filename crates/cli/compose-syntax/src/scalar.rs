@@ -26,7 +26,7 @@ impl Node {
     /// Parses a duration, in nanoseconds.
     pub fn duration(&self) -> Read<i64> {
         let text = self.as_text().unwrap_or_default();
-        match duration::parse(text) {
+        match duration::parse_with_days(text) {
             Ok(nanoseconds) if nanoseconds >= 0 => Ok(nanoseconds),
             _ => Err(self.problem(format!("{text:?} is not a duration: use a value such as 10s or 1m30s"))),
         }
@@ -143,6 +143,7 @@ mod tests {
     #[test]
     fn units_are_parsed_and_invalid_values_reported() {
         assert_eq!(node("1m30s").duration().unwrap(), 90_000_000_000);
+        assert_eq!(node("1w1.5d2h").duration().unwrap(), node("206h").duration().unwrap());
         assert_eq!(node("0.5").nano_cpus().unwrap(), 500_000_000);
         assert_eq!(node("1gb").byte_size().unwrap(), 1 << 30);
         assert!(node("Yes").boolean().unwrap());

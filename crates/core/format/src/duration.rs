@@ -32,11 +32,22 @@ const UNITS: [(&str, u64); 8] = [
     ("m", 60_000_000_000),
     ("h", 3_600_000_000_000),
 ];
+/// The further units of compose files.
+const LONG_UNITS: [(&str, u64); 2] = [("d", 86_400_000_000_000), ("w", 604_800_000_000_000)];
 /// The number of digits after a decimal point that count; the rest is below a nanosecond.
 const FRACTION_DIGITS_MAX: usize = 18;
 
 /// Parses a duration such as `1h30m` or `500ms`, as Go's `time.ParseDuration` does, and returns nanoseconds.
 pub fn parse(text: &str) -> Result<i64, Error> {
+    parse_with(text, &[])
+}
+
+/// Parses a duration that may also have days of 24 hours and weeks, as Compose does.
+pub fn parse_with_days(text: &str) -> Result<i64, Error> {
+    parse_with(text, &LONG_UNITS)
+}
+
+fn parse_with(text: &str, further_units: &[(&str, u64)]) -> Result<i64, Error> {
     let unreadable = || Error::Unreadable { text: text.to_owned() };
     let (sign, mut rest) = match text.strip_prefix('-') {
         Some(rest) => (-1, rest),
@@ -55,7 +66,7 @@ pub fn parse(text: &str) -> Result<i64, Error> {
         if number.is_empty() {
             return Err(unreadable());
         }
-        let Some((_, factor)) = UNITS.iter().find(|(name, _)| *name == unit) else {
+        let Some((_, factor)) = UNITS.iter().chain(further_units).find(|(name, _)| *name == unit) else {
             let text = text.to_owned();
             return Err(match unit {
                 "" => Error::MissingUnit { text },
