@@ -180,3 +180,8 @@ pub struct LogDriver {
     /// Options of the driver, such as `max-size`.
     pub options: Labels,
 }
+
+impl LogDriver {
+    /// The names of all drivers, starting with the default one.
+    pub const NAMES: &[&str] = &["json-file", "local", "none", "fluentd", "gelf", "journald", "syslog"];
+}

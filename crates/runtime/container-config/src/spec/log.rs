@@ -10,7 +10,7 @@ use crate::Error;
 use crate::mounts::parse_size;
 
 /// The supported logging drivers. `json-file` and `local` use the same implementation.
-pub const LOG_DRIVERS: &[&str] = &[JSON_FILE, LOCAL, NONE, "fluentd", "gelf", "journald", "syslog"];
+pub const LOG_DRIVERS: &[&str] = model::LogDriver::NAMES;
 const JSON_FILE: &str = "json-file";
 const LOCAL: &str = "local";
 /// The driver that discards all output.
