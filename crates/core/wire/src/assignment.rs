@@ -214,6 +214,8 @@ pub struct AssignedService {
     pub name: String,
     /// Further names in this network.
     pub aliases: Vec<String>,
+    /// The stack whose tasks prefer these names to those of other services.
+    pub stack: Option<String>,
     /// The address to which the names resolve; absent means the addresses of all tasks.
     pub virtual_ip: Option<Ipv4Addr>,
     /// The ports of the service's spec, for SRV records. Managers of earlier versions send none.
@@ -442,6 +444,7 @@ mod tests {
                     service,
                     name: "web".into(),
                     aliases: vec!["www".into()],
+                    stack: None,
                     virtual_ip: Some(Ipv4Addr::new(10, 0, 0, 2)),
                     ports: Vec::new(),
                 }),

@@ -357,6 +357,7 @@ impl<'a> NodeView<'a> {
             service: service.id,
             name: service.spec.name.clone(),
             aliases: attachment.map(|attachment| attachment.aliases.clone()).unwrap_or_default(),
+            stack: service.spec.labels.get(model::STACK_LABEL).cloned(),
             virtual_ip: vip.map(|vip| vip.address),
             ports: service.spec.endpoint.ports.clone(),
         }))

@@ -277,6 +277,7 @@ mod tests {
                 service,
                 name,
                 aliases,
+                stack: None,
                 virtual_ip,
                 ports: Vec::new(),
             })

@@ -77,6 +77,8 @@ pub struct NamedService {
     pub name: String,
     /// Further names.
     pub aliases: Vec<String>,
+    /// The stack whose tasks prefer these names to those of other services.
+    pub stack: Option<String>,
     /// The address to which the names resolve; absent means the addresses of all tasks.
     pub virtual_ip: Option<Ipv4Addr>,
     /// The ports of its SRV records.
@@ -268,11 +270,12 @@ fn ingress_peers(own_node: NodeId, nodes: &BTreeMap<NodeId, &AssignedNode>) -> V
 }
 
 fn named_service(service: &AssignedService) -> NamedService {
-    let AssignedService { network: _, service: id, name, aliases, virtual_ip, ports } = service;
+    let AssignedService { network: _, service: id, name, aliases, stack, virtual_ip, ports } = service;
     NamedService {
         id: *id,
         name: name.clone(),
         aliases: aliases.clone(),
+        stack: stack.clone(),
         virtual_ip: *virtual_ip,
         ports: ports.clone(),
     }
@@ -439,6 +442,7 @@ mod tests {
                 service: WEB,
                 name: "web".into(),
                 aliases: vec!["www".into()],
+                stack: None,
                 virtual_ip: None,
                 ports: Vec::new(),
             }),

@@ -397,12 +397,13 @@ impl Choice for ForwardingMode {
 
 impl From<&AssignedService> for pb::AssignedService {
     fn from(service: &AssignedService) -> Self {
-        let AssignedService { network, service, name, aliases, virtual_ip, ports } = service;
+        let AssignedService { network, service, name, aliases, stack, virtual_ip, ports } = service;
         Self {
             network: Some((*network).into()),
             service: Some((*service).into()),
             name: name.clone(),
             aliases: aliases.clone(),
+            stack: stack.clone(),
             virtual_ip: virtual_ip.map(Ipv4Addr::to_bits),
             ports: to_messages(ports),
         }
@@ -413,12 +414,13 @@ impl TryFrom<pb::AssignedService> for AssignedService {
     type Error = Error;
 
     fn try_from(service: pb::AssignedService) -> Result<Self, Error> {
-        let pb::AssignedService { network, service, name, aliases, virtual_ip, ports } = service;
+        let pb::AssignedService { network, service, name, aliases, stack, virtual_ip, ports } = service;
         Ok(Self {
             network: convert_required(network, "network")?,
             service: convert_required(service, "service")?,
             name,
             aliases,
+            stack,
             virtual_ip: virtual_ip.map(Ipv4Addr::from_bits),
             ports: convert_list(ports, "ports")?,
         })

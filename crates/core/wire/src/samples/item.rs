@@ -26,14 +26,17 @@ pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
             is_waiting,
         },
     );
-    let service = (network_id(), service_id(), text(), texts(), maybe(address()), vec(super::port(), 0..3))
-        .prop_map(|(network, service, name, aliases, virtual_ip, ports)| assignment::AssignedService {
-            network,
-            service,
-            name,
-            aliases,
-            virtual_ip,
-            ports,
+    let service = (
+        network_id(),
+        service_id(),
+        text(),
+        texts(),
+        maybe(text()),
+        maybe(address()),
+        vec(super::port(), 0..3),
+    )
+        .prop_map(|(network, service, name, aliases, stack, virtual_ip, ports)| {
+            assignment::AssignedService { network, service, name, aliases, stack, virtual_ip, ports }
         });
     let node = (node_id(), maybe(any::<u32>().prop_map(|bits| IpAddr::V4(Ipv4Addr::from_bits(bits)))));
     let node = (node, any::<Option<u32>>(), maybe(text()), labels()).prop_map(

@@ -38,6 +38,7 @@ fn service(virtual_ip: Option<Ipv4Addr>) -> NamedService {
         id: WEB,
         name: "app_web".into(),
         aliases: vec!["web".into()],
+        stack: None,
         virtual_ip,
         ports: Vec::new(),
     }
