@@ -48,7 +48,16 @@ pub struct SrvRecord {
 }
 
 /// Resolves a name in the zones of the client's networks. The seed determines the order of the records.
-pub fn look_up(zones: &[Arc<Zone>], name: &str, kind: QueryKind, seed: u64) -> LookupResult {
+///
+/// A name of the client's own stack hides all others, even while it has no address: a stopped database must not be
+/// replaced by that of another stack.
+pub fn look_up(
+    zones: &[Arc<Zone>],
+    stack: Option<&str>,
+    name: &str,
+    kind: QueryKind,
+    seed: u64,
+) -> LookupResult {
     let name = name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase();
     if kind == QueryKind::Pointer
         && let Some(address) = parse_reverse_name(&name)
@@ -68,7 +77,11 @@ pub fn look_up(zones: &[Arc<Zone>], name: &str, kind: QueryKind, seed: u64) -> L
         Some((port, host)) => (Some(port), host),
         None => (None, name.as_str()),
     };
-    let Some((zone, targets)) = find_targets(zones, host) else { return LookupResult::NotFound };
+    let own = stack.and_then(|_| find_targets(zones, host, stack));
+    let stack = stack.filter(|_| own.is_some());
+    let Some((zone, targets)) = own.or_else(|| find_targets(zones, host, None)) else {
+        return LookupResult::NotFound;
+    };
     match kind {
         // Not NXDOMAIN, which resolvers take to mean that the name does not exist.
         _ if targets.is_empty() => LookupResult::NoData,
@@ -78,7 +91,7 @@ pub fn look_up(zones: &[Arc<Zone>], name: &str, kind: QueryKind, seed: u64) -> L
         // The name may have IPv6 addresses only on a later network of the client.
         QueryKind::Ipv6Address => zones
             .iter()
-            .find_map(|zone| ipv6_addresses(zone, host))
+            .find_map(|zone| ipv6_addresses(zone, host, stack))
             .map_or(LookupResult::NoData, |addresses| LookupResult::Ipv6Addresses(shuffled(addresses, seed))),
         QueryKind::Service => match srv_records(zone, &targets, port) {
             records if !records.is_empty() => LookupResult::Services(shuffled(records, seed)),
@@ -92,10 +105,14 @@ pub fn look_up(zones: &[Arc<Zone>], name: &str, kind: QueryKind, seed: u64) -> L
 
 /// Returns the targets of a name in the first zone in which something serves it. Virtual IPs of services without tasks
 /// count only if nothing does, so that an alias of two services leads to the one that runs.
-fn find_targets<'a>(zones: &'a [Arc<Zone>], name: &str) -> Option<(&'a Zone, Vec<Target<'a>>)> {
+fn find_targets<'a>(
+    zones: &'a [Arc<Zone>],
+    name: &str,
+    stack: Option<&str>,
+) -> Option<(&'a Zone, Vec<Target<'a>>)> {
     let mut fallback: Option<(&Zone, Vec<Target<'_>>)> = None;
     for zone in zones {
-        let Some(mut targets) = zone.targets(name) else { continue };
+        let Some(mut targets) = zone.targets(name, stack) else { continue };
         if targets.iter().any(|target| target.is_serving) {
             targets.retain(|target| target.is_serving);
             return Some((zone, targets));
@@ -108,8 +125,9 @@ fn find_targets<'a>(zones: &'a [Arc<Zone>], name: &str) -> Option<(&'a Zone, Vec
 }
 
 /// Returns the IPv6 addresses of a name in a zone; `None` if there are none.
-fn ipv6_addresses(zone: &Zone, name: &str) -> Option<BTreeSet<Ipv6Addr>> {
-    let addresses = zone.targets(name)?.into_iter().filter_map(|target| zone.ipv6_address_of(target.address));
+fn ipv6_addresses(zone: &Zone, name: &str, stack: Option<&str>) -> Option<BTreeSet<Ipv6Addr>> {
+    let addresses =
+        zone.targets(name, stack)?.into_iter().filter_map(|target| zone.ipv6_address_of(target.address));
     Some(addresses.collect::<BTreeSet<_>>()).filter(|addresses| !addresses.is_empty())
 }
 

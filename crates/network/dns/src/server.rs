@@ -51,6 +51,8 @@ impl Default for Config {
 pub struct Client {
     /// The ids of the container's networks, in the order in which names are looked up.
     pub networks: Vec<String>,
+    /// The stack of a task, whose names come first.
+    pub stack: Option<String>,
     /// The servers for names that are in no zone.
     pub upstream: Upstream,
 }
@@ -227,7 +229,7 @@ impl Resolver {
             let zones = self.zones.read().unwrap_or_else(PoisonError::into_inner);
             client.networks.iter().filter_map(|network| zones.get(network).cloned()).collect()
         };
-        question.encode_answer(&look_up(&zones, &question.name, question.kind, seed))
+        question.encode_answer(&look_up(&zones, client.stack.as_deref(), &question.name, question.kind, seed))
     }
 
     /// Resolves the target of a container's link; `None` if the name is no alias, or the target is not on the network.
@@ -237,7 +239,7 @@ impl Resolver {
         links.get(container)?.iter().filter(|link| link.alias.eq_ignore_ascii_case(name)).find_map(|link| {
             let zone =
                 self.zones.read().unwrap_or_else(PoisonError::into_inner).get(&link.network).cloned()?;
-            Some(look_up(&[zone], &link.target, question.kind, seed))
+            Some(look_up(&[zone], None, &link.target, question.kind, seed))
                 .filter(|result| *result != LookupResult::NotFound)
         })
     }

@@ -27,6 +27,7 @@ pub struct Zone {
 struct ServiceEntry {
     /// The result of the reverse lookup of the virtual IP.
     name: String,
+    stack: Option<String>,
     virtual_ip: Option<Ipv4Addr>,
     tasks: BTreeSet<Ipv4Addr>,
     ports: Vec<Port>,
@@ -37,6 +38,8 @@ struct ServiceEntry {
 pub struct Service {
     /// The name and the aliases.
     pub names: Vec<String>,
+    /// The stack whose tasks prefer these names to those of other services.
+    pub stack: Option<String>,
     /// The virtual IP; without one, names resolve to the addresses of all tasks (DNS round robin).
     pub virtual_ip: Option<Ipv4Addr>,
     /// The addresses of the tasks that are ready.
@@ -78,12 +81,13 @@ impl Zone {
     /// addresses of the containers must be unique.
     pub fn new(network: &str, services: &[Service], members: &[ContainerRecord]) -> Self {
         let mut zone = Self { network: network.to_ascii_lowercase(), ..Self::default() };
-        for (number, Service { names, virtual_ip, tasks, ports }) in services.iter().enumerate() {
+        for (number, Service { names, stack, virtual_ip, tasks, ports }) in services.iter().enumerate() {
             for name in names.iter().filter(|name| !name.is_empty()) {
                 zone.service_names.entry(name.to_ascii_lowercase()).or_default().insert(number);
             }
             zone.services.push(ServiceEntry {
                 name: names.first().cloned().unwrap_or_default(),
+                stack: stack.clone(),
                 virtual_ip: *virtual_ip,
                 tasks: tasks.iter().copied().collect(),
                 ports: ports.clone(),
@@ -137,33 +141,38 @@ impl Zone {
     }
 
     /// Resolves a name in lower case, which may have the network's name as its suffix. Returns an empty list for a
-    /// name that is known, but has no address.
-    pub(crate) fn targets(&self, name: &str) -> Option<Vec<Target<'_>>> {
-        self.targets_of(name).or_else(|| {
+    /// name that is known, but has no address. With a stack, only its services and their tasks count.
+    pub(crate) fn targets(&self, name: &str, stack: Option<&str>) -> Option<Vec<Target<'_>>> {
+        self.targets_of(name, stack).or_else(|| {
             let bare = name.strip_suffix(&self.network)?.strip_suffix('.')?;
-            self.targets_of(bare)
+            self.targets_of(bare, stack)
         })
     }
 
-    fn targets_of(&self, name: &str) -> Option<Vec<Target<'_>>> {
-        let members = self.member_names.get(name);
-        let services = self.service_names.get(name);
-        let task_services =
-            name.strip_prefix(TASKS_PREFIX).and_then(|service| self.service_names.get(service));
-        if members.is_none() && services.is_none() && task_services.is_none() {
-            return None;
-        }
-        let members = members.into_iter().flatten();
+    fn targets_of(&self, name: &str, stack: Option<&str>) -> Option<Vec<Target<'_>>> {
+        let is_included = |service: &&ServiceEntry| stack.is_none() || service.stack.as_deref() == stack;
+        let named = |name: &str| -> Vec<&ServiceEntry> {
+            let numbers = self.service_names.get(name).into_iter().flatten();
+            numbers.map(|number| &self.services[*number]).filter(is_included).collect()
+        };
+        let services = named(name);
+        let task_services = name.strip_prefix(TASKS_PREFIX).map(named).unwrap_or_default();
+        let members = self.member_names.get(name).into_iter().flatten().filter(|address| {
+            stack.is_none()
+                || self.services.iter().filter(is_included).any(|service| service.tasks.contains(address))
+        });
         let mut found: Vec<Target<'_>> =
             members.map(|address| Target { address: *address, ports: &[], is_serving: true }).collect();
-        for service in services.into_iter().flatten().map(|number| &self.services[*number]) {
+        if found.is_empty() && services.is_empty() && task_services.is_empty() {
+            return None;
+        }
+        for service in services {
             match service.virtual_ip {
                 Some(address) => found.push(service.target(address)),
                 None => found.extend(service.task_targets()),
             }
         }
-        let task_services = task_services.into_iter().flatten().map(|number| &self.services[*number]);
-        found.extend(task_services.flat_map(ServiceEntry::task_targets));
+        found.extend(task_services.into_iter().flat_map(ServiceEntry::task_targets));
         Some(found)
     }
 
@@ -204,6 +213,7 @@ mod tests {
     fn build_zone(present: &BTreeMap<u8, Option<usize>>) -> Zone {
         let service = |number: usize| Service {
             names: vec![format!("s{number}"), "all".into()],
+            stack: None,
             virtual_ip: (number != 1).then(|| Ipv4Addr::new(10, 0, 1, 200 + number as u8)),
             tasks: present
                 .iter()

@@ -28,6 +28,8 @@ pub struct NetworkState {
     pub routing: Option<Routing>,
     /// The tasks whose nodes are down.
     pub lost_tasks: Vec<TaskId>,
+    /// The stacks of the node's tasks, for the DNS of containers that an earlier daemon has started.
+    pub task_stacks: BTreeMap<TaskId, String>,
     /// The load balancing policies that differ from the default one.
     pub policies: BTreeMap<ServiceId, AssignedPolicy>,
 }
@@ -210,6 +212,7 @@ impl NetworkState {
             policies: policies(items),
             networks: networks.iter().map(to_model).collect(),
             routing: (revision != JOURNAL_REVISION).then(|| routing(items, &serving)),
+            task_stacks: task_stacks(items),
             lost_tasks: endpoints
                 .values()
                 .flatten()
@@ -267,6 +270,16 @@ fn ingress_peers(own_node: NodeId, nodes: &BTreeMap<NodeId, &AssignedNode>) -> V
         .filter(|node| node.id != own_node)
         .filter_map(|node| Some((node.number?, node.address?)))
         .collect()
+}
+
+fn task_stacks(items: &AssignmentItems) -> BTreeMap<TaskId, String> {
+    let stack_of = |item: &AssignmentItem| {
+        let AssignmentItem::Task(task) = item else { return None };
+        let key = wire::assignment::ItemKey::TaskTemplate(task.template_id());
+        let AssignmentItem::TaskTemplate(template) = items.get(&key)? else { return None };
+        Some((task.id, template.service_labels.get(model::STACK_LABEL)?.clone()))
+    };
+    items.values().filter_map(stack_of).collect()
 }
 
 fn named_service(service: &AssignedService) -> NamedService {

@@ -31,6 +31,8 @@ pub struct DnsServer {
     pending: Arc<Mutex<BTreeMap<String, Option<ResolverSockets>>>>,
     /// The services in the zone of each overlay, in their order there.
     overlay_services: Arc<Mutex<BTreeMap<NetworkId, Vec<ServiceId>>>>,
+    /// The stacks of tasks, by container.
+    stacks: Arc<Mutex<BTreeMap<String, String>>>,
 }
 
 impl DnsServer {
@@ -44,6 +46,7 @@ impl DnsServer {
             fd_store: FdStore::new(dataplane),
             pending: Arc::default(),
             overlay_services: Arc::default(),
+            stacks: Arc::default(),
         }
     }
 
@@ -68,6 +71,25 @@ impl DnsServer {
     fn is_standalone_on_overlay(&self, id: &str) -> bool {
         let interfaces = self.network.local_attachment(id).unwrap_or_default().interfaces;
         interfaces.iter().any(|interface| interface.network.parse::<NetworkId>().is_ok())
+    }
+
+    /// Restores the stacks of the containers that wait for [`resume_pending`](Self::resume_pending).
+    pub(crate) fn restore_stacks(&self, stacks: &BTreeMap<model::TaskId, String>) {
+        let pending = self.lock_pending();
+        if !pending.is_empty() {
+            let stacks = stacks.iter().map(|(task, stack)| (container_id(*task), stack.clone()));
+            self.lock_stacks().extend(stacks.filter(|(id, _)| pending.contains_key(id)));
+        }
+    }
+
+    /// Sets the stack of a container that is about to be served.
+    pub(crate) fn set_stack(&self, id: &str, stack: &str) {
+        self.lock_stacks().insert(id.to_owned(), stack.to_owned());
+    }
+
+    fn lock_stacks(&self) -> MutexGuard<'_, BTreeMap<String, String>> {
+        // Each step leaves the map consistent.
+        self.stacks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Serves the containers that wait for the zones of their overlays.
@@ -170,12 +192,14 @@ impl DnsServer {
         let upstream = upstream(&resolver.servers, &self.defaults.nameservers, has_default_route);
         let overlays = attached.overlays.iter().map(|overlay| overlay.network_id.clone());
         let locals = local.interfaces.into_iter().map(|interface| interface.network);
-        Client { networks: overlays.chain(locals).collect(), upstream }
+        let stack = self.lock_stacks().get(id).cloned();
+        Client { networks: overlays.chain(locals).collect(), stack, upstream }
     }
 
     /// Stops serving a container.
     pub fn stop_serving(&self, id: &str) {
         self.lock_pending().remove(id);
+        self.lock_stacks().remove(id);
         self.server.stop(id);
         self.fd_store.remove(id);
     }
@@ -288,6 +312,7 @@ fn zone(
         .iter()
         .map(|service| dns::Service {
             names: [std::slice::from_ref(&service.name), &service.aliases].concat(),
+            stack: service.stack.clone(),
             virtual_ip: service.virtual_ip,
             tasks: tasks.get(&service.id).cloned().unwrap_or_default(),
             ports: service.ports.iter().map(srv_port).collect(),

@@ -423,7 +423,8 @@ impl Runtime {
         let has_resolver = !overlays.is_empty() || self.engine.needs_embedded_dns(&dns.nameservers).await;
         let resolver = has_resolver.then(|| dns_server::parse_resolver(&dns.nameservers));
         let attachment = Attachment { overlays, egress: !isolated, host_ports };
-        self.networks.attach(id, &attachment, resolver).await.map_err(|error| runtime_error(&error))
+        let stack = assignment.spec.service_labels.get(model::STACK_LABEL).map(String::as_str);
+        self.networks.attach(id, &attachment, resolver, stack).await.map_err(|error| runtime_error(&error))
     }
 }
 

@@ -150,9 +150,13 @@ impl Networks {
         id: &str,
         attachment: &Attachment,
         resolver: Option<Resolver>,
+        stack: Option<&str>,
     ) -> Result<AttachmentStatus, NetworkError> {
         let attached = self.attach_applied(id, attachment).await?;
         let Some(resolver) = resolver else { return Ok(attached) };
+        if let Some(stack) = stack {
+            self.dns_server.set_stack(id, stack);
+        }
         if let Err(error) = self.dns_server.serve(id, &attached, &resolver).await {
             self.detach(id).await;
             return Err(error);
@@ -251,6 +255,7 @@ impl Networks {
         let overlays: Vec<Overlay> = state.overlays.iter().map(overlay).collect::<Result<_, _>>()?;
         // Comes before the addresses, since a name is resolved before its address is used.
         self.dns_server.set_overlays(&state.overlays);
+        self.dns_server.restore_stacks(&state.task_stacks);
         self.dns_server.resume_pending().await;
         self.network.apply(&overlays).await?;
         let virtual_ips = proxied_services::virtual_ips(&state);

@@ -11,7 +11,7 @@ fn address(text: &str) -> Ipv4Addr {
 }
 
 /// Parses `back: web,www=10.0.1.2>10.0.1.5+10.0.1.6 | api>10.0.1.7 | @web.1.x,host 10.0.1.5`. Each service has
-/// the ports 80/tcp, named `HTTP`, and 53/udp.
+/// the ports 80/tcp, named `HTTP`, and 53/udp. `shop_db` belongs to the stack `shop`.
 fn zone(text: &str) -> Arc<Zone> {
     let (network, rest) = text.split_once(':').unwrap();
     let (mut services, mut members) = (Vec::new(), Vec::new());
@@ -28,12 +28,15 @@ fn zone(text: &str) -> Arc<Zone> {
         let tasks = tasks.split('+').filter(|task| !task.is_empty()).map(address).collect();
         let port = |name: &str, protocol, number| Port { name: name.into(), protocol, number };
         let ports = vec![port("HTTP", "tcp", 80), port("", "udp", 53)];
-        services.push(Service { names: names(all), virtual_ip, tasks, ports });
+        let stack = all.split_once('_').map(|(stack, _)| stack.to_owned());
+        services.push(Service { names: names(all), stack, virtual_ip, tasks, ports });
     }
     Arc::new(Zone::new(network, &services, &members))
 }
 
 fn answer_text(zones: &[Arc<Zone>], question: &str) -> String {
+    let (stack, question) =
+        question.split_once(": ").map_or((None, question), |(stack, rest)| (Some(stack), rest));
     let (name, kind) = question.split_once(' ').unwrap_or((question, "A"));
     let kind = match kind {
         "A" => QueryKind::Address,
@@ -42,7 +45,7 @@ fn answer_text(zones: &[Arc<Zone>], question: &str) -> String {
         "SRV" => QueryKind::Service,
         _ => QueryKind::Other,
     };
-    match look_up(zones, name, kind, 7) {
+    match look_up(zones, stack, name, kind, 7) {
         LookupResult::Addresses(mut addresses) => {
             addresses.sort();
             addresses.iter().map(Ipv4Addr::to_string).collect::<Vec<_>>().join(" ")
@@ -56,6 +59,44 @@ fn answer_text(zones: &[Arc<Zone>], question: &str) -> String {
         LookupResult::Name(name) => name,
         LookupResult::NoData => "nothing".into(),
         LookupResult::NotFound => "unknown".into(),
+    }
+}
+
+#[test]
+fn names_of_the_own_stack_come_first() {
+    let mut zones = [
+        zone(
+            "proxy: blog_db,db,sql,idle,off,host,wiki=10.0.1.2>10.0.1.3 | @db 10.0.1.4 \
+             | blog_web,web=10.0.1.5>10.0.1.6 | shop_web,web=10.0.1.7>10.0.1.8",
+        ),
+        zone(
+            "back: shop_db,db=10.0.2.2>10.0.2.3 | @host 10.0.2.3 | shop_rr,sql>10.0.2.4 \
+             | shop_idle,idle=10.0.2.5> | shop_off,off>",
+        ),
+    ];
+
+    for (question, expected) in [
+        ("shop: DB", "10.0.2.2"),
+        ("shop: tasks.db", "10.0.2.3"),
+        ("shop: sql", "10.0.2.4"),
+        ("shop: host", "10.0.2.3"),
+        ("shop: _http._tcp.db SRV", "shop_db.back:80"),
+        ("shop: web", "10.0.1.7"),
+        ("shop: tasks.web.proxy", "10.0.1.8"),
+        ("blog: web", "10.0.1.5"),
+        ("shop: idle", "10.0.2.5"),
+        ("shop: tasks.idle", "nothing"),
+        ("shop: off", "nothing"),
+        ("shop: wiki", "10.0.1.2"),
+        ("shop: blog_db", "10.0.1.2"),
+        ("shop: sql.proxy", "10.0.1.2"),
+        ("third: web", "10.0.1.5 10.0.1.7"),
+        ("web", "10.0.1.5 10.0.1.7"),
+    ] {
+        for _ in 0..2 {
+            assert_eq!(answer_text(&zones, question), expected, "{question}");
+            zones.reverse();
+        }
     }
 }
 
@@ -196,7 +237,7 @@ fn every_address_order_occurs() {
     let zones = [zone("back: api>10.0.1.1+10.0.1.2+10.0.1.3")];
 
     let orders: BTreeSet<_> = (0..200)
-        .map(|seed| match look_up(&zones, "api", QueryKind::Address, seed) {
+        .map(|seed| match look_up(&zones, None, "api", QueryKind::Address, seed) {
             LookupResult::Addresses(addresses) => addresses,
             other => panic!("{other:?}"),
         })
@@ -213,9 +254,9 @@ proptest! {
     ) {
         let virtual_ip = virtual_ip.map(Ipv4Addr::from_bits);
         let service =
-            Service { names: vec![name.clone()], virtual_ip, tasks: tasks.iter().copied().collect(), ports: Vec::new() };
+            Service { names: vec![name.clone()], stack: None, virtual_ip, tasks: tasks.iter().copied().collect(), ports: Vec::new() };
         let zones = [Arc::new(Zone::new("net", &[service], &[]))];
-        let ask = |name: &str| look_up(&zones, name, QueryKind::Address, seed);
+        let ask = |name: &str| look_up(&zones, None, name, QueryKind::Address, seed);
 
         let all = ask(&format!("tasks.{name}"));
         if tasks.is_empty() {
@@ -240,7 +281,7 @@ proptest! {
         let member = ContainerRecord { names: members, address: Ipv4Addr::LOCALHOST };
         let zones = [Arc::new(Zone::new("", &[], &[member]))];
         for kind in [QueryKind::Address, QueryKind::Pointer, QueryKind::Service, QueryKind::Other] {
-            let _any = look_up(&zones, &name, kind, seed);
+            let _any = look_up(&zones, None, &name, kind, seed);
         }
     }
 }

@@ -26,9 +26,11 @@ pub fn back(tasks: u32) -> Zone {
             address: *address,
         })
         .collect();
-    let web = Service { names: vec!["web".into()], virtual_ip: None, tasks: addresses, ports: vec![] };
+    let web =
+        Service { names: vec!["web".into()], stack: None, virtual_ip: None, tasks: addresses, ports: vec![] };
     let idle = Service {
         names: vec!["idle".into()],
+        stack: None,
         virtual_ip: Some(Ipv4Addr::new(10, 0, 9, 9)),
         tasks: vec![],
         ports: vec![],
@@ -92,7 +94,9 @@ impl Container {
         let tcp = TcpListener::bind("127.0.0.1:0").unwrap();
         let container = Self { udp: udp.local_addr().unwrap(), tcp: tcp.local_addr().unwrap() };
         let networks = networks.iter().map(|network| (*network).to_owned()).collect();
-        server.serve(id, Client { networks, upstream }, (udp, tcp), Arc::new(|| Ok(()))).unwrap();
+        server
+            .serve(id, Client { networks, stack: None, upstream }, (udp, tcp), Arc::new(|| Ok(())))
+            .unwrap();
         container
     }
 

@@ -57,14 +57,22 @@ fn services_and_containers_are_found_by_all_their_names() {
 
     let task = TaskId::from_bits(2);
     for name in ["tasks.web", "app_web.2.x", &short_id(task), "host-2", "tasks.app_web.back"] {
-        assert_eq!(look_up(&zones, name, QueryKind::Address, 0), LookupResult::Addresses(vec![A]), "{name}");
+        assert_eq!(
+            look_up(&zones, None, name, QueryKind::Address, 0),
+            LookupResult::Addresses(vec![A]),
+            "{name}"
+        );
     }
     for name in ["client", "guest.back"] {
-        assert_eq!(look_up(&zones, name, QueryKind::Address, 0), LookupResult::Addresses(vec![B]), "{name}");
+        assert_eq!(
+            look_up(&zones, None, name, QueryKind::Address, 0),
+            LookupResult::Addresses(vec![B]),
+            "{name}"
+        );
     }
     for name in ["web", "app_web"] {
         assert_eq!(
-            look_up(&zones, name, QueryKind::Address, 0),
+            look_up(&zones, None, name, QueryKind::Address, 0),
             LookupResult::Addresses(vec![VIRTUAL]),
             "{name}"
         );
@@ -178,7 +186,7 @@ async fn attaching_waits_until_a_removed_network_is_applied_again() {
     let address = OverlayAddress { network_id: BACK.to_string(), address: A, prefix: 24, mac: mac_of(A) };
     let attachment = Attachment { overlays: vec![address], ..Attachment::default() };
 
-    let attaching = networks.attach("c1", &attachment, None);
+    let attaching = networks.attach("c1", &attachment, None, None);
     tokio::pin!(attaching);
     let early = tokio::time::timeout(Duration::from_millis(100), &mut attaching).await;
     networks.apply(state(3, vec![service(None)], vec![])).await.unwrap();
@@ -236,7 +244,7 @@ async fn containers_are_served_also_after_a_restart_of_the_daemon() {
     networks.apply(state(1, vec![service(None)], vec![])).await.unwrap();
     let address = OverlayAddress { network_id: BACK.to_string(), address: A, prefix: 24, mac: mac_of(A) };
     let attachment = Attachment { overlays: vec![address], ..Attachment::default() };
-    let attached = networks.attach("c1", &attachment, Some(Resolver::default())).await.unwrap();
+    let attached = networks.attach("c1", &attachment, Some(Resolver::default()), None).await.unwrap();
 
     assert_eq!(query(&attached.namespace, "web"), Ok(vec![]), "nothing serves yet");
     networks.apply(state(2, vec![service(None)], vec![member(2, A)])).await.unwrap();
@@ -299,11 +307,11 @@ async fn configured_servers_are_queried_from_inside_the_container() {
         }],
         ..Attachment::default()
     };
-    let server = networks.attach("server", &attachment_with(B), None).await.unwrap();
+    let server = networks.attach("server", &attachment_with(B), None, None).await.unwrap();
     serve_names(&server.namespace);
 
     let resolver = Resolver { servers: vec![B.into()] };
-    let client = networks.attach("client", &attachment_with(A), Some(resolver)).await.unwrap();
+    let client = networks.attach("client", &attachment_with(A), Some(resolver), None).await.unwrap();
 
     assert_eq!(query(&client.namespace, "example.com"), Ok(vec![9]));
     for container in ["client", "server"] {
