@@ -180,6 +180,83 @@ catalogue! {
         example: "127.0.0.1",
         summary: "the [addresses of the nodes](../networks.md#host-addresses) on which the port is open",
     };
+    SCHEDULE = Label {
+        name: "drover.schedule",
+        object: Object::Service,
+        value: Type::Text("a cron expression"),
+        since: FormatVersion::V4,
+        change: Change::Immediate,
+        flag: Some("--schedule"),
+        compose_key: Some("deploy.schedule"),
+        example: "@daily",
+        summary: "the times at which a [job](../scheduled-jobs.md) runs",
+    };
+    SCHEDULE_TIMEZONE = Label {
+        name: "drover.schedule.timezone",
+        object: Object::Service,
+        value: Type::Text("an IANA time zone"),
+        since: FormatVersion::V4,
+        change: Change::Immediate,
+        flag: Some("--schedule-timezone"),
+        compose_key: Some("deploy.schedule_timezone"),
+        example: "Europe/Berlin",
+        summary: "the time zone of the schedule; UTC by default",
+    };
+    SCHEDULE_OVERLAP = Label {
+        name: "drover.schedule.overlap",
+        object: Object::Service,
+        value: Type::Choice(&["skip", "queue", "replace"]),
+        since: FormatVersion::V4,
+        change: Change::Immediate,
+        flag: Some("--schedule-overlap"),
+        compose_key: Some("deploy.schedule_overlap"),
+        example: "queue",
+        summary: "the policy for a run that is due [during another one](../scheduled-jobs.md#overlaps); `skip` by default",
+    };
+    SCHEDULE_DEADLINE = Label {
+        name: "drover.schedule.deadline",
+        object: Object::Service,
+        value: Type::Duration,
+        since: FormatVersion::V4,
+        change: Change::Immediate,
+        flag: Some("--schedule-deadline"),
+        compose_key: Some("deploy.schedule_deadline"),
+        example: "30m",
+        summary: "how [late](../scheduled-jobs.md#late-starts) a run may start; no limit by default",
+    };
+    SCHEDULE_TIMEOUT = Label {
+        name: "drover.schedule.timeout",
+        object: Object::Service,
+        value: Type::Duration,
+        since: FormatVersion::V4,
+        change: Change::Immediate,
+        flag: Some("--schedule-timeout"),
+        compose_key: Some("deploy.schedule_timeout"),
+        example: "1h",
+        summary: "how long a run may take; no limit by default",
+    };
+    SCHEDULE_PAUSED = Label {
+        name: "drover.schedule.paused",
+        object: Object::Service,
+        value: Type::Boolean,
+        since: FormatVersion::V4,
+        change: Change::Immediate,
+        flag: Some("--schedule-paused"),
+        compose_key: Some("deploy.schedule_paused"),
+        example: "true",
+        summary: "the job runs only with `service run`",
+    };
+    SCHEDULE_SOURCE = Label {
+        name: "drover.schedule.source",
+        object: Object::Service,
+        value: Type::Choice(&["swarm-cronjob"]),
+        since: FormatVersion::V4,
+        change: Change::Immediate,
+        flag: None,
+        compose_key: None,
+        example: "swarm-cronjob",
+        summary: "added by managers to a job whose schedule is in the labels of [swarm-cronjob](../scheduled-jobs.md#swarm-cronjob)",
+    };
     PORT_APP_PROTOCOL = Label {
         name: "drover.port.PORT.app_protocol",
         object: Object::Service,
@@ -477,6 +554,17 @@ catalogue! {
         compose_key: None,
         example: "true",
         summary: "reads Traefik's labels [strictly](../routes.md#clusters-that-are-not-strict)",
+    };
+    CRONJOB_LABELS = Label {
+        name: "drover.cronjob_labels",
+        object: Object::Cluster,
+        value: Type::Boolean,
+        since: FormatVersion::V4,
+        change: Change::Immediate,
+        flag: Some("--cronjob-labels"),
+        compose_key: None,
+        example: "true",
+        summary: "schedules the services with the labels of [swarm-cronjob](../scheduled-jobs.md#swarm-cronjob)",
     };
     VERSION_OF = Label {
         name: "drover.stack.version-of",

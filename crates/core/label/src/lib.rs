@@ -22,6 +22,10 @@ pub use warning::{Suggestion, Warning, probable_mistakes, warnings};
 
 type Labels = BTreeMap<String, String>;
 
+/// The labels that have an effect only together with a schedule.
+pub const SCHEDULE_OPTIONS: [&Label; 5] =
+    [&SCHEDULE_TIMEZONE, &SCHEDULE_OVERLAP, &SCHEDULE_DEADLINE, &SCHEDULE_TIMEOUT, &SCHEDULE_PAUSED];
+
 /// An entry of the catalogue.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Label {

@@ -3,10 +3,12 @@
 pub(crate) mod autoscale;
 pub(crate) mod cluster;
 pub(crate) mod container;
+mod cronjob;
 pub(crate) mod dependency;
 pub(crate) mod error;
 pub(crate) mod fencing;
 pub(crate) mod host_ip;
+pub(crate) mod job_schedule;
 pub(crate) mod port;
 mod reader;
 pub(crate) mod routes;

@@ -65,6 +65,7 @@ pub use extension::dependency::{Condition, Dependency};
 pub use extension::error::LabelError;
 pub use extension::fencing::fencing_delay;
 pub use extension::host_ip::{HostIps, parse_host_ip};
+pub use extension::job_schedule::{JobSchedule, OverlapPolicy, ScheduleSettings};
 pub use extension::port::{ForwardingMode, PortOptions, PortTimeouts, ProxyProtocolVersion};
 pub use extension::routes::{RouteCache, RouteLabels, STACK_LABEL};
 pub use extension::service::{ServiceExtensions, ServiceLabels};

@@ -1,6 +1,6 @@
 //! Services: task template, number of replicas and endpoint.
 
-use crate::extension::{dependency, fencing, host_ip, port};
+use crate::extension::{dependency, fencing, host_ip, job_schedule, port};
 use crate::{
     ContainerSpec, Endpoint, EndpointSpec, Invalid, Labels, LogDriver, Meta, Mount, MountKind, Placement,
     PredefinedNetwork, Rebalance, Reservations, Resources, RestartPolicy, ScalingDecision, ScheduleStatus,
@@ -86,6 +86,7 @@ impl ServiceSpec {
         port::validate(&self.labels.extensions().ports, &self.endpoint)?;
         self.parse_routes().map_err(|error| Invalid::because(error.to_string()))?;
         fencing::validate(self)?;
+        job_schedule::validate(self)?;
         dependency::validate(&self.name, &self.labels.extensions().dependencies)?;
         self.validate_networks()
     }

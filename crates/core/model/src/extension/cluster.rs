@@ -1,4 +1,4 @@
-//! The settings for routes of the whole cluster. They are stored in the labels of its spec, which every client keeps when
+//! The settings of the whole cluster. They are stored in the labels of its spec, which every client keeps when
 //! it updates the cluster.
 
 use label::Group;
@@ -39,6 +39,8 @@ pub struct ClusterExtensions {
     /// Whether those labels protect as they do in Traefik. A cluster that had them enabled with format version 3 has
     /// not decided this, since it can take routes offline.
     pub traefik_strict: Option<bool>,
+    /// Set if services with the labels of swarm-cronjob become scheduled jobs.
+    pub accepts_cronjob_labels: bool,
 }
 
 impl Extensions for ClusterExtensions {
@@ -48,6 +50,7 @@ impl Extensions for ClusterExtensions {
         Self {
             accepts_traefik_labels: reader.boolean(&label::TRAEFIK_LABELS),
             traefik_strict: reader.value(&label::TRAEFIK_STRICT, label::value::boolean),
+            accepts_cronjob_labels: reader.boolean(&label::CRONJOB_LABELS),
             acme: reader.record(AcmeSettings::parse(reader.labels)),
         }
     }

@@ -38,6 +38,10 @@ pub enum LabelError {
     UnknownPortOption { name: String },
     #[error("invalid label {name}: the settings are {}{}", Group::Acme.option_list(), Suggestion::for_name(name))]
     UnknownAcmeSetting { name: String },
+    #[error("invalid label {name}: {reason}")]
+    Schedule { name: &'static str, reason: schedule::Error },
+    #[error("invalid label {name}: use {expected}")]
+    Cronjob { name: &'static str, expected: &'static str },
 }
 
 impl LabelError {

@@ -2,8 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::{Extensions, ParsedLabels, Reader, autoscale, dependency, port, traffic};
-use crate::{AutoscaleSettings, Dependency, HostIps, PortOptions, RouteCache, TaskExtensions, TrafficPolicy};
+use super::{Extensions, ParsedLabels, Reader, autoscale, dependency, job_schedule, port, traffic};
+use crate::{
+    AutoscaleSettings, Dependency, HostIps, PortOptions, RouteCache, ScheduleSettings, TaskExtensions,
+    TrafficPolicy,
+};
 
 /// The labels of a service.
 pub type ServiceLabels = ParsedLabels<ServiceExtensions>;
@@ -42,6 +45,7 @@ impl Extensions for ServiceExtensions {
             autoscale: autoscale::read(reader),
             traffic: traffic::read(reader),
             has_auto_rebalance: reader.boolean(&label::REBALANCE),
+            schedule: job_schedule::read(reader),
             routes: RouteCache::default(),
         }
     }
