@@ -31,6 +31,7 @@ mod rebalance;
 mod resources;
 mod restart;
 mod run;
+mod run_summary;
 mod scaling;
 mod secret;
 mod service;
