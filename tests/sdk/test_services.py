@@ -13,7 +13,7 @@ from docker.types import (
     UpdateConfig,
 )
 
-from lab import IMAGE, TestCase, eventually, manager, running_tasks, send
+from lab import IMAGE, TestCase, eventually, manager, running_tasks, send, worker
 
 
 class Services(TestCase):
@@ -110,6 +110,26 @@ class Services(TestCase):
 
         eventually("it is completed", lambda: send(manager, "GET", path).json()["State"] == "completed")
         self.assertEqual(send(manager, "GET", path).json()["Moved"], [])
+
+    def test_scheduled_job_runs_on_request(self) -> None:
+        labels = {"drover.schedule": "@yearly", "drover.schedule.timeout": "1h"}
+        task = {"ContainerSpec": {"Image": IMAGE, "Command": ["true"]}}
+        spec = {"Name": "yearly", "Labels": labels, "Mode": {"ReplicatedJob": {}}, "TaskTemplate": task}
+        send(manager, "POST", "/services/create", json=spec)
+        label = {"label": "com.docker.swarm.service.name=yearly"}
+        self.addCleanup(
+            eventually,
+            "its containers are removed",
+            lambda: not any(client.api.containers(all=True, filters=label) for client in (manager, worker)),
+        )
+        service = self.remove_later(manager.services.get("yearly"))
+
+        self.assertEqual(send(manager, "POST", "/drover/services/yearly/run").json(), {"Number": 1})
+
+        path = "/drover/services/yearly/runs"
+        eventually("it is completed", lambda: send(manager, "GET", path).json()[0]["State"] == "completed")
+        service.reload()
+        self.assertEqual(service.attrs["ScheduleStatus"]["LastResult"], "completed")
 
     def test_drain_forecast_names_unavailable_services(self) -> None:
         service = self.create_service("pinned", constraints=["node.hostname==w1"])

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::Time;
+use crate::{ScheduleStatus, Time};
 
 /// The state of a service, and what keeps it from its desired state.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -20,6 +20,8 @@ pub struct Explanation {
     /// The load of an autoscaled service, and the last decision.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub autoscaling: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub schedule_status: Option<ScheduleStatus>,
 }
 
 /// A reason, with all tasks that it applies to.

@@ -34,6 +34,7 @@ mod progress;
 mod rebalance;
 mod resources;
 mod route;
+mod schedule;
 mod secret;
 mod service;
 mod stream;
@@ -90,6 +91,7 @@ pub use resources::{
     DiscreteResource, GenericResource, Limits, NamedResource, Platform, Reservations, Resources,
 };
 pub use route::RouteSummary;
+pub use schedule::{Run, RunCreated, ScheduleStatus};
 pub use secret::{ConfigReference, FileTarget, Secret, SecretCreated, SecretReference, SecretSpec};
 pub use service::{
     EmptyObject, JobStatus, Mode, Replicated, ReplicatedJob, Service, ServiceCreated, ServiceSpec,

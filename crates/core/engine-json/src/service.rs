@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::omitempty::{empty, nanoseconds};
 use crate::{
-    Endpoint, EndpointSpec, Labels, NetworkAttachmentConfig, ObjectVersion, TaskSpec, Time, UpdateConfig,
-    UpdateStatus,
+    Endpoint, EndpointSpec, Labels, NetworkAttachmentConfig, ObjectVersion, ScheduleStatus, TaskSpec, Time,
+    UpdateConfig, UpdateStatus,
 };
 
 /// A service of the cluster.
@@ -34,6 +34,9 @@ pub struct Service {
     /// The status of a job. Clients recognize jobs by this field.
     #[serde(skip_serializing_if = "empty")]
     pub job_status: Option<JobStatus>,
+    /// The status of a scheduled job; an extension.
+    #[serde(skip_serializing_if = "empty")]
+    pub schedule_status: Option<ScheduleStatus>,
 }
 
 /// Numbers of a service's tasks.
@@ -161,6 +164,7 @@ impl Service {
             update_status: service.update_status.as_ref().map(UpdateStatus::from),
             service_status: None,
             job_status: None,
+            schedule_status: ScheduleStatus::of(service),
         }
     }
 
@@ -282,6 +286,15 @@ impl ServiceSpec {
     /// Returns the spec as the API returns it after an update.
     pub fn normalized(self) -> Result<Self, Invalid> {
         model::ServiceSpec::try_from(self).map(|spec| Self::from(&spec))
+    }
+
+    /// Like [`Self::normalized`], for an update of `current`, which managers may have converted to a scheduled job.
+    pub fn normalized_for(self, current: &Self) -> Result<Self, Invalid> {
+        let mut spec = model::ServiceSpec::try_from(self)?;
+        if model::ServiceLabels::from(current.labels.clone()).extensions().schedule.is_from_cronjob {
+            spec.convert_cronjob()?;
+        }
+        Ok(Self::from(&spec))
     }
 
     /// Sets the defaults of absent fields, for `insertDefaults=true`.

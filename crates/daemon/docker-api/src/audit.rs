@@ -315,6 +315,7 @@ mod tests {
             ("POST /containers/web.1/exec", "container exec: web.1"),
             ("POST /services/create/update", "service update: create"),
             ("POST /drover/services/web/rebalance", "service rebalance: web"),
+            ("POST /drover/services/dump/run", "service run: dump"),
             ("DELETE /services/auth", "service remove: auth"),
             ("DELETE /secrets/session", "secret remove: session"),
             ("DELETE /images/a/wait", "image remove: a/wait"),

@@ -37,6 +37,7 @@ mod service;
 mod service_image;
 mod service_logs;
 mod service_routes;
+mod service_runs;
 mod stats;
 mod swarm;
 mod system;
@@ -90,6 +91,7 @@ fn all() -> Routes {
         .merge(dry_run::routes())
         .merge(service_logs::routes())
         .merge(service_routes::routes())
+        .merge(service_runs::routes())
         .merge(task::routes())
         .merge(secret::routes())
         .merge(network::routes())

@@ -25,6 +25,26 @@ paths:
           description: The progress.
           content: {application/json: {schema: {$ref: '#/components/schemas/Rebalance'}}}
 
+  /drover/services/{id}/run:
+    post:
+      operationId: runService
+      summary: Request a run of a scheduled job, subject to its overlap policy
+      x-drover-extension: true
+      responses:
+        '201':
+          description: The run is queued.
+          content: {application/json: {schema: {$ref: '#/components/schemas/RunCreated'}}}
+
+  /drover/services/{id}/runs:
+    get:
+      operationId: listRuns
+      summary: List the runs of a scheduled job
+      x-drover-extension: true
+      responses:
+        '200':
+          description: The unfinished runs and the latest finished ones, newest first; none for other services.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/Run'}}}}
+
   /drover/forecast:
     post:
       operationId: dryRun
@@ -38,6 +58,42 @@ paths:
 
 components:
   schemas:
+    ScheduleStatus:
+      type: object
+      description: The schedule of a job as it takes effect, and its progress. Docker does not have it.
+      properties:
+        Expression: {type: string}
+        TimeZone: {type: string}
+        Overlap: {type: string, enum: [skip, queue, replace]}
+        Deadline: {type: integer, description: 'The deadline for late starts, in nanoseconds.'}
+        Timeout: {type: integer, description: 'The time limit of a run, in nanoseconds.'}
+        Paused: {type: boolean}
+        NextRunAt: {type: string, format: date-time, description: Absent while the schedule is paused.}
+        LastResult: {type: string, enum: [completed, failed, timed_out]}
+        LastSuccessAt: {type: string, format: date-time}
+
+    Run:
+      type: object
+      description: One execution of a scheduled job, or consecutive due times that were skipped for the same reason.
+      properties:
+        Number: {type: integer}
+        DueAt: {type: string, format: date-time, description: 'The due time, or that of a manual request.'}
+        LastDueAt: {type: string, format: date-time, description: The last of several skipped due times.}
+        Count: {type: integer, description: The number of due times; a lower bound from 1000 on.}
+        Manual: {type: boolean}
+        State: {type: string, enum: [queued, running, stopping, completed, failed, timed_out, replaced, skipped]}
+        StartedAt: {type: string, format: date-time}
+        FinishedAt: {type: string, format: date-time}
+        ExitCode: {type: integer, description: '0, or that of the first task that did not complete.'}
+        Message: {type: string, description: 'The reason for the state, or what a task waits for.'}
+        Tasks: {type: array, items: {type: string}, description: 'The ids of the tasks, completed ones last.'}
+
+    RunCreated:
+      type: object
+      description: A requested run.
+      properties:
+        Number: {type: integer}
+
     Rebalance:
       type: object
       description: The progress of rebalancing.
@@ -103,6 +159,8 @@ components:
         Name: {type: string}
         Running: {type: integer, description: Number of tasks in their desired state.}
         Wanted: {type: integer, description: Number of desired tasks.}
+        ScheduleStatus:
+          $ref: '#/components/schemas/ScheduleStatus'
         Autoscaling: {type: string, description: 'The load of an autoscaled service, and the last decision.'}
         Findings:
           type: array

@@ -142,6 +142,8 @@ components:
         ServiceStatus: {$ref: '#/components/schemas/ServiceStatus', description: Numbers of tasks; only on request.}
         JobStatus:
           $ref: '#/components/schemas/JobStatus'
+        ScheduleStatus:
+          $ref: '#/components/schemas/ScheduleStatus'
           description: The status of a job. Clients recognize jobs by this field.
 
     ServiceStatus:

@@ -17,9 +17,8 @@ pub(super) fn affected_services(view: &View, nodes: &[NodeId]) -> BTreeMap<Servi
     let services: BTreeSet<ServiceId> = tasks.map(|task| task.service).collect();
     let count = |service: &Service| {
         // A slot has two tasks during an update. Earlier runs of a job do not count.
-        let is_current =
-            |task: &Task| !service.spec.mode.is_job() || task.spec_version == service.spec_version;
-        let tasks = view.tasks_of_service(service.id).filter(|task| is_placed(task) && is_current(task));
+        let tasks =
+            view.tasks_of_service(service.id).filter(|task| is_placed(task) && service.is_current_task(task));
         let replicas = tasks.map(|task| (task.slot, task.node.filter(|_| !service.spec.mode.has_slots())));
         replicas.collect::<BTreeSet<_>>().len() as u64
     };

@@ -25,6 +25,7 @@ async fn why(app: App, Name(id): Name) -> RouteResult {
         running,
         wanted: desired,
         autoscaling: autoscaling(&app, service).await.unwrap_or_default(),
+        schedule_status: json::ScheduleStatus::of(service),
         findings: findings.into_iter().map(finding).collect(),
     }))
 }

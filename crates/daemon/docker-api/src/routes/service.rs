@@ -66,12 +66,12 @@ fn mode(mode: &Mode) -> &'static str {
 /// Counts the tasks of a service as `service ls` shows them. Running tasks are counted by their observed state,
 /// except for those on nodes that are down or removed. Only the current iteration of a job counts.
 fn status(view: &View, service: &model::Service) -> json::ServiceStatus {
-    let is_job = service.spec.mode.is_job();
-    let counts = |task: &model::Task| !is_job || task.spec_version == service.spec_version;
+    let counts = |task: &model::Task| service.is_current_task(task);
     let count = |predicate: &dyn Fn(&model::Task) -> bool| {
         view.tasks_of_service(service.id).filter(|task| counts(task) && predicate(task)).count() as u64
     };
     let desired_tasks = match &service.spec.mode {
+        _ if service.spec.schedule().is_some() && service.active_run().is_none() => 0,
         Mode::Replicated { replicas } => *replicas,
         Mode::ReplicatedJob { max_concurrent, .. } => *max_concurrent,
         Mode::Global => count(&|task| task.desired_state == TaskState::Running),
