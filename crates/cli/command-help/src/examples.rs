@@ -135,6 +135,10 @@ pub const EXAMPLES: &[Examples] = &[
         ],
     },
     Examples {
+        commands: &["service run"],
+        lines: &[("Run the scheduled job dump now, and wait for its result", "drover service run dump")],
+    },
+    Examples {
         commands: &["service rebalance"],
         lines: &[("Spread web again after a node has returned", "drover service rebalance web")],
     },

@@ -13,7 +13,9 @@ mod ps;
 mod rebalance;
 mod rm;
 mod rollback;
+mod run;
 mod scale;
+mod schedule;
 mod secret;
 mod update;
 mod why;
@@ -44,6 +46,8 @@ pub enum Command {
     Rm(rm::Arguments),
     /// Revert the last update of a service
     Rollback(rollback::Arguments),
+    /// Run a scheduled job now, and exit with its result
+    Run(run::Arguments),
     /// Scale replicated services
     Scale(scale::Arguments),
     /// Update a service
@@ -63,6 +67,7 @@ impl Command {
             Self::Rebalance(arguments) => rebalance::run(context, arguments).await,
             Self::Rm(arguments) => rm::run(context, arguments).await,
             Self::Rollback(arguments) => rollback::run(context, arguments).await,
+            Self::Run(arguments) => run::run(context, arguments).await,
             Self::Scale(arguments) => scale::run(context, arguments).await,
             Self::Update(arguments) => update::run(context, *arguments).await,
             Self::Why(arguments) => why::run(context, arguments).await,

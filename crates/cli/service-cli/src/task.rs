@@ -21,7 +21,7 @@ pub struct Options {
     pub filter: Vec<String>,
     /// Format each task with a Go template, or `json`
     #[arg(long, value_name = "TEMPLATE")]
-    format: Option<String>,
+    pub format: Option<String>,
     /// Do not map ids to names
     #[arg(long)]
     no_resolve: bool,

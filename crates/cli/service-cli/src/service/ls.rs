@@ -8,6 +8,18 @@ use format::{Listing, natural, short_id};
 use image_reference::without_digest;
 use serde_json::{Value, json};
 
+use super::schedule;
+
+const COLUMNS: &[(&str, &str)] = &[
+    ("ID", "ID"),
+    ("Name", "NAME"),
+    ("Mode", "MODE"),
+    ("Replicas", "REPLICAS"),
+    ("Image", "IMAGE"),
+    ("Ports", "PORTS"),
+    ("NextRun", "NEXT RUN"),
+];
+
 /// Arguments of `service ls`.
 #[derive(Debug, Args)]
 pub struct Arguments {
@@ -48,18 +60,21 @@ pub(crate) fn show(context: &mut Context, services: Vec<Service>, arguments: &Ar
         let ids: String = services.iter().map(|service| format!("{}\n", short_id(&service.id))).collect();
         return Ok(context.console.write(&ids)?);
     }
-    let listing = Listing {
-        columns: &[
-            ("ID", "ID"),
-            ("Name", "NAME"),
-            ("Mode", "MODE"),
-            ("Replicas", "REPLICAS"),
-            ("Image", "IMAGE"),
-            ("Ports", "PORTS"),
-        ],
-        extra: &[],
-        rows: services.iter().map(row).collect(),
-    };
+    // Without schedules, the table and the JSON are those of docker.
+    let has_next_run = services.iter().any(|service| service.schedule_status.is_some())
+        || arguments.format.as_ref().is_some_and(|format| format.contains("NextRun"));
+    let mut rows: Vec<Value> = services.iter().map(row).collect();
+    if has_next_run {
+        for (row, service) in rows.iter_mut().zip(&services) {
+            let next_run = service
+                .schedule_status
+                .as_ref()
+                .map(|status| schedule::next_run(status, context.console.now()));
+            row["NextRun"] = next_run.unwrap_or_default().into();
+        }
+    }
+    let columns = if has_next_run { COLUMNS } else { &COLUMNS[..COLUMNS.len() - 1] };
+    let listing = Listing { columns, extra: &[], rows };
     let output = listing.render(arguments.format.as_deref())?;
     Ok(context.console.write(&output)?)
 }
@@ -101,6 +116,12 @@ fn mode(service: &Service) -> &'static str {
 fn replicas(service: &Service) -> String {
     let status = service.service_status.unwrap_or_default();
     let counts = format!("{}/{}", status.running_tasks, status.desired_tasks);
+    if let Some(schedule) = &service.schedule_status {
+        return match schedule.last_result.as_str() {
+            "" => counts,
+            result => format!("{counts} (last run {})", schedule::state_text(result)),
+        };
+    }
     if let Some(job) = service.spec.mode.replicated_job {
         return format!(
             "{counts} ({}/{} completed)",

@@ -33,6 +33,9 @@ pub(super) fn page(service: &Service, networks: &[String], now: Time) -> String 
     if let Some(bounds) = spec.autoscale_bounds() {
         page.line(format!(" Autoscale:\t{bounds}"));
     }
+    if let Some(status) = &service.schedule_status {
+        page.line(super::schedule::section(status, now));
+    }
     if let Some(status) = &service.update_status {
         page.update_status(status, now);
     }

@@ -5,6 +5,7 @@ use clap::Args;
 use client::{Context, Route, combine_failures, parse_filters};
 use engine_json::{Filters, Service, Task};
 
+use super::schedule;
 use crate::task;
 
 /// Arguments of `service ps`.
@@ -13,6 +14,9 @@ pub struct Arguments {
     /// Names or ids of services
     #[arg(value_name = "SERVICE", required = true)]
     services: Vec<String>,
+    /// List only the runs of scheduled jobs
+    #[arg(long, conflicts_with_all = ["filter", "quiet"])]
+    runs: bool,
     #[command(flatten)]
     options: task::Options,
 }
@@ -23,15 +27,32 @@ pub(super) async fn run(context: &mut Context, mut arguments: Arguments) -> Resu
     let mut filters = parse_filters(&arguments.options.filter)?;
     let candidates = fetch_candidates(context, &arguments.services).await?;
     let mut missing = Vec::new();
+    let mut scheduled = Vec::new();
     for name in &arguments.services {
         match resolve(&candidates, name)? {
-            Some(id) => filters.add("service", id),
+            Some(id) => {
+                scheduled.extend(
+                    candidates.iter().find(|service| service.id == id && service.schedule_status.is_some()),
+                );
+                filters.add("service", id);
+            }
             None => missing.push(format!("no such service: {name}")),
         }
     }
-    if filters.has("service") {
+    let options = &arguments.options;
+    if arguments.runs {
+        let runs = schedule::run_listing(context, &scheduled, options).await?;
+        context.console.write(&runs.render(options.format.as_deref())?)?;
+    } else if filters.has("service") {
         let tasks: Vec<Task> = context.engine.get(Route::new("/tasks").with_filters(&filters)).await?;
-        task::show(context, tasks, &arguments.options).await?;
+        task::show(context, tasks, options).await?;
+        // With these flags, the output is about tasks only, and may be read by a script.
+        if !scheduled.is_empty() && !options.quiet && options.format.is_none() && options.filter.is_empty() {
+            let runs = schedule::run_listing(context, &scheduled, options).await?.render(None)?;
+            context
+                .console
+                .write(&format!("\n{runs}\n`drover service logs TASK` shows the output of a run.\n"))?;
+        }
     }
     combine_failures(&missing)
 }

@@ -41,8 +41,12 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
 }
 
 fn page(explanation: &Explanation, now: Time) -> String {
-    let Explanation { id: _, name, running, wanted, findings, autoscaling } = explanation;
-    let mut page = format!("{name}: {running} of {wanted} run\n");
+    let Explanation { id: _, name, running, wanted, findings, autoscaling, schedule_status } = explanation;
+    let mut page = match schedule_status.as_ref().map(|status| super::schedule::next_run(status, now)) {
+        Some(next) if *wanted == 0 => format!("{name}: idle; next run: {next}\n"),
+        Some(next) => format!("{name}: running, {running} of {wanted} completed; next run: {next}\n"),
+        None => format!("{name}: {running} of {wanted} run\n"),
+    };
     if !autoscaling.is_empty() {
         page.push_str(&format!("{}\n", format::escape::line(autoscaling)));
     }

@@ -231,7 +231,7 @@ fn diff_service(current: Option<&Service>, spec: ServiceSpec) -> Result<ServiceC
     let mut differences = Vec::new();
     if let Some(current) = current {
         let current_json = serde_json::to_value(without_ids(&current.spec))?;
-        let desired_json = serde_json::to_value(without_ids(&spec).normalized()?)?;
+        let desired_json = serde_json::to_value(without_ids(&spec).normalized_for(&current.spec)?)?;
         diff_json(String::new(), &current_json, &desired_json, &mut differences);
     }
     Ok(ServiceChange { current: current.cloned(), spec, differences, transferred_ports: Vec::new() })
