@@ -40,6 +40,7 @@ mod route_status;
 mod route_warning;
 mod routes;
 mod scaling;
+mod schedule_spec;
 mod secret;
 mod service;
 mod traefik;

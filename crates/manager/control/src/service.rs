@@ -27,6 +27,7 @@ pub fn spec_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
         crate::volume_warnings(view, spec),
         crate::route_warning::route_warnings(view, spec),
         scaling::warnings(view, spec),
+        crate::schedule_spec::warnings(view, spec),
         crate::host_ips::warnings(view, spec),
         Vec::from_iter(crate::rebalance::warning(spec)),
     ]
@@ -310,6 +311,7 @@ fn registry_of(image: &str) -> Option<String> {
 
 /// Validates a spec by itself and against the state of the cluster, and resolves the names in it.
 fn validate(view: &View, mut spec: ServiceSpec, previous: Option<&Service>) -> Result<ServiceSpec, Error> {
+    crate::schedule_spec::admit(view, &mut spec, previous)?;
     spec.endpoint.route_format = routes::label_format(view, &spec, previous);
     spec.validate()?;
     placeholder::check_service(&spec).map_err(|error| Error::new(ErrorKind::Invalid, error.to_string()))?;

@@ -13,6 +13,7 @@ mod networks;
 mod nodes;
 mod routes;
 mod scaling;
+mod schedule_specs;
 mod secrets;
 mod service_volumes;
 mod services;

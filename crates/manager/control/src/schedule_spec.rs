@@ -1,0 +1,100 @@
+//! Admission of specs with a schedule, and warnings about them.
+
+use model::{JobSchedule, RestartCondition, Service, ServiceSpec};
+use store::View;
+
+use crate::{Error, ErrorKind};
+
+/// The limit of warnings about labels of swarm-cronjob.
+const LABEL_WARNINGS_MAX: usize = 5;
+
+/// Converts a service of swarm-cronjob to a scheduled job, and refuses options that lack a schedule.
+pub(crate) fn admit(view: &View, spec: &mut ServiceSpec, current: Option<&Service>) -> Result<(), Error> {
+    let current = current.map(|service| &service.spec);
+    // Running replicas cannot become a job.
+    let is_new_job =
+        spec.is_cronjob() && accepts_cronjobs(view) && current.is_none_or(|current| current.mode.is_job());
+    // Without the conversion, an update would remove the schedule and run the job at once.
+    if is_new_job || is_converted(spec) || current.is_some_and(is_converted) {
+        spec.convert_cronjob().map_err(model::Invalid::from)?;
+    }
+    // An invalid schedule counts as absent, and has an error of its own.
+    match spec.labels.extensions().schedule.unused_option.filter(|_| spec.labels.validate().is_ok()) {
+        Some(option) => {
+            let text =
+                format!("{} has no effect without a schedule: add --schedule, or remove it", option.name);
+            Err(Error::new(ErrorKind::Invalid, text))
+        }
+        None => Ok(()),
+    }
+}
+
+fn accepts_cronjobs(view: &View) -> bool {
+    view.cluster().is_some_and(|cluster| cluster.spec.labels.extensions().accepts_cronjob_labels)
+}
+
+fn is_converted(spec: &ServiceSpec) -> bool {
+    spec.labels.extensions().schedule.is_from_cronjob
+}
+
+/// Returns the warnings about a spec as a user has sent it.
+pub(crate) fn warnings(view: &View, sent: &ServiceSpec) -> Vec<String> {
+    let current = view.service_by_name(&sent.name).map(|service| &**service);
+    let was_scheduled = current.is_some_and(|service| service.spec.schedule().is_some());
+    if !was_scheduled && sent.schedule().is_none() && !sent.is_cronjob() {
+        return Vec::new();
+    }
+    let mut spec = sent.clone();
+    if admit(view, &mut spec, current).is_err() {
+        return Vec::new();
+    }
+    let mut warnings = cronjob_warnings(view, sent, &spec);
+    match spec.schedule() {
+        Some(schedule) => warnings.extend(ineffective_settings(&spec, schedule).map(str::to_owned)),
+        None if was_scheduled => warnings.push(
+            "without its schedule, the job runs now and with each update; --schedule-paused suspends a schedule".to_owned(),
+        ),
+        None => {}
+    }
+    warnings.iter().map(|warning| format!("service {}: {warning}", spec.name)).collect()
+}
+
+fn cronjob_warnings(view: &View, sent: &ServiceSpec, spec: &ServiceSpec) -> Vec<String> {
+    if is_converted(spec) {
+        let ignored = spec.ignored_cronjob_labels().take(LABEL_WARNINGS_MAX);
+        let ignored = ignored.map(|(name, reason)| format!("the label {name:?} has no effect: {reason}"));
+        let replicas = (sent.mode.is_job() && sent.mode != spec.mode)
+            .then(|| "the label swarm.cronjob.replicas determines the number of replicas".to_owned());
+        return ignored.chain(replicas).collect();
+    }
+    let reason = if spec.schedule().is_some() {
+        "it has a schedule of its own"
+    } else if accepts_cronjobs(view) {
+        "an existing service cannot become a job; remove it and create it again"
+    } else {
+        "unless swarm-cronjob runs in this cluster, use `drover swarm update --cronjob-labels`, then remove the service \
+         and create it again"
+    };
+    Vec::from_iter(spec.is_cronjob().then(|| format!("Drover ignores its labels of swarm-cronjob: {reason}")))
+}
+
+fn ineffective_settings(spec: &ServiceSpec, schedule: &JobSchedule) -> impl Iterator<Item = &'static str> {
+    let restart = spec.task.restart.as_ref().filter(|policy| policy.condition != RestartCondition::None);
+    [
+        (
+            schedule.times.expression().is_interval()
+                && spec.labels.contains_key(label::SCHEDULE_TIMEZONE.name),
+            "the time zone has no effect on @every: use a cron expression",
+        ),
+        (
+            restart.is_some_and(|policy| policy.max_attempts == 0),
+            "the tasks of a scheduled job are retried only with --restart-max-attempts",
+        ),
+        (
+            restart.is_some_and(|policy| policy.finite_window().is_some()),
+            "--restart-window has no effect on a scheduled job, whose attempts are counted per run",
+        ),
+    ]
+    .into_iter()
+    .filter_map(|(applies, text)| applies.then_some(text))
+}

@@ -1,0 +1,102 @@
+use model::{Mode, OverlapPolicy, ServiceSpec};
+use store::Change;
+
+use crate::support::{Cluster, spec};
+
+fn cronjob(words: &str, options: &[(&str, &str)]) -> ServiceSpec {
+    let mut spec = spec(words);
+    for (name, text) in [("enable", "true"), ("schedule", "0 3 * * *")].iter().chain(options) {
+        spec.labels.insert(format!("swarm.cronjob.{name}"), (*text).to_owned());
+    }
+    spec
+}
+
+async fn set_cronjob_labels(cluster: &Cluster, value: &str) {
+    let mut settings = model::Cluster::clone(cluster.view().cluster().unwrap());
+    settings.spec.labels.insert(label::CRONJOB_LABELS.name.into(), value.into());
+    cluster.put(vec![Change::Put(settings.into())]).await;
+}
+
+/// Creates or updates a service, and returns the stored spec with the warnings.
+async fn put(cluster: &Cluster, spec: ServiceSpec) -> (ServiceSpec, String) {
+    let (view, name) = (cluster.view(), spec.name.clone());
+    let warnings = control::spec_warnings(&view, &spec).join("\n");
+    match view.service_by_name(&name) {
+        Some(service) => cluster.control.update_service(service.id, service.meta.version, spec).await,
+        None => cluster.control.create_service(spec).await.map(drop),
+    }
+    .unwrap();
+    (cluster.service(&name).spec, warnings)
+}
+
+#[tokio::test]
+async fn invalid_schedules_are_refused_with_the_cause() {
+    let cluster = Cluster::new().await;
+    set_cronjob_labels(&cluster, "true").await;
+    let daily = |words: &str| spec(&format!("a drover.schedule=@daily {words}"));
+
+    for (spec, expected) in [
+        (daily("x1"), "replicated-job or global-job"),
+        (daily("job=1/0"), "--schedule-paused"),
+        (daily("job=1/1 drover.schedule.timezone=Berlin"), "drover.schedule.timezone"),
+        (daily("job=1/1 drover.schedule.deadline=0s"), "1s to 8760h"),
+        (daily("job=1/1 drover.schedule.timeout=8761h"), "1s to 8760h"),
+        (spec("a job=1/1 drover.schedule.timeout=1h"), "without a schedule"),
+        (cronjob("a drover.schedule.timeout=1h", &[("schedule", "0 25 * * *")]), "hour"),
+        (cronjob("a", &[("enable", "maybe")]), "swarm.cronjob.enable: use true or false"),
+        (cronjob("a", &[("replicas", "0")]), "1 or more"),
+    ] {
+        let error = cluster.control.create_service(spec).await.unwrap_err();
+
+        assert!(error.message.contains(expected), "{expected}: {error}");
+    }
+}
+
+#[tokio::test]
+async fn labels_of_swarm_cronjob_keep_their_meaning() {
+    let cluster = Cluster::new().await;
+    set_cronjob_labels(&cluster, "true").await;
+    let options =
+        [("schedule", "CRON_TZ=Asia/Tokyo 0/30 * * * * *"), ("replicas", "3"), ("query-registry", "1")];
+
+    let (replicated, warnings) = put(&cluster, cronjob("a x0", &options)).await;
+    let (global, no_warnings) = put(&cluster, cronjob("b global", &[("skip-running", "true")])).await;
+    let (disabled, _) = put(&cluster, cronjob("c x2", &[("enable", "false")])).await;
+
+    let schedule = replicated.schedule().unwrap();
+    assert_eq!(
+        (schedule.times.zone().to_string(), schedule.overlap),
+        ("Asia/Tokyo".into(), OverlapPolicy::Replace)
+    );
+    assert_eq!(replicated.mode, Mode::ReplicatedJob { max_concurrent: 3, total_completions: 3 });
+    assert!(
+        warnings.contains("query-registry\" has no effect") && no_warnings.is_empty(),
+        "{warnings}{no_warnings}"
+    );
+    assert_eq!((global.schedule().unwrap().overlap, global.mode), (OverlapPolicy::Skip, Mode::GlobalJob));
+    assert_eq!(disabled.replicas(), Some(2));
+}
+
+#[tokio::test]
+async fn cluster_setting_changes_the_mode_of_no_existing_service() {
+    let cluster = Cluster::new().await;
+    let (early, warnings) = put(&cluster, cronjob("early x0", &[])).await;
+    assert!(early.schedule().is_none() && warnings.contains("--cronjob-labels"), "{warnings}");
+
+    set_cronjob_labels(&cluster, "true").await;
+    let (early, warnings) = put(&cluster, early).await;
+    assert!(early.schedule().is_none() && warnings.contains("cannot become a job"), "{warnings}");
+    put(&cluster, cronjob("late x0", &[])).await;
+
+    set_cronjob_labels(&cluster, "false").await;
+    let (late, _) = put(&cluster, cronjob("late x0", &[("enable", "false")])).await;
+    assert!(late.schedule().unwrap().is_paused);
+}
+
+#[tokio::test]
+async fn removal_of_a_schedule_is_warned_about() {
+    let cluster = Cluster::new().await;
+    put(&cluster, spec("a job=1/1 drover.schedule=@daily")).await;
+
+    assert!(put(&cluster, spec("a job=1/1")).await.1.contains("runs now"));
+}
