@@ -16,6 +16,7 @@ mod finding;
 mod global;
 mod port;
 mod rebalance;
+mod schedule;
 mod task;
 mod update;
 mod volume;
@@ -48,7 +49,11 @@ pub struct Explanation {
 /// Explains the state of a service.
 pub fn explain(view: &View, service: &Service, now: Timestamp) -> Explanation {
     let mut slots: BTreeMap<(u32, Option<NodeId>), Vec<&Arc<Task>>> = BTreeMap::new();
-    for task in view.tasks_of_service(service.id).filter(|task| task.desired_state < TaskState::Remove) {
+    let is_scheduled = service.spec.schedule().is_some();
+    let is_relevant = |task: &&Arc<Task>| {
+        task.desired_state < TaskState::Remove && (!is_scheduled || service.is_current_task(task))
+    };
+    for task in view.tasks_of_service(service.id).filter(is_relevant) {
         let node = task.node.filter(|_| !service.spec.mode.has_slots());
         slots.entry((task.slot, node)).or_default().push(task);
     }
@@ -62,6 +67,7 @@ pub fn explain(view: &View, service: &Service, now: Timestamp) -> Explanation {
     .into_iter()
     .flatten()
     .collect();
+    findings.extend(schedule::findings(view, service, now));
     let inspector = task::TaskInspector::new(view, service, now);
     for tasks in slots.values_mut() {
         tasks.sort_by_key(|task| {
@@ -81,6 +87,7 @@ pub fn explain(view: &View, service: &Service, now: Timestamp) -> Explanation {
     };
     let running = tasks().filter(is_done).count() as u64;
     let desired_count = match &service.spec.mode {
+        _ if is_scheduled && service.active_run().is_none() => 0,
         Mode::Replicated { replicas } => *replicas,
         Mode::ReplicatedJob { total_completions, .. } => *total_completions,
         Mode::Global | Mode::GlobalJob => {

@@ -177,7 +177,7 @@ impl<'a> TaskInspector<'a> {
         let has_ended = last.desired_state == TaskState::Shutdown && last.status.state.is_terminal();
         let is_expected_end =
             last.status.state == TaskState::Shutdown || (is_job && last.status.state == TaskState::Complete);
-        if !has_ended || is_expected_end {
+        if !has_ended || is_expected_end || self.service.spec.schedule().is_some() {
             return None;
         }
         Some(Finding {
