@@ -13,6 +13,7 @@ mod edit;
 mod fencing;
 mod health;
 mod host;
+mod label_value;
 mod pairs;
 mod port;
 mod rollout;
@@ -23,6 +24,6 @@ mod secret;
 mod update;
 
 pub use create::CreateFlags;
+pub use label_value::is_off;
 pub use port::{count_ports, expand_port_ranges, host_ip};
-pub use scaling::is_off;
 pub use update::UpdateFlags;

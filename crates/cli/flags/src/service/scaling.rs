@@ -1,10 +1,10 @@
 //! The flags for scaling and load balancing, each of which edits a label.
 
 use clap::Args;
-use engine_json::{Labels, ServiceLabels};
-use label::Label;
+use engine_json::Labels;
 
-use crate::{Result, refuse};
+use super::label_value::{is_off, set};
+use crate::Result;
 
 /// The flags for scaling and load balancing.
 #[derive(Debug, Args)]
@@ -65,24 +65,4 @@ impl ScalingFlags {
         }
         Ok(())
     }
-}
-
-/// Returns `true` if the value of a flag or a compose key stands for the absence of its label.
-pub fn is_off(label: &Label, text: &str) -> bool {
-    let optional = [label::AUTOSCALE.name, label::MAX_CONCURRENCY.name, label::BALANCE_REQUESTS.name];
-    text.is_empty() || optional.contains(&label.name) && matches!(text, "none" | "off" | "false")
-}
-
-/// Sets a label, or removes it if the text turns it off.
-fn set(labels: &mut Labels, label: &Label, text: &str) -> Result<()> {
-    if is_off(label, text) {
-        labels.remove(label.name);
-        return Ok(());
-    }
-    let entry = (label.name.to_owned(), text.to_owned());
-    if let Err(error) = ServiceLabels::from_iter([entry.clone()]).validate() {
-        return refuse(format!("{}: {error}", label.flag.unwrap_or_default()));
-    }
-    labels.extend([entry]);
-    Ok(())
 }
