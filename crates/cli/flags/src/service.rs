@@ -20,6 +20,7 @@ mod rollout;
 mod routes;
 mod scalars;
 mod scaling;
+mod schedule;
 mod secret;
 mod update;
 

@@ -44,6 +44,9 @@ pub struct Settings {
     /// [default: true, once Traefik's labels are enabled]
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     traefik_strict: Option<bool>,
+    /// Create services with the labels of swarm-cronjob as scheduled jobs
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
+    cronjob_labels: Option<bool>,
 }
 
 impl Settings {
@@ -62,6 +65,7 @@ impl Settings {
             task_history_limit,
             traefik_labels,
             traefik_strict,
+            cronjob_labels,
         } = self;
         for (name, value) in [
             (label::ACME_CA.name, acme_ca),
@@ -75,9 +79,11 @@ impl Settings {
                 None => {}
             }
         }
-        for (label, value) in
-            [(label::TRAEFIK_LABELS.name, traefik_labels), (label::TRAEFIK_STRICT.name, traefik_strict)]
-        {
+        for (label, value) in [
+            (label::TRAEFIK_LABELS.name, traefik_labels),
+            (label::TRAEFIK_STRICT.name, traefik_strict),
+            (label::CRONJOB_LABELS.name, cronjob_labels),
+        ] {
             spec.labels.extend(value.map(|is_enabled| (label.to_owned(), is_enabled.to_string())));
         }
         if let Some(autolock) = autolock {

@@ -24,9 +24,9 @@ pub struct CreateFlags {
     /// The service's name
     #[arg(long, default_value = "", hide_default_value = true)]
     name: String,
-    /// The mode of the service
-    #[arg(long, value_parser = ["replicated", "global", "replicated-job", "global-job"], default_value = "replicated")]
-    mode: String,
+    /// The mode of the service [default: replicated; replicated-job with --schedule]
+    #[arg(long, value_parser = ["replicated", "global", "replicated-job", "global-job"])]
+    mode: Option<String>,
     /// Add a capability
     #[arg(long, value_name = "CAPABILITY")]
     cap_add: Vec<String>,
@@ -159,7 +159,9 @@ impl CreateFlags {
 
     fn mode(&self) -> Mode {
         let mut mode = Mode::default();
-        match self.mode.as_str() {
+        let is_scheduled =
+            self.scalars.schedule.schedule.is_some() || self.labels().contains_key(label::SCHEDULE.name);
+        match self.mode.as_deref().unwrap_or(if is_scheduled { "replicated-job" } else { "replicated" }) {
             "global" => mode.global = Some(EmptyObject {}),
             "global-job" => mode.global_job = Some(EmptyObject {}),
             "replicated-job" => {

@@ -7,7 +7,13 @@ use crate::{Result, refuse};
 
 /// Returns `true` if the value of a flag or a compose key stands for the absence of its label.
 pub fn is_off(label: &Label, text: &str) -> bool {
-    let optional = [label::AUTOSCALE.name, label::MAX_CONCURRENCY.name, label::BALANCE_REQUESTS.name];
+    let optional = [
+        label::AUTOSCALE.name,
+        label::MAX_CONCURRENCY.name,
+        label::BALANCE_REQUESTS.name,
+        label::SCHEDULE_DEADLINE.name,
+        label::SCHEDULE_TIMEOUT.name,
+    ];
     text.is_empty() || optional.contains(&label.name) && matches!(text, "none" | "off" | "false")
 }
 

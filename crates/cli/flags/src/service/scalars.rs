@@ -9,6 +9,7 @@ use format::{duration, size};
 use super::health::HealthFlags;
 use super::rollout::RolloutFlags;
 use super::scaling::ScalingFlags;
+use super::schedule::ScheduleFlags;
 use super::{fencing, host, pairs};
 
 /// Flags with one value.
@@ -102,6 +103,8 @@ pub struct ScalarFlags {
     rollout: RolloutFlags,
     #[command(flatten)]
     scaling: ScalingFlags,
+    #[command(flatten)]
+    pub(super) schedule: ScheduleFlags,
 }
 
 impl ScalarFlags {
@@ -124,6 +127,7 @@ impl ScalarFlags {
             task.placement.get_or_insert_default().max_replicas = max;
         }
         self.rollout.apply(spec);
+        self.schedule.apply(&mut spec.labels)?;
         self.scaling.apply(&mut spec.labels)
     }
 
