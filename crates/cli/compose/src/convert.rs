@@ -259,10 +259,15 @@ fn service(key: &str, node: &Node, namespace: &Namespace<'_>) -> Result<Service,
         namespace.awaited_completions.contains(key) && !is_restarted && deploy.get("mode").is_none();
     // Update settings do not apply to a service that runs once.
     let rollouts = if runs_once { &none } else { deploy };
+    // Otherwise an unset variable would turn the job into a service that is restarted whenever it ends.
+    if let Some(schedule) = deploy.get("schedule").filter(|schedule| schedule.as_text() == Some("")) {
+        return Err(schedule.problem("`schedule` is empty: use a cron expression, such as \"0 3 * * *\""));
+    }
+    let is_job = runs_once || labels.contains_key(label::SCHEDULE.name);
     let spec = ServiceSpec {
         name: namespace.scoped(key),
         labels,
-        mode: deploy::mode(node, deploy, if runs_once { "replicated-job" } else { "replicated" })?,
+        mode: deploy::mode(node, deploy, if is_job { "replicated-job" } else { "replicated" })?,
         task_template: TaskSpec {
             container_spec: Some(container::container(image, node, namespace)?),
             resources: Some(deploy::resources(node, deploy)?),

@@ -139,6 +139,8 @@ mod tests {
                 "is invalid",
             ),
             ("deploy:\n  endpoint_mode: dnsrr\nports:\n- {target: 1, mode: host}\n- 80:80 #", "dnsrr"),
+            ("deploy:\n  schedule: 0 25 * * * #", "hour"),
+            ("deploy:\n  schedule: '' #", "is empty"),
             ("deploy:\n  mode: global-job\n  update_config: {} #", "not allowed for jobs"),
             ("ports:\n- 80:80/sctp #\n- 81:81", "sctp cannot be published"),
             ("volumes:\n- /a\n- {type: bind, source: a, target: /b} #", "must be absolute"),

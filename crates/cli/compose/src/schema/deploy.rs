@@ -88,6 +88,42 @@ const DEPLOY_KEYS: &[Key] = &[
         "true",
         "as `--rebalance` ([scaling](scaling.md)); `docker` needs the label",
     ),
+    supported(
+        "schedule",
+        ValueSyntax::Scalar,
+        "\"0 3 * * *\"",
+        "as `--schedule` ([scheduled jobs](scheduled-jobs.md)); `docker` needs the label",
+    ),
+    supported(
+        "schedule_timezone",
+        ValueSyntax::Scalar,
+        "Europe/Berlin",
+        "as `--schedule-timezone` ([scheduled jobs](scheduled-jobs.md)); `docker` needs the label",
+    ),
+    supported(
+        "schedule_overlap",
+        ValueSyntax::Scalar,
+        "queue",
+        "as `--schedule-overlap` ([scheduled jobs](scheduled-jobs.md)); `docker` needs the label",
+    ),
+    supported(
+        "schedule_deadline",
+        ValueSyntax::Scalar,
+        "30m",
+        "as `--schedule-deadline` ([scheduled jobs](scheduled-jobs.md)); `docker` needs the label",
+    ),
+    supported(
+        "schedule_timeout",
+        ValueSyntax::Scalar,
+        "1h",
+        "as `--schedule-timeout` ([scheduled jobs](scheduled-jobs.md)); `docker` needs the label",
+    ),
+    supported(
+        "schedule_paused",
+        ValueSyntax::Boolean,
+        "true",
+        "as `--schedule-paused` ([scheduled jobs](scheduled-jobs.md)); `docker` needs the label",
+    ),
 ];
 
 static PLACEMENT: Table = table(PLACEMENT_KEYS);
