@@ -47,6 +47,19 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The update of {{ $labels.service }} has failed and is paused
+      - alert: ScheduledJobFailed
+        expr: max by (service) (drover_job_last_run_failed) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The last run of {{ $labels.service }} has failed: see `drover service ps {{ $labels.service }}`"
+          runbook: /usr/share/doc/drover/docs/scheduled-jobs.md
+      # A run that hangs does not fail: it is replaced, or later ones are skipped.
+      - alert: ScheduledJobSkipped
+        expr: max by (service, state) (increase(drover_job_runs_total{state=~"skipped|replaced"}[1h])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Runs of {{ $labels.service }} were {{ $labels.state }}: see `drover service ps {{ $labels.service }}`"
+          runbook: /usr/share/doc/drover/docs/scheduled-jobs.md
       - alert: RequestErrors
         expr: >-
           sum by (service) (rate(drover_ingress_requests_total{code=~"5.."}[5m]))

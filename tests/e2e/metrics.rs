@@ -77,6 +77,8 @@ fn prometheus_finds_and_reads_all_nodes() {
     // Its clients get errors.
     let empty = "--replicas 0 --publish published=8081,target=8080,app_protocol=http drover/whoami";
     Service::create(&lab, "m1", "empty", empty);
+    Service::create(&lab, "m1", "dump", "--schedule @yearly --entrypoint /missing drover/whoami");
+    lab.drover("m1", "service run dump").fails_with(&["run 1 failed"]);
     let dir = tempfile::tempdir().unwrap();
     let _prometheus = start_prometheus(&lab, dir.path());
     let traffic =
@@ -101,6 +103,9 @@ fn prometheus_finds_and_reads_all_nodes() {
             eventually(60, "the alert has data", || query(&lab, &expression));
         }
     }
+    let (alerts, _) =
+        eventually(90, "the failed run is an alert", || query(&lab, "ALERTS{service=\"dump\"}"));
+    assert!(alerts.iter().all(|alert| alert["metric"]["alertname"] == "ScheduledJobFailed"), "{alerts:?}");
     check_names(&lab);
     lab.sh("m1", &format!("curl -sS -f http://{}:9323/services", lab.address("m1"))).fails_with(&["404"]);
 }

@@ -75,7 +75,21 @@ fn service_attributes(before: Option<&model::Service>, after: &model::Service) -
     add_change(&mut attributes, "updatestate", update(before), update(after));
     let rebalance = |service: &model::Service| Some(service.rebalance.as_ref()?.state.as_str().to_owned());
     add_change(&mut attributes, "rebalancestate", rebalance(before), rebalance(after));
+    add_runs(&mut attributes, before, after);
     attributes
+}
+
+/// Adds `run.STATE` with the numbers of the runs that have reached this state. One change may concern several runs.
+fn add_runs(attributes: &mut json::Labels, before: &model::Service, after: &model::Service) {
+    let progress = |run: &model::Run| (run.number, run.state, run.count);
+    for run in
+        after.runs().iter().filter(|run| before.runs().iter().all(|old| progress(old) != progress(run)))
+    {
+        attributes
+            .entry(format!("run.{}", run.state.as_str()))
+            .and_modify(|numbers| numbers.push_str(&format!(",{}", run.number)))
+            .or_insert_with(|| run.number.to_string());
+    }
 }
 
 fn node_attributes(before: Option<&model::Node>, after: &model::Node) -> json::Labels {

@@ -11,6 +11,7 @@ mod changes;
 mod event;
 mod event_log;
 mod history;
+mod job_metrics;
 mod metrics;
 
 pub use changes::{changes, snapshot};

@@ -115,14 +115,22 @@ fn write_services(encoder: &mut Encoder, view: &View, history: &StateHistory) {
     for (service, labels) in &services {
         family.sample(labels, restarts.get(&service.id).copied().unwrap_or(0));
     }
+    crate::job_metrics::write(encoder, &services);
 }
 
-/// Returns the number of replicas, or of tasks that should run for a global service.
+/// Returns the number of replicas, or of tasks that should run for a global service or a job.
 fn desired(view: &View, service: &Service) -> u64 {
+    let current = || view.tasks_of_service(service.id).filter(|task| service.is_current_task(task));
+    let unfinished = || current().filter(|task| task.is_live()).count() as u64;
     match service.spec.mode {
+        _ if service.spec.schedule().is_some() => unfinished(),
         Mode::Replicated { replicas } => replicas,
-        Mode::ReplicatedJob { total_completions, .. } => total_completions,
-        Mode::Global | Mode::GlobalJob => {
+        Mode::ReplicatedJob { max_concurrent, total_completions } => {
+            let completed = current().filter(|task| task.is_completed()).count() as u64;
+            total_completions.saturating_sub(completed).min(max_concurrent)
+        }
+        Mode::GlobalJob => unfinished(),
+        Mode::Global => {
             let tasks = view.tasks_of_service(service.id);
             tasks.filter(|task| task.is_live() || task.is_completed()).count() as u64
         }
