@@ -131,14 +131,15 @@ fn nodes(cluster: &Cluster) -> Vec<Row> {
 
 fn service_row(cluster: &Cluster, service: &ServiceEntry) -> Row {
     let tasks: Vec<&TaskEntry> = cluster.live_tasks().filter(|task| task.service == service.id).collect();
-    let running =
-        tasks.iter().filter(|task| task.state == "running" && task.desired_state == "running").count();
+    let running = tasks.iter().filter(|task| task.state == "running" && should_run(task)).count();
     let desired = service.replicas.unwrap_or(tasks.len() as u64);
     let is_job = service.mode.ends_with("job");
     let (state, tone) = match service.update_state.as_str() {
         "paused" | "rollback_paused" => (service.update_state.replace('_', " "), Tone::Bad),
         "updating" => ("updating".to_owned(), Tone::Progress),
         "rollback_started" => ("rolling back".to_owned(), Tone::Progress),
+        _ if service.schedule_state == "last_run_failed" => ("last run failed".to_owned(), Tone::Bad),
+        _ if !service.schedule_state.is_empty() => (service.schedule_state.replace('_', " "), Tone::Good),
         _ if is_job => ("job".to_owned(), Tone::Good),
         _ if (running as u64) < desired => ("incomplete".to_owned(), Tone::Progress),
         _ => ("running".to_owned(), Tone::Good),
@@ -155,8 +156,13 @@ fn service_row(cluster: &Cluster, service: &ServiceEntry) -> Row {
     Row { id: service.id.clone(), tone, cells }
 }
 
+/// Returns `true` unless the task is being stopped. Tasks of jobs have the desired state `complete`.
+fn should_run(task: &TaskEntry) -> bool {
+    matches!(task.desired_state.as_str(), "running" | "complete")
+}
+
 fn task_row(cluster: &Cluster, task: &TaskEntry) -> Row {
-    let is_stopping = task.state == "running" && task.desired_state != "running";
+    let is_stopping = task.state == "running" && !should_run(task);
     let (state, tone) = match task.state.as_str() {
         "running" if is_stopping => ("stopping", Tone::Progress),
         "running" => ("running", Tone::Good),

@@ -76,7 +76,7 @@ pub struct ServiceEntry {
     pub stack: String,
     /// `replicated`, `global`, `replicated-job` or `global-job`.
     pub mode: String,
-    /// The desired number of replicas, or of completions of a job; absent for a global service.
+    /// The desired number of replicas, or of completions of a job; absent for a global service and a scheduled job.
     #[serde(skip_serializing_if = "is_default")]
     pub replicas: Option<u64>,
     pub image: String,
@@ -92,6 +92,9 @@ pub struct ServiceEntry {
     /// The service has a former specification for a rollback.
     #[serde(skip_serializing_if = "is_default")]
     pub has_previous: bool,
+    /// `scheduled`, `schedule_paused` or `last_run_failed`; empty without a schedule.
+    #[serde(skip_serializing_if = "is_default")]
+    pub schedule_state: String,
 }
 
 /// A published port.

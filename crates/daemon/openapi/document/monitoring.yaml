@@ -245,6 +245,7 @@ components:
           type: string
           description: The state of the last update or rollback, as in the Engine API; empty if there was none.
         UpdateMessage: {type: string}
+        ScheduleState: {type: string, enum: [scheduled, schedule_paused, last_run_failed], description: 'Only for a scheduled job, which has no `Replicas`.'}
         HasPrevious: {type: boolean, description: The service has a former specification for a rollback.}
 
     PortEntry:

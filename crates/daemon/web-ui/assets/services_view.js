@@ -109,6 +109,8 @@ export function serviceTag(service, running, desired) {
   if (update === "updating" || update === "rollback_started") {
     return element("span", { class: "tag progress" }, update === "updating" ? "updating" : "rolling back");
   }
+  if (service.ScheduleState === "last_run_failed") return element("span", { class: "tag bad" }, "last run failed");
+  if (service.ScheduleState) return element("span", { class: "tag" }, service.ScheduleState.replace("_", " "));
   if (service.Mode.endsWith("job")) return element("span", { class: "tag" }, "job");
   return running < desired ? element("span", { class: "tag progress" }, "incomplete") : undefined;
 }

@@ -5,7 +5,8 @@
  *   Address?: string, CPUs: number, MemoryBytes: number, EngineVersion?: string }} ClusterNode
  * @typedef {{ Published: number, Target: number, Protocol: string, HostIPs?: string[] }} Port
  * @typedef {{ ID: string, Name: string, Stack?: string, Mode: string, Replicas?: number, Image: string,
- *   SpecVersion: number, Ports?: Port[], UpdateState?: string, UpdateMessage?: string, HasPrevious?: boolean }} Service
+ *   SpecVersion: number, Ports?: Port[], UpdateState?: string, UpdateMessage?: string, HasPrevious?: boolean,
+ *   ScheduleState?: string }} Service
  * @typedef {{ ID: string, Service: string, Slot?: number, Node?: string, State: string, DesiredState: string,
  *   Since: number, Version: number, SpecVersion: number, Error?: string }} Task
  * @typedef {{ Time: number, IsSnapshot?: boolean, Leader?: string, AppliedVersion?: number, Nodes?: ClusterNode[],

@@ -97,13 +97,23 @@ fn service_entry(service: &Service) -> ServiceEntry {
         name: service.spec.name.clone(),
         stack: service.spec.labels.get(STACK_LABEL).cloned().unwrap_or_default(),
         mode: mode.to_owned(),
-        replicas,
+        replicas: replicas.filter(|_| service.spec.schedule().is_none()),
+        schedule_state: schedule_state(service).to_owned(),
         image: service.spec.task.container.image.clone(),
         spec_version: service.spec_version.0,
         ports: ports.collect(),
         update_state: update.as_ref().map(|update| update.state.clone()).unwrap_or_default(),
         update_message: update.map(|update| update.message).unwrap_or_default(),
         has_previous: service.previous.is_some(),
+    }
+}
+
+fn schedule_state(service: &Service) -> &'static str {
+    match service.spec.schedule() {
+        None => "",
+        Some(_) if service.last_result().is_some_and(|run| run.state.is_failure()) => "last_run_failed",
+        Some(schedule) if schedule.is_paused => "schedule_paused",
+        Some(_) => "scheduled",
     }
 }
 
@@ -127,6 +137,23 @@ mod tests {
     use testkit::TestCluster;
 
     use super::*;
+
+    #[test]
+    fn idle_schedule_lacks_no_replicas_and_shows_its_last_result() {
+        use model::{RunState, SkipReason};
+        let mut job = testkit::notation::service("dump job=1/1 drover.schedule=@daily");
+
+        for (state, expected) in [
+            (RunState::Failed, "last_run_failed"),
+            (RunState::Skipped(SkipReason::Deadline), "last_run_failed"),
+            (RunState::Completed, "scheduled"),
+        ] {
+            job.schedule_status.get_or_insert_default().push(testkit::notation::NOW).state = state;
+
+            let entry = service_entry(&job);
+            assert_eq!((entry.replicas, entry.schedule_state.as_str()), (None, expected));
+        }
+    }
 
     #[test]
     fn changes_lead_from_one_snapshot_to_the_next() {
