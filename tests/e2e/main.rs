@@ -71,6 +71,7 @@ mod rolling_update;
 mod root_rotation;
 mod routes;
 mod runbooks;
+mod scheduled_jobs;
 mod secrets;
 mod service_flags;
 mod service_logs;

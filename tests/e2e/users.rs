@@ -98,6 +98,7 @@ fn deploy_is_checked_on_its_effective_values(lab: &Lab, docker: Docker<'_>, api:
     let service: Value = serde_json::from_str(&api("GET", &format!("/services/{id}"), &Value::Null)).unwrap();
     docker("root", "service create -d --no-resolve-image --replicas 0 --name foreign busybox").success();
     is_refused(api("POST", "/drover/services/foreign/rebalance", &Value::Null), "stack");
+    is_refused(api("POST", "/drover/services/foreign/run", &Value::Null), "stack");
     docker("root", "service rm foreign").success();
     assert_eq!(api("POST", "/drover/services/create/rebalance", &Value::Null), "");
     let update = format!("/services/create/update?version={}", service["Version"]["Index"]);

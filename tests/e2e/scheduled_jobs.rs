@@ -1,0 +1,132 @@
+//! Scheduled jobs as users see them.
+
+use crate::support::{Client, Lab, eventually};
+
+const CREATE: &str = "service create --no-resolve-image --init";
+
+fn client(lab: &Lab) -> Client<'_> {
+    let [drover, _] = Client::both(lab, "m1");
+    drover.load("busybox");
+    drover
+}
+
+fn runs(service: &str, template: &str) -> String {
+    format!("service ps --runs --format '{template}' {service}")
+}
+
+fn metrics(lab: &Lab) -> String {
+    lab.sh("m1", &format!("curl -sS -f http://{}:9323/metrics", lab.address("m1"))).success()
+}
+
+#[test]
+fn runs_are_reported_with_result_and_output() {
+    let lab = Lab::start("schedule-runs", 1, 0);
+    let drover = client(&lab);
+    drover.run(&format!("{CREATE} --name once --mode replicated-job busybox true")).success();
+    assert!(drover.run("service ls").success().lines().next().unwrap().ends_with("PORTS"));
+    drover.run("service run once").fails_with(&["schedule"]);
+    for (expression, cause) in [("0 25 * * *", "hour"), ("", "is empty"), ("off", "--schedule")] {
+        drover.run(&format!("{CREATE} --schedule='{expression}' busybox")).fails_with(&[cause]);
+    }
+
+    let schedule = "--schedule '0 3 29 2 *' --schedule-timezone Europe/Berlin";
+    drover
+        .run(&format!(
+            "{CREATE} --name dump {schedule} -e CODE=3 busybox sh -c 'echo code $CODE; exit $CODE'"
+        ))
+        .success();
+    drover.run("service ls").prints(&["NEXT RUN", "-02-29T02:00:00Z (in ", "0/0"]);
+    drover.run("service why dump").prints(&["dump: idle; next run"]);
+
+    assert_eq!(drover.run("service run dump").code, Some(3));
+    drover.run("service ls").prints(&["0/0 (last run failed)"]);
+    drover.run("service why dump").prints(&["last run failed", "drover service run dump"]);
+    drover.run("events --since 10m --until 0s --filter label=run.failed").prints(&["run.failed=1"]);
+    let text = metrics(&lab);
+    for (name, service, value) in [
+        ("job_last_run_failed", "dump", 1),
+        ("service_replicas_desired", "dump", 0),
+        ("service_replicas_desired", "once", 0),
+    ] {
+        let line =
+            text.lines().find(|line| line.starts_with(&format!("drover_{name}{{service=\"{service}\"")));
+        assert!(line.unwrap().ends_with(&format!(" {value}")), "{line:?}");
+    }
+
+    drover.run("service update --no-resolve-image --env-add CODE=0 --schedule-paused dump").success();
+    drover.run("service run dump").prints(&["run 2 completed after"]);
+    assert_eq!(
+        drover.run(&runs("dump", "{{.Run}} {{.State}} {{.ExitCode}}")).success(),
+        "2 Completed 0\n1 Failed 3"
+    );
+    let tasks = drover.run(&runs("dump", "{{.Tasks}}")).success();
+    let output = |task| drover.run(&format!("service logs --raw {task}")).success();
+    assert_eq!(tasks.lines().map(output).collect::<Vec<_>>(), ["code 0", "code 3"]);
+    drover.run("service ps dump").prints(&["DESIRED STATE", "DURATION", "(manual)"]);
+    drover
+        .run("service inspect --pretty dump")
+        .prints(&["Time Zone:\tEurope/Berlin", "Last Result:\tcompleted"]);
+    assert_eq!(drover.run("service why dump").success(), "dump: idle; next run: paused");
+}
+
+#[test]
+fn long_run_is_awaited_through_a_restart_and_ends_at_its_time_limit() {
+    let lab = Lab::start("schedule-overlap", 1, 0);
+    let drover = client(&lab);
+    drover
+        .run(&format!("{CREATE} --name slow --schedule '* * * * * *' --schedule-paused busybox sleep 100"))
+        .success();
+
+    let waited = std::thread::scope(|scope| {
+        let waiting = scope.spawn(|| drover.run("service run slow"));
+        drover.wait_for_output(30, "service ls", "1/1");
+        drover.run("service run slow").fails_with(&["run"]);
+        lab.run_lab("kill", &["--daemon", "m1"]).success();
+        lab.run_lab("start", &["m1"]).success();
+        eventually(30, "the manager runs", || lab.leader("m1"));
+
+        drover.run("service update --schedule-paused=false slow").success();
+        drover.wait_for_output(30, "service ps slow", "times, until");
+        drover.run("service why slow").prints(&["run skipped", "the previous run had not ended"]);
+        drover.run("service update --schedule-paused --schedule-timeout 1s slow").success();
+        waiting.join().unwrap()
+    });
+
+    assert_eq!(waited.code, Some(124), "{}", waited.stderr);
+    drover.run(&runs("slow", "{{.Run}} {{.State}}")).prints(&["1 Timed out", "2 Skipped"]);
+}
+
+#[test]
+fn stack_has_schedules_of_its_own_and_of_swarm_cronjob() {
+    const FILE: &str = "
+services:
+  own:
+    image: busybox
+    command: 'false'
+    deploy: {schedule: 0 3 29 2 *, schedule_timeout: 1h}
+  adopted:
+    image: busybox
+    command: echo tick
+    deploy:
+      replicas: 0
+      restart_policy: {condition: none}
+      labels: [swarm.cronjob.enable=true, swarm.cronjob.schedule=0/2 * * * * *, swarm.cronjob.skip-running=true]
+";
+    let lab = Lab::start("schedule-stack", 1, 0);
+    let drover = client(&lab);
+    let file = lab.host_dir("m1").join("compose.yaml");
+    std::fs::write(&file, FILE).unwrap();
+    let stack =
+        |verb: &str| drover.run(&format!("stack {verb} --resolve-image never -c {} shop", file.display()));
+    drover.run("swarm update --cronjob-labels").success();
+
+    stack("deploy --detach=false").success();
+
+    drover.wait_for_output(30, "service logs shop_adopted", "tick");
+    drover.run("service run shop_own").fails_with(&["run 1 failed"]);
+    stack("plan").prints(&["keep   service shop_adopted", "keep   service shop_own"]);
+    stack("deploy --detach=false").success();
+    assert_eq!(drover.run(&runs("shop_own", "{{.Run}}")).success(), "1");
+    lab.docker("m1", "service update --detach --label-add swarm.cronjob.enable=false shop_adopted").success();
+    drover.run("stack services shop").prints(&["paused"]);
+}
