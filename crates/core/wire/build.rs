@@ -42,6 +42,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".drover.v1.Object.kind.service")
         .boxed(".drover.v1.Object.kind.task_template")
         .boxed(".drover.v1.Service.previous")
+        .boxed(".drover.v1.Service.fallback")
+        .boxed(".drover.v1.Service.pending")
         // These messages contain secrets; `redaction.rs` has their `Debug` implementations.
         .skip_debug([
             "drover.v1.RootCa",

@@ -24,7 +24,7 @@ catalogue! {
         compose_key: Some("depends_on"),
         example: "db:service_healthy,cache",
         summary: "services that have to be started, healthy (`service_healthy`) or completed \
-                  (`service_completed_successfully`) before the first start",
+                  (`service_completed_successfully`) before the first start and, if they have changed, before an update",
     };
     DRAIN_TIMEOUT = Label {
         name: "drover.drain.timeout",

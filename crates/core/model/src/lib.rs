@@ -25,6 +25,7 @@ mod name;
 mod network;
 mod node;
 pub mod node_attribute;
+mod pending_update;
 mod placement;
 mod readiness;
 mod rebalance;
@@ -87,6 +88,7 @@ pub use node::{
     Availability, EngineDescription, Node, NodeDescription, NodeSpec, NodeState, NodeStatus, Platform,
     Plugin, PortFailure, Role, TlsInfo,
 };
+pub use pending_update::{BlockReason, Blocker, PendingUpdate};
 pub use placement::{Constraint, Operator, Placement};
 pub use readiness::{ExpectedPorts, Listeners, PortSet};
 pub use rebalance::{Rebalance, RebalanceState, TaskMove};

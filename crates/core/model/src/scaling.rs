@@ -38,12 +38,16 @@ impl Service {
         self.scaling_decisions
             .insert(0, ScalingDecision { based_on: self.meta.version, at, from, to, reason });
         self.scaling_decisions.truncate(DECISIONS_MAX);
+        if let Some(pending) = &mut self.pending {
+            // A new version starts with a replica, which shows whether it works.
+            pending.spec.keep_autoscaled_replicas(Some(to.max(1)));
+        }
     }
 
     /// Returns the number of replicas that a client has read with a version of the present spec, if that is still known.
     pub fn replicas_at(&self, version: Version) -> Option<u64> {
         match self.scaling_decisions.iter().take_while(|decision| decision.based_on >= version).count() {
-            0 => self.spec.replicas(),
+            0 => self.requested_spec().replicas(),
             DECISIONS_MAX => None,
             later_count => Some(self.scaling_decisions[later_count - 1].from),
         }
@@ -51,15 +55,32 @@ impl Service {
 
     /// Returns the spec to which a rollback leads. An autoscaled one keeps the present number of replicas.
     pub fn rollback_target(&self) -> Option<(ServiceSpec, SpecVersion)> {
-        let (mut spec, version) = self.previous.as_deref()?.clone();
-        if let (Some(bounds), Some(replicas)) = (spec.autoscale_bounds(), self.spec.replicas()) {
-            spec.mode = Mode::Replicated { replicas: replicas.clamp(bounds.min, bounds.max) };
-        }
-        Some((spec, version))
+        self.previous_spec().map(|target| self.with_present_replicas(target))
+    }
+
+    /// Returns the spec to which a failed update returns.
+    pub fn automatic_rollback_target(&self) -> Option<(ServiceSpec, SpecVersion)> {
+        let (spec, version) = self.fallback.as_deref().or(self.previous.as_deref())?;
+        Some(self.with_present_replicas((spec, *version)))
+    }
+
+    fn with_present_replicas(
+        &self,
+        (spec, version): (&ServiceSpec, SpecVersion),
+    ) -> (ServiceSpec, SpecVersion) {
+        let mut spec = spec.clone();
+        spec.keep_autoscaled_replicas(self.spec.replicas());
+        (spec, version)
     }
 }
 
 impl ServiceSpec {
+    fn keep_autoscaled_replicas(&mut self, replicas: Option<u64>) {
+        if let (Some(bounds), Some(replicas)) = (self.autoscale_bounds(), replicas) {
+            self.mode = Mode::Replicated { replicas: replicas.clamp(bounds.min, bounds.max) };
+        }
+    }
+
     /// Returns the number of replicas of a replicated service.
     pub fn replicas(&self) -> Option<u64> {
         match self.mode {

@@ -2,9 +2,10 @@
 
 use crate::extension::{dependency, fencing, host_ip, job_schedule, port};
 use crate::{
-    ContainerSpec, Endpoint, EndpointSpec, Invalid, Labels, LogDriver, Meta, Mount, MountKind, Placement,
-    PredefinedNetwork, Rebalance, Reservations, Resources, RestartPolicy, ScalingDecision, ScheduleStatus,
-    ServiceId, ServiceLabels, SpecVersion, TaskTemplateId, UpdateConfig, UpdateStatus, Version, check_name,
+    ContainerSpec, Endpoint, EndpointSpec, Invalid, Labels, LogDriver, Meta, Mount, MountKind, PendingUpdate,
+    Placement, PredefinedNetwork, Rebalance, Reservations, Resources, RestartPolicy, ScalingDecision,
+    ScheduleStatus, ServiceId, ServiceLabels, SpecVersion, TaskTemplateId, UpdateConfig, UpdateStatus,
+    Version, check_name,
 };
 
 /// A service of the cluster.
@@ -13,7 +14,7 @@ pub struct Service {
     /// Written by: `control`.
     pub id: ServiceId,
     pub meta: Meta,
-    /// Written by: `control`, and by a rollback in `orchestrator`; the number of replicas also by `autoscaler`.
+    /// The spec in effect. Written by: `control` and `orchestrator`; the number of replicas also by `autoscaler`.
     pub spec: ServiceSpec,
     /// The version of this object that was current when `spec` was written: whoever has read a later version has read
     /// this spec. Written as `spec`.
@@ -22,6 +23,12 @@ pub struct Service {
     pub spec_version: SpecVersion,
     /// The spec before the last update, for a rollback. Written as `spec`.
     pub previous: Option<Box<(ServiceSpec, SpecVersion)>>,
+    /// The spec before an update that was resumed or superseded. It is the target of automatic rollbacks until an update
+    /// completes, since `previous` may never have worked. Written as `spec`.
+    pub fallback: Option<Box<(ServiceSpec, SpecVersion)>>,
+    /// The update that waits for dependencies. Written by: `control`; `orchestrator` keeps its blockers current, and
+    /// moves it to `spec`.
+    pub pending: Option<Box<PendingUpdate>>,
     /// The highest spec version ever assigned. Written by: `control`.
     pub spec_version_max: SpecVersion,
     /// The allocated ports and virtual IPs. Written by: `allocator`.
@@ -41,9 +48,9 @@ pub struct Service {
 }
 
 impl Service {
-    /// Returns the images of the spec, and those of the previous one, to which a rollback returns.
+    /// Returns the images that the service runs, or may run after a pending update or a rollback.
     pub fn images(&self) -> impl Iterator<Item = &str> {
-        self.spec.task.images().chain(self.previous.iter().flat_map(|previous| previous.0.task.images()))
+        self.stored_specs().flat_map(|spec| spec.task.images())
     }
 
     /// Returns the key of the current task template.

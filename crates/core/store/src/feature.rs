@@ -1,7 +1,7 @@
 //! The features that managers of earlier releases would skip or lose, and the checks that keep them out of the log
 //! until all managers support them.
 
-use model::{FormatVersion, Node, NodeId, Role, Service, ServiceSpec, TaskExtensions, TaskSpec};
+use model::{FormatVersion, Node, NodeId, Role, TaskExtensions, TaskSpec};
 
 use crate::{Change, Key, Object, View};
 
@@ -26,6 +26,8 @@ pub enum Feature {
     NamedReservations,
     /// A manager without it stops one of the two tasks of a move at once.
     Rebalancing,
+    /// A manager without it drops the updates that wait for dependencies.
+    PendingUpdates,
     /// A manager without it drops the runs, and starts a scheduled job at once.
     ScheduledJobs,
     /// A manager without it publishes the ports on all addresses.
@@ -47,6 +49,7 @@ impl Feature {
             | Self::Swap
             | Self::HostAddresses
             | Self::Rebalancing
+            | Self::PendingUpdates
             | Self::ScheduledJobs
             | Self::NamedReservations => FormatVersion::V4,
         }
@@ -61,6 +64,7 @@ impl Feature {
             Self::Fencing => "fencing",
             Self::StrictTraefik => "reading the labels of Traefik strictly",
             Self::Rebalancing => "rebalancing",
+            Self::PendingUpdates => "updating a service after its dependencies",
             Self::ScheduledJobs => "scheduling jobs",
             Self::HostAddresses => "publishing ports on host addresses",
             Self::Swap => "configuring the swap of services",
@@ -98,7 +102,8 @@ impl Object {
         let of_containers = |task: &TaskSpec| task.container.labels.format_version();
         match self {
             Self::Cluster(cluster) => cluster.spec.labels.format_version(),
-            Self::Service(service) => specs(service)
+            Self::Service(service) => service
+                .stored_specs()
                 .map(|spec| spec.labels.format_version().max(of_containers(&spec.task)))
                 .max()
                 .unwrap_or_default(),
@@ -117,6 +122,7 @@ impl Object {
         match self {
             Self::VolumeBinding(_) => Some(Feature::VolumeBindings),
             Self::Service(service) if service.rebalance.is_some() => Some(Feature::Rebalancing),
+            Self::Service(service) if service.pending.is_some() => Some(Feature::PendingUpdates),
             Self::Service(service) if service.schedule_status.is_some() => Some(Feature::ScheduledJobs),
             Self::Task(task) if task.run.is_some() => Some(Feature::ScheduledJobs),
             Self::Service(service)
@@ -132,27 +138,31 @@ impl Object {
             }
             Self::Task(task) if !task.volumes.is_empty() => Some(Feature::VolumeBindings),
             Self::Service(service)
-                if specs(service).any(|spec| is_fenced(&spec.labels.extensions().task)) =>
+                if service.stored_specs().any(|spec| is_fenced(&spec.labels.extensions().task)) =>
             {
                 Some(Feature::Fencing)
             }
             Self::TaskTemplate(spec) if is_fenced(spec.service_labels.extensions()) => Some(Feature::Fencing),
-            Self::Service(service) if specs(service).any(|spec| is_strict(&spec.endpoint)) => {
+            Self::Service(service) if service.stored_specs().any(|spec| is_strict(&spec.endpoint)) => {
                 Some(Feature::StrictTraefik)
             }
             Self::TaskTemplate(spec) if is_strict(&spec.endpoint) => Some(Feature::StrictTraefik),
             Self::Cluster(cluster) if cluster.spec.labels.extensions().is_traefik_strict() => {
                 Some(Feature::StrictTraefik)
             }
-            Self::Service(service) if specs(service).any(|spec| resource_feature(&spec.task).is_some()) => {
-                specs(service).find_map(|spec| resource_feature(&spec.task))
+            Self::Service(service)
+                if service.stored_specs().any(|spec| resource_feature(&spec.task).is_some()) =>
+            {
+                service.stored_specs().find_map(|spec| resource_feature(&spec.task))
             }
             Self::TaskTemplate(spec) if resource_feature(&spec.task).is_some() => {
                 resource_feature(&spec.task)
             }
             Self::Certificate(_) => Some(Feature::Routes),
             Self::Cluster(cluster) if cluster.acme_account.is_some() => Some(Feature::Routes),
-            Self::Service(service) if specs(service).any(|spec| spec.endpoint.route_format.is_some()) => {
+            Self::Service(service)
+                if service.stored_specs().any(|spec| spec.endpoint.route_format.is_some()) =>
+            {
                 Some(Feature::Routes)
             }
             Self::TaskTemplate(spec) if spec.endpoint.route_format.is_some() => Some(Feature::Routes),
@@ -172,11 +182,6 @@ impl Object {
     pub fn format_version(&self) -> FormatVersion {
         self.feature().map_or(FormatVersion::V1, Feature::format_version)
     }
-}
-
-/// Returns the spec of a service, and the one that it would have after a rollback.
-fn specs(service: &Service) -> impl Iterator<Item = &ServiceSpec> {
-    service.previous.iter().map(|previous| &previous.0).chain([&service.spec])
 }
 
 fn resource_feature(task: &TaskSpec) -> Option<Feature> {

@@ -86,7 +86,7 @@ impl Indexes {
     /// Updates the indexes for a service that was written or removed.
     pub(crate) fn update_service(&mut self, before: Option<&Service>, after: Option<&Service>) {
         let name = |service: &Service| (fold_case(&service.spec.name), service.id);
-        let waiting_id = |service: &Service| service.is_awaiting_dependencies.then_some(service.id);
+        let waiting_id = |service: &Service| service.is_blocked().then_some(service.id);
         replace_entry(&mut self.services_by_name, before.map(name), after.map(name));
         replace_entry(
             &mut self.services_awaiting_dependencies,

@@ -1,7 +1,5 @@
 //! Referential integrity between services and the networks, secrets and configs that they refer to.
 
-use std::iter;
-
 use model::{PredefinedNetwork, Service, ServiceSpec, Version};
 
 use crate::{Change, Conflict, Key, Object, View};
@@ -16,7 +14,12 @@ pub(crate) fn check(view: &View, change: &Change) -> Result<(), Conflict> {
         Change::Put(Object::Service(service)) => {
             let before = view.service(service.id);
             let is_new = |key: &Key| before.is_none_or(|before| !was_referenced(before, *key));
-            match referenced_keys(&service.spec).filter(is_new).find(|key| view.get(*key).is_none()) {
+            match service
+                .active_specs()
+                .flat_map(referenced_keys)
+                .filter(is_new)
+                .find(|key| view.get(*key).is_none())
+            {
                 Some(deleted) => Err(stale(deleted, None)),
                 None => Ok(()),
             }
@@ -24,8 +27,9 @@ pub(crate) fn check(view: &View, change: &Change) -> Result<(), Conflict> {
         Change::Delete(key @ (Key::Network(_) | Key::Secret(_)), based_on) => {
             let is_ingress = view.ingress_network().is_some_and(|network| Key::Network(network.id) == *key);
             let uses = |service: &Service| {
-                referenced_keys(&service.spec).any(|named| named == *key)
-                    || (is_ingress && service.spec.endpoint.needs_ingress_network())
+                service.active_specs().flat_map(referenced_keys).any(|named| named == *key)
+                    || (is_ingress
+                        && service.active_specs().any(|spec| spec.endpoint.needs_ingress_network()))
             };
             match view.services().any(|service| uses(service)) {
                 true => Err(stale(*key, Some(*based_on))),
@@ -49,8 +53,7 @@ fn referenced_keys(spec: &ServiceSpec) -> impl Iterator<Item = Key> {
 }
 
 fn was_referenced(service: &Service, key: Key) -> bool {
-    let previous = service.previous.iter().map(|previous| &previous.0);
-    iter::once(&service.spec).chain(previous).any(|spec| referenced_keys(spec).any(|named| named == key))
+    service.stored_specs().any(|spec| referenced_keys(spec).any(|named| named == key))
 }
 
 #[cfg(test)]

@@ -79,6 +79,8 @@ pub(crate) fn service(id: u128, name: &str) -> Service {
         spec_based_on: Version(0),
         spec_version: SpecVersion(1),
         previous: None,
+        fallback: None,
+        pending: None,
         spec_version_max: SpecVersion(1),
         endpoint: Endpoint::default(),
         update_status: None,

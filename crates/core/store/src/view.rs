@@ -218,7 +218,7 @@ impl View {
         self.indexes.service_by_name(name).and_then(|id| self.service(id))
     }
 
-    /// Returns the services that wait for their dependencies before their first start.
+    /// Returns the services that wait for their dependencies before their first start or an update.
     pub fn services_awaiting_dependencies(&self) -> impl Iterator<Item = &Arc<Service>> {
         self.indexes.services_awaiting_dependencies().filter_map(|id| self.service(id))
     }

@@ -316,6 +316,8 @@ pub fn empty_service(name: &str) -> Service {
         spec_based_on: Version(0),
         spec_version: SpecVersion(1),
         previous: None,
+        fallback: None,
+        pending: None,
         spec_version_max: SpecVersion(1),
         endpoint: Endpoint::default(),
         update_status: None,

@@ -2,7 +2,7 @@
 
 use crate::{Invalid, LabelError};
 
-/// A service that must reach a condition before another one first starts.
+/// A service that must reach a condition before another one first starts, or is updated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Dependency {
     /// The name of the required service.

@@ -28,6 +28,7 @@ macro_rules! enums {
 enums! {
     AppArmor { Default, Disabled }
     Availability { Active, Pause, Drain }
+    BlockReason { NotStarted, NotHealthy, NotCompleted, NotUpdated, Failed, Paused, RolledBack, Missing }
     EndpointMode { Vip, Dnsrr }
     FailureAction { Pause, Continue, Rollback }
     NodeState { Unknown, Down, Ready, Disconnected }

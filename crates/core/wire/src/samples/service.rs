@@ -126,15 +126,38 @@ fn rebalance() -> BoxedStrategy<model::Rebalance> {
         .boxed()
 }
 
+fn pending_update() -> BoxedStrategy<model::PendingUpdate> {
+    use model::BlockReason::*;
+    let reason = proptest::sample::select(vec![
+        NotStarted,
+        NotHealthy,
+        NotCompleted,
+        NotUpdated,
+        Failed,
+        Paused,
+        RolledBack,
+        Missing,
+    ]);
+    let blocker = ("[a-z]{1,8}", reason).prop_map(|(service, reason)| model::Blocker { service, reason });
+    (service_spec(), spec_version(), any::<i64>().prop_map(model::Timestamp), vec(blocker, 0..3))
+        .prop_map(|(spec, spec_version, since, blockers)| model::PendingUpdate {
+            spec,
+            spec_version,
+            since,
+            blockers,
+        })
+        .boxed()
+}
+
 pub(super) fn service() -> BoxedStrategy<Service> {
-    let previous = maybe((service_spec(), spec_version()).prop_map(Box::new));
+    let target = || maybe((service_spec(), spec_version()).prop_map(Box::new));
     let versions = (spec_version(), spec_version());
     (
         service_id(),
         meta(),
         (service_spec(), version()),
         versions,
-        previous,
+        (target(), target(), maybe(pending_update())),
         endpoint(),
         (
             maybe(update_status()),
@@ -150,7 +173,7 @@ pub(super) fn service() -> BoxedStrategy<Service> {
                 meta,
                 (spec, spec_based_on),
                 (spec_version, spec_version_max),
-                previous,
+                (previous, fallback, pending),
                 endpoint,
                 (update_status, held, scaling_decisions, rebalance, schedule_status),
             )| {
@@ -161,6 +184,8 @@ pub(super) fn service() -> BoxedStrategy<Service> {
                     spec_based_on,
                     spec_version,
                     previous,
+                    fallback,
+                    pending: pending.map(Box::new),
                     spec_version_max,
                     endpoint,
                     update_status,

@@ -25,6 +25,7 @@ const FEATURES: [Feature; 10] = [
     Feature::Swap,
     Feature::HostAddresses,
     Feature::Rebalancing,
+    Feature::PendingUpdates,
     Feature::ScheduledJobs,
 ];
 
