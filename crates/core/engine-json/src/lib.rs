@@ -111,6 +111,6 @@ pub use task::{ContainerStatus, PortStatus, Task, TaskStatus, container_id};
 pub use task_spec::{Placement, Preference, RestartPolicy, SpreadOver, TaskSpec};
 pub use time::{InvalidTime, Time};
 pub use time_filter::InvalidTimeFilter;
-pub use update::{UpdateConfig, UpdateStatus};
+pub use update::{PendingUpdate, UpdateConfig, UpdateStatus};
 pub use user::{User, UserCreate, UserCreated};
 pub use version_gate::remove_newer_fields;

@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::omitempty::{empty, nanoseconds};
 use crate::{
-    Endpoint, EndpointSpec, Labels, NetworkAttachmentConfig, ObjectVersion, ScheduleStatus, TaskSpec, Time,
-    UpdateConfig, UpdateStatus,
+    Endpoint, EndpointSpec, Labels, NetworkAttachmentConfig, ObjectVersion, PendingUpdate, ScheduleStatus,
+    TaskSpec, Time, UpdateConfig, UpdateStatus,
 };
 
 /// A service of the cluster.
@@ -28,6 +28,9 @@ pub struct Service {
     /// The status of the last update.
     #[serde(skip_serializing_if = "empty")]
     pub update_status: Option<UpdateStatus>,
+    /// Present while the update to `spec` waits for dependencies. An extension.
+    #[serde(skip_serializing_if = "empty")]
+    pub pending_update: Option<PendingUpdate>,
     /// Numbers of tasks; only on request.
     #[serde(skip_serializing_if = "empty")]
     pub service_status: Option<ServiceStatus>,
@@ -158,10 +161,11 @@ impl Service {
             version: service.meta.version.into(),
             created_at: service.meta.created_at.into(),
             updated_at: service.meta.updated_at.into(),
-            spec: ServiceSpec::from(&service.spec),
-            previous_spec: service.previous.as_deref().map(|(spec, _)| ServiceSpec::from(spec)),
+            spec: ServiceSpec::from(service.requested_spec()),
+            previous_spec: service.previous_spec().map(|(spec, _)| ServiceSpec::from(spec)),
             endpoint: Endpoint::new(&service.endpoint, prefix_of),
-            update_status: service.update_status.as_ref().map(UpdateStatus::from),
+            update_status: service.reported_update_status().as_ref().map(UpdateStatus::from),
+            pending_update: service.pending.as_deref().map(PendingUpdate::from),
             service_status: None,
             job_status: None,
             schedule_status: ScheduleStatus::of(service),

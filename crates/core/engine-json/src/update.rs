@@ -92,6 +92,24 @@ impl UpdateConfig {
     }
 }
 
+/// The direct and indirect dependencies that keep an update from starting.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct PendingUpdate {
+    /// The names of the services that are not ready yet.
+    pub waits_for: Vec<String>,
+    /// The names of the services that have failed, were rolled back, or do not exist.
+    pub failed: Vec<String>,
+}
+
+impl From<&model::PendingUpdate> for PendingUpdate {
+    fn from(pending: &model::PendingUpdate) -> Self {
+        let name = |blocker: &model::Blocker| blocker.service.clone();
+        let waiting = pending.blockers.iter().filter(|blocker| !blocker.reason.is_failure());
+        Self { waits_for: waiting.map(name).collect(), failed: pending.failures().map(name).collect() }
+    }
+}
+
 /// The status of an update.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]

@@ -139,12 +139,23 @@ components:
         PreviousSpec: {$ref: '#/components/schemas/ServiceSpec', description: The spec before the last update.}
         Endpoint: {$ref: '#/components/schemas/Endpoint', description: The allocated ports and addresses.}
         UpdateStatus: {$ref: '#/components/schemas/UpdateStatus', description: The status of the last update.}
+        PendingUpdate:
+          $ref: '#/components/schemas/PendingUpdate'
+          description: Present while the update to `Spec` waits for dependencies. `PreviousSpec` is in effect meanwhile.
         ServiceStatus: {$ref: '#/components/schemas/ServiceStatus', description: Numbers of tasks; only on request.}
         JobStatus:
           $ref: '#/components/schemas/JobStatus'
         ScheduleStatus:
           $ref: '#/components/schemas/ScheduleStatus'
           description: The status of a job. Clients recognize jobs by this field.
+
+    PendingUpdate:
+      type: object
+      description: The direct and indirect dependencies that keep an update from starting. An extension of Drover.
+      required: [WaitsFor, Failed]
+      properties:
+        WaitsFor: {type: array, items: {type: string}, description: The names of the services that are not ready yet.}
+        Failed: {type: array, items: {type: string}, description: 'The names of the services that have failed, were rolled back, or do not exist.'}
 
     ServiceStatus:
       type: object

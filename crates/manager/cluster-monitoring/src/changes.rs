@@ -85,7 +85,7 @@ fn service_entry(service: &Service) -> ServiceEntry {
         Mode::ReplicatedJob { total_completions, .. } => ("replicated-job", Some(total_completions)),
         Mode::GlobalJob => ("global-job", None),
     };
-    let update = service.update_status.as_ref().map(UpdateStatus::from);
+    let update = service.reported_update_status().as_ref().map(UpdateStatus::from);
     let ports = service.endpoint.ports.iter().map(|port| PortEntry {
         host_ips: port.host_ips.clone(),
         published: port.published,
@@ -104,7 +104,7 @@ fn service_entry(service: &Service) -> ServiceEntry {
         ports: ports.collect(),
         update_state: update.as_ref().map(|update| update.state.clone()).unwrap_or_default(),
         update_message: update.map(|update| update.message).unwrap_or_default(),
-        has_previous: service.previous.is_some(),
+        has_previous: service.previous_spec().is_some(),
     }
 }
 

@@ -64,7 +64,7 @@ fn service_attributes(before: Option<&model::Service>, after: &model::Service) -
         Mode::Global | Mode::ReplicatedJob { .. } | Mode::GlobalJob => None,
     };
     let update = |service: &model::Service| {
-        service.update_status.as_ref().map(|status| json::UpdateStatus::from(status).state)
+        service.reported_update_status().as_ref().map(|status| json::UpdateStatus::from(status).state)
     };
     let image = |service: &model::Service| Some(service.spec.task.container.image.clone());
     add_change(&mut attributes, "image", image(before), image(after));

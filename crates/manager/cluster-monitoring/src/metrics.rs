@@ -104,7 +104,7 @@ fn write_services(encoder: &mut Encoder, view: &View, history: &StateHistory) {
     let help = "The state of the last update or rollback of a service.";
     let mut family = encoder.family("drover_service_update_state", MetricType::Gauge, help);
     for (service, labels) in &services {
-        if let Some(update) = &service.update_status {
+        if let Some(update) = &service.reported_update_status() {
             let state = engine_json::UpdateStatus::from(update).state;
             family.sample_with(labels, &[("state", &state)], 1);
         }

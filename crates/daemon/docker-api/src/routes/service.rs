@@ -40,7 +40,7 @@ async fn list(app: App, query: Query, Version(version): Version) -> RouteResult 
 
 fn service_json(view: &View, service: &model::Service) -> json::Service {
     let response = json::Service::new(service, &prefix_of(view));
-    match view.template(service.template_id()) {
+    match view.template(service.requested_template_id()) {
         Some(spec) if service.spec.mode.is_job() => response.with_job_status(spec),
         Some(_) | None => response,
     }
@@ -49,7 +49,7 @@ fn service_json(view: &View, service: &model::Service) -> json::Service {
 fn matches(service: &model::Service, filters: &json::Filters) -> bool {
     filters.is_prefix("id", &service.id.to_string())
         && filters.is_prefix("name", &service.spec.name)
-        && filters.has_labels("label", &service.spec.labels)
+        && filters.has_labels("label", &service.requested_spec().labels)
         && filters.is_exactly("mode", mode(&service.spec.mode))
         && filters.is_exactly("runtime", "container")
 }
@@ -171,7 +171,11 @@ async fn update(
         }
         "previous" => {
             control.rollback_service(id, based_on).await?;
-            service.previous.iter().flat_map(|previous| control::spec_warnings(&view, &previous.0)).collect()
+            service
+                .previous_spec()
+                .iter()
+                .flat_map(|previous| control::spec_warnings(&view, previous.0))
+                .collect()
         }
         other => return Err(ApiError::bad_request(format!("unrecognized rollback option {other}"))),
     };

@@ -14,7 +14,7 @@ pub(super) async fn pin(
     new: &mut ServiceSpec,
     auth: RegistryAuth,
 ) -> Option<String> {
-    let current = &service.spec;
+    let current = service.requested_spec();
     let (current_image, tag) = (&current.task.container.image, new.task.container.image.clone());
     if tag.contains('@') {
         return None;

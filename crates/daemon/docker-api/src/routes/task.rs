@@ -121,7 +121,8 @@ impl<'a> TaskFilter<'a> {
 
     fn matches(&self, view: &View, task: &Task, spec: &TaskTemplate) -> bool {
         let service = view.service(task.service);
-        let is_up_to_date = || service.is_some_and(|service| service.spec_version == task.spec_version);
+        let is_up_to_date =
+            || service.is_some_and(|service| service.requested_version() == task.spec_version);
         self.filters.is_prefix("id", &task.id.to_string())
             && self.filters.is_prefix("name", &name(task, spec))
             && self.filters.has_labels("label", &spec.service_labels)
