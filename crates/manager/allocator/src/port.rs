@@ -121,7 +121,8 @@ pub fn check_ports(
 ) -> Result<(), PortConflict> {
     for port in ports.iter().filter(|port| port.published != 0) {
         for other in view.services().filter(|service| Some(service.id) != own_service) {
-            let mut published = other.endpoint.ports.iter().chain(&other.spec.endpoint.ports);
+            let mut published =
+                other.endpoint.ports.iter().chain(other.active_specs().flat_map(|spec| &spec.endpoint.ports));
             if let Some(conflicting) = published.find(|existing| conflicts(existing, port)) {
                 return Err(conflict_with(conflicting, &other.spec.name, other.id));
             }

@@ -61,8 +61,13 @@ fn find_conflict(
     attachment: &NetworkAttachment,
     added: &BTreeSet<String>,
 ) -> Option<(String, String)> {
-    let others =
-        || scope.view.services().map(|other| &other.spec).filter(|other| !scope.includes(&other.labels));
+    let others = || {
+        scope
+            .view
+            .services()
+            .flat_map(|other| other.active_specs())
+            .filter(|other| !scope.includes(&other.labels))
+    };
     let clients =
         others().filter(|other| other.task.networks.iter().any(|it| it.target == attachment.target));
     let mut visible: BTreeSet<&String> =

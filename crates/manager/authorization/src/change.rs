@@ -35,7 +35,9 @@ pub(crate) fn check(scope: Scope<'_>, change: &Change) -> Result<(), Denied> {
 /// Refuses an object that is not in one of the user's stacks.
 pub(crate) fn check_owner(scope: Scope<'_>, object: &Object) -> Result<(), Denied> {
     match object {
-        Object::Service(service) => scope.check_labels(&service.spec.labels),
+        Object::Service(service) => {
+            service.active_specs().try_for_each(|spec| scope.check_labels(&spec.labels))
+        }
         // A template keeps the labels that its service had at first.
         Object::TaskTemplate(template) => match scope.view.service(template.id.service) {
             Some(service) => scope.check_labels(&service.spec.labels),

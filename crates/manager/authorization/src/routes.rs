@@ -29,8 +29,9 @@ pub(crate) fn check(
     }
     let added = routes.iter().filter(|route| !present.iter().any(|old| has_same_url(old, route)));
     check_registries(scope, &added.collect::<Vec<_>>())?;
-    for other in scope.view.services().filter(|service| !scope.includes(&service.spec.labels)) {
-        for taken in other.spec.routes().iter() {
+    let specs = scope.view.services().flat_map(|service| service.active_specs());
+    for other in specs.filter(|other| !scope.includes(&other.labels)) {
+        for taken in other.routes().iter() {
             let is_new = |route: &Route| {
                 !present.iter().any(|old| {
                     has_same_url(old, route) && (old.may_precede(taken) || !route.may_precede(taken))
@@ -39,7 +40,7 @@ pub(crate) fn check(
             if let Some(route) = routes.iter().find(|route| conflicts(route, taken) && is_new(route)) {
                 return refuse(format!(
                     "has the route {route}, whose host belongs to the service {}",
-                    other.spec.name
+                    other.name
                 ));
             }
         }

@@ -2,8 +2,8 @@
 
 use label::{Group, Object, Suggestion};
 use model::{
-    STACK_LABEL, Service, ServiceExtensions, ServiceLabels, ServiceSpec, Task, TaskExtensions, TaskSpec,
-    TaskTemplate,
+    STACK_LABEL, Service, ServiceExtensions, ServiceId, ServiceLabels, ServiceSpec, Task, TaskExtensions,
+    TaskSpec, TaskTemplate,
 };
 
 use crate::scope::Scope;
@@ -12,8 +12,20 @@ use crate::{Denied, aliases, container, log_driver, network, ports, refuse, rout
 /// Checks the spec of a service. The previous one is checked when a user rolls back to it; an automatic rollback only
 /// returns to what has run before.
 pub(crate) fn check_service(scope: Scope<'_>, service: &Service) -> Result<(), Denied> {
-    let spec = &service.spec;
-    let current = scope.view.service(service.id).map(|current| &current.spec);
+    let current = scope.view.service(service.id);
+    let running = current.map(|current| &current.spec);
+    if service.pending.is_some() && running != Some(&service.spec) {
+        check_spec(scope, service.id, &service.spec, running)?;
+    }
+    check_spec(scope, service.id, service.requested_spec(), current.map(|current| current.requested_spec()))
+}
+
+fn check_spec(
+    scope: Scope<'_>,
+    id: ServiceId,
+    spec: &ServiceSpec,
+    current: Option<&ServiceSpec>,
+) -> Result<(), Denied> {
     let ServiceSpec { name, labels, mode: _, task, update: _, rollback: _, endpoint } = spec;
     let TaskSpec {
         container,
@@ -43,7 +55,7 @@ pub(crate) fn check_service(scope: Scope<'_>, service: &Service) -> Result<(), D
             None => return refuse(format!("uses the unknown {} {}", mount.kind, mount.name)),
         }
     }
-    volumes::check(scope, service.id, spec, current)?;
+    volumes::check(scope, id, spec, current)?;
     if current.is_none() {
         scope.check_name("service", name, labels)?;
     }

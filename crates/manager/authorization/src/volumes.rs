@@ -64,7 +64,8 @@ fn existing_volumes<'a>(
 
 /// Returns `true` if a service creates the volume with mount options on each node to which it comes.
 fn has_options_in_a_service(scope: Scope<'_>, mount: &Mount) -> bool {
-    let mut mounts = scope.view.services().flat_map(|service| &service.spec.task.container.mounts);
+    let specs = scope.view.services().flat_map(|service| service.active_specs());
+    let mut mounts = specs.flat_map(|spec| &spec.task.container.mounts);
     mounts.any(|other| {
         other.source == mount.source && other.named_volume().is_some() && !other.is_local_volume()
     })

@@ -155,9 +155,14 @@ fn service_uses(service: &Service, network: &Network) -> bool {
         UpdateState::Updating | UpdateState::Paused | UpdateState::RollbackStarted => true,
         UpdateState::Completed | UpdateState::RollbackPaused | UpdateState::RollbackCompleted => false,
     });
-    let previous = service.previous.iter().filter(|_| may_roll_back).map(|previous| &previous.0);
+    let previous = service
+        .previous
+        .iter()
+        .chain(&service.fallback)
+        .filter(|_| may_roll_back)
+        .map(|previous| &previous.0);
     let names = |spec: &ServiceSpec| uses_network(&spec.task, &spec.endpoint, network);
-    names(&service.spec) || previous.into_iter().any(names)
+    service.active_specs().any(names) || previous.into_iter().any(names)
 }
 
 fn uses_network(task: &TaskSpec, endpoint: &EndpointSpec, network: &Network) -> bool {

@@ -15,7 +15,7 @@ use crate::{Control, Error, ErrorKind, traefik};
 /// The decision stands until the labels change or the update is forced. Otherwise a change of the cluster's settings
 /// could add or remove routes in the middle of `service scale`, or refuse it.
 pub fn label_format(view: &View, spec: &ServiceSpec, previous: Option<&Service>) -> Option<LabelFormat> {
-    if let Some(Service { spec: previous, .. }) = previous
+    if let Some(previous) = previous.map(Service::requested_spec)
         && (&previous.labels, previous.task.force_update) == (&spec.labels, spec.task.force_update)
     {
         return previous.endpoint.route_format;
@@ -53,7 +53,8 @@ impl Control {
         previous: Option<&Service>,
     ) -> Result<(), Error> {
         traefik::check_mixture(view, spec, previous.map(|service| &service.spec))?;
-        let others = || view.services().map(|other| &other.spec).filter(|other| other.name != spec.name);
+        let others =
+            || view.services().flat_map(|other| other.active_specs()).filter(|other| other.name != spec.name);
         if publishes_route_port(spec) {
             others()
                 .chain([spec])

@@ -75,7 +75,7 @@ fn check_unused(view: &View, secret: &Secret) -> Result<(), Error> {
         let mounted = spec.task.container.secrets.iter().map(|reference| reference.id);
         mounted.chain(view.route_secrets(spec).map(|(_, secret)| secret.id)).any(|id| id == secret.id)
     };
-    let services = view.services().filter(|service| is_used_by(&service.spec));
+    let services = view.services().filter(|service| service.active_specs().any(is_used_by));
     let services: Vec<&str> = services.map(|service| service.spec.name.as_str()).collect();
     let service_word = match services.len() {
         0 => return Ok(()),
