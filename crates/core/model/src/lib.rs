@@ -1,7 +1,7 @@
 //! The data model: ids, specs, objects and task states, as plain data with their validation.
 //!
 //! * [`Service`], [`Task`], [`Node`], [`Network`], [`Secret`], [`Certificate`], [`ManifestReference`],
-//!   [`VolumeBinding`], [`Cluster`]: the objects of a cluster.
+//!   [`VolumeBinding`], [`Revision`], [`Cluster`]: the objects of a cluster.
 //! * [`ParsedLabels`]: labels with the typed values of those that Drover interprets.
 //! * [`TaskState`]: the state machine of a task, which only moves forward.
 //!
@@ -31,6 +31,7 @@ mod readiness;
 mod rebalance;
 mod resources;
 mod restart;
+mod revision;
 mod run;
 mod run_summary;
 mod scaling;
@@ -94,6 +95,7 @@ pub use readiness::{ExpectedPorts, Listeners, PortSet};
 pub use rebalance::{Rebalance, RebalanceState, TaskMove};
 pub use resources::{GenericResource, Limits, Reservations, ReservedResources, Resources, SwapLimit};
 pub use restart::{RestartCondition, RestartPolicy};
+pub use revision::{Revision, RevisionAction, RevisionId, RevisionOutcome, UsedImage};
 pub use route::LabelFormat;
 pub use run::{Run, RunNumber, RunState, RunTotals, ScheduleStatus, SkipReason, StopReason};
 pub use scaling::ScalingDecision;

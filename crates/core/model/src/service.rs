@@ -14,6 +14,8 @@ pub struct Service {
     /// Written by: `control`.
     pub id: ServiceId,
     pub meta: Meta,
+    /// The user who created the service; empty if unknown. Written by: `revision`.
+    pub created_by: String,
     /// The spec in effect. Written by: `control` and `orchestrator`; the number of replicas also by `autoscaler`.
     pub spec: ServiceSpec,
     /// The version of this object that was current when `spec` was written: whoever has read a later version has read

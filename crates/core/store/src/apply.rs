@@ -166,6 +166,7 @@ impl View {
             | Object::Task(_)
             | Object::ManifestReference(_)
             | Object::Certificate(_)
+            | Object::Revision(_)
             | Object::VolumeBinding(_) => {
                 return Ok(());
             }
@@ -258,6 +259,7 @@ impl View {
                 let before = self.secrets.insert(secret.id, Arc::clone(&secret));
                 self.indexes.update_secret(before.as_deref(), Some(&secret));
             }
+            Object::Revision(revision) => self.revisions.insert(revision),
             Object::Certificate(certificate) => {
                 self.certificates.insert(certificate.id, certificate);
             }
@@ -299,6 +301,7 @@ impl View {
                 let before = self.secrets.remove(&id);
                 self.indexes.update_secret(before.as_deref(), None);
             }
+            Key::Revision(id) => self.revisions.remove(id),
             Key::Certificate(id) => {
                 self.certificates.remove(&id);
             }

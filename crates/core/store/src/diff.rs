@@ -42,6 +42,7 @@ pub fn differences(before: &View, after: &View) -> Vec<Difference> {
     collect(before.clusters.differences(&after.clusters), &mut found);
     collect(before.nodes.differences(&after.nodes), &mut found);
     collect(before.services.differences(&after.services), &mut found);
+    collect(before.revisions.table.differences(&after.revisions.table), &mut found);
     collect(before.specs.differences(&after.specs), &mut found);
     // A plan that is split writes bindings before the tasks that rely on them.
     collect(before.volume_bindings.differences(&after.volume_bindings), &mut found);

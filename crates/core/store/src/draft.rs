@@ -81,6 +81,7 @@ impl Draft {
                 | Key::Node(_)
                 | Key::ManifestReference(_)
                 | Key::Certificate(_)
+                | Key::Revision(_)
                 | Key::VolumeBinding(_),
                 _,
             ) => 0,

@@ -32,6 +32,8 @@ pub enum Feature {
     ScheduledJobs,
     /// A manager without it publishes the ports on all addresses.
     HostAddresses,
+    /// A manager without it skips the entries with revisions.
+    Revisions,
     /// Labels, or spellings of their values, of this version. A manager without it ignores them.
     Labels(FormatVersion),
 }
@@ -47,6 +49,7 @@ impl Feature {
             | Self::Fencing
             | Self::StrictTraefik
             | Self::Swap
+            | Self::Revisions
             | Self::HostAddresses
             | Self::Rebalancing
             | Self::PendingUpdates
@@ -61,6 +64,7 @@ impl Feature {
             Self::ImageRegistry => "pushing to the registry of the cluster",
             Self::Routes => "using routes",
             Self::VolumeBindings => "binding volumes",
+            Self::Revisions => "recording revisions",
             Self::Fencing => "fencing",
             Self::StrictTraefik => "reading the labels of Traefik strictly",
             Self::Rebalancing => "rebalancing",
@@ -113,6 +117,7 @@ impl Object {
             | Self::Network(_)
             | Self::Secret(_)
             | Self::Certificate(_)
+            | Self::Revision(_)
             | Self::VolumeBinding(_)
             | Self::ManifestReference(_) => FormatVersion::V1,
         }
@@ -120,6 +125,7 @@ impl Object {
 
     fn named_feature(&self) -> Option<Feature> {
         match self {
+            Self::Revision(_) => Some(Feature::Revisions),
             Self::VolumeBinding(_) => Some(Feature::VolumeBindings),
             Self::Service(service) if service.rebalance.is_some() => Some(Feature::Rebalancing),
             Self::Service(service) if service.pending.is_some() => Some(Feature::PendingUpdates),
@@ -214,6 +220,7 @@ impl Change {
                 | Key::Network(_)
                 | Key::Secret(_) => None,
                 Key::ManifestReference(_) => Some(Feature::ImageRegistry),
+                Key::Revision(_) => Some(Feature::Revisions),
                 Key::Certificate(_) => Some(Feature::Routes),
                 Key::VolumeBinding(_) => Some(Feature::VolumeBindings),
             },
@@ -244,7 +251,7 @@ impl View {
         let Some(feature) = change.feature() else { return Ok(()) };
         let required = feature.format_version();
         // The planner binds volumes and copies labels by itself, also while a new manager has not reported its version.
-        let is_in_use = matches!(feature, Feature::VolumeBindings | Feature::Labels(_))
+        let is_in_use = matches!(feature, Feature::Revisions | Feature::VolumeBindings | Feature::Labels(_))
             && self.format_version >= required;
         if is_in_use || self.get(change.key()).is_some_and(|current| current.format_version() >= required) {
             return Ok(());

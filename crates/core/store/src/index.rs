@@ -19,6 +19,7 @@ pub(crate) struct Indexes {
     failures: Set<(TaskTemplateId, Timestamp, TaskId)>,
     services_by_name: Set<(Arc<str>, ServiceId)>,
     services_awaiting_dependencies: Set<ServiceId>,
+    services_by_stack: Set<(Arc<str>, ServiceId)>,
     networks_by_name: Set<(Arc<str>, NetworkId)>,
     ingress: Set<NetworkId>,
     secrets_by_name: Set<(SecretKind, Arc<str>, SecretId)>,
@@ -87,6 +88,8 @@ impl Indexes {
     pub(crate) fn update_service(&mut self, before: Option<&Service>, after: Option<&Service>) {
         let name = |service: &Service| (fold_case(&service.spec.name), service.id);
         let waiting_id = |service: &Service| service.is_blocked().then_some(service.id);
+        let stack = |service: &Service| Some((Arc::from(service.requested_spec().stack()?), service.id));
+        replace_entry(&mut self.services_by_stack, before.and_then(stack), after.and_then(stack));
         replace_entry(&mut self.services_by_name, before.map(name), after.map(name));
         replace_entry(
             &mut self.services_awaiting_dependencies,
@@ -135,6 +138,11 @@ impl Indexes {
 
     pub(crate) fn services_awaiting_dependencies(&self) -> impl Iterator<Item = ServiceId> {
         self.services_awaiting_dependencies.iter().copied()
+    }
+
+    pub(crate) fn services_of_stack(&self, stack: Arc<str>) -> impl Iterator<Item = ServiceId> {
+        let entry = |bits| (Arc::clone(&stack), ServiceId::from_bits(bits));
+        self.services_by_stack.range(entry(0)..=entry(u128::MAX)).map(|(_, id)| *id)
     }
 
     pub(crate) fn network_by_name(&self, name: &str) -> Option<NetworkId> {

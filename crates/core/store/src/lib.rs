@@ -23,6 +23,7 @@ mod load;
 mod object;
 mod plan;
 mod referential_integrity;
+mod revisions;
 mod table;
 mod tasks;
 mod tasks_by_node;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use model::{
     Certificate, CertificateId, Cluster, ClusterId, ManifestReference, ManifestReferenceId, Meta, Network,
-    NetworkId, Node, NodeId, Secret, SecretId, Service, ServiceId, Task, TaskId, TaskTemplate,
-    TaskTemplateId, VolumeBinding, VolumeBindingId,
+    NetworkId, Node, NodeId, Revision, RevisionId, Secret, SecretId, Service, ServiceId, Task, TaskId,
+    TaskTemplate, TaskTemplateId, VolumeBinding, VolumeBindingId,
 };
 
 /// An object of the cluster. All views that contain it share the allocation.
@@ -24,6 +24,7 @@ pub enum Object {
     /// A manifest or tag of the image registry.
     ManifestReference(Arc<ManifestReference>),
     Certificate(Arc<Certificate>),
+    Revision(Arc<Revision>),
     VolumeBinding(Arc<VolumeBinding>),
 }
 
@@ -42,6 +43,7 @@ pub enum Key {
     /// A manifest or tag of the image registry.
     ManifestReference(ManifestReferenceId),
     Certificate(CertificateId),
+    Revision(RevisionId),
     VolumeBinding(VolumeBindingId),
 }
 
@@ -58,6 +60,7 @@ impl Object {
             Self::Secret(secret) => Key::Secret(secret.id),
             Self::ManifestReference(reference) => Key::ManifestReference(reference.id),
             Self::Certificate(certificate) => Key::Certificate(certificate.id),
+            Self::Revision(revision) => Key::Revision(revision.id),
             Self::VolumeBinding(binding) => Key::VolumeBinding(binding.id),
         }
     }
@@ -74,6 +77,7 @@ impl Object {
             Self::Secret(secret) => secret.meta,
             Self::ManifestReference(reference) => reference.meta,
             Self::Certificate(certificate) => certificate.meta,
+            Self::Revision(revision) => revision.meta,
             Self::VolumeBinding(binding) => binding.meta,
         }
     }
@@ -94,6 +98,7 @@ impl Object {
             Self::Secret(secret) => Arc::make_mut(secret).meta = meta,
             Self::ManifestReference(reference) => Arc::make_mut(reference).meta = meta,
             Self::Certificate(certificate) => Arc::make_mut(certificate).meta = meta,
+            Self::Revision(revision) => Arc::make_mut(revision).meta = meta,
             Self::VolumeBinding(binding) => Arc::make_mut(binding).meta = meta,
         }
         self
@@ -113,6 +118,7 @@ impl Key {
             Self::Secret(_) => "secret or config",
             Self::ManifestReference(_) => "manifest reference",
             Self::Certificate(_) => "certificate",
+            Self::Revision(_) => "revision",
             Self::VolumeBinding(_) => "volume binding",
         }
     }
@@ -131,6 +137,7 @@ impl fmt::Display for Key {
             Self::Secret(id) => write!(f, "{id}"),
             Self::ManifestReference(id) => write!(f, "{id}"),
             Self::Certificate(id) => write!(f, "{id}"),
+            Self::Revision(id) => write!(f, "{} of service {}", id.number, id.service),
             Self::VolumeBinding(id) => write!(f, "{id}"),
         }
     }
@@ -162,6 +169,7 @@ from!(
     Secret,
     ManifestReference,
     Certificate,
+    Revision,
     VolumeBinding
 );
 
@@ -185,5 +193,6 @@ key_from!(
     Secret(SecretId),
     ManifestReference(ManifestReferenceId),
     Certificate(CertificateId),
+    Revision(RevisionId),
     VolumeBinding(VolumeBindingId)
 );

@@ -84,6 +84,7 @@ pub(crate) fn service(id: u128, name: &str) -> Service {
         spec_version_max: SpecVersion(1),
         endpoint: Endpoint::default(),
         update_status: None,
+        created_by: String::new(),
         scaling_decisions: Vec::new(),
         rebalance: None,
         schedule_status: None,

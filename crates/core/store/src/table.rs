@@ -79,7 +79,7 @@ impl<K: Ord + Clone, V> Table<K, V> {
         self.0.values().map(|row| &row.0)
     }
 
-    pub(crate) fn range(&self, keys: RangeInclusive<K>) -> impl Iterator<Item = &Arc<V>> {
+    pub(crate) fn range(&self, keys: RangeInclusive<K>) -> impl DoubleEndedIterator<Item = &Arc<V>> {
         self.0.range(keys).map(|(_, row)| &row.0)
     }
 }
@@ -119,7 +119,7 @@ impl<K: Ord + Clone> Set<K> {
         self.0.iter()
     }
 
-    pub(crate) fn range(&self, keys: RangeInclusive<K>) -> impl Iterator<Item = &K> {
+    pub(crate) fn range(&self, keys: RangeInclusive<K>) -> impl DoubleEndedIterator<Item = &K> {
         self.0.range(keys)
     }
 

@@ -103,6 +103,7 @@ impl Touched {
             Object::Secret(_)
             | Object::ManifestReference(_)
             | Object::Certificate(_)
+            | Object::Revision(_)
             | Object::VolumeBinding(_) => {}
         }
     }
@@ -262,14 +263,14 @@ mod tests {
                         Object::TaskTemplate(spec) => touched.has_service(spec.id.service),
                         Object::Task(task) => touched.has_service(task.service),
                         Object::Network(_) => touched.has_networks(),
-                        Object::Secret(_) | Object::ManifestReference(_) | Object::Certificate(_) | Object::VolumeBinding(_) => true,
+                        Object::Secret(_) | Object::ManifestReference(_) | Object::Certificate(_)| Object::Revision(_) | Object::VolumeBinding(_) => true,
                     };
                     prop_assert!(covered);
                 }
             }
             let decided_by = |view: &View| {
                 let is_decisive =
-                    |object: &Object| !matches!(object, Object::Secret(_) | Object::ManifestReference(_) | Object::Certificate(_));
+                    |object: &Object| !matches!(object, Object::Secret(_) | Object::ManifestReference(_) | Object::Certificate(_)| Object::Revision(_));
                 view.objects().filter(is_decisive).collect::<Vec<_>>()
             };
             prop_assert_eq!(touched.is_empty(), decided_by(&before) == decided_by(&after));

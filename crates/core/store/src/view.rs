@@ -10,6 +10,7 @@ use model::{
 };
 
 use crate::index::Indexes;
+use crate::revisions::Revisions;
 use crate::table::Table;
 use crate::tasks::Tasks;
 use crate::{Key, Object};
@@ -29,6 +30,7 @@ pub struct View {
     pub(crate) manifest_references: Table<ManifestReferenceId, ManifestReference>,
     pub(crate) certificates: Table<CertificateId, Certificate>,
     pub(crate) volume_bindings: Table<VolumeBindingId, VolumeBinding>,
+    pub(crate) revisions: Revisions,
     pub(crate) indexes: Indexes,
 }
 
@@ -123,6 +125,7 @@ impl View {
             Key::Task(id) => self.tasks.get(id).map(|object| Object::Task(Arc::clone(object))),
             Key::Network(id) => self.networks.get(&id).map(|object| Object::Network(Arc::clone(object))),
             Key::Secret(id) => self.secrets.get(&id).map(|object| Object::Secret(Arc::clone(object))),
+            Key::Revision(id) => self.revision(id).cloned().map(Object::Revision),
             Key::Certificate(id) => {
                 self.certificates.get(&id).map(|object| Object::Certificate(Arc::clone(object)))
             }
@@ -209,6 +212,7 @@ impl View {
             .chain(networks)
             .chain(secrets)
             .chain(references)
+            .chain(self.revisions().cloned().map(Object::Revision))
             .chain(self.certificates().map(|object| Object::Certificate(Arc::clone(object))))
             .chain(self.volume_bindings().map(|object| Object::VolumeBinding(Arc::clone(object))))
     }
@@ -221,6 +225,11 @@ impl View {
     /// Returns the services that wait for their dependencies before their first start or an update.
     pub fn services_awaiting_dependencies(&self) -> impl Iterator<Item = &Arc<Service>> {
         self.indexes.services_awaiting_dependencies().filter_map(|id| self.service(id))
+    }
+
+    /// Returns the services of a stack, ordered by id.
+    pub fn services_of_stack<'a>(&'a self, stack: &str) -> impl Iterator<Item = &'a Arc<Service>> + use<'a> {
+        self.indexes.services_of_stack(stack.into()).filter_map(|id| self.service(id))
     }
 
     /// Returns the network with this name, ignoring case.
@@ -311,9 +320,10 @@ impl View {
             manifest_references,
             certificates,
             volume_bindings,
+            revisions,
             indexes: _,
         } = self;
-        let tasks_and_specs = services.len() + specs.len() + tasks.len();
+        let tasks_and_specs = services.len() + revisions.table.len() + specs.len() + tasks.len();
         let files = secrets.len() + manifest_references.len() + certificates.len();
         clusters.len() + nodes.len() + networks.len() + volume_bindings.len() + files + tasks_and_specs
     }

@@ -41,6 +41,7 @@ mod policy;
 mod rebalance;
 mod resources;
 mod restart;
+mod revision;
 mod routes;
 mod run;
 mod secret;

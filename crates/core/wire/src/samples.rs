@@ -290,6 +290,7 @@ pub(crate) fn object() -> impl Strategy<Value = Object> {
         secret().prop_map(Object::from),
         manifest_reference().prop_map(Object::from),
         routes::certificate().prop_map(Object::from),
+        service::revision().prop_map(Object::from),
         volume::binding().prop_map(Object::from),
     ]
 }
@@ -302,6 +303,7 @@ fn key() -> impl Strategy<Value = Key> {
         template_id().prop_map(Key::TaskTemplate),
         task_id().prop_map(Key::Task),
         network_id().prop_map(Key::Network),
+        service::revision_id().prop_map(Key::Revision),
         secret_id().prop_map(Key::Secret),
         routes::certificate().prop_map(|certificate| Key::Certificate(certificate.id)),
         volume::binding().prop_map(|binding| Key::VolumeBinding(binding.id)),

@@ -80,7 +80,7 @@ impl ClusterLink {
 impl ClusterServices for ClusterLink {
     async fn images(
         &self,
-    ) -> Result<BTreeMap<String, Option<Digest>>, Box<dyn std::error::Error + Send + Sync>> {
+    ) -> Result<BTreeMap<String, model::UsedImage>, Box<dyn std::error::Error + Send + Sync>> {
         Ok(self.0.used_images().await?)
     }
 }

@@ -62,6 +62,9 @@ impl Names<'_> {
             Object::Task(task) => self.task_label(task),
             Object::Network(network) => format!("net {}", network.spec.name),
             Object::Secret(secret) => format!("{} {}", secret.kind, secret.spec.name),
+            Object::Revision(revision) => {
+                format!("revision {} of {}", revision.id.number, revision.spec.name)
+            }
             Object::Certificate(certificate) => format!("certificate {}", certificate.host),
             Object::VolumeBinding(binding) => volume::describe(binding),
             Object::ManifestReference(reference) => format!("manifest {}", reference.digest),

@@ -321,6 +321,7 @@ pub fn empty_service(name: &str) -> Service {
         spec_version_max: SpecVersion(1),
         endpoint: Endpoint::default(),
         update_status: None,
+        created_by: String::new(),
         scaling_decisions: Vec::new(),
         rebalance: None,
         schedule_status: None,

@@ -88,14 +88,17 @@ impl ClusterTags {
         Ok(nodes.filter(|name| !name.is_empty()).collect())
     }
 
-    pub(crate) async fn used_images(&self) -> Result<BTreeMap<String, Option<Digest>>, Status> {
+    pub(crate) async fn used_images(&self) -> Result<BTreeMap<String, model::UsedImage>, Status> {
         let list = async |channel| {
             let request = pb::ListUsedImagesRequest {};
             collect(ImageRegistryClient::new(channel).list_used_images(request).await?).await
         };
         let messages = self.0.request(list).await?;
         let images = messages.into_iter().flat_map(|message| message.images);
-        Ok(images.map(|pb::UsedImage { name, id }| (name, Digest::from_bytes(&id))).collect())
+        let convert = |pb::UsedImage { name, id, is_only_in_revisions }| {
+            (name, model::UsedImage { id: Digest::from_bytes(&id), is_only_in_revisions })
+        };
+        Ok(images.map(convert).collect())
     }
 
     pub(crate) async fn delete_unused(

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use identity::AnyManager;
-use image_reference::Digest;
 use tokio::sync::watch;
 use tonic::Code;
 
@@ -32,7 +31,7 @@ impl Managers {
     }
 
     /// Returns the images that services need, by their names in the specs, with their ids if the registry knows them.
-    pub async fn used_images(&self) -> Result<BTreeMap<String, Option<Digest>>, TagsError> {
+    pub async fn used_images(&self) -> Result<BTreeMap<String, model::UsedImage>, TagsError> {
         let Some(cluster) = self.cluster()? else { return Ok(BTreeMap::new()) };
         cluster.used_images().await.map_err(|status| {
             let is_outdated = status.code() == Code::Unimplemented;

@@ -28,6 +28,7 @@ pub(crate) fn check(scope: Scope<'_>, change: &Change) -> Result<(), Denied> {
         | Object::Task(_)
         | Object::ManifestReference(_)
         | Object::Certificate(_)
+        | Object::Revision(_)
         | Object::VolumeBinding(_) => refuse_kind(object),
     }
 }
@@ -38,6 +39,7 @@ pub(crate) fn check_owner(scope: Scope<'_>, object: &Object) -> Result<(), Denie
         Object::Service(service) => {
             service.active_specs().try_for_each(|spec| scope.check_labels(&spec.labels))
         }
+        Object::Revision(revision) => scope.check_labels(&revision.spec.labels),
         // A template keeps the labels that its service had at first.
         Object::TaskTemplate(template) => match scope.view.service(template.id.service) {
             Some(service) => scope.check_labels(&service.spec.labels),

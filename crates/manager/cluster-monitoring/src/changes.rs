@@ -40,6 +40,7 @@ pub fn changes(before: &View, after: &View, time: i64) -> WatchEvent {
             | Object::Secret(_)
             | Object::ManifestReference(_)
             | Object::Certificate(_)
+            | Object::Revision(_)
             | Object::VolumeBinding(_) => {}
         }
     }
@@ -58,6 +59,7 @@ fn id(object: &Object) -> Option<String> {
         | Object::Secret(_)
         | Object::ManifestReference(_)
         | Object::Certificate(_)
+        | Object::Revision(_)
         | Object::VolumeBinding(_) => None,
     }
 }

@@ -6,6 +6,11 @@ use image_reference::{Digest, Reference, RepositoryName};
 use model::{ManifestReference, ManifestReferenceId, ManifestReferenceKind, TaskTemplateId, Version};
 use store::{Change, Key, View};
 
+/// Returns the images of services, tasks and revisions.
+pub(crate) fn all_names(view: &View) -> BTreeSet<&str> {
+    view.revisions().flat_map(|revision| revision.spec.task.images()).chain(names(view)).collect()
+}
+
 /// Returns the images of services, of their previous specs, and of tasks that have not ended.
 pub(crate) fn names(view: &View) -> BTreeSet<&str> {
     let unfinished = view.tasks().filter(|task| !task.status.state.is_terminal());
@@ -37,7 +42,8 @@ pub(crate) fn delete_unused(
     digests: &BTreeSet<Digest>,
     based_on: Version,
 ) -> Vec<Change> {
-    let pinned = names(view).into_iter().filter_map(|name| Reference::parse_normalized(name).ok()?.digest());
+    let pinned =
+        all_names(view).into_iter().filter_map(|name| Reference::parse_normalized(name).ok()?.digest());
     let used: BTreeSet<Digest> = pinned.collect();
     let delete = |reference: &ManifestReference| {
         let version = reference.meta.version;

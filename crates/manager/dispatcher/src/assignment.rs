@@ -187,7 +187,7 @@ impl ChangedItems {
                 Object::Certificate(certificate) => {
                     keys.insert(ItemKey::Certificate(certificate.id));
                 }
-                Object::Cluster(_) | Object::ManifestReference(_) => {}
+                Object::Cluster(_) | Object::ManifestReference(_) | Object::Revision(_) => {}
                 Object::VolumeBinding(binding) => {
                     keys.extend(
                         after

@@ -31,12 +31,14 @@ pub trait ClusterServices: Send + Sync {
     /// knows them. A host without a cluster has none.
     async fn images(
         &self,
-    ) -> Result<BTreeMap<String, Option<Digest>>, Box<dyn std::error::Error + Send + Sync>>;
+    ) -> Result<BTreeMap<String, model::UsedImage>, Box<dyn std::error::Error + Send + Sync>>;
 }
 
 /// The images that pruning has to keep for services.
 pub struct ProtectedImages {
     pub ids: BTreeSet<Digest>,
+    /// Those of `ids` that only revisions need, and that can be pulled again. A full disk takes precedence over them.
+    evictable: BTreeSet<Digest>,
     /// Why the managers could not be asked. `ids` then has every image that may be a last copy.
     pub error: Option<String>,
 }
@@ -108,21 +110,28 @@ impl ImageGc {
     pub async fn protected_images(&self) -> ProtectedImages {
         match self.cluster.images().await {
             Ok(used) => {
-                let mut ids = self.images.images_for_tasks(used.keys().map(String::as_str));
-                ids.extend(used.into_values().flatten());
-                ProtectedImages { ids, error: None }
+                let ids_of = |is_selected: fn(&model::UsedImage) -> bool| {
+                    let selected = || used.iter().filter(|(_, image)| is_selected(image));
+                    let mut ids = self.images.images_for_tasks(selected().map(|(name, _)| name.as_str()));
+                    ids.extend(selected().filter_map(|(_, image)| image.id));
+                    ids
+                };
+                let ids = ids_of(|_| true);
+                let needed =
+                    &ids_of(|image| !image.is_only_in_revisions) | &self.images.images_without_registry();
+                ProtectedImages { evictable: &ids - &needed, ids, error: None }
             }
             Err(error) => {
                 let mut ids = self.recorded_images().await;
                 ids.extend(self.images.images_without_registry());
-                ProtectedImages { ids, error: Some(format::error_chain(&*error)) }
+                ProtectedImages { ids, evictable: BTreeSet::new(), error: Some(format::error_chain(&*error)) }
             }
         }
     }
 
     /// Returns the id of a service's image whose manifest was pushed to the registry of the cluster.
     pub(crate) async fn id_of_pushed_image(&self, name: &str) -> Option<Digest> {
-        self.cluster.images().await.ok()?.remove(name)?
+        self.cluster.images().await.ok()?.remove(name)?.id
     }
 
     async fn recorded_images(&self) -> BTreeSet<Digest> {
@@ -136,7 +145,8 @@ impl ImageGc {
         if matches!(self.images.is_above(self.watermark), Ok(false)) {
             return;
         }
-        service_images.extend(self.protected_images().await.ids);
+        let protected = self.protected_images().await;
+        service_images.extend(&protected.ids - &protected.evictable);
         let container_images = self.engine.images_in_use().into_iter().map(|used| used.image);
         let in_use: Vec<Digest> = service_images.into_iter().chain(container_images).collect();
         match self.images.collect_garbage(&in_use, self.watermark).await {

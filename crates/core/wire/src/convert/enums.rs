@@ -35,6 +35,8 @@ enums! {
     Protocol { Tcp, Udp, Sctp }
     PublishMode { Ingress, Host }
     RestartCondition { None, OnFailure, Any }
+    RevisionAction { Create, Update, Rollback, AutomaticRollback, Remove, Prune }
+    RevisionOutcome { Pending, Succeeded, Failed, Superseded }
     Role { Worker, Manager }
     SecretKind { Secret, Config }
     UserRole { View, Deploy, Admin }

@@ -17,6 +17,7 @@ impl From<&Object> for pb::Object {
             Object::Task(task) => Kind::Task(task.as_ref().into()),
             Object::Network(network) => Kind::Network(network.as_ref().into()),
             Object::Secret(secret) => Kind::Secret(secret.as_ref().into()),
+            Object::Revision(revision) => Kind::Revision(Box::new(revision.as_ref().into())),
             Object::Certificate(certificate) => Kind::Certificate(certificate.as_ref().into()),
             Object::VolumeBinding(binding) => Kind::VolumeBinding(binding.as_ref().into()),
             Object::ManifestReference(reference) => Kind::ManifestReference(reference.as_ref().into()),
@@ -39,6 +40,7 @@ impl TryFrom<pb::Object> for Object {
             Kind::Task(task) => convert_message::<_, model::Task>(task, "task")?.into(),
             Kind::Network(network) => convert_message::<_, model::Network>(network, "network")?.into(),
             Kind::Secret(secret) => convert_message::<_, model::Secret>(secret, "secret")?.into(),
+            Kind::Revision(revision) => convert_message::<_, model::Revision>(*revision, "revision")?.into(),
             Kind::Certificate(certificate) => {
                 convert_message::<_, model::Certificate>(certificate, "certificate")?.into()
             }

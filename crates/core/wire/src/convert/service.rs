@@ -23,6 +23,7 @@ impl From<&Service> for pb::Service {
             update_status,
             is_awaiting_dependencies,
             scaling_decisions,
+            created_by,
             rebalance,
             schedule_status,
         } = service;
@@ -39,6 +40,7 @@ impl From<&Service> for pb::Service {
             endpoint: Some(endpoint.into()),
             update_status: to_optional_message(update_status),
             is_awaiting_dependencies: *is_awaiting_dependencies,
+            created_by: created_by.clone(),
             scaling_decisions: to_messages(scaling_decisions),
             rebalance: rebalance.as_deref().map(Into::into),
             schedule_status: schedule_status.as_deref().map(Into::into),
@@ -64,6 +66,7 @@ impl TryFrom<pb::Service> for Service {
             update_status,
             is_awaiting_dependencies,
             scaling_decisions,
+            created_by,
             rebalance,
             schedule_status,
         } = service;
@@ -81,6 +84,7 @@ impl TryFrom<pb::Service> for Service {
             update_status: convert_optional(update_status, "update_status")?,
             rebalance: convert_optional(rebalance, "rebalance")?.map(Box::new),
             schedule_status: convert_optional(schedule_status, "schedule_status")?.map(Box::new),
+            created_by,
             scaling_decisions: scaling_decisions.into_iter().map(Into::into).collect(),
             is_awaiting_dependencies,
         })

@@ -178,6 +178,7 @@ pub(super) fn service() -> BoxedStrategy<Service> {
                 (update_status, held, scaling_decisions, rebalance, schedule_status),
             )| {
                 Service {
+                    created_by: spec.name.to_uppercase(),
                     id,
                     meta,
                     spec,
@@ -196,5 +197,32 @@ pub(super) fn service() -> BoxedStrategy<Service> {
                 }
             },
         )
+        .boxed()
+}
+
+pub(super) fn revision_id() -> impl Strategy<Value = RevisionId> {
+    (service_id(), any::<u32>()).prop_map(|(service, number)| RevisionId { service, number })
+}
+
+pub(super) fn revision() -> BoxedStrategy<Revision> {
+    use RevisionAction::{AutomaticRollback, Create, Prune, Remove, Rollback, Update};
+    use RevisionOutcome::{Failed, Pending, Succeeded, Superseded};
+    let action = select(vec![Create, Update, Rollback, AutomaticRollback, Remove, Prune]);
+    let outcome = select(vec![Pending, Succeeded, Failed, Superseded]);
+    let numbers = any::<(u32, Option<u32>)>();
+    (revision_id(), meta(), numbers, time(), text(), text(), action, outcome, service_spec(), maybe(text()))
+        .prop_map(|(id, meta, numbers, at, user, deployment, action, outcome, spec, auth)| Revision {
+            id,
+            meta,
+            stack_number: numbers.0,
+            restored_stack_number: numbers.1,
+            at,
+            user,
+            deployment,
+            action,
+            outcome,
+            spec,
+            registry_auth: auth.map(RegistryAuth),
+        })
         .boxed()
 }
