@@ -33,6 +33,7 @@ mod omitempty;
 mod progress;
 mod rebalance;
 mod resources;
+mod revision;
 mod route;
 mod schedule;
 mod secret;
@@ -90,6 +91,7 @@ pub use rebalance::{Rebalance, TaskMove};
 pub use resources::{
     DiscreteResource, GenericResource, Limits, NamedResource, Platform, Reservations, Resources,
 };
+pub use revision::{DEPLOYMENT_HEADER, Revision, RollbackPlan, RollbackStep};
 pub use route::RouteSummary;
 pub use schedule::{Run, RunCreated, ScheduleStatus};
 pub use secret::{ConfigReference, FileTarget, Secret, SecretCreated, SecretReference, SecretSpec};
