@@ -13,7 +13,7 @@ pub const RULE: Rule = Rule {
 
 /// The crates that make decisions, and the data model.
 pub const CRATES: &[&str] =
-    &["model", "store", "orchestrator", "allocator", "scheduler", "explanation", "authorization"];
+    &["model", "store", "orchestrator", "allocator", "scheduler", "explanation", "revision", "authorization"];
 /// The only other crates that they may use.
 const LIBRARIES: &[&str] = &[
     "thiserror",

@@ -1,0 +1,100 @@
+//! The revisions as users see them.
+
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use model::{
+    Meta, Mode, RegistryAuth, Revision, RevisionAction, RevisionId, RevisionOutcome, Service, ServiceSpec,
+    TaskTemplateId, Timestamp,
+};
+use store::View;
+
+use crate::{REVISIONS_MAX, outcome};
+
+/// Returns the revisions of a service, oldest first. There is at least one.
+pub fn of_service(view: &View, service: &Service, now: Timestamp) -> Vec<Arc<Revision>> {
+    let mut revisions: Vec<_> = view.revisions_of_service(service.id).cloned().collect();
+    revisions.pop();
+    revisions.push(latest(view, service, now));
+    revisions
+}
+
+/// Returns the revisions of the present and the removed services of a stack, oldest first.
+pub fn of_stack(view: &View, stack: &str, now: Timestamp) -> Vec<Arc<Revision>> {
+    let removed =
+        view.removals_of_stack(stack).flat_map(|removal| view.revisions_of_service(removal.id.service));
+    let present = view.services_of_stack(stack).flat_map(|service| of_service(view, service, now));
+    let mut revisions: Vec<_> = removed.cloned().chain(present).collect();
+    revisions.sort_by_key(|revision| revision.stack_number);
+    revisions
+}
+
+/// Returns the numbers of the revisions that a stack keeps; none if it does not exist.
+pub fn stack_numbers(view: &View, stack: &str) -> RangeInclusive<u32> {
+    let latest = match view.revisions_of_stack(stack, 0..=u32::MAX).next_back() {
+        Some(revision) => revision.stack_number,
+        None => view.services_of_stack(stack).next().is_some().into(),
+    };
+    latest.saturating_sub(REVISIONS_MAX) + 1..=latest
+}
+
+/// Returns the latest revision of a service, with its present outcome.
+pub(crate) fn latest(view: &View, service: &Service, now: Timestamp) -> Arc<Revision> {
+    let mut revision =
+        view.latest_revision(service.id).cloned().unwrap_or_else(|| implicit(view, service).into());
+    if revision.outcome == RevisionOutcome::Pending {
+        Arc::make_mut(&mut revision).outcome = outcome::evaluate(view, service, now);
+    }
+    revision
+}
+
+/// Returns the first revision of a service that has none stored. It is part of the first revision of its stack.
+fn implicit(view: &View, service: &Service) -> Revision {
+    let spec = service.requested_spec().clone();
+    let is_original = service.requested_version().0 == 1;
+    Revision {
+        id: RevisionId { service: service.id, number: 1 },
+        meta: Meta::default(),
+        stack_number: spec.stack().is_some().into(),
+        at: view.template(template_id(service)).map_or(service.meta, |template| template.meta).created_at,
+        user: if is_original { service.created_by.clone() } else { String::new() },
+        deployment: String::new(),
+        action: if is_original { RevisionAction::Create } else { RevisionAction::Update },
+        restored_stack_number: None,
+        outcome: RevisionOutcome::Pending,
+        spec,
+        registry_auth: registry_auth(view, service),
+    }
+}
+
+/// Returns the credentials for the latest spec of a service.
+pub(crate) fn registry_auth(view: &View, service: &Service) -> Option<RegistryAuth> {
+    view.template(template_id(service))?.registry_auth.clone()
+}
+
+fn template_id(service: &Service) -> TaskTemplateId {
+    TaskTemplateId { service: service.id, version: service.requested_version() }
+}
+
+/// Returns a spec with those values of `current` that are not part of a revision: scaling and restarts are no releases.
+pub(crate) fn with_unrecorded_values(spec: &ServiceSpec, current: &ServiceSpec) -> ServiceSpec {
+    let mut spec = spec.clone();
+    if let Some(replicas) = spec.replicas().and(current.replicas()) {
+        spec.mode = Mode::Replicated { replicas };
+    }
+    spec.task.force_update = current.task.force_update;
+    // Managers derive it from the labels.
+    spec.endpoint.route_format = current.endpoint.route_format;
+    // The docker client rewrites an absent window as 0.
+    if let (Some(policy), Some(current)) = (&mut spec.task.restart, &current.task.restart)
+        && policy.finite_window() == current.finite_window()
+    {
+        policy.window = current.window;
+    }
+    spec
+}
+
+/// Returns `true` if a change between the specs is no new revision.
+pub(crate) fn is_same_revision(a: &ServiceSpec, b: &ServiceSpec) -> bool {
+    with_unrecorded_values(a, b) == *b
+}

@@ -1,0 +1,146 @@
+//! The revisions that a change of a service adds, ends and deletes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::{Meta, Revision, RevisionAction, RevisionId, RevisionOutcome, Service, ServiceId, Timestamp};
+use store::{Change, Feature, Key, Object, View};
+
+use crate::REVISIONS_MAX;
+use crate::history::{self, is_same_revision};
+
+/// The longest pause between two writes of a deployment that is known only by its client.
+const PAUSE_MAX: Duration = Duration::from_secs(60);
+
+/// The origin of a change.
+#[derive(Debug, Clone, Default)]
+pub struct Author {
+    pub user: String,
+    /// The same for all writes of one command: the id of its deployment, or else its process or connection.
+    pub deployment: String,
+    /// Set if the client has named a deployment.
+    pub is_deployment: bool,
+    pub is_rollback: bool,
+    pub restored_stack_number: Option<u32>,
+}
+
+/// Adds the changes of revisions that follow from those of services.
+pub fn record(view: &View, author: &Author, now: Timestamp, changes: &mut Vec<Change>) {
+    let recorder = Recorder { view, author, now };
+    let mut added = Vec::new();
+    for change in &mut *changes {
+        if let Change::Put(Object::Service(service)) = change {
+            if view.service(service.id).is_none() {
+                Arc::make_mut(service).created_by.clone_from(&author.user);
+            }
+            added.extend(recorder.record_write(service));
+        } else if let Change::Delete(Key::Service(id), _) = change {
+            added.extend(view.service(*id).into_iter().flat_map(|service| recorder.record_removal(service)));
+        }
+    }
+    if !added.is_empty() && view.supports(Feature::Revisions) {
+        changes.append(&mut added);
+    }
+}
+
+/// Returns the deletions of all revisions of a service, oldest first.
+pub fn discard(view: &View, service: ServiceId) -> impl Iterator<Item = Change> {
+    view.revisions_of_service(service).map(delete)
+}
+
+fn delete(revision: &Arc<Revision>) -> Change {
+    Change::Delete(revision.id.into(), revision.meta.version)
+}
+
+/// Decides on revisions in the state before a change.
+pub(crate) struct Recorder<'a> {
+    pub view: &'a View,
+    pub author: &'a Author,
+    pub now: Timestamp,
+}
+
+impl Recorder<'_> {
+    fn record_write(&self, service: &Service) -> Vec<Change> {
+        let spec = service.requested_spec();
+        let action = |regular| if self.author.is_rollback { RevisionAction::Rollback } else { regular };
+        match self.view.service(service.id) {
+            // The first revision follows from the service, and is stored with the second.
+            None if spec.stack().is_none() => Vec::new(),
+            None => vec![self.add(service, None, action(RevisionAction::Create))],
+            Some(current) if is_same_revision(current.requested_spec(), spec) => Vec::new(),
+            // The users of one stack must not get the specs of another.
+            Some(current) if current.requested_spec().stack() != spec.stack() => {
+                discard(self.view, service.id)
+                    .chain([self.add(service, None, action(RevisionAction::Update))])
+                    .collect()
+            }
+            Some(current) => self.append(service, self.ended(current), action(RevisionAction::Update)),
+        }
+    }
+
+    fn record_removal(&self, service: &Service) -> Vec<Change> {
+        if service.requested_spec().stack().is_none() {
+            return discard(self.view, service.id).collect();
+        }
+        let action = if self.author.is_deployment { RevisionAction::Prune } else { RevisionAction::Remove };
+        self.append(service, self.ended(service), action)
+    }
+
+    /// Returns the latest revision of a service, with its final outcome and its last credentials.
+    fn ended(&self, service: &Service) -> Revision {
+        let mut revision = Arc::unwrap_or_clone(history::latest(self.view, service, self.now));
+        if revision.outcome == RevisionOutcome::Pending {
+            revision.outcome = RevisionOutcome::Superseded;
+        }
+        Revision { registry_auth: history::registry_auth(self.view, service), ..revision }
+    }
+
+    /// Returns the changes that let the spec of a service follow a revision.
+    pub(crate) fn append(&self, service: &Service, ended: Revision, action: RevisionAction) -> Vec<Change> {
+        let is_expired =
+            |revision: &&Arc<Revision>| revision.id.number + REVISIONS_MAX <= ended.id.number + 1;
+        let mut changes: Vec<_> =
+            self.view.revisions_of_service(service.id).take_while(is_expired).map(delete).collect();
+        changes.push(self.add(service, Some(&ended), action));
+        if self.view.revision(ended.id).is_none_or(|stored| **stored != ended) {
+            changes.push(Change::Put(ended.into()));
+        }
+        changes
+    }
+
+    fn add(&self, service: &Service, predecessor: Option<&Revision>, action: RevisionAction) -> Change {
+        let (number, stack_number) = predecessor.map_or((0, 0), |it| (it.id.number, it.stack_number));
+        let spec = service.requested_spec().clone();
+        let revision = Revision {
+            id: RevisionId { service: service.id, number: number + 1 },
+            meta: Meta::default(),
+            stack_number: spec.stack().map_or(0, |stack| self.stack_number(stack, stack_number)),
+            at: self.now,
+            user: self.author.user.clone(),
+            deployment: self.author.deployment.clone(),
+            action,
+            restored_stack_number: self.author.restored_stack_number,
+            outcome: if action.is_removal() { RevisionOutcome::Succeeded } else { RevisionOutcome::Pending },
+            spec,
+            // They can be renewed, and are copied from the task template when the revision ends.
+            registry_auth: None,
+        };
+        Change::Put(revision.into())
+    }
+
+    /// Returns the revision of the stack, later than `after`, that this deployment has begun, or else a new one.
+    /// Concurrent writes arrive at the same number.
+    fn stack_number(&self, stack: &str, after: u32) -> u32 {
+        let Author { user, deployment, is_deployment, .. } = self.author;
+        let is_own = |number: &u32| {
+            self.view.revisions_of_stack(stack, *number..=*number).next_back().is_some_and(|last| {
+                !deployment.is_empty()
+                    && (&last.user, &last.deployment) == (user, deployment)
+                    && (*is_deployment || self.now.duration_since(last.at) <= PAUSE_MAX)
+            })
+        };
+        let numbers = history::stack_numbers(self.view, stack);
+        let next = numbers.end() + 1;
+        numbers.rev().take_while(|number| *number > after).find(is_own).unwrap_or(next)
+    }
+}
