@@ -99,6 +99,11 @@ impl Proposer {
         changes.iter().try_for_each(|change| view.check_support(change, own_node))
     }
 
+    /// Returns `true` if the changes can be applied atomically.
+    pub fn fits_one_entry(&self, changes: &[Change]) -> bool {
+        ENTRY_OVERHEAD_BYTES + changes.iter().map(wire::entry::size_of).sum::<usize>() <= self.entry_bytes_max
+    }
+
     /// Applies the changes in as many entries as their size requires, in order. The state must be valid after
     /// each change.
     pub async fn propose_in_parts(&self, changes: Vec<Change>) -> Result<u64, UpdateError> {

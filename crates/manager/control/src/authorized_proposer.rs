@@ -1,10 +1,12 @@
-//! The proposer of a client, which authorizes each change in the state on which it is based.
+//! The proposer of a client, which authorizes each change in the state on which it is based, and records
+//! the revisions of services in the same entry.
 
 use std::ops::Deref;
 
 use authorization::{Denied, Operation, Principal};
 use consensus::{Proposer, UpdateError};
-use store::{Change, View};
+use revision::Author;
+use store::{Change, Key, View};
 
 /// A proposer that refuses the changes which its client may not make.
 #[derive(Clone)]
@@ -12,6 +14,7 @@ pub(crate) struct AuthorizedProposer {
     pub inner: Proposer,
     /// Absent for clients with full access, and for the daemon itself.
     pub principal: Option<Principal>,
+    pub author: Author,
 }
 
 impl AuthorizedProposer {
@@ -23,9 +26,29 @@ impl AuthorizedProposer {
         let decide = |view: &View| {
             let changes = decide(view)?;
             self.authorize_changes(view, &changes)?;
-            Ok(changes)
+            Ok(self.with_revisions(view, changes))
         };
         self.inner.update(decide).await
+    }
+
+    fn with_revisions(&self, view: &View, mut changes: Vec<Change>) -> Vec<Change> {
+        let count = changes.len();
+        revision::record(view, &self.author, self.inner.now(), &mut changes);
+        // A very large service remains writable, without revisions.
+        if changes.len() > count && !self.inner.fits_one_entry(&changes) {
+            changes.truncate(count);
+            for index in 0..count {
+                if let Key::Service(id) = changes[index].key() {
+                    changes.extend(revision::discard(view, id));
+                }
+            }
+        }
+        changes
+    }
+
+    /// Returns a proposer whose changes are recorded as rollbacks.
+    pub fn for_rollback(&self) -> Self {
+        Self { author: Author { is_rollback: true, ..self.author.clone() }, ..self.clone() }
     }
 
     /// Like [`Proposer::propose`].

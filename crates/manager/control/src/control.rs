@@ -5,6 +5,7 @@ use std::sync::Arc;
 use authorization::Principal;
 use consensus::{Proposer, ReadError, UpdateError};
 use model::{RegistryAuth, Timestamp};
+use revision::Author;
 use store::View;
 use tokio::sync::Mutex;
 
@@ -26,7 +27,7 @@ pub struct Control {
 impl Control {
     /// Creates the operations with this manager's proposer.
     pub fn new(proposer: Proposer, clock: fn() -> Timestamp) -> Self {
-        let proposer = AuthorizedProposer { inner: proposer, principal: None };
+        let proposer = AuthorizedProposer { inner: proposer, principal: None, author: Author::default() };
         Self { proposer, clock, registry_auth: None, is_dry_run: false, route_lock: Arc::default() }
     }
 
@@ -39,6 +40,12 @@ impl Control {
     /// Returns the operations for a user, whose role limits the changes.
     pub fn with_principal(mut self, principal: Option<Principal>) -> Self {
         self.proposer.principal = principal;
+        self
+    }
+
+    /// Returns the operations whose revisions have this origin.
+    pub fn with_author(mut self, author: Author) -> Self {
+        self.proposer.author = author;
         self
     }
 

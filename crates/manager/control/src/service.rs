@@ -61,7 +61,8 @@ impl Control {
     /// Rolls back to the spec before the last update.
     pub async fn rollback_service(&self, id: ServiceId, version: Version) -> Result<(), Error> {
         let _routes = self.route_lock.lock().await;
-        let result = self.proposer.update(|view| {
+        let proposer = self.proposer.for_rollback();
+        let result = proposer.update(|view| {
             let service = self.find_for_update(view, id, version)?;
             let Some((mut spec, spec_version)) = service.rollback_target() else {
                 return Err(Error::new(

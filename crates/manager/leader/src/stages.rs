@@ -17,6 +17,7 @@ pub const STAGES: &[Stage] = &[
     Stage { name: "orchestrator", plan: orchestrator::plan },
     Stage { name: "allocator", plan: allocator::plan },
     Stage { name: "scheduler", plan: scheduler::plan },
+    Stage { name: "revisions", plan: revision::plan },
 ];
 
 /// Runs all stages on a view and returns the combined plan.
@@ -46,7 +47,7 @@ mod tests {
 
         cluster.run_stage(run);
 
-        assert_eq!(names, ["bindings", "orchestrator", "allocator", "scheduler"]);
+        assert_eq!(names, ["bindings", "orchestrator", "allocator", "scheduler", "revisions"]);
         let tasks: Vec<_> = cluster.view.tasks().collect();
         assert_eq!(tasks.len(), 2);
         for task in tasks {
