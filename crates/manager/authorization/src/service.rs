@@ -96,6 +96,7 @@ fn check_reserved_labels(labels: &ServiceLabels) -> Result<(), Denied> {
         has_volumes_per_node: _,
         autoscale: _,
         traffic: _,
+        schedule: _,
         has_auto_rebalance: _,
         ports: _,
         host_ips: _,

@@ -20,6 +20,7 @@ pub struct ServiceExtensions {
     pub has_volumes_per_node: bool,
     pub autoscale: AutoscaleSettings,
     pub traffic: TrafficPolicy,
+    pub schedule: ScheduleSettings,
     /// Set if surplus tasks move when a node joins or returns.
     pub has_auto_rebalance: bool,
     /// The ports of the containers that have options.
