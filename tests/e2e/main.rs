@@ -33,6 +33,7 @@ mod failing_replicas;
 mod first_steps;
 mod global;
 mod golden_output;
+mod host_addresses;
 mod image_build;
 mod image_distribution;
 mod invalid_input;
