@@ -37,6 +37,7 @@ use store::{Draft, Env, Touched, View};
 
 pub use crate::delayed_start::delayed_starts;
 pub use crate::global::eligible_nodes;
+pub use crate::rollout::{has_unfinished_update, start_version};
 use crate::scope::Scope;
 pub use crate::startup_dependencies::missing_dependencies;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{ClusterSpec, Service, ServiceId, SpecVersion, Task, TaskId, TaskState, Timestamp, UpdateState};
+use model::{ClusterSpec, Service, ServiceId, SpecVersion, Task, TaskId, TaskState, Timestamp};
 use store::{Draft, ServiceExtent, Touched, View};
 
 use crate::scope::Scope;
@@ -105,8 +105,7 @@ fn oldest_ended(view: &View, service: &Service, slot: &Slot, limit: usize) -> Ve
 fn needed_for_decisions(service: &Service, slot: &Slot) -> BTreeSet<TaskId> {
     let waiting = slot.desired_tasks().filter(|task| task.desired_state < TaskState::Running);
     let predecessors = waiting.filter_map(|task| slot.before(task.id).first());
-    let state = service.update_status.as_ref().map(|status| status.state);
-    let is_updated = state.is_some_and(UpdateState::is_in_progress);
+    let is_updated = service.is_rolling_out();
     let is_previous_version = |task: &&Arc<Task>| is_updated && task.spec_version != service.spec_version;
     let previous_version = slot.tasks().iter().find(is_previous_version);
     predecessors.chain(slot.newest()).chain(previous_version).map(|task| task.id).collect()
@@ -121,8 +120,7 @@ fn unused_versions(
     deleted: &BTreeSet<TaskId>,
 ) -> BTreeSet<SpecVersion> {
     if let Some(service) = view.service(id) {
-        candidates.remove(&service.spec_version);
-        service.previous.iter().for_each(|previous| _ = candidates.remove(&previous.1));
+        service.stored_versions().for_each(|version| _ = candidates.remove(&version));
     }
     let mut tasks = view.tasks_of_service(id).filter(|task| !deleted.contains(&task.id));
     while !candidates.is_empty()

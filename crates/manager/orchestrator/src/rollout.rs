@@ -5,8 +5,10 @@
 
 mod failure_check;
 mod progress;
+mod version;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::{
     FailureAction, Service, Task, TaskState, Timestamp, UpdateConfig, UpdateOrder, UpdateState, UpdateStatus,
@@ -18,6 +20,7 @@ use crate::slots::{Slot, SlotKey};
 pub(crate) use failure_check::check_failures;
 use progress::UpdateProgress;
 pub(crate) use progress::monitor;
+pub use version::{has_unfinished_update, start_version};
 
 /// Finishes slots whose new task runs, updates further slots within the parallelism limit, and maintains the update
 /// status.
@@ -28,8 +31,9 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
         update_skipped_slots(service_plan, config.order);
         return;
     }
+    let delay = batch_delay(service_plan, &config);
     let progress =
-        UpdateProgress::of(&service_plan.service, &service_plan.slots, config.delay, service_plan.env.now);
+        UpdateProgress::of(&service_plan.service, &service_plan.slots, delay, service_plan.env.now);
     if progress.dirty.is_empty() && progress.replacing == 0 {
         complete(service_plan, &config, &progress);
         return;
@@ -43,6 +47,27 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     if let (false, Some(time)) = (progress.dirty.is_empty(), progress.delay_end) {
         service_plan.wake_at(time);
     }
+}
+
+/// Returns the time between the start of a new task and the update of the next slot. Until one task has passed the
+/// monitoring period, it is at least that period: a version that crashes soon would otherwise replace all replicas
+/// before its first failure.
+fn batch_delay(service_plan: &ServicePlan<'_, '_>, config: &UpdateConfig) -> Duration {
+    let dirty = service_plan.slots.iter().filter(|(_, slot)| progress::is_dirty(slot, &service_plan.service));
+    let mut old = dirty.flat_map(|(_, slot)| slot.desired_tasks());
+    match is_unproven(service_plan, config) && old.any(|task| task.status.state == TaskState::Running) {
+        true => config.delay.max(monitor(config)),
+        false => config.delay,
+    }
+}
+
+/// Returns `true` during an update that reacts to failures, until one of its tasks has passed the monitoring period.
+fn is_unproven(service_plan: &ServicePlan<'_, '_>, config: &UpdateConfig) -> bool {
+    let (service, now) = (&service_plan.service, service_plan.env.now);
+    let mut tasks = service_plan.slots.iter().flat_map(|(_, slot)| slot.desired_tasks());
+    config.failure_action != FailureAction::Continue
+        && service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::Updating)
+        && !tasks.any(|task| progress::has_passed_monitor(task, service, monitor(config), now))
 }
 
 /// Returns the configuration of the update or rollback in progress.
@@ -66,11 +91,12 @@ pub(crate) fn config_of(service: &Service) -> UpdateConfig {
     }
 }
 
-/// Returns `true` if a new update has to start.
+/// Returns `true` if a new update has to start. A resumed one does even if it has reached all slots.
 pub(crate) fn needs_update(service_plan: &ServicePlan<'_, '_>) -> bool {
     let mut slots = service_plan.slots.iter();
     service_plan.service.update_status.is_none()
-        && slots.any(|(_, slot)| progress::is_dirty(slot, &service_plan.service))
+        && (service_plan.service.fallback.is_some()
+            || slots.any(|(_, slot)| progress::is_dirty(slot, &service_plan.service)))
 }
 
 /// Returns `true` if an update is in progress; starts one if there are dirty slots.
@@ -179,6 +205,10 @@ pub(crate) fn update_slot(service_plan: &mut ServicePlan<'_, '_>, key: SlotKey, 
 
 /// Completes the update once the last tasks have passed the monitoring period.
 fn complete(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig, progress: &UpdateProgress) {
+    let is_resumed = progress.updated == 0 && service_plan.service.fallback.is_some();
+    if is_resumed && is_unproven(service_plan, config) && monitor_earlier_tasks(service_plan, config) {
+        return;
+    }
     let now = service_plan.env.now;
     let watched_until = match config.failure_action {
         FailureAction::Continue => None,
@@ -203,6 +233,27 @@ fn complete(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig, progr
     set_status(service_plan, UpdateStatus { state, completed_at: Some(now), message, ..status });
 }
 
+/// Monitors the tasks that a resumed update had created before its pause, and pauses again if none is left. Returns
+/// `true` if the update cannot complete yet.
+fn monitor_earlier_tasks(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig) -> bool {
+    let newest = || service_plan.slots.iter().filter_map(|(_, slot)| slot.newest());
+    let live = || newest().filter(|task| task.is_live());
+    if live().next().is_some() {
+        let started = live().filter(|task| task.is_ready()).map(|task| progress::running_since(task)).min();
+        if let Some(time) = started {
+            service_plan.wake_at(time.plus(monitor(config)));
+        }
+        return true;
+    }
+    let failed = newest().find(|task| matches!(task.status.state, TaskState::Failed | TaskState::Rejected));
+    let (Some(task), Some(status)) = (failed, service_plan.service.update_status.clone()) else {
+        return false;
+    };
+    let message = format!("update paused due to failure or early termination of task {}", task.id);
+    set_status(service_plan, UpdateStatus { state: UpdateState::Paused, message, ..status });
+    true
+}
+
 /// Completes the update of a global service that has no tasks because no node is eligible. Clients wait either for
 /// tasks or for this status.
 pub(crate) fn complete_without_tasks(service_plan: &mut ServicePlan<'_, '_>) {
@@ -221,6 +272,10 @@ pub(crate) fn complete_without_tasks(service_plan: &mut ServicePlan<'_, '_>) {
 }
 
 fn set_status(service_plan: &mut ServicePlan<'_, '_>, status: UpdateStatus) {
-    Arc::make_mut(&mut service_plan.service).update_status = Some(status);
+    let service = Arc::make_mut(&mut service_plan.service);
+    if !matches!(status.state, UpdateState::Updating | UpdateState::Paused) {
+        service.fallback = None;
+    }
+    service.update_status = Some(status);
     service_plan.draft.put(Arc::clone(&service_plan.service));
 }

@@ -132,13 +132,15 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
 
     /// Returns the version of the oldest ready task, since the previous version may have failed too.
     fn serving_version(&self, state: UpdateState) -> Option<SpecVersion> {
-        let Service { id, spec_version, previous, .. } = &*self.service;
+        let Service { id, spec_version, previous, fallback, .. } = &*self.service;
         let ready = self.view().tasks_of_service(*id).filter(|task| task.is_live() && task.is_ready());
         let oldest = ready.min_by_key(|task| task.meta.created_at).map(|task| task.spec_version);
         if state == UpdateState::RollbackPaused {
             return oldest;
         }
-        oldest.filter(|version| version != spec_version).or(previous.as_ref().map(|previous| previous.1))
+        oldest
+            .filter(|version| version != spec_version)
+            .or(fallback.as_ref().or(previous.as_ref()).map(|target| target.1))
     }
 
     /// Creates a task in each of these empty slots, which are ordered. Only the first one is added to `slots`.

@@ -3,10 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{FailureAction, Service, Task, Timestamp, UpdateState, UpdateStatus};
+use model::{
+    FailureAction, RestartCondition, Service, Task, TaskState, Timestamp, UpdateState, UpdateStatus,
+};
 
 use super::progress::{self, UpdateProgress};
 use super::{config_of, set_status};
+use crate::restart;
 use crate::service_plan::ServicePlan;
 use crate::slots::Slots;
 
@@ -19,6 +22,7 @@ pub(crate) fn check_failures(service_plan: &mut ServicePlan<'_, '_>) {
         return;
     }
     let mut failed = failed(&service_plan.service, &service_plan.slots, progress::monitor(&config));
+    failed.retain(|task| !is_expected_end(service_plan, task));
     failed.extend(not_listening(&service_plan.service, &service_plan.slots, service_plan.env.now));
     let Some(last) = failed.last() else { return };
     let progress =
@@ -58,6 +62,18 @@ fn failed<'a>(service: &Service, slots: &'a Slots, monitor: Duration) -> Vec<&'a
     failed
 }
 
+/// Returns `true` for the end of a task that runs once: it has exited with 0, is not restarted, and has not replaced a
+/// task that had to be stopped.
+fn is_expected_end(service_plan: &ServicePlan<'_, '_>, task: &Task) -> bool {
+    let Some(slot) = service_plan.slots.get(service_plan.slots.key_of(task)) else { return false };
+    let had_ended = |old: &Arc<Task>| {
+        old.status.state.is_unrequested_end() && old.meta.updated_at <= task.meta.created_at
+    };
+    task.status.state == TaskState::Complete
+        && restart::policy_of(service_plan.view(), task).condition != RestartCondition::Any
+        && slot.before(task.id).first().is_none_or(had_ended)
+}
+
 /// Returns the new tasks that have waited too long for their ports.
 fn not_listening<'a>(
     service: &Service,
@@ -73,7 +89,7 @@ fn not_listening<'a>(
 fn roll_back(service_plan: &mut ServicePlan<'_, '_>, message: String) {
     let started_at = Some(service_plan.env.now);
     let service = Arc::make_mut(&mut service_plan.service);
-    if let Some(previous) = service.rollback_target() {
+    if let Some(previous) = service.automatic_rollback_target() {
         (service.spec, service.spec_version) = previous;
         service.previous = None;
         service.spec_based_on = service.meta.version;

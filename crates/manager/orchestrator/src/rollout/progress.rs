@@ -94,6 +94,14 @@ pub(super) fn running_since(task: &Task) -> Timestamp {
     reported.min(task.meta.updated_at).max(task.meta.created_at)
 }
 
+/// Returns `true` if a task of the current version has been ready for the monitoring period.
+pub(super) fn has_passed_monitor(task: &Task, service: &Service, monitor: Duration, now: Timestamp) -> bool {
+    task.spec_version == service.spec_version
+        && task.is_live()
+        && task.is_ready()
+        && running_since(task).plus(monitor) <= now
+}
+
 /// Returns the time until which an update waits for the ports of a new task, if it does.
 pub(super) fn listen_deadline(slot: &Slot, task: &Task) -> Option<Timestamp> {
     let is_waiting = task.is_live() && task.is_awaiting_ports() && !readiness::has_started(slot, task);
