@@ -1,15 +1,17 @@
 //! The orchestrator: decides which tasks should exist, of which version, and which ones are deleted.
 //!
 //! * [`plan`]: creates tasks and changes their desired states. It also writes the update status of services, and the
-//!   spec when a failed update is rolled back.
+//!   spec when a pending update starts or a failed update is rolled back.
 //! * [`delayed_starts`]: returns the tasks whose start is delayed, and until when.
 //! * [`eligible_nodes`]: returns the nodes on which a global service may start tasks.
-//! * [`missing_dependencies`]: returns the services that another one waits for before its first start.
+//! * [`start_blockers`], [`update_blockers`]: return the dependencies that a first start or an update waits for.
+//! * [`start_version`]: puts a new spec into effect.
 //!
 //! It never chooses an address, and never writes observed states. `scheduler` chooses nodes, also for rebalancing. All
 //! delays are derived from stored objects, so that a new leader continues where the previous one stopped.
 
 mod delayed_start;
+mod dependencies;
 mod eviction;
 mod global;
 mod global_job;
@@ -27,7 +29,6 @@ mod scale;
 mod scope;
 mod service_plan;
 mod slots;
-mod startup_dependencies;
 mod template_labels;
 
 use std::collections::BTreeSet;
@@ -36,23 +37,23 @@ use model::{Mode, ServiceId, TaskId, TaskState};
 use store::{Draft, Env, Touched, View};
 
 pub use crate::delayed_start::delayed_starts;
+pub use crate::dependencies::{start_blockers, update_blockers};
 pub use crate::global::eligible_nodes;
 pub use crate::rollout::{has_unfinished_update, start_version};
 use crate::scope::Scope;
-pub use crate::startup_dependencies::missing_dependencies;
 
 /// Plans the changes after which each service has its desired tasks.
 pub fn plan(draft: &mut Draft, touched: &Touched, env: &mut Env<'_>) {
     let excess_tasks = overcommit::find_excess_tasks(draft.view(), touched);
     let services = affected_services(draft.view(), touched);
-    let waiting = startup_dependencies::affected_waiting_services(draft.view(), &services);
+    let waiting = dependencies::affected_waiting_services(draft.view(), &services);
     for id in services.difference(&waiting) {
         let scope = touched.only_slots(*id).map_or(Scope::All, Scope::Changed);
         plan_service(draft, *id, scope, &excess_tasks, env);
     }
     // Services that wait for dependencies come last, since the plans of other services may let them start.
     for id in waiting {
-        startup_dependencies::plan(draft, id, env.now);
+        dependencies::plan(draft, id, env.now);
         plan_service(draft, id, Scope::All, &excess_tasks, env);
     }
 }

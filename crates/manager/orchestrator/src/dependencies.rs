@@ -1,0 +1,163 @@
+//! The order in which services start and are updated.
+//!
+//! Before the first start, tasks are created, scheduled and prepared, and start once all dependencies satisfy their
+//! conditions. An update stays [pending](model::PendingUpdate) until those that have changed do. Restarts, scaling and
+//! rollbacks never wait, so that the failure of a dependency does not spread.
+
+mod graph;
+mod state;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::{BlockReason, Blocker, Condition, PendingUpdate, Service, ServiceId, ServiceSpec, Timestamp};
+use store::{Draft, ServiceExtent, Touched, View};
+
+use crate::rollout;
+use graph::Edge;
+
+/// The time for which a first start waits for a dependency that does not exist. The services of a stack are created one
+/// after the other. A dependency that was removed will never appear, and whoever removed it does not need it.
+const MISSING_SERVICE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Lets a waiting service or update start if its dependencies are ready.
+pub(crate) fn plan(draft: &mut Draft, id: ServiceId, now: Timestamp) {
+    let Some(mut service) = draft.view().service(id).cloned() else { return };
+    if let Some(pending) = &service.pending {
+        return plan_update(draft, &service, pending, now);
+    }
+    let blockers = start_blockers(draft.view(), &service, now);
+    if blockers.is_empty() {
+        Arc::make_mut(&mut service).is_awaiting_dependencies = false;
+        draft.put(service);
+    } else if blockers.iter().any(|blocker| blocker.reason == BlockReason::Missing) {
+        draft.wake_at(missing_service_deadline(&service), Touched::for_service(id, ServiceExtent::Whole));
+    }
+}
+
+fn plan_update(draft: &mut Draft, service: &Service, pending: &PendingUpdate, now: Timestamp) {
+    let view = draft.view();
+    let blockers = blockers(view, service.id, &pending.spec, |edge, _| {
+        is_listed(pending, edge) || has_changed_since(view, edge, pending.since)
+    });
+    if blockers.is_empty() {
+        let mut next = Service { pending: None, ..service.clone() };
+        rollout::start_version(view, &mut next, (pending.spec.clone(), pending.spec_version), now);
+        draft.put(next);
+    } else if blockers != pending.blockers {
+        let pending = Some(Box::new(PendingUpdate { blockers, ..pending.clone() }));
+        draft.put(Service { pending, ..service.clone() });
+    }
+}
+
+/// Returns the waiting services that are in the given set, or depend on one of its members.
+pub(crate) fn affected_waiting_services(view: &View, services: &BTreeSet<ServiceId>) -> BTreeSet<ServiceId> {
+    let is_affected = |edge: &Edge<'_>| edge.target.is_none_or(|target| services.contains(&target.id));
+    let affected = view.services_awaiting_dependencies().filter(|service| {
+        services.contains(&service.id)
+            || graph::edges(view, service.id, service.requested_spec()).iter().any(is_affected)
+    });
+    affected.map(|service| service.id).collect()
+}
+
+/// Returns the dependencies that the first start of a service waits for.
+pub fn start_blockers(view: &View, service: &Service, now: Timestamp) -> Vec<Blocker> {
+    if !service.is_awaiting_dependencies {
+        return Vec::new();
+    }
+    blockers(view, service.id, &service.spec, |edge, reason| match reason {
+        BlockReason::Missing => edge.is_direct && now < missing_service_deadline(service),
+        BlockReason::RolledBack => has_changed_since(view, edge, state::changed_at(view, service)),
+        reason => edge.is_direct || is_unfinished(edge, reason),
+    })
+}
+
+/// Returns the dependencies that the update of a service to this spec has to wait for. `deployment` identifies the
+/// `stack deploy` that writes it.
+///
+/// A deployment states all services of its stack, so it replaces what a pending update has waited for. Another write may
+/// be an edit of the pending spec, and keeps that. It ignores failures before the last update or rollback of the
+/// service, so that the running version can be fixed after a release was given up.
+pub fn update_blockers(
+    view: &View,
+    service: &Service,
+    spec: &ServiceSpec,
+    deployment: Option<&str>,
+) -> Vec<Blocker> {
+    let known = &service.spec.labels.extensions().dependencies;
+    blockers(view, service.id, spec, |edge, reason| {
+        let is_added = edge.is_direct && !known.iter().any(|known| edge.has_name(&known.service));
+        let is_awaited = match deployment {
+            Some(deployment) => is_unfinished(edge, reason) || is_written_by(view, edge, deployment),
+            None => {
+                service.pending.as_ref().is_some_and(|pending| is_listed(pending, edge))
+                    || is_unfinished(edge, reason)
+                        && has_changed_since(view, edge, state::changed_at(view, service))
+            }
+        };
+        is_awaited || is_added && reason != BlockReason::RolledBack
+    })
+}
+
+/// Returns the dependencies that are not ready for a reason which `counts`.
+fn blockers(
+    view: &View,
+    id: ServiceId,
+    spec: &ServiceSpec,
+    counts: impl Fn(&Edge<'_>, BlockReason) -> bool,
+) -> Vec<Blocker> {
+    let edges = graph::edges(view, id, spec);
+    let has_cycle = edges.iter().any(|edge| edge.leads_to(id));
+    let is_first_start = view.service(id).is_some_and(|service| service.is_awaiting_dependencies);
+    // Updates in a cycle would wait for each other forever.
+    let is_deadlock = |target: &Service| {
+        has_cycle && !is_first_start && target.is_blocked() && graph::depends_on(view, target, id)
+    };
+    let mut named = BTreeSet::new();
+    let blockers = edges.iter().filter_map(|edge| {
+        let counts = |reason: &BlockReason| counts(edge, *reason);
+        let reason = match edge.target {
+            None => Some(BlockReason::Missing).filter(counts),
+            // The next run of a scheduled job may be days away.
+            Some(target) if target.requested_spec().schedule().is_some() => None,
+            Some(target) if target.id == id || is_deadlock(target) => None,
+            Some(target) => state::unfinished_change(view, target)
+                .filter(counts)
+                .or_else(|| state::unmet_condition(view, target, edge.dependency.condition).filter(counts)),
+        }?;
+        let name = edge.target.map_or(&edge.dependency.service, |target| &target.spec.name);
+        named.insert(name).then(|| Blocker { service: name.clone(), reason })
+    });
+    blockers.collect()
+}
+
+/// Returns `true` for an update or a run that has not succeeded, as opposed to a service that is only unhealthy.
+fn is_unfinished(edge: &Edge<'_>, reason: BlockReason) -> bool {
+    match reason {
+        BlockReason::NotUpdated | BlockReason::Paused | BlockReason::NotCompleted => true,
+        BlockReason::Failed => edge.dependency.condition == Condition::Completed,
+        BlockReason::NotStarted
+        | BlockReason::NotHealthy
+        | BlockReason::RolledBack
+        | BlockReason::Missing => false,
+    }
+}
+
+fn is_listed(pending: &PendingUpdate, edge: &Edge<'_>) -> bool {
+    pending.blockers.iter().any(|blocker| edge.has_name(&blocker.service))
+}
+
+fn has_changed_since(view: &View, edge: &Edge<'_>, time: Timestamp) -> bool {
+    edge.target.is_some_and(|target| state::changed_at(view, target) > time)
+}
+
+fn is_written_by(view: &View, edge: &Edge<'_>, deployment: &str) -> bool {
+    edge.target.is_some_and(|target| {
+        view.revisions_of_service(target.id).any(|revision| revision.deployment == deployment)
+    })
+}
+
+fn missing_service_deadline(service: &Service) -> Timestamp {
+    service.meta.created_at.plus(MISSING_SERVICE_TIMEOUT)
+}
