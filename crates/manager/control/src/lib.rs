@@ -43,6 +43,7 @@ mod scaling;
 mod schedule_spec;
 mod secret;
 mod service;
+mod spec_change;
 mod traefik;
 mod traefik_warning;
 mod unsupported;

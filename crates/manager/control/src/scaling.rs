@@ -144,7 +144,8 @@ pub(crate) fn keep_replicas(
     read_version: Version,
     spec: &mut ServiceSpec,
 ) -> Result<(), Error> {
-    let current = service.spec.autoscale_bounds().and(service.spec.replicas());
+    let stored = service.requested_spec();
+    let current = stored.autoscale_bounds().and(stored.replicas());
     let (Some(current), Some(requested)) = (current, spec.replicas()) else { return Ok(()) };
     let Some(bounds) = spec.autoscale_bounds() else {
         if service.replicas_at(read_version) == Some(requested)
@@ -158,7 +159,7 @@ pub(crate) fn keep_replicas(
     if service.replicas_at(read_version).is_none_or(|read| read == requested)
         || is_from_docker_stack_deploy(spec, &service.spec)
     {
-        spec.mode = service.spec.mode.clone();
+        spec.mode = stored.mode.clone();
     } else if !(bounds.min..=bounds.max).contains(&requested) {
         let name = &spec.name;
         let text = format!(
@@ -179,6 +180,24 @@ pub(crate) fn is_scaling_only(current: &ServiceSpec, next: &ServiceSpec) -> bool
         && crate::service::has_same_tasks(current, next)
         && (&task.placement, update, rollback, endpoint)
             == (&next.task.placement, &next.update, &next.rollback, &next.endpoint)
+}
+
+/// Returns the running spec with the scaling that a write applies to the pending one.
+pub(crate) fn apply_to_running(service: &Service, next: &ServiceSpec) -> Result<ServiceSpec, Error> {
+    let (pending, mut running) = (service.requested_spec(), service.spec.clone());
+    if pending.mode != next.mode || pending == next {
+        running.mode = next.mode.clone();
+    }
+    let names = LABELS.iter().map(|label| label.name);
+    for name in names.filter(|name| pending.labels.get(*name) != next.labels.get(*name)) {
+        running.labels.edit(|labels| match next.labels.get(name) {
+            Some(text) => labels.insert(name.to_owned(), text.clone()),
+            None => labels.remove(name),
+        });
+    }
+    check(&running)?;
+    clamp(&mut running, Some(&service.spec));
+    Ok(running)
 }
 
 /// Returns `true` for a spec of `docker stack deploy`. It has the names of all networks, whereas `scale` and `update` send

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use authorization::Operation;
 use image_reference::Reference;
 use model::{
-    Endpoint, Meta, Mode, Service, ServiceId, ServiceSpec, SpecVersion, TaskSpec, TaskTemplate, UpdateState,
-    UpdateStatus, Version,
+    Endpoint, Meta, Mode, Service, ServiceId, ServiceSpec, SpecVersion, TaskSpec, TaskTemplate,
+    TaskTemplateId, Version,
 };
 use route::LabelFormat;
 use store::{Change, Key, View};
@@ -27,6 +27,7 @@ pub fn spec_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
         crate::volume_warnings(view, spec),
         crate::route_warning::route_warnings(view, spec),
         scaling::warnings(view, spec),
+        Vec::from_iter(crate::spec_change::order_warning(view, spec)),
         crate::schedule_spec::warnings(view, spec),
         crate::host_ips::warnings(view, spec),
         Vec::from_iter(crate::rebalance::warning(spec)),
@@ -89,7 +90,7 @@ impl Control {
                     format!("service {name} cannot go back to its previous spec: {error}"),
                 )
             })?;
-            Ok(self.replace_spec(view, service, spec, Some(spec_version)))
+            Ok(self.roll_back_spec(view, service, spec, Some(spec_version)))
         });
         result.await.map(|_| ())
     }
@@ -150,7 +151,7 @@ impl Control {
             is_awaiting_dependencies: !spec.labels.extensions().dependencies.is_empty(),
             spec,
         };
-        let template = self.template(view, &service);
+        let template = self.template(view, &service, &service.spec, version);
         Ok(vec![Change::Put(template.into()), Change::Put(service.into())])
     }
 
@@ -160,8 +161,33 @@ impl Control {
         view: &View,
         service: &Service,
         read_version: Version,
-        mut spec: ServiceSpec,
+        spec: ServiceSpec,
     ) -> Result<Vec<Change>, Error> {
+        self.update_spec(view, service, self.check_update(view, service, read_version, spec)?)
+    }
+
+    /// Returns the changes that roll a service back to any earlier spec. Replicas that still run it stay.
+    pub(crate) fn restore_changes(
+        &self,
+        view: &View,
+        service: &Service,
+        read_version: Version,
+        spec: ServiceSpec,
+    ) -> Result<Vec<Change>, Error> {
+        let spec = self.check_update(view, service, read_version, spec)?;
+        let mut stored = service.stored_specs().zip(service.stored_versions());
+        let version = stored.find(|(stored, _)| has_same_tasks(stored, &spec)).map(|(_, version)| version);
+        Ok(self.roll_back_spec(view, service, spec, version))
+    }
+
+    /// Validates the new spec of a service, and returns it as it is stored.
+    fn check_update(
+        &self,
+        view: &View,
+        service: &Service,
+        read_version: Version,
+        mut spec: ServiceSpec,
+    ) -> Result<ServiceSpec, Error> {
         scaling::keep_replicas(service, read_version, &mut spec)?;
         let spec = validate(view, spec, Some(service))?;
         if spec.name != service.spec.name {
@@ -172,63 +198,19 @@ impl Control {
         }
         self.check_routes(view, &spec, Some(service))?;
         volume_options::check(view, &spec, Some(&service.spec))?;
-        Ok(self.replace_spec(view, service, spec, None))
-    }
-
-    fn replace_spec(
-        &self,
-        view: &View,
-        service: &Service,
-        spec: ServiceSpec,
-        rollback_version: Option<SpecVersion>,
-    ) -> Vec<Change> {
-        let mut changes = Vec::new();
-        let mut next = service.clone();
-        next.spec_based_on = service.meta.version;
-        let previous_spec = std::mem::replace(&mut next.spec, spec);
-        if next.spec.mode != previous_spec.mode || next.spec.autoscale_bounds().is_none() {
-            next.scaling_decisions.clear();
-        }
-        let is_job = next.spec.mode.is_job();
-        // Each update of a job runs it again, and each run has its own version.
-        let rollback_version = rollback_version.filter(|_| !is_job);
-        if rollback_version.is_none() && (is_job || !has_same_tasks(&next.spec, &previous_spec)) {
-            let template = self.template(view, &next);
-            next.spec_version_max = SpecVersion(service.spec_version_max.0 + 1);
-            next.spec_version = next.spec_version_max;
-            changes.push(Change::Put(TaskTemplate { id: next.template_id(), ..template }.into()));
-        } else {
-            next.spec_version = rollback_version.unwrap_or(service.spec_version);
-            changes.extend(self.refresh_template(view, &next));
-        }
-        let keeps_version = rollback_version.is_none() && next.spec_version == service.spec_version;
-        // Scaling is the first reaction to a version that misbehaves, and must not resume its update.
-        let keeps_status =
-            keeps_version && service.is_rolling_out() && scaling::is_scaling_only(&previous_spec, &next.spec);
-        let continues_update = keeps_status || keeps_version && has_unfinished_update(view, service);
-        match next.previous.as_mut().filter(|_| continues_update) {
-            // The version that is being rolled out may be broken, and must not become the target of a rollback.
-            Some(target) if next.spec.mode != previous_spec.mode => target.0.mode = next.spec.mode.clone(),
-            Some(_) => {}
-            None if keeps_status => {}
-            None => next.previous = Some(Box::new((previous_spec, service.spec_version))),
-        }
-        if !keeps_status {
-            next.update_status = rollback_version.map(|_| UpdateStatus {
-                state: UpdateState::RollbackStarted,
-                started_at: Some((self.clock)()),
-                completed_at: None,
-                message: "manually requested rollback".into(),
-            });
-        }
-        changes.push(Change::Put(next.into()));
-        changes
+        Ok(spec)
     }
 
     /// Returns the task template of a service. Values that the user did not set come from the cluster's defaults and
     /// from the previous version.
-    fn template(&self, view: &View, service: &Service) -> TaskTemplate {
-        let mut task = service.spec.task.clone();
+    pub(crate) fn template(
+        &self,
+        view: &View,
+        service: &Service,
+        spec: &ServiceSpec,
+        version: SpecVersion,
+    ) -> TaskTemplate {
+        let mut task = spec.task.clone();
         if task.log_driver.is_none() {
             task.log_driver = view.cluster().and_then(|cluster| cluster.spec.log_driver.clone());
         }
@@ -242,47 +224,27 @@ impl Control {
                     .authorize(view, Operation::Administer("sends credentials to another registry"))
                     .is_ok()
         };
-        let previous = view.template(service.template_id()).filter(may_reuse);
+        let previous = view.template(service.requested_template_id()).filter(may_reuse);
         let previous_auth = previous.and_then(|spec| spec.registry_auth.clone());
         TaskTemplate {
-            id: service.template_id(),
+            id: TaskTemplateId { service: service.id, version },
             meta: Meta::default(),
-            service_name: service.spec.name.clone(),
-            service_labels: service.spec.labels.to_map().into(),
+            service_name: spec.name.clone(),
+            service_labels: spec.labels.to_map().into(),
             task,
-            endpoint: service.spec.endpoint.clone(),
+            endpoint: spec.endpoint.clone(),
             registry_auth: self.registry_auth.clone().or(previous_auth),
         }
     }
 
     /// Updates the fields of a template that do not affect running tasks: the placement, and the credentials for
     /// future tasks.
-    fn refresh_template(&self, view: &View, service: &Service) -> Option<Change> {
-        let current = view.template(service.template_id())?;
+    pub(crate) fn refresh_template(&self, view: &View, service: &Service) -> Option<Change> {
+        let current = view.template(service.requested_template_id())?;
         let mut renewed = TaskTemplate::clone(current);
-        renewed.task.placement.clone_from(&service.spec.task.placement);
+        renewed.task.placement.clone_from(&service.requested_spec().task.placement);
         renewed.registry_auth = self.registry_auth.clone().or(renewed.registry_auth);
         (renewed != **current).then(|| Change::Put(renewed.into()))
-    }
-}
-
-/// Returns `true` if an update is running, paused, or about to be started by the orchestrator.
-fn has_unfinished_update(view: &View, service: &Service) -> bool {
-    match &service.update_status {
-        Some(status) => matches!(status.state, UpdateState::Updating | UpdateState::Paused),
-        None => {
-            let previous = service
-                .previous
-                .as_ref()
-                .map(|previous| previous.1)
-                .filter(|version| *version < service.spec_version);
-            // After a paused update was continued, all slots may have failing tasks of the new version.
-            let is_unproven = |task: &Arc<model::Task>| {
-                task.spec_version != service.spec_version || task.status.state != model::TaskState::Running
-            };
-            previous.is_some()
-                && view.tasks_of_service(service.id).any(|task| task.is_live() && is_unproven(task))
-        }
     }
 }
 
@@ -305,7 +267,7 @@ pub(crate) fn has_same_tasks(a: &ServiceSpec, b: &ServiceSpec) -> bool {
 }
 
 /// Returns the registries from which nodes pull for a task.
-fn registries(task: &TaskSpec) -> BTreeSet<Option<String>> {
+pub(crate) fn registries(task: &TaskSpec) -> BTreeSet<Option<String>> {
     task.images().map(registry_of).collect()
 }
 
