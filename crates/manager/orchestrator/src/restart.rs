@@ -6,10 +6,10 @@ use std::time::Duration;
 use model::{RestartCondition, RestartPolicy, Task, TaskState};
 use store::View;
 
-use crate::delayed_start;
 use crate::node_loss::{self, NodeLoss};
 use crate::service_plan::ServicePlan;
 use crate::slots::Slot;
+use crate::{delayed_start, rollout};
 
 /// Shuts down tasks that have ended or whose node is lost, and creates replacements in the same slots if the restart
 /// policy allows it.
@@ -17,11 +17,29 @@ use crate::slots::Slot;
 /// The replacement of a task on a lost node starts immediately, since the old one cannot be stopped. Others start
 /// after the restart delay, when the old task has stopped.
 pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
+    stop_retries_beside_ended_tasks(service_plan);
     let desired_tasks = service_plan.slots.iter().flat_map(|(_, slot)| slot.desired_tasks());
     let ended: Vec<Arc<Task>> =
         desired_tasks.filter(|task| needs_replacement(service_plan.view(), task)).cloned().collect();
     for task in ended {
         replace(service_plan, &task);
+    }
+}
+
+/// Stops the attempts of a paused update in slots whose old task has ended, so that the old version is restarted. With
+/// both versions restarting in one slot, neither would have a restart delay.
+fn stop_retries_beside_ended_tasks(service_plan: &mut ServicePlan<'_, '_>) {
+    if !rollout::keeps_old_version(&service_plan.service) {
+        return;
+    }
+    let (view, version) = (service_plan.view(), service_plan.service.spec_version);
+    let slots = service_plan.slots.iter().map(|(_, slot)| slot).filter(|slot| {
+        let mut old = slot.desired_tasks().filter(|task| task.spec_version != version);
+        old.any(|task| needs_replacement(view, task) && can_restart(view, slot, task))
+    });
+    let retries = slots.flat_map(Slot::desired_tasks).filter(|task| task.spec_version == version);
+    for task in retries.cloned().collect::<Vec<_>>() {
+        service_plan.advance(&task, TaskState::Shutdown);
     }
 }
 

@@ -91,6 +91,13 @@ pub(crate) fn config_of(service: &Service) -> UpdateConfig {
     }
 }
 
+/// Returns `true` while a start-first update is paused. That order promises availability, so a slot that has no task of
+/// the old version left is restarted with that version.
+pub(crate) fn keeps_old_version(service: &Service) -> bool {
+    service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::Paused)
+        && config_of(service).order == UpdateOrder::StartFirst
+}
+
 /// Returns `true` if a new update has to start. A resumed one does even if it has reached all slots.
 pub(crate) fn needs_update(service_plan: &ServicePlan<'_, '_>) -> bool {
     let mut slots = service_plan.slots.iter();

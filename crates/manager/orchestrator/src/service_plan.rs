@@ -11,9 +11,9 @@ use model::{
 use store::{Draft, Env, ServiceExtent, Touched, View};
 
 use crate::eviction::Evictions;
-use crate::readiness;
 use crate::scope::Scope;
 use crate::slots::{Slot, SlotKey, Slots};
+use crate::{readiness, rollout};
 
 /// The planning state of one service. Changes are written to the draft and applied to the slots.
 #[derive(Debug)]
@@ -122,7 +122,11 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
         let is_reached = || {
             self.slots.get(key).and_then(Slot::newest).is_some_and(|task| task.spec_version == *spec_version)
         };
+        let is_empty = || self.slots.get(key).is_none_or(|slot| slot.desired_tasks().next().is_none());
         match update_status {
+            Some(status) if rollout::keeps_old_version(&self.service) && is_empty() => {
+                self.serving_version(status.state).unwrap_or(*spec_version)
+            }
             Some(status) if status.state.is_paused() && spec.replicas().is_some() && !is_reached() => {
                 self.serving_version(status.state).unwrap_or(*spec_version)
             }
