@@ -1,0 +1,91 @@
+//! Versions that crash, and the targets of their rollbacks.
+
+use crate::planned_cluster::PlannedCluster;
+
+#[tokio::test]
+async fn version_that_crashes_after_three_seconds_replaces_at_most_one_batch() {
+    for (order, kept) in [("stop-first", 3), ("start-first", 4)] {
+        let mut cluster = PlannedCluster::with(&["web x4 image=v1"]).await;
+
+        cluster.update(&format!("web x4 image=bad order={order}")).await;
+        cluster.run(60).await;
+
+        assert_eq!(cluster.running("web").matches("v1").count(), kept, "{order}");
+        assert!(cluster.status("web").starts_with("update paused"));
+    }
+}
+
+#[tokio::test]
+async fn paused_start_first_update_restores_the_old_version() {
+    for (before, after) in [("x0", "x1"), ("x1", "x1"), ("global", "global")] {
+        let mut cluster = PlannedCluster::with(&[&format!("web {before} image=v1")]).await;
+        cluster.update(&format!("web {after} image=bad order=start-first")).await;
+        cluster.run(6).await;
+        assert_eq!(cluster.running("web"), "v1");
+
+        cluster.crash("web").await;
+        cluster.run(20).await;
+
+        assert_eq!(cluster.running("web"), "v1");
+        assert!(cluster.status("web").starts_with("update paused"));
+    }
+}
+
+#[tokio::test]
+async fn only_the_first_batch_waits_for_the_monitoring_period() {
+    let mut cluster = PlannedCluster::with(&["web x4 image=v1"]).await;
+
+    cluster.update("web x4 image=v2").await;
+    cluster.run(4).await;
+    assert_eq!(cluster.running("web"), "v1 v1 v1 v2");
+
+    cluster.run(2).await;
+    assert_eq!(cluster.running("web"), "v2 v2 v2 v2");
+}
+
+#[tokio::test]
+async fn resumed_update_pauses_again_and_keeps_its_rollback_target() {
+    for restart in ["any", "none"] {
+        let mut cluster = PlannedCluster::with(&["web image=v1"]).await;
+
+        for change in ["", "", "", "max=5", "max=6"] {
+            cluster.update(&format!("web image=bad restart={restart} {change}")).await;
+            cluster.run(21).await;
+            assert!(cluster.status("web").starts_with("update paused"), "{restart} {change}");
+        }
+        cluster.roll_back("web").await;
+        cluster.run(1).await;
+
+        assert_eq!(cluster.running("web"), "v1");
+    }
+}
+
+#[tokio::test]
+async fn only_automatic_rollbacks_skip_versions_that_never_worked() {
+    for (second, seconds, expected) in
+        [("bad", 10, "v1"), ("unhealthy", 10, "v1"), ("v2", 0, "v1"), ("v2", 10, "v2")]
+    {
+        let mut cluster = PlannedCluster::with(&["web image=v1"]).await;
+        cluster.update(&format!("web image={second}")).await;
+        cluster.run(seconds).await;
+
+        cluster.update("web image=bad3 on-failure=rollback").await;
+        let (manual, _) = cluster.manager.service("web").rollback_target().unwrap();
+        cluster.run(20).await;
+
+        assert_eq!(manual.task.container.image, second);
+        assert_eq!(cluster.running("web"), expected, "{second} for {seconds} s");
+    }
+}
+
+#[tokio::test]
+async fn exit_with_zero_fails_an_update_only_if_the_old_task_was_running() {
+    for (first, expected) in [("once", "update completed"), ("v1", "update paused")] {
+        let mut cluster = PlannedCluster::with(&[&format!("web restart=failure image={first}")]).await;
+
+        cluster.update("web restart=failure image=once2").await;
+        cluster.run(20).await;
+
+        assert!(cluster.status("web").starts_with(expected), "{first}");
+    }
+}

@@ -1,0 +1,158 @@
+//! A manager with the orchestrator, a simulated clock, and tasks whose image determines what they do.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use control::Control;
+use model::{Task, TaskState, TaskStatus, Timestamp};
+use store::{Change, Draft, Env, Touched, View};
+use testkit::notation;
+
+use crate::support::{Cluster, spec};
+
+thread_local!(static NOW: Cell<Timestamp> = const { Cell::new(notation::NOW) });
+
+fn now() -> Timestamp {
+    NOW.set(NOW.get().plus(Duration::from_micros(1)));
+    NOW.get()
+}
+
+pub struct PlannedCluster {
+    pub manager: Cluster,
+    planned: View,
+    wakeups: store::Wakeups,
+    last_id: u128,
+}
+
+impl PlannedCluster {
+    /// Returns a cluster in which these services have converged.
+    pub async fn with(services: &[&str]) -> Self {
+        let manager = Cluster::with_clock(now).await;
+        let mut node = notation::node("m manager format=4");
+        (node.id, node.meta) = (manager.node, manager.view().node(manager.node).unwrap().meta);
+        manager.put(vec![Change::Put(node.into())]).await;
+        let mut cluster = Self { planned: manager.view(), manager, wakeups: Default::default(), last_id: 0 };
+        cluster.deploy(services).await;
+        cluster.run(20).await;
+        cluster
+    }
+
+    /// Returns the operations of a new `stack deploy`.
+    pub fn deployment(&self) -> Control {
+        let deployment = self.manager.view().index().to_string();
+        self.manager.control.clone().with_author(revision::Author {
+            deployment,
+            is_deployment: true,
+            ..Default::default()
+        })
+    }
+
+    pub async fn deploy(&self, services: &[&str]) {
+        let control = self.deployment();
+        for words in services {
+            write(&control, words).await;
+        }
+    }
+
+    pub async fn update(&self, words: &str) {
+        write(&self.manager.control, words).await;
+    }
+
+    pub async fn roll_back(&self, name: &str) {
+        let service = self.manager.service(name);
+        self.manager.control.rollback_service(service.id, service.meta.version).await.unwrap();
+    }
+
+    /// Lets a running task of a service fail.
+    pub async fn crash(&self, name: &str) {
+        let (view, id) = (self.manager.view(), self.manager.service(name).id);
+        let mut task = Task::clone(view.tasks_of_service(id).find(|task| task.is_ready()).unwrap());
+        task.apply_status(TaskStatus::new(TaskState::Failed, now(), ""));
+        self.manager.put(vec![Change::Put(task.into())]).await;
+    }
+
+    /// Lets time pass. Passes are incremental, as on a leader.
+    pub async fn run(&mut self, seconds: u64) {
+        for _ in 0..seconds {
+            while self.plan().await | self.report().await {}
+            NOW.set(now().plus(Duration::from_secs(1)));
+        }
+    }
+
+    /// Returns the images of the running tasks of a service, sorted.
+    pub fn running(&self, name: &str) -> String {
+        let view = self.manager.view();
+        let tasks = view.tasks_of_service(self.manager.service(name).id);
+        let mut images: Vec<_> =
+            tasks.filter(|task| task.is_ready()).map(|task| image(&view, task)).collect();
+        images.sort();
+        images.join(" ")
+    }
+
+    pub fn status(&self, name: &str) -> String {
+        self.manager.service(name).reported_update_status().map(|status| status.message).unwrap_or_default()
+    }
+
+    async fn plan(&mut self) -> bool {
+        let (view, now) = (self.manager.view(), now());
+        let mut touched = Touched::between(&self.planned, &view);
+        touched.merge(self.wakeups.due(now));
+        self.planned = view.clone();
+        let mut draft = Draft::new(view);
+        let mut next_id = || {
+            self.last_id += 1;
+            self.last_id
+        };
+        orchestrator::plan(&mut draft, &touched, &mut Env { now, next_id: &mut next_id });
+        let plan = draft.into_plan();
+        self.wakeups.advance(now, plan.wakeups);
+        self.commit(plan.changes).await
+    }
+
+    async fn report(&self) -> bool {
+        let view = self.manager.view();
+        let changes = view.tasks().filter(|task| !task.status.state.is_terminal()).filter_map(|task| {
+            let state = next_state(task, image(&view, task)).filter(|state| *state > task.status.state)?;
+            let mut task = Task::clone(task);
+            task.apply_status(TaskStatus::new(state, now(), ""));
+            Some(Change::Put(task.into()))
+        });
+        self.commit(changes.collect()).await
+    }
+
+    async fn commit(&self, changes: Vec<Change>) -> bool {
+        if changes.is_empty() {
+            return false;
+        }
+        self.manager.put(changes).await;
+        true
+    }
+}
+
+/// Creates or updates a service of a stack.
+pub async fn write(control: &Control, words: &str) {
+    let spec = spec(&format!("{words} stack=shop"));
+    match control.view().service_by_name(&spec.name) {
+        Some(service) => control.update_service(service.id, service.meta.version, spec).await.unwrap(),
+        None => drop(control.create_service(spec).await.unwrap()),
+    }
+}
+
+fn image<'a>(view: &'a View, task: &Task) -> &'a str {
+    &view.template(task.template_id()).unwrap().task.container.image
+}
+
+/// After 3 s, images named `bad…` fail, and jobs and `once…` complete. `unhealthy` never runs.
+fn next_state(task: &Task, image: &str) -> Option<TaskState> {
+    let is_due = task.running_since.is_some_and(|start| now().duration_since(start).as_secs() >= 3);
+    Some(match task.desired_state {
+        desired if desired.is_stop() => TaskState::Shutdown,
+        TaskState::Ready => return None,
+        _ if image == "unhealthy" => TaskState::Starting,
+        _ if is_due && image.starts_with("bad") => TaskState::Failed,
+        desired if is_due && (desired == TaskState::Complete || image.starts_with("once")) => {
+            TaskState::Complete
+        }
+        _ => TaskState::Running,
+    })
+}
