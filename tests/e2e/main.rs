@@ -85,6 +85,7 @@ mod stored_data;
 mod support;
 mod terminal_interface;
 mod tutorials;
+mod update_order;
 mod upgrade;
 mod users;
 mod volume_import;
