@@ -37,7 +37,7 @@ const SERVICE_KEYS: &[Key] = &[
         "depends_on",
         ValueSyntax::NamedMappings(&DEPENDENCY),
         "[db]",
-        "services that must be ready before the first start; `stack rm` removes them after this one",
+        "services that must be ready before a start or update; `stack rm` removes them after this one",
     ),
     supported(
         "healthcheck",
