@@ -26,7 +26,9 @@ pub(crate) fn check(
     let present = current.map_or(0, listener_count);
     if scope.is_restricted() && listener_count(endpoint) > present {
         let own = scope.view.services().filter(|service| scope.includes(&service.spec.labels));
-        let count = own.map(|service| listener_count(&service.spec.endpoint)).sum::<usize>()
+        let count = own
+            .filter_map(|service| service.active_specs().map(|spec| listener_count(&spec.endpoint)).max())
+            .sum::<usize>()
             + listener_count(endpoint);
         if count.saturating_sub(present) > PORTS_MAX {
             return refuse(format!("publishes more than {PORTS_MAX} ports in the stacks of the user"));

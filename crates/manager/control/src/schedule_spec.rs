@@ -10,7 +10,7 @@ const LABEL_WARNINGS_MAX: usize = 5;
 
 /// Converts a service of swarm-cronjob to a scheduled job, and refuses options that lack a schedule.
 pub(crate) fn admit(view: &View, spec: &mut ServiceSpec, current: Option<&Service>) -> Result<(), Error> {
-    let current = current.map(|service| &service.spec);
+    let current = current.map(|service| service.requested_spec());
     // Running replicas cannot become a job.
     let is_new_job =
         spec.is_cronjob() && accepts_cronjobs(view) && current.is_none_or(|current| current.mode.is_job());

@@ -25,8 +25,9 @@ impl Control {
         let deployment = author.is_deployment.then_some(author.deployment.as_str());
         let edited = service.pending.as_ref().filter(|pending| has_same_tasks(&pending.spec, &spec));
         let spec_version = edited.map_or_else(|| new_version(&mut next), |pending| pending.spec_version);
+        let only_reschedules = spec.schedule().is_some() && has_same_tasks(&spec, &service.spec);
         // A dry run shows the state after the update.
-        let may_wait = !self.is_dry_run && !service.is_awaiting_dependencies;
+        let may_wait = !self.is_dry_run && !service.is_awaiting_dependencies && !only_reschedules;
         let blockers = orchestrator::update_blockers(view, service, &spec, deployment);
         if blockers.is_empty() || !may_wait || !view.supports(Feature::PendingUpdates) {
             orchestrator::start_version(view, &mut next, (spec, spec_version), (self.clock)());

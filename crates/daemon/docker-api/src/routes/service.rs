@@ -66,7 +66,9 @@ fn mode(mode: &Mode) -> &'static str {
 /// Counts the tasks of a service as `service ls` shows them. Running tasks are counted by their observed state,
 /// except for those on nodes that are down or removed. Only the current iteration of a job counts.
 fn status(view: &View, service: &model::Service) -> json::ServiceStatus {
-    let counts = |task: &model::Task| service.is_current_task(task);
+    let is_run_pending =
+        service.pending.is_some() && service.spec.mode.is_job() && service.spec.schedule().is_none();
+    let counts = |task: &model::Task| !is_run_pending && service.is_current_task(task);
     let count = |predicate: &dyn Fn(&model::Task) -> bool| {
         view.tasks_of_service(service.id).filter(|task| counts(task) && predicate(task)).count() as u64
     };
