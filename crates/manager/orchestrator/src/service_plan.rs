@@ -88,29 +88,14 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
     /// Creates a task. While the service waits for dependencies, it is only prepared.
     pub(crate) fn create(&mut self, key: SlotKey, desired: TaskState) {
         let desired = if self.service.is_awaiting_dependencies { TaskState::Ready } else { desired };
-        let now = self.env.now;
-        let (slot, node) = match key {
-            SlotKey::Slot(slot) => (slot, None),
-            SlotKey::Node(node) => (0, Some(node)),
-        };
         let task = Task {
-            id: TaskId::from_bits((self.env.next_id)()),
-            meta: Meta { version: Version(0), created_at: now, updated_at: now },
-            service: self.service.id,
             spec_version: self.version_for(key),
-            slot,
             desired_state: desired,
-            node,
-            addresses: Box::default(),
-            generic: Box::default(),
-            status: TaskStatus::new(TaskState::New, now, "created"),
-            volumes: Box::default(),
-            running_since: None,
-            run: None,
             expected_ports: self
                 .expected_ports
                 .get_or_init(|| readiness::expected_ports(self.view(), &self.service))
                 .clone(),
+            ..new_task(&self.service, key, self.env)
         };
         self.slots.add(self.draft, task);
     }
@@ -157,5 +142,30 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
         let copy_for_slot =
             |slot: &u32| Task { id: TaskId::from_bits(next_id()), slot: *slot, ..(**first_task).clone() };
         self.draft.add_tasks(remaining.iter().map(copy_for_slot));
+    }
+}
+
+/// Returns a task of the current version, which is to be prepared.
+pub(crate) fn new_task(service: &Service, key: SlotKey, env: &mut Env<'_>) -> Task {
+    let now = env.now;
+    let (slot, node) = match key {
+        SlotKey::Slot(slot) => (slot, None),
+        SlotKey::Node(node) => (0, Some(node)),
+    };
+    Task {
+        id: TaskId::from_bits((env.next_id)()),
+        meta: Meta { version: Version(0), created_at: now, updated_at: now },
+        service: service.id,
+        spec_version: service.spec_version,
+        slot,
+        desired_state: TaskState::Ready,
+        node,
+        addresses: Box::default(),
+        generic: Box::default(),
+        status: TaskStatus::new(TaskState::New, now, "created"),
+        volumes: Box::default(),
+        running_since: None,
+        run: None,
+        expected_ports: None,
     }
 }
