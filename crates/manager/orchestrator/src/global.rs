@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::{
-    Availability, Constraint, Mode, Node, NodeId, NodeState, Service, Task, TaskId, TaskState, Timestamp,
+    Availability, Constraint, Mode, Node, NodeId, NodeState, Run, Service, Task, TaskId, TaskState, Timestamp,
 };
 use store::{Draft, Env, View};
 
@@ -46,6 +46,15 @@ pub(crate) fn plan(
 pub fn eligible_nodes(view: &View, service: &Service) -> BTreeSet<NodeId> {
     let selector = NodeSelector::new(view, service);
     view.nodes().filter(|node| selector.can_add_task(node)).map(|node| node.id).collect()
+}
+
+/// Returns the nodes of a run of a scheduled job. Those that are reconnecting are included, since the run may be over
+/// before they are ready.
+pub(crate) fn nodes_of_run(view: &View, service: &Service, run: &Run) -> BTreeSet<NodeId> {
+    let selector = NodeSelector::new(view, service);
+    let existing = view.nodes().filter(|node| Some(node.meta.created_at) <= run.started_at);
+    let active = existing.filter(|node| node.spec.availability == Availability::Active);
+    active.filter(|node| selector.can_keep_task(node)).map(|node| node.id).collect()
 }
 
 /// Selects the nodes of a global service.

@@ -26,6 +26,7 @@ mod replicated_job;
 mod restart;
 mod rollout;
 mod scale;
+mod scheduled_job;
 mod scope;
 mod service_plan;
 mod slots;
@@ -85,6 +86,7 @@ fn plan_service(
     excess_tasks: &BTreeSet<TaskId>,
     env: &mut Env<'_>,
 ) {
+    scheduled_job::drop_obsolete_status(draft, id);
     match draft.view().service(id).cloned() {
         Some(service) if incremental::plan(draft, &service, scope, env) => {}
         Some(service) => {
@@ -92,6 +94,9 @@ fn plan_service(
             match service.spec.mode {
                 Mode::Replicated { .. } => replicated::plan(draft, service, excess_tasks, env),
                 Mode::Global => global::plan(draft, service, excess_tasks, env),
+                Mode::ReplicatedJob { .. } | Mode::GlobalJob if service.spec.schedule().is_some() => {
+                    scheduled_job::plan(draft, &service, excess_tasks, env);
+                }
                 Mode::ReplicatedJob { max_concurrent, total_completions } => {
                     let counts = (max_concurrent, total_completions);
                     replicated_job::plan(draft, service, counts, excess_tasks, env);

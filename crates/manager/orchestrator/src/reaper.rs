@@ -71,6 +71,10 @@ fn history(view: &View, service: &Service, scope: Scope<'_>, tasks: &[&Task]) ->
 
 /// Returns the number of tasks to keep per slot, including active ones, or `None` if all are kept.
 fn history_limit(view: &View, service: &Service) -> Option<usize> {
+    if service.spec.schedule().is_some() {
+        // The tasks are removed with their runs.
+        return None;
+    }
     let attempts = service.spec.task.restart.as_ref().map_or(0, |policy| policy.max_attempts);
     if attempts > 0 {
         // Restart attempts are counted by the existing tasks.

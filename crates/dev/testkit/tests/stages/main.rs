@@ -3,6 +3,7 @@
 mod events;
 mod invariants;
 mod rebalance;
+mod scheduled_jobs;
 
 use std::sync::Arc;
 use std::time::Duration;
