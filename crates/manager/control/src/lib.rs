@@ -30,6 +30,7 @@ mod host_ips;
 mod image_registry;
 mod label_support;
 mod manager_version;
+mod manual_run;
 mod network;
 mod network_references;
 mod node;

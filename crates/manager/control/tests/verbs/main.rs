@@ -10,6 +10,7 @@ mod find;
 mod format_versions;
 mod former_nodes;
 mod image_registry;
+mod manual_runs;
 mod networks;
 mod nodes;
 mod planned_cluster;
