@@ -17,6 +17,7 @@ const PASSES_MAX: u32 = 100;
 /// tasks at the same time.
 pub fn forecast(mut view: View, mut now: Timestamp) -> View {
     remove_update_delays(&mut view);
+    pause_schedules(&mut view);
     let mut last_id = 0;
     let mut next_id = || {
         last_id += 1;
@@ -84,6 +85,18 @@ fn remove_update_delays(view: &mut View) {
     }
 }
 
+/// Pauses all schedules, whose runs would never let the cluster settle.
+fn pause_schedules(view: &mut View) {
+    let scheduled =
+        view.services().filter(|service| service.active_specs().any(|spec| spec.schedule().is_some()));
+    for mut service in scheduled.map(|service| Service::clone(service)).collect::<Vec<_>>() {
+        for spec in service.pending.iter_mut().map(|pending| &mut pending.spec).chain([&mut service.spec]) {
+            spec.labels.insert(label::SCHEDULE_PAUSED.name.to_owned(), true.to_string());
+        }
+        view.apply_unchecked(&Change::Put(service.into()));
+    }
+}
+
 /// Returns the task after its node has reached the desired state, or `None` if nothing changes or the node is not
 /// ready.
 fn simulate_node(view: &View, task: &Task, now: Timestamp) -> Option<Task> {
@@ -125,6 +138,11 @@ mod tests {
         }
         task_states.sort();
         assert_eq!(task_states, expected, "{cluster}");
+    }
+
+    #[test]
+    fn scheduled_job_does_not_run() {
+        check("node a | dump job drover.schedule=@hourly", &[]);
     }
 
     #[test]
