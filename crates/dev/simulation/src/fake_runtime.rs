@@ -17,7 +17,7 @@ use rand::Rng;
 use tokio::sync::{Notify, mpsc, watch};
 
 use crate::host::HostId;
-use crate::{engine_api, history, invariants, volume};
+use crate::{engine_api, history, invariants, schedules, volume};
 
 /// The longest time for which the container of a job runs.
 const JOB_MILLIS_MAX: u64 = 300;
@@ -88,7 +88,7 @@ impl agent::Runtime for FakeRuntime {
     async fn prepare(&self, assignment: &TaskAssignment) -> Result<(), RuntimeError> {
         delay(50).await;
         volume::with(|volumes| volumes.prepare(self.host, assignment))?;
-        if assignment.spec.service_name == volume::workload::JOB {
+        if assignment.task.run.is_some() || assignment.spec.service_name == volume::workload::JOB {
             self.state().jobs.insert(assignment.task.id);
         }
         self.state().containers.entry(assignment.task.id).or_insert(ContainerPhase::Created);
@@ -100,6 +100,7 @@ impl agent::Runtime for FakeRuntime {
         match self.state().containers.get_mut(&task) {
             Some(phase @ ContainerPhase::Created) => {
                 volume::with(|volumes| volumes.start(self.host, task));
+                schedules::observe_start(task);
                 *phase = ContainerPhase::Running(1);
             }
             Some(ContainerPhase::Running(_)) => {}

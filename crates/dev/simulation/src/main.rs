@@ -23,6 +23,7 @@ mod network;
 mod operator;
 mod probes;
 mod scenario;
+mod schedules;
 mod volume;
 mod workload;
 
@@ -98,6 +99,8 @@ enum Workload {
     Volumes,
     /// Routes with certificates, backups, and rare operations such as the rotation of the CA
     Controllers,
+    /// Scheduled jobs, with one due time per operation, while leaders are killed
+    Schedules,
 }
 
 impl Workload {
@@ -114,6 +117,7 @@ impl Workload {
             Self::Services => "services",
             Self::Volumes => "volumes",
             Self::Controllers => "controllers",
+            Self::Schedules => "schedules",
         }
     }
 }

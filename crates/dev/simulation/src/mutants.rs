@@ -40,6 +40,9 @@ const CONTROLLERS: [(&str, &str); 3] = [
     ("backups-not-pruned", "old backups are not removed"),
 ];
 
+const SCHEDULES: [(&str, &str); 1] =
+    [("missed-runs-not-listed", "due times without a leader leave no record")];
+
 #[derive(Debug, Clone, Copy)]
 pub struct Mutant {
     pub name: &'static str,
@@ -54,6 +57,7 @@ pub fn all() -> Vec<Mutant> {
     let storage = consensus::simulation::MUTANTS.iter().map(of(Model::Raft, Workload::Services));
     let services = CLUSTER.iter().map(of(Model::Cluster, Workload::Services));
     let volumes = VOLUMES.iter().map(of(Model::Cluster, Workload::Volumes));
+    let schedules = SCHEDULES.iter().map(of(Model::Cluster, Workload::Schedules));
     let omitted = membership::CONTROLLERS
         .iter()
         .map(|controller| (controller.name, "managers do not start this controller"));
@@ -63,5 +67,5 @@ pub fn all() -> Vec<Mutant> {
         model: Model::Cluster,
         workload: Workload::Controllers,
     });
-    storage.chain(services).chain(volumes).chain(controllers).collect()
+    storage.chain(services).chain(volumes).chain(schedules).chain(controllers).collect()
 }

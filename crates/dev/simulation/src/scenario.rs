@@ -11,7 +11,7 @@ use crate::controllers::Procedure;
 use crate::host::HostId;
 use crate::{
     Workload, clock, controllers, convergence, faults, history, invariants, network, operator, probes,
-    volume, workload,
+    schedules, volume, workload,
 };
 
 /// The time in which a cluster must converge after the last fault. The longest backoff of a node is a minute.
@@ -54,6 +54,7 @@ pub fn run(seed: u64, workload: Workload, operation_count: u32) -> Summary {
             volume::workload::create_services(&mut cluster);
             run_with_faults(&mut cluster, operation_count, start_volume_step)
         }
+        Workload::Schedules => schedules::run(&mut cluster, operation_count),
         Workload::Controllers => run_controllers(&mut cluster, operation_count),
     };
     cluster.hosts.iter().for_each(invariants::check_disk);
@@ -72,7 +73,8 @@ fn form(cluster: &mut Cluster, workload: Workload) {
     if workload == Workload::Services {
         cluster.on_manager(workload::create_objects);
     }
-    let manager_count = cluster.rng.random_range(1..=6).min(3);
+    let manager_count =
+        if workload == Workload::Schedules { 3 } else { cluster.rng.random_range(1..=6).min(3) };
     for number in 2..=4 {
         operator::join(
             cluster,

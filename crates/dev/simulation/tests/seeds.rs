@@ -21,6 +21,16 @@ fn thousand_seeds_keep_all_invariants() {
 }
 
 #[test]
+fn thousand_due_times_run_once_or_are_listed_while_leaders_are_killed() {
+    let output = simulate(&["--seed=1", "--model=cluster", "--workload=schedules", "--operations=334"]);
+
+    println!("{output}");
+    assert_eq!(output.matches("334 due times").count(), 3, "{output}");
+    let leaders = output.split(", ").find_map(|part| part.strip_suffix(" leaders")?.parse::<u32>().ok());
+    assert!(leaders >= Some(25), "{output}");
+}
+
+#[test]
 fn every_mutant_is_detected() {
     let output = simulate(&["--mutants"]);
 
