@@ -19,6 +19,7 @@
 //! node a port-in-use=8080                 a node cannot listen on a published port
 //! web drover.autoscale=2..20 …            has a label of the catalogue
 //! web stack=shop …     belongs to a stack
+//! web on=back alias=www …     has an alias on that network
 //! ```
 //! A task is `SLOT[→NODE] STATE`, followed by optional words: `to-DESIRED` (default: running), `vN` (default: the
 //! service's version), the age of its state such as `3s` (1000s), its own age such as `made=20s` (3600s),
@@ -444,6 +445,7 @@ fn apply_task_word(task: &mut TaskSpec, key: &str, value: &str) {
             let target = NetworkId::from_bits(id_bits(value)).to_string();
             task.networks.push(NetworkAttachment { target, aliases: Vec::new(), driver_opts: Labels::new() });
         }
+        "alias" => task.networks.last_mut().expect("`on` comes first").aliases.push(value.into()),
         "on-name" => {
             let target = value.to_owned();
             task.networks.push(NetworkAttachment { target, aliases: Vec::new(), driver_opts: Labels::new() });

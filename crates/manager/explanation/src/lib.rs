@@ -6,10 +6,12 @@
 //! * [`waiting_services`]: returns the dependencies that services wait for before their first start.
 //! * [`duplicate_volumes`]: returns the volumes of services that exist on several nodes by accident.
 //! * [`disk_pressure_warning`]: names the nodes whose disks are almost full.
+//! * [`ambiguous_name_warnings`]: returns the DNS names that services of several stacks have.
 //! * [`Finding`]: a reason, with all tasks to which it applies.
 //!
 //! It changes nothing, and uses only the cluster state.
 
+mod ambiguous_name;
 mod capacity;
 mod disk_space;
 mod finding;
@@ -28,6 +30,7 @@ use std::sync::Arc;
 use model::{Mode, NodeId, Service, Task, TaskState, Timestamp};
 use store::View;
 
+pub use ambiguous_name::ambiguous_name_warnings;
 pub use capacity::{PlacementLimit, placement_limit, unreachable_maximum_warning};
 pub use disk_space::disk_pressure_warning;
 pub use finding::{Finding, NodeFinding};
