@@ -41,6 +41,10 @@ async fn dry_run(
         }
         trial.put_service(spec)?;
     }
+    for service in names.iter().filter_map(|name| trial.view().service_by_name(name)) {
+        let ambiguous = explanation::ambiguous_name_warnings(trial.view(), service.id);
+        warnings.entry(service.spec.name.clone()).or_default().extend(ambiguous);
+    }
     let mut nodes = Vec::new();
     for (node, availability) in &availability {
         nodes.push(trial.set_availability(node, json::read_availability(availability)?)?);

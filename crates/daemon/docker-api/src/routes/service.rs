@@ -132,6 +132,7 @@ async fn create(
     warnings.extend(super::anonymous_volume::scaling_warning(&app, &spec).await);
     let id = control.create_service(spec).await?;
     warnings.extend(placement_warning(&control, id).await);
+    warnings.extend(explanation::ambiguous_name_warnings(&control.view(), id));
     let created =
         json::ServiceCreated { id: id.to_string(), warnings: (!warnings.is_empty()).then_some(warnings) };
     Ok(respond::json(StatusCode::CREATED, &created))
@@ -182,6 +183,7 @@ async fn update(
         other => return Err(ApiError::bad_request(format!("unrecognized rollback option {other}"))),
     };
     warnings.extend(placement_warning(&control, id).await);
+    warnings.extend(explanation::ambiguous_name_warnings(&control.view(), id));
     Ok(respond::ok(&json::ServiceUpdated { warnings: (!warnings.is_empty()).then_some(warnings) }))
 }
 
