@@ -25,6 +25,8 @@ mod short_syntax;
 mod stack;
 
 #[cfg(test)]
+mod compatibility_tests;
+#[cfg(test)]
 mod fixture;
 #[cfg(test)]
 mod tests;

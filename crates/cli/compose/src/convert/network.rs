@@ -47,6 +47,8 @@ pub(super) fn attachments(
         let mut aliases = settings.map(|node| node.words_of("aliases")).unwrap_or_default();
         if !is_of_node {
             aliases.push(key.to_owned());
+            let container_name = container_alias(node, namespace).filter(|name| !aliases.contains(name));
+            aliases.extend(container_name);
         }
         let driver_opts = settings.map(|node| node.labels_of("driver_opts")).unwrap_or_default();
         NetworkAttachmentConfig { target, aliases, driver_opts }
@@ -65,6 +67,12 @@ pub(super) fn attachments(
     }
     attachments.sort_by(|a, b| a.target.cmp(&b.target));
     Ok(attachments)
+}
+
+/// Returns the `container_name` of a service, unless it is no host name or names a service already.
+fn container_alias(node: &Node, namespace: &Namespace<'_>) -> Option<String> {
+    Some(node.text_of("container_name"))
+        .filter(|name| model::is_host_name(name) && namespace.find("services", name).is_none())
 }
 
 /// Returns the networks that services are attached to.

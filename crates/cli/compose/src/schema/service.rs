@@ -16,6 +16,12 @@ const SERVICE_KEYS: &[Key] = &[
         "./web",
         "how `--build` [builds the image](#building-images)",
     ),
+    supported(
+        "container_name",
+        ValueSyntax::Scalar,
+        "shop-db",
+        "an alias on all networks of the service; containers are named after their service and slot",
+    ),
     supported("command", ValueSyntax::Command, "[serve, --all]", "overrides the command of the image"),
     supported("entrypoint", ValueSyntax::Command, "/start.sh", "overrides the entry point of the image"),
     supported(
@@ -188,7 +194,6 @@ const SERVICE_KEYS: &[Key] = &[
     ignored("cgroup", "the daemon's `default-cgroupns-mode` applies"),
     ignored("cgroupns_mode", "the daemon's `default-cgroupns-mode` applies"),
     ignored("cgroup_parent", "the daemon's `cgroup-parent` applies"),
-    ignored("container_name", "a task is named after its service and slot, since there may be several"),
     ignored("cpu_count", WINDOWS),
     ignored("cpu_percent", WINDOWS),
     ignored("cpu_period", LIMITS),
