@@ -21,3 +21,29 @@ fn container_name_is_an_alias() {
         assert_eq!((&task["Networks"][0]["Aliases"], warnings.as_str()), (&aliases, ""));
     }
 }
+
+#[test]
+fn values_mean_the_same_as_in_compose() {
+    for (keys, equivalent) in [
+        ("entrypoint: [], command: a", "entrypoint: [''], command: a"),
+        ("entrypoint: '', command: a", "entrypoint: [''], command: a"),
+        (
+            "environment: {A: True, B: FALSE, C: 'True', D: Yes}",
+            "environment: [A=true, B=false, C=True, D=Yes]",
+        ),
+        ("restart: '${R:-}', network_mode: '', networks: [default]", "tty: false"),
+        ("platform: '', runtime: '', deploy: {mode: '', endpoint_mode: ''}", "tty: false"),
+        ("healthcheck: {test: check, disable: true}", "healthcheck: {test: [NONE]}"),
+    ] {
+        assert_eq!(convert(keys), convert(equivalent), "{keys}");
+    }
+    let (task, _) = convert("tmpfs: '/t:size=50%'");
+    assert_eq!(task["ContainerSpec"]["Mounts"][0]["TmpfsOptions"]["Options"], json!([["size", "50%"]]));
+}
+
+#[test]
+fn boolean_of_a_variable_keeps_its_case() {
+    let files = [("compose.yaml", "services: {a: {image: x, environment: {A: $V}}}"), (".env", "V=True")];
+
+    assert!(fixture::project(&files).unwrap().to_yaml().contains("A: \"True\""));
+}

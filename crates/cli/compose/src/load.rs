@@ -16,7 +16,7 @@ use crate::host::{HostEnvironment, ReferencedAt, check_inside, is_missing, read}
 use crate::interpolation::Interpolation;
 use crate::location::{Diagnostics, Location, Problem, Problems};
 use crate::merge::merge;
-use crate::normalize::normalize;
+use crate::normalize::{is_capitalized_boolean, normalize};
 use crate::port_ranges;
 use crate::project::Project;
 use crate::request::{LoadRequest, PROJECT_NAME, Scope};
@@ -311,6 +311,8 @@ fn interpolate(
         Value::Text(text) => {
             let result = variables.interpolate(&text.text, &node.at, diagnostics);
             if let Some(interpolated) = diagnostics.record_error(result) {
+                // The value of a variable keeps its case.
+                text.is_quoted |= is_capitalized_boolean(&interpolated) && interpolated != text.text;
                 text.text = interpolated;
             }
         }

@@ -96,6 +96,9 @@ fn pairs(node: Node, separators: &[char]) -> Result<Node, Problem> {
     let at = node.at.clone();
     let quoted = |node: Node| match node.value {
         Value::Null => Ok(node),
+        Value::Text(Text { text, is_quoted: false }) if is_capitalized_boolean(&text) => {
+            Ok(Node::text(text.to_ascii_lowercase(), &node.at))
+        }
         Value::Text(Text { text, is_quoted: _ }) => Ok(Node::text(text, &node.at)),
         Value::List(_) | Value::Map(_) => Err(expected(&node, "a single value")),
     };
@@ -119,6 +122,11 @@ fn pairs(node: Node, separators: &[char]) -> Result<Node, Problem> {
         Value::Null | Value::Text(_) => return Err(expected(&node, "a mapping or a list of KEY=VALUE")),
     }
     Ok(Node::new(Value::Map(map), &at))
+}
+
+/// Returns `true` for the booleans of YAML that Compose passes on in lower case.
+pub(crate) fn is_capitalized_boolean(text: &str) -> bool {
+    matches!(text, "True" | "TRUE" | "False" | "FALSE")
 }
 
 /// Converts host entries to a mapping of host names to lists of addresses.

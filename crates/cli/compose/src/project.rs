@@ -16,6 +16,22 @@ const EVERY_PROFILE: &str = "*";
 /// The kinds of objects that may be external.
 const OBJECTS: [&str; 4] = ["networks", "volumes", "secrets", "configs"];
 
+/// The keys of a service for which an empty value, as of `${NAME:-}`, means that they are not set.
+const UNSET_IF_EMPTY: [&str; 12] = [
+    "container_name",
+    "deploy.endpoint_mode",
+    "deploy.mode",
+    "deploy.restart_policy.condition",
+    "deploy.rollback_config.failure_action",
+    "deploy.update_config.failure_action",
+    "ipc",
+    "network_mode",
+    "pid",
+    "platform",
+    "restart",
+    "runtime",
+];
+
 /// A project: all its files, merged into one, with variables interpolated.
 #[derive(Debug, Clone)]
 pub struct Project {
@@ -52,6 +68,9 @@ impl Project {
                     || profiles.contains(EVERY_PROFILE)
                     || service_profiles.iter().any(|profile| profiles.contains(profile))
             });
+            for service in services.values_mut() {
+                UNSET_IF_EMPTY.iter().for_each(|path| remove_if_empty(&mut service.node, path));
+            }
             if !request.keeps_variables {
                 remove_missing_dependencies(services, &mut diagnostics);
             }
@@ -71,6 +90,17 @@ impl Project {
     /// Returns the warnings for the author of the files.
     pub fn warnings(&self) -> &[Problem] {
         &self.warnings
+    }
+}
+
+/// Removes the value at a path of keys if it is an empty string.
+fn remove_if_empty(node: &mut Node, path: &str) {
+    if let Some((key, rest)) = path.split_once('.') {
+        if let Some(child) = node.field_mut(key) {
+            remove_if_empty(child, rest);
+        }
+    } else if node.get(path).and_then(Node::as_text) == Some("") {
+        node.take(path);
     }
 }
 

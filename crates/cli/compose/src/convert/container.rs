@@ -24,7 +24,7 @@ pub(super) fn container(
     Ok(ContainerSpec {
         image: familiar(image),
         labels: labels(node, namespace)?,
-        command: node.words_of("entrypoint"),
+        command: entrypoint(node),
         args: node.words_of("command"),
         hostname: node.text_of("hostname"),
         env: environment(node),
@@ -49,6 +49,15 @@ pub(super) fn container(
         oom_score_adj: node.read("oom_score_adj", Node::number)?.unwrap_or(0),
         ..ContainerSpec::default()
     })
+}
+
+/// Returns the entry point. In a spec, an empty list means that of the image, and one empty word means none. That also
+/// discards the command of the image, so that the service needs its own.
+fn entrypoint(node: &Node) -> Vec<String> {
+    match node.get("entrypoint").map(Node::words) {
+        Some(words) if words.is_empty() && !node.items_of("command").is_empty() => vec![String::new()],
+        words => words.unwrap_or_default(),
+    }
 }
 
 pub(super) fn log_driver(node: &Node) -> Option<Driver> {
@@ -99,9 +108,6 @@ fn dns(node: &Node) -> Option<DnsConfig> {
 fn healthcheck(node: &Node) -> Result<Healthcheck, Problem> {
     let test = node.words_of("test");
     if node.read("disable", Node::boolean)?.unwrap_or(false) {
-        if !test.is_empty() && test != ["NONE"] {
-            return Err(node.problem("a health check cannot have a `test` and be disabled"));
-        }
         return Ok(Healthcheck { test: vec!["NONE".into()], ..Healthcheck::default() });
     }
     if let Some(first) = test.first().filter(|word| !matches!(word.as_str(), "NONE" | "CMD" | "CMD-SHELL")) {

@@ -6,13 +6,15 @@ use super::{Namespace, is_external};
 use crate::location::Problem;
 use crate::yaml::Node;
 
-const SHARED_MEMORY: &str = "/dev/shm";
+pub(super) const SHARED_MEMORY: &str = "/dev/shm";
 
 pub(super) fn all(node: &Node, namespace: &Namespace<'_>) -> Result<Vec<Mount>, Problem> {
     let volume_mounts = node.items_of("volumes").iter().map(|item| mount(item, namespace));
     let tmpfs_mounts = node.items_of("tmpfs").iter().map(tmpfs);
     let mut mounts = volume_mounts.chain(tmpfs_mounts).collect::<Result<Vec<_>, _>>()?;
-    if let Some(size_bytes) = node.read("shm_size", Node::byte_size)? {
+    if let Some(size_bytes) = node.read("shm_size", Node::byte_size)?
+        && !has_shared_memory(node)
+    {
         let options = TmpfsOptions { size_bytes, ..TmpfsOptions::default() };
         mounts.push(in_memory_at(SHARED_MEMORY, Some(options)));
     }
@@ -137,13 +139,25 @@ fn tmpfs(item: &Node) -> Result<Mount, Problem> {
     for option in option_text.split(',').filter(|option| !option.is_empty()) {
         let value = |value: &str| Node::text(value, &item.at);
         match option.split_once('=') {
-            Some(("size", size)) => options.size_bytes = value(size).byte_size()?,
+            // The kernel computes a percentage, from the memory of the node.
+            Some(("size", size)) if !is_percentage(size) => options.size_bytes = value(size).byte_size()?,
             Some(("mode", mode)) => options.mode = value(mode).mode()?,
             Some((name, value)) => options.options.push(vec![name.to_owned(), value.to_owned()]),
             None => options.options.push(vec![option.to_owned()]),
         }
     }
     Ok(in_memory_at(target, (options != TmpfsOptions::default()).then_some(options)))
+}
+
+fn is_percentage(size: &str) -> bool {
+    size.strip_suffix('%').is_some_and(|number| number.parse::<u16>().is_ok())
+}
+
+/// Returns `true` if a service mounts something in place of its shared memory.
+pub(super) fn has_shared_memory(node: &Node) -> bool {
+    let volumes = node.items_of("volumes").iter().filter_map(|item| item.get("target")?.as_text());
+    let tmpfs = node.items_of("tmpfs").iter().filter_map(|item| item.as_text()?.split(':').next());
+    volumes.chain(tmpfs).any(|target| target.trim_end_matches('/') == SHARED_MEMORY)
 }
 
 fn in_memory_at(target: &str, tmpfs_options: Option<TmpfsOptions>) -> Mount {
