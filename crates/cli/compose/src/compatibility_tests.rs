@@ -47,3 +47,23 @@ fn boolean_of_a_variable_keeps_its_case() {
 
     assert!(fixture::project(&files).unwrap().to_yaml().contains("A: \"True\""));
 }
+
+#[test]
+fn values_that_work_differently_get_a_warning() {
+    for (keys, expected) in [
+        ("container_name: b", "`container_name` has no effect"),
+        ("container_name: a..b", "`container_name` has no effect"),
+        ("container_name: c, network_mode: host", "`container_name` has no effect"),
+        ("entrypoint: []", "without a `command`"),
+        ("shm_size: 1g, volumes: ['/dev/shm:/dev/shm']", "`shm_size` has no effect"),
+        ("shm_size: 1g, tmpfs: '/dev/shm/:exec'", "`shm_size` has no effect"),
+        ("logging: {driver: loki}", "json-file, local, none, fluentd, gelf, journald, syslog"),
+        ("runtime: nvidia", "`gpus: all`"),
+        ("command: serve --all &", "gets `&` as text"),
+        ("entrypoint: a>b", "gets `>` as text"),
+        (r#"command: printf "a\nb""#, r"gets `\n` as `n`"),
+    ] {
+        assert!(convert(keys).1.contains(expected), "{keys}");
+    }
+    assert_eq!(convert(r#"command: sh -c 'a\n | b' "c;" \; \\n, entrypoint: ['&']"#).1, "");
+}

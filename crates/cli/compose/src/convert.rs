@@ -6,6 +6,7 @@ mod dependency;
 mod deploy;
 mod device;
 mod endpoint;
+mod ineffective;
 mod labels;
 mod link;
 mod mount;
@@ -108,6 +109,7 @@ fn services(
         let is_valid_key = diagnostics.record_error(check_key(key, &entry.at)).is_some();
         let convert = |node: &Node| service(key, node, namespace);
         let Some(mut service) = diagnostics.record_error(convert(&entry.node)) else { continue };
+        ineffective::warn(&service, &entry.node, diagnostics);
         device::warn_of_unused_drivers(&entry.node, diagnostics);
         labels::warn_of_service(&service.spec, entry, diagnostics);
         let has_free_ports =

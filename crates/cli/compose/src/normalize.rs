@@ -1,5 +1,7 @@
 //! Normalization: converts values to the syntax in which they are merged, and reports unknown keys.
 
+use flags::shell_words;
+
 use crate::base_directory::BaseDirectory;
 use crate::location::{Diagnostics, Problem};
 use crate::schema::{Table, ValueSyntax};
@@ -31,7 +33,7 @@ pub(crate) fn normalize(
         }),
         ValueSyntax::Paths => scalar_list(node).map(|node| each(node, |item| base_dir.absolute(item))),
         ValueSyntax::Scalars => scalar_list(node),
-        ValueSyntax::Command => command(node),
+        ValueSyntax::Command => command(node, diagnostics),
         ValueSyntax::Test => test(node),
         ValueSyntax::KeyValues => pairs(node, &['=']),
         ValueSyntax::Hosts => hosts(node),
@@ -79,9 +81,18 @@ fn scalar_list(node: Node) -> Result<Node, Problem> {
     }
 }
 
-fn command(node: Node) -> Result<Node, Problem> {
+fn command(node: Node, diagnostics: &mut Diagnostics) -> Result<Node, Problem> {
     let Some(text) = node.as_text() else { return scalar_list(node) };
-    let words = flags::shell_words::split(text).map_err(|invalid| node.problem(invalid.to_string()))?;
+    let shell_words::Command { words, operator, escaped_letter } =
+        shell_words::parse(text).map_err(|invalid| node.problem(invalid.to_string()))?;
+    if let Some(operator) = operator {
+        diagnostics.warn(node.problem(format!("no shell runs this command, so the program gets `{operator}` as text: use `sh -c '…'`, or quote it")));
+    }
+    if let Some(letter) = escaped_letter {
+        diagnostics.warn(
+            node.problem(format!("the program gets `\\{letter}` as `{letter}`: write the command as a list")),
+        );
+    }
     Ok(Node::new(Value::List(words.into_iter().map(|word| Node::text(word, &node.at)).collect()), &node.at))
 }
 

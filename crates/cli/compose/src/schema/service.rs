@@ -213,7 +213,7 @@ const SERVICE_KEYS: &[Key] = &[
     ignored("pid", "each container has a PID namespace of its own"),
     ignored("pull_policy", "`--resolve-image` determines when a tag is resolved again"),
     ignored("pull_refresh_after", "a tag is resolved again with every `stack deploy`"),
-    ignored("runtime", "there is one runtime"),
+    ignored("runtime", "there is one runtime, and `nvidia` adds no GPU: for that, write `gpus: all`"),
     ignored("storage_opt", "the storage driver has no options"),
     ignored("userns_mode", "containers share the user namespace of their node"),
     ignored("uts", "each container has a host name of its own"),
