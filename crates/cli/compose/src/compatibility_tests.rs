@@ -67,3 +67,27 @@ fn values_that_work_differently_get_a_warning() {
     }
     assert_eq!(convert(r#"command: sh -c 'a\n | b' "c;" \; \\n, entrypoint: ['&']"#).1, "");
 }
+
+#[test]
+fn ipv6_subnet_is_ignored_with_a_warning() {
+    let file = "services: {a: {image: x}}
+networks: {default: {ipam: {config: [{subnet: 'fd00::/64'}, {subnet: 10.9.0.0/24}]}}}";
+
+    let stack = fixture::stack(&[("compose.yaml", file)]).unwrap();
+
+    assert_eq!(json!(stack.networks[0].create)["IPAM"]["Config"][0]["Subnet"], "10.9.0.0/24");
+    assert!(stack.warnings[0].what.ends_with("only IPv4"));
+}
+
+#[test]
+fn refusals_use_the_words_of_the_file() {
+    for (file, expected) in [
+        ("services: {a.b: {image: x}, c: {image: x, depends_on: [a.b]}}", "\"a.b\" cannot name a service"),
+        ("services: {a: {image: x, networks: [a.b]}}\nnetworks: {a.b: {}}", "\"a.b\" cannot name a network"),
+        ("services: {a: {image: x}}\nnetworks: {default: {driver_opts: {encrypted: }}}", "`encrypted` is"),
+    ] {
+        let problems = fixture::stack(&[("compose.yaml", file)]).unwrap_err();
+
+        assert!(matches!(&problems.0[..], [only] if only.what.starts_with(expected)), "{problems}");
+    }
+}

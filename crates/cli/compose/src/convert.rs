@@ -106,7 +106,7 @@ fn services(
     let mut services = Vec::new();
     let mut published = BTreeMap::new();
     for (key, entry) in service_nodes {
-        let is_valid_key = diagnostics.record_error(check_key(key, &entry.at)).is_some();
+        let is_valid_key = diagnostics.record_error(check_key(ObjectKind::Service, key, &entry.at)).is_some();
         let convert = |node: &Node| service(key, node, namespace);
         let Some(mut service) = diagnostics.record_error(convert(&entry.node)) else { continue };
         ineffective::warn(&service, &entry.node, diagnostics);
@@ -115,9 +115,10 @@ fn services(
         let has_free_ports =
             diagnostics.record_error(check_ports(key, &service, &entry.node, &mut published)).is_some();
         // These errors would be reported again, in the words of a manager.
-        let depends_on_itself =
-            entry.node.get("depends_on").and_then(Node::fields).is_some_and(|map| map.contains_key(key));
-        if is_valid_key && has_free_ports && !depends_on_itself {
+        let mut dependencies = entry.node.get("depends_on").and_then(Node::fields).into_iter().flatten();
+        let has_valid_dependencies = dependencies
+            .all(|(name, _)| name != key && check_key(ObjectKind::Service, name, &entry.at).is_ok());
+        if is_valid_key && has_free_ports && has_valid_dependencies {
             diagnostics.record_error(validator.check(entry, |node| Ok(validation::service(&convert(node)?))));
         }
         link_aliases.add_to(key, &mut service);
@@ -153,14 +154,17 @@ fn check_name(name: &str, at: &Location) -> Result<(), Problem> {
     )))
 }
 
-/// Rejects a key that cannot be part of the name of a service.
-fn check_key(key: &str, at: &Location) -> Result<(), Problem> {
+/// Rejects a key that cannot be part of the name of a service or network.
+fn check_key(kind: ObjectKind, key: &str, at: &Location) -> Result<(), Problem> {
     let is_valid = key.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'))
         && key.ends_with(|c: char| c.is_ascii_alphanumeric());
     if is_valid {
         return Ok(());
     }
-    Err(at.problem(format!("{key:?} cannot name a service: use letters, digits, - and _, not at the end")))
+    Err(at.problem(format!(
+        "{key:?} cannot name a {}: use letters, digits, - and _, not at the end",
+        kind.as_str()
+    )))
 }
 
 /// Returns an error if a port is published on every node twice: managers would reject the service.

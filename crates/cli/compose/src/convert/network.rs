@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use engine_json::{NetworkAttachmentConfig, NetworkCreate, NetworkIpam, NetworkIpamConfig};
 
 use super::validation::{self, Validator};
-use super::{Namespace, is_external};
+use super::{Namespace, check_key, is_external};
 use crate::location::{Diagnostics, Problem};
-use crate::stack::{Network, Service};
+use crate::stack::{Network, ObjectKind, Service};
 use crate::yaml::{Entry, Node};
 
 /// The network of services that do not list any.
@@ -98,6 +98,16 @@ pub(super) fn all(
             networks.push(Network { name, create: None });
             continue;
         }
+        if entry.node.get("name").is_none()
+            && diagnostics.record_error(check_key(ObjectKind::Network, key, &entry.at)).is_none()
+        {
+            continue;
+        }
+        let pools = entry.node.get("ipam").into_iter().flat_map(|ipam| ipam.items_of("config"));
+        for pool in pools.filter(|pool| is_ipv6(pool)) {
+            diagnostics
+                .warn(pool.problem("this subnet has no effect: networks of the cluster have only IPv4"));
+        }
         let convert = |node: &Node| create(&name, node, namespace);
         let checked = validator.check(entry, |node| Ok(validation::network(convert(node)?)));
         let create = diagnostics.record_error(checked.and_then(|()| convert(&entry.node)));
@@ -107,6 +117,11 @@ pub(super) fn all(
 }
 
 fn create(name: &str, node: &Node, namespace: &Namespace<'_>) -> Result<NetworkCreate, Problem> {
+    if let Some(option) = node.get("driver_opts").and_then(|options| options.fields()?.get("encrypted")) {
+        return Err(option.at.problem(
+            "`encrypted` is not supported: remove it, and encrypt the traffic between nodes with a VPN",
+        ));
+    }
     let driver = match node.text_of("driver").as_str() {
         // A compose file for a single host uses `bridge` for a network of its own.
         "" | "bridge" => "overlay".to_owned(),
@@ -115,7 +130,7 @@ fn create(name: &str, node: &Node, namespace: &Namespace<'_>) -> Result<NetworkC
     let ipam = node.get("ipam").map(|ipam| NetworkIpam {
         driver: ipam.text_of("driver"),
         options: ipam.get("options").map(Node::labels),
-        config: ipam.items_of("config").iter().map(pool).collect(),
+        config: ipam.items_of("config").iter().filter(|item| !is_ipv6(item)).map(pool).collect(),
     });
     Ok(NetworkCreate {
         name: name.to_owned(),
@@ -127,6 +142,12 @@ fn create(name: &str, node: &Node, namespace: &Namespace<'_>) -> Result<NetworkC
         labels: namespace.labeled(node.labels_of("labels")),
         ..NetworkCreate::default()
     })
+}
+
+fn is_ipv6(pool: &Node) -> bool {
+    pool.text_of("subnet")
+        .split_once('/')
+        .is_some_and(|(address, _)| address.parse::<std::net::Ipv6Addr>().is_ok())
 }
 
 fn pool(item: &Node) -> NetworkIpamConfig {
