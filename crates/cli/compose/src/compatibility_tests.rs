@@ -91,3 +91,22 @@ fn refusals_use_the_words_of_the_file() {
         assert!(matches!(&problems.0[..], [only] if only.what.starts_with(expected)), "{problems}");
     }
 }
+
+#[test]
+fn files_of_inactive_services_are_not_read() {
+    let debug = "services: {b: {image: x, profiles: [debug], env_file: b.env, label_file: b.labels}}";
+    for (file, variables, is_read) in [
+        (debug, "", false),
+        (debug, "COMPOSE_PROFILES=debug", true),
+        ("include: [b.yaml]", "", false),
+        ("include: [b.yaml]\nservices: {b: {profiles: !reset []}}", "", true),
+    ] {
+        let result = fixture::project(&[("compose.yaml", file), ("b.yaml", debug), (".env", variables)]);
+
+        assert_eq!(
+            result.err().map(|error| error.to_string().contains("b.env")),
+            is_read.then_some(true),
+            "{file}"
+        );
+    }
+}

@@ -17,6 +17,7 @@ mod load;
 mod merge;
 mod normalize;
 mod port_ranges;
+mod profiles;
 mod project;
 mod request;
 mod schema;

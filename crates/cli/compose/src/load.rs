@@ -18,6 +18,7 @@ use crate::location::{Diagnostics, Location, Problem, Problems};
 use crate::merge::merge;
 use crate::normalize::{is_capitalized_boolean, normalize};
 use crate::port_ranges;
+use crate::profiles::Profiles;
 use crate::project::Project;
 use crate::request::{LoadRequest, PROJECT_NAME, Scope};
 use crate::schema::{FILE, ValueSyntax};
@@ -48,6 +49,7 @@ pub fn load(request: &LoadRequest, host: &dyn HostEnvironment) -> Result<Project
         ports: PortBudget::default(),
         diagnostics: Diagnostics::default(),
         bases: Bases::default(),
+        profiles: Profiles::default(),
     };
     let env = loader.environment(&request.env_files, &dir, Assignments::new(), None);
     let result = env.and_then(|env| {
@@ -56,6 +58,7 @@ pub fn load(request: &LoadRequest, host: &dyn HostEnvironment) -> Result<Project
             let name = request.files.iter().rev().find_map(|file| loader.project_name(file, &scope));
             scope.env.insert(PROJECT_NAME.to_owned(), name);
         }
+        loader.profiles = Profiles::new(&scope, request, host);
         let node = loader.project(&request.files, &scope, &mut Vec::new())?;
         // `extends` has copied ranges that are not expanded yet.
         port_ranges::deduct(&node, &mut PortBudget::default())?;
@@ -64,7 +67,7 @@ pub fn load(request: &LoadRequest, host: &dyn HostEnvironment) -> Result<Project
     let loaded = loader.diagnostics.record_error(result);
     loader.diagnostics.finish()?;
     let (node, scope) = loaded.expect("what is missing has been noted as an error");
-    Project::new(node, scope, request, loader.root, host, loader.diagnostics)
+    Project::new(node, scope, request, loader.root, &loader.profiles, loader.diagnostics)
 }
 
 /// Returns the Git work tree that contains a directory. The home directory does not count: it has the private files.
@@ -83,6 +86,7 @@ struct Loader<'a> {
     ports: PortBudget,
     diagnostics: Diagnostics,
     bases: Bases,
+    profiles: Profiles,
 }
 
 impl Loader<'_> {
@@ -252,6 +256,10 @@ impl Loader<'_> {
         };
         for entry in services.values_mut() {
             let service = &mut entry.node;
+            // It keeps its keys, since a file that includes this one may enable it.
+            if !self.profiles.is_enabled(service) {
+                continue;
+            }
             let mut from_files = Assignments::new();
             for file in service.take("env_file").iter().flat_map(Node::items) {
                 let path = file.get("path").ok_or_else(|| file.problem("an `env_file` needs its `path`"))?;

@@ -4,15 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use crate::build::BuildMode;
-use crate::host::HostEnvironment;
 use crate::location::{Diagnostics, Location, Problem, Problems};
 use crate::merge::{apply_resets, identity};
+use crate::profiles::Profiles;
 use crate::request::{LoadRequest, Scope};
 use crate::schema::{FILE, KeySupport, Table, ValueSyntax};
 use crate::yaml::{Map, Node, Value};
 
-/// The profile that enables all services.
-const EVERY_PROFILE: &str = "*";
 /// The kinds of objects that may be external.
 const OBJECTS: [&str; 4] = ["networks", "volumes", "secrets", "configs"];
 
@@ -48,7 +46,7 @@ impl Project {
         scope: Scope,
         request: &LoadRequest,
         root: PathBuf,
-        host: &dyn HostEnvironment,
+        profiles: &Profiles,
         mut diagnostics: Diagnostics,
     ) -> Result<Self, Problems> {
         apply_resets(&mut node);
@@ -58,16 +56,8 @@ impl Project {
             };
             objects.values_mut().for_each(|entry| normalize_external(&mut entry.node));
         }
-        let mut profiles: BTreeSet<String> = request.profiles.iter().cloned().collect();
-        let variable = scope.variable("COMPOSE_PROFILES", request, host).unwrap_or_default();
-        profiles.extend(variable.split(',').map(|name| name.trim().to_owned()));
         if let Some(Value::Map(services)) = node.field_mut("services").map(|node| &mut node.value) {
-            services.retain(|_, entry| {
-                let service_profiles = entry.node.words_of("profiles");
-                service_profiles.is_empty()
-                    || profiles.contains(EVERY_PROFILE)
-                    || service_profiles.iter().any(|profile| profiles.contains(profile))
-            });
+            services.retain(|_, entry| profiles.is_enabled(&entry.node));
             for service in services.values_mut() {
                 UNSET_IF_EMPTY.iter().for_each(|path| remove_if_empty(&mut service.node, path));
             }
