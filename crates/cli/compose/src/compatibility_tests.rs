@@ -110,3 +110,19 @@ fn files_of_inactive_services_are_not_read() {
         );
     }
 }
+
+#[test]
+fn allowed_path_admits_nothing_beside_it() {
+    let file = "services: {a: {image: x, secrets: [k]}}\nsecrets: {k: {file: ../keys/k}}";
+    let host = InMemoryHost::with(&[("app/compose.yaml", file), ("keys/k", "1")]);
+    for (path, is_allowed) in [("keys", true), ("/p/keys/k", true), ("key", false), ("keys/other", false)] {
+        let request = crate::LoadRequest {
+            allowed_paths: vec![path.into()],
+            ..fixture::request(&["app/compose.yaml"])
+        };
+
+        let stack = crate::load(&request, &host).unwrap().stack("s", &host);
+
+        assert_eq!(stack.is_ok(), is_allowed, "{path}");
+    }
+}

@@ -23,34 +23,47 @@ pub(crate) type ReferencedAt<'a> = Option<&'a Location>;
 pub(crate) fn read(
     host: &dyn HostEnvironment,
     path: &Path,
-    root: &Path,
+    boundary: &Boundary,
     at: &Location,
     referenced_at: ReferencedAt<'_>,
 ) -> Result<Vec<u8>, Problem> {
     let failed = |error: io::Error| at.problem(format!("cannot read {}: {error}", path.display()));
     if referenced_at.is_some() {
-        check_inside(path, root, at)?;
-        check_inside(&host.resolve(path).map_err(failed)?, &host.resolve(root).map_err(failed)?, at)?;
+        boundary.check(path, at)?;
+        boundary.resolved(host).check(&host.resolve(path).map_err(failed)?, at)?;
     }
     host.read(path, FILE_BYTES_MAX + 1).map_err(failed)
 }
 
-/// Returns an error if a path is outside of the project: somebody else's compose file must not include private files
-/// of the user who deploys it.
-pub(crate) fn check_inside(path: &Path, root: &Path, at: &Location) -> Result<(), Problem> {
-    if path.to_string_lossy().contains("://") {
-        return Err(at.problem(format!("{} is not on this machine: fetch it first", path.display())));
+/// The paths that a project may refer to: somebody else's compose file must not include private files of the user who
+/// deploys it.
+#[derive(Debug, Clone)]
+pub(crate) struct Boundary {
+    pub root: PathBuf,
+    /// Further files and directories.
+    pub allowed: Vec<PathBuf>,
+}
+
+impl Boundary {
+    /// Returns the boundary for paths whose symbolic links are resolved.
+    pub(crate) fn resolved(&self, host: &dyn HostEnvironment) -> Self {
+        let resolve = |path: &PathBuf| host.resolve(path).unwrap_or_else(|_| path.clone());
+        Self { root: resolve(&self.root), allowed: self.allowed.iter().map(resolve).collect() }
     }
-    if path.starts_with(root) {
-        return Ok(());
+
+    /// Returns an error if a path is outside.
+    pub(crate) fn check(&self, path: &Path, at: &Location) -> Result<(), Problem> {
+        if path.to_string_lossy().contains("://") {
+            return Err(at.problem(format!("{} is not on this machine: fetch it first", path.display())));
+        }
+        if self.allowed.iter().chain([&self.root]).any(|allowed| path.starts_with(allowed)) {
+            return Ok(());
+        }
+        let (path, root) = (path.display(), self.root.display());
+        Err(at.problem(format!(
+            "{path} is outside of the project directory {root}: to allow it, use --allow-path {path}"
+        )))
     }
-    let common = root.ancestors().find(|dir| path.starts_with(dir)).unwrap_or(Path::new("/"));
-    Err(at.problem(format!(
-        "{} is outside of the project directory {}: to allow it, use --project-root {}",
-        path.display(),
-        root.display(),
-        common.display()
-    )))
 }
 
 pub(crate) fn is_missing(host: &dyn HostEnvironment, path: &Path) -> bool {

@@ -12,7 +12,7 @@ use crate::base_directory::{BaseDirectory, normalize_path};
 use crate::budget::{Budget, FILE_BYTES_MAX};
 use crate::build::{self, BuildMode};
 use crate::env_file::{self, Assignments, Format};
-use crate::host::{HostEnvironment, ReferencedAt, check_inside, is_missing, read};
+use crate::host::{Boundary, HostEnvironment, ReferencedAt, is_missing, read};
 use crate::interpolation::Interpolation;
 use crate::location::{Diagnostics, Location, Problem, Problems};
 use crate::merge::merge;
@@ -40,10 +40,11 @@ pub fn load(request: &LoadRequest, host: &dyn HostEnvironment) -> Result<Project
         Some(root) => normalize_path(&request.dir.join(root)),
         None => work_tree(&dir, home.as_deref(), host).unwrap_or(&dir).to_owned(),
     };
+    let allowed = request.allowed_paths.iter().map(|path| normalize_path(&request.dir.join(path))).collect();
     let mut loader = Loader {
         host,
         request,
-        root,
+        boundary: Boundary { root, allowed },
         home,
         budget: Budget::default(),
         ports: PortBudget::default(),
@@ -67,7 +68,7 @@ pub fn load(request: &LoadRequest, host: &dyn HostEnvironment) -> Result<Project
     let loaded = loader.diagnostics.record_error(result);
     loader.diagnostics.finish()?;
     let (node, scope) = loaded.expect("what is missing has been noted as an error");
-    Project::new(node, scope, request, loader.root, &loader.profiles, loader.diagnostics)
+    Project::new(node, scope, request, loader.boundary, &loader.profiles, loader.diagnostics)
 }
 
 /// Returns the Git work tree that contains a directory. The home directory does not count: it has the private files.
@@ -79,7 +80,7 @@ fn work_tree<'d>(dir: &'d Path, home: Option<&str>, host: &dyn HostEnvironment) 
 struct Loader<'a> {
     host: &'a dyn HostEnvironment,
     request: &'a LoadRequest,
-    root: PathBuf,
+    boundary: Boundary,
     home: Option<String>,
     budget: Budget,
     /// The ports of all files that have been read.
@@ -161,7 +162,7 @@ impl Loader<'_> {
         let relative_path = path.strip_prefix(&self.request.dir).unwrap_or(path);
         let name: Arc<str> = relative_path.to_string_lossy().into();
         let at = referenced_at.cloned().unwrap_or_else(|| Location::start_of(&name));
-        let bytes = read(self.host, path, &self.root, &at, referenced_at)?;
+        let bytes = read(self.host, path, &self.boundary, &at, referenced_at)?;
         if bytes.len() > FILE_BYTES_MAX {
             return Err(Location::start_of(&name)
                 .problem(format!("the file is larger than {} MiB", FILE_BYTES_MAX >> 20)));
@@ -189,7 +190,7 @@ impl Loader<'_> {
                 );
             }
             for file in &files {
-                check_inside(file, &self.root, &paths.at)?;
+                self.boundary.check(file, &paths.at)?;
             }
             let default_dir =
                 files.first().and_then(|file| file.parent()).map(Path::to_owned).unwrap_or_default();

@@ -1,9 +1,9 @@
 //! A project: all its files, merged into one.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 
 use crate::build::BuildMode;
+use crate::host::Boundary;
 use crate::location::{Diagnostics, Location, Problem, Problems};
 use crate::merge::{apply_resets, identity};
 use crate::profiles::Profiles;
@@ -36,7 +36,7 @@ pub struct Project {
     pub(crate) node: Node,
     pub(crate) scope: Scope,
     pub(crate) request: LoadRequest,
-    pub(crate) root: PathBuf,
+    pub(crate) boundary: Boundary,
     warnings: Vec<Problem>,
 }
 
@@ -45,7 +45,7 @@ impl Project {
         mut node: Node,
         scope: Scope,
         request: &LoadRequest,
-        root: PathBuf,
+        boundary: Boundary,
         profiles: &Profiles,
         mut diagnostics: Diagnostics,
     ) -> Result<Self, Problems> {
@@ -69,7 +69,7 @@ impl Project {
         remove_duplicates(&mut node, &FILE, &mut diagnostics);
         diagnostics.finish()?;
         diagnostics.warnings.sort();
-        Ok(Self { node, scope, request: request.clone(), root, warnings: diagnostics.warnings })
+        Ok(Self { node, scope, request: request.clone(), boundary, warnings: diagnostics.warnings })
     }
 
     /// Returns the name given in the compose file.

@@ -25,6 +25,8 @@ pub struct LoadRequest {
     /// The directory that must contain all files that compose files refer to; by default, the Git work tree of the
     /// first file, or its directory.
     pub root: Option<PathBuf>,
+    /// Files and directories outside of `root` that compose files may refer to.
+    pub allowed_paths: Vec<PathBuf>,
     /// `true` if variables are not interpolated.
     pub keeps_variables: bool,
     pub builds: BuildMode,

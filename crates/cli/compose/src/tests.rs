@@ -184,11 +184,11 @@ fn errors_include_position_and_hint() {
         ("include: [compose.yaml]", "compose.yaml:1:11: /p/compose.yaml includes itself"),
         (
             "include: [../x.yaml]",
-            "compose.yaml:1:11: /x.yaml is outside of the project directory /p: to allow it, use --project-root /",
+            "compose.yaml:1:11: /x.yaml is outside of the project directory /p: to allow it, use --allow-path /x.yaml",
         ),
         (
             "services: {a: {image: x, env_file: /etc/shadow}}",
-            "compose.yaml:1:36: /etc/shadow is outside of the project directory /p: to allow it, use --project-root /",
+            "compose.yaml:1:36: /etc/shadow is outside of the project directory /p: to allow it, use --allow-path /etc/shadow",
         ),
         ("services: {a: {image: x, env_file: b}}", "compose.yaml:1:36: cannot read /p/b: entity not found"),
         (
@@ -370,7 +370,7 @@ fn files_may_refer_to_others_in_their_git_work_tree() {
 
     assert_eq!(load_with(".git", "/home"), Ok(()));
     for (git, home) in [("none", "/home"), (".git", "/p"), ("app/.git", "/home")] {
-        assert!(load_with(git, home).unwrap_err().ends_with("use --project-root /p"), "{git} {home}");
+        assert!(load_with(git, home).unwrap_err().ends_with("use --allow-path /p/.env"), "{git} {home}");
     }
 }
 

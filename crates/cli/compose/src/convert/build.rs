@@ -8,7 +8,7 @@ use image_reference::Reference;
 
 use super::{Namespace, container, image, is_external, secret};
 use crate::build::{Build, SERVICE_PREFIX};
-use crate::host::{HostEnvironment, check_inside};
+use crate::host::HostEnvironment;
 use crate::location::{Diagnostics, Problem};
 use crate::project::Project;
 use crate::secret_content::SecretContent;
@@ -131,9 +131,7 @@ impl BuildConverter<'_> {
     fn source(&self, text: String, node: &Node) -> Result<String, Problem> {
         if text.starts_with('/') {
             if let Ok(resolved) = self.host.resolve(Path::new(&text)) {
-                let root =
-                    self.host.resolve(&self.project.root).unwrap_or_else(|_| self.project.root.clone());
-                check_inside(&resolved, &root, &node.at)?;
+                self.project.boundary.resolved(self.host).check(&resolved, &node.at)?;
             }
         } else if text.starts_with(SERVICE_PREFIX) {
             return Err(node.problem("only `additional_contexts` can name a service"));

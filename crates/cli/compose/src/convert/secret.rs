@@ -107,7 +107,7 @@ pub(super) fn read_source(
     let data = match ["file", "content", "environment"].map(|key| node.get(key)) {
         [Some(file), None, None] => {
             let path = Path::new(file.as_text().unwrap_or_default());
-            read(host, path, &project.root, &file.at, Some(&file.at))?
+            read(host, path, &project.boundary, &file.at, Some(&file.at))?
         }
         [None, Some(content), None] => content.as_text().unwrap_or_default().as_bytes().to_vec(),
         [None, None, Some(variable)] => {

@@ -29,6 +29,9 @@ pub(super) struct ComposeFileOptions {
     /// compose file, or its folder
     #[arg(long, value_name = "FOLDER")]
     project_root: Option<PathBuf>,
+    /// A file or folder outside of the project that compose files may refer to
+    #[arg(long, value_name = "PATH")]
+    allow_path: Vec<PathBuf>,
 }
 
 impl ComposeFileOptions {
@@ -62,6 +65,7 @@ impl ComposeFileOptions {
             profiles: self.profile.clone(),
             name: name.map(str::to_owned),
             root: self.project_root.clone(),
+            allowed_paths: self.allow_path.clone(),
             keeps_variables,
             builds,
         };
