@@ -76,7 +76,8 @@ export class ServiceView {
     const active = state.activeTasks().filter((task) => task.Service === this.id);
     const running = active.filter((task) => meaning(state.phase(task)) === "good").length;
     const desired = desiredReplicas(service, active);
-    this.explain(running < desired || (service.UpdateState ?? "").endsWith("paused"));
+    const hasFailed = (service.UpdateState ?? "").endsWith("paused") || service.ScheduleState === "last_run_failed";
+    this.explain(running < desired || hasFailed);
     const canChange = role !== "view";
     return [
       element(
