@@ -13,6 +13,7 @@ mod build;
 mod canonical;
 mod convert;
 mod host;
+mod host_paths;
 mod load;
 mod merge;
 mod normalize;

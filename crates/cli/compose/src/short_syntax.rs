@@ -164,6 +164,10 @@ pub(crate) fn mount(text: &str, at: &Location, diagnostics: &mut Diagnostics) ->
     if let Some(source) = source {
         node.set("source", Node::text(source, at));
     }
+    if is_path {
+        // With this section, Compose creates a missing path.
+        node.set("bind", Node::map([], at));
+    }
     for option in options.split(',').filter(|option| !option.is_empty()) {
         match option {
             "ro" => node.set("read_only", Node::text("true", at)),

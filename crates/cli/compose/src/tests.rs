@@ -70,7 +70,8 @@ services:
         published: 82
         target: 82
     volumes:
-      - source: /p/y
+      - bind: {}
+        source: /p/y
         target: /x
         type: bind
       - source: site
@@ -105,7 +106,8 @@ services:
     tty: true
     user: a
     volumes:
-      - source: /p/sub/d
+      - bind: {}
+        source: /p/sub/d
         target: /d
         type: bind
   b:
@@ -115,7 +117,8 @@ services:
     tty: true
     user: b
     volumes:
-      - source: /p/sub/d
+      - bind: {}
+        source: /p/sub/d
         target: /d
         type: bind
 "#,

@@ -52,7 +52,9 @@ fn mount(item: &Node, namespace: &Namespace<'_>) -> Result<Mount, Problem> {
         ..Mount::default()
     };
     match kind.as_str() {
-        "bind" => mount.bind_options = item.read("bind", bind)?,
+        "bind" => {
+            mount.bind_options = item.read("bind", bind)?.filter(|options| *options != BindOptions::default())
+        }
         "volume" => volume(&mut mount, item, namespace)?,
         "tmpfs" if !mount.source.is_empty() => {
             return Err(item.problem("a mount of type tmpfs has no `source`"));
