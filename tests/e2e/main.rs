@@ -78,6 +78,7 @@ mod service_flags;
 mod service_logs;
 mod ssh;
 mod stack_build;
+mod stack_names;
 mod stacks;
 mod stale_images;
 mod start_order;
