@@ -428,17 +428,7 @@ mod tests {
                     manager_address: None,
                     bound_volumes: Default::default(),
                 }),
-                AssignmentItem::Port(AssignedPort {
-                    published: 8080,
-                    protocol: Protocol::Tcp,
-                    target: 80,
-                    service,
-                    service_name: "web".into(),
-                    forwarding_mode: ForwardingMode::Http,
-                    timeouts: PortTimeouts::default(),
-                    preserves_client_address: false,
-                    host_ips: Vec::new(),
-                }),
+                items(&[(8080, 80)])[&ItemKey::Port(8080, Protocol::Udp)].clone(),
                 AssignmentItem::Service(AssignedService {
                     network,
                     service,
