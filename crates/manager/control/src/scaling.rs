@@ -148,8 +148,7 @@ pub(crate) fn keep_replicas(
     let current = stored.autoscale_bounds().and(stored.replicas());
     let (Some(current), Some(requested)) = (current, spec.replicas()) else { return Ok(()) };
     let Some(bounds) = spec.autoscale_bounds() else {
-        if service.replicas_at(read_version) == Some(requested)
-            && !is_from_docker_stack_deploy(spec, &service.spec)
+        if service.replicas_at(read_version) == Some(requested) && !is_from_docker_stack_deploy(spec, stored)
         {
             // Autoscaling ends, so nothing would start the service from zero.
             spec.mode = Mode::Replicated { replicas: current.max(1) };
@@ -157,7 +156,7 @@ pub(crate) fn keep_replicas(
         return Ok(());
     };
     if service.replicas_at(read_version).is_none_or(|read| read == requested)
-        || is_from_docker_stack_deploy(spec, &service.spec)
+        || is_from_docker_stack_deploy(spec, stored)
     {
         spec.mode = stored.mode.clone();
     } else if !(bounds.min..=bounds.max).contains(&requested) {

@@ -37,7 +37,7 @@ impl Control {
         let scaled = edited.filter(|pending| {
             !is_job
                 && deployment.is_none()
-                && (pending.spec == spec || scaling::is_only_change(&pending.spec, &spec))
+                && (pending.spec == spec || scaling::is_scaling_only(&pending.spec, &spec))
         });
         if scaled.is_some() {
             let running = scaling::apply_to_running(service, &spec)?;
@@ -120,7 +120,7 @@ fn keep_version(view: &View, service: &mut Service, spec: ServiceSpec) {
     let is_updating =
         service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::Updating);
     // Scaling is the first reaction to a version that misbehaves, and must not resume its update.
-    let keeps_status = service.is_rolling_out() && scaling::is_only_change(&service.spec, &spec)
+    let keeps_status = service.is_rolling_out() && scaling::is_scaling_only(&service.spec, &spec)
         || is_updating && spec.update == service.spec.update;
     if keeps_status || orchestrator::has_unfinished_update(view, service) {
         // The version that is being rolled out may be broken, and must not become the target of a rollback.
