@@ -1,0 +1,63 @@
+//! The registry credentials of services that are unchanged or restored.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use authorization::Operation;
+use image_reference::Reference;
+use model::{RegistryAuth, Revision, TaskSpec, TaskTemplate, TaskTemplateId};
+use store::{Change, View};
+
+use crate::{Control, Error, ErrorKind, find};
+
+impl Control {
+    /// Gives the future tasks of a service the credentials of the client. This is no update of the service.
+    pub async fn renew_registry_auth(&self, name: &str) -> Result<(), Error> {
+        if self.registry_auth.is_none() {
+            return Err(Error::new(ErrorKind::Invalid, "send the credentials in the header X-Registry-Auth"));
+        }
+        let renewed = self.proposer.update(|view| {
+            let service = find::service(view, name)?;
+            self.proposer.authorize(view, Operation::Edit(&Arc::clone(service).into()))?;
+            let versions = BTreeSet::from([service.spec_version, service.requested_version()]);
+            let templates = versions
+                .into_iter()
+                .filter_map(|version| view.template(TaskTemplateId { service: service.id, version }));
+            let outdated = templates.filter(|template| {
+                template.registry_auth != self.registry_auth
+                    && may_share(&service.requested_spec().task, &template.task)
+            });
+            let renew = |template: &Arc<TaskTemplate>| {
+                Change::Put(
+                    TaskTemplate { registry_auth: self.registry_auth.clone(), ..(**template).clone() }.into(),
+                )
+            };
+            Ok::<_, Error>(outdated.map(renew).collect())
+        });
+        renewed.await.map(drop)
+    }
+}
+
+/// Returns the newest credentials that the service has had for the registries of a revision.
+pub(crate) fn for_revision(view: &View, target: &Revision) -> Option<RegistryAuth> {
+    let service = view.service_by_name(&target.spec.name);
+    let template = service
+        .and_then(|it| view.template(TaskTemplateId { service: it.id, version: it.requested_version() }));
+    let present = template.map(|template| (&template.task, &template.registry_auth));
+    let earlier =
+        view.revisions_of_service(target.id.service).rev().map(|it| (&it.spec.task, &it.registry_auth));
+    let candidates = present.into_iter().chain(earlier);
+    candidates.filter(|(task, _)| may_share(task, &target.spec.task)).find_map(|(_, auth)| auth.clone())
+}
+
+/// Returns `true` if the credentials for `owner` reach no further registry through `other`. Nodes before format version
+/// 4 send them to the registry of each image.
+pub(crate) fn may_share(owner: &TaskSpec, other: &TaskSpec) -> bool {
+    let registries = |task: &TaskSpec| task.images().map(registry_of).collect::<BTreeSet<_>>();
+    registry_of(&other.container.image) == registry_of(&owner.container.image)
+        && registries(other).is_subset(&registries(owner))
+}
+
+fn registry_of(image: &str) -> Option<String> {
+    Some(Reference::parse_normalized(image).ok()?.registry().to_owned())
+}

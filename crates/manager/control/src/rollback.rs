@@ -1,0 +1,186 @@
+//! Rollbacks of services and stacks to a revision.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use authorization::Operation;
+use model::{Revision, ServiceId};
+use revision::{Action, Rollback, RollbackError, Step};
+use store::{Change, Feature, Object, View};
+
+use crate::{Control, Error, ErrorKind, find, registry_auth, version_check};
+
+/// The time for the leader to release a port that moves to another service.
+const PORT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The revision that a rollback restores.
+#[derive(Debug, Clone)]
+pub enum RollbackTarget {
+    Service {
+        name: String,
+        number: u32,
+    },
+    /// By default, the newest earlier revision that has succeeded.
+    Stack {
+        name: String,
+        number: Option<u32>,
+    },
+}
+
+impl Control {
+    /// Returns the steps of a rollback in their order, after all of them have passed the checks of an update.
+    pub fn plan_rollback(&self, view: &View, target: &RollbackTarget) -> Result<Rollback, Error> {
+        check_recording(view)?;
+        let now = self.proposer.now();
+        let mut rollback = match target {
+            RollbackTarget::Service { name, number } => {
+                let service = find::service(view, name)?;
+                self.proposer.authorize(view, Operation::Edit(&Arc::clone(service).into()))?;
+                Rollback::of_service(view, service, *number, now)?
+            }
+            RollbackTarget::Stack { name, number } => {
+                if let Some(revision) = revision::of_stack(view, name, now).pop() {
+                    self.proposer.authorize(view, Operation::Edit(&revision.into()))?;
+                }
+                Rollback::of_stack(view, name, *number, now)?
+            }
+        };
+        rollback.steps =
+            self.order_steps(view.clone(), rollback.steps).map_err(|Error { kind, message }| {
+                let kind =
+                    if kind == ErrorKind::PermissionDenied { kind } else { ErrorKind::FailedPrecondition };
+                Error::new(
+                    kind,
+                    format!("revision {} cannot be restored, choose another one: {message}", rollback.to),
+                )
+            })?;
+        Ok(rollback)
+    }
+
+    /// Restores a revision, provided that the latest one is still `based_on`.
+    pub async fn roll_back(&self, target: &RollbackTarget, based_on: Option<u32>) -> Result<(), Error> {
+        let _routes = self.route_lock.lock().await;
+        let Rollback { to, latest, steps } = self.plan_rollback(&self.linearizable_view().await?, target)?;
+        if based_on.is_some_and(|based_on| based_on != latest) {
+            let text = format!(
+                "revision {latest} was made after the rollback was planned: look at the history again"
+            );
+            return Err(Error::new(ErrorKind::FailedPrecondition, text));
+        }
+        let mut proposer = self.proposer.for_rollback();
+        proposer.author.deployment = rand::random::<u64>().to_string();
+        proposer.author.is_deployment = true;
+        proposer.author.restored_stack_number = matches!(target, RollbackTarget::Stack { .. }).then_some(to);
+        for Step { name, action, .. } in steps.iter().filter(|step| step.action.is_change()) {
+            if let Some(target) = action.target() {
+                self.wait_for_ports(target).await;
+            }
+            proposer.update(|view| self.step_changes(view, action)).await.map_err(
+                |Error { kind, message }| {
+                    Error::new(
+                        kind,
+                        format!(
+                            "the rollback has stopped at service {name}, repeat it with --to {to}: {message}"
+                        ),
+                    )
+                },
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Tries the steps on a copy of the state. A refused one is tried again after the others, which may release its port
+    /// or route.
+    fn order_steps(&self, mut view: View, mut remaining: Vec<Step>) -> Result<Vec<Step>, Error> {
+        let mut ordered = Vec::new();
+        loop {
+            let (count, mut refusal) = (ordered.len(), None);
+            for step in std::mem::take(&mut remaining) {
+                match self.try_step(&mut view, &step.action) {
+                    Ok(()) => ordered.push(step),
+                    Err(Error { kind, message }) => {
+                        refusal.get_or_insert(Error::new(kind, format!("service {}: {message}", step.name)));
+                        remaining.push(step);
+                    }
+                }
+            }
+            match refusal {
+                None => return Ok(ordered),
+                Some(error) if ordered.len() == count => return Err(error),
+                Some(_) => {}
+            }
+        }
+    }
+
+    fn try_step(&self, view: &mut View, action: &Action) -> Result<(), Error> {
+        let mut changes = self.step_changes(view, action)?;
+        self.proposer.authorize_changes(view, &changes)?;
+        // The leader would release the ports of the former spec.
+        written_services(&mut changes).for_each(|service| service.endpoint.ports.clear());
+        Ok(view.apply(view.index() + 1, self.proposer.now(), changes)?)
+    }
+
+    fn step_changes(&self, view: &View, action: &Action) -> Result<Vec<Change>, Error> {
+        let with_credentials =
+            |target| self.clone().with_registry_auth(registry_auth::for_revision(view, target));
+        let unchanged = |planned: &model::Service| {
+            let service =
+                view.service(planned.id).ok_or_else(|| Error::not_found("service", &planned.spec.name))?;
+            version_check::check(planned.meta.version, &service.meta, service.spec_based_on).map(|()| service)
+        };
+        match action {
+            Action::Create { target } => {
+                let id = ServiceId::from_bits(rand::random());
+                let mut changes = with_credentials(target).create_changes(view, id, target.spec.clone())?;
+                // It would wait for a job that the rollback leaves in its failed state.
+                written_services(&mut changes).for_each(|service| service.is_awaiting_dependencies = false);
+                Ok(changes)
+            }
+            Action::Update { current, target } => with_credentials(target).restore_changes(
+                view,
+                unchanged(current)?,
+                current.meta.version,
+                target.spec.clone(),
+            ),
+            Action::Remove { current } => {
+                Ok(vec![Change::Delete(current.id.into(), unchanged(current)?.meta.version)])
+            }
+            Action::Keep | Action::Skip => Ok(Vec::new()),
+        }
+    }
+
+    /// Waits until no other service has the ports of a revision. After the timeout, the write names the conflict.
+    async fn wait_for_ports(&self, Revision { spec, .. }: &Revision) {
+        let are_free = |view: &View| {
+            let own = view.service_by_name(&spec.name).map(|service| service.id);
+            allocator::check_ports(view, &spec.endpoint.ports, own).is_ok()
+        };
+        let _ = tokio::time::timeout(PORT_TIMEOUT, self.proposer.views().wait_for(are_free)).await;
+    }
+}
+
+/// Returns an error while the cluster records no revisions.
+pub fn check_recording(view: &View) -> Result<(), Error> {
+    if view.supports(Feature::Revisions) {
+        return Ok(());
+    }
+    let version = Feature::Revisions.format_version();
+    let text = format!("revisions require format version {version} on all managers: upgrade Drover on them");
+    Err(Error::new(ErrorKind::FailedPrecondition, text))
+}
+
+fn written_services(changes: &mut [Change]) -> impl Iterator<Item = &mut model::Service> {
+    changes.iter_mut().filter_map(|change| {
+        if let Change::Put(Object::Service(service)) = change { Some(Arc::make_mut(service)) } else { None }
+    })
+}
+
+impl From<RollbackError> for Error {
+    fn from(error: RollbackError) -> Self {
+        let kind = match error {
+            RollbackError::UnknownStack(_) | RollbackError::UnknownRevision { .. } => ErrorKind::NotFound,
+            RollbackError::NoSuccess(_) => ErrorKind::FailedPrecondition,
+        };
+        Self::new(kind, error.to_string())
+    }
+}
