@@ -131,6 +131,21 @@ class Services(TestCase):
         service.reload()
         self.assertEqual(service.attrs["ScheduleStatus"]["LastResult"], "completed")
 
+    def test_revisions_are_listed_and_restored(self) -> None:
+        labels = {"com.docker.stack.namespace": "revised"}
+        service = self.create_service("revised", labels=labels)
+        service.update(labels={**labels, "tier": "front"})
+        send(manager, "POST", "/drover/services/revised/registry-auth", headers={"X-Registry-Auth": "eyJ1c2VybmFtZSI6ImEifQ=="})
+
+        for kind, number in [("services", 1), ("stacks", 2)]:
+            path = f"/drover/{kind}/revised"
+            plan = send(manager, "GET", f"{path}/rollback", params={"to": number}).json()
+            send(manager, "POST", f"{path}/rollback", params={"to": number, "latest": plan["Latest"]})
+
+            revisions = send(manager, "GET", f"{path}/revisions").json()
+            self.assertEqual([step["Action"] for step in plan["Steps"]], ["update"])
+            self.assertEqual(revisions[-1]["Spec"], revisions[number - 1]["Spec"])
+
     def test_drain_forecast_names_unavailable_services(self) -> None:
         service = self.create_service("pinned", constraints=["node.hostname==w1"])
         eventually("the task has a node", lambda: [task for task in service.tasks() if task.get("NodeID")])

@@ -23,7 +23,7 @@ use crate::routes::MatchedRoute;
 /// The user in the records of the read-only socket. No real one has this name.
 const READ_ONLY_USER: &str = "(read-only)";
 /// Objects of the cluster, whose changes are in its log.
-const CLUSTER_KINDS: [&str; 7] = ["config", "node", "secret", "service", "swarm", "task", "user"];
+const CLUSTER_KINDS: [&str; 8] = ["config", "node", "secret", "service", "stack", "swarm", "task", "user"];
 /// The routes that answer with 200 at once, and end their stream of progress with an error if they fail.
 const PROGRESS_ROUTES: [&str; 4] = ["/build", "/images/create", "/images/load", "/images/{*rest}/push"];
 
@@ -69,7 +69,7 @@ impl Client {
     }
 
     /// Returns the name of the user, and the process or the address.
-    fn describe(&self) -> (String, String) {
+    pub fn describe(&self) -> (String, String) {
         match self {
             Self::Process(credentials, description) => {
                 description.get_or_init(|| describe_process(credentials)).clone()

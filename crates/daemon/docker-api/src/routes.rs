@@ -29,6 +29,7 @@ mod network_usage;
 mod node;
 mod openapi;
 mod rebalance;
+mod revision;
 mod route_table;
 #[cfg(test)]
 mod route_table_tests;
@@ -88,6 +89,7 @@ fn all() -> Routes {
         .merge(service::routes())
         .merge(explanation::routes())
         .merge(rebalance::routes())
+        .merge(revision::routes())
         .merge(dry_run::routes())
         .merge(service_logs::routes())
         .merge(service_routes::routes())

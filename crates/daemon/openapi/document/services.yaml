@@ -81,6 +81,16 @@ paths:
           description: The lines; in frames unless the container has a terminal.
           content: {application/vnd.docker.multiplexed-stream: {}, application/vnd.docker.raw-stream: {}}
 
+  /drover/services/{id}/registry-auth:
+    post:
+      operationId: renewRegistryAuth
+      summary: Replace the registry credentials of a service, without updating it
+      x-drover-extension: true
+      parameters:
+        - {name: X-Registry-Auth, in: header, required: true, schema: {type: string}, description: The credentials.}
+      responses:
+        '200': {description: Future tasks use the credentials.}
+
 components:
   schemas:
     EndpointSpec:

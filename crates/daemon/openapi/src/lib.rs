@@ -31,6 +31,7 @@ const FILES: &[(&str, &str)] = files![
     "networks",
     "nodes",
     "planning",
+    "revisions",
     "routes",
     "secrets",
     "services",

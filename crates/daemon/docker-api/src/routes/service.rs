@@ -9,6 +9,7 @@ use model::{Mode, NetworkId, NodeState, ServiceId, TaskState};
 use store::View;
 
 use super::network_lookup::{self, FoundNetwork, is_predefined};
+use super::revision::RecordingControl;
 use super::route_table::Routes;
 use super::service_image;
 use crate::permission::{Content, Permission};
@@ -23,6 +24,7 @@ pub(super) fn routes() -> Routes {
         .get(Permission::Read(Content::Stack), "/services/{id}", inspect)
         .delete(Permission::Write, "/services/{id}", remove)
         .post(Permission::Write, "/services/{id}/update", update)
+        .post(Permission::Write, "/drover/services/{id}/registry-auth", renew_registry_auth)
 }
 
 async fn list(app: App, query: Query, Version(version): Version) -> RouteResult {
@@ -114,11 +116,12 @@ async fn inspect(app: App, Name(id): Name, query: Query) -> RouteResult {
 
 async fn create(
     app: App,
+    RecordingControl(control): RecordingControl,
     Version(version): Version,
     EncodedAuth(auth): EncodedAuth,
     Json(spec): Json<json::ServiceSpec>,
 ) -> RouteResult {
-    let control = app.control()?.with_registry_auth(auth);
+    let control = control.with_registry_auth(auth);
     let mut spec = check_spec(spec, version)?;
     if spec.name.is_empty() {
         // The names of a user's services start with their stack.
@@ -140,14 +143,14 @@ async fn create(
 
 async fn update(
     app: App,
+    RecordingControl(control): RecordingControl,
     Name(id): Name,
     query: Query,
     Version(version): Version,
-    Auth(credentials): Auth,
-    EncodedAuth(auth): EncodedAuth,
+    (Auth(credentials), EncodedAuth(auth)): (Auth, EncodedAuth),
     Json(spec): Json<json::ServiceSpec>,
 ) -> RouteResult {
-    let control = app.control()?.with_registry_auth(auth);
+    let control = control.with_registry_auth(auth);
     let based_on = query.version("service")?;
     let view = control.linearizable_view().await?;
     let service = find::service(&view, &id)?;
@@ -200,8 +203,13 @@ async fn placement_warning(control: &Control, id: ServiceId) -> Option<String> {
         .or_else(|| explanation::unreachable_maximum_warning(&view, service, now))
 }
 
-async fn remove(app: App, Name(id): Name) -> RouteResult {
-    app.control()?.remove_service(&id).await?;
+async fn remove(RecordingControl(control): RecordingControl, Name(id): Name) -> RouteResult {
+    control.remove_service(&id).await?;
+    Ok(respond::empty())
+}
+
+async fn renew_registry_auth(app: App, Name(id): Name, EncodedAuth(auth): EncodedAuth) -> RouteResult {
+    app.control()?.with_registry_auth(auth).renew_registry_auth(&id).await?;
     Ok(respond::empty())
 }
 
