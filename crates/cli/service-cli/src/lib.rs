@@ -2,6 +2,7 @@
 //!
 //! [`task`] prints lists of tasks, also for `node ps`. Flags and compose files are converted by `flags` and `compose`.
 
+mod difference;
 pub mod service;
 pub mod stack;
 pub mod task;

@@ -9,12 +9,10 @@ use engine_json::{DryRunResult, Task};
 use format::json;
 use serde_json::{Value, json};
 
-use super::prepare::{DeployOptions, DeploymentPlan, Difference, ServiceChange};
+use super::prepare::{DeployOptions, DeploymentPlan, ServiceChange};
 use super::{dry_run, stack_filter};
+use crate::difference::{Difference, diff_lines};
 use crate::task::NameCache;
-
-/// The maximum number of characters shown of a value.
-const VALUE_CHARACTERS_MAX: usize = 100;
 
 /// Arguments of `stack plan`.
 #[derive(Debug, Args)]
@@ -138,34 +136,4 @@ fn scheduling_lines(step: &Value) -> String {
         out.push_str(&format!("         warning: {warning}\n"));
     }
     out
-}
-
-/// Describes the difference between two values; for lists, the removed and the added items.
-fn diff_lines(from: &Value, to: &Value) -> Vec<String> {
-    let list = |value: &Value| match value {
-        Value::Null => Some(Vec::new()),
-        value => value.as_array().cloned(),
-    };
-    if let (Some(before), Some(after)) = (list(from), list(to)) {
-        let removed = before
-            .iter()
-            .filter(|value| !after.contains(value))
-            .map(|value| format!("- {}", truncated_json(value)));
-        let added = after
-            .iter()
-            .filter(|value| !before.contains(value))
-            .map(|value| format!("+ {}", truncated_json(value)));
-        let lines: Vec<String> = removed.chain(added).collect();
-        if !lines.is_empty() {
-            return lines;
-        }
-    }
-    vec![format!("{} → {}", truncated_json(from), truncated_json(to))]
-}
-
-fn truncated_json(value: &Value) -> String {
-    match value {
-        Value::Null => "nothing".into(),
-        value => format::ellipsize(&json::compact(value), VALUE_CHARACTERS_MAX),
-    }
 }

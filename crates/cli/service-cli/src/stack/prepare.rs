@@ -8,7 +8,6 @@ use engine_json::{
     ConfigReference, FileTarget, Info, NetworkCreate, NetworkInspect, PortConfig, SecretKind,
     SecretReference, Service, ServiceSpec,
 };
-use serde_json::Value;
 
 use super::files::ComposeFileOptions;
 use super::images::{ImageResolver, ResolveImage};
@@ -16,6 +15,7 @@ use super::prune::{self, Orphan};
 use super::state::StackState;
 use super::versions::SecretVersions;
 use super::{dry_run, port_transfer, shared_volumes};
+use crate::difference::{Difference, diff_json, without_ids};
 
 /// Flags that `stack deploy` and `stack plan` share.
 #[derive(Debug, Args)]
@@ -59,15 +59,6 @@ pub(super) struct ServiceChange {
     pub differences: Vec<Difference>,
     /// The ports that another service of the stack has to release first.
     pub transferred_ports: Vec<PortConfig>,
-}
-
-/// A changed field of a service's spec.
-#[derive(Debug, Clone, PartialEq)]
-pub(super) struct Difference {
-    /// The path of the field in the API's JSON.
-    pub field: String,
-    pub from: Value,
-    pub to: Value,
 }
 
 impl DeploymentPlan {
@@ -235,51 +226,6 @@ fn diff_service(current: Option<&Service>, spec: ServiceSpec) -> Result<ServiceC
         diff_json(String::new(), &current_json, &desired_json, &mut differences);
     }
     Ok(ServiceChange { current: current.cloned(), spec, differences, transferred_ports: Vec::new() })
-}
-
-/// Replaces the ids of secrets and configs by a constant, since those to be created have none yet; their names
-/// identify them.
-fn without_ids(spec: &ServiceSpec) -> ServiceSpec {
-    const PLACEHOLDER_ID: &str = "0000000000000000000000000";
-    let mut spec = spec.clone();
-    let container = spec.task_template.container_spec.get_or_insert_default();
-    container.secrets.iter_mut().for_each(|secret| PLACEHOLDER_ID.clone_into(&mut secret.secret_id));
-    container.configs.iter_mut().for_each(|config| PLACEHOLDER_ID.clone_into(&mut config.config_id));
-    spec
-}
-
-fn diff_json(field: String, from: &Value, to: &Value, differences: &mut Vec<Difference>) {
-    match (from, to) {
-        (Value::Object(a), Value::Object(b)) => {
-            let mut names: Vec<&String> = a.keys().chain(b.keys()).collect();
-            names.sort();
-            names.dedup();
-            for name in names {
-                let path = if field.is_empty() { name.clone() } else { format!("{field}.{name}") };
-                diff_json(
-                    path,
-                    a.get(name).unwrap_or(&Value::Null),
-                    b.get(name).unwrap_or(&Value::Null),
-                    differences,
-                );
-            }
-        }
-        _ if from != to => differences.push(Difference { field, from: from.clone(), to: to.clone() }),
-        _ => {}
-    }
-}
-
-impl Difference {
-    /// Returns `true` if the change replaces tasks. Placement does not matter to tasks that already run.
-    pub(super) fn replaces_tasks(&self) -> bool {
-        let field_starts_with = |prefix: &str| self.field.starts_with(prefix);
-        if let Some(label) = self.field.strip_prefix("Labels.").and_then(label::find) {
-            return label.object == label::Object::Service
-                && label.replaces_tasks(self.from.as_str(), self.to.as_str());
-        }
-        field_starts_with("EndpointSpec")
-            || field_starts_with("TaskTemplate") && !field_starts_with("TaskTemplate.Placement")
-    }
 }
 
 /// Returns a fingerprint that changes with any object of the stack. It is FNV-1a, which is short and needs no library.
