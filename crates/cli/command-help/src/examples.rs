@@ -144,7 +144,25 @@ pub const EXAMPLES: &[Examples] = &[
     },
     Examples {
         commands: &["service rollback"],
-        lines: &[("Undo the last update of web", "drover service rollback web")],
+        lines: &[
+            ("Undo the last update of web", "drover service rollback web"),
+            ("Restore revision 3", "drover service rollback --to 3 web"),
+        ],
+    },
+    Examples {
+        commands: &["service history"],
+        lines: &[("Show what revision 3 has changed", "drover service history --revision 3 web")],
+    },
+    Examples {
+        commands: &["stack history"],
+        lines: &[("Show what revision 7 has changed", "drover stack history --revision 7 shop")],
+    },
+    Examples {
+        commands: &["stack rollback"],
+        lines: &[
+            ("Return to the last revision that has succeeded", "drover stack rollback shop"),
+            ("Show what a return to revision 7 would change", "drover stack rollback --to 7 --dry-run shop"),
+        ],
     },
     Examples {
         commands: &["service why"],

@@ -3,6 +3,7 @@
 //! [`task`] prints lists of tasks, also for `node ps`. Flags and compose files are converted by `flags` and `compose`.
 
 mod difference;
+mod revision;
 pub mod service;
 pub mod stack;
 pub mod task;

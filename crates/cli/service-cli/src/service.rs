@@ -2,6 +2,7 @@
 
 pub(crate) mod converge;
 mod create;
+mod history;
 pub(crate) mod image;
 mod inspect;
 mod logs;
@@ -30,6 +31,8 @@ use engine_json::{Service, ServiceSpec, ServiceUpdated};
 pub enum Command {
     /// Create a service
     Create(Box<create::Arguments>),
+    /// List the revisions of a service
+    History(history::Arguments),
     /// Display detailed information on services
     Inspect(inspect::Arguments),
     /// Fetch the logs of a service or a task
@@ -44,7 +47,7 @@ pub enum Command {
     /// Remove services
     #[command(visible_alias = "remove")]
     Rm(rm::Arguments),
-    /// Revert the last update of a service
+    /// Revert the last update of a service, or restore a revision
     Rollback(rollback::Arguments),
     /// Run a scheduled job now, and exit with its result
     Run(run::Arguments),
@@ -60,6 +63,7 @@ impl Command {
     pub async fn run(self, context: &mut Context) -> Result<()> {
         match self {
             Self::Create(arguments) => create::run(context, *arguments).await,
+            Self::History(arguments) => history::run(context, arguments).await,
             Self::Inspect(arguments) => inspect::run(context, arguments).await,
             Self::Logs(arguments) => logs::run(context, arguments).await,
             Self::Ls(arguments) => ls::run(context, arguments).await,

@@ -4,6 +4,7 @@ mod config;
 mod deploy;
 mod dry_run;
 mod files;
+mod history;
 mod images;
 mod ls;
 mod plan;
@@ -12,6 +13,7 @@ mod prepare;
 mod prune;
 mod ps;
 mod rm;
+mod rollback;
 mod services;
 mod shared_volumes;
 mod state;
@@ -32,6 +34,8 @@ pub enum Command {
     /// Deploy a new stack or update an existing stack
     #[command(visible_alias = "up")]
     Deploy(Box<deploy::Arguments>),
+    /// List the revisions of a stack
+    History(history::Arguments),
     /// List stacks
     #[command(visible_alias = "list")]
     Ls(ls::Arguments),
@@ -42,6 +46,8 @@ pub enum Command {
     /// Remove stacks
     #[command(visible_aliases = ["remove", "down"])]
     Rm(rm::Arguments),
+    /// Restore an earlier revision of a stack
+    Rollback(rollback::Arguments),
     /// List the services of a stack
     Services(services::Arguments),
 }
@@ -51,10 +57,12 @@ impl Command {
         match self {
             Self::Config(arguments) => config::run(context, arguments).await,
             Self::Deploy(arguments) => deploy::run(context, *arguments).await,
+            Self::History(arguments) => history::run(context, arguments).await,
             Self::Ls(arguments) => ls::run(context, arguments).await,
             Self::Plan(arguments) => plan::run(context, *arguments).await,
             Self::Ps(arguments) => ps::run(context, arguments).await,
             Self::Rm(arguments) => rm::run(context, arguments).await,
+            Self::Rollback(arguments) => rollback::run(context, arguments).await,
             Self::Services(arguments) => services::run(context, arguments).await,
         }
     }

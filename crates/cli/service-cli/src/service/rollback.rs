@@ -5,18 +5,38 @@ use clap::Args;
 use client::Context;
 
 use super::{ConvergeOptions, UpdateKind, converge, fetch_existing, submit_update};
+use crate::revision::Subject;
 
 /// Arguments of `service rollback`.
 #[derive(Debug, Args)]
 pub struct Arguments {
     /// The service's name or id
     service: String,
+    /// Restore this revision of `service history`, instead of the previous spec
+    #[arg(long, value_name = "REVISION")]
+    to: Option<u32>,
+    /// Show the plan of `--to`, and change nothing
+    #[arg(long, requires = "to")]
+    dry_run: bool,
     #[command(flatten)]
     waiting: ConvergeOptions,
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
-    roll_back(context, &arguments.service, &arguments.waiting).await
+    let Arguments { service, to, dry_run, waiting } = arguments;
+    if to.is_none() {
+        return roll_back(context, &service, &waiting).await;
+    }
+    let subject = Subject::Service(&service);
+    let plan = subject.plan(context, to).await?;
+    if dry_run {
+        return Ok(context.console.write_line("Dry run: nothing was changed")?);
+    }
+    subject.roll_back(context, &plan).await?;
+    if waiting.is_detached() {
+        return Ok(());
+    }
+    converge::wait_for_rollback(context, &service, &waiting).await
 }
 
 /// Reverts the last update of a service.

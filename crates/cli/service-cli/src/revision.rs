@@ -1,0 +1,151 @@
+//! The parts that the commands `history` and `rollback` of services and stacks share.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Result, bail};
+use clap::Args;
+use client::{Context, Route, percent_encode};
+use engine_json::{Revision, RollbackPlan, ServiceSpec};
+use format::{Listing, escape};
+use serde_json::{Value, json};
+
+use crate::difference::{Difference, diff_json, diff_lines};
+use crate::service::image::image_of;
+
+const CHANGES_CHARACTERS_MAX: usize = 60;
+
+/// Flags of the commands `history`.
+#[derive(Debug, Args)]
+pub(crate) struct HistoryOptions {
+    /// Show the images and differences of one revision
+    #[arg(long, value_name = "NUMBER", conflicts_with = "format")]
+    pub revision: Option<u32>,
+    /// Format each revision with a Go template, `table TEMPLATE` or `json`
+    #[arg(long, value_name = "TEMPLATE")]
+    format: Option<String>,
+    /// Do not truncate the output
+    #[arg(long)]
+    pub no_trunc: bool,
+}
+
+impl HistoryOptions {
+    /// Returns the fields that the rows of services and stacks have in common.
+    pub(crate) fn row(&self, context: &Context, number: u32, revision: &Revision, changes: &[&str]) -> Value {
+        let changes = changes.join(", ");
+        json!({
+            "Revision": number.to_string(),
+            "CreatedAt": revision.created_at,
+            "CreatedSince": format!("{} ago", format::duration::human(context.console.now().since(revision.created_at))),
+            "User": revision.user,
+            "Action": revision.action,
+            "Outcome": revision.outcome,
+            "Changes": if self.no_trunc { changes } else { format::ellipsize(&changes, CHANGES_CHARACTERS_MAX) },
+        })
+    }
+
+    /// Prints all rows, or that of `--revision`.
+    pub(crate) fn print(&self, context: &mut Context, mut listing: Listing) -> Result<()> {
+        if let Some(number) = self.revision.map(|number| number.to_string()) {
+            listing.rows.retain(|row| row["Revision"] == number);
+            if listing.rows.is_empty() {
+                bail!("there is no revision {number}: list the revisions without --revision");
+            }
+        }
+        Ok(context.console.write(&listing.render(self.format.as_deref())?)?)
+    }
+}
+
+/// A service or stack, by its name.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Subject<'a> {
+    Service(&'a str),
+    Stack(&'a str),
+}
+
+impl<'a> Subject<'a> {
+    fn kind_and_name(self) -> (&'static str, &'a str) {
+        match self {
+            Self::Service(name) => ("service", name),
+            Self::Stack(name) => ("stack", name),
+        }
+    }
+
+    fn route(self, resource: &str) -> Route {
+        let (kind, name) = self.kind_and_name();
+        Route::new(format!("/drover/{kind}s/{}/{resource}", percent_encode(name)))
+    }
+
+    /// Returns the revisions of the service, or of all services of the stack, oldest first.
+    pub(crate) async fn revisions(self, context: &Context) -> Result<Vec<Revision>, client::Error> {
+        context.engine.get(self.route("revisions")).await
+    }
+
+    /// Prints and returns the plan of a rollback.
+    pub(crate) async fn plan(self, context: &mut Context, to: Option<u32>) -> Result<RollbackPlan> {
+        let route = self.route("rollback").with("to", to.map(|to| to.to_string()).unwrap_or_default());
+        let plan: RollbackPlan = context.engine.get(route).await?;
+        let (kind, name) = self.kind_and_name();
+        context.console.write_line(&format!("Rolling back {kind} {name} to revision {}", plan.to))?;
+        for step in &plan.steps {
+            let remark = match step.action.as_str() {
+                "skip" => ": it would run again; `drover service rollback --to` restores and runs it",
+                "update" if step.runs_once => ": it runs again",
+                _ => "",
+            };
+            context.console.write_line(&format!("{:<6} service {}{remark}", step.action, step.name))?;
+            let details = step.spec.iter().flat_map(|spec| details(step.current_spec.as_ref(), spec));
+            let warnings = step.warnings.iter().map(|warning| format!("warning: {warning}"));
+            print_indented(context, details.chain(warnings))?;
+        }
+        Ok(plan)
+    }
+
+    /// Executes a plan, unless there is a newer revision.
+    pub(crate) async fn roll_back(self, context: &Context, plan: &RollbackPlan) -> Result<()> {
+        let route =
+            self.route("rollback").with("to", plan.to.to_string()).with("latest", plan.latest.to_string());
+        Ok(context.engine.post_empty(route).await.map(drop)?)
+    }
+}
+
+/// Pairs each revision with the spec that its service had before, if that one is kept.
+pub(crate) fn with_predecessors(revisions: &[Revision]) -> Vec<(Option<&ServiceSpec>, &Revision)> {
+    let mut latest = BTreeMap::new();
+    revisions.iter().map(|revision| (latest.insert(&revision.service_id, &revision.spec), revision)).collect()
+}
+
+/// Returns the differences between two revisions, which include neither scaling nor restarts.
+pub(crate) fn differences(before: Option<&ServiceSpec>, after: &ServiceSpec) -> Vec<Difference> {
+    let mut differences = Vec::new();
+    diff_json(String::new(), &comparable(before.unwrap_or(after)), &comparable(after), &mut differences);
+    differences
+        .retain(|it| !matches!(it.field.as_str(), "Mode.Replicated.Replicas" | "TaskTemplate.ForceUpdate"));
+    differences
+}
+
+/// Returns a spec as JSON in which each secret and config starts with its name, since long values are truncated.
+fn comparable(spec: &ServiceSpec) -> Value {
+    let mut value = json!(spec);
+    for (list, name) in [("Secrets", "SecretName"), ("Configs", "ConfigName")] {
+        for reference in value["TaskTemplate"]["ContainerSpec"][list].as_array_mut().into_iter().flatten() {
+            *reference = json!([reference[name], reference["File"]]);
+        }
+    }
+    value
+}
+
+/// Describes the image of a spec, and its differences.
+pub(crate) fn details(before: Option<&ServiceSpec>, after: &ServiceSpec) -> Vec<String> {
+    let mut lines = vec![format!("image {}", image_of(after))];
+    for Difference { field, from, to } in differences(before, after) {
+        lines.extend(diff_lines(&from, &to).iter().map(|line| format!("{field}: {line}")));
+    }
+    lines
+}
+
+pub(crate) fn print_indented(context: &mut Context, lines: impl IntoIterator<Item = String>) -> Result<()> {
+    for line in lines {
+        context.console.write_line(&format!("         {}", escape::line(&line)))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,56 @@
+//! `service history`
+
+use anyhow::Result;
+use clap::Args;
+use client::Context;
+use format::Listing;
+
+use super::image::image_of;
+use crate::revision::{self, HistoryOptions, Subject};
+
+const COLUMNS: &[(&str, &str)] = &[
+    ("Revision", "REVISION"),
+    ("CreatedSince", "CREATED"),
+    ("User", "USER"),
+    ("Action", "ACTION"),
+    ("Outcome", "OUTCOME"),
+    ("Image", "IMAGE"),
+    ("Changes", "CHANGES"),
+];
+
+/// Arguments of `service history`.
+#[derive(Debug, Args)]
+pub struct Arguments {
+    /// The service's name or id
+    service: String,
+    #[command(flatten)]
+    options: HistoryOptions,
+}
+
+pub(super) async fn run(context: &mut Context, Arguments { service, options }: Arguments) -> Result<()> {
+    let revisions = Subject::Service(&service).revisions(context).await?;
+    let (mut rows, mut details) = (Vec::new(), Vec::new());
+    for (before, revision) in revision::with_predecessors(&revisions) {
+        let differences = revision::differences(before, &revision.spec);
+        let mut changes: Vec<&str> =
+            differences.iter().map(|difference| section_of(&difference.field)).collect();
+        changes.dedup();
+        let mut row = options.row(context, revision.number, revision, &changes);
+        let image = image_of(&revision.spec);
+        row["Image"] = match image.split_once("@sha256:").filter(|_| !options.no_trunc) {
+            Some((name, digest)) => format!("{name}@sha256:{}", format::short_id(digest)).into(),
+            None => image.into(),
+        };
+        rows.push(row);
+        if options.revision == Some(revision.number) {
+            details = revision::details(before, &revision.spec);
+        }
+    }
+    options.print(context, Listing { columns: COLUMNS, extra: &[("CreatedAt", "CREATED AT")], rows })?;
+    revision::print_indented(context, details)
+}
+
+/// Returns `Env` for `TaskTemplate.ContainerSpec.Env`, and `Labels` for `Labels.tier`.
+fn section_of(field: &str) -> &str {
+    field.split('.').find(|part| !matches!(*part, "TaskTemplate" | "ContainerSpec")).unwrap_or(field)
+}

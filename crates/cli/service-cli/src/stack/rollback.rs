@@ -1,0 +1,51 @@
+//! `stack rollback`
+
+use anyhow::Result;
+use clap::Args;
+use client::Context;
+
+use super::wait;
+use crate::revision::Subject;
+use crate::service::converge::until_interrupted;
+
+/// Arguments of `stack rollback`.
+#[derive(Debug, Args)]
+pub struct Arguments {
+    /// The name of the stack
+    stack: String,
+    /// The revision to restore; by default, the newest earlier one that has succeeded
+    #[arg(long, value_name = "REVISION")]
+    to: Option<u32>,
+    /// Show the plan, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not wait until the services have converged
+    #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
+    detach: Option<bool>,
+    /// Suppress progress output
+    #[arg(short, long)]
+    quiet: bool,
+}
+
+pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
+    let Arguments { stack, to, dry_run, detach, quiet } = arguments;
+    let subject = Subject::Stack(&stack);
+    let plan = subject.plan(context, to).await?;
+    if dry_run {
+        return Ok(context.console.write_line("Dry run: nothing was changed")?);
+    }
+    subject.roll_back(context, &plan).await?;
+    // Unchanged services count too, so that the repetition of a rollback waits as the first one did.
+    let awaited = plan.steps.into_iter().filter(|step| !step.runs_once && step.action != "remove");
+    let names: Vec<String> = awaited.map(|step| step.name).collect();
+    if detach == Some(true) || names.is_empty() {
+        return Ok(());
+    }
+    until_interrupted(
+        context,
+        &format!("drover stack ps {stack}"),
+        tokio::signal::ctrl_c(),
+        async |context| wait::until_rolled_back(context, &stack, names, quiet).await,
+    )
+    .await
+}
