@@ -119,15 +119,18 @@ configs: {{site: {{content: c}}}}"
     );
     let after = format!("services: {{web: {{{sleeper}}}}}\nsecrets: {{spare: {{content: k}}}}");
     project.deploy(&before, "--detach=false").success();
+    project
+        .deploy(&after, "--prune --detach=false")
+        .prints(&["Keeping secret s_key until a later --prune: revision 1 of service s_web"]);
+    assert_eq!(project.objects(), "s_back s_default s_key s_site s_spare s_web");
+    lab.sh("m1", "for n in $(seq 10); do drover service update -d --label-add n=$n s_web; done").success();
 
     project.run(&after, "drover stack plan --resolve-image never --prune -c compose.yaml s").prints(&[
         "remove secret s_key",
         "remove config s_site",
         "remove network s_back",
     ]);
-    project
-        .deploy(&after, "--prune --detach=false 2>&1")
-        .prints(&["Removing network s_back", "service s_web can no longer be rolled back"]);
+    project.deploy(&after, "--prune --detach=false 2>&1").prints(&["Removing network s_back"]);
 
     assert_eq!(project.objects(), "s_default s_spare s_web");
     lab.drover("m1", "secret inspect outer").success();

@@ -108,6 +108,15 @@ impl<'a> Subject<'a> {
     }
 }
 
+/// Returns the revisions of a stack; none if the cluster records none.
+pub(crate) async fn recorded(context: &Context, stack: &str) -> Result<Vec<Revision>, client::Error> {
+    match Subject::Stack(stack).revisions(context).await {
+        // Earlier daemons do not have the route, and refuse it to users.
+        Err(client::Error::ErrorResponse { status, .. }) if status.is_client_error() => Ok(Vec::new()),
+        result => result,
+    }
+}
+
 /// Pairs each revision with the spec that its service had before, if that one is kept.
 pub(crate) fn with_predecessors(revisions: &[Revision]) -> Vec<(Option<&ServiceSpec>, &Revision)> {
     let mut latest = BTreeMap::new();

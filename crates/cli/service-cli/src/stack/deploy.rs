@@ -14,6 +14,7 @@ use super::prepare::{DeployOptions, DeploymentPlan, ServiceChange};
 use super::prune::{self, WaitPolicy};
 use super::versions::unused_versions;
 use super::{port_transfer, stack_filter, wait};
+use crate::revision;
 use crate::service::converge::until_interrupted;
 use crate::service::image::image_of;
 
@@ -186,7 +187,7 @@ fn with_ids(spec: &ServiceSpec, ids: &BTreeMap<(SecretKind, String), String>) ->
     spec
 }
 
-/// Removes versions of secrets and configs that no service uses, not even for a rollback. A version that cannot be
+/// Removes versions of secrets and configs that no service uses, not even in a revision. A version that cannot be
 /// removed now is removed by the next deployment.
 async fn remove_unused_versions(context: &Context, stack: &str, plan: &DeploymentPlan) {
     let planned = plan.services.iter().map(|change| &change.spec);
@@ -199,6 +200,8 @@ async fn remove_unused_versions(context: &Context, stack: &str, plan: &Deploymen
     let route = Route::new("/services").with_filters(&stack_filter(stack));
     let Ok(services) = context.engine.get::<Vec<Service>>(route).await else { return };
     used_specs.extend(services.iter().filter_map(|service| service.previous_spec.as_ref()));
+    let Ok(revisions) = revision::recorded(context, stack).await else { return };
+    used_specs.extend(revisions.iter().map(|revision| &revision.spec));
     for (kind, secret) in unused_versions(&plan.current, &used_specs) {
         let _ = context.engine.delete(Route::new(format!("/{kind}s/{}", secret.id))).await;
     }

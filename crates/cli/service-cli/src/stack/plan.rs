@@ -87,7 +87,10 @@ fn steps(
         }
         steps.push(step);
     }
-    steps.extend(plan.orphans.iter().map(|orphan| step("remove", orphan.kind.as_str(), &orphan.name)));
+    for orphan in &plan.orphans {
+        let action = if orphan.needed_by.is_some() { "keep" } else { "remove" };
+        steps.push(step(action, orphan.kind.as_str(), &orphan.name));
+    }
     steps
 }
 

@@ -16,6 +16,7 @@ use super::state::StackState;
 use super::versions::SecretVersions;
 use super::{dry_run, port_transfer, shared_volumes};
 use crate::difference::{Difference, diff_json, without_ids};
+use crate::revision;
 
 /// Flags that `stack deploy` and `stack plan` share.
 #[derive(Debug, Args)]
@@ -108,7 +109,11 @@ impl DeployOptions {
             .cloned()
             .collect();
         let fingerprint = fingerprint(&current_state);
-        let orphans = if self.prune { prune::orphans(&stack, &current_state) } else { Vec::new() };
+        let orphans = if self.prune {
+            prune::orphans(&stack, &current_state, &revision::recorded(context, &self.stack).await?)
+        } else {
+            Vec::new()
+        };
         let plan = DeploymentPlan {
             stack,
             current: current_state,

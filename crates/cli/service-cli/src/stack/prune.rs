@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::Result;
 use client::{Context, Route};
 use compose::{ObjectKind, Stack};
-use engine_json::{SecretKind, Service, Task, TaskSpec};
+use engine_json::{Revision, SecretKind, Service, Task, TaskSpec};
 
 use super::rm::TERMINAL_STATES;
 use super::stack_filter;
@@ -23,6 +23,8 @@ pub(super) struct Orphan {
     pub kind: ObjectKind,
     pub name: String,
     id: String,
+    /// A revision that uses it, for which it is kept.
+    pub needed_by: Option<String>,
 }
 
 /// What happens to an orphan.
@@ -35,10 +37,20 @@ enum Decision<'a> {
 }
 
 /// Returns the objects of a stack that its files do not define.
-pub(super) fn orphans(stack: &Stack, current: &StackState) -> Vec<Orphan> {
+pub(super) fn orphans(stack: &Stack, current: &StackState, revisions: &[Revision]) -> Vec<Orphan> {
     let orphan = |kind, id: &str, name: &str, name_in_files: &str| {
         let is_defined = [name, name_in_files].iter().any(|name| stack.definition(kind, name).is_some());
-        (!is_defined).then(|| Orphan { kind, name: name.to_owned(), id: id.to_owned() })
+        let orphan = (!is_defined).then(|| Orphan {
+            kind,
+            name: name.to_owned(),
+            id: id.to_owned(),
+            needed_by: None,
+        })?;
+        let revision = revisions.iter().rfind(|revision| orphan.is_needed_by(revision));
+        Some(Orphan {
+            needed_by: revision.map(|it| format!("revision {} of service {}", it.number, it.spec.name)),
+            ..orphan
+        })
     };
     let secrets = [SecretKind::Secret, SecretKind::Config].into_iter().flat_map(|kind| {
         let secrets = current.secrets_of_kind(kind).iter();
@@ -74,7 +86,9 @@ pub(super) async fn remove(
         // Tasks come first: if the old ones have stopped, the services show the update that stopped them.
         let tasks: Vec<Task> = context.engine.get(route("/tasks")).await?;
         let services: Vec<Service> = context.engine.get(route("/services")).await?;
-        let is_kept = |orphan| matches!(decide(orphan, &services, &tasks), Decision::Keep(_));
+        let is_kept = |orphan: &Orphan| {
+            orphan.needed_by.is_none() && matches!(decide(orphan, &services, &tasks), Decision::Keep(_))
+        };
         if polls == 0 || !orphans.iter().any(is_kept) {
             break (services, tasks);
         }
@@ -116,6 +130,9 @@ async fn execute(context: &mut Context, orphan: &Orphan, decision: Decision<'_>)
 }
 
 fn decide<'a>(orphan: &Orphan, services: &'a [Service], tasks: &[Task]) -> Decision<'a> {
+    if let Some(revision) = &orphan.needed_by {
+        return Decision::Keep(format!("{revision} uses it"));
+    }
     let mut rollbacks = Vec::new();
     for service in services {
         let name = service.spec.name.as_str();
@@ -138,6 +155,15 @@ fn decide<'a>(orphan: &Orphan, services: &'a [Service], tasks: &[Task]) -> Decis
 }
 
 impl Orphan {
+    fn is_needed_by(&self, Revision { spec, .. }: &Revision) -> bool {
+        let is_certificate = |name: &str| {
+            self.name.strip_suffix(name).is_some_and(|stack| stack.is_empty() || stack.ends_with('_'))
+        };
+        self.is_used_by(&spec.task_template)
+            || self.kind == ObjectKind::Secret
+                && ::route::certificate_secret_names(&spec.labels).any(is_certificate)
+    }
+
     fn is_used_by(&self, task: &TaskSpec) -> bool {
         let mut containers = task.container_spec.iter();
         match self.kind {
@@ -163,7 +189,8 @@ mod tests {
 
     #[test]
     fn orphan_is_removed_once_no_task_and_no_unfinished_update_needs_it() {
-        let orphan = Orphan { kind: ObjectKind::Network, name: "old".into(), id: "n1".into() };
+        let orphan =
+            Orphan { kind: ObjectKind::Network, name: "old".into(), id: "n1".into(), needed_by: None };
         let user = json!({"Networks": [{"Target": "n1"}]});
         let check = |update: &str, task_state: &str, expected: Decision<'_>| {
             let service = json!({"Spec": {"Name": "web"}, "PreviousSpec": {"TaskTemplate": user}, "UpdateStatus": {"State": update}});
