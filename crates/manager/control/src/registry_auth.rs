@@ -8,14 +8,11 @@ use image_reference::Reference;
 use model::{RegistryAuth, Revision, TaskSpec, TaskTemplate, TaskTemplateId};
 use store::{Change, View};
 
-use crate::{Control, Error, ErrorKind, find};
+use crate::{Control, Error, find};
 
 impl Control {
-    /// Gives the future tasks of a service the credentials of the client. This is no update of the service.
+    /// Gives the future tasks of a service the credentials of the client, if it has any. This is no update of the service.
     pub async fn renew_registry_auth(&self, name: &str) -> Result<(), Error> {
-        if self.registry_auth.is_none() {
-            return Err(Error::new(ErrorKind::Invalid, "send the credentials in the header X-Registry-Auth"));
-        }
         let renewed = self.proposer.update(|view| {
             let service = find::service(view, name)?;
             self.proposer.authorize(view, Operation::Edit(&Arc::clone(service).into()))?;
@@ -24,7 +21,8 @@ impl Control {
                 .into_iter()
                 .filter_map(|version| view.template(TaskTemplateId { service: service.id, version }));
             let outdated = templates.filter(|template| {
-                template.registry_auth != self.registry_auth
+                self.registry_auth.is_some()
+                    && template.registry_auth != self.registry_auth
                     && may_share(&service.requested_spec().task, &template.task)
             });
             let renew = |template: &Arc<TaskTemplate>| {

@@ -1,14 +1,17 @@
 //! `stack deploy`
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, RandomState};
 
 use anyhow::{Result, bail};
 use clap::Args;
 use client::{Context, EngineClient, Error, Route, credentials};
 use engine_json::{
-    NetworkCreated, Secret, SecretCreated, SecretKind, Service, ServiceCreated, ServiceSpec, ServiceUpdated,
+    DEPLOYMENT_HEADER, NetworkCreated, Secret, SecretCreated, SecretKind, Service, ServiceCreated,
+    ServiceSpec, ServiceUpdated,
 };
 use futures_util::{StreamExt as _, TryStreamExt as _};
+use http::StatusCode;
 
 use super::prepare::{DeployOptions, DeploymentPlan, ServiceChange};
 use super::prune::{self, WaitPolicy};
@@ -40,6 +43,21 @@ pub struct Arguments {
     check_index: Option<String>,
 }
 
+/// What the writes of one deployment share.
+struct Writer {
+    /// The id by which managers combine them into one revision of the stack.
+    deployment: String,
+    /// The ids of the secrets and configs that were created.
+    ids: BTreeMap<(SecretKind, String), String>,
+    has_auth: bool,
+}
+
+impl Writer {
+    fn route(&self, path: impl Into<String>) -> Route {
+        Route::new(path).with_header(DEPLOYMENT_HEADER, self.deployment.clone())
+    }
+}
+
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let plan = arguments.options.plan(context, arguments.quiet).await?;
     if arguments.check_index.as_ref().is_some_and(|index| *index != plan.fingerprint) {
@@ -48,20 +66,24 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
             arguments.options.stack
         );
     }
+    let mut writer = Writer {
+        deployment: format!("{:016x}", RandomState::new().hash_one(&arguments.options.stack)),
+        ids: BTreeMap::new(),
+        has_auth: arguments.with_registry_auth,
+    };
     for service in &plan.removed {
         context.console.write_line(&format!("Removing service {}", service.spec.name))?;
-        context.engine.delete(Route::new(format!("/services/{}", service.id))).await?;
+        context.engine.delete(writer.route(format!("/services/{}", service.id))).await?;
     }
     for network in &plan.networks {
         context.console.write_line(&format!("Creating network {}", network.name))?;
         let _: NetworkCreated = context.engine.post(Route::new("/networks/create"), network).await?;
     }
-    let mut ids = BTreeMap::new();
     for (kind, spec) in &plan.versions.to_create {
         context.console.write_line(&format!("Creating {kind} {}", spec.name))?;
         let created: SecretCreated =
             context.engine.post(Route::new(format!("/{kind}s/create")), spec).await?;
-        ids.insert((*kind, spec.name.clone()), created.id);
+        writer.ids.insert((*kind, spec.name.clone()), created.id);
     }
     for (kind, secret) in &plan.versions.to_relabel {
         context.console.write_line(&format!("Updating {kind} {}", secret.spec.name))?;
@@ -71,11 +93,11 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let (mut changed, mut last) = (Vec::new(), Vec::new());
     for mut batch in plan.write_batches() {
         last.extend(batch.extract_if(.., |change| !change.transferred_ports.is_empty()));
-        changed.extend(write_services(context, &batch, &ids, arguments.with_registry_auth).await?);
+        changed.extend(write_services(context, &batch, &writer).await?);
     }
     if !last.is_empty() {
         port_transfer::wait(context, stack, &last).await?;
-        changed.extend(write_services(context, &last, &ids, arguments.with_registry_auth).await?);
+        changed.extend(write_services(context, &last, &writer).await?);
     }
     remove_unused_versions(context, stack, &plan).await;
     if arguments.detach.unwrap_or(!context.console.is_terminal()) {
@@ -107,11 +129,10 @@ async fn relabel(engine: &EngineClient, kind: SecretKind, secret: &Secret) -> Re
 async fn write_services(
     context: &mut Context,
     changes: &[&ServiceChange],
-    ids: &BTreeMap<(SecretKind, String), String>,
-    has_auth: bool,
+    writer: &Writer,
 ) -> Result<Vec<String>> {
     let engine = context.engine.clone();
-    let writes = changes.iter().map(|change| write_service(&engine, change, ids, has_auth));
+    let writes = changes.iter().map(|change| write_service(&engine, change, writer));
     let mut results = futures_util::stream::iter(writes).buffered(CONCURRENT_WRITES);
     let mut changed = Vec::new();
     while let Some(WriteResult { name, line, warnings }) = results.try_next().await? {
@@ -139,35 +160,51 @@ struct WriteResult {
 async fn write_service(
     engine: &EngineClient,
     change: &ServiceChange,
-    ids: &BTreeMap<(SecretKind, String), String>,
-    has_auth: bool,
+    writer: &Writer,
 ) -> Result<WriteResult> {
     let authorized = |route: Route, spec: &ServiceSpec| {
-        if has_auth { route.with_registry_auth(credentials::auth_header(image_of(spec))) } else { route }
+        if writer.has_auth {
+            route.with_registry_auth(credentials::auth_header(image_of(spec)))
+        } else {
+            route
+        }
     };
     let failed =
         |name: &str, verb: &str, error: Error| anyhow::anyhow!("failed to {verb} service {name}: {error}");
-    let spec = with_ids(&change.spec, ids);
+    let spec = with_ids(&change.spec, &writer.ids);
     let name = spec.name.clone();
     let Some(current) = &change.current else {
-        let route = authorized(Route::new("/services/create"), &spec);
+        let route = authorized(writer.route("/services/create"), &spec);
         let created: Result<ServiceCreated, Error> = engine.post(route, &spec).await;
         let warnings = created.map_err(|error| failed(&name, "create", error))?.warnings;
         let line = format!("Creating service {name}");
         return Ok(WriteResult { name: Some(name), line, warnings: unreported(warnings, &spec) });
     };
-    // Credentials are renewed even if nothing else changed.
-    if change.differences.is_empty() && !has_auth {
+    let renew =
+        async || renew_credentials(engine, current).await.map_err(|error| failed(&name, "update", error));
+    if change.differences.is_empty() && (!writer.has_auth || renew().await?) {
         let line = format!("Keeping service {name} (id: {})", current.id);
         return Ok(WriteResult { name: None, line, warnings: Vec::new() });
     }
-    let route = Route::new(format!("/services/{}/update", current.id))
+    let route = writer
+        .route(format!("/services/{}/update", current.id))
         .with("version", current.version.index.to_string())
         .with("registryAuthFrom", "spec");
     let updated: Result<ServiceUpdated, Error> = engine.post(authorized(route, &spec), &spec).await;
     let warnings = updated.map_err(|error| failed(&name, "update", error))?.warnings;
     let line = format!("Updating service {name} (id: {})", current.id);
     Ok(WriteResult { name: Some(name), line, warnings: unreported(warnings, &spec) })
+}
+
+/// Renews the credentials of an unchanged service. Returns `false` if the daemon needs an update for that, which runs a
+/// job again and replaces the previous spec.
+async fn renew_credentials(engine: &EngineClient, service: &Service) -> Result<bool, Error> {
+    let route = Route::new(format!("/drover/services/{}/registry-auth", service.id));
+    match engine.post_empty(route.with_registry_auth(credentials::auth_header(image_of(&service.spec)))).await
+    {
+        Err(Error::ErrorResponse { status: StatusCode::NOT_FOUND | StatusCode::FORBIDDEN, .. }) => Ok(false),
+        result => result.map(|_| true),
+    }
 }
 
 /// Fills in the ids of secrets and configs that were just created.
