@@ -12,6 +12,7 @@ mod port_transfer;
 mod prepare;
 mod prune;
 mod ps;
+mod retry;
 mod rm;
 mod rollback;
 mod services;
@@ -19,6 +20,7 @@ mod shared_volumes;
 mod state;
 mod versions;
 mod wait;
+mod write_order;
 
 use anyhow::Result;
 use clap::Subcommand;

@@ -90,14 +90,12 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         relabel(&context.engine, *kind, secret).await?;
     }
     let stack = &arguments.options.stack;
-    let (mut changed, mut last) = (Vec::new(), Vec::new());
-    for mut batch in plan.write_batches() {
-        last.extend(batch.extract_if(.., |change| !change.transferred_ports.is_empty()));
+    let mut changed = Vec::new();
+    for batch in plan.write_batches() {
+        if batch.iter().any(|change| !change.transferred_ports.is_empty()) {
+            port_transfer::wait(context, stack, &batch).await?;
+        }
         changed.extend(write_services(context, &batch, &writer).await?);
-    }
-    if !last.is_empty() {
-        port_transfer::wait(context, stack, &last).await?;
-        changed.extend(write_services(context, &last, &writer).await?);
     }
     remove_unused_versions(context, stack, &plan).await;
     if arguments.detach.unwrap_or(!context.console.is_terminal()) {
@@ -182,7 +180,7 @@ async fn write_service(
     };
     let renew =
         async || renew_credentials(engine, current).await.map_err(|error| failed(&name, "update", error));
-    if change.differences.is_empty() && (!writer.has_auth || renew().await?) {
+    if !change.is_written() && (!writer.has_auth || renew().await?) {
         let line = format!("Keeping service {name} (id: {})", current.id);
         return Ok(WriteResult { name: None, line, warnings: Vec::new() });
     }

@@ -83,7 +83,7 @@ async fn send(context: &Context, request: &DryRunRequest) -> Result<Vec<DryRunRe
 }
 
 fn request(plan: &DeploymentPlan) -> DryRunRequest {
-    let is_written = |change: &&ServiceChange| change.current.is_none() || !change.differences.is_empty();
+    let is_written = |change: &&ServiceChange| change.is_written();
     let services = plan.write_batches().into_iter().flatten().filter(is_written).map(|change| {
         // Secrets and configs that do not exist yet, and ports that are not free yet, would be refused.
         let mut spec = change.spec.clone();

@@ -59,10 +59,10 @@ fn steps(
             .map(|(kind, secret)| step("update", kind.as_str(), &secret.spec.name)),
     );
     for change in &plan.services {
-        let ServiceChange { current, spec, differences, transferred_ports: _ } = change;
+        let ServiceChange { current, spec, differences, transferred_ports: _, is_retried: _ } = change;
         let action = match current {
             None => "create",
-            Some(_) if differences.is_empty() => "keep",
+            Some(_) if !change.is_written() => "keep",
             Some(_) => "update",
         };
         let mut step = step(action, "service", &spec.name);

@@ -41,15 +41,26 @@ pub(super) async fn wait(context: &Context, stack: &str, takers: &[&ServiceChang
         let is_transferred = |port| taker.transferred_ports.iter().any(|other| is_same(port, other));
         service.spec.name != taker.spec.name && service.endpoint.ports.iter().any(is_transferred)
     };
-    for _ in 0..POLLS_MAX {
+    let mut polls = 0;
+    while polls < POLLS_MAX {
         let services: Vec<Service> =
             context.engine.get(Route::new("/services").with_filters(&stack_filter(stack))).await?;
-        if !services.iter().any(|service| takers.iter().any(|taker| has_port(service, taker))) {
+        let Some(holder) =
+            services.iter().find(|service| takers.iter().any(|taker| has_port(service, taker)))
+        else {
             break;
-        }
+        };
+        // An update that waits for a migration releases its ports only afterwards.
+        polls += usize::from(holder.pending_update.as_ref().is_none_or(|update| !update.failed.is_empty()));
         tokio::time::sleep(POLL).await;
     }
     Ok(())
+}
+
+/// Returns `true` if a change ends the use of a port.
+pub(super) fn releases_port(change: &ServiceChange) -> bool {
+    let mut current = change.current.iter().flat_map(|service| ports(&service.spec));
+    current.any(|port| port.published_port != 0 && !publishes(&change.spec, port))
 }
 
 fn ports(spec: &ServiceSpec) -> impl Iterator<Item = &PortConfig> {

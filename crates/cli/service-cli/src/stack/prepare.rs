@@ -14,7 +14,7 @@ use super::images::{ImageResolver, ResolveImage};
 use super::prune::{self, Orphan};
 use super::state::StackState;
 use super::versions::SecretVersions;
-use super::{dry_run, port_transfer, shared_volumes};
+use super::{dry_run, port_transfer, retry, write_order};
 use crate::difference::{Difference, diff_json, without_ids};
 use crate::revision;
 
@@ -60,18 +60,20 @@ pub(super) struct ServiceChange {
     pub differences: Vec<Difference>,
     /// The ports that another service of the stack has to release first.
     pub transferred_ports: Vec<PortConfig>,
+    /// Set if the service is written although it is unchanged, since an earlier deployment of it has failed.
+    pub is_retried: bool,
+}
+
+impl ServiceChange {
+    pub(super) fn is_written(&self) -> bool {
+        self.current.is_none() || !self.differences.is_empty() || self.is_retried
+    }
 }
 
 impl DeploymentPlan {
     /// Returns the services in batches, which are written one after the other.
     pub(super) fn write_batches(&self) -> Vec<Vec<&ServiceChange>> {
-        let specs: Vec<&ServiceSpec> = self.services.iter().map(|change| &change.spec).collect();
-        let mut others: Vec<Option<&ServiceChange>> = self.services.iter().map(Some).collect();
-        let ordered = shared_volumes::write_order(&specs).into_iter();
-        let mut batches: Vec<Vec<_>> =
-            ordered.map(|index| others[index].take().into_iter().collect()).collect();
-        batches.push(others.into_iter().flatten().collect());
-        batches
+        write_order::batches(&self.services)
     }
 }
 
@@ -100,6 +102,7 @@ impl DeployOptions {
             services.push(diff_service(current, spec)?);
         }
         port_transfer::find(&mut services);
+        retry::find(context, &self.stack, &mut services).await?;
         let is_wanted =
             |service: &&Service| stack.services.iter().any(|desired| desired.spec.name == service.spec.name);
         let removed = current_state
@@ -230,7 +233,13 @@ fn diff_service(current: Option<&Service>, spec: ServiceSpec) -> Result<ServiceC
         let desired_json = serde_json::to_value(without_ids(&spec).normalized_for(&current.spec)?)?;
         diff_json(String::new(), &current_json, &desired_json, &mut differences);
     }
-    Ok(ServiceChange { current: current.cloned(), spec, differences, transferred_ports: Vec::new() })
+    Ok(ServiceChange {
+        current: current.cloned(),
+        spec,
+        differences,
+        transferred_ports: Vec::new(),
+        is_retried: false,
+    })
 }
 
 /// Returns a fingerprint that changes with any object of the stack. It is FNV-1a, which is short and needs no library.

@@ -153,6 +153,17 @@ async fn plan_shows_warnings_and_the_restarts_for_a_fencing_timeout() {
 }
 
 #[tokio::test]
+async fn dependencies_are_written_before_their_dependents() {
+    let file =
+        "services: {a: {image: x, depends_on: [web]}, web: {image: x, depends_on: [z]}, z: {image: x}}";
+
+    let outcome = run(DEPLOY, file, deployed().await).await;
+
+    let names: Vec<_> = write_requests(&outcome).iter().map(|(_, spec)| spec["Name"].clone()).collect();
+    assert_eq!(names, ["shop_z", "shop_web", "shop_a"]);
+}
+
+#[tokio::test]
 async fn prune_removes_services_missing_from_the_files() {
     let file = "services: {api: {image: x}}";
 
