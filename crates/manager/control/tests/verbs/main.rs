@@ -14,6 +14,7 @@ mod manual_runs;
 mod networks;
 mod nodes;
 mod planned_cluster;
+mod revisions;
 mod routes;
 mod scaling;
 mod schedule_specs;

@@ -1,0 +1,186 @@
+use control::{Control, Error, RollbackTarget};
+use model::{FormatVersion, RegistryAuth, Timestamp, UpdateState, UpdateStatus};
+use revision::Author;
+use store::{Change, Draft, Env, Touched};
+
+use crate::support::{Cluster, spec};
+
+/// Returns a cluster whose manager has reported the current format version.
+async fn cluster() -> Cluster {
+    let cluster = Cluster::new().await;
+    let mut node = (**cluster.view().node(cluster.node).unwrap()).clone();
+    node.description =
+        testkit::notation::parse("node a format=4").nodes().next().unwrap().description.clone();
+    cluster.put(vec![Change::Put(node.into())]).await;
+    cluster
+}
+
+fn deployment(cluster: &Cluster) -> Control {
+    let deployment = cluster.view().index().to_string();
+    cluster.control.clone().with_author(Author {
+        user: "ci".into(),
+        deployment,
+        is_deployment: true,
+        ..Author::default()
+    })
+}
+
+async fn write(control: Control, spec: model::ServiceSpec) {
+    match control.view().service_by_name(&spec.name) {
+        Some(service) => control.update_service(service.id, service.meta.version, spec).await.unwrap(),
+        None => drop(control.create_service(spec).await.unwrap()),
+    }
+}
+
+/// Writes services concurrently. Since no tasks run, only those without replicas succeed.
+async fn deploy(cluster: &Cluster, services: &str) {
+    let control = deployment(cluster);
+    let writes = services.split('|').map(|words| write(control.clone(), spec(&format!("{words} stack=s"))));
+    writes.collect::<tokio::task::JoinSet<_>>().join_all().await;
+}
+
+async fn roll_back(cluster: &Cluster, number: Option<u32>) -> Result<String, Error> {
+    cluster.control.roll_back(&RollbackTarget::Stack { name: "s".into(), number }, None).await?;
+    let view = cluster.view();
+    let mut images: Vec<_> = view.services().map(|it| it.spec.task.container.image.as_str()).collect();
+    images.sort_unstable();
+    Ok(images.join(" "))
+}
+
+async fn run_stage(cluster: &Cluster) {
+    let mut draft = Draft::new(cluster.view());
+    revision::plan(&mut draft, &Touched::Everything, &mut Env { now: Timestamp(1_000), next_id: &mut || 0 });
+    cluster.put(draft.into_plan().changes).await;
+}
+
+fn history(cluster: &Cluster, name: &str) -> Vec<String> {
+    let revisions = revision::of_service(&cluster.view(), &cluster.service(name), Timestamp(1_000));
+    revisions
+        .iter()
+        .map(|it| format!("{} {} {:?} {:?}", it.id.number, it.user, it.action, it.outcome))
+        .collect()
+}
+
+#[tokio::test]
+async fn ten_revisions_are_kept_and_scaling_displaces_none() {
+    let cluster = cluster().await;
+    deploy(&cluster, "db x0 image=db | web x0 image=v1").await;
+
+    for number in 2..=12 {
+        deploy(&cluster, &format!("web x0 image=v{number}")).await;
+        deploy(&cluster, &format!("web x{number} image=v{number}")).await;
+    }
+
+    assert_eq!((history(&cluster, "web").len(), cluster.view().revisions().count()), (10, 11));
+    assert!(roll_back(&cluster, Some(2)).await.unwrap_err().message.contains("has no revision 2"));
+    assert_eq!(roll_back(&cluster, Some(3)).await.unwrap(), "db v3");
+    assert_eq!(cluster.service("web").spec.replicas(), Some(12));
+}
+
+#[tokio::test]
+async fn concurrent_writes_of_a_deployment_are_one_revision() {
+    let cluster = cluster().await;
+
+    for image in ["a", "b"] {
+        let services: Vec<_> = (0..200).map(|number| format!("s{number} x0 image={image}")).collect();
+        deploy(&cluster, &services.join("|")).await;
+    }
+
+    assert_eq!(revision::stack_numbers(&cluster.view(), "s"), 1..=2);
+    assert_eq!(cluster.view().revisions_of_stack("s", 2..=2).count(), 200);
+}
+
+#[tokio::test]
+async fn repeated_rollbacks_go_further_back_over_revisions_that_have_succeeded() {
+    let cluster = cluster().await;
+    for words in ["x0 image=v1", "x1 image=v2", "x0 image=v3", "x1 image=v4", "x0 image=v5"] {
+        deploy(&cluster, &format!("web {words}")).await;
+    }
+    let target = RollbackTarget::Stack { name: "s".into(), number: None };
+
+    assert!(
+        cluster
+            .control
+            .roll_back(&target, Some(4))
+            .await
+            .unwrap_err()
+            .message
+            .contains("revision 5 was made")
+    );
+    assert_eq!(roll_back(&cluster, None).await.unwrap(), "v3");
+    assert_eq!(roll_back(&cluster, None).await.unwrap(), "v1");
+    assert!(roll_back(&cluster, None).await.unwrap_err().message.contains("no earlier revision"));
+}
+
+#[tokio::test]
+async fn pruned_service_returns_with_its_port_and_credentials_until_the_stack_is_removed() {
+    let cluster = cluster().await;
+    let auth = Some(RegistryAuth("renewed".into()));
+    deploy(&cluster, "old x0 image=old publish=80:8080").await;
+    cluster.control.clone().with_registry_auth(auth.clone()).renew_registry_auth("old").await.unwrap();
+    deployment(&cluster).remove_service("old").await.unwrap();
+    run_stage(&cluster).await;
+    deploy(&cluster, "new x0 image=new publish=80:8080").await;
+
+    assert_eq!(roll_back(&cluster, Some(1)).await.unwrap(), "old");
+    assert_eq!(cluster.view().template(cluster.service("old").template_id()).unwrap().registry_auth, auth);
+
+    cluster.control.remove_service("old").await.unwrap();
+    run_stage(&cluster).await;
+    assert_eq!(cluster.view().revisions().count(), 0);
+}
+
+#[tokio::test]
+async fn automatic_rollback_is_a_revision_and_fails_its_predecessor() {
+    let cluster = cluster().await;
+    deploy(&cluster, "web x0 image=v1 | api x0 image=a1").await;
+    deploy(&cluster, "web x1 image=v2 | api x0 image=a2").await;
+    let mut web = cluster.service("web");
+    (web.spec, web.spec_version) = *web.previous.take().unwrap();
+    web.update_status = Some(UpdateStatus {
+        state: UpdateState::RollbackCompleted,
+        started_at: None,
+        completed_at: None,
+        message: String::new(),
+    });
+    cluster.put(vec![Change::Put(web.into())]).await;
+
+    run_stage(&cluster).await;
+    run_stage(&cluster).await;
+
+    assert_eq!(history(&cluster, "web")[1..], ["2 ci Update Failed", "3  AutomaticRollback Succeeded"]);
+    assert_eq!(roll_back(&cluster, None).await.unwrap(), "a1 v1");
+}
+
+#[tokio::test]
+async fn revisions_begin_with_the_first_change_after_all_managers_are_upgraded() {
+    let cluster = cluster().await;
+    cluster.propose_notation("node old manager format=3").await;
+    deploy(&cluster, "web x0 image=v1 | db x0 image=db").await;
+    deploy(&cluster, "web x0 image=v2").await;
+    assert!(roll_back(&cluster, None).await.unwrap_err().message.contains("format version 4"));
+    let old = cluster.view().nodes().find(|node| node.id != cluster.node).unwrap().clone();
+    cluster.put(vec![Change::Delete(old.id.into(), old.meta.version)]).await;
+
+    write(deployment(&cluster), spec("single x0 image=single")).await;
+    deploy(&cluster, "web x0 image=v2").await;
+    run_stage(&cluster).await;
+    assert_eq!(cluster.view().format_version(), FormatVersion::V1);
+    assert_eq!(history(&cluster, "single"), ["1 ci Create Succeeded"]);
+
+    deploy(&cluster, "web x0 image=v3").await;
+    assert_eq!(roll_back(&cluster, None).await.unwrap(), "db single v2");
+}
+
+#[tokio::test]
+async fn service_that_is_too_large_for_revisions_remains_writable() {
+    let cluster = cluster().await;
+
+    for letter in ["a", "b"] {
+        let mut spec = spec("web x0 stack=s");
+        spec.task.container.args = vec![letter.repeat(100_000); 3];
+        write(deployment(&cluster), spec).await;
+    }
+
+    assert_eq!((cluster.service("web").spec_version.0, cluster.view().revisions().count()), (2, 0));
+}
