@@ -67,6 +67,7 @@ mod registry_private;
 mod remote_containers;
 mod request_fields;
 mod restricted_listeners;
+mod revisions;
 mod roles;
 mod rolling_update;
 mod root_rotation;

@@ -1,0 +1,152 @@
+//! The history of services and stacks, and rollbacks to a revision.
+
+use tempfile::TempDir;
+
+use crate::support::{Client, CommandOutput, Lab};
+
+const SLEEPER: &str = "image: busybox, stop_signal: SIGKILL, deploy: {update_config: {monitor: 100ms}, rollback_config: {monitor: 100ms}}";
+const HISTORY: &str =
+    "drover stack history --format '{{.Revision}} {{.User}} {{.Action}} {{.Outcome}}: {{.Changes}}' s";
+const RUNS: &str = "drover service inspect -f {{.JobStatus.JobIteration.Index}} s_migrate";
+
+struct Project {
+    lab: Lab,
+    dir: TempDir,
+}
+
+impl Project {
+    fn start(name: &str) -> Self {
+        let lab = Lab::start(name, 1, 0);
+        Client { lab: &lab, host: "m1", program: "drover" }.load("busybox");
+        Self { lab, dir: tempfile::tempdir().unwrap() }
+    }
+
+    fn sh(&self, line: &str) -> CommandOutput {
+        self.lab.sh("m1", &format!("cd {} && {line}", self.dir.path().display()))
+    }
+
+    fn deploy(&self, program: &str, flags: &str, file: &str) -> CommandOutput {
+        std::fs::write(self.dir.path().join("compose.yaml"), file).unwrap();
+        self.sh(&format!("{program} stack deploy --resolve-image never -c compose.yaml {flags} s"))
+    }
+
+    /// Deploys a migration, a service that depends on it, and one with the version in its name.
+    fn release(&self, version: u32, migration: &str, flags: &str) -> CommandOutput {
+        let file = format!(
+            "services:
+  migrate: {{image: busybox, command: {migration} {version}, deploy: {{mode: replicated-job, restart_policy: {{condition: none}}}}}}
+  web: {{{SLEEPER}, command: sleep 999, secrets: [key], depends_on: {{migrate: {{condition: service_completed_successfully}}}}}}
+  only{version}: {{{SLEEPER}, command: sleep 999, configs: [site{version}]}}
+secrets: {{key: {{content: key{version}}}}}
+configs: {{site{version}: {{content: site}}}}"
+        );
+        self.deploy("drover", &format!("--prune --detach=false {flags}"), &file)
+    }
+}
+
+#[test]
+fn stack_returns_to_a_revision_with_its_secrets_and_without_its_migration() {
+    let project = Project::start("revisions");
+    let key = || project.sh("drover exec s_web.1 cat /run/secrets/key").success();
+    for version in 1..=3 {
+        project.release(version, "true", "").success();
+    }
+    project.sh("drover service scale s_web=2").success();
+    for version in 4..=5 {
+        project.release(version, "false", "").fails_with(&["s_migrate"]);
+    }
+    let runs = project.sh(RUNS).success();
+    let history =
+        project.sh(HISTORY).prints(&["1 root create succeeded: migrate, only1, web", "4 root update failed"]);
+    project.sh("drover stack history --revision 2 s").prints(&["remove service s_only1", "s_key.2"]);
+
+    project.sh("drover config rm s_site2").success();
+    project.sh("drover stack rollback --to 2 s").fails_with(&["cannot be restored", "s_site2"]);
+    project.sh("drover stack rollback --dry-run s").prints(&["to revision 3", "skip   service s_migrate"]);
+    assert_eq!(project.sh(HISTORY).success().lines().count(), history.lines().count());
+    project.sh("drover stack rollback s").prints(&["create service s_only3", "remove service s_only5"]);
+    assert_eq!(key(), "key3");
+    project.sh("drover stack rollback --to 1 s").success();
+
+    project.sh("drover service ls").prints(&["s_only1", "2/2"]);
+    assert_eq!((key().as_str(), project.sh(RUNS).success()), ("key1", runs));
+    project.sh(HISTORY).prints(&["7 root rollback to 1 succeeded"]);
+    project.sh("drover service rollback --to 1 s_migrate").prints(&["it runs again"]);
+}
+
+#[test]
+fn renewal_of_credentials_runs_no_job_and_keeps_the_previous_spec() {
+    let project = Project::start("revisions-auth");
+    let state = || {
+        project
+            .sh(&format!("{RUNS} && drover service inspect -f '{{{{json .PreviousSpec}}}}' s_web"))
+            .success()
+    };
+    project.release(1, "true", "").success();
+    let before = state();
+
+    project.release(1, "true", "--with-registry-auth").success();
+
+    assert_eq!(state(), before);
+}
+
+#[test]
+fn image_of_a_revision_survives_pruning() {
+    let project = Project::start("revisions-image");
+    let file = format!(
+        "services: {{web: {{{}, command: sleep 999}}}}",
+        SLEEPER.replace("image: busybox", "build: .")
+    );
+    project.sh("drover swarm update --task-history-limit 0").success();
+    for version in 1..=3 {
+        project.sh(&format!("printf 'FROM busybox\\nENV VERSION={version}' >Dockerfile")).success();
+        project.deploy("drover", "--build --detach=false", &file).success();
+    }
+
+    project.sh("drover system prune --all --force").success();
+    project.sh("drover service rollback --to 1 s_web").success();
+
+    project.sh("drover exec s_web.1 env").prints(&["VERSION=1"]);
+    project.sh("drover service history s_web").prints(&["@sha256:", "rollback", "Image"]);
+}
+
+#[test]
+fn revisions_of_the_docker_client_have_their_user_and_respect_roles() {
+    let project = Project::start("revisions-roles");
+    let users = [("ci", "deploy --stack s"), ("other", "deploy --stack t"), ("viewer", "view")];
+    let [ci, other, viewer] = users.map(|(name, role)| {
+        project.sh(&format!("drover user create {name} --role {role} --output {name}")).success();
+        let host = format!("tcp://{}:2376", project.lab.address("m1"));
+        format!("DOCKER_HOST={host} DROVER_HOST={host} DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH={name}")
+    });
+    for (user, settings) in [
+        ("", "environment: [KEY=hidden1], volumes: ['/tmp:/host']"),
+        (&ci, "environment: [KEY=hidden2]"),
+        (&ci, "environment: [KEY=hidden3]"),
+        (&ci, "environment: [KEY=hidden3]"),
+    ] {
+        let service = format!("{{image: busybox, deploy: {{replicas: 0}}, {settings}}}");
+        let file = format!("version: '3.8'\nservices: {{a: {service}, b: {service}}}");
+        project.deploy(&format!("{user} docker"), "--detach=true", &file).success();
+    }
+    project
+        .sh("docker service scale -d s_a=1 && docker service update -d --force --replicas 0 s_a")
+        .success();
+
+    let history = project.sh(&HISTORY.replace(" {{.Outcome}}", "")).success();
+    assert_eq!(history, "1 root create: a, b\n2 ci update: a, b\n3 ci update: a, b");
+    for command in ["drover stack history --revision 2 s", "drover service history --revision 2 s_a"] {
+        for user in [&ci, &other, &viewer] {
+            assert_eq!(project.sh(&format!("{user} {command}")).success().contains("hidden"), *user == ci);
+        }
+    }
+    for command in ["drover stack rollback s", "drover service rollback s_a"] {
+        project.sh(&format!("{viewer} {command} --dry-run --to 2")).fails_with(&["needs the role deploy"]);
+        project.sh(&format!("{other} {command} --dry-run --to 2")).fails_with(&["concerns the stack s"]);
+        project.sh(&format!("{ci} {command} --to 1")).fails_with(&["mounts files of the host"]);
+    }
+    project.sh(&format!("{ci} drover stack rollback -d --to 2 s")).prints(&["hidden2"]);
+    project
+        .sh("drover service rollback -d s_a && drover service history --format '{{.User}} {{.Action}}' s_a")
+        .prints(&["ci rollback\nroot rollback"]);
+}
