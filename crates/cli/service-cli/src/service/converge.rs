@@ -1,15 +1,18 @@
 //! Waits for a service to converge, and displays the progress.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod display;
+
+use std::collections::BTreeSet;
 use std::io;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
-use client::{Console, Context, Route};
+use client::{Context, Route};
 use engine_json::{Explanation, Filters, Finding, Node, Replicated, Service, Task, UpdateConfig};
 
-use super::progress::{LineStatus, Progress, TaskLine, service_progress};
+use super::progress::{Progress, service_progress};
 use super::{ConvergeOptions, fetch};
+pub(crate) use display::ProgressDisplay;
 
 /// The polling interval: half of Docker's, because tasks start within milliseconds.
 const POLL: Duration = Duration::from_millis(100);
@@ -252,96 +255,6 @@ async fn fetch_progress(context: &Context, service: &Service, is_rollback: bool)
     let active_nodes: BTreeSet<String> =
         nodes.into_iter().filter(|node| node.status.state != "down").map(|node| node.id).collect();
     Ok(Some(service_progress(service, &tasks, &active_nodes, is_rollback)))
-}
-
-/// A progress display: lines that are redrawn in place on a terminal, and one line per change in a pipe.
-#[derive(Default)]
-pub(crate) struct ProgressDisplay {
-    is_quiet: bool,
-    /// The lines that are on the terminal.
-    drawn_lines: Vec<String>,
-    /// The overall progress, and one line per task.
-    body: Vec<String>,
-    /// The status line below the tasks.
-    footer: String,
-    overall: String,
-    reported_errors: BTreeMap<String, String>,
-}
-
-impl ProgressDisplay {
-    pub(crate) fn new(is_quiet: bool) -> Self {
-        Self { is_quiet, ..Self::default() }
-    }
-
-    /// Displays the progress of the tasks.
-    pub(crate) fn draw(&mut self, console: &mut Console, progress: &Progress) -> Result<()> {
-        if self.is_quiet {
-            return Ok(());
-        }
-        if console.is_terminal() {
-            self.body = vec![format!("{} ", progress.overall)];
-            self.body.extend(progress.lines.iter().map(TaskLine::show));
-            return self.redraw(console);
-        }
-        if self.overall != progress.overall {
-            self.overall.clone_from(&progress.overall);
-            console.write_line(&progress.overall)?;
-        }
-        for line in &progress.lines {
-            match &line.stage {
-                LineStatus::Failing(reason) if self.reported_errors.get(&line.label) != Some(reason) => {
-                    self.reported_errors.insert(line.label.clone(), reason.clone());
-                    console.write_line(&format!("{}: {reason}", line.label.trim()))?;
-                }
-                LineStatus::Failing(_) => {}
-                LineStatus::NotCreated | LineStatus::InState(_) => {
-                    self.reported_errors.remove(&line.label);
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Displays the remaining monitor period: every second on a terminal, once in a pipe.
-    pub(crate) fn show_stabilizing(&mut self, console: &mut Console, remaining: Duration) -> Result<()> {
-        const WAITING: &str = "verify: Waiting ";
-        if !console.is_terminal() && self.footer.starts_with(WAITING) {
-            return Ok(());
-        }
-        self.set_footer(
-            console,
-            &format!("{WAITING}{} seconds to verify that tasks are stable...", remaining.as_secs() + 1),
-        )
-    }
-
-    /// Replaces the status line below the tasks.
-    pub(crate) fn set_footer(&mut self, console: &mut Console, text: &str) -> Result<()> {
-        if self.is_quiet || self.footer == text {
-            return Ok(());
-        }
-        self.footer = text.to_owned();
-        if console.is_terminal() { self.redraw(console) } else { Ok(console.write_line(text)?) }
-    }
-
-    fn redraw(&mut self, console: &mut Console) -> Result<()> {
-        let mut lines = self.body.clone();
-        if !self.footer.is_empty() {
-            lines.push(format!("{} ", self.footer));
-        }
-        if lines == self.drawn_lines {
-            return Ok(());
-        }
-        let mut out = String::new();
-        if !self.drawn_lines.is_empty() {
-            out.push_str(&format!("\x1b[{}A", self.drawn_lines.len()));
-        }
-        for line in &lines {
-            out.push_str(&format!("\r\x1b[2K{}\n", format::escape::line(line)));
-        }
-        out.push_str("\x1b[J");
-        self.drawn_lines = lines;
-        Ok(console.write_bytes(out.as_bytes())?)
-    }
 }
 
 #[cfg(test)]
