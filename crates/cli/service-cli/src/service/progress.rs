@@ -1,5 +1,6 @@
 //! The progress of a service, computed from one snapshot of its tasks.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine_json::{Service, Task};
@@ -8,7 +9,7 @@ use format::{ellipsize, short_id};
 /// The task states on the way to running, in order.
 const STARTUP_STATES: [&str; 9] =
     ["new", "allocated", "pending", "assigned", "accepted", "preparing", "ready", "starting", "running"];
-/// The state of a task that finished its part of a job successfully.
+/// The state of a task that has exited with 0.
 const COMPLETE: &str = "complete";
 /// Above this number of tasks, only the total is shown, and at most this many tasks with an error.
 const LINES_MAX: usize = 20;
@@ -89,10 +90,18 @@ pub(crate) fn service_progress(
     }
     if let Some(replicated) = mode.replicated {
         let replicas = replicated.replicas.unwrap_or(1);
-        let slots = current_by_slot(tasks, nodes, |task| task.slot.to_string());
+        let mut slots = current_by_slot(tasks, nodes, |task| task.slot.to_string());
+        // Slots that were scaled away may still have their ended tasks.
+        for task in finished_tasks(service, tasks) {
+            if (slots.len() as u64) < replicas {
+                slots.entry(task.slot.to_string()).or_insert(task);
+            }
+        }
         return replicated_progress(service, slots, replicas, verb);
     }
-    let tasks = current_by_slot(tasks, nodes, |task| task.node_id.clone());
+    let finished = finished_tasks(service, tasks).map(|task| (task.node_id.clone(), task));
+    let tasks: BTreeMap<_, _> =
+        finished.chain(current_by_slot(tasks, nodes, |task| task.node_id.clone())).collect();
     let running = running_count(service, tasks.values().copied());
     let lines = tasks
         .iter()
@@ -202,6 +211,29 @@ fn current_by_slot<'a>(
     best
 }
 
+/// Returns the tasks of each slot of a service, the newest first. The slots of global services are their nodes.
+pub(crate) fn slots<'a>(service: &Service, tasks: &'a [Task]) -> BTreeMap<(u32, &'a str), Vec<&'a Task>> {
+    let is_global = service.spec.mode.global.is_some() || service.spec.mode.global_job.is_some();
+    let mut slots: BTreeMap<_, Vec<&Task>> = BTreeMap::new();
+    for task in tasks.iter().filter(|task| task.service_id == service.id && task.desired_state != "remove") {
+        slots.entry((task.slot, if is_global { task.node_id.as_str() } else { "" })).or_default().push(task);
+    }
+    slots.values_mut().for_each(|slot| slot.sort_by_key(|task| Reverse(task.created_at)));
+    slots
+}
+
+fn finished_tasks<'a>(service: &Service, tasks: &'a [Task]) -> impl Iterator<Item = &'a Task> {
+    slots(service, tasks).into_values().map(|slot| slot[0]).filter(|task| has_finished(service, task))
+}
+
+/// Returns `true` if the newest task of a slot has exited with 0 and is not replaced. Managers create a replacement in
+/// the same write that shuts a task down.
+fn has_finished(service: &Service, task: &Task) -> bool {
+    let policy = service.spec.task_template.restart_policy.as_ref();
+    let runs_once = policy.is_some_and(|policy| matches!(policy.condition.as_str(), "none" | "on-failure"));
+    task.status.state == COMPLETE && (runs_once || task.desired_state == "shutdown")
+}
+
 fn state_rank(state: &str) -> usize {
     STARTUP_STATES.iter().position(|step| *step == state).map_or(STARTUP_STATES.len() + 1, |at| at + 1)
 }
@@ -209,8 +241,9 @@ fn state_rank(state: &str) -> usize {
 /// Returns the number of tasks that need not be waited for. One that waits for a port may be a standby that never
 /// listens, so it counts if another one is ready and no update is in progress.
 fn running_count<'a>(service: &Service, tasks: impl Iterator<Item = &'a Task>) -> usize {
-    let (ready, waiting): (Vec<_>, Vec<_>) =
-        tasks.filter(|task| is_running(task)).partition(|task| task.status.awaited_ports.is_empty());
+    let (ready, waiting): (Vec<_>, Vec<_>) = tasks
+        .filter(|task| is_running(task) || has_finished(service, task))
+        .partition(|task| !is_running(task) || task.status.awaited_ports.is_empty());
     let state = service.update_status.as_ref().map(|status| status.state.as_str());
     let is_updating = matches!(state, Some("updating" | "rollback_started"));
     if is_updating || ready.is_empty() { ready.len() } else { ready.len() + waiting.len() }
@@ -321,6 +354,18 @@ mod tests {
             &["2/30: no suitable node"],
             false,
         );
+    }
+
+    #[test]
+    fn task_that_exits_with_0_counts_unless_it_is_replaced() {
+        let (none, one) = ("overall progress: 0 out of 1 tasks", "overall progress: 1 out of 1 tasks");
+        check(Some(1), "1 shutdown complete gone | 1 shutdown failed a", one, &["1/1: complete"], true);
+        check(Some(1), "1 shutdown complete a | 2 shutdown complete a", one, &["1/1: complete"], true);
+        check(None, "0 shutdown complete a", one, &["a: complete"], true);
+        check(Some(1), "1 running complete a", none, &["1/1: complete"], false);
+        check(Some(1), "1 ready ready a | 1 shutdown complete a", none, &["1/1: ready"], false);
+        check(Some(1), "1 shutdown failed a | 1 shutdown complete a", none, &["1/1:"], false);
+        check(Some(1), "1 remove complete a", none, &["1/1:"], false);
     }
 
     #[test]

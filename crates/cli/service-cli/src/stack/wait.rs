@@ -72,19 +72,11 @@ pub(super) async fn unfinished(context: &Context, stack: &str, kept: Vec<&Servic
 /// Returns `true` if waiting for a service cannot reveal a failure of an earlier deployment.
 fn is_settled(service: &Service, tasks: &[Task], active: &BTreeSet<String>, now: Time) -> bool {
     let in_state = |state: &'static str| tasks.iter().filter(move |task| task.status.state == state);
-    let replica = |task: &Task| (task.slot, (task.slot == 0).then(|| task.node_id.clone()));
-    // A service that runs once and is no job never converges again.
-    let has_ended = service.job_status.is_none()
-        && in_state("complete").next().is_some()
-        && tasks.iter().all(|task| task.desired_state == "shutdown")
-        && in_state("failed")
-            .chain(in_state("rejected"))
-            .all(|task| in_state("complete").any(|other| replica(other) == replica(task)));
     // A program that keeps exiting also runs for a moment in between.
     let is_monitored = in_state("failed").chain(in_state("complete")).next().is_some()
         && in_state("running").any(|task| now.since(task.status.timestamp) < monitor_period(service));
     let is_stable = !is_monitored && service_progress(service, tasks, active, false).is_converged;
-    !has_unfinished_update(service) && (has_ended || is_stable)
+    !has_unfinished_update(service) && is_stable
 }
 
 /// Returns the tasks of the current versions, and the ids of the nodes that are not down.
