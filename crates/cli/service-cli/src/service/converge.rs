@@ -1,18 +1,22 @@
 //! Waits for a service to converge, and displays the progress.
 
+pub(crate) mod dependencies;
 mod display;
+pub(crate) mod failure;
+pub(crate) mod last_output;
+pub(crate) mod poll;
 
-use std::collections::BTreeSet;
 use std::io;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 use client::{Context, Route};
-use engine_json::{Explanation, Filters, Finding, Node, Replicated, Service, Task, UpdateConfig};
+use engine_json::{Explanation, Finding, Replicated, Service, Task, UpdateConfig};
 
+use super::ConvergeOptions;
 use super::progress::{Progress, service_progress};
-use super::{ConvergeOptions, fetch};
 pub(crate) use display::ProgressDisplay;
+use failure::{Failure, Failures};
 
 /// The polling interval: half of Docker's, because tasks start within milliseconds.
 const POLL: Duration = Duration::from_millis(100);
@@ -32,14 +36,16 @@ enum UpdateState {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum TargetSpec {
     /// The submitted one, so that a rollback is a failure.
-    NewSpec,
-    PreviousSpec,
+    New,
+    Previous,
+    /// The one in effect while an update waits for dependencies.
+    Running,
 }
 
 /// Waits until all tasks run and have been stable for the monitor period of the service's update settings, or until the
 /// user interrupts it.
 pub(super) async fn wait(context: &mut Context, name: &str, options: &ConvergeOptions) -> Result<()> {
-    wait_for(context, name, options, TargetSpec::NewSpec).await
+    wait_for(context, name, options, TargetSpec::New).await
 }
 
 /// Waits like [`wait`] for a rollback that the user has requested.
@@ -48,7 +54,7 @@ pub(super) async fn wait_for_rollback(
     name: &str,
     options: &ConvergeOptions,
 ) -> Result<()> {
-    wait_for(context, name, options, TargetSpec::PreviousSpec).await
+    wait_for(context, name, options, TargetSpec::Previous).await
 }
 
 /// Waits like [`wait`] after a change of the service `before`. Scaling leaves an unfinished update or rollback as it is.
@@ -58,10 +64,18 @@ pub(super) async fn wait_after_change(
     before: &Service,
     options: &ConvergeOptions,
 ) -> Result<()> {
-    let started_at = |service: &Service| service.update_status.as_ref().and_then(|status| status.started_at);
-    let is_kept = (is_paused(before) || is_rolling_back(before))
-        && started_at(before).is_some()
-        && started_at(&fetch(context, name).await?) == started_at(before);
+    if !is_paused(before) && !is_rolling_back(before) && before.pending_update.is_none() {
+        return wait(context, name, options).await;
+    }
+    let after = poll::service(context, name).await?;
+    let is_kept = has_same_update(before, &after);
+    if before.pending_update.is_some() {
+        // Repeating an update that is still pending must not count as its success.
+        return match is_kept && after.spec != before.spec {
+            true => wait_for_running_version(context, &after, options).await,
+            false => wait(context, name, options).await,
+        };
+    }
     if !is_kept {
         return wait(context, name, options).await;
     }
@@ -74,6 +88,17 @@ pub(super) async fn wait_after_change(
     wait_for_rollback(context, name, options).await
 }
 
+/// Waits for the replicas of a service that was scaled while its update is pending.
+pub(super) async fn wait_for_running_version(
+    context: &mut Context,
+    service: &Service,
+    options: &ConvergeOptions,
+) -> Result<()> {
+    let (name, reason) = (&service.spec.name, dependencies::wait_reason(service).unwrap_or_default());
+    context.console.write_error_line(&format!("WARNING: {name} still runs its previous version: {reason}"));
+    wait_for(context, name, options, TargetSpec::Running).await
+}
+
 async fn wait_for(
     context: &mut Context,
     name: &str,
@@ -82,7 +107,7 @@ async fn wait_for(
 ) -> Result<()> {
     let status_command = format!("drover service ps {name}");
     until_interrupted(context, &status_command, tokio::signal::ctrl_c(), async |context| {
-        poll(context, name, options.quiet, target).await
+        until_converged(context, name, options.quiet, target).await
     })
     .await
 }
@@ -105,15 +130,28 @@ pub(crate) async fn until_interrupted(
     Ok(())
 }
 
-async fn poll(context: &mut Context, name: &str, is_quiet: bool, target: TargetSpec) -> Result<()> {
+async fn until_converged(
+    context: &mut Context,
+    name: &str,
+    is_quiet: bool,
+    target: TargetSpec,
+) -> Result<()> {
     let mut display = ProgressDisplay::new(is_quiet);
     let mut stability = Stability::default();
+    let mut failures = Failures::default();
     loop {
-        let service = fetch(context, name).await?;
+        let (service, tasks) = fetch_target(context, name, target).await?;
+        dependencies::check(context, std::slice::from_ref(&service), &mut failures).await?;
+        if service.schedule_status.is_some() && service.pending_update.is_none() {
+            return display.set_footer(&mut context.console, "job scheduled");
+        }
         let monitor = monitor_period(&service);
         let is_verified = stability.remaining(monitor) == Some(Duration::ZERO);
-        let state = update_state(&service, target)?;
-        let is_done = match state {
+        let state = update_state(&service, target);
+        if state.is_err() {
+            last_output::print_cause(context, &service).await;
+        }
+        let is_done = match state? {
             UpdateState::Completed => is_verified || stability.since.is_none(),
             UpdateState::InProgress => is_verified,
             // The old tasks may be stable, but the outcome is that of the rollback.
@@ -124,22 +162,30 @@ async fn poll(context: &mut Context, name: &str, is_quiet: bool, target: TargetS
             warn_of_unavailable_ports(context, &service).await;
             return Ok(());
         }
-        let Some(progress) = fetch_progress(context, &service, state == UpdateState::RollingBack).await?
-        else {
+
+        if has_no_eligible_node(context, &service, &tasks).await {
             if service.job_status.is_some() {
                 bail!("job {name} cannot run: no node is eligible; see `drover service why {name}`");
             }
-            return display.set_footer(
-                &mut context.console,
-                &format!("verify: Service {name} has no eligible node; see `drover service why`"),
-            );
-        };
+            let footer = format!("verify: Service {name} has no eligible node; see `drover service why`");
+            return display.set_footer(&mut context.console, &footer);
+        }
+        let nodes = poll::active_nodes(context).await?;
+        let progress = service_progress(&service, &tasks, &nodes, is_rolling_back(&service));
         display.draw(&mut context.console, &progress)?;
         if progress.is_converged && service.job_status.is_some() {
             return display.set_footer(&mut context.console, "job complete");
         }
         if let Some(failure) = &progress.failure {
+            last_output::print_cause(context, &service).await;
             bail!("job {name} cannot complete: {failure}");
+        }
+        if let Some(failure) = failures.record(&service, &tasks)
+            && !progress.is_converged
+            && ends_waiting(&failure, &service, target)
+        {
+            last_output::print(context, &service.spec.name, failure.task).await;
+            bail!(failure.describe(&service));
         }
         if stability.detect_failure(std::slice::from_ref(&service), &progress) {
             display.set_footer(&mut context.console, "verify: Detected task failure")?;
@@ -147,6 +193,31 @@ async fn poll(context: &mut Context, name: &str, is_quiet: bool, target: TargetS
             display.show_stabilizing(&mut context.console, remaining)?;
         }
         tokio::time::sleep(POLL).await;
+    }
+}
+
+/// Returns a service and the tasks that count for the awaited spec.
+async fn fetch_target(context: &Context, name: &str, target: TargetSpec) -> Result<(Service, Vec<Task>)> {
+    let service = poll::service(context, name).await?;
+    let filters = poll::service_filter(&service);
+    Ok(match target {
+        TargetSpec::New | TargetSpec::Previous => (service, poll::current_tasks(context, filters).await?),
+        TargetSpec::Running => (
+            Service { pending_update: None, update_status: None, ..service },
+            poll::tasks(context, filters).await?,
+        ),
+    })
+}
+
+/// Returns `true` if the failure of one slot fails a command on a service. As in Docker, a new spec is awaited as long
+/// as its tasks are retried. Jobs and updates have an outcome of their own.
+fn ends_waiting(failure: &Failure<'_>, service: &Service, target: TargetSpec) -> bool {
+    match failure.is_retried {
+        true => target == TargetSpec::Previous,
+        false => {
+            service.job_status.is_none()
+                && service.update_status.as_ref().is_none_or(|status| status.state != "updating")
+        }
     }
 }
 
@@ -194,6 +265,8 @@ pub(crate) async fn has_no_eligible_node(context: &Context, service: &Service, t
     let is_global = service.spec.mode.global.is_some() || service.spec.mode.global_job.is_some();
     let is_desired = |task: &Task| !matches!(task.desired_state.as_str(), "shutdown" | "remove");
     is_global
+        && service.schedule_status.is_none()
+        && service.pending_update.is_none()
         && !tasks.iter().any(|task| task.service_id == service.id && is_desired(task))
         && explain(context, service).await.iter().any(|finding| finding.state == NO_ELIGIBLE_NODE)
 }
@@ -210,7 +283,8 @@ fn update_state(service: &Service, target: TargetSpec) -> Result<UpdateState> {
         "completed" => Ok(UpdateState::Completed),
         "paused" => bail!("service update paused: {}", status.message),
         "rollback_paused" => bail!("service rollback paused: {}", status.message),
-        "rollback_completed" if target == TargetSpec::PreviousSpec => Ok(UpdateState::Completed),
+        // Managers do not wait for replicas that a rollback only adds.
+        "rollback_completed" if target == TargetSpec::Previous => Ok(UpdateState::InProgress),
         "rollback_completed" => bail!("service rolled back: {}", status.message),
         "rollback_started" => Ok(UpdateState::RollingBack),
         _ => Ok(UpdateState::InProgress),
@@ -219,7 +293,7 @@ fn update_state(service: &Service, target: TargetSpec) -> Result<UpdateState> {
 
 /// Returns an error if the last update or rollback of a service failed.
 pub(crate) fn check_update_failure(service: &Service) -> Result<()> {
-    update_state(service, TargetSpec::NewSpec).map(drop)
+    update_state(service, TargetSpec::New).map(drop)
 }
 
 /// Returns `true` if the update or rollback of a service is paused.
@@ -232,7 +306,18 @@ pub(super) fn is_paused(service: &Service) -> bool {
 
 /// Returns `true` if a service is returning to its previous spec.
 pub(crate) fn is_rolling_back(service: &Service) -> bool {
-    update_state(service, TargetSpec::NewSpec).is_ok_and(|state| state == UpdateState::RollingBack)
+    update_state(service, TargetSpec::New).is_ok_and(|state| state == UpdateState::RollingBack)
+}
+
+/// Returns `true` if the last change of a service is a rollback, in any state.
+pub(crate) fn has_rollback(service: &Service) -> bool {
+    service.update_status.as_ref().is_some_and(|status| status.state.starts_with("rollback_"))
+}
+
+/// Returns `true` if the statuses of both describe the same update or rollback.
+pub(crate) fn has_same_update(before: &Service, after: &Service) -> bool {
+    let started_at = |service: &Service| service.update_status.as_ref().and_then(|status| status.started_at);
+    started_at(before).is_some() && started_at(before) == started_at(after)
 }
 
 /// Returns the monitor period of a service: the time for which its tasks must stay up.
@@ -240,21 +325,6 @@ pub(crate) fn monitor_period(service: &Service) -> Duration {
     let configured =
         service.spec.update_config.as_ref().map(|config| config.monitor).filter(|monitor| *monitor != 0);
     Duration::from_nanos(configured.unwrap_or(UpdateConfig::MONITOR_DEFAULT).unsigned_abs())
-}
-
-/// Returns the progress of a service, or `None` if it is global and no node is eligible.
-async fn fetch_progress(context: &Context, service: &Service, is_rollback: bool) -> Result<Option<Progress>> {
-    let mut filters = Filters::default();
-    filters.add("service", &service.id);
-    filters.add("_up-to-date", "true");
-    let tasks: Vec<Task> = context.engine.get(Route::new("/tasks").with_filters(&filters)).await?;
-    if has_no_eligible_node(context, service, &tasks).await {
-        return Ok(None);
-    }
-    let nodes: Vec<Node> = context.engine.get(Route::new("/nodes")).await?;
-    let active_nodes: BTreeSet<String> =
-        nodes.into_iter().filter(|node| node.status.state != "down").map(|node| node.id).collect();
-    Ok(Some(service_progress(service, &tasks, &active_nodes, is_rollback)))
 }
 
 #[cfg(test)]

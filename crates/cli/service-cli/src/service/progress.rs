@@ -6,6 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use engine_json::{Service, Task};
 use format::{ellipsize, short_id};
 
+use super::converge::dependencies::wait_reason;
+
 /// The task states on the way to running, in order.
 const STARTUP_STATES: [&str; 9] =
     ["new", "allocated", "pending", "assigned", "accepted", "preparing", "ready", "starting", "running"];
@@ -44,7 +46,7 @@ pub(crate) enum LineStatus {
     NotCreated,
     /// The task is in this state.
     InState(String),
-    /// The task failed, cannot be scheduled or does not listen, for this reason.
+    /// The task failed, cannot be scheduled, waits or does not listen, for this reason.
     Failing(String),
 }
 
@@ -75,6 +77,14 @@ pub(crate) fn service_progress(
     nodes: &BTreeSet<String>,
     is_rollback: bool,
 ) -> Progress {
+    let without_tasks =
+        |overall, is_converged| Progress { overall, lines: Vec::new(), is_converged, failure: None };
+    if let Some(reason) = wait_reason(service) {
+        return without_tasks(reason.to_owned(), false);
+    }
+    if service.schedule_status.is_some() {
+        return without_tasks("job progress: scheduled".to_owned(), true);
+    }
     let mode = &service.spec.mode;
     let verb = if is_rollback { "rolling back update" } else { "overall progress" };
     if let Some(job) = mode.replicated_job {

@@ -33,8 +33,11 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     }
     if !arguments.waiting.is_detached() {
         for (name, before) in scaled {
-            if let Err(error) = converge::wait_after_change(context, name, &before, &arguments.waiting).await
-            {
+            let result = match before.pending_update.is_some() && before.job_status.is_none() {
+                true => converge::wait_for_running_version(context, &before, &arguments.waiting).await,
+                false => converge::wait_after_change(context, name, &before, &arguments.waiting).await,
+            };
+            if let Err(error) = result {
                 failures.push(format!("{name}: {error:#}"));
             }
         }
@@ -60,8 +63,8 @@ async fn scale(context: &mut Context, name: &str, replicas: u64) -> Result<Servi
         (None, Some(job)) => job.total_completions = Some(replicas),
         (None, None) => bail!("scale can only be used with replicated or replicated-job mode"),
     }
-    // An update without a change would resume a paused one.
-    if spec != service.spec || !converge::is_paused(&service) {
+    // An update without a change would resume a paused one. A pending spec may have another count than the running one.
+    if spec != service.spec || service.pending_update.is_some() || !converge::is_paused(&service) {
         submit_update(context, &service, &spec, UpdateKind::Change).await?;
     }
     context.console.write_line(&format!("{name} scaled to {replicas}"))?;

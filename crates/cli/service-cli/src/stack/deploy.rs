@@ -99,17 +99,14 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     }
     remove_unused_versions(context, stack, &plan).await;
     if arguments.detach.unwrap_or(!context.console.is_terminal()) {
+        if arguments.detach.is_none() {
+            wait::warn_of_pending_updates(context, stack, &plan.services).await;
+        }
         return prune::remove(context, stack, &plan.orphans, WaitPolicy::Never).await;
     }
     let status_command = format!("drover stack ps {stack}");
     until_interrupted(context, &status_command, tokio::signal::ctrl_c(), async |context| {
-        let kept = plan.services.iter().filter_map(|change| change.current.as_ref());
-        let kept = kept.filter(|service| !changed.contains(&service.spec.name)).collect();
-        let unfinished = wait::unfinished(context, stack, kept).await?;
-        if !changed.is_empty() || !unfinished.is_empty() {
-            wait::until_converged(context, stack, &wait::Awaited { changed, unfinished }, arguments.quiet)
-                .await?;
-        }
+        wait::until_deployed(context, stack, &plan.services, &changed, arguments.quiet).await?;
         prune::remove(context, stack, &plan.orphans, WaitPolicy::UntilTasksStop).await
     })
     .await

@@ -5,50 +5,106 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use client::{Context, Route};
-use engine_json::{Node, Service, Task, Time};
+use engine_json::{Service, Task, Time};
 
+use super::prepare::ServiceChange;
 use super::stack_filter;
+use crate::service::converge::failure::Failures;
 use crate::service::converge::{
-    ProgressDisplay, Stability, check_update_failure, has_no_eligible_node, is_rolling_back, monitor_period,
-    warn_of_unavailable_ports,
+    ProgressDisplay, Stability, check_update_failure, dependencies, has_no_eligible_node, has_rollback,
+    has_same_update, is_rolling_back, last_output, monitor_period, poll, warn_of_unavailable_ports,
 };
 use crate::service::progress::{LineStatus, Progress, TaskLine, service_progress};
 
 /// The polling interval.
 const POLL: Duration = Duration::from_millis(200);
-/// The number of failed tasks of one slot at which the deployment counts as failed. A service that needs another one,
-/// which starts at the same time, fails a few times first.
-const FAILURES_MAX: usize = 5;
-/// The number of log lines shown of a task that keeps failing.
-const LOG_LINES_SHOWN: &str = "10";
 
-/// The ids of failed tasks, by service, slot and node.
-type Failures = BTreeMap<(String, u32, String), BTreeSet<String>>;
+/// The services for which a command waits, by name.
+struct Awaited<'a>(BTreeMap<String, Expectation<'a>>);
 
-/// The services for which a deployment waits.
-pub(super) struct Awaited {
-    pub changed: Vec<String>,
-    /// Unchanged, but an earlier deployment has failed or not ended. Its repetition must not count as a success.
-    pub unfinished: Vec<Service>,
+/// What a command expects of a service.
+#[derive(Clone, Copy)]
+enum Expectation<'a> {
+    /// The spec of the files. `before` is the service before the deployment.
+    Deployed {
+        before: Option<&'a Service>,
+    },
+    RolledBack,
 }
 
-impl Awaited {
+impl Awaited<'_> {
     fn first_missing(&self, services: &[Service]) -> Option<&String> {
         let present: BTreeSet<_> = services.iter().map(|service| &service.spec.name).collect();
-        let mut names = self.changed.iter().chain(self.unfinished.iter().map(|service| &service.spec.name));
-        names.find(|name| !present.contains(name))
+        self.0.keys().find(|name| !present.contains(name))
     }
 
+    /// Returns an awaited service, without the status of a rollback that has led to the expected spec.
     fn select(&self, mut service: Service) -> Option<Service> {
-        let Some(before) = self.unfinished.iter().find(|before| before.id == service.id) else {
-            return self.changed.contains(&service.spec.name).then_some(service);
+        let is_rollback_expected = match *self.0.get(&service.spec.name)? {
+            Expectation::Deployed { before } => {
+                before.is_some_and(|before| has_rollback(before) && has_same_update(before, &service))
+            }
+            Expectation::RolledBack => true,
         };
-        // An earlier rollback has led to the spec of the files, and is no failure of this deployment.
-        if !has_unfinished_update(before) && !has_unfinished_update(&service) {
-            service.update_status = None;
-        }
+        service.update_status.take_if(|status| is_rollback_expected && status.state == "rollback_completed");
         Some(service)
     }
+}
+
+/// Waits for the changed services of a deployment. It also waits for those whose earlier deployment has failed or not
+/// ended, since its repetition must not count as a success.
+pub(super) async fn until_deployed(
+    context: &mut Context,
+    stack: &str,
+    changes: &[ServiceChange],
+    changed: &[String],
+    is_quiet: bool,
+) -> Result<()> {
+    let kept = changes.iter().filter(|change| !changed.contains(&change.spec.name));
+    let unfinished =
+        unfinished(context, stack, kept.filter_map(|change| change.current.as_ref()).collect()).await?;
+    if changed.is_empty() && unfinished.is_empty() {
+        return Ok(());
+    }
+    let awaited = changes
+        .iter()
+        .map(|change| (change.spec.name.clone(), Expectation::Deployed { before: change.current.as_ref() }))
+        .filter(|(name, _)| changed.contains(name) || unfinished.contains(name));
+    until_converged(context, stack, &Awaited(awaited.collect()), is_quiet).await
+}
+
+/// Waits for the services that a rollback has restored.
+pub(super) async fn until_rolled_back(
+    context: &mut Context,
+    stack: &str,
+    names: Vec<String>,
+    is_quiet: bool,
+) -> Result<()> {
+    let awaited = names.into_iter().map(|name| (name, Expectation::RolledBack));
+    until_converged(context, stack, &Awaited(awaited.collect()), is_quiet).await
+}
+
+/// Warns of updates that have not started, and may never start although the command exits with 0.
+pub(super) async fn warn_of_pending_updates(context: &mut Context, stack: &str, changes: &[ServiceChange]) {
+    if !changes
+        .iter()
+        .any(|change| change.current.is_some() && change.spec.labels.contains_key(label::DEPENDS_ON.name))
+    {
+        return;
+    }
+    let services: Vec<Service> = context.engine.get(services_route(stack)).await.unwrap_or_default();
+    for service in &services {
+        if let Some(reason) = dependencies::wait_reason(service) {
+            let name = &service.spec.name;
+            context.console.write_error_line(&format!(
+                "WARNING: {name}: {reason}; add --detach=false to wait for the result"
+            ));
+        }
+    }
+}
+
+fn services_route(stack: &str) -> Route {
+    Route::new("/services").with_filters(&stack_filter(stack))
 }
 
 fn has_unfinished_update(service: &Service) -> bool {
@@ -56,8 +112,8 @@ fn has_unfinished_update(service: &Service) -> bool {
     matches!(state, Some("updating" | "paused" | "rollback_paused"))
 }
 
-/// Returns the unchanged services that have not converged.
-pub(super) async fn unfinished(context: &Context, stack: &str, kept: Vec<&Service>) -> Result<Vec<Service>> {
+/// Returns the names of the unchanged services that have not converged.
+async fn unfinished(context: &Context, stack: &str, kept: Vec<&Service>) -> Result<Vec<String>> {
     if kept.is_empty() {
         return Ok(Vec::new());
     }
@@ -66,7 +122,7 @@ pub(super) async fn unfinished(context: &Context, stack: &str, kept: Vec<&Servic
         let own: Vec<Task> = tasks.iter().filter(|task| task.service_id == service.id).cloned().collect();
         !is_settled(service, &own, &active, context.console.now())
     };
-    Ok(kept.into_iter().filter(is_unfinished).cloned().collect())
+    Ok(kept.into_iter().filter(is_unfinished).map(|service| service.spec.name.clone()).collect())
 }
 
 /// Returns `true` if waiting for a service cannot reveal a failure of an earlier deployment.
@@ -81,44 +137,35 @@ fn is_settled(service: &Service, tasks: &[Task], active: &BTreeSet<String>, now:
 
 /// Returns the tasks of the current versions, and the ids of the nodes that are not down.
 async fn tasks_and_active_nodes(context: &Context, stack: &str) -> Result<(Vec<Task>, BTreeSet<String>)> {
-    let mut filters = stack_filter(stack);
-    filters.add("_up-to-date", "true");
-    let tasks = context.engine.get(Route::new("/tasks").with_filters(&filters)).await?;
-    let nodes: Vec<Node> = context.engine.get(Route::new("/nodes")).await?;
-    Ok((tasks, nodes.into_iter().filter(|node| node.status.state != "down").map(|node| node.id).collect()))
+    Ok((poll::current_tasks(context, stack_filter(stack)).await?, poll::active_nodes(context).await?))
 }
 
 /// Waits until the named services run and have been stable for the monitor period of their update settings. If
 /// the tasks of a slot keep failing, prints the last log lines and returns an error.
-pub(super) async fn until_converged(
+async fn until_converged(
     context: &mut Context,
     stack: &str,
-    awaited: &Awaited,
+    awaited: &Awaited<'_>,
     is_quiet: bool,
 ) -> Result<()> {
     let mut display = ProgressDisplay::new(is_quiet);
     let mut stability = Stability::default();
-    let mut failures = Failures::new();
+    let mut failures = Failures::default();
     let mut deployed = BTreeMap::new();
     loop {
-        let services: Vec<Service> =
-            context.engine.get(Route::new("/services").with_filters(&stack_filter(stack))).await?;
+        let services: Vec<Service> = poll::retry(|| context.engine.get(services_route(stack))).await?;
         let services: Vec<Service> =
             services.into_iter().filter_map(|service| awaited.select(service)).collect();
         if let Some(name) = awaited.first_missing(&services) {
             bail!("service {name} was removed before this deployment had converged");
         }
+        let (tasks, active) = tasks_and_active_nodes(context, stack).await?;
+        check_failures(context, &services, &tasks, &mut failures).await?;
         for service in &services {
-            check_update_failure(service)
-                .or_else(|error| bail!("{error}; see `drover service why {}`", service.spec.name))?;
             check_not_superseded(
                 deployed.entry(service.spec.name.clone()).or_insert_with(|| service.clone()),
                 service,
             )?;
-        }
-        let (tasks, active) = tasks_and_active_nodes(context, stack).await?;
-        if let Some(task) = failing_task(&services, &tasks, &mut failures) {
-            return report_failure(context, &services, task).await;
         }
         let services = without_idle(context, services, &tasks).await?;
         let progress = summary(&services, &tasks, &active);
@@ -146,6 +193,31 @@ pub(super) async fn until_converged(
         }
         tokio::time::sleep(POLL).await;
     }
+}
+
+/// Fails with the last output of a service that has failed. It reports the cause rather than the services that wait for it.
+async fn check_failures(
+    context: &mut Context,
+    services: &[Service],
+    tasks: &[Task],
+    failures: &mut Failures,
+) -> Result<()> {
+    for service in services.iter().filter(|service| service.pending_update.is_none()) {
+        let name = &service.spec.name;
+        if let Err(error) = check_update_failure(service) {
+            last_output::print_cause(context, service).await;
+            bail!("{error}; see `drover service why {name}`{}", dependencies::consequences(services));
+        }
+        if let Some(failure) = failures.record(service, tasks) {
+            last_output::print(context, name, failure.task).await;
+            bail!("{}{}", failure.describe(service), dependencies::consequences(services));
+        }
+    }
+    // The outcome of a rollback comes first, so that the stack is stable when the command ends.
+    if services.iter().any(is_rolling_back) {
+        return Ok(());
+    }
+    dependencies::check(context, services, failures).await
 }
 
 /// Fails if somebody has replaced the version that is awaited, since the success of another version proves nothing.
@@ -177,6 +249,13 @@ fn summary(services: &[Service], tasks: &[Task], nodes: &BTreeSet<String>) -> Pr
     let mut lines = Vec::new();
     let (mut converged, mut failure) = (0, None);
     for service in services {
+        if let Some(reason) = dependencies::wait_reason(service) {
+            lines.push(TaskLine {
+                label: service.spec.name.clone(),
+                stage: LineStatus::Failing(reason.to_owned()),
+            });
+            continue;
+        }
         let service_tasks: Vec<Task> =
             tasks.iter().filter(|task| task.service_id == service.id).cloned().collect();
         let Progress { overall, lines: of_tasks, is_converged, failure: job_failure } =
@@ -193,6 +272,7 @@ fn summary(services: &[Service], tasks: &[Task], nodes: &BTreeSet<String>) -> Pr
         let unfinished_line = failing_line.or_else(|| of_tasks.iter().find(|line| !is_running(&line.stage)));
         let stage = match unfinished_line {
             Some(line) if !is_converged => line.stage.clone(),
+            _ if is_converged && service.job_status.is_some() => LineStatus::InState("complete".into()),
             _ => LineStatus::InState(if is_converged { "running" } else { "starting" }.into()),
         };
         let counts = overall.split_once(": ").map_or("", |(_, counts)| counts);
@@ -206,72 +286,8 @@ fn summary(services: &[Service], tasks: &[Task], nodes: &BTreeSet<String>) -> Pr
     }
 }
 
-/// Returns the newest task of a slot whose tasks keep failing.
-fn failing_task<'a>(services: &[Service], tasks: &'a [Task], failures: &mut Failures) -> Option<&'a Task> {
-    let has_failed = |task: &&Task| matches!(task.status.state.as_str(), "failed" | "rejected");
-    let service_of = |task: &Task| services.iter().find(|service| service.id == task.service_id);
-    let mut failed: Vec<(&Task, &Service)> =
-        tasks.iter().filter(has_failed).filter_map(|task| Some((task, service_of(task)?))).collect();
-    failed.sort_by_key(|(task, _)| task.created_at);
-    for (task, service) in &failed {
-        // Replicas are identified by their slot, other tasks by their node.
-        let mode = &service.spec.mode;
-        let is_numbered = mode.global.is_none() && mode.global_job.is_none();
-        let node = if is_numbered { String::new() } else { task.node_id.clone() };
-        let failed_task_ids = failures.entry((task.service_id.clone(), task.slot, node)).or_default();
-        failed_task_ids.insert(task.id.clone());
-    }
-    let is_failing = |(task, service): &(&Task, &Service)| {
-        failures
-            .values()
-            .any(|task_ids| task_ids.len() >= failures_max(service) && task_ids.contains(&task.id))
-    };
-    failed.into_iter().rev().find(is_failing).map(|(task, _)| task)
-}
-
-/// Returns the number of failed tasks of one slot at which a service counts as failed; 1 if the restart policy allows
-/// no retry.
-fn failures_max(service: &Service) -> usize {
-    let restart = service.spec.task_template.restart_policy.clone().unwrap_or_default();
-    let attempts = match restart.condition.as_str() {
-        "none" => 0,
-        _ => restart.max_attempts.filter(|attempts| *attempts > 0).unwrap_or(u64::MAX),
-    };
-    usize::try_from(attempts).unwrap_or(usize::MAX).saturating_add(1).min(FAILURES_MAX)
-}
-
-/// Prints the last log lines of a task, and returns an error with the reason for its failure.
-async fn report_failure(context: &mut Context, services: &[Service], task: &Task) -> Result<()> {
-    let service = services.iter().find(|service| service.id == task.service_id);
-    let name = service.map_or(task.service_id.as_str(), |service| &service.spec.name);
-    let route = Route::new(format!("/tasks/{}/logs", task.id)).with("stdout", "1").with("stderr", "1");
-    let mut log_output = Vec::new();
-    // Without a container there is no log, and asking for it would only add a misleading error.
-    let has_container =
-        task.status.container_status.as_ref().is_some_and(|status| !status.container_id.is_empty());
-    if has_container
-        && let Ok(mut lines) = context.engine.get_stream(route.with("tail", LOG_LINES_SHOWN)).await
-    {
-        while let Ok(Some((_, line))) = lines.next_frame().await {
-            log_output.extend_from_slice(b"    ");
-            log_output.extend_from_slice(&line);
-        }
-    }
-    if !log_output.is_empty() {
-        context.console.write_error_line(&format!("the last log lines of a task of {name}:"));
-        context.console.write_error_bytes(&log_output);
-    }
-    let failed = match service.map_or(FAILURES_MAX, failures_max) {
-        1 => "its task failed and is not retried".to_owned(),
-        times => format!("its tasks failed {times} times in a row"),
-    };
-    bail!("service {name} does not stay up: {failed} ({}); see `drover service ps {name}`", task.status.err)
-}
-
 #[cfg(test)]
 mod tests {
-    use engine_json::RestartPolicy;
-
     use super::*;
 
     #[test]
@@ -310,24 +326,29 @@ mod tests {
     }
 
     #[test]
-    fn failure_limit_follows_the_restart_policy() {
-        let max = |condition: &str, max_attempts| {
-            let mut service = Service::default();
-            let policy = RestartPolicy { condition: condition.into(), max_attempts, ..Default::default() };
-            service.spec.task_template.restart_policy = Some(policy);
-            failures_max(&service)
+    fn only_a_rollback_that_began_before_the_deployment_is_no_failure() {
+        let service = |state: &str, year: u32| -> Service {
+            let status = serde_json::json!({"State": state, "StartedAt": format!("{year}-01-01T00:00:00Z")});
+            serde_json::from_value(serde_json::json!({"UpdateStatus": status})).unwrap()
         };
+        for (before, after, year, is_ok) in [
+            ("rollback_started", "rollback_completed", 2020, true),
+            ("rollback_started", "rollback_completed", 2021, false),
+            ("rollback_started", "rollback_paused", 2020, false),
+            ("updating", "rollback_completed", 2020, false),
+        ] {
+            let earlier = service(before, 2020);
+            let awaited = Awaited([(String::new(), Expectation::Deployed { before: Some(&earlier) })].into());
 
-        assert_eq!(failures_max(&Service::default()), FAILURES_MAX);
-        assert_eq!(max("none", None), 1);
-        assert_eq!(max("any", Some(0)), FAILURES_MAX);
-        assert_eq!(max("on-failure", Some(2)), 3);
-        assert_eq!(max("any", Some(u64::MAX)), FAILURES_MAX);
+            let selected = awaited.select(service(after, year)).unwrap();
+
+            assert_eq!(check_update_failure(&selected).is_ok(), is_ok, "{before} {after} {year}");
+        }
     }
 
     #[test]
     fn service_that_is_gone_at_the_first_poll_is_missing() {
-        let awaited = Awaited { changed: vec!["shop_web".into()], unfinished: Vec::new() };
+        let awaited = Awaited([("shop_web".into(), Expectation::RolledBack)].into());
         let mut service = Service::default();
         service.spec.name = "shop_web".into();
 

@@ -165,3 +165,13 @@ async fn scaling_during_a_rollback_succeeds_when_the_rollback_completes() {
 
     assert_eq!((outcome.code, outcome.err.as_str()), (0, ""));
 }
+
+#[tokio::test]
+async fn waiting_continues_after_an_election() {
+    let mut fake_responses = cluster(Value::Null);
+    fake_responses.insert("GET /tasks #1".to_owned(), (503, json!({"message": "no leader"})));
+
+    let outcome = fake::run("service scale web=2", fake_responses).await;
+
+    assert_eq!((outcome.code, outcome.err.as_str()), (0, ""));
+}

@@ -1,0 +1,99 @@
+//! The last output of a task that has failed.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use client::{Context, Error, Route};
+use engine_json::{Service, Task};
+use format::{ellipsize, escape};
+
+use super::failure::has_failed;
+use super::{has_rollback, poll};
+
+const LINES_MAX: usize = 20;
+const LINE_CHARACTERS_MAX: usize = 500;
+/// More than the requested lines can have, since a daemon splits them at 16 KiB.
+const READ_BYTES_MAX: usize = 1 << 20;
+/// The node of the task may be unreachable.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Prints the last log lines of a task to standard error, as far as they can be read.
+pub(crate) async fn print(context: &mut Context, service_name: &str, task: &Task) {
+    // Older daemons answer with an error if the task never had a container.
+    if task.status.container_status.as_ref().is_none_or(|status| status.container_id.is_empty()) {
+        return;
+    }
+    let mut output = Vec::new();
+    let _incomplete = tokio::time::timeout(READ_TIMEOUT, read(context, task, &mut output)).await;
+    if !output.is_empty() {
+        context.console.write_error_line(&format!(
+            "the last log lines of a task of {service_name}:\n{}",
+            quote(&output)
+        ));
+    }
+}
+
+/// Prints the last log lines of the task that has made the update or the run of a service fail.
+pub(crate) async fn print_cause(context: &mut Context, service: &Service) {
+    if let Ok(Some(task)) = find_cause(context, service).await {
+        print(context, &service.spec.name, &task).await;
+    }
+}
+
+async fn find_cause(context: &Context, service: &Service) -> Result<Option<Task>, Error> {
+    let mut tasks = poll::current_tasks(context, poll::service_filter(service)).await?;
+    let message = service.update_status.as_ref().map_or("", |status| &status.message);
+    if let Some(named) = tasks.iter().find(|task| message.contains(&task.id)) {
+        return Ok(Some(named.clone()));
+    }
+    if has_rollback(service) {
+        // The version that has failed is the newest of the others.
+        let restored: BTreeSet<String> = tasks.into_iter().map(|task| task.id).collect();
+        tasks = poll::tasks(context, poll::service_filter(service)).await?;
+        tasks.retain(|task| !restored.contains(&task.id));
+        let spec = tasks.iter().max_by_key(|task| task.created_at).map(|task| task.spec.clone());
+        tasks.retain(|task| Some(&task.spec) == spec.as_ref());
+    }
+    Ok(tasks.into_iter().filter(has_failed).max_by_key(|task| task.created_at))
+}
+
+async fn read(context: &Context, task: &Task, output: &mut Vec<u8>) -> Result<(), Error> {
+    let route = Route::new(format!("/tasks/{}/logs", task.id)).with("stdout", "1").with("stderr", "1");
+    let mut stream = context.engine.get_stream(route.with("tail", LINES_MAX.to_string())).await?;
+    let has_terminal = task.spec.container_spec.as_ref().is_some_and(|container| container.tty);
+    while output.len() < READ_BYTES_MAX {
+        let next = match has_terminal {
+            true => stream.next_chunk().await?,
+            false => stream.next_frame().await?.map(|(_, payload)| payload),
+        };
+        let Some(bytes) = next else { break };
+        output.extend_from_slice(&bytes);
+    }
+    Ok(())
+}
+
+/// Returns the last lines indented, shortened and without control characters.
+fn quote(output: &[u8]) -> String {
+    let text = String::from_utf8_lossy(output);
+    let lines = text.lines().skip(text.lines().count().saturating_sub(LINES_MAX));
+    let lines: Vec<_> =
+        lines.map(|line| format!("    {}", ellipsize(&escape::line(line), LINE_CHARACTERS_MAX))).collect();
+    lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn output_is_escaped_and_bounded() {
+        let long = quote((format!("{}\n", "\x1b".repeat(1000)).repeat(30) + "end").as_bytes());
+
+        assert_eq!(quote(b"a\x1b[2J\rb\r\n\xff"), "    a\\u001b[2J\\rb\n    \u{fffd}");
+        assert_eq!(long.lines().count(), LINES_MAX);
+        assert!(
+            long.ends_with("end")
+                && long.lines().all(|line| line.trim().chars().count() <= LINE_CHARACTERS_MAX)
+        );
+    }
+}

@@ -1,0 +1,61 @@
+//! The requests of a command that waits.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use client::{Context, Error, Route};
+use engine_json::{Filters, Node, Service, Task};
+
+use crate::service::fetch;
+
+/// The time for which a request is repeated. It covers an election, and a restart of the daemon.
+const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Repeats a read while the managers are unavailable, since the awaited operation continues without the client.
+pub(crate) async fn retry<T, F: Future<Output = Result<T, Error>>>(read: impl Fn() -> F) -> Result<T, Error> {
+    let started = Instant::now();
+    loop {
+        match read().await {
+            Err(error) if is_transient(&error) && started.elapsed() < OUTAGE_TIMEOUT => {
+                tokio::time::sleep(RETRY_INTERVAL).await
+            }
+            result => return result,
+        }
+    }
+}
+
+fn is_transient(error: &Error) -> bool {
+    match error {
+        Error::Unreachable { .. } | Error::Connection(_) => true,
+        Error::ErrorResponse { status, .. } => status.is_server_error(),
+        Error::InvalidResponse(_) | Error::Request(_) | Error::Stream(_) => false,
+    }
+}
+
+pub(super) async fn service(context: &Context, name: &str) -> Result<Service, Error> {
+    retry(|| fetch(context, name)).await
+}
+
+pub(super) fn service_filter(service: &Service) -> Filters {
+    let mut filters = Filters::default();
+    filters.add("service", &service.id);
+    filters
+}
+
+/// Returns the matching tasks of all versions.
+pub(super) async fn tasks(context: &Context, filters: Filters) -> Result<Vec<Task>, Error> {
+    retry(|| context.engine.get(Route::new("/tasks").with_filters(&filters))).await
+}
+
+/// Returns the matching tasks that have the latest version of their service.
+pub(crate) async fn current_tasks(context: &Context, mut filters: Filters) -> Result<Vec<Task>, Error> {
+    filters.add("_up-to-date", "true");
+    tasks(context, filters).await
+}
+
+/// Returns the ids of the nodes that are not down.
+pub(crate) async fn active_nodes(context: &Context) -> Result<BTreeSet<String>, Error> {
+    let nodes: Vec<Node> = retry(|| context.engine.get(Route::new("/nodes"))).await?;
+    Ok(nodes.into_iter().filter(|node| node.status.state != "down").map(|node| node.id).collect())
+}
