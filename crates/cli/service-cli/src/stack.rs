@@ -12,6 +12,7 @@ mod port_transfer;
 mod prepare;
 mod prune;
 mod ps;
+mod restart_hint;
 mod retry;
 mod rm;
 mod rollback;

@@ -6,6 +6,7 @@ use client::{Context, Route, parse_filters};
 use compose::NAMESPACE_LABEL;
 use engine_json::Task;
 
+use super::restart_hint::RestartHints;
 use crate::task;
 
 /// Arguments of `stack ps`.
@@ -23,6 +24,9 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let tasks: Vec<Task> = context.engine.get(Route::new("/tasks").with_filters(&filters)).await?;
     if tasks.is_empty() {
         bail!("nothing found in stack: {}", arguments.stack);
+    }
+    if !arguments.options.quiet {
+        RestartHints::default().print(context, &tasks).await;
     }
     task::show(context, tasks, &arguments.options).await
 }

@@ -8,6 +8,7 @@ use client::{Context, Route};
 use engine_json::{Service, Task, Time};
 
 use super::prepare::ServiceChange;
+use super::restart_hint::RestartHints;
 use super::stack_filter;
 use crate::service::converge::failure::Failures;
 use crate::service::converge::{
@@ -151,6 +152,7 @@ async fn until_converged(
     let mut display = ProgressDisplay::new(is_quiet);
     let mut stability = Stability::default();
     let mut failures = Failures::default();
+    let mut hints = RestartHints::default();
     let mut deployed = BTreeMap::new();
     loop {
         let services: Vec<Service> = poll::retry(|| context.engine.get(services_route(stack))).await?;
@@ -160,6 +162,7 @@ async fn until_converged(
             bail!("service {name} was removed before this deployment had converged");
         }
         let (tasks, active) = tasks_and_active_nodes(context, stack).await?;
+        hints.print(context, &tasks).await;
         check_failures(context, &services, &tasks, &mut failures).await?;
         for service in &services {
             check_not_superseded(
