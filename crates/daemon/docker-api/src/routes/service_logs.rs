@@ -134,6 +134,9 @@ async fn next(mut reader: LogReader) -> Option<(Bytes, LogReader)> {
         }
         tokio::select! {
             Some(line) = reader.lines.next() => {
+                if is_error_without_container(&view, &line) {
+                    continue;
+                }
                 let bytes = encode_line(&line, reader.line_details(line.task), reader.line_format);
                 return Some((bytes, reader));
             }
@@ -141,6 +144,12 @@ async fn next(mut reader: LogReader) -> Option<(Bytes, LogReader)> {
             else => return None,
         }
     }
+}
+
+/// Returns `true` if a node cannot read the log of a task that has ended before it had a container.
+fn is_error_without_container(view: &View, line: &LogLine) -> bool {
+    let task = line.task.filter(|_| line.channel == Channel::SystemError).and_then(|task| view.task(task));
+    task.is_some_and(|task| task.status.state.is_terminal() && task.status.container.is_none())
 }
 
 impl LogReader {
