@@ -51,6 +51,4 @@ class Handler(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
 
-# Replicas start at the same time. The lock lets one of them create the table.
-query("SELECT pg_advisory_xact_lock(1); CREATE TABLE IF NOT EXISTS notes (id serial PRIMARY KEY, text text NOT NULL)")
 ThreadingHTTPServer(("", 8000), Handler).serve_forever()

@@ -6,7 +6,7 @@ services:
     routes:
       - {url: "http://notes.localhost", port: 8000}
     depends_on:
-      db: {condition: service_healthy}
+      migrate: {condition: service_completed_successfully}
     healthcheck:                  # a replica gets requests once it listens
       test: [CMD, bash, -c, ": </dev/tcp/127.0.0.1/8000"]
       start_period: 1m
@@ -15,12 +15,21 @@ services:
       replicas: 3
       update_config: {order: start-first, monitor: 2s}
 
+  migrate:                        # a job, because web waits for its completion
+    build: .
+    command: [python3, /migrate.py]
+    secrets: [db-password]
+    depends_on:
+      db: {condition: service_healthy}
+    deploy:
+      restart_policy: {condition: on-failure, max_attempts: 2, delay: 1s}
+
   db:
     image: postgres:17
     environment:
       POSTGRES_PASSWORD_FILE: /run/secrets/db-password
     secrets: [db-password]
-    volumes: ["data:/var/lib/postgresql/data"]
+    volumes: ["data:/var/lib/postgresql/data", "dumps:/dumps:ro"]
     healthcheck:
       test: [CMD, pg_isready, --host, 127.0.0.1, --username, postgres]
       start_period: 1m
@@ -29,8 +38,26 @@ services:
       placement:                  # optional: the tutorial switches a worker off
         constraints: [node.role == manager]
 
+  dump:                           # keeps one dump per weekday
+    image: postgres:17
+    command:
+      - sh
+      - -ec
+      - |
+        file=/dumps/$$(date +%A)
+        PGPASSWORD=$$(cat /run/secrets/db-password) pg_dump -h db -U postgres -Fc -f /dumps/partial
+        mv /dumps/partial $$file
+        ln -sf $$file /dumps/latest
+    secrets: [db-password]
+    volumes: ["dumps:/dumps"]
+    deploy:
+      schedule: "0 3 * * *"
+      schedule_timezone: Europe/Berlin
+      schedule_timeout: 1h
+
 volumes:
   data:
+  dumps:
 
 secrets:
   db-password:

@@ -12,7 +12,7 @@ use crate::support::{Client, Lab, eventually, tests_dir};
 const LAB_UP: &str = "drover lab up --managers 1 --workers 2 --egress";
 const IMAGES: [(&str, &str); 2] = [("python", "python:3.13-slim"), ("postgres", "postgres:17")];
 /// The words of commands that show a state which the cluster reaches in the background. Only these are repeated.
-const QUERIES: [&str; 6] = ["ls", "ps", "services", "inspect", "why", "logs"];
+const QUERIES: [&str; 7] = ["history", "ls", "ps", "services", "inspect", "why", "logs"];
 /// The last line of output of a command that fails.
 const FAILURE: &str = "[exit 1]";
 
@@ -20,17 +20,7 @@ const FAILURE: &str = "[exit 1]";
 fn commands_of_the_tutorial_print_what_it_shows() {
     assert!(code_blocks("sh").contains(LAB_UP));
     let lab = Lab::start("tutorial", 1, 2);
-    let [drover, _] = Client::both(&lab, "m1");
-    for (image, public_name) in IMAGES {
-        drover.load(image);
-        drover.run(&format!("tag {image} {public_name}")).success();
-    }
-    // On a busy machine, a node that unpacks an image can miss heartbeats of a second.
-    drover.run("swarm update --dispatcher-heartbeat 3s").success();
-    let dir = tempfile::tempdir().unwrap();
-    for file in fs::read_dir(example_dir()).unwrap().map(Result::unwrap) {
-        fs::copy(file.path(), dir.path().join(file.file_name())).unwrap();
-    }
+    let dir = prepare_example(&lab);
 
     for step in transcript::steps(&code_blocks("console")) {
         if step.command.split(' ').any(|word| QUERIES.contains(&word)) {
@@ -48,6 +38,22 @@ fn tutorial_shows_the_files_of_the_example() {
     for (language, file) in [("dockerfile", "Dockerfile"), ("yaml", "compose.yaml")] {
         assert_eq!(code_blocks(language), fs::read_to_string(example_dir().join(file)).unwrap());
     }
+}
+
+/// Loads the images of the example on `m1`, and returns a copy of its files.
+pub fn prepare_example(lab: &Lab) -> tempfile::TempDir {
+    let [drover, _] = Client::both(lab, "m1");
+    for (image, public_name) in IMAGES {
+        drover.load(image);
+        drover.run(&format!("tag {image} {public_name}")).success();
+    }
+    // On a busy machine, a node that unpacks an image can miss heartbeats of a second.
+    drover.run("swarm update --dispatcher-heartbeat 3s").success();
+    let dir = tempfile::tempdir().unwrap();
+    for file in fs::read_dir(example_dir()).unwrap().map(Result::unwrap) {
+        fs::copy(file.path(), dir.path().join(file.file_name())).unwrap();
+    }
+    dir
 }
 
 fn example_dir() -> PathBuf {
