@@ -64,6 +64,7 @@ mod readiness;
 mod rebalancing;
 mod registry;
 mod registry_private;
+mod release_series;
 mod remote_containers;
 mod request_fields;
 mod restricted_listeners;

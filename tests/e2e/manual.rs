@@ -56,7 +56,7 @@ pub fn prepare_example(lab: &Lab) -> tempfile::TempDir {
     dir
 }
 
-fn example_dir() -> PathBuf {
+pub fn example_dir() -> PathBuf {
     tests_dir().join("../examples/notes")
 }
 

@@ -1,0 +1,162 @@
+//! Twenty releases of the tutorial's application under load, of which every third fails.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::{self, Read, Write};
+use std::net::{Ipv4Addr, TcpStream};
+use std::path::Path;
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::time::Duration;
+
+use crate::manual::{example_dir, prepare_example};
+use crate::support::{Lab, eventually};
+
+/// Each request costs the application a new connection to PostgreSQL.
+const REQUEST_INTERVAL: Duration = Duration::from_millis(100);
+const SERVE: &str = r#"ThreadingHTTPServer(("", 8000), Handler).serve_forever()"#;
+/// Exits in the middle of a request, three seconds after the first one.
+const CRASH_LATER: &str = "
+import time
+requests = []
+def crash(handler, get=Handler.do_GET):
+    requests.append(time.monotonic())
+    if requests[-1] - requests[0] > 3:
+        print('crashed on purpose')
+        os._exit(1)
+    get(handler)
+Handler.do_GET = crash
+";
+
+#[derive(Clone, Copy, PartialEq)]
+enum Defect {
+    Migration,
+    CrashAtStart,
+    CrashLater,
+}
+
+fn defect(release: u32) -> Option<Defect> {
+    match release {
+        3 | 12 => Some(Defect::Migration),
+        6 | 15 => Some(Defect::CrashAtStart),
+        9 | 18 => Some(Defect::CrashLater),
+        _ => None,
+    }
+}
+
+#[test]
+fn twenty_releases_lose_no_request() {
+    let lab = Lab::start("release-series", 1, 1);
+    let dir = prepare_example(&lab);
+    lab.sh("m1", "echo password | drover secret create db-password -").success();
+    let deploy = |release| {
+        write_release(dir.path(), release);
+        lab.drover(
+            "m1",
+            &format!("stack deploy --build --detach=false -c {}/compose.yaml notes", dir.path().display()),
+        )
+    };
+    deploy(0).success();
+    let hosts = [lab.address("m1"), lab.address("w1")];
+    hosts.iter().for_each(|host| wait_for_release(*host, 0));
+    let (stop, stopped) = mpsc::channel();
+    let load = std::thread::spawn(move || send_requests(&hosts, &stopped));
+
+    for release in 1..=20 {
+        let output = deploy(release);
+        match defect(release) {
+            None => output.success(),
+            Some(Defect::Migration) => {
+                output.fails_with(&["division by zero", "notes_web keeps its previous"])
+            }
+            Some(Defect::CrashAtStart | Defect::CrashLater) => {
+                output.fails_with(&["crashed on purpose", "update paused"])
+            }
+        };
+        // The other failures are followed by the next release at once.
+        if [9, 12, 15, 18].contains(&release) {
+            lab.drover("m1", "stack rollback notes").success();
+        }
+        wait_for_release(hosts[0], release - u32::from(defect(release).is_some()));
+    }
+
+    drop(stop);
+    let responses = load.join().unwrap();
+    let errors: Vec<_> = responses.iter().filter(|response| response.is_err()).collect();
+    assert!(errors.is_empty(), "of {} requests: {errors:?}", responses.len());
+    let served: BTreeSet<u32> = responses.iter().flatten().map(|(release, _)| *release).collect();
+    assert!(
+        served.len() > 10 && served.iter().all(|release| defect(*release) != Some(Defect::Migration)),
+        "{served:?}"
+    );
+    println!("{} requests, 0 failed", responses.len());
+}
+
+/// Writes a version whose requests fail unless its migration has run.
+fn write_release(dir: &Path, release: u32) {
+    let edit = |file: &str, replacements: &[(&str, String)]| {
+        let mut text = fs::read_to_string(example_dir().join(file)).unwrap();
+        for (old, new) in replacements {
+            assert!(text.contains(old), "{file} lacks {old}");
+            text = text.replace(old, new);
+        }
+        fs::write(dir.join(file), text).unwrap();
+    };
+    // Only a version that crashes needs to be monitored, and its crash ends that period.
+    let (statement, code, monitor) = match defect(release) {
+        None => ("", "", "100ms"),
+        Some(Defect::Migration) => ("SELECT 1 / 0;", "", "100ms"),
+        Some(Defect::CrashAtStart) => ("", "raise SystemExit('crashed on purpose')", "1m"),
+        Some(Defect::CrashLater) => ("", CRASH_LATER, "1m"),
+    };
+    edit(
+        "schema.sql",
+        &[(";\n", format!("; ALTER TABLE notes ADD IF NOT EXISTS c{release} int; {statement}"))],
+    );
+    edit(
+        "app.py",
+        &[
+            ("\"Notes\"", format!("\"{release}\"")),
+            ("ORDER BY id", format!("ORDER BY c{release}")),
+            (SERVE, format!("{code}\n{SERVE}")),
+        ],
+    );
+    let updates =
+        format!("monitor: {monitor}}}\n      rollback_config: {{order: start-first, monitor: 100ms}}");
+    edit("compose.yaml", &[("monitor: 2s}", updates)]);
+}
+
+/// Waits until all three replicas answer with a release, and no other release answers in between.
+fn wait_for_release(host: Ipv4Addr, expected: u32) {
+    eventually(30, &format!("release {expected}"), || {
+        let mut slots = BTreeSet::new();
+        for _ in 0..50 {
+            match get(host).map_err(|error| error.to_string())? {
+                (release, slot) if release == expected => slots.insert(slot),
+                other => return Err(format!("release and slot are {other:?}")),
+            };
+            if slots.len() == 3 {
+                return Ok(());
+            }
+        }
+        Err(format!("only the slots {slots:?} answer"))
+    });
+}
+
+fn send_requests(hosts: &[Ipv4Addr], stopped: &Receiver<()>) -> Vec<io::Result<(u32, u32)>> {
+    let is_running = || stopped.recv_timeout(REQUEST_INTERVAL) == Err(RecvTimeoutError::Timeout);
+    hosts.iter().cycle().take_while(|_| is_running()).map(|host| get(*host)).collect()
+}
+
+/// Returns the release and the slot that answer a request.
+fn get(host: Ipv4Addr) -> io::Result<(u32, u32)> {
+    let mut stream = TcpStream::connect((host, 80))?;
+    stream.set_read_timeout(Some(Duration::from_secs(30)))?;
+    stream.write_all(b"GET / HTTP/1.1\r\nHost: notes.localhost\r\nConnection: close\r\n\r\n")?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response)?;
+    let parse = || {
+        let (release, rest) = response.split_once("\r\n\r\n")?.1.split_once(" (replica ")?;
+        Some((release.parse().ok()?, rest.split_once(' ')?.0.parse().ok()?))
+    };
+    parse().ok_or_else(|| io::Error::other(response))
+}
