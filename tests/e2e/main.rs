@@ -95,6 +95,7 @@ mod volume_import;
 mod volume_listing;
 mod volume_placement;
 mod volume_writers;
+mod waiting;
 mod web_interface;
 mod worker_failure;
 mod zero_downtime;
