@@ -177,8 +177,10 @@ impl BodyLength {
 /// Returns `true` if a line ends with a bare LF, which some parsers accept as a line end and others do not (request
 /// smuggling).
 pub(crate) fn has_bare_lf(head: &[u8]) -> bool {
-    head.first() == Some(&b'\n')
-        || head.iter().zip(head.iter().skip(1)).any(|(before, byte)| *byte == b'\n' && *before != b'\r')
+    let Some((first, rest)) = head.split_first() else { return false };
+    // Without an early exit, the compiler vectorizes the loop.
+    let pairs = head.iter().zip(rest);
+    pairs.fold(*first == b'\n', |found, (before, byte)| found | (*byte == b'\n') & (*before != b'\r'))
 }
 
 pub(crate) fn write_field(name: &str, value: &[u8], out: &mut Vec<u8>) {
