@@ -61,7 +61,7 @@ pub(crate) enum PortKind {
 }
 
 /// The network namespace of a connection to a backend. Pools never mix them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Namespace {
     /// The namespace of the worker threads, for published ports and routes.
     Worker,

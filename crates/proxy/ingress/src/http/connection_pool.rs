@@ -1,7 +1,7 @@
 //! The pool of idle keep-alive connections to backends, one per worker thread.
 
 use std::cell::RefCell;
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +28,7 @@ thread_local! {
 /// The idle connections by their namespace and the id of their backend.
 #[derive(Default)]
 struct ConnectionPool {
-    members: HashMap<(Namespace, u64), IdleStreams>,
+    members: BTreeMap<(Namespace, u64), IdleStreams>,
     count: usize,
 }
 
@@ -110,7 +110,7 @@ pub(crate) fn clear_namespace(namespace: Namespace) {
     // The pool is gone once the thread ends.
     let _ = POOL.try_with(|idle| {
         let idle = &mut *idle.borrow_mut();
-        let closed = idle.members.extract_if(|key, _| key.0 == namespace);
+        let closed = idle.members.extract_if(.., |key, _| key.0 == namespace);
         idle.count -= closed.map(|(_, waiting)| waiting.streams.len()).sum::<usize>();
     });
 }

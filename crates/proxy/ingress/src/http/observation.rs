@@ -15,7 +15,8 @@ pub(super) struct Observation<P: Deref<Target = Port>> {
     port: P,
     started_at: Instant,
     status: u16,
-    trace: Option<Trace>,
+    /// Boxed, since it is large and rare, and the state of a request is moved several times.
+    trace: Option<Box<Trace>>,
 }
 
 struct Trace {
@@ -27,7 +28,7 @@ struct Trace {
 impl<P: Deref<Target = Port>> Observation<P> {
     /// Begins with the head of a request.
     pub(super) fn begin(port: P, tracer: &Arc<Tracer>, span: Option<PendingSpan>) -> Observation<P> {
-        let trace = span.map(|span| Trace { tracer: tracer.clone(), span, task: String::new() });
+        let trace = span.map(|span| Box::new(Trace { tracer: tracer.clone(), span, task: String::new() }));
         Observation { port, started_at: Instant::now(), status: CLIENT_CLOSED_REQUEST, trace }
     }
 
@@ -48,7 +49,7 @@ impl<P: Deref<Target = Port>> Drop for Observation<P> {
     fn drop(&mut self) {
         let duration = self.started_at.elapsed();
         self.port.http_metrics().record(self.status, duration);
-        if let Some(Trace { tracer, span, task }) = self.trace.take() {
+        if let Some(Trace { tracer, span, task }) = self.trace.take().map(|trace| *trace) {
             let snapshot = self.port.snapshot();
             let (status, port, service) = (self.status, self.port.number(), &snapshot.service);
             tracer.end(span, duration, &Outcome { status, port, service, task: &task });
