@@ -1,10 +1,8 @@
 //! Creation, update and removal of services.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use authorization::Operation;
-use image_reference::Reference;
 use model::{
     Endpoint, Meta, Mode, Service, ServiceId, ServiceSpec, SpecVersion, TaskSpec, TaskTemplate,
     TaskTemplateId, Version,
@@ -214,11 +212,9 @@ impl Control {
         if task.log_driver.is_none() {
             task.log_driver = view.cluster().and_then(|cluster| cluster.spec.log_driver.clone());
         }
-        // The credentials may be another user's, and nodes before format version 4 send them
-        // to the registry of each image.
+        // The credentials may be another user's.
         let may_reuse = |previous: &&Arc<TaskTemplate>| {
-            registry_of(&task.container.image) == registry_of(&previous.task.container.image)
-                && registries(&task).is_subset(&registries(&previous.task))
+            crate::registry_auth::may_share(&previous.task, &task)
                 || self
                     .proposer
                     .authorize(view, Operation::Administer("sends credentials to another registry"))
@@ -264,15 +260,6 @@ pub(crate) fn has_same_tasks(a: &ServiceSpec, b: &ServiceSpec) -> bool {
         == (other.mode, &other.ports, other.needs_ingress_network())
         && normalized(a) == normalized(b)
         && !a.labels.change_replaces_tasks(&b.labels)
-}
-
-/// Returns the registries from which nodes pull for a task.
-pub(crate) fn registries(task: &TaskSpec) -> BTreeSet<Option<String>> {
-    task.images().map(registry_of).collect()
-}
-
-fn registry_of(image: &str) -> Option<String> {
-    Some(Reference::parse_normalized(image).ok()?.registry().to_owned())
 }
 
 /// Validates a spec by itself and against the state of the cluster, and resolves the names in it.

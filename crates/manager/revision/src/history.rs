@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use model::{
     Meta, Mode, RegistryAuth, Revision, RevisionAction, RevisionId, RevisionOutcome, Service, ServiceSpec,
-    TaskTemplateId, Timestamp,
+    Timestamp,
 };
 use store::View;
 
@@ -56,7 +56,10 @@ fn implicit(view: &View, service: &Service) -> Revision {
         id: RevisionId { service: service.id, number: 1 },
         meta: Meta::default(),
         stack_number: spec.stack().is_some().into(),
-        at: view.template(template_id(service)).map_or(service.meta, |template| template.meta).created_at,
+        at: view
+            .template(service.requested_template_id())
+            .map_or(service.meta, |template| template.meta)
+            .created_at,
         user: if is_original { service.created_by.clone() } else { String::new() },
         deployment: String::new(),
         action: if is_original { RevisionAction::Create } else { RevisionAction::Update },
@@ -69,11 +72,7 @@ fn implicit(view: &View, service: &Service) -> Revision {
 
 /// Returns the credentials for the latest spec of a service.
 pub(crate) fn registry_auth(view: &View, service: &Service) -> Option<RegistryAuth> {
-    view.template(template_id(service))?.registry_auth.clone()
-}
-
-fn template_id(service: &Service) -> TaskTemplateId {
-    TaskTemplateId { service: service.id, version: service.requested_version() }
+    view.template(service.requested_template_id())?.registry_auth.clone()
 }
 
 /// Returns a spec with those values of `current` that are not part of a revision: scaling and restarts are no releases.
