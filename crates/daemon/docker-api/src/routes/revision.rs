@@ -62,7 +62,7 @@ async fn of_stack(app: App, Name(name): Name) -> RouteResult {
 }
 
 fn list(view: &View, revisions: &[Arc<model::Revision>]) -> RouteResult {
-    control::check_recording(view)?;
+    control::check_recording(view).map_err(plain_error)?;
     let stack = revisions.first().and_then(|revision| revision.spec.stack());
     let oldest = stack.map_or(1, |stack| *revision::stack_numbers(view, stack).start());
     Ok(respond::ok(
@@ -95,7 +95,7 @@ async fn roll_back_stack(control: RecordingControl, Name(name): Name, query: Que
 /// The response needs no masking: only those who may change the services get it.
 async fn plan(control: Control, target: RollbackTarget) -> RouteResult {
     let view = control.linearizable_view().await?;
-    let Rollback { to, latest, steps } = control.plan_rollback(&view, &target)?;
+    let Rollback { to, latest, steps } = control.plan_rollback(&view, &target).map_err(plain_error)?;
     let steps = steps.into_iter().map(|step| step_json(&view, step)).collect();
     Ok(respond::ok(&json::RollbackPlan { to, latest, steps }))
 }
@@ -124,6 +124,11 @@ async fn roll_back(control: Control, target: RollbackTarget, query: Query) -> Ro
     let based_on = query.number("latest")?;
     // In a task of its own, so that all services are written even if the client disconnects.
     let task = tokio::spawn(async move { control.roll_back(&target, based_on).await });
-    task.await.map_err(|error| ApiError::internal(error.to_string()))??;
+    task.await.map_err(|error| ApiError::internal(error.to_string()))?.map_err(plain_error)?;
     Ok(respond::empty())
+}
+
+/// Converts an error without the prefix of gRPC that Docker's own routes have.
+fn plain_error(error: control::Error) -> ApiError {
+    ApiError { message: error.message.clone(), ..error.into() }
 }
