@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use extension_json::{RunningBinary, StagedBinary};
+use format_version::FormatVersion;
 use image_reference::Digest;
 use tokio::fs::OpenOptions;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncSeekExt, BufWriter};
@@ -91,6 +92,7 @@ impl Updater {
         &self,
         digest: Digest,
         content: impl AsyncRead + Unpin,
+        log_version: FormatVersion,
     ) -> Result<StagedBinary, Error> {
         let Inner { config, files, .. } = &*self.0;
         let mut staged = self.lock()?;
@@ -109,7 +111,7 @@ impl Updater {
         }
         elf::check(&header, size_bytes, std::env::consts::ARCH)
             .map_err(|error| Error::Unsuitable(error.to_string()))?;
-        let binary = probe::probe(&files.staged, &config.args).await?;
+        let binary = probe::probe(&files.staged, &config.args, log_version).await?;
         std::mem::forget(cleanup);
         *staged = Some((digest, binary.clone()));
         Ok(binary)
@@ -213,7 +215,7 @@ mod tests {
         for (digest, reason) in
             [(Digest::of(b"text"), "not an executable"), (Digest::of(b"other"), "instead of")]
         {
-            let error = updater.stage(digest, &b"text"[..]).await.unwrap_err();
+            let error = updater.stage(digest, &b"text"[..], FormatVersion::V1).await.unwrap_err();
 
             assert!(error.to_string().contains(reason), "{error}");
             assert!(matches!(updater.install(digest).await, Err(Error::NotStaged)));
@@ -235,7 +237,7 @@ mod tests {
         };
         let result = tokio::select! {
             biased;
-            result = updater.stage(digest, endless) => panic!("{result:?}"),
+            result = updater.stage(digest, endless, FormatVersion::V1) => panic!("{result:?}"),
             result = file_exists => result,
         };
 
@@ -262,7 +264,7 @@ mod tests {
             assert_eq!([read("drover"), read("drover.previous")], ["new", "old"]);
             assert_eq!(fs::metadata(updater.path()).unwrap().permissions().mode() & 0o777, 0o755);
             assert_eq!(updater.running().await.unwrap().digest, Digest::of(b"old").to_string());
-            assert!(matches!(updater.stage(digest, &b"new"[..]).await, Err(Error::Busy)));
+            assert!(matches!(updater.stage(digest, &b"new"[..], FormatVersion::V1).await, Err(Error::Busy)));
         }
     }
 
@@ -272,7 +274,7 @@ mod tests {
         let updater = Updater::new(Config { is_enabled: false, ..enabled.0.config.clone() });
         let digest = Digest::of(b"new");
 
-        assert!(matches!(updater.stage(digest, &b"new"[..]).await, Err(Error::Disabled)));
+        assert!(matches!(updater.stage(digest, &b"new"[..], FormatVersion::V1).await, Err(Error::Disabled)));
         assert!(matches!(updater.install(digest).await, Err(Error::Disabled)));
         assert!(updater.running().await.unwrap().upgrade_disabled);
     }

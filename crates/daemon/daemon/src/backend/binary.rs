@@ -17,7 +17,11 @@ impl Binaries for Daemon {
     }
 
     async fn stage_binary(&self, digest: Digest, content: ByteStream) -> Result<StagedBinary, ApiError> {
-        self.updater.stage(digest, StreamReader::new(content)).await.map_err(api_error)
+        let log_version = self.member.membership().control.map(|control| control.view().format_version());
+        self.updater
+            .stage(digest, StreamReader::new(content), log_version.unwrap_or_default())
+            .await
+            .map_err(api_error)
     }
 
     async fn discard_binary(&self, digest: Digest) -> Result<(), ApiError> {
