@@ -38,7 +38,9 @@ fn runs_are_reported_with_result_and_output() {
     drover.run("service ls").prints(&["NEXT RUN", "-02-29T02:00:00Z (in ", "0/0"]);
     drover.run("service why dump").prints(&["dump: idle; next run"]);
 
-    assert_eq!(drover.run("service run dump").code, Some(3));
+    let failed = drover.run("service run dump");
+    assert_eq!(failed.code, Some(3));
+    failed.fails_with(&["run 1 failed", "    code 3"]);
     drover.run("service ls").prints(&["0/0 (last run failed)"]);
     drover.run("service why dump").prints(&["last run failed", "drover service run dump"]);
     drover.run("events --since 10m --until 0s --filter label=run.failed").prints(&["run.failed=1"]);

@@ -1,18 +1,17 @@
 //! `service run`
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use clap::Args;
-use client::{Context, Error, ExitError, Route};
+use client::{Context, ExitError, Route};
 use engine_json::{Run, RunCreated, Service};
 use format::{escape, short_id};
 
+use super::converge::{last_output, poll};
 use super::{fetch_existing, schedule};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// The time for which errors are retried, since the daemon may be restarting, or the managers electing a leader.
-const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The exit status of `timeout(1)`.
 const EXIT_TIMED_OUT: u8 = 124;
 
@@ -45,6 +44,11 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         let line = describe(name, &run);
         let status = exit_status(&run);
         if let Some(code @ 1..) = status {
+            if let Some(id) = run.tasks.first()
+                && let Ok(task) = context.engine.get(Route::new(format!("/tasks/{id}"))).await
+            {
+                last_output::print(context, name, &task).await;
+            }
             return Err(ExitError { code, message: line }.into());
         }
         if !arguments.quiet && line != shown {
@@ -59,19 +63,8 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
 }
 
 async fn fetch(context: &Context, service: &Service, number: u32) -> Result<Run> {
-    let started = Instant::now();
-    let is_final =
-        |error: &Error| matches!(error, Error::ErrorResponse { status, .. } if !status.is_server_error());
-    loop {
-        match schedule::fetch_runs(context, service).await {
-            Err(error) if !is_final(&error) && started.elapsed() < OUTAGE_TIMEOUT => {
-                tokio::time::sleep(POLL_INTERVAL).await
-            }
-            runs => {
-                return runs?.into_iter().find(|run| run.number == number).context("it is no longer listed");
-            }
-        }
-    }
+    let runs = poll::retry(|| schedule::fetch_runs(context, service)).await?;
+    runs.into_iter().find(|run| run.number == number).context("it is no longer listed")
 }
 
 /// Returns the exit status for a run that has ended. A stopped program may have exited with 0, which is no success.
