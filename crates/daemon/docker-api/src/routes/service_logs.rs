@@ -148,7 +148,8 @@ async fn next(mut reader: LogReader) -> Option<(Bytes, LogReader)> {
 
 /// Returns `true` if a node cannot read the log of a task that has ended before it had a container.
 fn is_error_without_container(view: &View, line: &LogLine) -> bool {
-    let task = line.task.filter(|_| line.channel == Channel::SystemError).and_then(|task| view.task(task));
+    let task =
+        line.task.filter(|_| line.channel == json::Channel::SystemError).and_then(|task| view.task(task));
     task.is_some_and(|task| task.status.state.is_terminal() && task.status.container.is_none())
 }
 
