@@ -53,6 +53,10 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
 /// monitoring period, it is at least that period: a version that crashes soon would otherwise replace all replicas
 /// before its first failure.
 fn batch_delay(service_plan: &ServicePlan<'_, '_>, config: &UpdateConfig) -> Duration {
+    if config.order == UpdateOrder::StartFirst {
+        // Each old task stays for the monitoring period anyway.
+        return config.delay;
+    }
     let dirty = service_plan.slots.iter().filter(|(_, slot)| progress::is_dirty(slot, &service_plan.service));
     let mut old = dirty.flat_map(|(_, slot)| slot.desired_tasks());
     match is_unproven(service_plan, config) && old.any(|task| task.status.state == TaskState::Running) {

@@ -141,7 +141,8 @@ fn stop_first_stops_the_next_replica_once_the_new_one_listens() {
             ("web.1 +80, web.2 +80, service web x2 v2", "1v2. 2v1"),
             ("pass 60s", "1v2. 2v1"),
             ("web.1 @a running -80, pass 20s", "1v2? 2v1"),
-            ("web.1 +80", "1v2 2v2."),
+            ("web.1 +80", "1v2 2v1"),
+            ("pass 5s", "1v2 2v2."),
         ],
     );
 }

@@ -39,7 +39,7 @@ async fn only_the_first_batch_waits_for_the_monitoring_period() {
     cluster.run(4).await;
     assert_eq!(cluster.running("web"), "v1 v1 v1 v2");
 
-    cluster.run(2).await;
+    cluster.run(3).await;
     assert_eq!(cluster.running("web"), "v2 v2 v2 v2");
 }
 

@@ -62,16 +62,18 @@ fn failed<'a>(service: &Service, slots: &'a Slots, monitor: Duration) -> Vec<&'a
     failed
 }
 
-/// Returns `true` for the end of a task that runs once: it has exited with 0, is not restarted, and has not replaced a
-/// task that had to be stopped.
+/// Returns `true` for the end of a task that runs once: it has exited with 0, is not restarted, and earlier tasks of its
+/// slot have ended by themselves too.
 fn is_expected_end(service_plan: &ServicePlan<'_, '_>, task: &Task) -> bool {
     let Some(slot) = service_plan.slots.get(service_plan.slots.key_of(task)) else { return false };
+    let earlier = slot.before(task.id);
     let had_ended = |old: &Arc<Task>| {
         old.status.state.is_unrequested_end() && old.meta.updated_at <= task.meta.created_at
     };
     task.status.state == TaskState::Complete
         && restart::policy_of(service_plan.view(), task).condition != RestartCondition::Any
-        && slot.before(task.id).first().is_none_or(had_ended)
+        && (earlier.first().is_none_or(had_ended)
+            || earlier.iter().any(|old| had_ended(old) && old.status.state == TaskState::Complete))
 }
 
 /// Returns the new tasks that have waited too long for their ports.
