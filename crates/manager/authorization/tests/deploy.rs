@@ -414,3 +414,19 @@ fn router_of_traefik_needs_a_host() {
         check(&notation::parse("node a"), service, expected);
     }
 }
+
+#[test]
+fn pending_specs_are_checked_and_hold_their_routes() {
+    let with_pending = |service: Service, Service { spec, spec_version, .. }: Service| {
+        let pending = model::PendingUpdate { spec, spec_version, since: Timestamp(0), blockers: Vec::new() };
+        Service { pending: Some(pending.into()), ..service }
+    };
+    let mut view = notation::parse("node a | shop_web stack=shop");
+    let bank = || notation::service("bank stack=bank");
+    put(&mut view, with_pending(bank(), routed(bank(), "http://bank.test")));
+
+    check(&view, with_pending(web(), web()), "");
+    check(&view, with_pending(web(), notation::service("shop_web stack=bank")), "concerns the stack bank");
+    check(&view, with_pending(web(), notation::service("shop_web stack=shop privileged=true")), "privileged");
+    check(&view, with_pending(web(), routed(web(), "http://bank.test/a")), "belongs to the service bank");
+}
