@@ -23,12 +23,18 @@ pub fn ambiguous_name_warnings(view: &View, id: ServiceId) -> Vec<String> {
     let Some(spec) = view.service(id).map(|service| &service.spec) else { return Vec::new() };
     let own_networks: BTreeSet<&str> = networks(spec).collect();
     let own_stack = stack(spec);
-    if own_networks.is_empty() || view.services().all(|other| stack(&other.spec) == own_stack) {
+    let others = || view.services().map(|other| &other.spec).filter(|other| stack(other) != own_stack);
+    if own_networks.is_empty() || others().next().is_none() {
         return Vec::new();
     }
     let scopes = scopes(view, &own_networks);
+    let visible: BTreeSet<&str> = scopes.iter().flatten().copied().collect();
+    // A stack that shares no network needs no index of names.
+    if !others().flat_map(networks).any(|network| visible.contains(network)) {
+        return Vec::new();
+    }
     let mut warnings = Vec::new();
-    for (name, owners) in owners_by_name(view, &scopes.iter().flatten().copied().collect()) {
+    for (name, owners) in owners_by_name(view, &visible) {
         let mut involved = conflicts_as_owner(spec, &owners, &scopes);
         if involved.is_empty() {
             involved = conflicts_as_client(own_stack, &own_networks, &owners);
