@@ -262,7 +262,7 @@ fn time_limit_stops_a_run_without_another_attempt() {
 #[test]
 fn failed_task_is_retried_only_up_to_a_stated_maximum() {
     for (policy, attempts) in
-        [("", 1), ("restart=on-failure", 1), ("restart=none attempts=2", 1), ("attempts=2 window=1s", 3)]
+        [("", 1), ("restart=failure", 1), ("restart=none attempts=2", 1), ("attempts=2 window=1s", 3)]
     {
         let mut job = Job::new(policy);
 

@@ -28,7 +28,7 @@ pub(super) fn record(job: &mut JobPlan<'_, '_>, status: &mut ScheduleStatus) -> 
     for due_at in latest {
         status.recorded_until = due_at;
         // A time comes twice if the clock had a wrong date in between.
-        if status.runs.iter().any(|run| run.due_at == due_at && !run.is_manual) {
+        if status.runs.iter().any(|run| run.due_at == due_at && !matches!(run.state, RunState::Skipped(_))) {
             continue;
         }
         let obstacle = status.obstacle(schedule.overlap);
