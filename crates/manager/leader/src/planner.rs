@@ -133,7 +133,9 @@ struct Schedule {
 impl Schedule {
     /// Returns the objects to plan: those written since the last pass, and those whose wakeups are due.
     fn touched(&self, last_view: Option<&View>, view: &View, now: Timestamp) -> Touched {
-        let Some(last_view) = last_view.filter(|_| now < self.full_pass_at) else {
+        // After a wrong date was corrected, all wakeups are far in the future.
+        let is_in_period = now < self.full_pass_at && self.full_pass_at <= now.plus(FULL_PASS_PERIOD);
+        let Some(last_view) = last_view.filter(|_| is_in_period) else {
             return Touched::Everything;
         };
         let mut touched = Touched::between(last_view, view);
@@ -151,7 +153,7 @@ impl Schedule {
 
     fn time_to_next(&self, now: Timestamp) -> Duration {
         let next = self.wakeups.next_at().map_or(self.full_pass_at, |at| at.min(self.full_pass_at));
-        next.duration_since(now).max(PAUSE_MIN)
+        next.duration_since(now).clamp(PAUSE_MIN, FULL_PASS_PERIOD)
     }
 }
 

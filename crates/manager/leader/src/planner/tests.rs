@@ -250,3 +250,14 @@ async fn real_stages_assign_a_service_to_a_node() {
     proposer.raft().shutdown().await;
     tokio::time::timeout(TIMEOUT, running).await.expect("the loop ends").unwrap();
 }
+
+#[test]
+fn full_pass_follows_a_clock_that_was_set_back() {
+    let (mut schedule, view) = (Schedule::default(), View::default());
+    schedule.update(Timestamp::from_seconds(1_000_000), &Touched::Everything, Wakeups::default());
+
+    let now = Timestamp(0);
+
+    assert_eq!(schedule.time_to_next(now), FULL_PASS_PERIOD);
+    assert_eq!(schedule.touched(Some(&view), &view, now), Touched::Everything);
+}
