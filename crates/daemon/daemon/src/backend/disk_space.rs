@@ -17,7 +17,7 @@ impl Daemon {
         &self,
         filter: PruneFilter,
     ) -> Result<(PruneResult, Option<String>), ApiError> {
-        let ProtectedImages { ids, error } = self.image_gc.protected_images().await;
+        let ProtectedImages { ids, error, .. } = self.image_gc.protected_images().await;
         let filter = PruneFilter { except: ids, ..filter };
         let pruned = self.images.prune(&filter, self.engine.images_in_use()).await;
         let mut pruned = pruned.map_err(|error| image_error(&error))?;
