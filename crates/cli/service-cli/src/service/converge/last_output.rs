@@ -37,6 +37,11 @@ pub(crate) async fn print(context: &mut Context, service_name: &str, task: &Task
 pub(crate) async fn print_cause(context: &mut Context, service: &Service) {
     if let Ok(Some(task)) = find_cause(context, service).await {
         print(context, &service.spec.name, &task).await;
+        // The status of an update names at most the id of the task.
+        if service.update_status.is_some() && has_failed(&task) {
+            let (name, error) = (&service.spec.name, escape::line(&task.status.err));
+            context.console.write_error_line(&format!("a task of {name} has failed: {error}"));
+        }
     }
 }
 
