@@ -55,7 +55,9 @@ fn stack_returns_to_a_revision_with_its_secrets_and_without_its_migration() {
     for version in 4..=5 {
         project.release(version, "false", "").fails_with(&["s_migrate"]);
     }
+    project.release(5, "false", "").fails_with(&["s_migrate"]);
     let runs = project.sh(RUNS).success();
+    assert_eq!(runs, "5", "a repeated deployment runs its failed job again");
     let history =
         project.sh(HISTORY).prints(&["1 root create succeeded: migrate, only1, web", "4 root update failed"]);
     project.sh("drover stack history --revision 2 s").prints(&["remove service s_only1", "s_key.2"]);
@@ -149,4 +151,31 @@ fn revisions_of_the_docker_client_have_their_user_and_respect_roles() {
     project
         .sh("drover service rollback -d s_a && drover service history --format '{{.User}} {{.Action}}' s_a")
         .prints(&["ci rollback\nroot rollback"]);
+}
+
+#[test]
+fn stack_recovers_from_crashing_versions_and_takes_its_port_back() {
+    let project = Project::start("revisions-crash");
+    let deploy = |command: &str, action: &str, [a, b]: [&str; 2]| {
+        let settings = SLEEPER.replacen("100ms", &format!("100ms, failure_action: {action}"), 1);
+        let file = format!(
+            "services:
+  a: {{{settings}, command: {command}, ports: [{a}]}}
+  b: {{{SLEEPER}, command: sleep 999, ports: [{b}]}}"
+        );
+        project.deploy("drover", "--detach=false", &file)
+    };
+    deploy("sleep 999", "pause", ["'8080:80/udp'", ""]).success();
+    deploy("sleep 999", "pause", ["", "'8080:80/udp'"]).success();
+    deploy("/missing", "rollback", ["", "'8080:80/udp'"]).fails_with(&["s_a"]);
+    project.sh("drover stack rollback s").prints(&["to revision 2", "keep   service s_a"]);
+    deploy("/missing", "pause", ["", "'8080:80/udp'"]).fails_with(&["s_a"]);
+    project.sh("drover service rollback --to 2 s_b").prints(&["keep   service s_b"]);
+
+    project.sh("drover stack rollback --to 1 s").success();
+
+    project.sh("drover service ls --filter name=s_a").prints(&["1/1", "8080"]);
+    project.sh(HISTORY).prints(&["3 root update failed", "4  automatic rollback", "5 root update failed"]);
+    project.sh("drover stack rm --detach=false s").success();
+    project.sh(HISTORY).fails_with(&["nothing found"]);
 }
