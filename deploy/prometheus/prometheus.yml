@@ -2,6 +2,7 @@
 # Each daemon needs "metrics-addr": "0.0.0.0:9323" in /etc/drover/daemon.json.
 global:
   scrape_interval: 15s
+  evaluation_interval: 15s
 
 rule_files:
   - alerts.yml

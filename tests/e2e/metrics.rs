@@ -104,7 +104,7 @@ fn prometheus_finds_and_reads_all_nodes() {
         }
     }
     let (alerts, _) =
-        eventually(90, "the failed run is an alert", || query(&lab, "ALERTS{service=\"dump\"}"));
+        eventually(30, "the failed run is an alert", || query(&lab, "ALERTS{service=\"dump\"}"));
     assert!(alerts.iter().all(|alert| alert["metric"]["alertname"] == "ScheduledJobFailed"), "{alerts:?}");
     check_names(&lab);
     lab.sh("m1", &format!("curl -sS -f http://{}:9323/services", lab.address("m1"))).fails_with(&["404"]);

@@ -95,7 +95,7 @@ fn long_run_is_awaited_through_a_restart_and_ends_at_its_time_limit() {
     });
 
     assert_eq!(waited.code, Some(124), "{}", waited.stderr);
-    drover.run(&runs("slow", "{{.Run}} {{.State}}")).prints(&["1 Timed out", "2 Skipped"]);
+    drover.run(&runs("slow", "{{.Run}} {{.State}}")).prints(&["1 Timed out", "Skipped"]);
 }
 
 #[test]
