@@ -21,6 +21,8 @@ impl Control {
             keep_version(view, &mut next, spec);
             return Ok(self.changes(view, service, next));
         }
+        // The time of the log, with which those of tasks and templates are compared.
+        let now = self.proposer().now();
         let author = &self.proposer.author;
         let deployment = author.is_deployment.then_some(author.deployment.as_str());
         let edited = service.pending.as_ref().filter(|pending| has_same_tasks(&pending.spec, &spec));
@@ -30,7 +32,7 @@ impl Control {
         let may_wait = !self.is_dry_run && !service.is_awaiting_dependencies && !only_reschedules;
         let blockers = orchestrator::update_blockers(view, service, &spec, deployment);
         if blockers.is_empty() || !may_wait || !view.supports(Feature::PendingUpdates) {
-            orchestrator::start_version(view, &mut next, (spec, spec_version), (self.clock)());
+            orchestrator::start_version(view, &mut next, (spec, spec_version), now);
             return Ok(self.changes(view, service, next));
         }
         // `service scale` to the count of the pending spec changes nothing in that spec.
@@ -44,7 +46,7 @@ impl Control {
             scale_rollback_targets(&mut next, &running);
             next.spec = running;
         }
-        let since = scaled.map_or_else(self.clock, |pending| pending.since);
+        let since = scaled.map_or(now, |pending| pending.since);
         next.pending = Some(Box::new(PendingUpdate { spec, spec_version, since, blockers }));
         Ok(self.changes(view, service, next))
     }

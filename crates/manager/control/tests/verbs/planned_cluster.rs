@@ -12,11 +12,6 @@ use crate::support::{Cluster, spec};
 
 thread_local!(static NOW: Cell<Timestamp> = const { Cell::new(notation::NOW) });
 
-fn now() -> Timestamp {
-    NOW.set(NOW.get().plus(Duration::from_micros(1)));
-    NOW.get()
-}
-
 pub struct PlannedCluster {
     pub manager: Cluster,
     planned: View,
@@ -27,7 +22,7 @@ pub struct PlannedCluster {
 impl PlannedCluster {
     /// Returns a cluster in which these services have converged.
     pub async fn with(services: &[&str]) -> Self {
-        let manager = Cluster::with_clock(now).await;
+        let manager = Cluster::with_clock(|| NOW.get()).await;
         let mut node = notation::node("m manager format=4");
         (node.id, node.meta) = (manager.node, manager.view().node(manager.node).unwrap().meta);
         manager.put(vec![Change::Put(node.into())]).await;
@@ -67,7 +62,7 @@ impl PlannedCluster {
     pub async fn crash(&self, name: &str) {
         let (view, id) = (self.manager.view(), self.manager.service(name).id);
         let mut task = Task::clone(view.tasks_of_service(id).find(|task| task.is_ready()).unwrap());
-        task.apply_status(TaskStatus::new(TaskState::Failed, now(), ""));
+        task.apply_status(TaskStatus::new(TaskState::Failed, self.now(), ""));
         self.manager.put(vec![Change::Put(task.into())]).await;
     }
 
@@ -75,7 +70,7 @@ impl PlannedCluster {
     pub async fn run(&mut self, seconds: u64) {
         for _ in 0..seconds {
             while self.plan().await | self.report().await {}
-            NOW.set(now().plus(Duration::from_secs(1)));
+            NOW.set(self.now().plus(Duration::from_secs(1)));
         }
     }
 
@@ -93,8 +88,12 @@ impl PlannedCluster {
         self.manager.service(name).reported_update_status().map(|status| status.message).unwrap_or_default()
     }
 
+    fn now(&self) -> Timestamp {
+        self.manager.control.proposer().now()
+    }
+
     async fn plan(&mut self) -> bool {
-        let (view, now) = (self.manager.view(), now());
+        let (view, now) = (self.manager.view(), self.now());
         let mut touched = Touched::between(&self.planned, &view);
         touched.merge(self.wakeups.due(now));
         self.planned = view.clone();
@@ -112,9 +111,10 @@ impl PlannedCluster {
     async fn report(&self) -> bool {
         let view = self.manager.view();
         let changes = view.tasks().filter(|task| !task.status.state.is_terminal()).filter_map(|task| {
-            let state = next_state(task, image(&view, task)).filter(|state| *state > task.status.state)?;
+            let state = next_state(task, image(&view, task), self.now())
+                .filter(|state| *state > task.status.state)?;
             let mut task = Task::clone(task);
-            task.apply_status(TaskStatus::new(state, now(), ""));
+            task.apply_status(TaskStatus::new(state, self.now(), ""));
             Some(Change::Put(task.into()))
         });
         self.commit(changes.collect()).await
@@ -143,8 +143,8 @@ fn image<'a>(view: &'a View, task: &Task) -> &'a str {
 }
 
 /// After 3 s, images named `bad…` fail, and jobs and `once…` complete. `unhealthy` never runs.
-fn next_state(task: &Task, image: &str) -> Option<TaskState> {
-    let is_due = task.running_since.is_some_and(|start| now().duration_since(start).as_secs() >= 3);
+fn next_state(task: &Task, image: &str, now: Timestamp) -> Option<TaskState> {
+    let is_due = task.running_since.is_some_and(|start| now.duration_since(start).as_secs() >= 3);
     Some(match task.desired_state {
         desired if desired.is_stop() => TaskState::Shutdown,
         TaskState::Ready => return None,
