@@ -379,6 +379,7 @@ impl Agent {
                         TaskAssignment { task: task.clone(), revision: self.revision, ..previous },
                     );
                 }
+                (None, Some(assignment)) if self.may_have_run_already(&assignment) => {}
                 // A previous container of the same task is removed first.
                 (None, Some(assignment)) if !self.active_tasks.contains(&task.id) => {
                     self.start_runner(assignment)
@@ -387,6 +388,15 @@ impl Agent {
             }
         }
         self.leases.retain(&desired);
+    }
+
+    /// Returns `true` if the task has to wait for the status that the managers have. After a power loss, the journal may
+    /// show the task of a job as new although it has run. A task that is only to be prepared may be such a task.
+    fn may_have_run_already(&self, assignment: &TaskAssignment) -> bool {
+        assignment.revision == 0
+            && matches!(assignment.task.desired_state, TaskState::Ready | TaskState::Complete)
+            && !self.existing_containers.contains_key(&assignment.task.id)
+            && !mutant::is_active("job-restored-from-journal")
     }
 
     fn start_runner(&mut self, assignment: TaskAssignment) {
