@@ -142,5 +142,7 @@ fn is_lost(view: &View, task: &Task) -> bool {
 
 /// Returns `true` if the task waits for the permission to start, so that its command has certainly not run.
 fn is_unstarted(task: &Task) -> bool {
-    task.desired_state == TaskState::Ready && !task.status.state.is_terminal()
+    // A prepared container is lost when its host restarts.
+    let has_lost_container = task.status.state == TaskState::Failed && task.status.container.is_some();
+    task.desired_state == TaskState::Ready && (!task.status.state.is_terminal() || has_lost_container)
 }

@@ -385,6 +385,24 @@ fn task_that_has_not_started_moves_off_a_lost_node() {
 }
 
 #[test]
+fn failed_preparation_is_an_attempt_but_a_lost_container_is_not() {
+    let prepared = Some(ContainerStatus { pid: 0, exit_code: 0 });
+    for (state, container, result) in
+        [(TaskState::Rejected, None, "1 Failed"), (TaskState::Failed, prepared, "1 Running")]
+    {
+        let mut job = Job::new("");
+        job.cluster.now = time(HOUR);
+        job.plan();
+
+        job.cluster
+            .change_tasks(|_| true, |task| (task.status.state, task.status.container) = (state, container));
+        job.settle();
+
+        job.expect(result);
+    }
+}
+
+#[test]
 fn started_task_waits_a_minute_for_its_node_and_is_not_repeated() {
     let mut job = Job::new("");
     job.run_until(HOUR);

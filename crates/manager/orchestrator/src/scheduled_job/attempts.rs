@@ -107,6 +107,7 @@ fn unstarted_state(job: &JobPlan<'_, '_>, task: &Task) -> TaskState {
     // The update may correct whatever keeps the task from starting.
     let is_outdated = task.spec_version != job.service.spec_version;
     if is_outdated
+        || task.status.state.is_terminal()
         || node_loss::loss_of(job.draft.view(), task).is_some()
         || job.excess_tasks.contains(&task.id)
     {
