@@ -60,6 +60,8 @@ services:
     let original = project.run(&utf16, "docker stack config -c compose.yaml").success();
     let printed = project.run(&utf16, &through_docker("compose.yaml")).success();
 
+    // The empty section has a meaning for Compose alone, which then creates the path.
+    let printed = printed.replace("        bind: {}\n", "");
     // The first line is the version.
     assert_eq!(printed.split_once('\n').unwrap().1, original.split_once('\n').unwrap().1);
     for stack in ["voting", "echo", "jobs", "collectors"] {
