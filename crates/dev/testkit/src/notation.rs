@@ -25,14 +25,16 @@
 //! service's version), the age of its state such as `3s` (1000s), its own age such as `made=20s` (3600s),
 //! `ip=NETWORK:ADDRESS`, `gpu=card1` for an assigned resource, and `err=words_with_underscores`.
 
+mod value;
 pub(crate) mod volume;
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use model::*;
 use store::{Change, Object, View};
+
+use value::{bytes, gpu, nano_cpus, number, seconds, split_pair, subnet};
 
 /// The initial time of all test clusters.
 pub const NOW: Timestamp = Timestamp(1_000_000_000_000_000);
@@ -554,13 +556,6 @@ fn reservations_mut(task: &mut TaskSpec) -> &mut Reservations {
     task.resources.get_or_insert_default().reservations.get_or_insert_default()
 }
 
-fn gpu(text: &str) -> GenericResource {
-    match text.parse() {
-        Ok(value) => GenericResource::Discrete { kind: "gpu".into(), value },
-        Err(_) => GenericResource::Named { kind: "gpu".into(), value: text.into() },
-    }
-}
-
 fn state_of(word: &str) -> TaskState {
     TaskState::ALL.into_iter().find(|state| state.as_str() == word).unwrap_or_else(|| panic!("state: {word}"))
 }
@@ -571,35 +566,6 @@ fn old_meta() -> Meta {
 
 fn time_before_now(age: &str) -> Timestamp {
     Timestamp(NOW.0 - seconds(age).as_nanos() as i64)
-}
-
-fn seconds(text: &str) -> Duration {
-    let count = text.strip_suffix('s').unwrap_or_else(|| panic!("seconds: {text}"));
-    Duration::from_secs_f64(count.parse().expect(count))
-}
-
-fn nano_cpus(text: &str) -> u64 {
-    (text.parse::<f64>().expect(text) * 1e9) as u64
-}
-
-fn bytes(text: &str) -> u64 {
-    match (text.strip_suffix("gb"), text.strip_suffix("mb")) {
-        (Some(count), _) => number::<u64>(count) << 30,
-        (None, Some(count)) => number::<u64>(count) << 20,
-        (None, None) => number(text),
-    }
-}
-
-fn subnet(text: &str) -> Subnet {
-    text.parse().expect(text)
-}
-
-fn number<T: std::str::FromStr>(text: &str) -> T {
-    text.parse().unwrap_or_else(|_| panic!("not a number: {text}"))
-}
-
-fn split_pair(word: &str) -> (&str, &str) {
-    word.split_once('=').unwrap_or((word, ""))
 }
 
 /// Returns the only live task in a slot. Panics if there is none or more than one.

@@ -1,0 +1,41 @@
+//! Values in the words of the notation.
+
+use std::time::Duration;
+
+use model::{GenericResource, Subnet};
+
+pub(super) fn gpu(text: &str) -> GenericResource {
+    match text.parse() {
+        Ok(value) => GenericResource::Discrete { kind: "gpu".into(), value },
+        Err(_) => GenericResource::Named { kind: "gpu".into(), value: text.into() },
+    }
+}
+
+pub(super) fn seconds(text: &str) -> Duration {
+    let count = text.strip_suffix('s').unwrap_or_else(|| panic!("seconds: {text}"));
+    Duration::from_secs_f64(count.parse().expect(count))
+}
+
+pub(super) fn nano_cpus(text: &str) -> u64 {
+    (text.parse::<f64>().expect(text) * 1e9) as u64
+}
+
+pub(super) fn bytes(text: &str) -> u64 {
+    match (text.strip_suffix("gb"), text.strip_suffix("mb")) {
+        (Some(count), _) => number::<u64>(count) << 30,
+        (None, Some(count)) => number::<u64>(count) << 20,
+        (None, None) => number(text),
+    }
+}
+
+pub(super) fn subnet(text: &str) -> Subnet {
+    text.parse().expect(text)
+}
+
+pub(super) fn number<T: std::str::FromStr>(text: &str) -> T {
+    text.parse().unwrap_or_else(|_| panic!("not a number: {text}"))
+}
+
+pub(super) fn split_pair(word: &str) -> (&str, &str) {
+    word.split_once('=').unwrap_or((word, ""))
+}
