@@ -17,7 +17,6 @@ mod hijack;
 mod ignored_input;
 mod json_array;
 mod masking;
-mod name_pattern;
 mod omitted_fields;
 mod permission;
 mod request;

@@ -1,9 +1,9 @@
 //! The route that lists the volumes of all nodes, from the cluster state.
 
 use container_json::{VolumeCopy, VolumeCopyList};
+use list_filter::NamePatterns;
 
 use super::route_table::Routes;
-use crate::name_pattern::NamePatterns;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Query, RouteResult};
 use crate::respond;

@@ -1,54 +1,31 @@
-//! The list of containers, and its filters.
+//! The list of containers.
 
-use std::ops::RangeInclusive;
-
-use container_json::{Inspect, Summary};
 use engine::{DiskUsageQuery, ErrorKind};
 use engine_json as json;
-use image_reference::familiar_name;
+use list_filter::{CONTAINER_FILTERS, ContainerFilter};
 
 use super::route_table::Routes;
 use crate::ApiError;
-use crate::name_pattern::NamePatterns;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Query, RouteResult, Version};
 use crate::respond;
-
-const FILTERS: [&str; 15] = [
-    "ancestor",
-    "before",
-    "exited",
-    "expose",
-    "health",
-    "id",
-    "is-task",
-    "isolation",
-    "label",
-    "name",
-    "network",
-    "publish",
-    "since",
-    "status",
-    "volume",
-];
-const STATES: [&str; 7] = ["created", "running", "paused", "restarting", "removing", "exited", "dead"];
-const HEALTHS: [&str; 4] = ["none", "starting", "healthy", "unhealthy"];
-/// Filters that need more than the summary of a container.
-const DETAIL_FILTERS: [&str; 3] = ["exited", "expose", "health"];
 
 pub(super) fn routes() -> Routes {
     Routes::default().get(Permission::Read(Content::Tasks), "/containers/json", list)
 }
 
 async fn list(app: App, query: Query, Version(version): Version) -> RouteResult {
-    let filter = ContainerFilter::read(&app, &query).await?;
+    // 0 and below mean all, as `docker ps` writes it.
+    let limit = query.number::<i64>("limit")?.and_then(|limit| usize::try_from(limit).ok());
+    let limit = limit.filter(|limit| *limit > 0);
+    let filter = read_filter(&app, &query, query.flag("all") || limit.is_some()).await?;
     let containers = app.engine.containers(query.disk_usage()).await;
     let mut matching = Vec::new();
     for mut container in filter.between(containers)? {
-        if matching.len() >= filter.limit {
+        if Some(matching.len()) == limit {
             break;
         }
-        if filter.matches(&container) && filter.matches_details(&app, &container.id).await? {
+        if filter.matches(&container) && matches_details(&app, &filter, &container.id).await? {
             container.health.take_if(|_| version < json::ApiVersion::new(1, 52));
             matching.push(container);
         }
@@ -56,184 +33,28 @@ async fn list(app: App, query: Query, Version(version): Version) -> RouteResult 
     Ok(respond::ok(&matching))
 }
 
-/// The filters of a list.
-struct ContainerFilter {
-    include_exited: bool,
-    limit: usize,
-    tasks: Option<bool>,
-    /// Ids of the images that `ancestor` names.
-    images: Vec<String>,
-    names: NamePatterns,
-    filters: json::Filters,
-}
-
-impl ContainerFilter {
-    async fn read(app: &App, query: &Query) -> Result<Self, ApiError> {
-        let mut filters = query.filters(&FILTERS)?;
-        for key in ["before", "since"].into_iter().filter(|key| !query.text(key).is_empty()) {
-            filters.add(key, query.text(key));
-        }
-        check(&filters, "status", |state| STATES.contains(&state))?;
-        check(&filters, "health", |health| HEALTHS.contains(&health))?;
-        check(&filters, "exited", |code| code.parse::<i64>().is_ok())?;
-        for key in ["expose", "publish"] {
-            check(&filters, key, |ports| parse_ports(ports).is_some())?;
-        }
-        // 0 and below mean all, as `docker ps` writes it.
-        let limit = query.number::<i64>("limit")?.and_then(|limit| usize::try_from(limit).ok());
-        let limit = limit.filter(|limit| *limit > 0);
-        let mut images = Vec::new();
-        for name in filters.values("ancestor") {
-            if let Ok(image) = app.backend.image(name).await {
-                images.push(image.id);
-            }
-        }
-        Ok(Self {
-            // A filter for a state includes exited containers, as `docker ps --filter status=exited` shows.
-            include_exited: query.flag("all") || filters.has("status") || limit.is_some(),
-            limit: limit.unwrap_or(usize::MAX),
-            tasks: filters.flag("is-task")?,
-            images,
-            names: NamePatterns::regexes(&filters, "name")?,
-            filters,
-        })
+async fn read_filter(app: &App, query: &Query, include_exited: bool) -> Result<ContainerFilter, ApiError> {
+    let mut filters = query.filters(&CONTAINER_FILTERS)?;
+    for key in ["before", "since"].into_iter().filter(|key| !query.text(key).is_empty()) {
+        filters.add(key, query.text(key));
     }
-
-    /// Returns the containers that were created before one and after another; the list has the latest first.
-    fn between(&self, containers: Vec<Summary>) -> Result<Vec<Summary>, ApiError> {
-        let position = |key: &str| {
-            let Some(name) = self.filters.values(key).first() else { return Ok(None) };
-            // A name such as `db` takes precedence over the beginning of an id.
-            let by_name = containers.iter().position(|container| is_named(container, name));
-            let index =
-                by_name.or_else(|| containers.iter().position(|container| container.id.starts_with(name)));
-            index.map(Some).ok_or_else(|| ApiError::not_found(format!("No such container: {name}")))
-        };
-        let (before, since) = (position("before")?, position("since")?);
-        let is_selected = |index: usize| {
-            before.is_none_or(|before| index > before) && since.is_none_or(|since| index < since)
-        };
-        Ok(containers
-            .into_iter()
-            .enumerate()
-            .filter(|(index, _)| is_selected(*index))
-            .map(|(_, container)| container)
-            .collect())
-    }
-
-    fn matches(&self, container: &Summary) -> bool {
-        let is_alive = matches!(container.state.as_str(), "running" | "paused" | "restarting");
-        (self.include_exited || is_alive)
-            && self
-                .tasks
-                .is_none_or(|expected| expected == container.labels.contains_key(container_json::TASK_LABEL))
-            && self.filters.is_prefix("id", &container.id)
-            && self.filters.is_exactly("status", &container.state)
-            && self.filters.is_any("isolation", |value| matches!(value, "" | "default"))
-            && self.filters.has_labels("label", &container.labels)
-            && self.filters.is_any("ancestor", |image| self.comes_from(container, image))
-            && self.has_name(container)
-            && self.filters.is_any("network", |network| is_on_network(container, network))
-            && self.filters.is_any("volume", |volume| mounts(container, volume))
-            && self.filters.is_any("publish", |ports| publishes(container, ports))
-    }
-
-    /// Matches a name with and without its leading slash, since users write both.
-    fn has_name(&self, container: &Summary) -> bool {
-        let mut all_forms = container.names.iter().map(String::as_str).chain(names(container));
-        self.names.is_empty() || all_forms.any(|name| self.names.is_match(name))
-    }
-
-    fn comes_from(&self, container: &Summary, image: &str) -> bool {
-        image == container.image
-            || image == familiar_name(&container.image)
-            || self.images.contains(&container.image_id)
-    }
-
-    async fn matches_details(&self, app: &App, id: &str) -> Result<bool, ApiError> {
-        if !DETAIL_FILTERS.iter().any(|key| self.filters.has(key)) {
-            return Ok(true);
-        }
-        match app.engine.container(id, DiskUsageQuery::Skip).await {
-            Ok(container) => Ok(self.matches_inspect(&container)),
-            // The container was removed after it was listed.
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
-            Err(error) => Err(error.into()),
+    let mut images = Vec::new();
+    for name in filters.values("ancestor") {
+        if let Ok(image) = app.backend.image(name).await {
+            images.push(image.id);
         }
     }
+    ContainerFilter::new(filters, images, include_exited)
+}
 
-    fn matches_inspect(&self, container: &Inspect) -> bool {
-        let state = &container.state;
-        let has_run = !state.started_at.is_zero();
-        let health = state.health.as_ref().map_or("none", |health| health.status.as_str());
-        let exposed = || container.config.exposed_ports.keys().map(String::as_str);
-        self.filters.is_any("exited", |code| !state.running && has_run && state.exit_code.to_string() == code)
-            && self.filters.is_exactly("health", health)
-            && self.filters.is_any("expose", |ports| exposed().any(|port| is_port_in_range(ports, port)))
+async fn matches_details(app: &App, filter: &ContainerFilter, id: &str) -> Result<bool, ApiError> {
+    if !filter.needs_inspect() {
+        return Ok(true);
     }
-}
-
-fn check(filters: &json::Filters, key: &str, is_valid: impl Fn(&str) -> bool) -> Result<(), ApiError> {
-    match filters.values(key).iter().find(|value| !is_valid(value)) {
-        Some(value) => Err(ApiError::bad_request(format!("invalid filter '{key}={value}'"))),
-        None => Ok(()),
-    }
-}
-
-fn names(container: &Summary) -> impl Iterator<Item = &str> {
-    container.names.iter().map(|name| name.trim_start_matches('/'))
-}
-
-fn is_named(container: &Summary, name: &str) -> bool {
-    names(container).any(|candidate| candidate == name.trim_start_matches('/'))
-}
-
-fn is_on_network(container: &Summary, network: &str) -> bool {
-    let mut networks = container.network_settings.networks.iter();
-    networks.any(|(name, endpoint)| name == network || endpoint.network_id.starts_with(network))
-}
-
-fn mounts(container: &Summary, volume: &str) -> bool {
-    container.mounts.iter().any(|mount| {
-        let name_or_path = if mount.name.is_empty() { &mount.source } else { &mount.name };
-        name_or_path == volume || mount.destination == volume
-    })
-}
-
-fn publishes(container: &Summary, ports: &str) -> bool {
-    let mut published = container.ports.iter().filter(|port| port.public_port != 0);
-    published.any(|port| is_port_in_range(ports, &format!("{}/{}", port.public_port, port.kind)))
-}
-
-/// Returns `true` if a port such as `80/tcp` matches `80`, `80/tcp` or a range such as `80-90/tcp`.
-fn is_port_in_range(ports: &str, port: &str) -> bool {
-    parse_ports(ports).zip(parse_ports(port)).is_some_and(|((range, protocol), (port, port_protocol))| {
-        port_protocol.eq_ignore_ascii_case(protocol) && range.contains(port.start())
-    })
-}
-
-/// Parses a port or a range of ports, with their protocol.
-fn parse_ports(ports: &str) -> Option<(RangeInclusive<u16>, &str)> {
-    let (range, protocol) = ports.split_once('/').unwrap_or((ports, "tcp"));
-    let (first, last) = range.split_once('-').unwrap_or((range, range));
-    Some((first.parse().ok()?..=last.parse().ok()?, protocol))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn ports_are_single_or_ranges() {
-        for (ports, port, expected) in [
-            ("80", "80/tcp", true),
-            ("80/tcp", "80/tcp", true),
-            ("80/udp", "80/tcp", false),
-            ("80-90", "85/tcp", true),
-            ("80-90/udp", "91/udp", false),
-            ("x", "80/tcp", false),
-        ] {
-            assert_eq!(is_port_in_range(ports, port), expected, "{ports} {port}");
-        }
+    match app.engine.container(id, DiskUsageQuery::Skip).await {
+        Ok(container) => Ok(filter.matches_inspect(&container)),
+        // The container was removed after it was listed.
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
+        Err(error) => Err(error.into()),
     }
 }

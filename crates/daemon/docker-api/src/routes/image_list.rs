@@ -2,10 +2,10 @@
 
 use engine_json as json;
 use image_reference::familiar_name;
+use list_filter::NamePatterns;
 
 use super::route_table::Routes;
 use crate::ApiError;
-use crate::name_pattern::NamePatterns;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Query, RouteResult, Version};
 use crate::respond;

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use engine::DiskUsageQuery;
 use engine_json as json;
+use list_filter::NamePatterns;
 
 use super::network_lookup::is_predefined;
 use super::network_usage;
 use crate::ApiError;
-use crate::name_pattern::NamePatterns;
 use crate::request::{App, Query, RouteResult};
 use crate::respond;
 

@@ -6,11 +6,11 @@ use container_json::{VolumeBody, VolumeList};
 use engine::{DiskUsageQuery, RemovalCondition};
 use engine_json::ApiVersion;
 use http::StatusCode;
+use list_filter::NamePatterns;
 use model::VolumeId;
 
 use super::route_table::Routes;
 use crate::ApiError;
-use crate::name_pattern::NamePatterns;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Json, Name, Query, RouteResult, Version};
 use crate::respond;

@@ -1,16 +1,15 @@
 //! Patterns in filters: regular expressions for names, and globs for references of images.
 
+use api_backend::ApiError;
 use engine_json::Filters;
 use regex_lite::{Regex, RegexBuilder};
-
-use crate::ApiError;
 
 /// Limit for the compiled patterns of one filter together: about 8,000 states. The time of a match is at most
 /// proportional to their number times the length of the name.
 const COMPILED_BYTES_MAX: usize = 256 << 10;
 
 /// The values of one key of the filters.
-pub(crate) struct NamePatterns(Vec<Pattern>);
+pub struct NamePatterns(Vec<Pattern>);
 
 struct Pattern {
     text: String,
