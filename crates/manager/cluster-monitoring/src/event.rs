@@ -38,6 +38,13 @@ pub(crate) fn event(difference: &Difference, now: Timestamp) -> Option<json::Eve
         | Object::Revision(_)
         | Object::VolumeBinding(_) => return None,
     };
+    // Clients react to `update` by reading the spec again, and would do so for each run.
+    let action = match before.and_then(as_service).zip(as_service(after)) {
+        Some((before, after)) if is_only_schedule_progress(before, after) => {
+            (before.runs() != after.runs()).then_some("run")?
+        }
+        Some(_) | None => action,
+    };
     Some(json::Event {
         kind: kind.into(),
         action: action.into(),
@@ -47,6 +54,16 @@ pub(crate) fn event(difference: &Difference, now: Timestamp) -> Option<json::Eve
         time_nano: time.0,
         ..json::Event::default()
     })
+}
+
+fn is_only_schedule_progress(before: &model::Service, after: &model::Service) -> bool {
+    before.schedule_status != after.schedule_status
+        && *after
+            == model::Service {
+                meta: after.meta,
+                schedule_status: after.schedule_status.clone(),
+                ..before.clone()
+            }
 }
 
 fn as_service(object: &Object) -> Option<&model::Service> {
