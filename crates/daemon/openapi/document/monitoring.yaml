@@ -130,6 +130,7 @@ components:
       description: The load of a task. Values that were not measured are absent.
       properties:
         Connections: {type: number}
+        IsReceiving: {type: boolean, description: A client has just sent data to a port.}
         Cpu: {type: number, description: Number of busy CPUs.}
         MemoryBytes: {type: number}
 
