@@ -40,10 +40,8 @@ const CONTROLLERS: [(&str, &str); 3] = [
     ("backups-not-pruned", "old backups are not removed"),
 ];
 
-const SCHEDULES: [(&str, &str); 2] = [
-    ("job-restored-from-journal", "a node runs the task of a job again after a power loss"),
-    ("missed-runs-not-listed", "due times without a leader leave no record"),
-];
+const SCHEDULES: [(&str, &str); 1] =
+    [("missed-runs-not-listed", "due times without a leader leave no record")];
 
 #[derive(Debug, Clone, Copy)]
 pub struct Mutant {

@@ -396,7 +396,6 @@ impl Agent {
         assignment.revision == 0
             && matches!(assignment.task.desired_state, TaskState::Ready | TaskState::Complete)
             && !self.existing_containers.contains_key(&assignment.task.id)
-            && !mutant::is_active("job-restored-from-journal")
     }
 
     fn start_runner(&mut self, assignment: TaskAssignment) {

@@ -82,6 +82,25 @@ async fn nodes_of_the_cluster_follow_the_session_and_never_the_journal() {
 }
 
 #[tokio::test]
+async fn job_is_not_run_again_from_an_outdated_journal() {
+    for outdated in ["0→a assigned to-ready", "0→a assigned to-complete"] {
+        let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
+        let mut journal = AgentState::default();
+        assignment(0, items_of(&fake::assignment(outdated)), vec![]).apply(&mut journal.items);
+        open(&dir, &fake).await.journal.write(&Arc::new(journal)).unwrap();
+        let mut agent = open(&dir, &fake).await;
+        let current = fake::assignment("0→a running to-complete");
+
+        agent.restore();
+        assert!(agent.runners.is_empty(), "{outdated}");
+        agent.on_assignment(assignment(0, items_of(&current), vec![]));
+
+        run_until(&mut agent, |agent| state(agent, &current) == Some(TaskState::Failed)).await;
+        assert!(!fake.calls().contains(&"start"));
+    }
+}
+
+#[tokio::test]
 async fn task_whose_runner_panics_fails_and_is_cleaned_up() {
     let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
     let mut agent = open(&dir, &fake).await;
