@@ -24,7 +24,10 @@ use super::state_dir::{NodeRecord, StateDir};
 pub const CONTROLLERS: &[Controller] = &[
     Controller { name: "dispatcher", create: |context| take(&mut context.dispatcher_loop) },
     Controller { name: "content-tracker", create: |context| take(&mut context.content_tracker_loop) },
-    Controller { name: "planner", create: |context| leader::run(context.proposer()).boxed() },
+    Controller {
+        name: "planner",
+        create: |context| leader::run(context.proposer(), context.dispatcher.silence_lookup()).boxed(),
+    },
     Controller { name: "roles", create: |context| leader::reconcile_roles(context.proposer()).boxed() },
     Controller {
         name: "ca-rotation",

@@ -96,7 +96,7 @@ impl TestCluster {
             next
         };
         for stage in stages {
-            stage(&mut draft, touched, &mut Env { now: self.now, next_id: &mut next_id });
+            stage(&mut draft, touched, &mut Env::new(self.now, &mut next_id));
         }
         draft.into_plan()
     }

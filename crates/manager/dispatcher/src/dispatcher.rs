@@ -23,6 +23,7 @@ use crate::assignment::ManagerAddresses;
 use crate::caller;
 use crate::heartbeats::{self, HeartbeatSender};
 use crate::legacy;
+use crate::liveness::SilentNodes;
 use crate::liveness_monitor::LivenessMonitor;
 use crate::log_broker::{self, LogBroker};
 use crate::log_collector::{LINE_QUEUE_CAPACITY, LogClient, LogCollector, STREAM_STARTED};
@@ -62,6 +63,7 @@ pub struct Dispatcher {
     managers: watch::Receiver<ManagerAddresses>,
     reports: ReportSender,
     heartbeats: HeartbeatSender,
+    silent_nodes: watch::Receiver<Option<SilentNodes>>,
     applied_revisions: AppliedRevisions,
     logs: LogBroker,
     volumes: legacy::VolumeBroker,
@@ -79,8 +81,14 @@ impl Dispatcher {
     ) -> (Self, impl Future<Output = ()> + Send) {
         let (reports, report_batcher) = ReportBatcher::new(proposer.clone());
         let (heartbeats, received) = heartbeats::channel();
-        let liveness_monitor =
-            LivenessMonitor { proposer: proposer.clone(), tls: tls.clone(), clock, heartbeats: received };
+        let (silent_sender, silent_nodes) = watch::channel(None);
+        let liveness_monitor = LivenessMonitor {
+            proposer: proposer.clone(),
+            tls: tls.clone(),
+            clock,
+            heartbeats: received,
+            silent_nodes: silent_sender,
+        };
         let revocation = Revocation::new(proposer.clone(), tls.clone());
         let applied_revisions = AppliedRevisions::default();
         let applied_revisions_loop =
@@ -101,6 +109,7 @@ impl Dispatcher {
                 managers,
                 reports,
                 heartbeats,
+                silent_nodes,
                 applied_revisions,
                 logs: LogBroker::default(),
                 volumes: legacy::VolumeBroker::default(),
@@ -119,6 +128,12 @@ impl Dispatcher {
     /// Returns a watch on the log index up to which all live nodes have applied changes of networks and published ports.
     pub fn applied_by_all_nodes(&self) -> watch::Receiver<u64> {
         self.applied_revisions.applied_by_all()
+    }
+
+    /// Returns the function for [`store::Env::silent_since`]. A new leader has not heard from any node.
+    pub fn silence_lookup(&self) -> impl Fn(NodeId) -> Option<Timestamp> + use<> {
+        let nodes = self.silent_nodes.clone();
+        move |node| nodes.borrow().as_ref().map_or(Some(Timestamp(0)), |nodes| nodes.get(&node).copied())
     }
 
     /// Streams the logs of tasks from their nodes. The stream number is 1 for standard output, 2 for standard error,

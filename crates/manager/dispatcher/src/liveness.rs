@@ -1,6 +1,7 @@
 //! Failure detection: the leader determines the liveness of nodes from their heartbeats.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use model::{Node, NodeId, NodeState, Role, TaskState, Timestamp};
@@ -16,12 +17,21 @@ const PERIOD_MIN: Duration = Duration::from_secs(1);
 /// The time after which the tasks of a node that is down are orphaned, as in Swarm. Until then the node may return
 /// and report their status.
 const ORPHAN_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
+/// The delay of a heartbeat from which its node is silent. It covers the forwarding by another manager.
+const HEARTBEAT_DELAY_MAX: Duration = Duration::from_millis(700);
+/// The time that a node has after a silence to report what has happened to its tasks.
+const CATCH_UP_TIME: Duration = Duration::from_secs(2);
+
+/// The nodes whose reports may be missing, each with the time of the last contact before.
+pub(crate) type SilentNodes = BTreeMap<NodeId, Timestamp>;
 
 /// The time of each node's last heartbeat under the current leader.
 #[derive(Debug, Clone, Default)]
 pub struct Liveness {
     leader_since: Timestamp,
     last_heartbeats: BTreeMap<NodeId, Timestamp>,
+    /// The silences that have ended within [`CATCH_UP_TIME`].
+    recent_silences: BTreeMap<NodeId, Range<Timestamp>>,
     /// The heartbeat period at the last check.
     period: Option<Duration>,
     /// A longer period that agents may still use, and until when.
@@ -36,7 +46,23 @@ impl Liveness {
 
     /// Records a heartbeat.
     pub fn record_heartbeat(&mut self, node: NodeId, now: Timestamp) {
+        if let Some(since) = self.overdue_since(node, now) {
+            self.recent_silences.insert(node, since..now);
+        }
         self.last_heartbeats.insert(node, now);
+    }
+
+    /// Returns the nodes whose heartbeat is overdue, or was a moment ago.
+    pub(crate) fn silent_nodes(&mut self, view: &View, now: Timestamp) -> SilentNodes {
+        self.recent_silences.retain(|_, silence| now < silence.end.plus(CATCH_UP_TIME));
+        let overdue = view.nodes().filter_map(|node| Some((node.id, self.overdue_since(node.id, now)?)));
+        overdue.chain(self.recent_silences.iter().map(|(node, silence)| (*node, silence.start))).collect()
+    }
+
+    /// Returns the time of a node's last heartbeat if the next one is overdue; 0 if this leader has received none.
+    fn overdue_since(&self, node: NodeId, now: Timestamp) -> Option<Timestamp> {
+        let Some(last) = self.last_heartbeats.get(&node) else { return Some(Timestamp(0)) };
+        (now.duration_since(*last) > self.period.unwrap_or(PERIOD_MIN) + HEARTBEAT_DELAY_MAX).then_some(*last)
     }
 
     /// Returns the nodes whose state changes, and the tasks to orphan on nodes that have been down for too long.
@@ -153,6 +179,22 @@ mod tests {
         let mut view = View::default();
         view.apply(1, Timestamp(0), [Change::Put(node.into())]).unwrap();
         view
+    }
+
+    #[test]
+    fn node_is_silent_from_a_missed_heartbeat_until_it_has_had_time_to_report() {
+        let (view, node) = (view(NodeState::Ready), NodeId::from_bits(1));
+        let mut liveness = Liveness::new(Timestamp(0));
+
+        let silent_since = [1, 2, 3, 4, 5, 6, 7, 8, 9].map(|second| {
+            let now = Timestamp(second * SECOND);
+            if ![1, 5, 6].contains(&second) {
+                liveness.record_heartbeat(node, now);
+            }
+            liveness.silent_nodes(&view, now).get(&node).map(|since| since.0 / SECOND)
+        });
+
+        assert_eq!(silent_since, [Some(0), Some(0), Some(0), None, None, Some(4), Some(4), Some(4), None]);
     }
 
     #[test]

@@ -8,12 +8,13 @@ use consensus::Proposer;
 use identity::Tls;
 use model::{NodeId, Timestamp};
 use store::Change;
+use tokio::sync::watch;
 use tonic::transport::Channel;
 use wire::pb;
 use wire::pb::dispatcher_client::DispatcherClient;
 
 use crate::heartbeats::HeartbeatReceiver;
-use crate::liveness::Liveness;
+use crate::liveness::{Liveness, SilentNodes};
 
 /// The interval of failure detection on the leader, and of forwarding on followers. It is a third of the shortest
 /// sensible heartbeat period, so that forwarding does not make a heartbeat late.
@@ -34,6 +35,8 @@ pub(crate) struct LivenessMonitor {
     pub clock: fn() -> Timestamp,
     /// Heartbeats that came to this manager's sessions or through other managers.
     pub heartbeats: HeartbeatReceiver,
+    /// Absent unless this manager detects failures.
+    pub silent_nodes: watch::Sender<Option<SilentNodes>>,
 }
 
 /// The nodes whose heartbeats the leader has not received yet, each with the time of its last one.
@@ -87,10 +90,12 @@ impl LivenessMonitor {
                 for node in std::mem::take(recent).into_keys() {
                     liveness.record_heartbeat(node, now);
                 }
+                self.silent_nodes.send_replace(Some(liveness.silent_nodes(&self.proposer.view(), now)));
                 self.check_liveness(liveness, now).await;
                 *last_check = now;
             }
             (_, true) => {
+                self.silent_nodes.send_replace(None);
                 let (term, liveness) = (status.term, Liveness::new(now));
                 *role = MonitorRole::Leader { term, liveness, checked_at: now };
             }
@@ -104,7 +109,10 @@ impl LivenessMonitor {
                     forward_heartbeats(address, client, recent).await;
                 }
             }
-            (MonitorRole::Leader { .. }, false) => *role = MonitorRole::Follower { leader: None },
+            (MonitorRole::Leader { .. }, false) => {
+                self.silent_nodes.send_replace(None);
+                *role = MonitorRole::Follower { leader: None };
+            }
         }
     }
 

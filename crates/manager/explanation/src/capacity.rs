@@ -32,7 +32,7 @@ pub fn placement_limit(
     };
     let touched = Touched::for_service(service.id, ServiceExtent::Whole);
     for stage in [orchestrator::plan, allocator::plan, scheduler::plan] {
-        stage(&mut draft, &touched, &mut Env { now, next_id: &mut next_id });
+        stage(&mut draft, &touched, &mut Env::new(now, &mut next_id));
     }
     let tasks = || draft.view().tasks_of_service(service.id).filter(|task| !task.status.state.is_terminal());
     // During an update, a task may wait for the place of its predecessor.

@@ -92,7 +92,7 @@ fn plan(view: &View, touched: &Touched, now: Timestamp) -> Plan {
         next += 1;
         spread_bits(next, 9)
     };
-    black_box(leader::plan(view, touched, &mut Env { now, next_id: &mut next_id }))
+    black_box(leader::plan(view, touched, &mut Env::new(now, &mut next_id)))
 }
 
 fn median(mut round: impl FnMut() -> Duration) -> Duration {

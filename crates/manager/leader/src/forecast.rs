@@ -26,7 +26,7 @@ pub fn forecast(mut view: View, mut now: Timestamp) -> View {
     let (mut touched, mut wakeups) = (Touched::Everything, Wakeups::default());
     for _ in 0..PASSES_MAX {
         let initial_view = view.clone();
-        let plan = stages::plan(&view, &touched, &mut Env { now, next_id: &mut next_id });
+        let plan = stages::plan(&view, &touched, &mut Env::new(now, &mut next_id));
         plan.changes.iter().for_each(|change| view.apply_unchecked(change));
         wakeups.advance(now, plan.wakeups);
         let steps: Vec<Task> = view.tasks().filter_map(|task| simulate_node(&view, task, now)).collect();

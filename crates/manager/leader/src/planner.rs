@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use consensus::{Proposer, UpdateError};
-use model::Timestamp;
+use model::{NodeId, Timestamp};
 use prometheus_text::DurationHistogram;
 use store::{Env, Plan, Touched, View, Wakeups};
 
@@ -24,9 +24,16 @@ const FULL_PASS_PERIOD: Duration = Duration::from_secs(60);
 /// The duration of planning passes, without their proposals.
 pub static PLANNING_DURATION: DurationHistogram = DurationHistogram::new();
 
-/// Runs the planning stages while this manager is the leader, until Raft has stopped.
-pub async fn run(proposer: Proposer) {
-    PlanningLoop { proposer, plan: stages::plan }.run().await;
+/// Runs the planning stages while this manager is the leader, until Raft has stopped. `silent_since` is that of [`Env`].
+pub async fn run(proposer: Proposer, silent_since: impl Fn(NodeId) -> Option<Timestamp>) {
+    let plan = |view: &View, touched: &Touched, env: &mut Env<'_>| {
+        stages::plan(
+            view,
+            touched,
+            &mut Env { now: env.now, next_id: env.next_id, silent_since: &silent_since },
+        )
+    };
+    PlanningLoop { proposer, plan }.run().await;
 }
 
 /// The planning loop, generic over the planner for tests.
@@ -107,7 +114,7 @@ impl<P: Fn(&View, &Touched, &mut Env<'_>) -> Plan> PlanningLoop<P> {
     async fn pass(&self, view: &View, touched: &Touched, now: Timestamp) -> PassResult {
         let mut next_id = rand::random::<u128>;
         let started_at = Instant::now();
-        let plan = (self.plan)(view, touched, &mut Env { now, next_id: &mut next_id });
+        let plan = (self.plan)(view, touched, &mut Env::new(now, &mut next_id));
         PLANNING_DURATION.observe(started_at.elapsed());
         if plan.changes.is_empty() {
             return PassResult::Done { wakeups: plan.wakeups };

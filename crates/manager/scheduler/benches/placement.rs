@@ -47,7 +47,7 @@ fn spread_bits(number: u32, kind: u128) -> u128 {
 }
 
 fn plan(view: &View) -> store::Plan {
-    let env = &mut Env { now: notation::NOW, next_id: &mut || 0 };
+    let env = &mut Env::new(notation::NOW, &mut || 0);
     let mut draft = Draft::new(view.clone());
     scheduler::plan(&mut draft, &Touched::Everything, env);
     draft.into_plan()

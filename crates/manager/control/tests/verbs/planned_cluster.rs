@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use control::Control;
-use model::{Task, TaskState, TaskStatus, Timestamp};
+use model::{Node, NodeState, Task, TaskState, TaskStatus, Timestamp};
 use store::{Change, Draft, Env, Touched, View};
 use testkit::notation;
 
@@ -14,6 +14,9 @@ thread_local!(static NOW: Cell<Timestamp> = const { Cell::new(notation::NOW) });
 
 pub struct PlannedCluster {
     pub manager: Cluster,
+    /// The time since which the leader has no contact with the node.
+    silent_since: Option<Timestamp>,
+    is_reporting: bool,
     planned: View,
     wakeups: store::Wakeups,
     last_id: u128,
@@ -26,7 +29,14 @@ impl PlannedCluster {
         let mut node = notation::node("m manager format=4");
         (node.id, node.meta) = (manager.node, manager.view().node(manager.node).unwrap().meta);
         manager.put(vec![Change::Put(node.into())]).await;
-        let mut cluster = Self { planned: manager.view(), manager, wakeups: Default::default(), last_id: 0 };
+        let mut cluster = Self {
+            planned: manager.view(),
+            manager,
+            wakeups: Default::default(),
+            last_id: 0,
+            silent_since: None,
+            is_reporting: true,
+        };
         cluster.deploy(services).await;
         cluster.run(20).await;
         cluster
@@ -69,9 +79,26 @@ impl PlannedCluster {
     /// Lets time pass. Passes are incremental, as on a leader.
     pub async fn run(&mut self, seconds: u64) {
         for _ in 0..seconds {
-            while self.plan().await | self.report().await {}
+            while self.plan().await | (self.is_reporting && self.report().await) {}
             NOW.set(self.now().plus(Duration::from_secs(1)));
         }
+    }
+
+    /// Lets time pass without reports of the node, and a second in which it catches up.
+    pub async fn run_silently(&mut self, seconds: u64) {
+        (self.silent_since, self.is_reporting) = (Some(self.now()), false);
+        self.run(seconds).await;
+        self.is_reporting = true;
+        self.run(1).await;
+        self.silent_since = None;
+    }
+
+    /// Changes the state of the node, which does not report while it is down.
+    pub async fn set_node_state(&mut self, state: NodeState) {
+        let mut node = Node::clone(self.manager.view().node(self.manager.node).unwrap());
+        node.status.state = state;
+        self.is_reporting = state == NodeState::Ready;
+        self.manager.put(vec![Change::Put(node.into())]).await;
     }
 
     /// Returns the images of the running tasks of a service, sorted.
@@ -102,7 +129,9 @@ impl PlannedCluster {
             self.last_id += 1;
             self.last_id
         };
-        orchestrator::plan(&mut draft, &touched, &mut Env { now, next_id: &mut next_id });
+        let env = &mut Env { now, next_id: &mut next_id, silent_since: &|_| self.silent_since };
+        orchestrator::plan(&mut draft, &touched, env);
+        revision::plan(&mut draft, &touched, env);
         let plan = draft.into_plan();
         self.wakeups.advance(now, plan.wakeups);
         self.commit(plan.changes).await
@@ -113,7 +142,7 @@ impl PlannedCluster {
         let changes = view.tasks().filter(|task| !task.status.state.is_terminal()).filter_map(|task| {
             let state = next_state(task, image(&view, task), self.now())
                 .filter(|state| *state > task.status.state)?;
-            let mut task = Task::clone(task);
+            let mut task = Task { node: Some(self.manager.node), ..Task::clone(task) };
             task.apply_status(TaskStatus::new(state, self.now(), ""));
             Some(Change::Put(task.into()))
         });
@@ -142,10 +171,12 @@ fn image<'a>(view: &'a View, task: &Task) -> &'a str {
     &view.template(task.template_id()).unwrap().task.container.image
 }
 
-/// After 3 s, images named `bad…` fail, and jobs and `once…` complete. `unhealthy` never runs.
+/// After 3 s, images named `bad…` fail, and jobs and `once…` complete. `unhealthy` never runs, and `slow-stop`
+/// outlasts its removal until then.
 fn next_state(task: &Task, image: &str, now: Timestamp) -> Option<TaskState> {
     let is_due = task.running_since.is_some_and(|start| now.duration_since(start).as_secs() >= 3);
     Some(match task.desired_state {
+        TaskState::Remove if image == "slow-stop" && !is_due => return None,
         desired if desired.is_stop() => TaskState::Shutdown,
         TaskState::Ready => return None,
         _ if image == "unhealthy" => TaskState::Starting,

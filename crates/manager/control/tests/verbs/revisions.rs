@@ -49,7 +49,7 @@ async fn roll_back(cluster: &Cluster, number: Option<u32>) -> Result<String, Err
 
 async fn run_stage(cluster: &Cluster) {
     let mut draft = Draft::new(cluster.view());
-    revision::plan(&mut draft, &Touched::Everything, &mut Env { now: Timestamp(1_000), next_id: &mut || 0 });
+    revision::plan(&mut draft, &Touched::Everything, &mut Env::new(Timestamp(1_000), &mut || 0));
     cluster.put(draft.into_plan().changes).await;
 }
 
