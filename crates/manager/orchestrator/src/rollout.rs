@@ -13,6 +13,7 @@ use std::time::Duration;
 use model::{
     FailureAction, Service, Task, TaskState, Timestamp, UpdateConfig, UpdateOrder, UpdateState, UpdateStatus,
 };
+use store::Env;
 
 use crate::readiness;
 use crate::service_plan::ServicePlan;
@@ -31,6 +32,10 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
         update_skipped_slots(service_plan, config.order);
         return;
     }
+    if awaits_silent_node(service_plan, &config) {
+        service_plan.wake_at(service_plan.env.now.plus(Env::SILENCE_POLL));
+        return;
+    }
     let delay = batch_delay(service_plan, &config);
     let progress =
         UpdateProgress::of(&service_plan.service, &service_plan.slots, delay, service_plan.env.now);
@@ -47,6 +52,17 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     if let (false, Some(time)) = (progress.dirty.is_empty(), progress.delay_end) {
         service_plan.wake_at(time);
     }
+}
+
+/// Returns `true` if the node of a new task has fallen silent within its monitoring period. This lasts until the node
+/// reports again, or is down and loses the task.
+fn awaits_silent_node(service_plan: &ServicePlan<'_, '_>, config: &UpdateConfig) -> bool {
+    config.failure_action != FailureAction::Continue
+        && service_plan.slots.iter().flat_map(|(_, slot)| slot.desired_tasks()).any(|task| {
+            task.spec_version == service_plan.service.spec_version
+                && task.status.state == TaskState::Running
+                && service_plan.env.is_stale(task, progress::running_since(task).plus(monitor(config)))
+        })
 }
 
 /// Returns the time between the start of a new task and the update of the next slot. Until one task has passed the
@@ -171,7 +187,10 @@ fn finish(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig) {
         if config.order == UpdateOrder::StartFirst && !readiness::has_started(slot, current) {
             continue;
         }
-        let trusted_at = progress::running_since(current).plus(progress::monitor(config));
+        let mut trusted_at = progress::running_since(current).plus(progress::monitor(config));
+        if service_plan.env.is_stale(current, trusted_at) {
+            trusted_at = service_plan.env.now.plus(Env::SILENCE_POLL);
+        }
         let is_watched = config.order == UpdateOrder::StartFirst && trusted_at > service_plan.env.now;
         let is_standby = |task: &Task| {
             let runs =

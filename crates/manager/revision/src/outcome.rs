@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{Mode, RevisionOutcome, Service, Task, TaskState, Timestamp, UpdateState};
-use store::View;
+use store::{Env, View};
 
 /// The default of `UpdateConfig::monitor`.
 const MONITOR_DEFAULT: Duration = Duration::from_secs(5);
@@ -36,23 +36,36 @@ pub(crate) fn succeeds_at(view: &View, service: &Service, now: Timestamp) -> Opt
     };
     match spec.mode {
         _ if spec.schedule().is_some() => Some(now),
-        Mode::Replicated { replicas: 0 } => Some(now),
+        Mode::Replicated { replicas: 0 } | Mode::ReplicatedJob { total_completions: 0, .. } => {
+            // Stopping a version by hand does not show that it works.
+            let is_scaled = view.latest_revision(service.id).is_some_and(|it| it.spec.mode != spec.mode);
+            (!is_scaled || spec.autoscale_bounds().is_some()).then_some(now)
+        }
         Mode::Global if view.tasks_of_service(service.id).next().is_none() => Some(now),
         Mode::ReplicatedJob { total_completions, .. } => has_completed(total_completions).then_some(now),
         Mode::GlobalJob => has_completed(1).then_some(now),
         Mode::Replicated { .. } | Mode::Global => {
-            monitored_until(view, service).or_else(|| has_completed(1).then_some(now))
+            monitor_ends(view, service).map(|(_, end)| end).min().or_else(|| has_completed(1).then_some(now))
         }
     }
 }
 
-/// Returns the time at which the first ready task has run for the monitor period.
-fn monitored_until(view: &View, service: &Service) -> Option<Timestamp> {
+/// Returns `true` if tasks seem to have run for the monitor period, but only on nodes that fell silent before its end.
+pub(crate) fn is_stale(view: &View, service: &Service, env: &Env<'_>) -> bool {
+    let mut passed = monitor_ends(view, service).filter(|(_, end)| *end <= env.now).peekable();
+    passed.peek().is_some() && passed.all(|(task, end)| env.is_stale(task, end))
+}
+
+/// Returns ready tasks, each with the end of its monitor period.
+fn monitor_ends<'a>(
+    view: &'a View,
+    service: &'a Service,
+) -> impl Iterator<Item = (&'a Arc<Task>, Timestamp)> {
     let config = if is_rolled_back(service) { &service.spec.rollback } else { &service.spec.update };
     let monitor = config.as_ref().and_then(|config| config.monitor).unwrap_or(MONITOR_DEFAULT);
     let ready =
         tasks(view, service).filter(|task| task.is_live() && task.is_ready()).take(EXAMINED_TASKS_MAX);
-    ready.map(|task| task.running_since.unwrap_or(task.status.at).plus(monitor)).min()
+    ready.map(move |task| (task, task.running_since.unwrap_or(task.status.at).plus(monitor)))
 }
 
 /// Returns `true` if a rollback has led to the spec.

@@ -20,7 +20,7 @@ pub fn plan(draft: &mut Draft, touched: &Touched, env: &mut Env<'_>) {
     for id in affected_services(draft, touched) {
         let changes = automatic_rollback(draft.view(), id, env.now);
         apply(draft, changes.unwrap_or_default());
-        record_success(draft, id, env.now);
+        record_success(draft, id, env);
     }
     let view = draft.view().clone();
     for stack in view.stacks_with_removals() {
@@ -55,13 +55,22 @@ fn automatic_rollback(view: &View, id: ServiceId, now: Timestamp) -> Option<Vec<
 }
 
 /// A success is final, so that a later failure, perhaps of another service, does not disqualify a good revision.
-fn record_success(draft: &mut Draft, id: ServiceId, now: Timestamp) {
-    let view = draft.view();
+fn record_success(draft: &mut Draft, id: ServiceId, env: &Env<'_>) {
+    let (view, now) = (draft.view(), env.now);
     let pending = view.latest_revision(id).filter(|revision| revision.outcome == RevisionOutcome::Pending);
     let Some((revision, service)) = pending.zip(view.service(id)) else { return };
     match outcome::succeeds_at(view, service, now) {
         Some(time) if time > now => draft.wake_at(time, without_tasks(id)),
-        Some(_) => draft.put(Revision { outcome: RevisionOutcome::Succeeded, ..Revision::clone(revision) }),
+        Some(_) if outcome::is_stale(view, service, env) => {
+            draft.wake_at(now.plus(Env::SILENCE_POLL), without_tasks(id));
+        }
+        Some(_) => {
+            draft.put(Revision { outcome: RevisionOutcome::Succeeded, ..Revision::clone(revision) });
+            // Pending updates may wait for this, and writes of revisions cause no planning.
+            if draft.view().services_awaiting_dependencies().next().is_some() {
+                draft.wake_at(now.plus(Duration::from_millis(1)), without_tasks(id));
+            }
+        }
         None => {}
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{NodeId, Task, TaskId, TaskMove, TaskState};
+use store::Env;
 
 use crate::eviction::Reason;
 use crate::service_plan::ServicePlan;
@@ -93,6 +94,10 @@ fn assess(
     };
     if deadline > now {
         service_plan.wake_at(deadline);
+        return Outcome::Pending;
+    }
+    if problem.is_none() && service_plan.env.is_stale(new, deadline) {
+        service_plan.wake_at(now.plus(Env::SILENCE_POLL));
         return Outcome::Pending;
     }
     problem.map_or(Outcome::Moved, |problem| failure(service_plan, new, problem))

@@ -13,6 +13,9 @@ use crate::restart;
 use crate::service_plan::ServicePlan;
 use crate::slots::Slots;
 
+/// The age up to which the end of a task counts as reported by a node on its return, and not before its silence.
+const LATE_REPORT_AGE_MAX: Duration = Duration::from_secs(2);
+
 /// Pauses the update or rolls it back if the ratio of failed new tasks exceeds the limit. Tasks have failed if they
 /// ended unrequested before they ran or during the monitoring period, or did not listen in time.
 pub(crate) fn check_failures(service_plan: &mut ServicePlan<'_, '_>) {
@@ -21,7 +24,7 @@ pub(crate) fn check_failures(service_plan: &mut ServicePlan<'_, '_>) {
     if !status.state.is_in_progress() || config.failure_action == FailureAction::Continue {
         return;
     }
-    let mut failed = failed(&service_plan.service, &service_plan.slots, progress::monitor(&config));
+    let mut failed = failed(service_plan, progress::monitor(&config));
     failed.retain(|task| !is_expected_end(service_plan, task));
     failed.extend(not_listening(&service_plan.service, &service_plan.slots, service_plan.env.now));
     let Some(last) = failed.last() else { return };
@@ -50,12 +53,19 @@ pub(crate) fn check_failures(service_plan: &mut ServicePlan<'_, '_>) {
 
 /// Returns the new tasks that ended unrequested before the end of their monitoring period, ordered by the time of
 /// their end.
-fn failed<'a>(service: &Service, slots: &'a Slots, monitor: Duration) -> Vec<&'a Arc<Task>> {
+fn failed<'a>(service_plan: &'a ServicePlan<'_, '_>, monitor: Duration) -> Vec<&'a Arc<Task>> {
+    let ServicePlan { service, slots, env, .. } = service_plan;
     let new = progress::tasks_of_update(service, slots).flat_map(|(_, new)| new);
     let ended = new.filter(|task| task.status.state.is_unrequested_end());
+    // A daemon that was away reports the time at which it has noticed the end.
+    let is_reported_late = |task: &Task| {
+        env.is_stale(task, progress::running_since(task).plus(monitor))
+            && env.now.duration_since(task.meta.updated_at) <= LATE_REPORT_AGE_MAX
+    };
     let is_early = |task: &&Arc<Task>| {
         !task.awaited_ports().is_empty()
             || task.running_since.is_none_or(|start| task.status.at.duration_since(start) <= monitor)
+            || is_reported_late(task)
     };
     let mut failed: Vec<_> = ended.filter(is_early).collect();
     failed.sort_by_key(|task| (task.status.at, task.id));

@@ -68,7 +68,11 @@ impl UpdateProgress {
 
     fn count(&mut self, new: &[&Arc<Task>], has_standby: bool, delay: Duration, now: Timestamp) {
         self.updated += 1;
-        let outcomes = new.iter().filter(|task| task.status.state >= TaskState::Running);
+        // A task that managers have given up, as on a node that is down, proves nothing. Its replacement is monitored.
+        let outcomes = new.iter().filter(|task| {
+            task.status.state.is_unrequested_end()
+                || task.status.state >= TaskState::Running && !task.desired_state.is_stop()
+        });
         let Some(outcome) = outcomes.map(|task| running_since(task)).min() else {
             // A new task that should stop will never reach `Running`.
             self.replacing += usize::from(new.iter().any(|task| task.desired_state <= TaskState::Running));
