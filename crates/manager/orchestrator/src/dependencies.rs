@@ -4,6 +4,7 @@
 //! conditions. An update stays [pending](model::PendingUpdate) until those that have changed do. Restarts, scaling and
 //! rollbacks never wait, so that the failure of a dependency does not spread.
 
+mod awaited;
 mod graph;
 mod state;
 
@@ -38,8 +39,8 @@ pub(crate) fn plan(draft: &mut Draft, id: ServiceId, now: Timestamp) {
 
 fn plan_update(draft: &mut Draft, service: &Service, pending: &PendingUpdate, now: Timestamp) {
     let view = draft.view();
-    let blockers = blockers(view, service.id, &pending.spec, |edge, _| {
-        is_listed(pending, edge) || has_changed_since(view, edge, pending.since)
+    let blockers = blockers(view, service.id, &pending.spec, Some(pending), |edge, _| {
+        listed_reason(pending, edge).is_some() || has_changed_since(view, edge, pending.since)
     });
     if blockers.is_empty() {
         let mut next = Service { pending: None, ..service.clone() };
@@ -66,7 +67,7 @@ pub fn start_blockers(view: &View, service: &Service, now: Timestamp) -> Vec<Blo
     if !service.is_awaiting_dependencies {
         return Vec::new();
     }
-    blockers(view, service.id, &service.spec, |edge, reason| match reason {
+    blockers(view, service.id, &service.spec, None, |edge, reason| match reason {
         BlockReason::Missing => edge.is_direct && now < missing_service_deadline(service),
         BlockReason::RolledBack => has_changed_since(view, edge, state::changed_at(view, service)),
         reason => edge.is_direct || is_unfinished(edge, reason),
@@ -86,12 +87,13 @@ pub fn update_blockers(
     deployment: Option<&str>,
 ) -> Vec<Blocker> {
     let known = &service.spec.labels.extensions().dependencies;
-    blockers(view, service.id, spec, |edge, reason| {
+    let edited = service.pending.as_deref().filter(|_| deployment.is_none());
+    blockers(view, service.id, spec, edited, |edge, reason| {
         let is_added = edge.is_direct && !known.iter().any(|known| edge.has_name(&known.service));
         let is_awaited = match deployment {
             Some(deployment) => is_unfinished(edge, reason) || is_written_by(view, edge, deployment),
             None => {
-                service.pending.as_ref().is_some_and(|pending| is_listed(pending, edge))
+                edited.is_some_and(|pending| listed_reason(pending, edge).is_some())
                     || is_unfinished(edge, reason)
                         && has_changed_since(view, edge, state::changed_at(view, service))
             }
@@ -100,11 +102,12 @@ pub fn update_blockers(
     })
 }
 
-/// Returns the dependencies that are not ready for a reason which `counts`.
+/// Returns the dependencies that are not ready for a reason which `counts`. `pending` is the update that has waited so far.
 fn blockers(
     view: &View,
     id: ServiceId,
     spec: &ServiceSpec,
+    pending: Option<&PendingUpdate>,
     counts: impl Fn(&Edge<'_>, BlockReason) -> bool,
 ) -> Vec<Blocker> {
     let edges = graph::edges(view, id, spec);
@@ -122,7 +125,10 @@ fn blockers(
             // The next run of a scheduled job may be days away.
             Some(target) if target.requested_spec().schedule().is_some() => None,
             Some(target) if target.id == id || is_deadlock(target) => None,
-            Some(target) => state::unfinished_change(view, target)
+            Some(target) => pending
+                .and_then(|pending| Some((listed_reason(pending, edge)?, pending.since)))
+                .and_then(|last| awaited::missing_success(view, target, edge.dependency.condition, last))
+                .or_else(|| state::unfinished_change(view, target))
                 .filter(counts)
                 .or_else(|| state::unmet_condition(view, target, edge.dependency.condition).filter(counts)),
         }?;
@@ -144,8 +150,8 @@ fn is_unfinished(edge: &Edge<'_>, reason: BlockReason) -> bool {
     }
 }
 
-fn is_listed(pending: &PendingUpdate, edge: &Edge<'_>) -> bool {
-    pending.blockers.iter().any(|blocker| edge.has_name(&blocker.service))
+fn listed_reason(pending: &PendingUpdate, edge: &Edge<'_>) -> Option<BlockReason> {
+    pending.blockers.iter().find(|blocker| edge.has_name(&blocker.service)).map(|blocker| blocker.reason)
 }
 
 fn has_changed_since(view: &View, edge: &Edge<'_>, time: Timestamp) -> bool {

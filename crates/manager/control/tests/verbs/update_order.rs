@@ -1,6 +1,6 @@
 //! Updates that wait for dependencies.
 
-use model::Timestamp;
+use model::{NodeState, RevisionOutcome, Timestamp};
 use store::Change;
 
 use crate::planned_cluster::{PlannedCluster, write};
@@ -215,4 +215,117 @@ async fn older_manager_turns_the_order_into_a_warning() {
 
     assert!(warnings.concat().contains("without waiting for its dependencies"), "{warnings:?}");
     assert_eq!(manager.service("web").spec.task.container.image, "v2");
+}
+
+/// Returns a cluster one second after the deployment of `api` with these words, and of a service that waits for it.
+async fn api_release(words: &str) -> PlannedCluster {
+    let mut cluster = PlannedCluster::with(&["api image=v1", "web after=api image=v1"]).await;
+    cluster.deploy(&[&format!("api {words}"), "web after=api image=v2"]).await;
+    cluster.run(1).await;
+    cluster
+}
+
+#[tokio::test]
+async fn only_the_success_of_a_new_version_starts_an_update() {
+    for (action, seconds, edits) in [
+        ("rollback", 20, ["image=v1 x3", "image=v1 drover.retries=1"]),
+        ("pause", 20, ["image=v1", "image=v1 x2"]),
+        ("pause", 0, ["image=bad on-failure=pause x0", "image=bad on-failure=pause"]),
+        ("continue", 20, ["image=bad on-failure=continue x2", "image=bad x0"]),
+    ] {
+        let mut cluster = api_release(&format!("image=bad on-failure={action}")).await;
+        cluster.run(seconds).await;
+
+        for edit in edits {
+            cluster.update(&format!("api {edit}")).await;
+            cluster.run(20).await;
+            cluster.update("web after=api image=edited").await;
+            cluster.run(1).await;
+            assert_eq!(cluster.running("web"), "v1", "{action}, {edit}");
+        }
+
+        cluster.update("api image=v3").await;
+        cluster.run(20).await;
+        assert_eq!(cluster.running("web"), "edited", "{action}");
+    }
+}
+
+#[tokio::test]
+async fn job_that_is_scaled_to_zero_or_runs_its_old_version_starts_no_update() {
+    let mut cluster = failed_release().await;
+    let mut job = cluster.manager.service("migrate");
+
+    job.spec.mode = model::Mode::ReplicatedJob { max_concurrent: 1, total_completions: 0 };
+    cluster.manager.control.update_service(job.id, job.meta.version, job.spec).await.unwrap();
+    cluster.run(10).await;
+    assert_eq!(cluster.status("web"), "update paused: it waits for migrate, which has failed");
+    assert_ne!(cluster.manager.view().latest_revision(job.id).unwrap().outcome, RevisionOutcome::Succeeded);
+
+    cluster.update(&migrate("v1")).await;
+    cluster.run(10).await;
+    assert_eq!(cluster.status("web"), "update paused: it waits for migrate, which was rolled back");
+}
+
+#[tokio::test]
+async fn monitoring_period_does_not_pass_while_the_node_is_silent() {
+    for order in ["stop-first", "start-first"] {
+        for (image, expected) in [("bad", "v1"), ("v2", "v2")] {
+            let mut cluster = api_release(&format!("image={image} order={order} on-failure=rollback")).await;
+
+            cluster.run_silently(8).await;
+            cluster.run(10).await;
+
+            assert_eq!([cluster.running("api"), cluster.running("web")], [expected; 2], "{order}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn first_revision_does_not_succeed_while_the_node_is_silent() {
+    let mut cluster = PlannedCluster::with(&[]).await;
+    cluster.deploy(&["api image=bad"]).await;
+    cluster.run(1).await;
+
+    cluster.run_silently(8).await;
+
+    assert_eq!(cluster.manager.view().revisions().next().unwrap().outcome, RevisionOutcome::Pending);
+}
+
+#[tokio::test]
+async fn task_on_a_node_that_is_down_does_not_complete_its_update() {
+    let mut cluster = api_release("image=v2").await;
+
+    cluster.set_node_state(NodeState::Down).await;
+    cluster.run(20).await;
+    assert_eq!(cluster.status("api"), "update in progress");
+
+    cluster.set_node_state(NodeState::Ready).await;
+    cluster.run(20).await;
+    assert_eq!(cluster.running("web"), "v2");
+}
+
+#[tokio::test]
+async fn job_on_a_node_that_is_down_has_not_failed() {
+    let mut cluster = PlannedCluster::with(&[&migrate("v1"), &web("image=v1")]).await;
+    cluster.deploy(&["migrate job restart=none image=v2", &web("image=v2")]).await;
+    cluster.run(1).await;
+
+    cluster.set_node_state(NodeState::Down).await;
+    cluster.run(10).await;
+
+    assert_eq!(cluster.status("web"), "update waits for migrate to complete");
+}
+
+#[tokio::test]
+async fn new_version_of_a_job_starts_after_the_old_one_has_stopped() {
+    let mut cluster = PlannedCluster::with(&[]).await;
+    cluster.deploy(&[&migrate("slow-stop")]).await;
+    cluster.run(1).await;
+
+    cluster.deploy(&[&migrate("v2")]).await;
+    cluster.run(1).await;
+    assert!(!cluster.running("migrate").contains("v2"));
+
+    cluster.run(2).await;
+    assert_eq!(cluster.running("migrate"), "v2");
 }

@@ -52,12 +52,14 @@ fn job_rolled_back_at(view: &View, service: &Service) -> Option<Timestamp> {
     (revision.action == RevisionAction::Rollback).then_some(revision.at)
 }
 
-/// Returns `true` if the restart policy has given up so many slots that the condition cannot be met.
-fn has_failed(view: &View, service: &Service, condition: Condition) -> bool {
+/// Returns `true` if the restart policy has given up so many slots that the condition cannot be met. A task on a node
+/// that is down has not failed: it may still complete.
+pub(super) fn has_failed(view: &View, service: &Service, condition: Condition) -> bool {
     let is_given_up = |slot: &Slot| {
         slot.newest().is_some_and(|task| {
             task.spec_version == service.spec_version
                 && !task.is_live()
+                && (task.status.state.is_terminal() || !task.may_be_running())
                 && task.status.state != TaskState::Complete
                 && !restart::can_restart(view, slot, task)
         })
@@ -67,14 +69,19 @@ fn has_failed(view: &View, service: &Service, condition: Condition) -> bool {
     given_up > 0 && (condition == Condition::Completed || given_up == slots.iter().count())
 }
 
-/// Returns `true` if a dependency satisfies the condition. One task is sufficient, so that a node that is down or
-/// full does not delay the start of other services.
-fn is_satisfied(view: &View, service: &Service, condition: Condition) -> bool {
-    let desired_count = match service.spec.mode {
+/// Returns the number of tasks that a service needs at least.
+pub(super) fn desired_count(service: &Service) -> u64 {
+    match service.spec.mode {
         Mode::Replicated { replicas } => replicas,
         Mode::ReplicatedJob { total_completions, .. } => total_completions,
         Mode::Global | Mode::GlobalJob => 1,
-    };
+    }
+}
+
+/// Returns `true` if a dependency satisfies the condition. One task is sufficient, so that a node that is down or
+/// full does not delay the start of other services.
+fn is_satisfied(view: &View, service: &Service, condition: Condition) -> bool {
+    let desired_count = desired_count(service);
     // A service without replicas satisfies every condition, as in Compose.
     if desired_count == 0 {
         return true;
