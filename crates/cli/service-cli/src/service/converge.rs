@@ -147,15 +147,15 @@ async fn until_converged(
         }
         let monitor = monitor_period(&service);
         let is_verified = stability.remaining(monitor) == Some(Duration::ZERO);
-        let state = update_state(&service, target);
-        if state.is_err() {
-            last_output::print_cause(context, &service).await;
-        }
-        let is_done = match state? {
-            UpdateState::Completed => is_verified || stability.since.is_none(),
-            UpdateState::InProgress => is_verified,
+        let is_done = match update_state(&service, target) {
+            Err(error) => {
+                last_output::print_cause(context, &service).await;
+                bail!("{error}; see `drover service why {name}`");
+            }
+            Ok(UpdateState::Completed) => is_verified || stability.since.is_none(),
+            Ok(UpdateState::InProgress) => is_verified && !is_monitored(&service),
             // The old tasks may be stable, but the outcome is that of the rollback.
-            UpdateState::RollingBack => false,
+            Ok(UpdateState::RollingBack) => false,
         };
         if is_done {
             display.set_footer(&mut context.console, &format!("verify: Service {name} converged"))?;
@@ -302,6 +302,14 @@ pub(super) fn is_paused(service: &Service) -> bool {
         .update_status
         .as_ref()
         .is_some_and(|status| matches!(status.state.as_str(), "paused" | "rollback_paused"))
+}
+
+/// Returns `true` if the managers have yet to confirm an update. Only they know whether the statuses of its tasks are
+/// current. An update that outlasts the monitor period by its `delay` is not awaited, as in Docker.
+pub(crate) fn is_monitored(service: &Service) -> bool {
+    let delay = service.spec.update_config.as_ref().map_or(0, |config| config.delay);
+    service.update_status.as_ref().is_some_and(|status| status.state == "updating")
+        && Duration::from_nanos(delay.unsigned_abs()) < monitor_period(service)
 }
 
 /// Returns `true` if a service is returning to its previous spec.

@@ -191,9 +191,11 @@ fn representative_task<'a>(tasks: &[&'a Task]) -> Option<&'a Task> {
     tasks.iter().max_by_key(order).copied()
 }
 
-/// Returns `true` if the task did not complete and is not retried.
+/// Returns `true` if the task did not complete and is not retried. One that ran when its node went down may still
+/// complete.
 fn is_abandoned(task: &Task) -> bool {
-    matches!(task.desired_state.as_str(), "shutdown" | "remove") && task.status.state != COMPLETE
+    matches!(task.desired_state.as_str(), "shutdown" | "remove")
+        && !matches!(task.status.state.as_str(), COMPLETE | "running")
 }
 
 /// Returns, for each slot, the task that is desired most and, among those, least advanced: the one that is waited for.
@@ -411,6 +413,8 @@ mod tests {
         assert_eq!(unfinished.lines[1].stage, LineStatus::InState("preparing".into()));
         assert_eq!((done.is_converged, done.failure), (true, None));
         assert_eq!((failed.is_converged, fails.failure), (false, None));
+        let lost = job("0 complete complete a | 1 shutdown running b | 2 complete complete a");
+        assert_eq!((lost.is_converged, lost.failure), (false, None));
         let failure = "1 of 3 tasks failed and are not retried: exit 1";
         assert_eq!(failed.failure.as_deref(), Some(failure));
     }

@@ -13,7 +13,8 @@ use super::stack_filter;
 use crate::service::converge::failure::Failures;
 use crate::service::converge::{
     ProgressDisplay, Stability, check_update_failure, dependencies, has_no_eligible_node, has_rollback,
-    has_same_update, is_rolling_back, last_output, monitor_period, poll, warn_of_unavailable_ports,
+    has_same_update, is_monitored, is_rolling_back, last_output, monitor_period, poll,
+    warn_of_unavailable_ports,
 };
 use crate::service::progress::{LineStatus, Progress, TaskLine, service_progress};
 
@@ -185,7 +186,7 @@ async fn until_converged(
         if stability.detect_failure(&services, &progress) {
             display.set_footer(&mut context.console, "verify: Detected task failure")?;
         } else if let Some(remaining) = stability.remaining(stable_period) {
-            if remaining.is_zero() {
+            if remaining.is_zero() && !services.iter().any(is_monitored) {
                 display.set_footer(&mut context.console, &format!("verify: Stack {stack} converged"))?;
                 for service in &services {
                     warn_of_unavailable_ports(context, service).await;

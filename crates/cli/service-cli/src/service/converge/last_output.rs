@@ -8,7 +8,7 @@ use engine_json::{Service, Task};
 use format::{ellipsize, escape};
 
 use super::failure::has_failed;
-use super::{has_rollback, poll};
+use super::{has_rollback, is_paused, poll};
 
 const LINES_MAX: usize = 20;
 const LINE_CHARACTERS_MAX: usize = 500;
@@ -51,7 +51,8 @@ async fn find_cause(context: &Context, service: &Service) -> Result<Option<Task>
     if let Some(named) = tasks.iter().find(|task| message.contains(&task.id)) {
         return Ok(Some(named.clone()));
     }
-    if has_rollback(service) {
+    // The named task may have left the history. A rollback is paused by tasks of the restored version.
+    if has_rollback(service) && !is_paused(service) {
         // The version that has failed is the newest of the others.
         let restored: BTreeSet<String> = tasks.into_iter().map(|task| task.id).collect();
         tasks = poll::tasks(context, poll::service_filter(service)).await?;

@@ -53,15 +53,15 @@ async fn quiet_waits_without_printing_progress() {
 #[tokio::test]
 async fn update_that_stops_is_an_error() {
     for (state, expected_error) in [
-        ("paused", "service update paused: too many failures\n"),
-        ("rollback_paused", "service rollback paused: too many failures\n"),
-        ("rollback_completed", "service rolled back: too many failures\n"),
+        ("paused", "service update paused: too many failures"),
+        ("rollback_paused", "service rollback paused: too many failures"),
+        ("rollback_completed", "service rolled back: too many failures"),
     ] {
         let status = json!({"State": state, "Message": "too many failures"});
 
         let outcome = fake::run("service update --force web", cluster(status)).await;
 
-        assert_eq!(outcome.err, expected_error);
+        assert_eq!(outcome.err, format!("{expected_error}; see `drover service why web`\n"));
     }
 }
 
@@ -84,7 +84,10 @@ async fn update_that_is_rolled_back_is_an_error_even_if_the_old_tasks_are_stable
 
     let outcome = fake::run("service update --force web", fake_responses).await;
 
-    assert_eq!((outcome.code, outcome.err.as_str()), (1, "service rolled back: rollback completed\n"));
+    assert_eq!(
+        (outcome.code, outcome.err.as_str()),
+        (1, "service rolled back: rollback completed; see `drover service why web`\n")
+    );
 }
 
 #[tokio::test]
@@ -174,4 +177,25 @@ async fn waiting_continues_after_an_election() {
     let outcome = fake::run("service scale web=2", fake_responses).await;
 
     assert_eq!((outcome.code, outcome.err.as_str()), (0, ""));
+}
+
+#[tokio::test]
+async fn stable_tasks_are_no_success_until_the_managers_have_completed_the_update() {
+    let mut fake_responses = cluster(json!({"State": "updating"}));
+    fake_responses.insert("GET /services/web #7".to_owned(), (200, service(json!({"State": "paused"}))));
+
+    let outcome = fake::run("service update --force web", fake_responses).await;
+
+    assert!(outcome.err.starts_with("service update paused"), "{}", outcome.err);
+}
+
+#[tokio::test]
+async fn paused_rollback_reports_a_later_failure_if_its_task_has_left_the_history() {
+    let mut fake_responses = cluster(json!({"State": "rollback_paused", "Message": "task deleted"}));
+    let rejected = json!([{"ID": "t9", "Status": {"State": "rejected", "Err": "no such path"}}]);
+    fake_responses.insert("GET /tasks".to_owned(), (200, rejected));
+
+    let outcome = fake::run("service rollback web", fake_responses).await;
+
+    assert!(outcome.err.contains("has failed: no such path"), "{}", outcome.err);
 }
