@@ -78,6 +78,14 @@ fn old_task_deadline(view: &View, slot: &Slot, task: &Task) -> Timestamp {
     if stopping.all(|old| is_stopped(view, old)) { created_at } else { created_at.plus(OLD_TASK_TIMEOUT) }
 }
 
+/// Returns `true` while a task of another version may still run. A job waits for that, so that two migrations do not overlap.
+pub(crate) fn is_other_version_stopping(service_plan: &ServicePlan<'_, '_>) -> bool {
+    let (view, service) = (service_plan.view(), &service_plan.service);
+    view.tasks_of_service(service.id).any(|task| {
+        task.spec_version != service.spec_version && task.may_be_running() && !is_stopped(view, task)
+    })
+}
+
 /// Returns `true` if the task is not running and never will, as far as can be known.
 fn is_stopped(view: &View, task: &Task) -> bool {
     let is_lost = || node_loss::loss_of(view, task) == Some(node_loss::NodeLoss::Gone);

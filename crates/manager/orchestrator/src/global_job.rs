@@ -22,6 +22,8 @@ pub(crate) fn plan(
     service_plan.remove_other_versions();
     global::exclude_nodes(&mut service_plan, &selector, excess_tasks);
     restart::plan(&mut service_plan);
-    global::create_missing(&mut service_plan, &selector);
+    if !delayed_start::is_other_version_stopping(&service_plan) {
+        global::create_missing(&mut service_plan, &selector);
+    }
     delayed_start::plan(&mut service_plan);
 }

@@ -30,7 +30,9 @@ pub(crate) fn plan(
     );
     restart::plan(&mut service_plan);
     eviction::plan(&mut service_plan);
-    start_slots(&mut service_plan, max_concurrent, total);
+    if !delayed_start::is_other_version_stopping(&service_plan) {
+        start_slots(&mut service_plan, max_concurrent, total);
+    }
     delayed_start::plan(&mut service_plan);
 }
 
