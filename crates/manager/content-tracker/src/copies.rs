@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use image_reference::{Digest, Reference};
-use model::{Availability, MountKind, Node, NodeId, NodeState, Service};
+use model::{Availability, MountKind, Node, NodeId, NodeState, Service, ServiceSpec};
 use store::View;
 
 use crate::tracker::Tracker;
@@ -16,7 +16,7 @@ const COPIES: usize = 2;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ImageCopy {
     pub node: NodeId,
-    /// The id of the service, followed by the target of the mount for a mounted image.
+    /// The id of the service, followed by `-pending` for its pending update, and by the target of a mounted image.
     pub owner: String,
     /// The image as in the specification of the service.
     pub image: String,
@@ -29,10 +29,20 @@ pub(crate) fn plan(view: &View, tracker: &Tracker) -> BTreeSet<ImageCopy> {
 }
 
 fn images_by_owner(service: &Service) -> impl Iterator<Item = (String, &str)> {
-    let container = &service.spec.task.container;
+    let pending = service
+        .pending
+        .iter()
+        .flat_map(|pending| images_of(format!("{}-pending", service.id), &pending.spec));
+    images_of(service.id.to_string(), &service.spec).chain(pending)
+}
+
+fn images_of(owner: String, spec: &ServiceSpec) -> impl Iterator<Item = (String, &str)> {
+    let container = &spec.task.container;
     let mounts = container.mounts.iter().filter(|mount| matches!(mount.kind, MountKind::Image { .. }));
-    let mounted = mounts.map(|mount| (format!("{}{}", service.id, mount.target), mount.source.as_str()));
-    mounted.chain([(service.id.to_string(), container.image.as_str())])
+    let mounted = mounts.map(|mount| (mount.target.as_str(), mount.source.as_str()));
+    mounted
+        .chain([("", container.image.as_str())])
+        .map(move |(target, image)| (format!("{owner}{target}"), image))
 }
 
 fn copies_of(view: &View, tracker: &Tracker, owner: &str, image: &str) -> Vec<ImageCopy> {
@@ -114,6 +124,23 @@ mod tests {
         check("node a | node b | web image=nginx:1 image-mount=shop:1", &["b"], &["a", "b"]);
         check("node a | node b | web image=shop:1", &["b"], &["a", "b"]);
         check(&format!("node a | node b | web image=localhost:5000/x@{digest}"), &["b"], &["a", "b"]);
+    }
+
+    #[test]
+    fn image_of_a_pending_update_is_kept_beside_the_running_one() {
+        let service = |words| Service::clone(notation::parse(words).services().next().unwrap());
+        let (mut web, Service { spec, spec_version, .. }) =
+            (service("web image=shop:1"), service("web image=shop:2"));
+        web.pending = Some(Box::new(model::PendingUpdate {
+            spec,
+            spec_version,
+            since: notation::NOW,
+            blockers: Vec::new(),
+        }));
+
+        let images: std::collections::BTreeMap<_, _> = images_by_owner(&web).collect();
+
+        assert_eq!(Vec::from_iter(images.into_values()), ["shop:1", "shop:2"]);
     }
 
     #[test]
