@@ -120,8 +120,7 @@ fn write_release(dir: &Path, release: u32) {
             (SERVE, format!("{code}\n{SERVE}")),
         ],
     );
-    let updates =
-        format!("monitor: {monitor}}}\n      rollback_config: {{order: start-first, monitor: 100ms}}");
+    let updates = format!("monitor: {monitor}}}");
     edit("compose.yaml", &[("monitor: 2s}", updates)]);
 }
 

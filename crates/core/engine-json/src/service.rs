@@ -320,8 +320,10 @@ impl ServiceSpec {
         restart.delay.get_or_insert(nanoseconds(model::RestartPolicy::DELAY_DEFAULT));
         restart.max_attempts.get_or_insert(0);
         if !is_job {
-            insert_update_defaults(self.update_config.get_or_insert_with(UpdateConfig::defaults));
-            insert_update_defaults(self.rollback_config.get_or_insert_with(UpdateConfig::defaults));
+            let update = self.update_config.get_or_insert_with(UpdateConfig::defaults);
+            insert_update_defaults(update);
+            let rollback = UpdateConfig { order: update.order.clone(), ..UpdateConfig::defaults() };
+            insert_update_defaults(self.rollback_config.get_or_insert(rollback));
         }
         let endpoint = self.endpoint_spec.get_or_insert_default();
         if endpoint.mode.is_empty() {

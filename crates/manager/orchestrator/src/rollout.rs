@@ -102,7 +102,9 @@ pub(crate) fn config_of(service: &Service) -> UpdateConfig {
         )
         | None => &service.spec.update,
     };
-    let config = config.clone().unwrap_or_default();
+    // A service that stays available during its updates also does during their rollbacks.
+    let order = service.spec.update.as_ref().map_or(UpdateOrder::StopFirst, |update| update.order);
+    let config = config.clone().unwrap_or(UpdateConfig { order, ..UpdateConfig::default() });
     // Before the first start there are no running tasks that have to stay available.
     if service.is_awaiting_dependencies {
         UpdateConfig { parallelism: 0, order: UpdateOrder::StopFirst, ..config }

@@ -87,6 +87,7 @@ impl ServiceHistory {
 fn replaced_by_update<'a>(view: &'a View, service: &Service) -> Vec<&'a Task> {
     let config = match service.update_status.as_ref().map(|status| status.state) {
         Some(UpdateState::Updating) => &service.spec.update,
+        Some(UpdateState::RollbackStarted) if service.spec.rollback.is_none() => &service.spec.update,
         Some(UpdateState::RollbackStarted) => &service.spec.rollback,
         Some(
             UpdateState::Paused
