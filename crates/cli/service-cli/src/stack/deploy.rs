@@ -16,7 +16,7 @@ use http::StatusCode;
 use super::prepare::{DeployOptions, DeploymentPlan, ServiceChange};
 use super::prune::{self, WaitPolicy};
 use super::versions::unused_versions;
-use super::{port_transfer, stack_filter, wait};
+use super::{migrations, port_transfer, stack_filter, wait};
 use crate::revision;
 use crate::service::converge::until_interrupted;
 use crate::service::image::image_of;
@@ -71,10 +71,51 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         ids: BTreeMap::new(),
         has_auth: arguments.with_registry_auth,
     };
-    for service in &plan.removed {
+    let stack = &arguments.options.stack;
+    let first = match arguments.detach {
+        Some(true) => Vec::new(),
+        Some(false) | None => migrations::before_pruning(context, &plan).await?,
+    };
+    let (removed_first, removed_later): (Vec<_>, Vec<_>) =
+        plan.removed.iter().partition(|service| first.is_empty() || migrations::runs_once(&service.spec));
+    remove_services(context, &removed_first, &writer).await?;
+    write_objects(context, &plan, &mut writer).await?;
+    let is_first = |change: &ServiceChange| first.iter().any(|it| it.spec.name == change.spec.name);
+    if !first.is_empty() {
+        let changed = write_batches(context, stack, &plan, &writer, is_first).await?;
+        context
+            .console
+            .write_line("Waiting for jobs before services are removed and the others are updated")?;
+        wait::until_deployed(context, stack, &first, &changed, arguments.quiet).await?;
+        remove_services(context, &removed_later, &writer).await?;
+    }
+    let changed = write_batches(context, stack, &plan, &writer, |change| !is_first(change)).await?;
+    remove_unused_versions(context, stack, &plan).await;
+    if arguments.detach.unwrap_or(!context.console.is_terminal()) {
+        if arguments.detach.is_none() {
+            wait::warn_of_pending_updates(context, stack, &plan.services).await;
+        }
+        return prune::remove(context, stack, &plan.orphans, WaitPolicy::Never).await;
+    }
+    let others: Vec<_> = plan.services.iter().filter(|change| !is_first(change)).collect();
+    let status_command = format!("drover stack ps {stack}");
+    until_interrupted(context, &status_command, tokio::signal::ctrl_c(), async |context| {
+        wait::until_deployed(context, stack, &others, &changed, arguments.quiet).await?;
+        prune::remove(context, stack, &plan.orphans, WaitPolicy::UntilTasksStop).await
+    })
+    .await
+}
+
+async fn remove_services(context: &mut Context, services: &[&Service], writer: &Writer) -> Result<()> {
+    for service in services {
         context.console.write_line(&format!("Removing service {}", service.spec.name))?;
         context.engine.delete(writer.route(format!("/services/{}", service.id))).await?;
     }
+    Ok(())
+}
+
+/// Writes the networks, secrets and configs.
+async fn write_objects(context: &mut Context, plan: &DeploymentPlan, writer: &mut Writer) -> Result<()> {
     for network in &plan.networks {
         context.console.write_line(&format!("Creating network {}", network.name))?;
         let _: NetworkCreated = context.engine.post(Route::new("/networks/create"), network).await?;
@@ -89,27 +130,26 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         context.console.write_line(&format!("Updating {kind} {}", secret.spec.name))?;
         relabel(&context.engine, *kind, secret).await?;
     }
-    let stack = &arguments.options.stack;
+    Ok(())
+}
+
+/// Writes the selected services in their order, and returns the names of those that changed.
+async fn write_batches(
+    context: &mut Context,
+    stack: &str,
+    plan: &DeploymentPlan,
+    writer: &Writer,
+    is_selected: impl Fn(&ServiceChange) -> bool,
+) -> Result<Vec<String>> {
     let mut changed = Vec::new();
-    for batch in plan.write_batches() {
+    for mut batch in plan.write_batches() {
+        batch.retain(|change| is_selected(change));
         if batch.iter().any(|change| !change.transferred_ports.is_empty()) {
             port_transfer::wait(context, stack, &batch).await?;
         }
-        changed.extend(write_services(context, &batch, &writer).await?);
+        changed.extend(write_services(context, &batch, writer).await?);
     }
-    remove_unused_versions(context, stack, &plan).await;
-    if arguments.detach.unwrap_or(!context.console.is_terminal()) {
-        if arguments.detach.is_none() {
-            wait::warn_of_pending_updates(context, stack, &plan.services).await;
-        }
-        return prune::remove(context, stack, &plan.orphans, WaitPolicy::Never).await;
-    }
-    let status_command = format!("drover stack ps {stack}");
-    until_interrupted(context, &status_command, tokio::signal::ctrl_c(), async |context| {
-        wait::until_deployed(context, stack, &plan.services, &changed, arguments.quiet).await?;
-        prune::remove(context, stack, &plan.orphans, WaitPolicy::UntilTasksStop).await
-    })
-    .await
+    Ok(changed)
 }
 
 async fn relabel(engine: &EngineClient, kind: SecretKind, secret: &Secret) -> Result<()> {

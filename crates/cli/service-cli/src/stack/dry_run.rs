@@ -44,6 +44,17 @@ pub(super) async fn check(context: &Context, plan: &DeploymentPlan) -> Result<()
     if refusals.is_empty() { Ok(()) } else { bail!(refusals.join("\n")) }
 }
 
+/// Returns `true` if the manager would accept these changes while no service is removed.
+pub(super) async fn accepts_before_pruning(
+    context: &Context,
+    plan: &DeploymentPlan,
+    changes: &[&ServiceChange],
+) -> Result<bool> {
+    let mut request = DryRunRequest { removed: Vec::new(), ..request(plan) };
+    request.services.retain(|spec| changes.iter().any(|change| change.spec.name == spec.name));
+    Ok(first_refusal(context, &request).await?.is_none())
+}
+
 /// Returns the index of the first refused object, among the networks and then the services, and the reason. A manager
 /// does not name the object, so that it is found by a binary search.
 async fn first_refusal(context: &Context, request: &DryRunRequest) -> Result<Option<(usize, String)>> {

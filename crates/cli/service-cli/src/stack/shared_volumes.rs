@@ -35,7 +35,7 @@ pub(super) fn write_order(specs: &[&ServiceSpec]) -> Vec<usize> {
     order
 }
 
-fn volume_names(spec: &ServiceSpec) -> BTreeSet<&str> {
+pub(super) fn volume_names(spec: &ServiceSpec) -> BTreeSet<&str> {
     let mounts = spec.task_template.container_spec.iter().flat_map(|container| &container.mounts);
     let named = mounts.filter(|mount| mount.kind == "volume" && !mount.source.is_empty());
     named.map(|mount| mount.source.as_str()).collect()

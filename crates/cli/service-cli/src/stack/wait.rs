@@ -58,7 +58,7 @@ impl Awaited<'_> {
 pub(super) async fn until_deployed(
     context: &mut Context,
     stack: &str,
-    changes: &[ServiceChange],
+    changes: &[&ServiceChange],
     changed: &[String],
     is_quiet: bool,
 ) -> Result<()> {

@@ -58,7 +58,7 @@ fn ranks(changes: &[ServiceChange]) -> Vec<Rank> {
 }
 
 /// Returns the indexes of each service and each of its dependencies.
-fn dependencies(changes: &[ServiceChange]) -> Vec<(usize, usize)> {
+pub(super) fn dependencies(changes: &[ServiceChange]) -> Vec<(usize, usize)> {
     let indexes: BTreeMap<&String, usize> = changes.iter().map(|change| &change.spec.name).zip(0..).collect();
     let mut edges = Vec::new();
     for (index, change) in changes.iter().enumerate() {
