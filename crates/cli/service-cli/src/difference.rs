@@ -1,7 +1,6 @@
 //! The differences between two specs of a service.
 
 use engine_json::ServiceSpec;
-use format::json;
 use serde_json::Value;
 
 /// The maximum number of characters shown of a value.
@@ -87,6 +86,6 @@ pub(crate) fn diff_lines(from: &Value, to: &Value) -> Vec<String> {
 fn truncated_json(value: &Value) -> String {
     match value {
         Value::Null => "nothing".into(),
-        value => format::ellipsize(&json::compact(value), VALUE_CHARACTERS_MAX),
+        value => format::ellipsize(&value.to_string(), VALUE_CHARACTERS_MAX),
     }
 }
