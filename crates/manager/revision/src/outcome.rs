@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Mode, RevisionOutcome, Service, Task, TaskState, Timestamp, UpdateState};
+use model::{Mode, PendingUpdate, RevisionOutcome, Service, Task, TaskState, Timestamp, UpdateState};
 use store::{Env, View};
 
 /// The default of `UpdateConfig::monitor`.
@@ -12,7 +12,10 @@ const MONITOR_DEFAULT: Duration = Duration::from_secs(5);
 const EXAMINED_TASKS_MAX: usize = 16;
 
 pub(crate) fn evaluate(view: &View, service: &Service, now: Timestamp) -> RevisionOutcome {
-    let is_paused = service.pending.is_none() && update_state(service).is_some_and(UpdateState::is_paused);
+    let is_paused = match &service.pending {
+        Some(pending) => pending.has_failed() || has_awaited_failure(view, pending),
+        None => update_state(service).is_some_and(UpdateState::is_paused),
+    };
     let has_failed = |task: &Arc<Task>| matches!(task.status.state, TaskState::Failed | TaskState::Rejected);
     if succeeds_at(view, service, now).is_some_and(|time| time <= now) {
         RevisionOutcome::Succeeded
@@ -21,6 +24,15 @@ pub(crate) fn evaluate(view: &View, service: &Service, now: Timestamp) -> Revisi
     } else {
         RevisionOutcome::Pending
     }
+}
+
+/// Returns `true` if an update was written for a revision of a dependency that has ended as a failure. Its blockers no
+/// longer show that once the next deployment has written the dependency.
+fn has_awaited_failure(view: &View, pending: &PendingUpdate) -> bool {
+    let dependencies = pending.blockers.iter().filter_map(|blocker| view.service_by_name(&blocker.service));
+    dependencies
+        .filter_map(|service| view.revisions_of_service(service.id).rfind(|it| it.at <= pending.since))
+        .any(|revision| revision.outcome == RevisionOutcome::Failed)
 }
 
 /// Returns the time from which the spec counts as a success, unless a task changes before.
