@@ -56,6 +56,7 @@ fn stack_returns_to_a_revision_with_its_secrets_and_without_its_migration() {
         project.release(version, "false", "").fails_with(&["s_migrate"]);
     }
     project.release(5, "false", "").fails_with(&["s_migrate"]);
+    project.sh("drover service ls --filter name=s_only").prints(&["s_only3", "1/1"]);
     let runs = project.sh(RUNS).success();
     assert_eq!(runs, "5", "a repeated deployment runs its failed job again");
     let history =
@@ -64,16 +65,38 @@ fn stack_returns_to_a_revision_with_its_secrets_and_without_its_migration() {
 
     project.sh("drover config rm s_site2").success();
     project.sh("drover stack rollback --to 2 s").fails_with(&["cannot be restored", "s_site2"]);
-    project.sh("drover stack rollback --dry-run s").prints(&["to revision 3", "skip   service s_migrate"]);
+    project.sh("drover stack rollback --dry-run s").prints(&["to revision 3", "cancel service s_migrate"]);
     assert_eq!(project.sh(HISTORY).success().lines().count(), history.lines().count());
-    project.sh("drover stack rollback s").prints(&["create service s_only3", "remove service s_only5"]);
+    project.sh("drover stack rollback s").success();
+    project.sh("drover stack rollback s").prints(&["skip   service s_migrate", "Nothing to restore"]);
+    project.sh("drover stack rollback --dry-run --to 5 s").prints(&["s_migrate has not completed"]);
     assert_eq!(key(), "key3");
-    project.sh("drover stack rollback --to 1 s").success();
+    project
+        .sh("drover stack rollback --to 1 s")
+        .prints(&["create service s_only1", "remove service s_only3"]);
 
     project.sh("drover service ls").prints(&["s_only1", "2/2"]);
     assert_eq!((key().as_str(), project.sh(RUNS).success()), ("key1", runs));
-    project.sh(HISTORY).prints(&["7 root rollback to 1 succeeded"]);
+    project.sh(HISTORY).prints(&["6 root rollback to 1 succeeded"]);
     project.sh("drover service rollback --to 1 s_migrate").prints(&["it runs again"]);
+}
+
+#[test]
+fn renamed_dependency_of_a_migration_is_pruned_before_its_successor_starts() {
+    let project = Project::start("revisions-rename");
+    let (volume, port) = ("volumes: ['data:/data']", "ports: ['8080:80/udp']");
+    let deploy = |db: &str, settings: &str| {
+        let file = format!("services:
+  {db}: {{{SLEEPER}, command: sleep 999, {settings}}}
+  migrate: {{image: busybox, command: 'true', depends_on: [{db}]}}
+  web: {{{SLEEPER}, command: sleep 999, depends_on: {{migrate: {{condition: service_completed_successfully}}}}}}
+volumes: {{data: {{}}}}");
+        project.deploy("drover", "--prune --detach=false 2>&1", &file)
+    };
+    deploy("a", volume).success();
+
+    deploy("b", &format!("{volume}, {port}")).prints(&["removed before the jobs"]);
+    deploy("c", port).prints(&["removed before the jobs"]);
 }
 
 #[test]

@@ -89,6 +89,7 @@ impl<'a> Subject<'a> {
         for step in &plan.steps {
             let remark = match step.action.as_str() {
                 "skip" => ": it would run again; `drover service rollback --to` restores and runs it",
+                "cancel" => ": it starts no further tasks; a running task continues",
                 "update" if step.runs_once => ": it runs again",
                 _ => "",
             };
@@ -96,6 +97,9 @@ impl<'a> Subject<'a> {
             let details = step.spec.iter().flat_map(|spec| details(step.current_spec.as_ref(), spec));
             let warnings = step.warnings.iter().map(|warning| format!("warning: {warning}"));
             print_indented(context, details.chain(warnings))?;
+        }
+        if plan.steps.iter().all(|step| matches!(step.action.as_str(), "keep" | "skip")) {
+            context.console.write_line(&format!("Nothing to restore: to go further back, choose a revision of `drover {kind} history {name}` with --to"))?;
         }
         Ok(plan)
     }
@@ -127,8 +131,12 @@ pub(crate) fn with_predecessors(revisions: &[Revision]) -> Vec<(Option<&ServiceS
 pub(crate) fn differences(before: Option<&ServiceSpec>, after: &ServiceSpec) -> Vec<Difference> {
     let mut differences = Vec::new();
     diff_json(String::new(), &comparable(before.unwrap_or(after)), &comparable(after), &mut differences);
-    differences
-        .retain(|it| !matches!(it.field.as_str(), "Mode.Replicated.Replicas" | "TaskTemplate.ForceUpdate"));
+    differences.retain(|it| {
+        !matches!(
+            it.field.as_str(),
+            "Mode.Replicated.Replicas" | "Mode.ReplicatedJob.TotalCompletions" | "TaskTemplate.ForceUpdate"
+        )
+    });
     differences
 }
 

@@ -72,7 +72,7 @@ pub struct RollbackPlan {
 #[serde(rename_all = "PascalCase")]
 pub struct RollbackStep {
     pub name: String,
-    /// `create`, `update`, `remove`, `keep` or `skip`.
+    /// `create`, `update`, `remove`, `cancel`, `keep` or `skip`.
     pub action: String,
     /// Set if the service runs to completion whenever it is changed.
     pub runs_once: bool,

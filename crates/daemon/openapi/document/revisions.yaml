@@ -90,7 +90,7 @@ components:
       description: What a rollback does with one service.
       properties:
         Name: {type: string}
-        Action: {type: string, enum: [create, update, remove, keep, skip]}
+        Action: {type: string, enum: [create, update, remove, cancel, keep, skip]}
         RunsOnce: {type: boolean, description: Set if the service runs to completion whenever it is changed.}
         CurrentSpec: {$ref: '#/components/schemas/ServiceSpec'}
         Spec: {$ref: '#/components/schemas/ServiceSpec'}

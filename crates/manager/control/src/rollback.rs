@@ -145,6 +145,14 @@ impl Control {
             Action::Remove { current } => {
                 Ok(vec![Change::Delete(current.id.into(), unchanged(current)?.meta.version)])
             }
+            Action::Cancel { current } => {
+                let service = unchanged(current)?;
+                Ok(match service.pending {
+                    Some(_) => self.roll_back_spec(view, service, service.spec.clone(), None),
+                    // The cancellation is recorded in the revision of the job.
+                    None => vec![Change::Put(Arc::clone(service).into())],
+                })
+            }
             Action::Keep | Action::Skip => Ok(Vec::new()),
         }
     }

@@ -8,7 +8,7 @@ use store::{Draft, Env};
 
 use crate::global::{self, NodeSelector};
 use crate::service_plan::ServicePlan;
-use crate::{delayed_start, restart};
+use crate::{cancelled_job, delayed_start, restart};
 
 /// Plans a global job. An update runs it again on every node.
 pub(crate) fn plan(
@@ -22,6 +22,9 @@ pub(crate) fn plan(
     service_plan.remove_other_versions();
     global::exclude_nodes(&mut service_plan, &selector, excess_tasks);
     restart::plan(&mut service_plan);
+    if cancelled_job::is_cancelled(service_plan.view(), &service_plan.service) {
+        return cancelled_job::plan(&mut service_plan);
+    }
     if !delayed_start::is_other_version_stopping(&service_plan) {
         global::create_missing(&mut service_plan, &selector);
     }

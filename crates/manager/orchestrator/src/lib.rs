@@ -10,6 +10,7 @@
 //! It never chooses an address, and never writes observed states. `scheduler` chooses nodes, also for rebalancing. All
 //! delays are derived from stored objects, so that a new leader continues where the previous one stopped.
 
+mod cancelled_job;
 mod delayed_start;
 mod dependencies;
 mod eviction;

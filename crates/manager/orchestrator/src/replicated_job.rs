@@ -8,7 +8,7 @@ use store::{Draft, Env};
 
 use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey};
-use crate::{delayed_start, eviction, restart};
+use crate::{cancelled_job, delayed_start, eviction, restart};
 
 /// Plans a replicated job. Each of `total` slots, counted from 0, has to complete once, with at most `max_concurrent`
 /// running at a time. An update runs all slots again.
@@ -30,6 +30,9 @@ pub(crate) fn plan(
     );
     restart::plan(&mut service_plan);
     eviction::plan(&mut service_plan);
+    if cancelled_job::is_cancelled(service_plan.view(), &service_plan.service) {
+        return cancelled_job::plan(&mut service_plan);
+    }
     if !delayed_start::is_other_version_stopping(&service_plan) {
         start_slots(&mut service_plan, max_concurrent, total);
     }

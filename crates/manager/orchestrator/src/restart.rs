@@ -9,7 +9,7 @@ use store::View;
 use crate::node_loss::{self, NodeLoss};
 use crate::service_plan::ServicePlan;
 use crate::slots::Slot;
-use crate::{delayed_start, rollout};
+use crate::{cancelled_job, delayed_start, rollout};
 
 /// Shuts down tasks that have ended or whose node is lost, and creates replacements in the same slots if the restart
 /// policy allows it.
@@ -45,6 +45,9 @@ fn stop_retries_beside_ended_tasks(service_plan: &mut ServicePlan<'_, '_>) {
 
 /// Returns `true` if the restart policy of the task's spec allows another attempt.
 pub(crate) fn can_restart(view: &View, slot: &Slot, task: &Task) -> bool {
+    if view.service(task.service).is_some_and(|service| cancelled_job::is_cancelled(view, service)) {
+        return false;
+    }
     let policy = policy_of(view, task);
     match policy.condition {
         RestartCondition::None => return false,

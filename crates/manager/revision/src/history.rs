@@ -81,6 +81,13 @@ pub(crate) fn with_unrecorded_values(spec: &ServiceSpec, current: &ServiceSpec) 
     if let Some(replicas) = spec.replicas().and(current.replicas()) {
         spec.mode = Mode::Replicated { replicas };
     }
+    if let (
+        Mode::ReplicatedJob { total_completions, .. },
+        Mode::ReplicatedJob { total_completions: present, .. },
+    ) = (&mut spec.mode, &current.mode)
+    {
+        *total_completions = *present;
+    }
     spec.task.force_update = current.task.force_update;
     // Managers derive it from the labels.
     spec.endpoint.route_format = current.endpoint.route_format;
@@ -96,4 +103,14 @@ pub(crate) fn with_unrecorded_values(spec: &ServiceSpec, current: &ServiceSpec) 
 /// Returns `true` if a change between the specs is no new revision.
 pub(crate) fn is_same_revision(a: &ServiceSpec, b: &ServiceSpec) -> bool {
     with_unrecorded_values(a, b) == *b
+}
+
+/// Returns `true` for a job that runs whenever it is written.
+pub(crate) fn is_unscheduled_job(spec: &ServiceSpec) -> bool {
+    spec.mode.is_job() && spec.schedule().is_none()
+}
+
+/// Returns `true` if a rollback of its stack has cancelled a job. Nothing else stores a failure in a latest revision.
+pub(crate) fn is_cancelled(view: &View, job: &Service) -> bool {
+    view.latest_revision(job.id).is_some_and(|revision| revision.outcome == RevisionOutcome::Failed)
 }

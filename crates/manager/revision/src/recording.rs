@@ -3,11 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Meta, Revision, RevisionAction, RevisionId, RevisionOutcome, Service, ServiceId, Timestamp};
+use model::{
+    Meta, Mode, Revision, RevisionAction, RevisionId, RevisionOutcome, Service, ServiceId, Timestamp,
+};
 use store::{Change, Feature, Key, Object, View};
 
-use crate::REVISIONS_MAX;
 use crate::history::{self, is_same_revision};
+use crate::{REVISIONS_MAX, outcome};
 
 /// The longest pause between two writes of a deployment that is known only by its client.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
@@ -48,6 +50,10 @@ pub fn discard(view: &View, service: ServiceId) -> impl Iterator<Item = Change> 
     view.revisions_of_service(service).map(delete)
 }
 
+fn put(revision: Revision) -> Change {
+    Change::Put(revision.into())
+}
+
 fn delete(revision: &Arc<Revision>) -> Change {
     Change::Delete(revision.id.into(), revision.meta.version)
 }
@@ -66,16 +72,45 @@ impl Recorder<'_> {
         match self.view.service(service.id) {
             // The first revision follows from the service, and is stored with the second.
             None if spec.stack().is_none() => Vec::new(),
-            None => vec![self.add(service, None, action(RevisionAction::Create))],
-            Some(current) if is_same_revision(current.requested_spec(), spec) => Vec::new(),
+            None => vec![put(self.new_revision(service, None, action(RevisionAction::Create)))],
+            // The rollback of a stack writes such a job only to cancel it.
+            Some(current)
+                if self.author.restored_stack_number.is_some() && history::is_unscheduled_job(spec) =>
+            {
+                self.record_cancellation(current, service)
+            }
+            Some(current)
+                if is_same_revision(current.requested_spec(), spec)
+                    && !self.reruns_cancelled_job(current, service) =>
+            {
+                Vec::new()
+            }
             // The users of one stack must not get the specs of another.
             Some(current) if current.requested_spec().stack() != spec.stack() => {
                 discard(self.view, service.id)
-                    .chain([self.add(service, None, action(RevisionAction::Update))])
+                    .chain([put(self.new_revision(service, None, action(RevisionAction::Update)))])
                     .collect()
             }
             Some(current) => self.append(service, self.ended(current), action(RevisionAction::Update)),
         }
+    }
+
+    /// Stores the failure of a job that has not completed, after which the orchestrator starts none of its tasks.
+    fn record_cancellation(&self, current: &Service, job: &Service) -> Vec<Change> {
+        let has_completed = outcome::succeeds_at(self.view, job, self.now).is_some();
+        let outcome = if has_completed { RevisionOutcome::Succeeded } else { RevisionOutcome::Failed };
+        let ended = self.ended(current);
+        if current.pending.is_none() {
+            return vec![put(Revision { outcome, ..ended })];
+        }
+        let next = Revision { outcome, ..self.new_revision(job, Some(&ended), RevisionAction::Rollback) };
+        self.replace_latest(ended, next)
+    }
+
+    fn reruns_cancelled_job(&self, current: &Service, next: &Service) -> bool {
+        history::is_cancelled(self.view, current)
+            && next.requested_version() != current.requested_version()
+            && !matches!(next.requested_spec().mode, Mode::ReplicatedJob { total_completions: 0, .. })
     }
 
     fn record_removal(&self, service: &Service) -> Vec<Change> {
@@ -97,21 +132,31 @@ impl Recorder<'_> {
 
     /// Returns the changes that let the spec of a service follow a revision.
     pub(crate) fn append(&self, service: &Service, ended: Revision, action: RevisionAction) -> Vec<Change> {
+        let next = self.new_revision(service, Some(&ended), action);
+        self.replace_latest(ended, next)
+    }
+
+    fn replace_latest(&self, ended: Revision, next: Revision) -> Vec<Change> {
         let is_expired =
             |revision: &&Arc<Revision>| revision.id.number + REVISIONS_MAX <= ended.id.number + 1;
         let mut changes: Vec<_> =
-            self.view.revisions_of_service(service.id).take_while(is_expired).map(delete).collect();
-        changes.push(self.add(service, Some(&ended), action));
+            self.view.revisions_of_service(ended.id.service).take_while(is_expired).map(delete).collect();
+        changes.push(put(next));
         if self.view.revision(ended.id).is_none_or(|stored| **stored != ended) {
-            changes.push(Change::Put(ended.into()));
+            changes.push(put(ended));
         }
         changes
     }
 
-    fn add(&self, service: &Service, predecessor: Option<&Revision>, action: RevisionAction) -> Change {
+    fn new_revision(
+        &self,
+        service: &Service,
+        predecessor: Option<&Revision>,
+        action: RevisionAction,
+    ) -> Revision {
         let (number, stack_number) = predecessor.map_or((0, 0), |it| (it.id.number, it.stack_number));
         let spec = service.requested_spec().clone();
-        let revision = Revision {
+        Revision {
             id: RevisionId { service: service.id, number: number + 1 },
             meta: Meta::default(),
             stack_number: spec.stack().map_or(0, |stack| self.stack_number(stack, stack_number)),
@@ -124,8 +169,7 @@ impl Recorder<'_> {
             spec,
             // They can be renewed, and are copied from the task template when the revision ends.
             registry_auth: None,
-        };
-        Change::Put(revision.into())
+        }
     }
 
     /// Returns the revision of the stack, later than `after`, that this deployment has begun, or else a new one.

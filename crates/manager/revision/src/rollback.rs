@@ -24,6 +24,8 @@ pub struct Step {
     pub action: Action,
     /// Set if the service runs to completion whenever it is changed, as a migration does.
     pub runs_once: bool,
+    /// Set if it has never completed with the spec of the revision, and the rollback does not run it.
+    pub is_incomplete: bool,
 }
 
 /// What a rollback does with a service. Targets have the present, or else the last, number of replicas.
@@ -37,6 +39,10 @@ pub enum Action {
         target: Arc<Revision>,
     },
     Remove {
+        current: Arc<Service>,
+    },
+    /// As `Skip`, but its pending update is discarded, and a job starts no further tasks.
+    Cancel {
         current: Arc<Service>,
     },
     /// The service has the spec of the revision.
@@ -76,6 +82,7 @@ impl Rollback {
             name,
             action: restore(view, Some(service), target),
             runs_once: runs_once(&target.spec, &awaited),
+            is_incomplete: false,
         };
         Ok(Self { to, latest: revisions.last().map_or(to, |latest| latest.id.number), steps: vec![step] })
     }
@@ -103,7 +110,7 @@ impl Action {
     pub fn target(&self) -> Option<&Arc<Revision>> {
         match self {
             Self::Create { target } | Self::Update { target, .. } => Some(target),
-            Self::Remove { .. } | Self::Keep | Self::Skip => None,
+            Self::Remove { .. } | Self::Cancel { .. } | Self::Keep | Self::Skip => None,
         }
     }
 
@@ -176,19 +183,48 @@ impl Stack<'_> {
         for (name, target) in targets {
             let runs_once = runs_once(&target.spec, &awaited);
             let action = restore(self.view, present.remove(name), target);
-            let action = if runs_once && action.is_change() { Action::Skip } else { action };
-            steps.push(Step { name: name.to_owned(), action, runs_once });
+            let action = if runs_once { self.without_run(action) } else { action };
+            let is_incomplete = runs_once && !self.has_ever_succeeded(target);
+            steps.push(Step { name: name.to_owned(), action, runs_once, is_incomplete });
         }
-        // Waiting updates are discarded before the rollback of a dependency could let them start.
-        steps.sort_by_key(
-            |step| !matches!(&step.action, Action::Update { current, .. } if current.pending.is_some()),
-        );
         steps.extend(present.into_iter().map(|(name, service)| Step {
             name: name.to_owned(),
             action: Action::Remove { current: Arc::clone(service) },
             runs_once: runs_once(service.requested_spec(), &awaited),
+            is_incomplete: false,
         }));
+        // Waiting updates and jobs end before the rollback of a dependency could let them start.
+        steps.sort_by_key(|step| {
+            let is_pending =
+                matches!(&step.action, Action::Update { current, .. } if current.pending.is_some());
+            let ends_job = step.runs_once && step.action.is_change();
+            (!is_pending, !ends_job)
+        });
         steps
+    }
+
+    /// Returns the action for a service of which neither the restored nor the abandoned spec may run.
+    fn without_run(&self, action: Action) -> Action {
+        match action {
+            Action::Update { current, .. } if self.may_still_run(&current) => Action::Cancel { current },
+            Action::Update { .. } | Action::Create { .. } => Action::Skip,
+            Action::Remove { .. } | Action::Cancel { .. } | Action::Keep | Action::Skip => action,
+        }
+    }
+
+    fn may_still_run(&self, service: &Service) -> bool {
+        let latest = self.revisions.iter().rfind(|revision| revision.id.service == service.id);
+        service.pending.is_some()
+            || history::is_unscheduled_job(&service.spec)
+                && !history::is_cancelled(self.view, service)
+                && latest.is_some_and(|revision| revision.outcome != RevisionOutcome::Succeeded)
+    }
+
+    fn has_ever_succeeded(&self, target: &Revision) -> bool {
+        self.revisions
+            .iter()
+            .filter(|it| it.spec.name == target.spec.name && !it.action.is_removal())
+            .any(|it| it.outcome == RevisionOutcome::Succeeded && is_same_revision(&it.spec, &target.spec))
     }
 }
 

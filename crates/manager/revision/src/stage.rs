@@ -57,8 +57,8 @@ fn automatic_rollback(view: &View, id: ServiceId, now: Timestamp) -> Option<Vec<
 /// A success is final, so that a later failure, perhaps of another service, does not disqualify a good revision.
 fn record_success(draft: &mut Draft, id: ServiceId, env: &Env<'_>) {
     let (view, now) = (draft.view(), env.now);
-    let pending = view.latest_revision(id).filter(|revision| revision.outcome == RevisionOutcome::Pending);
-    let Some((revision, service)) = pending.zip(view.service(id)) else { return };
+    let unproven = view.latest_revision(id).filter(|revision| revision.outcome != RevisionOutcome::Succeeded);
+    let Some((revision, service)) = unproven.zip(view.service(id)) else { return };
     match outcome::succeeds_at(view, service, now) {
         Some(time) if time > now => draft.wake_at(time, without_tasks(id)),
         Some(_) if outcome::is_stale(view, service, env) => {

@@ -100,16 +100,20 @@ async fn plan(control: Control, target: RollbackTarget) -> RouteResult {
     Ok(respond::ok(&json::RollbackPlan { to, latest, steps }))
 }
 
-fn step_json(view: &View, Step { name, action, runs_once }: Step) -> json::RollbackStep {
+fn step_json(view: &View, Step { name, action, runs_once, is_incomplete }: Step) -> json::RollbackStep {
     let (verb, current_spec) = match &action {
         Action::Create { .. } => ("create", None),
         Action::Update { current, .. } => ("update", Some(current.requested_spec().into())),
         Action::Remove { .. } => ("remove", None),
+        Action::Cancel { .. } => ("cancel", None),
         Action::Keep => ("keep", None),
         Action::Skip => ("skip", None),
     };
     let spec = action.target().map(|target| &target.spec);
-    let warnings = spec.map(|spec| control::spec_warnings(view, spec)).unwrap_or_default();
+    let mut warnings = spec.map(|spec| control::spec_warnings(view, spec)).unwrap_or_default();
+    if is_incomplete {
+        warnings.push(format!("{name} has not completed in this revision, and its dependents start without it: to run it first, deploy the files of the revision"));
+    }
     json::RollbackStep {
         name,
         action: verb.to_owned(),

@@ -21,6 +21,7 @@ mod schedule_specs;
 mod secrets;
 mod service_volumes;
 mod services;
+mod stack_rollbacks;
 mod support;
 mod update_order;
 mod upgrade_lock;

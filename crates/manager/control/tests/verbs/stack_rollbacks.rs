@@ -1,0 +1,117 @@
+//! The tasks and outcomes of releases that are rolled back.
+
+use control::RollbackTarget;
+use model::RevisionOutcome::{self, Failed, Succeeded};
+
+use crate::planned_cluster::PlannedCluster;
+
+fn web(image: &str) -> String {
+    format!("web after=migrate:service_completed_successfully image={image}")
+}
+
+async fn roll_back(cluster: &PlannedCluster) {
+    let target = RollbackTarget::Stack { name: "shop".into(), number: None };
+    cluster.manager.control.roll_back(&target, None).await.unwrap();
+}
+
+fn outcomes(cluster: &PlannedCluster, name: &str) -> Vec<RevisionOutcome> {
+    let manager = &cluster.manager;
+    let revisions =
+        revision::of_service(&manager.view(), &manager.service(name), manager.control.proposer().now());
+    revisions.iter().map(|revision| revision.outcome).collect()
+}
+
+async fn assert_no_migration_runs(cluster: &mut PlannedCluster) {
+    for _ in 0..20 {
+        cluster.run(1).await;
+        assert_eq!(cluster.running("migrate"), "");
+    }
+}
+
+#[tokio::test]
+async fn pending_migration_is_discarded() {
+    let mut cluster =
+        PlannedCluster::with(&["db image=v1", "migrate job after=db image=v1", &web("v1")]).await;
+    cluster.deploy(&["db image=bad", "migrate job after=db image=v2", &web("v2")]).await;
+    cluster.run(10).await;
+
+    roll_back(&cluster).await;
+    cluster.update("db image=v3").await;
+
+    assert_no_migration_runs(&mut cluster).await;
+    assert_eq!(outcomes(&cluster, "migrate"), [Succeeded, Failed, Succeeded]);
+    cluster.deploy(&["migrate job after=db image=v2", &web("v2")]).await;
+    cluster.run(10).await;
+    assert_eq!(cluster.running("web"), "v2");
+}
+
+#[tokio::test]
+async fn failing_migration_is_not_retried_until_it_is_deployed_again() {
+    for mode in ["job", "global-job"] {
+        let mut cluster = PlannedCluster::with(&[&format!("migrate {mode} image=v1"), &web("v1")]).await;
+        let release = [&*format!("migrate {mode} image=bad"), &*web("v2")];
+        cluster.deploy(&release).await;
+        cluster.run(5).await;
+
+        roll_back(&cluster).await;
+
+        assert_no_migration_runs(&mut cluster).await;
+        cluster.deploy(&release).await;
+        cluster.run(10).await;
+        assert_eq!(cluster.running("migrate"), "bad");
+        assert_eq!(outcomes(&cluster, "migrate"), [Succeeded, Failed, Failed]);
+    }
+}
+
+#[tokio::test]
+async fn running_migration_is_not_interrupted() {
+    let mut cluster = PlannedCluster::with(&["migrate job image=v1", &web("v1")]).await;
+    cluster.deploy(&["migrate job image=v2", &web("v2")]).await;
+    cluster.run(1).await;
+
+    roll_back(&cluster).await;
+    cluster.run(10).await;
+
+    assert_eq!(outcomes(&cluster, "migrate"), [Succeeded, Succeeded]);
+    assert_eq!(cluster.running("web"), "v1");
+}
+
+#[tokio::test]
+async fn update_behind_a_failed_migration_has_failed() {
+    let mut cluster = PlannedCluster::with(&["migrate job image=v1", &web("v1")]).await;
+    cluster.deploy(&["migrate job restart=failure attempts=1 image=bad", &web("v2")]).await;
+    cluster.run(20).await;
+    assert_eq!(outcomes(&cluster, "web"), [Succeeded, Failed]);
+
+    for words in ["migrate job image=v3", &web("v3")] {
+        cluster.deploy(&[words]).await;
+        cluster.run(1).await;
+    }
+
+    assert_eq!(outcomes(&cluster, "web")[1], Failed);
+}
+
+#[tokio::test]
+async fn scaling_a_job_is_no_revision() {
+    let cluster = PlannedCluster::with(&["batch job=1/1"]).await;
+
+    cluster.update("batch job=1/2").await;
+
+    assert_eq!(outcomes(&cluster, "batch"), [Succeeded]);
+}
+
+#[tokio::test]
+async fn rollback_without_a_configuration_has_the_order_of_updates() {
+    for (config, running) in [("", "v2"), ("rollback-parallel=1", "")] {
+        let mut cluster =
+            PlannedCluster::with(&[&format!("web order=start-first image=unhealthy {config}")]).await;
+        cluster.deploy(&["web order=start-first image=v2"]).await;
+        cluster.run(20).await;
+
+        let target = RollbackTarget::Stack { name: "shop".into(), number: Some(1) };
+        cluster.manager.control.roll_back(&target, None).await.unwrap();
+        cluster.run(5).await;
+
+        assert_eq!(cluster.running("web"), running);
+    }
+}
