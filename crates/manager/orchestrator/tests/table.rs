@@ -671,7 +671,7 @@ mod updating {
     #[test]
     fn failing_update_is_rolled_back_if_configured() {
         runs(
-            "node a | node b | web x2 on-failure=rollback order=start-first : 1→a running, 2→a running",
+            "node a | node b | web x2 on-failure=rollback rollback-parallel=1 order=start-first : 1→a running, 2→a running",
             &[
                 (
                     "service web x2 v2 on-failure=rollback order=start-first",
