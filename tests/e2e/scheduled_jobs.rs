@@ -133,4 +133,6 @@ services:
     assert_eq!(drover.run(&runs("shop_own", "{{.Run}}")).success(), "1");
     lab.docker("m1", "service update --detach --label-add swarm.cronjob.enable=false shop_adopted").success();
     drover.run("stack services shop").prints(&["paused"]);
+    drover.run("service update --schedule-paused=false shop_adopted").success();
+    assert!(!drover.run("stack services shop").success().contains("paused"));
 }

@@ -11,9 +11,10 @@ const LABEL_WARNINGS_MAX: usize = 5;
 /// Converts a service of swarm-cronjob to a scheduled job, and refuses options that lack a schedule.
 pub(crate) fn admit(view: &View, spec: &mut ServiceSpec, current: Option<&Service>) -> Result<(), Error> {
     let current = current.map(|service| service.requested_spec());
-    // Running replicas cannot become a job.
-    let is_new_job =
-        spec.is_cronjob() && accepts_cronjobs(view) && current.is_none_or(|current| current.mode.is_job());
+    // Running replicas cannot become a job, and a job with a schedule of its own keeps its defaults.
+    let is_convertible = current
+        .is_none_or(|current| current.mode.is_job() && !spec.labels.contains_key(label::SCHEDULE.name));
+    let is_new_job = is_convertible && spec.is_cronjob() && accepts_cronjobs(view);
     // Without the conversion, an update would remove the schedule and run the job at once.
     if is_new_job || is_converted(spec) || current.is_some_and(is_converted) {
         spec.convert_cronjob().map_err(model::Invalid::from)?;

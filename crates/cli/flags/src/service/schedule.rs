@@ -31,10 +31,11 @@ pub(super) struct ScheduleFlags {
 
 impl ScheduleFlags {
     pub(super) fn apply(&self, labels: &mut Labels) -> Result<()> {
+        let is_converted = labels.contains_key(label::SCHEDULE_SOURCE.name);
         // The removal runs the job, so neither an unset shell variable nor `off` may cause it.
         match self.schedule.as_deref() {
             Some("") => return refuse("--schedule is empty: use a cron expression, such as \"0 3 * * *\""),
-            Some("none") if labels.contains_key(label::SCHEDULE_SOURCE.name) => {
+            Some("none") if is_converted => {
                 return refuse(
                     "the schedule is in the label swarm.cronjob.schedule: use --label-rm, or --schedule-paused",
                 );
@@ -47,6 +48,8 @@ impl ScheduleFlags {
             Some(expression) => set(labels, &label::SCHEDULE, expression)?,
             None => {}
         }
+        // Without the label, `swarm.cronjob.enable=false` would keep the job paused.
+        let resumed = if is_converted { "false" } else { "" };
         for (label, text) in [
             (&label::SCHEDULE_TIMEZONE, self.schedule_timezone.as_deref()),
             (&label::SCHEDULE_OVERLAP, self.schedule_overlap.as_deref()),
@@ -54,7 +57,7 @@ impl ScheduleFlags {
             (&label::SCHEDULE_TIMEOUT, self.schedule_timeout.as_deref()),
             (
                 &label::SCHEDULE_PAUSED,
-                self.schedule_paused.map(|is_paused| if is_paused { "true" } else { "" }),
+                self.schedule_paused.map(|is_paused| if is_paused { "true" } else { resumed }),
             ),
         ] {
             text.map_or(Ok(()), |text| set(labels, label, text))?;

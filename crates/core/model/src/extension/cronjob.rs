@@ -60,9 +60,9 @@ impl ServiceSpec {
             && (boolean(&self.labels, ENABLE) != Ok(false) || self.replicas() == Some(0))
     }
 
-    /// Converts a service with a schedule of swarm-cronjob to a scheduled job, unless it has one of Drover.
+    /// Converts a service with a schedule of swarm-cronjob to a scheduled job.
     pub fn convert_cronjob(&mut self) -> Result<(), LabelError> {
-        if !self.labels.contains_key(SCHEDULE) || self.labels.contains_key(label::SCHEDULE.name) {
+        if !self.labels.contains_key(SCHEDULE) {
             self.labels.edit(|labels| labels.remove(label::SCHEDULE_SOURCE.name));
             return Ok(());
         }
@@ -83,6 +83,12 @@ impl ServiceSpec {
         self.labels.iter().filter(|(name, _)| name.starts_with(PREFIX)).filter_map(|(name, text)| {
             let reason = match name.as_str() {
                 REPLICAS if !self.mode.has_slots() => "a global job runs once on each node",
+                ENABLE
+                    if label::value::boolean(text) == Some(false)
+                        && self.schedule().is_some_and(|schedule| !schedule.is_paused) =>
+                {
+                    "--schedule-paused=false takes precedence"
+                }
                 ENABLE | SCHEDULE | SKIP_RUNNING | REPLICAS => return None,
                 REGISTRY_AUTH | QUERY_REGISTRY if label::value::boolean(text) == Some(false) => return None,
                 REGISTRY_AUTH => "runs use the credentials of --with-registry-auth",

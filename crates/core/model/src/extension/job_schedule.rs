@@ -67,26 +67,26 @@ pub(super) fn read(reader: &mut Reader<'_>) -> ScheduleSettings {
     let overlap = reader.value(&label::SCHEDULE_OVERLAP, OverlapPolicy::parse);
     let [start_deadline, time_limit] = [&label::SCHEDULE_DEADLINE, &label::SCHEDULE_TIMEOUT]
         .map(|label| reader.parse(label, |text| duration(label, text)));
-    let is_paused = reader.boolean(&label::SCHEDULE_PAUSED);
-    let schedule = match reader.parse(&label::SCHEDULE, |text| parse(label::SCHEDULE.name, text)) {
-        Some(expression) => Some(JobSchedule {
-            times: Schedule::new(expression, zone.unwrap_or_default()),
-            overlap: overlap.unwrap_or_default(),
-            start_deadline,
-            time_limit,
-            is_paused,
-        }),
-        None if is_from_cronjob => {
-            reader.record(cronjob::parse(reader.labels)).flatten().map(|job| JobSchedule {
-                times: Schedule::new(job.expression, zone.or(job.zone).unwrap_or_default()),
-                overlap: overlap.unwrap_or(job.overlap),
-                start_deadline,
-                time_limit,
-                is_paused: is_paused || !job.is_enabled,
-            })
-        }
-        None => None,
+    let is_paused = reader.value(&label::SCHEDULE_PAUSED, label::value::boolean);
+    let expression = reader.parse(&label::SCHEDULE, |text| parse(label::SCHEDULE.name, text));
+    // The labels of swarm-cronjob provide the default of each setting.
+    let cronjob = if is_from_cronjob { reader.record(cronjob::parse(reader.labels)).flatten() } else { None };
+    let (expression, zone, overlap, is_paused) = match cronjob {
+        Some(job) => (
+            expression.or(Some(job.expression)),
+            zone.or(job.zone),
+            overlap.or(Some(job.overlap)),
+            is_paused.or(Some(!job.is_enabled)),
+        ),
+        None => (expression, zone, overlap, is_paused),
     };
+    let schedule = expression.map(|expression| JobSchedule {
+        times: Schedule::new(expression, zone.unwrap_or_default()),
+        overlap: overlap.unwrap_or_default(),
+        start_deadline,
+        time_limit,
+        is_paused: is_paused.unwrap_or_default(),
+    });
     let is_unused = |option: &&Label| schedule.is_none() && option.text_in(reader.labels).is_some();
     let unused_option = label::SCHEDULE_OPTIONS.into_iter().find(is_unused);
     ScheduleSettings { schedule: schedule.map(Box::new), unused_option, is_from_cronjob }

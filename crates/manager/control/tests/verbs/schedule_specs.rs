@@ -100,3 +100,19 @@ async fn removal_of_a_schedule_is_warned_about() {
 
     assert!(put(&cluster, spec("a job=1/1")).await.1.contains("runs now"));
 }
+
+#[tokio::test]
+async fn own_setting_overrides_only_its_counterpart_of_swarm_cronjob() {
+    let cluster = Cluster::new().await;
+    set_cronjob_labels(&cluster, "true").await;
+    let options = [("enable", "false"), ("schedule", "CRON_TZ=Asia/Tokyo 0 3 * * *")];
+    put(&cluster, cronjob("a x0", &options)).await;
+
+    let (moved, _) = put(&cluster, cronjob("a job=1/1 drover.schedule=@daily", &options)).await;
+    let (resumed, warnings) = put(&cluster, cronjob("a x0 drover.schedule.paused=false", &options)).await;
+
+    let schedule = moved.schedule().unwrap();
+    assert_eq!(format!("{} {}", schedule.times.expression(), schedule.times.zone()), "@daily Asia/Tokyo");
+    assert_eq!((schedule.is_paused, schedule.overlap), (true, OverlapPolicy::Replace));
+    assert!(!resumed.schedule().unwrap().is_paused && warnings.contains("takes precedence"), "{warnings}");
+}
