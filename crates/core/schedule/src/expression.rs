@@ -21,6 +21,8 @@ const FIELDS: [(&str, &str); 6] = [
     ("month", "1 to 12, JAN to DEC"),
     ("day of week", "0 to 7, SUN to SAT"),
 ];
+/// The number of distinct values of each field.
+const FIELD_SIZES: [u32; FIELDS.len()] = [60, 60, 24, 31, 12, 7];
 
 /// Five fields, six with the second first, a descriptor such as `@daily`, or `@every` with a duration.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,6 +45,13 @@ impl Expression {
     /// Returns `true` for `@every`, on which a time zone has no effect.
     pub fn is_interval(&self) -> bool {
         matches!(self.kind, Kind::Interval { .. })
+    }
+
+    /// Returns `true` if a step exceeds its field, as `*/90` does for minutes.
+    pub fn has_oversized_step(&self) -> bool {
+        let step = |part: &str| part.split_once('/')?.1.parse::<u32>().ok();
+        let mut fields = self.text.rsplit(' ').zip(FIELD_SIZES.into_iter().rev());
+        fields.any(|(field, size)| field.split(',').filter_map(step).any(|step| step > size))
     }
 
     pub(crate) fn next_after(&self, time: i64, zone: &Zone) -> Option<i64> {
@@ -100,7 +109,16 @@ fn parse_calendar(text: &str) -> Option<Kind> {
     if text.split([' ', ',']).any(str::is_empty) {
         return None;
     }
-    parser.parse(text).ok().map(|cron| Kind::Calendar(Box::new(cron)))
+    let cron = parser.parse(text).and_then(|_| parser.parse(&with_plain_wildcards(text))).ok()?;
+    Some(Kind::Calendar(Box::new(cron)))
+}
+
+/// Rewrites fields such as `*/1` to `*`. The parser would take them for a list of days, which adds to the other day field.
+fn with_plain_wildcards(text: &str) -> String {
+    let is_wildcard = |field: &str| field.split(',').any(|part| matches!(part, "*" | "?" | "*/1" | "?/1"));
+    let fields: Vec<&str> =
+        text.split(' ').map(|field| if is_wildcard(field) { "*" } else { field }).collect();
+    fields.join(" ")
 }
 
 /// Finds the invalid one of five or six fields by parsing each alone, since the errors of the parser name none.

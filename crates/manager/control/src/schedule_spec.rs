@@ -88,6 +88,10 @@ fn ineffective_settings(spec: &ServiceSpec, schedule: &JobSchedule) -> impl Iter
             "the time zone has no effect on @every: use a cron expression",
         ),
         (
+            schedule.times.expression().has_oversized_step(),
+            "a step that exceeds its field matches only the first value: use an interval, such as @every 90m",
+        ),
+        (
             restart.is_some_and(|policy| policy.max_attempts == 0),
             "the tasks of a scheduled job are retried only with --restart-max-attempts",
         ),

@@ -116,3 +116,15 @@ async fn own_setting_overrides_only_its_counterpart_of_swarm_cronjob() {
     assert_eq!((schedule.is_paused, schedule.overlap), (true, OverlapPolicy::Replace));
     assert!(!resumed.schedule().unwrap().is_paused && warnings.contains("takes precedence"), "{warnings}");
 }
+
+#[tokio::test]
+async fn step_that_exceeds_its_field_is_warned_about() {
+    let cluster = Cluster::new().await;
+    for (text, is_oversized) in [("*/90 * * * *", true), ("0 0 */36 * * *", true), ("*/60 */24 * * *", false)]
+    {
+        let mut job = spec("a job=1/1");
+        job.labels.insert(label::SCHEDULE.name.into(), text.into());
+
+        assert_eq!(put(&cluster, job).await.1.contains("@every"), is_oversized, "{text}");
+    }
+}
