@@ -1,6 +1,7 @@
 use model::{Mode, OverlapPolicy, ServiceSpec};
 use store::Change;
 
+use crate::planned_cluster::PlannedCluster;
 use crate::support::{Cluster, spec};
 
 fn cronjob(words: &str, options: &[(&str, &str)]) -> ServiceSpec {
@@ -127,4 +128,15 @@ async fn step_that_exceeds_its_field_is_warned_about() {
 
         assert_eq!(put(&cluster, job).await.1.contains("@every"), is_oversized, "{text}");
     }
+}
+
+#[tokio::test]
+async fn pause_that_only_edits_a_pending_update_is_warned_about() {
+    let job = |words: &str| format!("a job drover.schedule=@daily after=db {words}");
+    let cluster = PlannedCluster::with(&["db image=v1", &job("image=v1")]).await;
+    cluster.deploy(&["db image=bad", &job("image=v2")]).await;
+    let warnings = |words| control::spec_warnings(&cluster.deployment().view(), &spec(&job(words))).concat();
+
+    assert!(warnings("image=v2 drover.schedule.paused=true").contains("runs keep the old schedule"));
+    assert_eq!(["image=v2", "image=v1 drover.schedule.paused=true"].map(warnings).concat(), "");
 }
