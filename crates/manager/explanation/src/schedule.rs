@@ -5,7 +5,7 @@ use store::View;
 
 use crate::{Finding, waiting};
 
-/// Returns the failure of the last run, and the reason why the newest one has not started.
+/// Returns the failure of the last run, and the reasons why later ones have not started.
 pub(crate) fn findings(view: &View, service: &Service, now: Timestamp) -> Vec<Finding> {
     let name = &service.spec.name;
     let failure = service.last_result().filter(|run| run.state.is_failure()).map(|run| {
@@ -20,17 +20,18 @@ pub(crate) fn findings(view: &View, service: &Service, now: Timestamp) -> Vec<Fi
             &format!("`drover service logs {name}` shows its output; {remedy}"),
         )
     });
-    let unstarted = service.runs().last().and_then(|run| {
-        if let RunState::Skipped(reason) = run.state {
-            return Some(finding(run, "run skipped", &run.reason(), skip_help(reason)));
-        }
-        (run.state == RunState::Queued).then(|| {
-            let reason = waiting::waiting_reason(view, service, now);
-            let reason = reason.as_deref().unwrap_or("waits until the tasks of earlier runs have stopped");
-            finding(run, "run queued", &format!("it {reason}"), "")
-        })
+    let blockers = waiting::waiting_reason(view, service, now);
+    let queued = service.runs().iter().find(|run| run.state == RunState::Queued).map(|run| {
+        let reason = blockers.as_deref().unwrap_or("waits until the tasks of earlier runs have stopped");
+        finding(run, "run queued", &format!("it {reason}"), "")
     });
-    failure.into_iter().chain(unstarted).collect()
+    let skipped = service.runs().last().and_then(|run| {
+        let RunState::Skipped(reason) = run.state else { return None };
+        let help =
+            blockers.map_or_else(|| skip_help(reason).to_owned(), |blockers| format!("the job {blockers}"));
+        Some(finding(run, "run skipped", &run.reason(), &help))
+    });
+    [failure, queued, skipped].into_iter().flatten().collect()
 }
 
 fn finding(run: &Run, state: &'static str, reason: &str, help: &str) -> Finding {
@@ -51,5 +52,30 @@ fn skip_help(reason: SkipReason) -> &'static str {
         }
         SkipReason::Deadline => "check that a node can run the job, or raise --schedule-deadline",
         SkipReason::Missed | SkipReason::Superseded | SkipReason::Paused => "",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use testkit::TestCluster;
+
+    use super::*;
+
+    #[test]
+    fn dependency_is_named_after_later_runs_were_skipped() {
+        let mut cluster = TestCluster::parse("cluster | db | dump job drover.schedule=@hourly after=db");
+        let dump = |view: &View| Service::clone(view.service_by_name("dump").unwrap());
+        cluster.edit(|draft| draft.put(Service { is_awaiting_dependencies: true, ..dump(draft.view()) }));
+        for _ in 0..3 {
+            let touched = store::Touched::between(&View::default(), &cluster.view);
+            let plan = cluster.plan_stages(&[orchestrator::reconcile], &touched);
+            cluster.apply(&plan);
+            cluster.now = cluster.now.plus(std::time::Duration::from_secs(3600));
+        }
+
+        let found = findings(&cluster.view, &dump(&cluster.view), cluster.now);
+
+        let [queued, skipped] = &found[..] else { panic!("{found:?}") };
+        assert!(queued.reason.contains("waits for db") && skipped.help.contains("waits for db"), "{found:?}");
     }
 }
