@@ -105,9 +105,9 @@ fn request(plan: &DeploymentPlan) -> DryRunRequest {
         let ports = spec.endpoint_spec.iter_mut().flat_map(|endpoint| &mut endpoint.ports);
         for port in ports.filter(|port| change.transferred_ports.contains(port)) {
             port.published_port = 0;
-            // The label may name the published port.
-            spec.labels
-                .remove(&label::PORT_HOST_IP.for_port(u16::try_from(port.target_port).unwrap_or_default()));
+            // The label may name the published port. Without the label, the port would be reported as opened.
+            let name = label::PORT_HOST_IP.for_port(u16::try_from(port.target_port).unwrap_or_default());
+            spec.labels.entry(name).and_modify(|addresses| *addresses = "127.0.0.1".to_owned());
         }
         spec
     });

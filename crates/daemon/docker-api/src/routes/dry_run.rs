@@ -36,7 +36,7 @@ async fn dry_run(
         if !names.is_empty() {
             warnings.insert(
                 spec.name.clone(),
-                [control::volume_warnings(trial.view(), &spec), label_warnings].concat(),
+                [control::spec_warnings(trial.view(), &spec), label_warnings].concat(),
             );
         }
         trial.put_service(spec)?;

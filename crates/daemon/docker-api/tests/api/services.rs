@@ -396,6 +396,18 @@ async fn dry_run_returns_where_tasks_would_be_and_writes_nothing() {
 }
 
 #[tokio::test]
+async fn dry_run_has_the_warnings_of_the_write() {
+    let host = Host::manager().await;
+    let mut job = spec("job");
+    job["Labels"]["swarm.cronjob.enable"] = json!("true");
+    job["Labels"]["swarm.cronjob.schedule"] = json!("@daily");
+
+    let planned = host.post("/drover/forecast", &json!({"Services": [job], "Names": ["job"]})).await.json();
+
+    assert!(planned[0]["Warnings"].to_string().contains("--cronjob-labels"), "{planned}");
+}
+
+#[tokio::test]
 async fn unknown_and_misplaced_labels_are_accepted_with_a_warning() {
     let host = Host::manager().await;
     let mut web = spec("web");
