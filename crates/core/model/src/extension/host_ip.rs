@@ -108,7 +108,7 @@ pub(crate) fn validate(spec: &ServiceSpec) -> Result<(), Invalid> {
     unused.first().map_or(Ok(()), |target| {
         Err(Invalid::because(format!(
             "the label {} restricts no port, since none has the target {target}: name the port of the containers, or \
-             remove the label",
+             remove the label (--label-rm) along with the port whose host address it stores",
             label::PORT_HOST_IP.for_port(*target)
         )))
     })
