@@ -68,7 +68,7 @@ mod tests {
         cluster.edit(|draft| draft.put(Service { is_awaiting_dependencies: true, ..dump(draft.view()) }));
         for _ in 0..3 {
             let touched = store::Touched::between(&View::default(), &cluster.view);
-            let plan = cluster.plan_stages(&[orchestrator::reconcile], &touched);
+            let plan = cluster.plan_stages(&[orchestrator::plan], &touched);
             cluster.apply(&plan);
             cluster.now = cluster.now.plus(std::time::Duration::from_secs(3600));
         }
