@@ -30,7 +30,8 @@ pub struct Revision {
     pub action: RevisionAction,
     /// The revision of the stack that a `stack rollback` restored.
     pub restored_stack_number: Option<u32>,
-    /// That of the latest revision stays pending until it has succeeded, since a failure may pass.
+    /// That of the latest revision stays pending until it has succeeded, since a failure may pass. A stored failure
+    /// there marks a job that a rollback has cancelled.
     pub outcome: RevisionOutcome,
     pub spec: ServiceSpec,
     pub registry_auth: Option<RegistryAuth>,

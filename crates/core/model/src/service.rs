@@ -73,7 +73,7 @@ pub struct ServiceSpec {
     pub task: TaskSpec,
     /// The configuration of rolling updates; absent means one task at a time, stop first, pause on failure.
     pub update: Option<UpdateConfig>,
-    /// The configuration of rollbacks, with the same defaults.
+    /// The configuration of rollbacks; absent means the same defaults, with the order of `update`.
     pub rollback: Option<UpdateConfig>,
     pub endpoint: EndpointSpec,
 }
