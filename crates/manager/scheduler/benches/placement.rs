@@ -47,7 +47,8 @@ fn spread_bits(number: u32, kind: u128) -> u128 {
 }
 
 fn plan(view: &View) -> store::Plan {
-    let env = &mut Env::new(notation::NOW, &mut || 0);
+    let mut next_id = || 0;
+    let env = &mut Env::new(notation::NOW, &mut next_id);
     let mut draft = Draft::new(view.clone());
     scheduler::plan(&mut draft, &Touched::Everything, env);
     draft.into_plan()
