@@ -64,12 +64,12 @@ pub(crate) fn warnings(view: &View, sent: &ServiceSpec) -> Vec<String> {
     warnings.iter().map(|warning| format!("service {}: {warning}", spec.name)).collect()
 }
 
-/// Returns `true` if the spec changes labels, which include the schedule, of an update that keeps waiting.
+/// Returns `true` if the spec changes the schedule of an update that keeps waiting.
 fn edits_pending_update(service: &Service, spec: &ServiceSpec) -> bool {
-    service
-        .pending
-        .as_ref()
-        .is_some_and(|pending| has_same_tasks(&pending.spec, spec) && pending.spec.labels != spec.labels)
+    let Some(pending) = &service.pending else { return false };
+    let mut settings = label::SCHEDULE_OPTIONS.into_iter().chain([&label::SCHEDULE]);
+    has_same_tasks(&pending.spec, spec)
+        && settings.any(|label| pending.spec.labels.get(label.name) != spec.labels.get(label.name))
 }
 
 fn cronjob_warnings(view: &View, sent: &ServiceSpec, spec: &ServiceSpec) -> Vec<String> {
