@@ -257,7 +257,7 @@ pub struct Assignment {
     /// 0 for the complete set at the start of a session; incremented by each difference.
     pub sequence: u64,
     /// The log index at which the message was computed.
-    pub revision: u64,
+    pub log_index: u64,
     /// Items that are added or replaced.
     pub put: Vec<AssignmentItem>,
     /// Items that are removed.
@@ -266,8 +266,8 @@ pub struct Assignment {
 
 impl Assignment {
     /// Creates the complete set at the start of a session.
-    pub fn complete(revision: u64, items: &AssignmentItems) -> Self {
-        Self { sequence: 0, revision, put: items.values().cloned().collect(), removed: Vec::new() }
+    pub fn complete(log_index: u64, items: &AssignmentItems) -> Self {
+        Self { sequence: 0, log_index, put: items.values().cloned().collect(), removed: Vec::new() }
     }
 
     /// Returns `true` if the message can change a node's networks, DNS names or published ports. This is the case for
@@ -341,7 +341,7 @@ mod tests {
 
     /// Returns the difference that turns one set into the other.
     fn between(before: &AssignmentItems, after: &AssignmentItems) -> Assignment {
-        let mut assignment = Assignment { sequence: 1, revision: 9, ..Assignment::default() };
+        let mut assignment = Assignment { sequence: 1, log_index: 9, ..Assignment::default() };
         for (old_item, new_item) in differences(before, after) {
             match (old_item, new_item) {
                 (Some(removed_item), None) => assignment.removed.push(removed_item.key()),
@@ -391,7 +391,7 @@ mod tests {
         let (service, address) = (ServiceId::from_bits(4), Ipv4Addr::new(10, 0, 0, 9));
         let assignment = Assignment {
             sequence: 3,
-            revision: 17,
+            log_index: 17,
             put: vec![
                 AssignmentItem::Network(AssignedNetwork {
                     id: network,
@@ -457,10 +457,10 @@ mod tests {
 
         #[test]
         fn every_assignment_round_trips(
-            sequence in any::<u64>(), revision in any::<u64>(), put in vec(samples::item(), 0..6),
+            sequence in any::<u64>(), log_index in any::<u64>(), put in vec(samples::item(), 0..6),
         ) {
             let removed = put.iter().map(AssignmentItem::key).collect();
-            let assignment = Assignment { sequence, revision, put, removed };
+            let assignment = Assignment { sequence, log_index, put, removed };
 
             let decoded = Assignment::try_from(pb::Assignment::from(&assignment)).unwrap();
 

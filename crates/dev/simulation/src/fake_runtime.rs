@@ -250,8 +250,8 @@ impl WorkerEnvironment for FakeHost {
         let mut checker = invariants::AssignmentChecker::new(node);
         let host = self.0.host;
         volume::with(|volumes| volumes.add_node(node, host));
-        agent.observe_assignments(Box::new(move |revision, items| {
-            checker.check(revision, items);
+        agent.observe_assignments(Box::new(move |log_index, items| {
+            checker.check(log_index, items);
             volume::with(|volumes| volumes.observe_assignments(host, items));
         }));
         self.0.state().tls = Some(tls.clone());

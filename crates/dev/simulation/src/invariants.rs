@@ -113,23 +113,23 @@ fn check_slots(view: &View) {
 /// Checks the assignments of one agent.
 pub struct AssignmentChecker {
     node: NodeId,
-    revision: u64,
+    log_index: u64,
 }
 
 impl AssignmentChecker {
     pub fn new(node: NodeId) -> Self {
-        Self { node, revision: 0 }
+        Self { node, log_index: 0 }
     }
 
     /// Checks all items that the agent has after an assignment.
-    pub fn check(&mut self, revision: u64, items: &AssignmentItems) {
+    pub fn check(&mut self, log_index: u64, items: &AssignmentItems) {
         let node = self.node;
         assert!(
-            self.revision <= revision,
-            "node {node} was set back from revision {} to {revision}",
-            self.revision
+            self.log_index <= log_index,
+            "node {node} was set back from log index {} to {log_index}",
+            self.log_index
         );
-        self.revision = revision;
+        self.log_index = log_index;
         controllers::observe_assignments(node, items);
         let managers = items.values().filter_map(|item| match item {
             AssignmentItem::Node(node) => node.manager_address.as_ref().map(|_| node.id),
@@ -137,7 +137,7 @@ impl AssignmentChecker {
         });
         history::with(|history| history.assigned_managers.insert(node, managers.collect()));
         let has_ended =
-            |task| history::with(|history| history.ended_tasks.get(&task).is_some_and(|at| *at <= revision));
+            |task| history::with(|history| history.ended_tasks.get(&task).is_some_and(|at| *at <= log_index));
         let mut used_secrets = BTreeSet::new();
         // Tasks sort first.
         for item in items.values() {

@@ -136,10 +136,10 @@ async fn answer_challenge(
         offered.and_then(|offered| authorization.challenge(offered)).ok_or(Error::NoChallenge)?;
     let response = challenge.key_authorization().as_str().to_owned();
     let store = |certificate: &mut model::Certificate| certificate.key_authorization = Some(response.clone());
-    let revision = controller.update_certificate(&request.host, store).await?;
+    let log_index = controller.update_certificate(&request.host, store).await?;
     let mut applied_by_all = controller.applied_by_all.clone();
     let applied =
-        tokio::time::timeout(APPLY_TIMEOUT, applied_by_all.wait_for(|applied| *applied >= revision));
+        tokio::time::timeout(APPLY_TIMEOUT, applied_by_all.wait_for(|applied| *applied >= log_index));
     if !mutant::is_active("challenge-not-awaited") && !applied.await.is_ok_and(|applied| applied.is_ok()) {
         return Err(Error::ChallengeNotApplied);
     }

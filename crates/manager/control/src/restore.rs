@@ -7,8 +7,8 @@ use crate::cluster::admitted_node;
 use crate::former_node::is_manager;
 
 /// The number of log indexes that a restore skips. The former cluster went on after the backup, and agents and clients
-/// remember its revisions and versions, which must not be used again for something else.
-const REVISION_BUMP: u64 = 1_000_000_000;
+/// remember its log indexes and versions, which must not be used again for something else.
+const INDEX_BUMP: u64 = 1_000_000_000;
 
 /// The only manager of a restored cluster.
 #[derive(Debug, Clone)]
@@ -23,7 +23,7 @@ pub struct NewManager {
 /// Former managers have logs of their own, so their certificates are revoked. Their entries stay, as workers that are
 /// down: their removal would release the copies to which replicas are bound.
 pub fn restored_view(mut view: View, manager: NewManager, now: Timestamp) -> Result<View, Conflict> {
-    let index = view.index().saturating_add(REVISION_BUMP);
+    let index = view.index().saturating_add(INDEX_BUMP);
     let NewManager { id, availability, description } = manager;
     let new_node =
         Node { description: description.map(Box::new), ..admitted_node(id, Role::Manager, availability) };
@@ -93,13 +93,13 @@ mod tests {
     }
 
     #[test]
-    fn other_objects_are_unchanged_and_no_revision_is_used_again() {
+    fn other_objects_are_unchanged_and_no_log_index_is_used_again() {
         let (backup, restored) = backup_and_restored();
 
         let others = |view: &View| -> Vec<Object> {
             view.objects().filter(|object| !matches!(object, Object::Node(_) | Object::Cluster(_))).collect()
         };
         assert_eq!(others(&restored), others(&backup));
-        assert_eq!(restored.index(), backup.index() + REVISION_BUMP);
+        assert_eq!(restored.index(), backup.index() + INDEX_BUMP);
     }
 }

@@ -66,7 +66,7 @@ pub fn difference(
 ) -> Option<Assignment> {
     let keys = changed_keys(before, after, node);
     let (before, after_side) = (NodeView::new(before, node), NodeView::new(after, node));
-    let mut assignment = Assignment { sequence, revision: after.view.index(), ..Assignment::default() };
+    let mut assignment = Assignment { sequence, log_index: after.view.index(), ..Assignment::default() };
     for key in keys {
         match (before.item(key), after_side.item(key)) {
             (Some(_), None) => assignment.removed.push(key),

@@ -18,7 +18,7 @@ use wire::pb::dispatcher_client::DispatcherClient;
 use wire::pb::dispatcher_server::{self, DispatcherServer};
 use wire::pb::manager_message::Kind as MessageKind;
 
-use crate::applied_revision::AppliedRevisions;
+use crate::applied_index::AppliedIndexes;
 use crate::assignment::ManagerAddresses;
 use crate::caller;
 use crate::heartbeats::{self, HeartbeatSender};
@@ -64,7 +64,7 @@ pub struct Dispatcher {
     reports: ReportSender,
     heartbeats: HeartbeatSender,
     silent_nodes: watch::Receiver<Option<SilentNodes>>,
-    applied_revisions: AppliedRevisions,
+    applied_indexes: AppliedIndexes,
     logs: LogBroker,
     volumes: legacy::VolumeBroker,
     networks: legacy::NetworkBroker,
@@ -90,14 +90,14 @@ impl Dispatcher {
             silent_nodes: silent_sender,
         };
         let revocation = Revocation::new(proposer.clone(), tls.clone());
-        let applied_revisions = AppliedRevisions::default();
-        let applied_revisions_loop =
-            applied_revisions.clone().run(proposer.clone(), tls.clone(), managers.clone());
+        let applied_indexes = AppliedIndexes::default();
+        let applied_indexes_loop =
+            applied_indexes.clone().run(proposer.clone(), tls.clone(), managers.clone());
         let loops = async move {
             tokio::join!(
                 report_batcher.run(),
                 liveness_monitor.run(),
-                applied_revisions_loop,
+                applied_indexes_loop,
                 revocation.run()
             );
         };
@@ -110,7 +110,7 @@ impl Dispatcher {
                 reports,
                 heartbeats,
                 silent_nodes,
-                applied_revisions,
+                applied_indexes,
                 logs: LogBroker::default(),
                 volumes: legacy::VolumeBroker::default(),
                 networks: legacy::NetworkBroker::default(),
@@ -127,7 +127,7 @@ impl Dispatcher {
 
     /// Returns a watch on the log index up to which all live nodes have applied changes of networks and published ports.
     pub fn applied_by_all_nodes(&self) -> watch::Receiver<u64> {
-        self.applied_revisions.applied_by_all()
+        self.applied_indexes.applied_by_all()
     }
 
     /// Returns the function for [`store::Env::silent_since`]. A new leader has not heard from any node.
@@ -257,7 +257,7 @@ impl dispatcher_server::Dispatcher for Dispatcher {
             managers: self.managers.clone(),
             reports: self.reports.clone(),
             heartbeats: self.heartbeats.clone(),
-            applied_revisions: self.applied_revisions.clone(),
+            applied_indexes: self.applied_indexes.clone(),
             outbox: outbox.clone(),
             welcome,
         };
@@ -295,7 +295,7 @@ impl dispatcher_server::Dispatcher for Dispatcher {
         request: Request<pb::WatchAppliedRequest>,
     ) -> Result<Response<Self::WatchSettledStream>, Status> {
         caller::check_manager(&self.proposer, identity::require_manager(&request)?).await?;
-        Ok(Response::new(Box::pin(self.applied_revisions.messages())))
+        Ok(Response::new(Box::pin(self.applied_indexes.messages())))
     }
 
     async fn logs(&self, request: Request<pb::LogQuery>) -> Result<Response<Self::LogsStream>, Status> {

@@ -8,7 +8,7 @@
 //!
 //! It never decides what should run, and never changes specs or the decisions of the planner.
 
-mod applied_revision;
+mod applied_index;
 mod assignment;
 mod caller;
 mod dispatcher;

@@ -14,7 +14,7 @@ use wire::assignment::Assignment;
 use wire::pb;
 use wire::pb::agent_message::Kind as AgentKind;
 
-use crate::applied_revision::{AppliedRevisions, SessionTracker};
+use crate::applied_index::{AppliedIndexes, SessionTracker};
 use crate::assignment::{self, AssignmentInput, ManagerAddresses};
 use crate::heartbeats::HeartbeatSender;
 use crate::report_batcher::{self, Report, ReportSender};
@@ -33,8 +33,8 @@ pub(crate) struct Session {
     pub managers: watch::Receiver<ManagerAddresses>,
     pub reports: ReportSender,
     pub heartbeats: HeartbeatSender,
-    /// The revisions that its node has applied.
-    pub applied_revisions: AppliedRevisions,
+    /// The log indexes that its node has applied.
+    pub applied_indexes: AppliedIndexes,
     pub outbox: mpsc::Sender<pb::ManagerMessage>,
     /// The last welcome message sent to the agent.
     pub welcome: pb::Welcome,
@@ -46,9 +46,9 @@ struct SentState {
     managers: ManagerAddresses,
     sequence: u64,
     tracker: SessionTracker,
-    /// The revisions that all nodes have to apply before the node may stop tasks, oldest first.
-    awaited_revisions: VecDeque<u64>,
-    /// A request for leases, and the revision that has to be sent before its grant.
+    /// The log indexes that all nodes have to apply before the node may stop tasks, oldest first.
+    awaited_indexes: VecDeque<u64>,
+    /// A request for leases, and the log index that has to be sent before its grant.
     due_grant: Option<(u64, u64)>,
 }
 
@@ -56,7 +56,7 @@ impl Session {
     /// Serves the session until the agent disconnects or sends an invalid message.
     pub async fn run(mut self, mut incoming: Streaming<pb::AgentMessage>) -> Result<(), Status> {
         let mut views = self.proposer.views();
-        let mut applied_by_all = self.applied_revisions.applied_by_all();
+        let mut applied_by_all = self.applied_indexes.applied_by_all();
         let mut sent_state = self.send_complete(&mut views).await?;
         // Commits are awaited in the background, so that they do not delay the processing of heartbeats.
         let mut pending_commits = JoinSet::new();
@@ -70,7 +70,7 @@ impl Session {
                 received = incoming.message(), if pending_commits.len() < PENDING_REPORTS_MAX => match received? {
                     Some(pb::AgentMessage { kind: Some(kind) }) => {
                         if let AgentKind::Applied(applied) = &kind {
-                            sent_state.tracker.update(|progress| progress.applied(applied.revision));
+                            sent_state.tracker.update(|progress| progress.applied(applied.log_index));
                         }
                         // The agent repeats a request that is dropped.
                         if let AgentKind::LeaseRequest(request) = &kind && lease_reads.is_empty() {
@@ -94,9 +94,9 @@ impl Session {
                     changed.map_err(|_| Status::unavailable("this manager is stopping"))?;
                     self.send_difference(&mut views, &mut sent_state).await?;
                 }
-                revision = wait_for_revision(&mut applied_by_all, sent_state.awaited_revisions.front().copied()) => {
-                    sent_state.awaited_revisions.retain(|awaited_revision| *awaited_revision > revision);
-                    self.send(pb::manager_message::Kind::AppliedByAll(pb::AppliedByAll { revision })).await?;
+                log_index = wait_for_index(&mut applied_by_all, sent_state.awaited_indexes.front().copied()) => {
+                    sent_state.awaited_indexes.retain(|awaited_index| *awaited_index > log_index);
+                    self.send(pb::manager_message::Kind::AppliedByAll(pb::AppliedByAll { log_index })).await?;
                 }
                 Some(read) = lease_reads.join_next() => {
                     sent_state.due_grant = read.ok().flatten();
@@ -116,13 +116,13 @@ impl Session {
         let managers = self.managers.borrow_and_update().clone();
         let items = assignment::complete(AssignmentInput { view: &view, managers: &managers }, self.node);
         let assignment = Assignment::complete(view.index(), &items);
-        let (tracker, awaited_revisions) = (self.applied_revisions.track(self.node), VecDeque::new());
+        let (tracker, awaited_indexes) = (self.applied_indexes.track(self.node), VecDeque::new());
         // The first welcome message may come from an older view.
         self.update_welcome(&view).await?;
         let mut sent_state =
-            SentState { view, managers, sequence: 0, tracker, awaited_revisions, due_grant: None };
+            SentState { view, managers, sequence: 0, tracker, awaited_indexes, due_grant: None };
         self.assign(&mut sent_state, &assignment).await?;
-        sent_state.tracker.update(|progress| progress.all_sent(assignment.revision));
+        sent_state.tracker.update(|progress| progress.all_sent(assignment.log_index));
         Ok(sent_state)
     }
 
@@ -210,10 +210,10 @@ impl Session {
 
     async fn assign(&self, sent_state: &mut SentState, assignment: &Assignment) -> Result<(), Status> {
         if assignment.affects_networks() {
-            sent_state.tracker.update(|progress| progress.assignment_sent(assignment.revision));
+            sent_state.tracker.update(|progress| progress.assignment_sent(assignment.log_index));
         }
         if assignment.has_stopping_tasks() {
-            sent_state.awaited_revisions.push_back(assignment.revision);
+            sent_state.awaited_indexes.push_back(assignment.log_index);
         }
         self.send(pb::manager_message::Kind::Assignment(assignment.into())).await
     }
@@ -256,18 +256,18 @@ fn repeat_hello(kind: AgentKind, last_hello: &mut Option<pb::Hello>, view: &View
     }
 }
 
-/// Returns the request with a revision that contains every order to stop from before it; `None` without a quorum.
+/// Returns the request with a log index that contains every order to stop from before it; `None` without a quorum.
 async fn read_for_lease(proposer: Proposer, sequence: u64) -> Option<(u64, u64)> {
     Some((sequence, proposer.read_linearizable().await.ok()?.index()))
 }
 
-/// Waits until all nodes have applied the assignments up to the awaited revision.
-async fn wait_for_revision(applied_by_all: &mut watch::Receiver<u64>, awaited_revision: Option<u64>) -> u64 {
-    let Some(awaited_revision) = awaited_revision else { return std::future::pending().await };
+/// Waits until all nodes have applied the assignments up to the awaited log index.
+async fn wait_for_index(applied_by_all: &mut watch::Receiver<u64>, awaited_index: Option<u64>) -> u64 {
+    let Some(awaited_index) = awaited_index else { return std::future::pending().await };
     let result =
-        applied_by_all.wait_for(|revision| *revision >= awaited_revision).await.map(|revision| *revision);
+        applied_by_all.wait_for(|log_index| *log_index >= awaited_index).await.map(|log_index| *log_index);
     match result {
-        Ok(revision) => revision,
+        Ok(log_index) => log_index,
         // The manager and this session are stopping.
         Err(_) => std::future::pending().await,
     }

@@ -76,7 +76,7 @@ impl NetworkController {
             ipv6_proxy: Ipv6Proxy::default(),
             locals,
             overlay_lock: Mutex::default(),
-            revision: AtomicU64::default(),
+            log_index: AtomicU64::default(),
             reconciler: Mutex::default(),
             state: Mutex::new(State {
                 pools,

@@ -59,8 +59,8 @@ pub(crate) struct NetworkController {
     /// Held while overlays are created or removed, so that no two calls create the same one.
     pub(crate) overlay_lock: Mutex<()>,
     pub(crate) state: Mutex<State>,
-    /// The caller's revision of the configuration applied last.
-    pub(crate) revision: AtomicU64,
+    /// The caller's log index of the configuration applied last.
+    pub(crate) log_index: AtomicU64,
     /// Locked after `overlay_lock` and before all other locks.
     pub(crate) reconciler: Mutex<Reconciler>,
 }

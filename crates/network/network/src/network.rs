@@ -233,14 +233,14 @@ impl Network {
         self.controller.redirects.listeners.subscribe()
     }
 
-    /// Sets the caller's revision of the configuration applied last, for [`Network::revision`].
-    pub fn set_revision(&self, revision: u64) {
-        self.controller.revision.store(revision, Ordering::Relaxed);
+    /// Sets the caller's log index of the configuration applied last, for [`Network::log_index`].
+    pub fn set_log_index(&self, log_index: u64) {
+        self.controller.log_index.store(log_index, Ordering::Relaxed);
     }
 
-    /// Returns the revision set last; 0 if none was set.
-    pub fn revision(&self) -> u64 {
-        self.controller.revision.load(Ordering::Relaxed)
+    /// Returns the log index set last; 0 if none was set.
+    pub fn log_index(&self) -> u64 {
+        self.controller.log_index.load(Ordering::Relaxed)
     }
 
     /// Sets the ports on which services are published. [`Network::report`] tells which of them the host's firewall

@@ -2,7 +2,7 @@
 //! IDENTITY`, until standard input closes.
 //!
 //! To the cluster they are ordinary nodes, but their containers do not exist. `IDENTITY` is the directory with the
-//! identity of the manager, which is needed to query the revisions applied by its nodes. The program prints `ready`
+//! identity of the manager, which is needed to query the log indexes applied by its nodes. The program prints `ready`
 //! once all nodes are connected. For each line on standard input, it prints the microseconds from the detection that
 //! the next replica is healthy until every node of the manager has applied its endpoint.
 
@@ -69,15 +69,15 @@ async fn main() -> Result<()> {
         let connection = Connection { tls, address, managers: vec![manager.clone()] };
         agents.spawn(agent.run(connection, stopped.clone()));
     }
-    let mut applied_revision = watch_applied_revision(manager, Path::new(identity_dir)).await?;
-    applied_revision.wait_for(|revision| *revision > 0).await?;
+    let mut applied_index = watch_applied_index(manager, Path::new(identity_dir)).await?;
+    applied_index.wait_for(|log_index| *log_index > 0).await?;
     write_line("ready")?;
     let (request_sender, mut requests) = tokio::sync::mpsc::channel(1);
     std::thread::spawn(move || std::io::stdin().lines().try_for_each(|_| request_sender.blocking_send(())));
     while requests.recv().await.is_some() {
         *events.state() = ReplicaProgress::default();
         write_line("watching")?;
-        let time = tokio::time::timeout(TIMEOUT, next_replica(&events, &mut applied_revision)).await??;
+        let time = tokio::time::timeout(TIMEOUT, next_replica(&events, &mut applied_index)).await??;
         write_line(&time.as_micros().to_string())?;
     }
     Ok(())
@@ -144,32 +144,29 @@ fn now() -> Timestamp {
     Timestamp(i64::try_from(since_epoch.as_nanos()).unwrap_or(i64::MAX))
 }
 
-/// Watches the revision that all nodes of a manager have applied.
-async fn watch_applied_revision(manager: &str, identity_dir: &Path) -> Result<watch::Receiver<u64>> {
+/// Watches the log index that all nodes of a manager have applied.
+async fn watch_applied_index(manager: &str, identity_dir: &Path) -> Result<watch::Receiver<u64>> {
     let tls = Tls::new(NodeIdentity::load(&KeyStore::at(identity_dir))?);
     let mut client = DispatcherClient::new(identity::channel(manager, &tls));
     let mut messages = client.watch_settled(pb::WatchAppliedRequest {}).await?.into_inner();
     let (sender, receiver) = watch::channel(0);
     tokio::spawn(async move {
         while let Ok(Some(message)) = messages.message().await {
-            sender.send_replace(message.revision);
+            sender.send_replace(message.log_index);
         }
     });
     Ok(receiver)
 }
 
-async fn next_replica(
-    events: &ReplicaEvents,
-    applied_revision: &mut watch::Receiver<u64>,
-) -> Result<Duration> {
-    let (start, revision) = loop {
+async fn next_replica(events: &ReplicaEvents, applied_index: &mut watch::Receiver<u64>) -> Result<Duration> {
+    let (start, log_index) = loop {
         let changed = events.changed.notified();
-        if let ReplicaProgress { healthy_at: Some(start), revision: Some(revision) } = *events.state() {
-            break (start, revision);
+        if let ReplicaProgress { healthy_at: Some(start), log_index: Some(log_index) } = *events.state() {
+            break (start, log_index);
         }
         changed.await;
     };
-    applied_revision.wait_for(|applied| *applied >= revision).await?;
+    applied_index.wait_for(|applied| *applied >= log_index).await?;
     Ok(start.elapsed())
 }
 
@@ -184,8 +181,8 @@ struct ReplicaEvents {
 struct ReplicaProgress {
     /// The time at which the replica became healthy, just before its node reports it.
     healthy_at: Option<Instant>,
-    /// The first revision with the replica's endpoint.
-    revision: Option<u64>,
+    /// The first log index with the replica's endpoint.
+    log_index: Option<u64>,
 }
 
 impl ReplicaEvents {
@@ -301,8 +298,9 @@ impl Runtime for SimulatedHost {
         // In both kinds of networks, the endpoint is added when the task starts to serve.
         if change.overlays.values().any(|overlay| !overlay.endpoints.added.is_empty()) {
             self.events.update(|progress| {
-                progress.revision =
-                    Some(progress.revision.map_or(change.revision, |revision| revision.min(change.revision)));
+                progress.log_index = Some(
+                    progress.log_index.map_or(change.log_index, |log_index| log_index.min(change.log_index)),
+                );
             });
         }
         Ok(())

@@ -20,7 +20,7 @@ use crate::lease::Leases;
 use crate::legacy::{NetworkReports, VolumeTransfers};
 use crate::logs::LogStreams;
 use crate::network_reconciler::{self, NetworkSnapshot};
-use crate::network_state::JOURNAL_REVISION;
+use crate::network_state::JOURNAL_INDEX;
 use crate::recovery::recover_status;
 use crate::runner::{self, Runner, StatusReport};
 use crate::runtime::{self, Runtime, TaskAssignment, TaskContainer};
@@ -55,7 +55,7 @@ pub struct Agent {
     runtime: Arc<dyn Runtime>,
     /// Shared with the task that writes the journal, which is slow compared to the main loop.
     state: Arc<AgentState>,
-    revision: u64,
+    log_index: u64,
     sequence: u64,
     is_dirty: bool,
     journal: Journal,
@@ -74,7 +74,7 @@ pub struct Agent {
     /// The latest assignments that affect networks.
     networks: watch::Sender<NetworkSnapshot>,
     applied: watch::Sender<u64>,
-    /// The log revision that all live nodes have applied.
+    /// The log index that all live nodes have applied.
     applied_by_all: watch::Sender<u64>,
     managers: watch::Sender<Vec<String>>,
     /// The managers in the assignments, with their addresses.
@@ -97,7 +97,7 @@ pub struct Agent {
     observer: Option<AssignmentObserver>,
 }
 
-/// Receives the revision and all items of an agent after each assignment.
+/// Receives the log index and all items of an agent after each assignment.
 #[cfg(feature = "simulation")]
 type AssignmentObserver = Box<dyn FnMut(u64, &wire::assignment::AssignmentItems) + Send + Sync>;
 
@@ -123,7 +123,7 @@ impl Agent {
             config,
             runtime,
             state: Arc::new(state),
-            revision: 0,
+            log_index: 0,
             sequence: 0,
             is_dirty: false,
             journal,
@@ -246,10 +246,8 @@ impl Agent {
         self.update_managers();
         self.update_bound_volumes();
         if !self.state.items.is_empty() {
-            self.networks.send_replace(NetworkSnapshot {
-                revision: JOURNAL_REVISION,
-                items: self.state.items.clone(),
-            });
+            self.networks
+                .send_replace(NetworkSnapshot { log_index: JOURNAL_INDEX, items: self.state.items.clone() });
         }
     }
 
@@ -315,7 +313,7 @@ impl Agent {
             }
             pb::manager_message::Kind::LogsEnd(end) => self.logs.cancel(&end.id),
             pb::manager_message::Kind::AppliedByAll(applied) => {
-                self.applied_by_all.send_modify(|revision| *revision = applied.revision.max(*revision));
+                self.applied_by_all.send_modify(|log_index| *log_index = applied.log_index.max(*log_index));
             }
         }
     }
@@ -331,7 +329,7 @@ impl Agent {
             return;
         }
         self.sequence = assignment.sequence;
-        self.revision = assignment.revision;
+        self.log_index = assignment.log_index;
         let is_complete = assignment.sequence == 0;
         let affects_networks = assignment.affects_networks();
         let affects_nodes = assignment.affects_nodes();
@@ -340,7 +338,7 @@ impl Agent {
         }
         assignment.apply(&mut Arc::make_mut(&mut self.state).items);
         #[cfg(feature = "simulation")]
-        self.observer.iter_mut().for_each(|observe| observe(self.revision, &self.state.items));
+        self.observer.iter_mut().for_each(|observe| observe(self.log_index, &self.state.items));
         self.is_dirty = true;
         self.reconcile();
         if is_complete {
@@ -352,8 +350,8 @@ impl Agent {
             self.assigned_managers.send_replace(self.manager_nodes.borrow().values().cloned().collect());
         }
         if affects_networks {
-            let (revision, items) = (self.revision, self.state.items.clone());
-            self.networks.send_replace(NetworkSnapshot { revision, items });
+            let (log_index, items) = (self.log_index, self.state.items.clone());
+            self.networks.send_replace(NetworkSnapshot { log_index, items });
         }
     }
 
@@ -369,14 +367,14 @@ impl Agent {
         for item in state.items.values() {
             // Task keys sort before all others.
             let AssignmentItem::Task(task) = item else { break };
-            match (self.assignments.get(&task.id), task_assignment(task, self.revision, &state.items)) {
+            match (self.assignments.get(&task.id), task_assignment(task, self.log_index, &state.items)) {
                 (Some(sender), Some(assignment)) => update_assignment(sender, assignment),
                 // The spec and networks are not needed to stop a task.
                 (Some(sender), None) => {
                     let previous = sender.borrow().clone();
                     update_assignment(
                         sender,
-                        TaskAssignment { task: task.clone(), revision: self.revision, ..previous },
+                        TaskAssignment { task: task.clone(), log_index: self.log_index, ..previous },
                     );
                 }
                 (None, Some(assignment)) if self.may_have_run_already(&assignment) => {}
@@ -393,7 +391,7 @@ impl Agent {
     /// Returns `true` if the task has to wait for the status that the managers have. After a power loss, the journal may
     /// show the task of a job as new although it has run. A task that is only to be prepared may be such a task.
     fn may_have_run_already(&self, assignment: &TaskAssignment) -> bool {
-        assignment.revision == 0
+        assignment.log_index == 0
             && matches!(assignment.task.desired_state, TaskState::Ready | TaskState::Complete)
             && !self.existing_containers.contains_key(&assignment.task.id)
     }

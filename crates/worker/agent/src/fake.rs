@@ -338,5 +338,5 @@ pub(crate) fn assignment(text: &str) -> TaskAssignment {
     let view = testkit::notation::parse(&format!("web : {text}"));
     let task = view.tasks().next().expect("the words name a task").clone();
     let spec = view.template(task.template_id()).expect("a task has its spec").clone();
-    TaskAssignment { task, spec, networks: Vec::new(), secrets: Vec::new(), revision: 1 }
+    TaskAssignment { task, spec, networks: Vec::new(), secrets: Vec::new(), log_index: 1 }
 }

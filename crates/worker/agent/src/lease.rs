@@ -123,7 +123,7 @@ impl Leases {
     pub fn add(&mut self, assignment: &TaskAssignment) -> Option<Lease> {
         let timeout = assignment.spec.service_labels.extensions().fencing_timeout?;
         let (task, now) = (assignment.task.id, (self.clock)());
-        if assignment.revision != 0 {
+        if assignment.log_index != 0 {
             self.unjournaled.insert(task);
         }
         let stored = self.stored.remove(&task).filter(|wall| *wall <= now).and_then(|wall| {

@@ -15,7 +15,7 @@ use crate::network_state::{Backend, Peer, ServiceEndpoint};
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NetworkChange {
     /// The log index of the resulting state.
-    pub revision: u64,
+    pub log_index: u64,
     pub overlays: BTreeMap<NetworkId, OverlayChange>,
     pub ports: BTreeMap<(u16, Protocol), EndpointDelta<Backend>>,
     /// The backends of services with routes.
@@ -62,11 +62,11 @@ impl NetworkChange {
     /// ports differ.
     pub fn between(
         own_node: NodeId,
-        revision: u64,
+        log_index: u64,
         before: &AssignmentItems,
         after: &AssignmentItems,
     ) -> Option<Self> {
-        let mut change = Self { revision, ..Self::default() };
+        let mut change = Self { log_index, ..Self::default() };
         let context = NetworkContext { own_node, items: after };
         for (old, new) in differences(before, after) {
             match (old, new) {
@@ -358,7 +358,7 @@ mod tests {
 
             let mut changed_virtual_ips = virtual_ips(&former);
             let mut changed = former;
-            changed.revision = change.revision;
+            changed.log_index = change.log_index;
             for overlay in &mut changed.overlays {
                 let Some(OverlayChange { peers, endpoints, backends }) = change.overlays.get(&overlay.id) else { continue };
                 apply_delta(&mut overlay.peers, peers);
@@ -421,7 +421,7 @@ mod tests {
             spec: model::SecretSpec::default(),
         };
         for irrelevant in [node(2, Some("m:2377".into())), AssignmentItem::Secret(secret.into())] {
-            let unchanged = NetworkChange { revision: 2, ..NetworkChange::default() };
+            let unchanged = NetworkChange { log_index: 2, ..NetworkChange::default() };
             assert_eq!(between(&with(irrelevant)), Some(unchanged));
         }
         for after in [

@@ -7,7 +7,7 @@ use model::NodeId;
 use tokio::sync::watch;
 use wire::assignment::AssignmentItems;
 
-use crate::network_state::JOURNAL_REVISION;
+use crate::network_state::JOURNAL_INDEX;
 use crate::runtime::{Error, Runtime};
 use crate::{NetworkChange, NetworkState};
 
@@ -17,7 +17,7 @@ const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 /// The assignments of a node at a log index.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct NetworkSnapshot {
-    pub revision: u64,
+    pub log_index: u64,
     pub items: AssignmentItems,
 }
 
@@ -39,14 +39,14 @@ pub(crate) async fn reconcile(
         } else if snapshots.changed().await.is_err() {
             return;
         }
-        let NetworkSnapshot { revision, items } = snapshots.borrow_and_update().clone();
-        let result = apply(own_node, &*runtime, applied_items.take(), revision, &items).await;
+        let NetworkSnapshot { log_index, items } = snapshots.borrow_and_update().clone();
+        let result = apply(own_node, &*runtime, applied_items.take(), log_index, &items).await;
         failed = result.is_err();
         match result {
             Ok(()) => {
                 // The routes of the proxy may differ from those in the items of the journal, which has none.
-                applied_items = (revision != JOURNAL_REVISION).then_some(items);
-                applied.send_replace(revision);
+                applied_items = (log_index != JOURNAL_INDEX).then_some(items);
+                applied.send_replace(log_index);
             }
             Err(error) => tracing::warn!(%error, "could not configure the networks, retrying"),
         }
@@ -58,11 +58,11 @@ async fn apply(
     own_node: NodeId,
     runtime: &dyn Runtime,
     applied_items: Option<AssignmentItems>,
-    revision: u64,
+    log_index: u64,
     items: &AssignmentItems,
 ) -> Result<(), Error> {
     let change =
-        applied_items.and_then(|previous| NetworkChange::between(own_node, revision, &previous, items));
+        applied_items.and_then(|previous| NetworkChange::between(own_node, log_index, &previous, items));
     if let Some(change) = change {
         match runtime.change_networks(change).await {
             Ok(()) => return Ok(()),
@@ -71,7 +71,7 @@ async fn apply(
             }
         }
     }
-    runtime.apply_networks(NetworkState::from_items(own_node, revision, items)).await
+    runtime.apply_networks(NetworkState::from_items(own_node, log_index, items)).await
 }
 
 #[cfg(test)]
@@ -125,11 +125,11 @@ mod tests {
         let fake = Arc::new(FakeRuntime::default());
         let snapshots = watch::channel(NetworkSnapshot::default()).0;
         let applied = watch::channel(0).0;
-        let mut applied_revision = applied.subscribe();
+        let mut applied_index = applied.subscribe();
         let reconciler = tokio::spawn(reconcile(OWN, fake.clone(), snapshots.subscribe(), applied));
-        let mut send_snapshot = async |revision: u64, tasks: u8| {
-            snapshots.send_replace(NetworkSnapshot { revision, items: items(tasks) });
-            let is_applied = applied_revision.wait_for(|current| *current == revision);
+        let mut send_snapshot = async |log_index: u64, tasks: u8| {
+            snapshots.send_replace(NetworkSnapshot { log_index, items: items(tasks) });
+            let is_applied = applied_index.wait_for(|current| *current == log_index);
             drop(tokio::time::timeout(TIMEOUT, is_applied).await.unwrap().unwrap());
             (fake.applied().len(), fake.changed().len())
         };
@@ -142,7 +142,7 @@ mod tests {
         assert_eq!(send_snapshot(10, 1).await, (2, 2));
 
         let change = fake.changed().pop().unwrap();
-        assert_eq!((change.revision, change.overlays[&NET].peers.removed.len()), (10, 2));
+        assert_eq!((change.log_index, change.overlays[&NET].peers.removed.len()), (10, 2));
         drop(snapshots);
         tokio::time::timeout(TIMEOUT, reconciler).await.unwrap().unwrap();
     }

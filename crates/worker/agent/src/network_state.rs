@@ -17,7 +17,7 @@ use wire::assignment::{
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NetworkState {
     /// The log index at which the state was computed.
-    pub revision: u64,
+    pub log_index: u64,
     /// The overlay networks that the node participates in.
     pub overlays: Vec<Overlay>,
     /// The ports published on every node.
@@ -147,12 +147,12 @@ impl Backend {
     }
 }
 
-/// The revision of a state that was read from the journal.
-pub(crate) const JOURNAL_REVISION: u64 = 0;
+/// The log index of a state that was read from the journal.
+pub(crate) const JOURNAL_INDEX: u64 = 0;
 
 impl NetworkState {
     /// Derives the state of node `own_node` from its assignments.
-    pub fn from_items(own_node: NodeId, revision: u64, items: &AssignmentItems) -> Self {
+    pub fn from_items(own_node: NodeId, log_index: u64, items: &AssignmentItems) -> Self {
         let nodes: BTreeMap<NodeId, &AssignedNode> = items
             .values()
             .filter_map(
@@ -206,12 +206,12 @@ impl NetworkState {
         let ingress = ingress.map(|network| endpoints_on(network.id)).unwrap_or_default();
         let serving = serving_by_service(ingress);
         Self {
-            revision,
+            log_index,
             overlays,
             ports: ports(items, &serving),
             policies: policies(items),
             networks: networks.iter().map(to_model).collect(),
-            routing: (revision != JOURNAL_REVISION).then(|| routing(items, &serving)),
+            routing: (log_index != JOURNAL_INDEX).then(|| routing(items, &serving)),
             task_stacks: task_stacks(items),
             lost_tasks: endpoints
                 .values()

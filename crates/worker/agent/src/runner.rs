@@ -58,7 +58,7 @@ pub(crate) struct Runner {
     pub volume_gate: VolumeGate,
     /// Absent without fencing.
     pub lease: Option<Lease>,
-    /// The log revision that all live nodes have applied.
+    /// The log index that all live nodes have applied.
     pub applied_by_all: watch::Receiver<u64>,
     pub clock: fn() -> Timestamp,
 }
@@ -311,11 +311,11 @@ impl Runner {
         if assignment.task.addresses.is_empty() || !assignment.task.desired_state.is_stop() {
             return;
         }
-        let mut applied_revision = self.applied_by_all.clone();
-        // The assignment may come from an old journal, so any revision sent by a manager is sufficient.
-        let revision =
-            if mutant::is_active("stop-before-withdrawal") { 0 } else { assignment.revision.max(1) };
-        let withdrawn = applied_revision.wait_for(|applied| *applied >= revision);
+        let mut applied_index = self.applied_by_all.clone();
+        // The assignment may come from an old journal, so any log index sent by a manager is sufficient.
+        let log_index =
+            if mutant::is_active("stop-before-withdrawal") { 0 } else { assignment.log_index.max(1) };
+        let withdrawn = applied_index.wait_for(|applied| *applied >= log_index);
         if tokio::time::timeout(ENDPOINT_REMOVAL_TIMEOUT, withdrawn).await.is_err() {
             let task = assignment.task.id;
             tracing::warn!(%task, "stopping a task although some nodes may still route traffic to it");

@@ -116,8 +116,8 @@ pub struct TaskAssignment {
     pub networks: Vec<wire::assignment::AssignedNetwork>,
     /// The secrets and configs of the task, as far as they are known to this node.
     pub secrets: Vec<Arc<Secret>>,
-    /// The revision of the assignment; 0 if it was read from the journal.
-    pub revision: u64,
+    /// The log index of the assignment; 0 if it was read from the journal.
+    pub log_index: u64,
 }
 
 impl TaskAssignment {
@@ -125,7 +125,7 @@ impl TaskAssignment {
     /// power loss it may show a task as new that has ended since, and whose bound volumes may have moved.
     pub(crate) fn needs_manager(&self) -> bool {
         let is_missing_secrets = self.secrets.len() < self.spec.task.container.secrets.len();
-        self.revision == 0 && (is_missing_secrets || !self.task.volumes.is_empty())
+        self.log_index == 0 && (is_missing_secrets || !self.task.volumes.is_empty())
     }
 
     /// Returns the name of the task's container.

@@ -27,7 +27,7 @@ pub(crate) struct SessionSender {
     unsent: BTreeMap<TaskId, TaskStatus>,
     in_flight: Option<u64>,
     next_report: u64,
-    /// The last acknowledged revision.
+    /// The last acknowledged log index.
     applied: u64,
     _session_guard: oneshot::Sender<()>,
 }
@@ -81,7 +81,7 @@ impl SessionSender {
     /// Sends the queued statuses. Only one batch is in flight at a time; further statuses are collected for the next
     /// one.
     pub fn flush(&mut self, applied: u64) {
-        if self.applied != applied && self.try_send(Kind::Applied(pb::Applied { revision: applied })) {
+        if self.applied != applied && self.try_send(Kind::Applied(pb::Applied { log_index: applied })) {
             self.applied = applied;
         }
         if self.in_flight.is_some() || self.unsent.is_empty() {
@@ -137,7 +137,7 @@ mod tests {
         while let Ok(message) = inbox.try_recv() {
             lines.push(match message.kind.unwrap() {
                 Kind::Statuses(batch) => format!("{} of {}", batch.sequence, batch.reports.len()),
-                Kind::Applied(applied) => format!("applied {}", applied.revision),
+                Kind::Applied(applied) => format!("applied {}", applied.log_index),
                 other => panic!("{other:?}"),
             });
         }

@@ -21,9 +21,9 @@ pub(crate) fn desired_tasks(items: &AssignmentItems) -> BTreeSet<TaskId> {
 /// Sends an assignment to a runner if it differs from the previous one.
 pub(crate) fn update_assignment(sender: &watch::Sender<TaskAssignment>, assignment: TaskAssignment) {
     sender.send_if_modified(|current| {
-        let is_confirmed = current.needs_manager() && assignment.revision != 0;
+        let is_confirmed = current.needs_manager() && assignment.log_index != 0;
         let differs =
-            is_confirmed || *current != TaskAssignment { revision: current.revision, ..assignment.clone() };
+            is_confirmed || *current != TaskAssignment { log_index: current.log_index, ..assignment.clone() };
         if differs {
             *current = assignment;
         }
@@ -34,7 +34,7 @@ pub(crate) fn update_assignment(sender: &watch::Sender<TaskAssignment>, assignme
 /// Returns the assignment of a task, once its spec and networks are known.
 pub(crate) fn task_assignment(
     task: &Arc<Task>,
-    revision: u64,
+    log_index: u64,
     items: &AssignmentItems,
 ) -> Option<TaskAssignment> {
     let Some(AssignmentItem::TaskTemplate(spec)) = items.get(&ItemKey::TaskTemplate(task.template_id()))
@@ -55,5 +55,5 @@ pub(crate) fn task_assignment(
         _ => None,
     });
     let secrets = secrets.collect();
-    Some(TaskAssignment { task: task.clone(), spec: spec.clone(), networks, secrets, revision })
+    Some(TaskAssignment { task: task.clone(), spec: spec.clone(), networks, secrets, log_index })
 }

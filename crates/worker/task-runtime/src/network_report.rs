@@ -16,7 +16,7 @@ pub async fn report(
     let parts = network.report().await?;
     Ok(NetworkReport {
         node: node.to_owned(),
-        revision: network.revision(),
+        revision: network.log_index(),
         error: String::new(),
         parts: parts
             .into_iter()

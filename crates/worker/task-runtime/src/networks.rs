@@ -261,7 +261,7 @@ impl Networks {
         let virtual_ips = proxied_services::virtual_ips(&state);
         // Comes before the table, with which the proxy closes the listeners of an earlier daemon.
         let redirected = self.network.set_proxied(proxied_services::destinations(&virtual_ips)).await;
-        self.network.set_revision(state.revision);
+        self.network.set_log_index(state.log_index);
         self.data_path_port.send_replace(overlays.first().map(|overlay| overlay.port));
         self.cluster_networks.send_replace(state.networks.clone());
         self.services.send_replace(named_services(&state));
@@ -272,7 +272,7 @@ impl Networks {
 
     /// Applies added and removed tasks to the networks and published ports.
     pub async fn change(&self, change: NetworkChange) -> Result<(), NetworkError> {
-        let NetworkChange { revision, overlays, ports, routes, lost_tasks } = change;
+        let NetworkChange { log_index, overlays, ports, routes, lost_tasks } = change;
         self.dns_server.apply_changes(&overlays);
         let deltas: Vec<_> = overlays.iter().map(|(id, overlay)| endpoint_delta(*id, overlay)).collect();
         if !deltas.is_empty() {
@@ -295,7 +295,7 @@ impl Networks {
             }
             self.mark_lost(&lost_tasks).await?;
         }
-        self.network.set_revision(revision);
+        self.network.set_log_index(log_index);
         Ok(())
     }
 

@@ -17,10 +17,10 @@ use crate::{Error, pb};
 
 impl From<&Assignment> for pb::Assignment {
     fn from(assignment: &Assignment) -> Self {
-        let Assignment { sequence, revision, put, removed } = assignment;
+        let Assignment { sequence, log_index, put, removed } = assignment;
         Self {
             sequence: *sequence,
-            revision: *revision,
+            log_index: *log_index,
             put: put.iter().map(pb::Item::from).collect(),
             removed: removed.iter().map(|key| pb::ItemKey::from(*key)).collect(),
         }
@@ -31,10 +31,10 @@ impl TryFrom<pb::Assignment> for Assignment {
     type Error = Error;
 
     fn try_from(assignment: pb::Assignment) -> Result<Self, Error> {
-        let pb::Assignment { sequence, revision, put, removed } = assignment;
+        let pb::Assignment { sequence, log_index, put, removed } = assignment;
         Ok(Self {
             sequence,
-            revision,
+            log_index,
             put: convert_list(put, "put")?,
             removed: convert_list(removed, "removed")?,
         })

@@ -59,16 +59,16 @@ impl RawSession {
         }
     }
 
-    /// Returns the next revision that all live nodes have applied, if the manager sends one in time.
-    async fn next_applied_revision(&mut self, timeout: Duration) -> Option<u64> {
-        let next_revision = async {
+    /// Returns the next log index that all live nodes have applied, if the manager sends one in time.
+    async fn next_applied_index(&mut self, timeout: Duration) -> Option<u64> {
+        let next_index = async {
             loop {
                 if let Down::AppliedByAll(applied) = self.receive().await.unwrap() {
-                    return applied.revision;
+                    return applied.log_index;
                 }
             }
         };
-        tokio::time::timeout(timeout, next_revision).await.ok()
+        tokio::time::timeout(timeout, next_index).await.ok()
     }
 
     /// Reports task states, and waits until they are stored.
@@ -265,7 +265,7 @@ async fn manager_whose_log_has_stopped_ends_its_sessions() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn node_may_stop_a_task_once_all_ready_nodes_have_applied_the_revision() {
+async fn node_may_stop_a_task_once_all_ready_nodes_have_applied_the_log_index() {
     let cluster = Cluster::bootstrap().await;
     let (server, other) = (cluster.serve().await, cluster.serve().await);
     let managers = [(node_id("m1"), server.address.clone()), (node_id("m2"), other.address.clone())];
@@ -288,18 +288,18 @@ async fn node_may_stop_a_task_once_all_ready_nodes_have_applied_the_revision() {
     let mut node = cluster.node("w1");
     node.status.address = Some("192.0.2.77".parse().unwrap());
     cluster.put(vec![Change::Put(task.into()), Change::Put(node.into())]).await;
-    let revision = cluster.view().index();
+    let log_index = cluster.view().index();
 
-    owner_session.send(Up::Applied(pb::Applied { revision })).await;
+    owner_session.send(Up::Applied(pb::Applied { log_index })).await;
     assert_eq!(
-        owner_session.next_applied_revision(Duration::from_millis(300)).await,
+        owner_session.next_applied_index(Duration::from_millis(300)).await,
         None,
         "the other has not said so"
     );
-    other_session.send(Up::Applied(pb::Applied { revision })).await;
-    assert!(owner_session.next_applied_revision(TIMEOUT).await.is_some_and(|applied| applied >= revision));
+    other_session.send(Up::Applied(pb::Applied { log_index })).await;
+    assert!(owner_session.next_applied_index(TIMEOUT).await.is_some_and(|applied| applied >= log_index));
     assert_eq!(
-        other_session.next_applied_revision(Duration::from_millis(100)).await,
+        other_session.next_applied_index(Duration::from_millis(100)).await,
         None,
         "it has nothing to stop"
     );
@@ -320,27 +320,27 @@ async fn later_stop_does_not_delay_an_earlier_one() {
         ["w1", "w2"].iter().all(|name| cluster.node(name).status.state == model::NodeState::Ready)
     })
     .await;
-    let mut revisions = Vec::new();
+    let mut log_indexes = Vec::new();
     for (at, task) in cluster.tasks().into_iter().enumerate() {
         let mut task = (*task).clone();
         task.desired_state = TaskState::Shutdown;
         let mut node = cluster.node("w1");
         node.status.address = Some([192, 0, 2, 70 + at as u8].into());
         cluster.put(vec![Change::Put(task.into()), Change::Put(node.into())]).await;
-        revisions.push(cluster.view().index());
+        log_indexes.push(cluster.view().index());
         // The manager sends each change in its own message.
-        while !matches!(owner_session.receive().await.unwrap(), Down::Assignment(told) if told.revision >= revisions[at])
+        while !matches!(owner_session.receive().await.unwrap(), Down::Assignment(told) if told.log_index >= log_indexes[at])
         {
         }
     }
 
-    owner_session.send(Up::Applied(pb::Applied { revision: revisions[1] })).await;
-    other_session.send(Up::Applied(pb::Applied { revision: revisions[0] })).await;
+    owner_session.send(Up::Applied(pb::Applied { log_index: log_indexes[1] })).await;
+    other_session.send(Up::Applied(pb::Applied { log_index: log_indexes[0] })).await;
 
-    let applied = owner_session.next_applied_revision(TIMEOUT).await;
+    let applied = owner_session.next_applied_index(TIMEOUT).await;
     assert!(
-        applied.is_some_and(|applied| (revisions[0]..revisions[1]).contains(&applied)),
-        "{applied:?} {revisions:?}"
+        applied.is_some_and(|applied| (log_indexes[0]..log_indexes[1]).contains(&applied)),
+        "{applied:?} {log_indexes:?}"
     );
 }
 

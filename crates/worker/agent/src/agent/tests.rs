@@ -35,7 +35,7 @@ fn items_of(assigned: &TaskAssignment) -> Vec<AssignmentItem> {
 }
 
 fn assignment(sequence: u64, put: Vec<AssignmentItem>, removed: Vec<ItemKey>) -> Assignment {
-    Assignment { sequence, revision: 1, put, removed }
+    Assignment { sequence, log_index: 1, put, removed }
 }
 
 /// Runs the agent's loop until the condition holds.

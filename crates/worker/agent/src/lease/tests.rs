@@ -10,7 +10,7 @@ thread_local!(static WALL: Cell<Timestamp> = const { Cell::new(Timestamp(1 << 60
 
 /// Returns a task with fencing, as the journal has it.
 fn assignment() -> TaskAssignment {
-    let mut assignment = TaskAssignment { revision: 0, ..fake::assignment("1→a running") };
+    let mut assignment = TaskAssignment { log_index: 0, ..fake::assignment("1→a running") };
     Arc::make_mut(&mut assignment.spec).service_labels.insert("drover.fencing.timeout".into(), "1h".into());
     assignment
 }

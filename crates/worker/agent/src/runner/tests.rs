@@ -156,7 +156,7 @@ async fn running_container_is_stopped_and_its_exit_code_reported() {
     assert!(scenario.withdraw().await.is_clean());
 }
 
-/// Returns a running task with an address known to other nodes, whose desired state becomes `Shutdown` in revision 7.
+/// Returns a running task with an address known to other nodes, whose desired state becomes `Shutdown` at log index 7.
 async fn stopping_with_endpoint() -> Scenario {
     let mut scenario = Scenario::begin("1→a assigned");
     scenario.expect_reports(UP_TO_RUNNING).await;
@@ -166,7 +166,7 @@ async fn stopping_with_endpoint() -> Scenario {
         task.desired_state = Shutdown;
         let (network, address) = (model::NetworkId::from_bits(1), [10, 0, 0, 2].into());
         task.addresses = [model::TaskAddress { network, address }].into();
-        (assignment.task, assignment.revision) = (task.into(), 7);
+        (assignment.task, assignment.log_index) = (task.into(), 7);
     });
     scenario
 }
@@ -178,7 +178,7 @@ async fn container_stops_after_all_nodes_remove_its_endpoint_and_requests_drain(
     let early_report = tokio::time::timeout(ENDPOINT_REMOVAL_TIMEOUT / 4, scenario.reports.recv()).await;
     assert!(
         early_report.is_err() && !scenario.fake.calls().contains(&"drained"),
-        "not every node has applied the revision"
+        "not every node has applied the log index"
     );
 
     scenario.applied_by_all.send_replace(7);

@@ -44,7 +44,7 @@ fn parse_assignment(task: &str) -> TaskAssignment {
     let mut spec = view.template(known.template_id()).unwrap().clone();
     let written: engine_json::TaskSpec = engine_json::decode(task.as_bytes()).unwrap();
     Arc::make_mut(&mut spec).task = written.try_into().unwrap();
-    TaskAssignment { task: known, spec, networks: Vec::new(), secrets: Vec::new(), revision: 1 }
+    TaskAssignment { task: known, spec, networks: Vec::new(), secrets: Vec::new(), log_index: 1 }
 }
 
 fn host() -> HostProperties {

@@ -157,7 +157,7 @@ impl Drop for Host {
     }
 }
 
-fn state(revision: u64, services: Vec<NamedService>, members: Vec<ServiceEndpoint>) -> agent::NetworkState {
+fn state(log_index: u64, services: Vec<NamedService>, members: Vec<ServiceEndpoint>) -> agent::NetworkState {
     let overlay = agent::Overlay {
         id: BACK,
         name: "back".into(),
@@ -174,7 +174,7 @@ fn state(revision: u64, services: Vec<NamedService>, members: Vec<ServiceEndpoin
         endpoints: members,
         attachments: Vec::new(),
     };
-    agent::NetworkState { revision, overlays: vec![overlay], ..agent::NetworkState::default() }
+    agent::NetworkState { log_index, overlays: vec![overlay], ..agent::NetworkState::default() }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -182,7 +182,7 @@ async fn attaching_waits_until_a_removed_network_is_applied_again() {
     let host = Host::new();
     let (networks, _dns_server) = host.open();
     networks.apply(state(1, vec![service(None)], vec![])).await.unwrap();
-    networks.apply(agent::NetworkState { revision: 2, ..agent::NetworkState::default() }).await.unwrap();
+    networks.apply(agent::NetworkState { log_index: 2, ..agent::NetworkState::default() }).await.unwrap();
     let address = OverlayAddress { network_id: BACK.to_string(), address: A, prefix: 24, mac: mac_of(A) };
     let attachment = Attachment { overlays: vec![address], ..Attachment::default() };
 
@@ -264,12 +264,12 @@ async fn containers_are_served_also_after_a_restart_of_the_daemon() {
         ..OverlayChange::default()
     };
     let change =
-        NetworkChange { revision: 4, overlays: [(BACK, overlay)].into(), ..NetworkChange::default() };
+        NetworkChange { log_index: 4, overlays: [(BACK, overlay)].into(), ..NetworkChange::default() };
     networks.change(change).await.unwrap();
     assert_eq!(query(&attached.namespace, "tasks.web"), Ok(vec![5, 7]));
     assert_eq!(query(&attached.namespace, "app_web.4.x"), Err(FAILURE), "nobody has that name");
     assert_eq!(query(&attached.namespace, "app_web.5.x"), Ok(vec![7]));
-    networks.apply(agent::NetworkState { revision: 5, ..agent::NetworkState::default() }).await.unwrap();
+    networks.apply(agent::NetworkState { log_index: 5, ..agent::NetworkState::default() }).await.unwrap();
     assert_eq!(query(&attached.namespace, "web"), Err(FAILURE), "it is foreign without its network");
     networks.detach("c1").await;
 }

@@ -84,7 +84,7 @@ impl dispatcher_server::Dispatcher for Manager {
         &self,
         _: Request<pb::WatchAppliedRequest>,
     ) -> Result<Response<Self::WatchSettledStream>, Status> {
-        Err(Status::unimplemented("no revisions here"))
+        Err(Status::unimplemented("no log indexes here"))
     }
 
     async fn network_reports(

@@ -1,4 +1,4 @@
-//! Tracks the log revision up to which all live nodes have applied changes of their networks.
+//! Tracks the log index up to which all live nodes have applied changes of their networks.
 //!
 //! A task that has to stop is first removed from DNS, virtual IPs and published ports. It is stopped once no live
 //! node routes traffic to it any more. Each manager tracks the nodes of its own sessions and streams the result to
@@ -29,14 +29,14 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 /// The progress of the nodes connected to one manager.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct ManagerReport {
-    /// The revision that all of these nodes have applied.
-    revision: u64,
+    /// The log index that all of these nodes have applied.
+    log_index: u64,
     nodes: Arc<BTreeSet<NodeId>>,
 }
 
-/// The revisions applied by the nodes of the cluster.
+/// The log indexes applied by the nodes of the cluster.
 #[derive(Clone, Default)]
-pub(crate) struct AppliedRevisions {
+pub(crate) struct AppliedIndexes {
     sessions: Arc<Mutex<Sessions>>,
     changed: Arc<Notify>,
     own_report: watch::Sender<ManagerReport>,
@@ -46,18 +46,18 @@ pub(crate) struct AppliedRevisions {
 #[derive(Default)]
 struct Sessions {
     last_number: u64,
-    /// The node and applied revision of each session.
+    /// The node and applied log index of each session.
     active: BTreeMap<u64, (NodeId, u64)>,
 }
 
 /// The entry of a session, which is removed when this is dropped.
 pub(crate) struct SessionTracker {
-    applied_revisions: AppliedRevisions,
+    applied_indexes: AppliedIndexes,
     number: u64,
     progress: AssignmentProgress,
 }
 
-impl AppliedRevisions {
+impl AppliedIndexes {
     /// Starts to track the node of a session.
     pub fn track(&self, node: NodeId) -> SessionTracker {
         let number = self.with_sessions(|sessions| {
@@ -65,10 +65,10 @@ impl AppliedRevisions {
             sessions.active.insert(sessions.last_number, (node, 0));
             sessions.last_number
         });
-        SessionTracker { applied_revisions: self.clone(), number, progress: AssignmentProgress::default() }
+        SessionTracker { applied_indexes: self.clone(), number, progress: AssignmentProgress::default() }
     }
 
-    /// Returns a watch on the revision that all live nodes have applied, which never decreases.
+    /// Returns a watch on the log index that all live nodes have applied, which never decreases.
     pub fn applied_by_all(&self) -> watch::Receiver<u64> {
         self.applied_by_all.subscribe()
     }
@@ -82,12 +82,12 @@ impl AppliedRevisions {
             let report = reports.borrow_and_update().clone();
             let nodes = (last_nodes.as_ref() != Some(&report.nodes))
                 .then(|| pb::NodeIds { ids: report.nodes.iter().map(|node| (*node).into()).collect() });
-            let message = pb::AppliedByNodes { revision: report.revision, nodes };
+            let message = pb::AppliedByNodes { log_index: report.log_index, nodes };
             Some((Ok(message), (reports, Some(report.nodes))))
         })
     }
 
-    /// Updates the own report and the cluster-wide revision until the dispatcher stops.
+    /// Updates the own report and the cluster-wide log index until the dispatcher stops.
     pub async fn run(self, proposer: Proposer, tls: Tls, mut managers: watch::Receiver<ManagerAddresses>) {
         let (report_sender, mut report_receiver) = mpsc::unbounded_channel();
         let mut listeners = JoinSet::new();
@@ -122,7 +122,7 @@ impl AppliedRevisions {
         }
     }
 
-    /// Recomputes the own report and the cluster-wide revision.
+    /// Recomputes the own report and the cluster-wide log index.
     fn update(&self, reports: &mut BTreeMap<String, ManagerReport>, view: store::View) {
         let report = self.with_sessions(|sessions| report(sessions.active.values().copied()));
         self.own_report.send_if_modified(|own_report| {
@@ -151,40 +151,40 @@ impl SessionTracker {
     /// Records an event of the session.
     pub fn update(&mut self, event: impl FnOnce(&mut AssignmentProgress)) {
         event(&mut self.progress);
-        let applied = self.progress.applied_revision();
-        self.applied_revisions.with_sessions(|sessions| {
-            if let Some((_, revision)) = sessions.active.get_mut(&self.number) {
-                *revision = applied;
+        let applied = self.progress.applied_index();
+        self.applied_indexes.with_sessions(|sessions| {
+            if let Some((_, log_index)) = sessions.active.get_mut(&self.number) {
+                *log_index = applied;
             }
         });
-        self.applied_revisions.changed.notify_one();
+        self.applied_indexes.changed.notify_one();
     }
 }
 
 impl Drop for SessionTracker {
     fn drop(&mut self) {
-        self.applied_revisions.with_sessions(|sessions| sessions.active.remove(&self.number));
-        self.applied_revisions.changed.notify_one();
+        self.applied_indexes.with_sessions(|sessions| sessions.active.remove(&self.number));
+        self.applied_indexes.changed.notify_one();
     }
 }
 
 /// Returns the report on these sessions. If a node has two sessions, one of them is stale and has not been closed
-/// yet, so the later revision counts.
+/// yet, so the later log index counts.
 fn report(sessions: impl Iterator<Item = (NodeId, u64)>) -> ManagerReport {
-    let mut revisions: BTreeMap<NodeId, u64> = BTreeMap::new();
+    let mut log_indexes: BTreeMap<NodeId, u64> = BTreeMap::new();
     for (node, applied) in sessions {
-        let revision = revisions.entry(node).or_default();
-        *revision = applied.max(*revision);
+        let log_index = log_indexes.entry(node).or_default();
+        *log_index = applied.max(*log_index);
     }
-    let revision = revisions.values().min().copied().unwrap_or_default();
-    ManagerReport { revision, nodes: Arc::new(revisions.into_keys().collect()) }
+    let log_index = log_indexes.values().min().copied().unwrap_or_default();
+    ManagerReport { log_index, nodes: Arc::new(log_indexes.into_keys().collect()) }
 }
 
-/// Returns the revision that a node has applied, the maximum of what managers report. A revision that was applied
+/// Returns the log index that a node has applied, the maximum of what managers report. A log index that was applied
 /// once stays applied.
 fn applied_by_node<'a>(node: NodeId, reports: impl Iterator<Item = &'a ManagerReport>) -> u64 {
-    let revisions = reports.filter(|report| report.nodes.contains(&node)).map(|report| report.revision);
-    revisions.max().unwrap_or_default()
+    let log_indexes = reports.filter(|report| report.nodes.contains(&node)).map(|report| report.log_index);
+    log_indexes.max().unwrap_or_default()
 }
 
 fn update_report(
@@ -207,7 +207,7 @@ async fn watch_manager(
     let mut client = DispatcherClient::new(identity::channel(&address, &tls));
     while !reports.is_closed() {
         if let Err(status) = receive_reports(&mut client, &address, &reports).await {
-            tracing::debug!(manager = %address, %status, "could not watch the revisions applied by a manager's nodes");
+            tracing::debug!(manager = %address, %status, "could not watch the log indexes applied by a manager's nodes");
         }
         let _stopping = reports.send((address.clone(), None));
         tokio::time::sleep(RETRY_BACKOFF).await;
@@ -221,11 +221,11 @@ async fn receive_reports(
 ) -> Result<(), Status> {
     let mut messages = client.watch_settled(pb::WatchAppliedRequest {}).await?.into_inner();
     let mut nodes = Arc::new(BTreeSet::new());
-    while let Some(pb::AppliedByNodes { revision, nodes: changed }) = messages.message().await? {
+    while let Some(pb::AppliedByNodes { log_index, nodes: changed }) = messages.message().await? {
         if let Some(changed) = changed {
             nodes = Arc::new(changed.ids.into_iter().map(NodeId::from).collect());
         }
-        let report = ManagerReport { revision, nodes: nodes.clone() };
+        let report = ManagerReport { log_index, nodes: nodes.clone() };
         if reports.send((address.to_owned(), Some(report))).is_err() {
             return Ok(());
         }
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn manager_reports_the_revision_of_its_slowest_node() {
+    fn manager_reports_the_log_index_of_its_slowest_node() {
         let cases = [
             (vec![], 0, 0),
             (vec![(1, 9), (2, 7)], 7, 2),
@@ -250,22 +250,22 @@ mod tests {
             (vec![(1, 9), (2, 0)], 0, 2),
         ];
 
-        for (sessions, revision, nodes) in cases {
-            let report = report(sessions.iter().map(|(id, revision)| (node(*id), *revision)));
+        for (sessions, log_index, nodes) in cases {
+            let report = report(sessions.iter().map(|(id, log_index)| (node(*id), *log_index)));
 
-            assert_eq!((report.revision, report.nodes.len()), (revision, nodes), "{sessions:?}");
+            assert_eq!((report.log_index, report.nodes.len()), (log_index, nodes), "{sessions:?}");
         }
     }
 
     #[test]
-    fn applied_revision_of_a_node_is_the_highest_that_any_manager_reports() {
+    fn applied_index_of_a_node_is_the_highest_that_any_manager_reports() {
         let reports = [
-            ManagerReport { revision: 5, nodes: Arc::new([node(1), node(2)].into()) },
-            ManagerReport { revision: 8, nodes: Arc::new([node(2)].into()) },
+            ManagerReport { log_index: 5, nodes: Arc::new([node(1), node(2)].into()) },
+            ManagerReport { log_index: 8, nodes: Arc::new([node(2)].into()) },
         ];
 
-        let revisions = [1, 2, 3].map(|id| applied_by_node(node(id), reports.iter()));
+        let log_indexes = [1, 2, 3].map(|id| applied_by_node(node(id), reports.iter()));
 
-        assert_eq!(revisions, [5, 8, 0], "no manager reports on the third");
+        assert_eq!(log_indexes, [5, 8, 0], "no manager reports on the third");
     }
 }
