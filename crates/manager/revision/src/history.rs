@@ -1,6 +1,5 @@
 //! The revisions as users see them.
 
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use model::{
@@ -9,7 +8,7 @@ use model::{
 };
 use store::View;
 
-use crate::{REVISIONS_MAX, outcome};
+use crate::outcome;
 
 /// Returns the revisions of a service, oldest first. There is at least one.
 pub fn of_service(view: &View, service: &Service, now: Timestamp) -> Vec<Arc<Revision>> {
@@ -27,15 +26,6 @@ pub fn of_stack(view: &View, stack: &str, now: Timestamp) -> Vec<Arc<Revision>> 
     let mut revisions: Vec<_> = removed.cloned().chain(present).collect();
     revisions.sort_by_key(|revision| revision.stack_number);
     revisions
-}
-
-/// Returns the numbers of the revisions that a stack keeps; none if it does not exist.
-pub fn stack_numbers(view: &View, stack: &str) -> RangeInclusive<u32> {
-    let latest = match view.revisions_of_stack(stack, 0..=u32::MAX).next_back() {
-        Some(revision) => revision.stack_number,
-        None => view.services_of_stack(stack).next().is_some().into(),
-    };
-    latest.saturating_sub(REVISIONS_MAX) + 1..=latest
 }
 
 /// Returns the latest revision of a service, with its present outcome.

@@ -10,14 +10,12 @@
 mod history;
 mod outcome;
 mod recording;
+mod retention;
 mod rollback;
 mod stage;
 
-pub use history::{of_service, of_stack, stack_numbers};
+pub use history::{of_service, of_stack};
 pub use recording::{Author, discard, record};
+pub use retention::stack_numbers;
 pub use rollback::{Action, Rollback, RollbackError, Step};
 pub use stage::plan;
-
-/// The number of revisions that a service and a stack keep. A revision of a stack has at most one of each service, so
-/// those of the services suffice to restore those of the stack.
-const REVISIONS_MAX: u32 = 10;

@@ -9,7 +9,7 @@ use model::{
 use store::{Change, Feature, Key, Object, View};
 
 use crate::history::{self, is_same_revision};
-use crate::{REVISIONS_MAX, outcome};
+use crate::{outcome, retention};
 
 /// The longest pause between two writes of a deployment that is known only by its client.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
@@ -137,10 +137,8 @@ impl Recorder<'_> {
     }
 
     fn replace_latest(&self, ended: Revision, next: Revision) -> Vec<Change> {
-        let is_expired =
-            |revision: &&Arc<Revision>| revision.id.number + REVISIONS_MAX <= ended.id.number + 1;
         let mut changes: Vec<_> =
-            self.view.revisions_of_service(ended.id.service).take_while(is_expired).map(delete).collect();
+            retention::expired(self.view, &ended, &next).into_iter().map(delete).collect();
         changes.push(put(next));
         if self.view.revision(ended.id).is_none_or(|stored| **stored != ended) {
             changes.push(put(ended));
@@ -183,7 +181,7 @@ impl Recorder<'_> {
                     && (*is_deployment || self.now.duration_since(last.at) <= PAUSE_MAX)
             })
         };
-        let numbers = history::stack_numbers(self.view, stack);
+        let numbers = retention::recent_stack_numbers(self.view, stack);
         let next = numbers.end() + 1;
         numbers.rev().take_while(|number| *number > after).find(is_own).unwrap_or(next)
     }

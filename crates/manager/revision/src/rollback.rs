@@ -7,6 +7,7 @@ use model::{Condition, Revision, RevisionOutcome, Service, ServiceSpec, Timestam
 use store::View;
 
 use crate::history::{self, is_same_revision, with_unrecorded_values};
+use crate::retention;
 
 /// The plan of a rollback.
 #[derive(Debug, Clone)]
@@ -89,7 +90,7 @@ impl Rollback {
 
     /// Plans the return of a stack to one of its revisions, by default the newest earlier one that has succeeded.
     pub fn of_stack(view: &View, name: &str, to: Option<u32>, now: Timestamp) -> Result<Self, RollbackError> {
-        let numbers = history::stack_numbers(view, name);
+        let numbers = retention::stack_numbers(view, name);
         let stack = Stack { view, name, revisions: history::of_stack(view, name, now) };
         let latest = *numbers.end();
         let kept: Vec<u32> = numbers.filter(|number| stack.introduced_by(*number).next().is_some()).collect();
@@ -151,10 +152,11 @@ impl Stack<'_> {
     /// Returns `true` if the changes of a revision have succeeded, and all specs that a rollback to it would write.
     fn has_succeeded(&self, number: u32) -> bool {
         let steps = self.steps(number);
-        let written = steps.iter().filter_map(|step| step.action.target());
-        written
-            .chain(self.introduced_by(number))
-            .all(|revision| revision.outcome == RevisionOutcome::Succeeded)
+        let mut written = steps.iter().filter_map(|step| step.action.target());
+        written.all(|revision| revision.outcome == RevisionOutcome::Succeeded)
+            && self
+                .introduced_by(number)
+                .all(|revision| retention::is_successful_release(self.view, revision))
     }
 
     /// Returns the services that existed in a revision, by name.

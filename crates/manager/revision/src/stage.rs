@@ -7,7 +7,7 @@ use model::{Revision, RevisionAction, RevisionOutcome, ServiceId, Timestamp};
 use store::{Change, Draft, Env, Key, ServiceExtent, Touched, View, named_object_differences};
 
 use crate::recording::{Author, Recorder, discard};
-use crate::{history, outcome};
+use crate::{history, outcome, retention};
 
 /// The time for which a stack keeps its revisions after a deployment has removed all its services, to create others.
 const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -76,7 +76,7 @@ fn record_success(draft: &mut Draft, id: ServiceId, env: &Env<'_>) {
 }
 
 fn expire_removals(draft: &mut Draft, view: &View, stack: &str, now: Timestamp) {
-    let mut oldest_kept = *history::stack_numbers(view, stack).start();
+    let mut oldest_kept = *retention::stack_numbers(view, stack).start();
     if view.services_of_stack(stack).next().is_none()
         && let Some(last) = view.removals_of_stack(stack).next_back()
     {

@@ -68,6 +68,7 @@ async fn ten_revisions_are_kept_and_scaling_displaces_none() {
 
     for number in 2..=12 {
         deploy(&cluster, &format!("web x0 image=v{number}")).await;
+        run_stage(&cluster).await;
         deploy(&cluster, &format!("web x{number} image=v{number}")).await;
     }
 
@@ -149,7 +150,8 @@ async fn automatic_rollback_is_a_revision_and_fails_its_predecessor() {
     run_stage(&cluster).await;
 
     assert_eq!(history(&cluster, "web")[1..], ["2 ci Update Failed", "3  AutomaticRollback Succeeded"]);
-    assert_eq!(roll_back(&cluster, None).await.unwrap(), "a1 v1");
+    deploy(&cluster, "web x0 image=v3 | api x0 image=a3").await;
+    assert_eq!(roll_back(&cluster, None).await.unwrap(), "a1 v1", "a2 belongs to the failed release");
 }
 
 #[tokio::test]
@@ -183,4 +185,22 @@ async fn service_that_is_too_large_for_revisions_remains_writable() {
     }
 
     assert_eq!((cluster.service("web").spec_version.0, cluster.view().revisions().count()), (2, 0));
+}
+
+#[tokio::test]
+async fn failures_displace_the_last_success_only_after_fifty_revisions() {
+    let cluster = cluster().await;
+    deploy(&cluster, "web x0 image=v1 | api x0 image=a1").await;
+    let target = RollbackTarget::Stack { name: "s".into(), number: None };
+
+    for number in 2..=52 {
+        deploy(&cluster, &format!("web x1 image=v{number} | api x0 image=a{number}")).await;
+
+        let plan = cluster.control.plan_rollback(&cluster.view(), &target).ok();
+        let restored = plan.iter().flat_map(|plan| &plan.steps).filter_map(|step| step.action.target());
+        let images: Vec<_> = restored.map(|revision| revision.spec.task.container.image.as_str()).collect();
+        assert_eq!(images.join(" "), if number <= 50 { "a1 v1" } else { "" }, "{number}");
+    }
+
+    assert_eq!(cluster.view().revisions().count(), 100);
 }

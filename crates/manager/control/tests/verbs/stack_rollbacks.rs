@@ -115,3 +115,20 @@ async fn rollback_without_a_configuration_has_the_order_of_updates() {
         assert_eq!(cluster.running("web"), running);
     }
 }
+
+#[tokio::test]
+async fn failed_release_with_one_service_rolled_back_is_no_default_target() {
+    let mut cluster = PlannedCluster::with(&["api image=v1", "web image=v1"]).await;
+    cluster.deploy(&["api image=v2", "web image=bad"]).await;
+    cluster.run(20).await;
+    let target = RollbackTarget::Service { name: "web".into(), number: 1 };
+    cluster.manager.control.roll_back(&target, None).await.unwrap();
+    cluster.run(20).await;
+    cluster.deploy(&["api image=v3", "web image=v3"]).await;
+    cluster.run(20).await;
+
+    roll_back(&cluster).await;
+    cluster.run(20).await;
+
+    assert_eq!([cluster.running("api"), cluster.running("web")], ["v1", "v1"]);
+}
