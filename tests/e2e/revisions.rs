@@ -40,7 +40,7 @@ impl Project {
 secrets: {{key: {{content: key{version}}}}}
 configs: {{site{version}: {{content: site}}}}"
         );
-        self.deploy("drover", &format!("--prune --detach=false {flags}"), &file)
+        self.deploy("drover", &format!("--detach=false {flags}"), &file)
     }
 }
 
@@ -49,13 +49,13 @@ fn stack_returns_to_a_revision_with_its_secrets_and_without_its_migration() {
     let project = Project::start("revisions");
     let key = || project.sh("drover exec s_web.1 cat /run/secrets/key").success();
     for version in 1..=3 {
-        project.release(version, "true", "").success();
+        project.release(version, "true", "--prune").success();
     }
     project.sh("drover service scale s_web=2").success();
     for version in 4..=5 {
-        project.release(version, "false", "").fails_with(&["s_migrate"]);
+        project.release(version, "false", "--prune").fails_with(&["s_migrate"]);
     }
-    project.release(5, "false", "").fails_with(&["s_migrate"]);
+    project.release(5, "false", "--prune").fails_with(&["s_migrate"]);
     project.sh("drover service ls --filter name=s_only").prints(&["s_only3", "1/1"]);
     let runs = project.sh(RUNS).success();
     assert_eq!(runs, "5", "a repeated deployment runs its failed job again");
@@ -201,4 +201,16 @@ fn stack_recovers_from_crashing_versions_and_takes_its_port_back() {
     project.sh(HISTORY).prints(&["3 root update failed", "4  automatic rollback", "5 root update failed"]);
     project.sh("drover stack rm --detach=false s").success();
     project.sh(HISTORY).fails_with(&["nothing found"]);
+}
+
+#[test]
+fn pruning_does_not_start_the_pending_update_of_a_failed_release() {
+    let project = Project::start("revisions-pending");
+    project.release(1, "true", "").success();
+    project.release(2, "false", "").fails_with(&["s_migrate"]);
+
+    project.release(3, "true", "--prune").success();
+
+    assert_eq!(project.sh("drover service ps -q s_web").success().lines().count(), 2);
+    assert_eq!(project.sh("drover exec s_web.1 cat /run/secrets/key").success(), "key3");
 }

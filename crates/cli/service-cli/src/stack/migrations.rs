@@ -36,11 +36,18 @@ pub(super) fn runs_once(spec: &ServiceSpec) -> bool {
         && !spec.labels.contains_key(label::SCHEDULE.name)
 }
 
-/// Returns the jobs on which services depend, and the changed services on which these jobs depend.
+/// Returns the jobs on which services depend, and the changed services on which these jobs depend. An update that is
+/// pending from an earlier release is replaced at the same time, since the success of the jobs would start it.
 fn with_dependencies(changes: &[ServiceChange]) -> Vec<&ServiceChange> {
     let edges = write_order::dependencies(changes);
     let mut queue: Vec<usize> =
         edges.iter().map(|(_, to)| *to).filter(|to| runs_once(&changes[*to].spec)).collect();
+    if !queue.is_empty() {
+        let is_pending = |index: &usize| {
+            changes[*index].current.as_ref().is_some_and(|service| service.pending_update.is_some())
+        };
+        queue.extend((0..changes.len()).filter(is_pending));
+    }
     let mut found = BTreeSet::new();
     while let Some(index) = queue.pop() {
         if found.insert(index) {
