@@ -192,7 +192,14 @@ impl Control {
             return Err(Error::new(ErrorKind::Unimplemented, "renaming services is not supported"));
         }
         if !is_same_mode(&spec.mode, &service.spec.mode) {
-            return Err(Error::new(ErrorKind::Unimplemented, "service mode change is not allowed"));
+            let remedy = match spec.schedule().or(service.spec.schedule()) {
+                Some(_) => ": a service with a schedule is a job. Remove the service, and create it again",
+                None => "",
+            };
+            return Err(Error::new(
+                ErrorKind::Unimplemented,
+                format!("service mode change is not allowed{remedy}"),
+            ));
         }
         self.check_routes(view, &spec, Some(service))?;
         volume_options::check(view, &spec, Some(&service.spec))?;
