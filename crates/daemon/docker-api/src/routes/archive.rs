@@ -22,12 +22,12 @@ pub(super) fn routes() -> Routes {
 }
 
 async fn stat(app: App, Name(id): Name, query: Query) -> RouteResult {
-    let stat = app.engine.path_stat(&id, query.path()?).await?;
+    let stat = app.engine.path_stat(&id, path_parameter(&query)?).await?;
     with_stat(respond::empty(), &stat)
 }
 
 async fn pack(app: App, Name(id): Name, query: Query) -> RouteResult {
-    let (stat, archive) = app.engine.pack(&id, query.path()?).await?;
+    let (stat, archive) = app.engine.pack(&id, path_parameter(&query)?).await?;
     with_stat(respond::archive("application/x-tar", archive), &stat)
 }
 
@@ -36,7 +36,7 @@ async fn unpack(app: App, Name(id): Name, query: Query, body: Body) -> RouteResu
         no_overwrite_dir_non_dir: query.flag("noOverwriteDirNonDir"),
         copy_uid_gid: query.flag("copyUIDGID"),
     };
-    app.engine.unpack(&id, query.path()?, options, body_stream(body)).await?;
+    app.engine.unpack(&id, path_parameter(&query)?, options, body_stream(body)).await?;
     Ok(respond::empty())
 }
 
@@ -47,11 +47,9 @@ fn with_stat(mut response: Response, stat: &PathStat) -> RouteResult {
     Ok(response)
 }
 
-impl Query {
-    fn path(&self) -> Result<&str, ApiError> {
-        match self.text("path") {
-            "" => Err(ApiError::bad_request("bad parameter: path")),
-            path => Ok(path),
-        }
+fn path_parameter(query: &Query) -> Result<&str, ApiError> {
+    match query.text("path") {
+        "" => Err(ApiError::bad_request("bad parameter: path")),
+        path => Ok(path),
     }
 }

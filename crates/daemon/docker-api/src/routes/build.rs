@@ -45,8 +45,8 @@ async fn build(
         request: build_request(&query, &headers)?,
         build_id: query.text("buildid").to_owned(),
         session_id: query.text("session").to_owned(),
-        outputs: query.json::<Option<_>>("outputs")?.unwrap_or_default(),
-        frontend_options: query.json::<Option<_>>("frontendattrs")?.unwrap_or_default(),
+        outputs: json_parameter::<Option<_>>(&query, "outputs")?.unwrap_or_default(),
+        frontend_options: json_parameter::<Option<_>>(&query, "frontendattrs")?.unwrap_or_default(),
         entitlements: query.all("allow").to_vec(),
     };
     let progress = app.backend.build_image(build, body_stream(body), query.flag("q")).await?;
@@ -74,10 +74,10 @@ fn refuse_unsupported(query: &Query) -> Result<(), ApiError> {
 
 fn build_request(query: &Query, headers: &HeaderMap) -> Result<BuildRequest, ApiError> {
     let references = |names: &[String]| names.iter().map(|name| parse(name)).collect::<Result<Vec<_>, _>>();
-    let cache_from: Option<Vec<String>> = query.json("cachefrom")?;
+    let cache_from: Option<Vec<String>> = json_parameter(query, "cachefrom")?;
     // `--build-arg NAME` without a value is null if the client has no such variable.
-    let build_args: Option<BTreeMap<String, Option<String>>> = query.json("buildargs")?;
-    let ulimits: Option<Vec<Ulimit>> = query.json("ulimits")?;
+    let build_args: Option<BTreeMap<String, Option<String>>> = json_parameter(query, "buildargs")?;
+    let ulimits: Option<Vec<Ulimit>> = json_parameter(query, "ulimits")?;
     Ok(BuildRequest {
         protocol: if query.text("version") == "2" { Protocol::BuildKit } else { Protocol::Classic },
         remote: query.text("remote").to_owned(),
@@ -88,9 +88,9 @@ fn build_request(query: &Query, headers: &HeaderMap) -> Result<BuildRequest, Api
             .into_iter()
             .filter_map(|(name, value)| Some((name, value?)))
             .collect(),
-        labels: query.json::<Option<_>>("labels")?.unwrap_or_default(),
+        labels: json_parameter::<Option<_>>(query, "labels")?.unwrap_or_default(),
         target: query.text("target").to_owned(),
-        platform: query.platform()?,
+        platform: super::image::platform::from_query(query)?,
         no_cache: if query.flag("nocache") { NoCache::All } else { NoCache::None },
         cache_from: references(&cache_from.unwrap_or_default())?,
         credentials: credentials(headers),
@@ -186,11 +186,9 @@ async fn commit(
     Ok(respond::json(StatusCode::CREATED, &Committed { id }))
 }
 
-impl Query {
-    /// Returns a parameter that is JSON; `null` if it is absent.
-    fn json<T: DeserializeOwned>(&self, name: &str) -> Result<T, ApiError> {
-        let text = if self.text(name).is_empty() { "null" } else { self.text(name) };
-        serde_json::from_str(text)
-            .map_err(|error| ApiError::bad_request(format!("invalid value for {name:?}: {error}")))
-    }
+/// Returns a parameter that is JSON; `null` if it is absent.
+fn json_parameter<T: DeserializeOwned>(query: &Query, name: &str) -> Result<T, ApiError> {
+    let text = if query.text(name).is_empty() { "null" } else { query.text(name) };
+    serde_json::from_str(text)
+        .map_err(|error| ApiError::bad_request(format!("invalid value for {name:?}: {error}")))
 }

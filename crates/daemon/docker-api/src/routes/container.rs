@@ -42,7 +42,7 @@ async fn create(app: App, query: Query, Json(body): Json<CreateBody>) -> RouteRe
 }
 
 async fn inspect(app: App, Name(id): Name, query: Query, Version(version): Version) -> RouteResult {
-    let container = app.engine.container(&id, query.disk_usage()).await?;
+    let container = app.engine.container(&id, disk_usage_query(&query)).await?;
     Ok(omitted_fields::respond_with_details(&container, omitted_fields::CONTAINER, version))
 }
 
@@ -55,12 +55,12 @@ async fn start(app: App, Name(id): Name, query: Query) -> RouteResult {
 }
 
 async fn stop(app: App, Name(id): Name, query: Query) -> RouteResult {
-    app.engine.stop_container(&id, query.stop()?).await?;
+    app.engine.stop_container(&id, stop_options(&query)?).await?;
     Ok(respond::no_content())
 }
 
 async fn restart(app: App, Name(id): Name, query: Query) -> RouteResult {
-    app.engine.restart_container(&id, query.stop()?).await?;
+    app.engine.restart_container(&id, stop_options(&query)?).await?;
     Ok(respond::no_content())
 }
 
@@ -99,7 +99,7 @@ async fn wait(app: App, Name(id): Name, query: Query) -> RouteResult {
 }
 
 async fn resize(app: App, Name(id): Name, query: Query) -> RouteResult {
-    app.engine.resize_container(&id, query.size()?).await?;
+    app.engine.resize_container(&id, terminal_size(&query)?).await?;
     Ok(respond::empty())
 }
 
@@ -136,24 +136,22 @@ async fn export(app: App, Name(id): Name) -> RouteResult {
     Ok(respond::archive("application/octet-stream", app.engine.export_container(&id).await?))
 }
 
-impl Query {
-    /// Returns the parameters for stopping a container.
-    fn stop(&self) -> Result<StopOptions, ApiError> {
-        let signal = Some(self.text("signal")).filter(|signal| !signal.is_empty()).map(str::to_owned);
-        Ok(StopOptions { signal, timeout: self.number("t")? })
-    }
+/// Returns the parameters for stopping a container.
+fn stop_options(query: &Query) -> Result<StopOptions, ApiError> {
+    let signal = Some(query.text("signal")).filter(|signal| !signal.is_empty()).map(str::to_owned);
+    Ok(StopOptions { signal, timeout: query.number("t")? })
+}
 
-    /// Returns whether the disk usage of containers is requested.
-    pub(super) fn disk_usage(&self) -> DiskUsageQuery {
-        if self.flag("size") { DiskUsageQuery::Compute } else { DiskUsageQuery::Skip }
-    }
+/// Returns whether the disk usage of containers is requested.
+pub(super) fn disk_usage_query(query: &Query) -> DiskUsageQuery {
+    if query.flag("size") { DiskUsageQuery::Compute } else { DiskUsageQuery::Skip }
+}
 
-    /// Returns the size of a terminal.
-    pub(super) fn size(&self) -> Result<TerminalSize, ApiError> {
-        let dimension = |name: &str| {
-            let length = self.number(name)?;
-            length.ok_or_else(|| ApiError::bad_request(format!("invalid value for {name:?}: it is missing")))
-        };
-        Ok(TerminalSize { rows: dimension("h")?, columns: dimension("w")? })
-    }
+/// Returns the size of a terminal.
+pub(super) fn terminal_size(query: &Query) -> Result<TerminalSize, ApiError> {
+    let dimension = |name: &str| {
+        let length = query.number(name)?;
+        length.ok_or_else(|| ApiError::bad_request(format!("invalid value for {name:?}: it is missing")))
+    };
+    Ok(TerminalSize { rows: dimension("h")?, columns: dimension("w")? })
 }

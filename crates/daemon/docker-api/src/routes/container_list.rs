@@ -19,7 +19,7 @@ async fn list(app: App, query: Query, Version(version): Version) -> RouteResult 
     let limit = query.number::<i64>("limit")?.and_then(|limit| usize::try_from(limit).ok());
     let limit = limit.filter(|limit| *limit > 0);
     let filter = read_filter(&app, &query, query.flag("all") || limit.is_some()).await?;
-    let containers = app.engine.containers(query.disk_usage()).await;
+    let containers = app.engine.containers(super::container::disk_usage_query(&query)).await;
     let mut matching = Vec::new();
     for mut container in filter.between(containers)? {
         if Some(matching.len()) == limit {

@@ -31,7 +31,7 @@ async fn start(app: App, Name(id): Name, hijack: Hijack, Json(body): Json<ExecSt
 }
 
 async fn resize(app: App, Name(id): Name, query: Query) -> RouteResult {
-    app.engine.resize_exec(&id, query.size()?).await?;
+    app.engine.resize_exec(&id, super::container::terminal_size(&query)?).await?;
     Ok(respond::empty())
 }
 

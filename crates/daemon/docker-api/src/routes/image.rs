@@ -33,7 +33,7 @@ async fn create(app: App, query: Query, Auth(auth): Auth, body: Body) -> RouteRe
         "" => import(&app, &query, body).await?,
         name => {
             let reference = tagged(name, query.text("tag"));
-            app.backend.pull_image(&reference, auth, query.platform()?).await?
+            app.backend.pull_image(&reference, auth, platform::from_query(&query)?).await?
         }
     };
     Ok(respond::progress(progress))
@@ -49,7 +49,7 @@ async fn import(app: &App, query: &Query, body: Body) -> Result<ProgressStream, 
         reference: tagged(query.text("repo"), query.text("tag")),
         message: query.text("message").to_owned(),
         changes: query.all("changes").to_vec(),
-        platform: query.platform()?,
+        platform: platform::from_query(query)?,
     };
     app.backend.import_image(import, body_stream(body)).await
 }
@@ -70,8 +70,10 @@ fn tagged(name: &str, tag: &str) -> String {
 }
 
 async fn load(app: App, query: Query, body: Body) -> RouteResult {
-    let progress =
-        app.backend.load_images(body_stream(body), query.platforms("platform")?, query.flag("quiet")).await?;
+    let progress = app
+        .backend
+        .load_images(body_stream(body), platform::all_from_query(&query, "platform")?, query.flag("quiet"))
+        .await?;
     Ok(respond::progress(progress))
 }
 
@@ -84,7 +86,7 @@ async fn save(app: App, query: Query) -> RouteResult {
 }
 
 async fn save_response(app: &App, names: Vec<String>, query: &Query) -> RouteResult {
-    let archive = app.backend.save_images(names, query.platforms("platform")?).await?;
+    let archive = app.backend.save_images(names, platform::all_from_query(query, "platform")?).await?;
     Ok(respond::archive("application/x-tar", archive))
 }
 
@@ -117,7 +119,9 @@ async fn dispatch_by_suffix(
         (&Method::GET, Some((name, "get"))) => save_response(&app, vec![name.to_owned()], &query).await,
         (&Method::POST, Some((name, "push"))) => {
             let reference = tagged(name, query.text("tag"));
-            Ok(respond::progress(app.backend.push_image(&reference, auth, query.platform()?).await?))
+            Ok(respond::progress(
+                app.backend.push_image(&reference, auth, platform::from_query(&query)?).await?,
+            ))
         }
         (_, _) => Err(no_route_error(&method, uri.path())),
     }

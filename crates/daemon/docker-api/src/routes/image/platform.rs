@@ -9,20 +9,18 @@ use crate::request::{App, Query};
 /// Operating systems, which a single word may name instead of an architecture.
 const SYSTEMS: [&str; 4] = ["linux", "windows", "darwin", "freebsd"];
 
-impl Query {
-    /// Returns the parameter `platform`; `None` if it is absent.
-    pub fn platform(&self) -> Result<Option<Platform>, ApiError> {
-        let mut platforms = self.platforms("platform")?;
-        if platforms.len() > 1 {
-            return Err(ApiError::bad_request("invalid value for \"platform\": give only one platform"));
-        }
-        Ok(platforms.pop())
+/// Returns the parameter `platform`; `None` if it is absent.
+pub fn from_query(query: &Query) -> Result<Option<Platform>, ApiError> {
+    let mut platforms = all_from_query(query, "platform")?;
+    if platforms.len() > 1 {
+        return Err(ApiError::bad_request("invalid value for \"platform\": give only one platform"));
     }
+    Ok(platforms.pop())
+}
 
-    /// Returns all values of a parameter as platforms.
-    pub fn platforms(&self, name: &str) -> Result<Vec<Platform>, ApiError> {
-        self.all(name).iter().filter(|text| !text.is_empty()).map(|text| parse(text)).collect()
-    }
+/// Returns all values of a parameter as platforms.
+pub fn all_from_query(query: &Query, name: &str) -> Result<Vec<Platform>, ApiError> {
+    query.all(name).iter().filter(|text| !text.is_empty()).map(|text| parse(text)).collect()
 }
 
 /// Parses `os/architecture[/variant]`, one of the first two parts alone, or the JSON of an OCI platform.
@@ -44,7 +42,7 @@ fn parse(text: &str) -> Result<Platform, ApiError> {
 
 /// Refuses a request that names another platform than that of its image.
 pub(super) fn check_image(app: &App, image: &str, query: &Query) -> Result<(), ApiError> {
-    let Some(requested) = query.platform()? else { return Ok(()) };
+    let Some(requested) = from_query(query)? else { return Ok(()) };
     let actual = app.backend.image_platform(image)?;
     if requested.can_run(&actual) {
         Ok(())
@@ -55,7 +53,7 @@ pub(super) fn check_image(app: &App, image: &str, query: &Query) -> Result<(), A
 
 /// Refuses a removal whose `platforms` do not include exactly that of the image.
 pub(super) fn check_removal(app: &App, image: &str, query: &Query) -> Result<(), ApiError> {
-    let requested = query.platforms("platforms")?;
+    let requested = all_from_query(query, "platforms")?;
     let Some(first) = requested.first() else { return Ok(()) };
     let actual = app.backend.image_platform(image)?;
     let is_same = |platform: &Platform| platform.can_run(&actual) && actual.can_run(platform);
@@ -64,7 +62,7 @@ pub(super) fn check_removal(app: &App, image: &str, query: &Query) -> Result<(),
 
 /// Checks the image of a new container. Returns a warning if no platform is requested and the image is not for this host.
 pub(crate) fn check_creation(app: &App, image: &str, query: &Query) -> Result<Option<String>, ApiError> {
-    let requested = query.platform()?;
+    let requested = from_query(query)?;
     // The engine reports a missing image, after the other errors of the request.
     let Ok(actual) = app.backend.image_platform(image) else { return Ok(None) };
     let host = Platform::host();
