@@ -5,25 +5,18 @@
 //! * [`serve`] serves the API on one listener, whose clients have a certain [`Access`].
 //! * Each route declares its `permission`, from which authorization, `masking` and the records of `audit` follow.
 //! * `forward` sends requests for containers of other nodes to these.
-//! * `ignored_input` reports fields and parameters that have no effect.
-//! * `routes` has one file per kind of object; `hijack` upgrades connections to raw streams.
+//! * `routes` has one file per kind of object, on the extractors and responses of `api-http`.
 //!
 //! It makes no decisions, and has no state of its own.
 
-mod access;
 mod audit;
 mod forward;
-mod hijack;
-mod ignored_input;
-mod json_array;
 mod masking;
-mod omitted_fields;
 mod permission;
-mod request;
-mod respond;
 mod routes;
 mod server;
-mod shared_body;
+
+use api_http::{access, hijack, ignored_input, json_array, omitted_fields, request, respond, shared_body};
 
 pub use access::Access;
 pub use api_backend::{self as backend, ApiError, Backend, LocalState, Membership, Status};

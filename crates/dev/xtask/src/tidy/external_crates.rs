@@ -60,7 +60,10 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
         ],
     ),
     (&["x509-parser"], &["identity", "server-certificate", "http-client"]),
-    (&["axum"], &["docker-api", "api-backend", "node-client", "registry-server", "simulation", "testkit"]),
+    (
+        &["axum"],
+        &["docker-api", "api-http", "api-backend", "node-client", "registry-server", "simulation", "testkit"],
+    ),
     (&["imbl"], &["store", "wire"]),
     (
         &["clap"],

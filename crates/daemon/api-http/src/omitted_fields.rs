@@ -2,17 +2,17 @@
 
 use std::fmt;
 
+use api_backend::ApiError;
 use axum::response::{IntoResponse, Response};
 use engine_json::ApiVersion;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserializer, Serialize, Serializer};
 use serde_json::value::{RawValue, to_raw_value};
 
-use crate::ApiError;
 use crate::respond;
 
 /// A rule for the fields of an object.
-pub(crate) enum Omit {
+pub enum Omit {
     Always(&'static [&'static str]),
     IfEmpty(&'static [&'static str]),
     /// The rules for the object in a field.
@@ -20,7 +20,7 @@ pub(crate) enum Omit {
 }
 
 /// What API 1.52 omits from the details of a container.
-pub(crate) const CONTAINER: &[Omit] = &[
+pub const CONTAINER: &[Omit] = &[
     Omit::Within("Config", &[Omit::Always(&["MacAddress"]), Omit::IfEmpty(&["OnBuild"])]),
     Omit::Within(
         "NetworkSettings",
@@ -44,18 +44,18 @@ pub(crate) const CONTAINER: &[Omit] = &[
 ];
 
 /// What API 1.52 omits from the details of an image.
-pub(crate) const IMAGE: &[Omit] = &[
+pub const IMAGE: &[Omit] = &[
     Omit::IfEmpty(&["Author", "Comment", "DockerVersion", "Parent"]),
     Omit::Within("Config", &[Omit::IfEmpty(&["Cmd", "Entrypoint", "Env", "Labels", "WorkingDir"])]),
 ];
 
 /// Responds with the details of an object, to which the rules apply since API 1.52.
-pub(crate) fn respond_with_details(body: &impl Serialize, rules: &[Omit], version: ApiVersion) -> Response {
+pub fn respond_with_details(body: &impl Serialize, rules: &[Omit], version: ApiVersion) -> Response {
     if version < ApiVersion::new(1, 52) { respond::ok(body) } else { respond_without(body, rules) }
 }
 
 /// Responds with 200 and an object without some of its fields.
-pub(crate) fn respond_without(body: &impl Serialize, rules: &[Omit]) -> Response {
+pub fn respond_without(body: &impl Serialize, rules: &[Omit]) -> Response {
     match to_raw_value(body).and_then(|object| apply(&object, rules)) {
         Ok(object) => respond::ok(&object),
         Err(error) => ApiError::internal(format!("encode the response: {error}")).into_response(),

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use api_backend::ApiError;
 use axum::extract::FromRequestParts;
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
 use axum::response::Response;
@@ -12,7 +13,6 @@ use http::request::Parts;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::oneshot;
 
-use crate::ApiError;
 use crate::hijack::UpgradeTask;
 
 /// The maximum size of a message from the client: more than anyone pastes.
@@ -22,14 +22,14 @@ const BUFFER_BYTES: usize = 64 << 10;
 const INPUT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A request to open a WebSocket.
-pub(crate) struct WebSocketRequest {
+pub struct WebSocketRequest {
     upgrade: WebSocketUpgrade,
     task: UpgradeTask,
 }
 
 /// The kind of the messages with output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum MessageKind {
+pub enum MessageKind {
     Binary,
     /// UTF-8, in which other bytes are replaced.
     Text,
@@ -68,7 +68,7 @@ impl WebSocketRequest {
 }
 
 /// Relays between a client and a process, until the output ends or the client leaves.
-pub(crate) async fn relay(socket: WebSocket, session: Session, kind: MessageKind) {
+pub async fn relay(socket: WebSocket, session: Session, kind: MessageKind) {
     let (mut to_client, mut from_client) = socket.split();
     let (process, session_end) = tokio::io::duplex(BUFFER_BYTES);
     let (mut from_process, mut to_process) = tokio::io::split(process);

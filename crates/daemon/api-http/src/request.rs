@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use api_backend::{ApiError, Backend, ByteStream, ContainerEngine, LocalState, Status};
 use authorization::{Operation, Principal};
 use axum::body::{Body, BodyDataStream};
 use axum::extract::{FromRequest, FromRequestParts, Path, Request};
@@ -20,17 +21,15 @@ use node_client::NodeClient;
 use tokio::runtime::Handle;
 
 use crate::access::Access;
-use crate::backend::{Backend, ByteStream, ContainerEngine, LocalState};
 use crate::ignored_input::IgnoredInput;
 use crate::shared_body::DRAIN_TIMEOUT;
-use crate::{ApiError, Status};
 
 /// Limit of a JSON body. A service's spec fits a log entry of 1 MiB; twice that leaves room for white space.
 const JSON_BYTES_MAX: usize = 2 << 20;
 
 /// The state of all routes. Handlers extract it from the request, which adds its user.
 #[derive(Clone)]
-pub(crate) struct App {
+pub struct App {
     /// The container engine of this host.
     pub engine: Arc<dyn ContainerEngine>,
     pub backend: Arc<dyn Backend>,
@@ -43,7 +42,7 @@ pub(crate) struct App {
 }
 
 /// The result of a route.
-pub(crate) type RouteResult = Result<Response, ApiError>;
+pub type RouteResult = Result<Response, ApiError>;
 
 impl FromRequestParts<App> for App {
     type Rejection = std::convert::Infallible;
@@ -88,7 +87,7 @@ impl App {
 
 /// The API version in the path.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Version(pub ApiVersion);
+pub struct Version(pub ApiVersion);
 
 impl<S: Send + Sync> FromRequestParts<S> for Version {
     type Rejection = std::convert::Infallible;
@@ -99,7 +98,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Version {
 }
 
 /// The name or id of an object in the path.
-pub(crate) struct Name(pub String);
+pub struct Name(pub String);
 
 impl<S: Send + Sync> FromRequestParts<S> for Name {
     type Rejection = ApiError;
@@ -112,7 +111,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Name {
 
 /// The query parameters. Those that a handler does not read are reported as ignored.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Query {
+pub struct Query {
     values: BTreeMap<String, Vec<String>>,
     ignored: IgnoredInput,
 }
@@ -208,7 +207,7 @@ impl Query {
 }
 
 /// A JSON body.
-pub(crate) struct Json<T>(pub T);
+pub struct Json<T>(pub T);
 
 impl<T: RequestBody, S: Send + Sync> FromRequest<S> for Json<T> {
     type Rejection = ApiError;
@@ -220,7 +219,7 @@ impl<T: RequestBody, S: Send + Sync> FromRequest<S> for Json<T> {
 }
 
 /// A JSON body that may be empty, which stands for the default.
-pub(crate) struct OptionalJson<T>(pub T);
+pub struct OptionalJson<T>(pub T);
 
 impl<T: RequestBody + Default, S: Send + Sync> FromRequest<S> for OptionalJson<T> {
     type Rejection = ApiError;
@@ -248,7 +247,7 @@ fn decode_body<T: RequestBody>(parts: &Parts, bytes: &[u8]) -> Result<T, ApiErro
 }
 
 /// Reads a body of limited size.
-pub(crate) async fn read_json_body(body: Body) -> Result<Bytes, ApiError> {
+pub async fn read_json_body(body: Body) -> Result<Bytes, ApiError> {
     let body = Limited::new(body, JSON_BYTES_MAX).collect().await;
     let body = body.map_err(|_| {
         ApiError::bad_request(format!("request body is incomplete or larger than {JSON_BYTES_MAX} bytes"))
@@ -269,7 +268,7 @@ fn is_json(content_type: &str) -> bool {
 ///
 /// A client sends the whole body before it reads the response, and would report a broken connection instead of the
 /// error. So the rest of the body is drained when the stream is dropped.
-pub(crate) fn body_stream(body: Body) -> ByteStream {
+pub fn body_stream(body: Body) -> ByteStream {
     let rest = DrainOnDrop(Some(body.into_data_stream()));
     Box::pin(stream::unfold(rest, |mut rest| async {
         let chunk = rest.0.as_mut()?.next().await;
@@ -293,7 +292,7 @@ impl Drop for DrainOnDrop {
 }
 
 /// The credentials for a registry.
-pub(crate) struct Auth(pub RegistryAuth);
+pub struct Auth(pub RegistryAuth);
 
 impl<S: Send + Sync> FromRequestParts<S> for Auth {
     type Rejection = std::convert::Infallible;
@@ -304,7 +303,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Auth {
 }
 
 /// The encoded credentials for a registry, for nodes that send them to it; `None` if the client sent none.
-pub(crate) struct EncodedAuth(pub Option<model::RegistryAuth>);
+pub struct EncodedAuth(pub Option<model::RegistryAuth>);
 
 impl<S: Send + Sync> FromRequestParts<S> for EncodedAuth {
     type Rejection = std::convert::Infallible;

@@ -9,11 +9,11 @@ use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 
 /// Timeout for draining a body that is no longer needed; a local upload of a few GB takes less.
-pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
+pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A request body that is shared with its handler.
 #[derive(Clone)]
-pub(crate) struct SharedBody(Arc<Mutex<BodyState>>);
+pub struct SharedBody(Arc<Mutex<BodyState>>);
 
 struct BodyState {
     body: Incoming,

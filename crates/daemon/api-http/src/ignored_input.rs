@@ -8,6 +8,7 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use api_backend::{ApiError, Status};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::middleware::Next;
@@ -20,14 +21,13 @@ use serde_json::Value;
 
 use crate::request::Query;
 use crate::respond;
-use crate::{ApiError, Status};
 
 /// The values with which clients send query parameters that the user has not set.
 const UNSET_VALUES: [&str; 7] = ["", "0", "false", "False", "null", "[]", "{}"];
 
 /// The input of one request that has had no effect so far.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct IgnoredInput(Arc<Mutex<State>>);
+pub struct IgnoredInput(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
@@ -71,7 +71,7 @@ impl IgnoredInput {
 }
 
 /// Middleware that adds the warnings to a successful response.
-pub(crate) async fn report(mut request: Request, next: Next) -> Response {
+pub async fn report(mut request: Request, next: Next) -> Response {
     let query = Query::from_uri(request.uri()).unwrap_or_default();
     let set_parameters = query.names().filter(|name| !UNSET_VALUES.contains(&query.text(name)));
     let input = IgnoredInput::default();

@@ -20,10 +20,10 @@ const END: &[u8] = b"]\n";
 
 /// The extension of responses with such a body.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct StreamedArray;
+pub struct StreamedArray;
 
 /// Responds with 200 and an array, whose items are produced as fast as the client reads them.
-pub(crate) fn respond(items: impl Iterator<Item = impl Serialize + Send> + Send + 'static) -> Response {
+pub fn respond(items: impl Iterator<Item = impl Serialize + Send> + Send + 'static) -> Response {
     let mut items = items.peekable();
     if items.peek().is_none() {
         return respond::ok(&Value::Array(Vec::new()));
@@ -49,7 +49,7 @@ pub(crate) fn respond(items: impl Iterator<Item = impl Serialize + Send> + Send 
 }
 
 /// Changes each item in the body of a response with [`StreamedArray`].
-pub(crate) fn map(body: Body, change: impl Fn(&mut Value) + Send + 'static) -> Body {
+pub fn map(body: Body, change: impl Fn(&mut Value) + Send + 'static) -> Body {
     let map_chunk = move |chunk: Result<Bytes, axum::Error>| -> io::Result<Bytes> {
         let chunk = chunk.map_err(io::Error::other)?;
         let Some((separator, items)) = chunk.split_first().filter(|_| chunk != END) else { return Ok(chunk) };

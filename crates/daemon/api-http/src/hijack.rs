@@ -1,11 +1,12 @@
 //! Hijacked connections: `attach` and `exec` upgrade from HTTP to a raw stream.
 
-pub(crate) mod websocket;
+pub mod websocket;
 
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use api_backend::{ApiError, Connection, Duplex};
 use axum::extract::FromRequestParts;
 use axum::response::Response;
 use bytes::Bytes;
@@ -19,8 +20,6 @@ use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 
-use crate::ApiError;
-use crate::backend::{Connection, Duplex};
 use crate::request::{RouteResult, Version};
 use crate::respond;
 
@@ -36,7 +35,7 @@ const OUTPUT_BUFFER_BYTES: usize = 64 << 10;
 
 /// The work on a connection after its last response. It runs in the connection's own task, and ends with it.
 #[derive(Clone, Default)]
-pub(crate) struct UpgradeTask(Arc<Mutex<Option<BoxFuture<'static, ()>>>>);
+pub struct UpgradeTask(Arc<Mutex<Option<BoxFuture<'static, ()>>>>);
 
 impl UpgradeTask {
     /// Runs the work, if there is any.
@@ -53,7 +52,7 @@ impl UpgradeTask {
 }
 
 /// A request whose response is a hijacked connection.
-pub(crate) struct Hijack {
+pub struct Hijack {
     version: Version,
     /// Present if the client requests an upgrade.
     upgrade: Option<(OnUpgrade, UpgradeTask)>,
@@ -149,7 +148,7 @@ fn upgraded_response(content_type: &'static str) -> Response {
 }
 
 /// Copies between a client and a server in both directions, until the server has closed its direction.
-pub(crate) async fn relay(client: impl Duplex, server: impl Duplex) {
+pub async fn relay(client: impl Duplex, server: impl Duplex) {
     let (mut client_reader, mut client_writer) = tokio::io::split(client);
     let (mut server_reader, mut server_writer) = tokio::io::split(server);
     let input = async {

@@ -1,5 +1,6 @@
 //! Responses.
 
+use api_backend::ByteStream;
 use axum::body::Body;
 use axum::response::Response;
 use bytes::Bytes;
@@ -8,12 +9,11 @@ use futures_util::{Stream, StreamExt};
 use http::{StatusCode, header};
 use serde::Serialize;
 
-use crate::backend::ByteStream;
 use crate::request::Version;
 
 /// Responds with JSON. The content type has no charset, since the Go client reads error messages only with exactly
 /// this one.
-pub(crate) fn json(status: StatusCode, body: &impl Serialize) -> Response {
+pub fn json(status: StatusCode, body: &impl Serialize) -> Response {
     match serde_json::to_vec(body) {
         Ok(mut bytes) => {
             bytes.push(b'\n');
@@ -24,44 +24,41 @@ pub(crate) fn json(status: StatusCode, body: &impl Serialize) -> Response {
 }
 
 /// Responds with 200 and JSON.
-pub(crate) fn ok(body: &impl Serialize) -> Response {
+pub fn ok(body: &impl Serialize) -> Response {
     json(StatusCode::OK, body)
 }
 
 /// Responds with 200, without a body.
-pub(crate) fn empty() -> Response {
+pub fn empty() -> Response {
     let mut response = bare(StatusCode::OK);
     response.headers_mut().insert(header::CONTENT_LENGTH, header::HeaderValue::from_static("0"));
     response
 }
 
 /// Responds with 204, which has no body.
-pub(crate) fn no_content() -> Response {
+pub fn no_content() -> Response {
     bare(StatusCode::NO_CONTENT)
 }
 
 /// Responds with a status that has no body.
-pub(crate) fn bare(status: StatusCode) -> Response {
+pub fn bare(status: StatusCode) -> Response {
     let mut response = Response::new(Body::empty());
     *response.status_mut() = status;
     response
 }
 
 /// Responds with 200, and streams the body.
-pub(crate) fn stream(
-    content_type: &'static str,
-    bytes: impl Stream<Item = Bytes> + Send + 'static,
-) -> Response {
+pub fn stream(content_type: &'static str, bytes: impl Stream<Item = Bytes> + Send + 'static) -> Response {
     typed(StatusCode::OK, content_type, Body::from_stream(bytes.map(Ok::<_, std::convert::Infallible>)))
 }
 
 /// Responds with 200, and streams an archive. An error aborts the response.
-pub(crate) fn archive(content_type: &'static str, bytes: ByteStream) -> Response {
+pub fn archive(content_type: &'static str, bytes: ByteStream) -> Response {
     typed(StatusCode::OK, content_type, Body::from_stream(bytes))
 }
 
 /// Returns the content type of a process's output.
-pub(crate) fn output_type(is_raw: bool, version: Version) -> &'static str {
+pub fn output_type(is_raw: bool, version: Version) -> &'static str {
     if !is_raw && version.0 >= ApiVersion::new(1, 42) {
         "application/vnd.docker.multiplexed-stream"
     } else {
@@ -70,18 +67,18 @@ pub(crate) fn output_type(is_raw: bool, version: Version) -> &'static str {
 }
 
 /// Responds with progress records, one JSON object per line.
-pub(crate) fn progress(records: impl Stream<Item = Progress> + Send + 'static) -> Response {
+pub fn progress(records: impl Stream<Item = Progress> + Send + 'static) -> Response {
     stream("application/json", records.map(|record| record.to_line().into()))
 }
 
 /// Adds a `Warning` header (RFC 7234).
-pub(crate) fn add_warning(response: &mut Response, warning: &str) {
+pub fn add_warning(response: &mut Response, warning: &str) {
     if let Ok(value) = header::HeaderValue::try_from(format!("299 drover {warning:?}")) {
         response.headers_mut().append(header::WARNING, value);
     }
 }
 
-pub(crate) fn typed(status: StatusCode, content_type: &'static str, body: Body) -> Response {
+pub fn typed(status: StatusCode, content_type: &'static str, body: Body) -> Response {
     let mut response = Response::new(body);
     *response.status_mut() = status;
     response.headers_mut().insert(header::CONTENT_TYPE, header::HeaderValue::from_static(content_type));
