@@ -566,6 +566,17 @@ catalogue! {
         example: "true",
         summary: "schedules the services with the labels of [swarm-cronjob](../scheduled-jobs.md#swarm-cronjob)",
     };
+    WEBHOOK_URL = Label {
+        name: "drover.webhook.url",
+        object: Object::Cluster,
+        value: Type::Text("an http:// or https:// URL"),
+        since: FormatVersion::V4,
+        change: Change::Immediate,
+        flag: Some("--webhook-url"),
+        compose_key: None,
+        example: "https://chat.example.com/hooks/TOKEN",
+        summary: "receives [notifications](../operate/problems.md#notifications) of problems",
+    };
     VERSION_OF = Label {
         name: "drover.stack.version-of",
         object: Object::Secret,

@@ -1,13 +1,15 @@
 //! Labels whose values are credentials.
 
-/// The parts of their names, in lower case: the users of a route, and headers that a proxy adds to requests.
-const CONFIDENTIAL_PARTS: [&str; 6] = [
+/// The parts of their names, in lower case: the users of a route, headers that a proxy adds to requests, and the URL
+/// of the webhook, which usually contains a token.
+const CONFIDENTIAL_PARTS: [&str; 7] = [
     ".basic_auth",
     ".basicauth.users",
     ".digestauth.users",
     ".auth.basic",
     ".auth.digest",
     ".customrequestheaders.",
+    label::WEBHOOK_URL.name,
 ];
 
 /// Returns `true` if only those who may change an object get the value of this label.

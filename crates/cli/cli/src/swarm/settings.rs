@@ -47,6 +47,9 @@ pub struct Settings {
     /// Create services with the labels of swarm-cronjob as scheduled jobs
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     cronjob_labels: Option<bool>,
+    /// Send a POST request to this URL when a problem opens or closes; empty for none
+    #[arg(long, value_name = "URL")]
+    webhook_url: Option<String>,
 }
 
 impl Settings {
@@ -66,12 +69,14 @@ impl Settings {
             traefik_labels,
             traefik_strict,
             cronjob_labels,
+            webhook_url,
         } = self;
         for (name, value) in [
             (label::ACME_CA.name, acme_ca),
             (label::ACME_CHALLENGE.name, acme_challenge),
             (label::ACME_DIRECTORY.name, acme_directory),
             (label::ACME_EMAIL.name, acme_email),
+            (label::WEBHOOK_URL.name, webhook_url),
         ] {
             match value.as_deref() {
                 Some("") => drop(spec.labels.remove(name)),

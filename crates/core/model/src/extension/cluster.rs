@@ -41,6 +41,8 @@ pub struct ClusterExtensions {
     pub traefik_strict: Option<bool>,
     /// Set if services with the labels of swarm-cronjob become scheduled jobs.
     pub accepts_cronjob_labels: bool,
+    /// The receiver of notifications of problems.
+    pub webhook_url: Option<String>,
 }
 
 impl Extensions for ClusterExtensions {
@@ -51,6 +53,7 @@ impl Extensions for ClusterExtensions {
             accepts_traefik_labels: reader.boolean(&label::TRAEFIK_LABELS),
             traefik_strict: reader.value(&label::TRAEFIK_STRICT, label::value::boolean),
             accepts_cronjob_labels: reader.boolean(&label::CRONJOB_LABELS),
+            webhook_url: reader.value(&label::WEBHOOK_URL, http_url),
             acme: reader.record(AcmeSettings::parse(reader.labels)),
         }
     }
@@ -60,6 +63,17 @@ impl ClusterExtensions {
     pub fn is_traefik_strict(&self) -> bool {
         self.traefik_strict == Some(true)
     }
+}
+
+fn http_url(text: &str) -> Option<String> {
+    let url = text.trim();
+    let rest = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"))?;
+    let address = rest.split(['/', '?', '#']).next()?.rsplit('@').next()?;
+    let host = match address.rsplit_once(':') {
+        Some((host, port)) if !address.ends_with(']') => port.parse::<u16>().ok().map(|_| host)?,
+        Some(_) | None => address,
+    };
+    (!host.is_empty() && url.bytes().all(|byte| byte.is_ascii_graphic())).then(|| url.to_owned())
 }
 
 /// The settings of the ACME client.
@@ -159,6 +173,16 @@ mod tests {
 
     fn settings(name: &str, value: &str) -> Result<AcmeSettings, LabelError> {
         AcmeSettings::parse(&[(format!("drover.acme.{name}"), value.to_owned())].into())
+    }
+
+    #[test]
+    fn webhook_needs_an_http_url_with_a_host() {
+        for valid in ["https://a.test/x?y=:z", "http://user:key@a.test:8080", "http://[::1]/x"] {
+            assert_eq!(http_url(valid).as_deref(), Some(valid));
+        }
+        for invalid in ["a.test", "ftp://a.test", "https:///x", "http://a.test:99999", "http://a b", "***"] {
+            assert_eq!(http_url(invalid), None, "{invalid}");
+        }
     }
 
     #[test]
