@@ -46,14 +46,14 @@ pub struct Encoder {
 
 impl Encoder {
     /// Begins a metric family. All samples of a name belong to one family. The help text has no line breaks.
-    pub fn family(&mut self, name: &'static str, metric_type: MetricType, help: &str) -> Family<'_> {
+    pub fn family<'e>(&'e mut self, name: &'e str, metric_type: MetricType, help: &str) -> Family<'e> {
         let metric_type = metric_type.as_str();
         write(&mut self.text, format_args!("# HELP {name} {help}\n# TYPE {name} {metric_type}\n"));
         Family { name, text: &mut self.text }
     }
 
     /// Writes a family with a single sample, without labels.
-    pub fn single(&mut self, name: &'static str, metric_type: MetricType, help: &str, value: impl Display) {
+    pub fn single(&mut self, name: &str, metric_type: MetricType, help: &str, value: impl Display) {
         self.family(name, metric_type, help).sample(&LabelSet::default(), value);
     }
 
@@ -66,7 +66,7 @@ impl Encoder {
 /// A metric family, to which samples are added.
 #[derive(Debug)]
 pub struct Family<'e> {
-    name: &'static str,
+    name: &'e str,
     text: &'e mut String,
 }
 
