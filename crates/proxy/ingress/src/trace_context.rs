@@ -49,13 +49,18 @@ impl fmt::Display for TraceContext {
 
 /// Returns the value of the header in the head of an HTTP/1 request.
 pub(crate) fn find(head: &[u8]) -> Option<&[u8]> {
-    lines(head).find_map(|line| value(line))
+    field(head, TRACEPARENT)
+}
+
+/// Returns the value of any header in the head of an HTTP/1 request.
+pub(crate) fn field<'h>(head: &'h [u8], name: &str) -> Option<&'h [u8]> {
+    lines(head).find_map(|line| value(line, name))
 }
 
 /// Replaces the header in the head of an HTTP/1 request, or adds it.
 pub(crate) fn replace(head: &mut Vec<u8>, context: TraceContext) {
     let mut replaced = Vec::with_capacity(head.len() + 80);
-    for line in lines(head).filter(|line| value(line).is_none() && !line.is_empty()) {
+    for line in lines(head).filter(|line| value(line, TRACEPARENT).is_none() && !line.is_empty()) {
         replaced.extend_from_slice(line);
         replaced.extend_from_slice(b"\r\n");
     }
@@ -68,9 +73,9 @@ fn lines(head: &[u8]) -> impl Iterator<Item = &[u8]> {
     head.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line))
 }
 
-fn value(line: &[u8]) -> Option<&[u8]> {
-    let (name, value) = line.split_at_checked(TRACEPARENT.len())?;
-    name.eq_ignore_ascii_case(TRACEPARENT.as_bytes()).then(|| value.strip_prefix(b":")).flatten()
+fn value<'l>(line: &'l [u8], expected: &str) -> Option<&'l [u8]> {
+    let (name, value) = line.split_at_checked(expected.len())?;
+    name.eq_ignore_ascii_case(expected.as_bytes()).then(|| value.strip_prefix(b":")).flatten()
 }
 
 #[cfg(test)]

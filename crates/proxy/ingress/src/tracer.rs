@@ -6,6 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use http::request::Parts;
+use http::uri::Authority;
 use http::{HeaderName, HeaderValue};
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +14,7 @@ use crate::trace_context::{self, TRACEPARENT, TraceContext};
 
 /// The number of spans that are kept; further ones replace the oldest.
 const SPANS_MAX: usize = 8192;
-/// The maximum length of a path in a span.
+/// The maximum length of a path or a host in a span.
 const PATH_BYTES_MAX: usize = 256;
 /// Sample ratios are stored as parts of this number.
 const RATIO_UNITS: u32 = 1_000_000;
@@ -30,6 +31,12 @@ pub struct Span {
     pub started_ns: u64,
     pub ended_ns: u64,
     pub method: String,
+    /// The scheme of the client's connection. Like the host, it is empty in the spans of older builds.
+    #[serde(default)]
+    pub scheme: String,
+    /// The requested host, without its port.
+    #[serde(default)]
+    pub host: String,
     /// The path without its query.
     pub path: String,
     pub status: u16,
@@ -63,6 +70,8 @@ pub(crate) struct PendingSpan {
     context: TraceContext,
     parent_id: Option<u64>,
     method: String,
+    scheme: &'static str,
+    host: String,
     path: String,
 }
 
@@ -79,17 +88,24 @@ impl Tracer {
     }
 
     /// Begins the span of an HTTP/1 request if it is sampled, and makes it the parent of those of the backend.
-    pub(crate) fn begin(&self, head: &mut Vec<u8>) -> Option<PendingSpan> {
+    pub(crate) fn begin(&self, head: &mut Vec<u8>, scheme: &'static str) -> Option<PendingSpan> {
         let (context, parent_id) = self.sample(|| trace_context::find(head))?;
         let mut words = head.split(|byte| *byte == b' ');
         let [method, target] = [(); 2].map(|()| words.next().unwrap_or_default());
         let [method, target] = [method, target].map(|word| String::from_utf8_lossy(word).into_owned());
+        let authority = trace_context::field(head, "host").unwrap_or_default().trim_ascii();
+        let host = Authority::try_from(authority).as_ref().map(host).unwrap_or_default();
         trace_context::replace(head, context);
-        Some(PendingSpan { context, parent_id, method, path: path(&target) })
+        Some(PendingSpan { context, parent_id, method, scheme, host, path: path(&target) })
     }
 
     /// Begins the span of an HTTP/2 request if it is sampled, and makes it the parent of those of the backend.
-    pub(crate) fn begin_http2(&self, parts: &mut Parts) -> Option<PendingSpan> {
+    pub(crate) fn begin_http2(
+        &self,
+        parts: &mut Parts,
+        scheme: &'static str,
+        authority: &Authority,
+    ) -> Option<PendingSpan> {
         let name = HeaderName::from_static(TRACEPARENT);
         let (context, parent_id) = self.sample(|| parts.headers.get(&name).map(HeaderValue::as_bytes))?;
         parts.headers.insert(name, HeaderValue::from_str(&context.to_string()).ok()?);
@@ -97,6 +113,8 @@ impl Tracer {
             context,
             parent_id,
             method: parts.method.to_string(),
+            scheme,
+            host: host(authority),
             path: path(parts.uri.path()),
         })
     }
@@ -120,7 +138,7 @@ impl Tracer {
     /// Records the end of a request.
     pub(crate) fn end(&self, span: PendingSpan, duration: Duration, outcome: &Outcome<'_>) {
         let Outcome { status, port, service, task } = *outcome;
-        let PendingSpan { context, parent_id, method, path } = span;
+        let PendingSpan { context, parent_id, method, scheme, host, path } = span;
         let ended_ns = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos() as u64;
         let span = Span {
             trace_id: format!("{:032x}", context.trace_id),
@@ -129,6 +147,8 @@ impl Tracer {
             started_ns: ended_ns.saturating_sub(duration.as_nanos() as u64),
             ended_ns,
             method,
+            scheme: scheme.to_owned(),
+            host,
             path,
             status,
             port,
@@ -147,6 +167,10 @@ impl Tracer {
     }
 }
 
+fn host(authority: &Authority) -> String {
+    authority.host().chars().take(PATH_BYTES_MAX).collect()
+}
+
 /// Returns the path of a request target. Queries may contain secrets.
 fn path(target: &str) -> String {
     let path = target.split('?').next().unwrap_or_default();
@@ -160,7 +184,7 @@ mod tests {
     const PARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 
     fn head(fields: &str) -> Vec<u8> {
-        format!("GET /a?token=x HTTP/1.1\r\nHost: a\r\n{fields}\r\n").into_bytes()
+        format!("GET /a?token=x HTTP/1.1\r\nHost: a:8443\r\n{fields}\r\n").into_bytes()
     }
 
     #[test]
@@ -169,7 +193,7 @@ mod tests {
         tracer.set_ratio(0.000_001);
         let mut forwarded = head(&format!("traceparent: {PARENT}\r\n"));
 
-        let span = tracer.begin(&mut forwarded).unwrap();
+        let span = tracer.begin(&mut forwarded, "https").unwrap();
         let outcome = Outcome { status: 200, port: 80, service: "web", task: "t1" };
         tracer.end(span, Duration::from_millis(5), &outcome);
 
@@ -177,6 +201,7 @@ mod tests {
         assert_eq!(span.trace_id, "0af7651916cd43dd8448eb211c80319c");
         assert_eq!(span.parent_id, "b7ad6b7169203331");
         assert_eq!((span.method.as_str(), span.path.as_str()), ("GET", "/a"));
+        assert_eq!((span.scheme.as_str(), span.host.as_str()), ("https", "a"));
         assert_eq!(span.ended_ns - span.started_ns, 5_000_000);
         let context = trace_context::find(&forwarded).and_then(TraceContext::parse).unwrap();
         assert_eq!(format!("{:016x}", context.span_id), span.span_id);
@@ -191,10 +216,10 @@ mod tests {
 
         for (tracer, original) in [(&disabled, head("")), (&enabled, unsampled)] {
             let mut forwarded = original.clone();
-            assert!(tracer.begin(&mut forwarded).is_none());
+            assert!(tracer.begin(&mut forwarded, "https").is_none());
             assert_eq!(forwarded, original);
         }
-        assert!(enabled.begin(&mut head("")).is_some_and(|span| span.parent_id.is_none()));
+        assert!(enabled.begin(&mut head(""), "http").is_some_and(|span| span.parent_id.is_none()));
     }
 
     #[test]
@@ -203,7 +228,7 @@ mod tests {
         tracer.set_ratio(1.0);
 
         for port in 0..=8192 {
-            let span = tracer.begin(&mut head("")).unwrap();
+            let span = tracer.begin(&mut head(""), "http").unwrap();
             tracer.end(span, Duration::ZERO, &Outcome { status: 200, port, service: "web", task: "t1" });
         }
 

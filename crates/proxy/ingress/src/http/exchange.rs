@@ -65,7 +65,8 @@ pub(crate) async fn exchange(
     }
     let route = route.as_ref();
     let port = route.map_or(port, |route| &route.target.upstream);
-    let observation = Observation::begin(port, &state.tracer, state.tracer.begin(&mut head));
+    let span = state.tracer.begin(&mut head, client.parser.caller.role.scheme());
+    let observation = Observation::begin(port, &state.tracer, span);
     let whole_bytes_max = state.connect_policy.retry_buffer_bytes_max.max(head.len());
     let body_limit_bytes = route.and_then(AdmittedRequest::body_limit_bytes);
     let (request_stream, begin_result) = RequestStream::new(

@@ -27,6 +27,8 @@ fn span(span: &Span) -> Value {
         started_ns,
         ended_ns,
         method,
+        scheme,
+        host,
         path,
         status,
         port,
@@ -48,6 +50,8 @@ fn span(span: &Span) -> Value {
             text("url.path", path),
             number("http.response.status_code", *status),
             number("server.port", *port),
+            text("url.scheme", scheme),
+            text("server.address", host),
             text("drover.service.name", service),
             text("drover.task.id", task),
         ],
@@ -76,6 +80,8 @@ mod tests {
             started_ns: 1_700_000_000_000_000_001,
             ended_ns: 1_700_000_000_000_000_002,
             method: "GET".into(),
+            scheme: "https".into(),
+            host: "shop.test".into(),
             path: "/a".into(),
             status: 503,
             port: 80,
@@ -90,5 +96,7 @@ mod tests {
         assert_eq!((&span["name"], &span["status"]["code"]), (&json!("GET web"), &json!(2)));
         let status = json!({ "key": "http.response.status_code", "value": { "intValue": "503" } });
         assert_eq!(span["attributes"][2], status);
+        assert_eq!(span["attributes"][4], text("url.scheme", "https"));
+        assert_eq!(span["attributes"][5], text("server.address", "shop.test"));
     }
 }

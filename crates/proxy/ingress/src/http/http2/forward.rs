@@ -52,8 +52,8 @@ pub(super) async fn forward(
     let (route, attempts) = routed
         .map_or((None, Attempts::new(Unit::Request)), |routed| (Some(routed.admitted), routed.attempts));
     let port = route.as_ref().map_or(port, |route| route.target.upstream.clone());
-    let mut observation =
-        Observation::begin(port.clone(), &state.tracer, state.tracer.begin_http2(&mut parts));
+    let span = state.tracer.begin_http2(&mut parts, caller.role.scheme(), &host);
+    let mut observation = Observation::begin(port.clone(), &state.tracer, span);
     let timer = StreamTimer::start(state.timeouts.of(&port).stall);
     let limit = route.as_ref().and_then(AdmittedRequest::body_limit_bytes).map(BodyLimit::new);
     let body = (!body.is_end_stream()).then(|| RequestBody::new(body, timer.clone(), limit.clone()));
