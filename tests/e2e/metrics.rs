@@ -125,13 +125,14 @@ fn check_names(lab: &Lab) {
 fn traces_of_clients_continue_in_the_proxy() {
     // The server is busybox's, which hands each request to a script.
     let endpoint = "http://127.0.0.1:4318/cgi-bin/collector";
-    let variables = [("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint)];
+    let variables =
+        [("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint), ("OTEL_EXPORTER_OTLP_HEADERS", "user-agent=key%201")];
     let lab = Lab::start_with_variables("traces", 1, 0, &[], &variables);
     let dir = tempfile::tempdir().unwrap();
     let (scripts, traces) = (dir.path().join("cgi-bin"), dir.path().join("traces"));
     fs::create_dir(&scripts).unwrap();
     let script = format!(
-        "#!/bin/sh\n(echo $PATH_INFO; cat) >> {}\nprintf 'Status: 200 OK\\r\\n\\r\\n'\n",
+        "#!/bin/sh\n(echo $PATH_INFO $HTTP_USER_AGENT; cat) >> {}\nprintf 'Status: 200 OK\\r\\n\\r\\n'\n",
         traces.display()
     );
     fs::write(scripts.join("collector"), script).unwrap();
@@ -152,7 +153,13 @@ fn traces_of_clients_continue_in_the_proxy() {
         let text = fs::read_to_string(&traces).unwrap_or_default();
         if text.contains(trace) { Ok(text) } else { Err(text) }
     });
-    for expected in ["/v1/traces", &format!("\"parentSpanId\":\"{span}\""), "\"GET web\"", "\"/shop\""] {
+    for expected in [
+        "/v1/traces key 1",
+        "\"127.0.0.1\"",
+        &format!("\"parentSpanId\":\"{span}\""),
+        "\"GET web\"",
+        "\"/shop\"",
+    ] {
         assert!(received.0.contains(expected), "{expected} in {}", received.0);
     }
     assert!(!received.0.contains("secret"), "{}", received.0);

@@ -3,14 +3,15 @@
 use anyhow::{Context, bail, ensure};
 use daemon::docker_socket::Dockerd;
 use http_client::Proxies;
-use node_metrics::trace_export::Endpoint;
+use node_metrics::trace_export::{Endpoint, Header};
 use tracing_subscriber::EnvFilter;
 
 use super::file::Owner;
 use super::{ConfigFile, with_host};
 
-/// The usual variable of programs that send traces.
+/// The usual variables of programs that send traces.
 const OTLP_ENDPOINT_VARIABLE: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";
+const OTLP_HEADERS_VARIABLE: &str = "OTEL_EXPORTER_OTLP_HEADERS";
 
 /// Flags for the log, metrics and traces.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -21,6 +22,9 @@ pub struct MonitoringArgs {
     /// Sends traces of HTTP requests at published ports to this OpenTelemetry collector, such as http://HOST:4318 [env: OTEL_EXPORTER_OTLP_ENDPOINT].
     #[arg(long, value_name = "URL")]
     otlp_endpoint: Option<String>,
+    /// Sends this header to the collector; repeatable [env: OTEL_EXPORTER_OTLP_HEADERS].
+    #[arg(long, value_name = "NAME=VALUE")]
+    otlp_header: Vec<String>,
     /// The share of requests that begin a trace, from 0 to 1 [default: 1].
     #[arg(long, value_name = "SHARE")]
     trace_sample_ratio: Option<f64>,
@@ -71,11 +75,18 @@ impl MonitoringConfig {
             None => otlp_endpoint(std::env::var(OTLP_ENDPOINT_VARIABLE).unwrap_or_default())
                 .context(OTLP_ENDPOINT_VARIABLE)?,
         };
+        let mut headers = file.parse_list("otlp-headers", args.otlp_header, |text| Ok(text.parse()?))?;
+        if endpoint.is_none() && !headers.is_empty() {
+            file.warn("otlp-headers", "not used without \"otlp-endpoint\"");
+        } else if endpoint.is_some() && headers.is_empty() {
+            headers = Header::parse_list(&std::env::var(OTLP_HEADERS_VARIABLE).unwrap_or_default())
+                .context(OTLP_HEADERS_VARIABLE)?;
+        }
         let default_level = if file.switch("debug", false)? { "debug" } else { "info" };
         Ok(Self {
             metrics_addr: file.parse("metrics-addr", args.metrics_addr, metrics_addr)?.flatten(),
             traces: endpoint.map(|url| TraceConfig {
-                endpoint: Endpoint { url, proxies: proxies.clone() },
+                endpoint: Endpoint { url, headers, proxies: proxies.clone() },
                 sample_ratio: sample_ratio.unwrap_or(1.0),
             }),
             log_level: file
@@ -143,6 +154,7 @@ mod tests {
             r#"{"metrics-addr": "9323"}"#,
             r#"{"metrics-addr": "http://a:9323"}"#,
             r#"{"otlp-endpoint": "c:4318"}"#,
+            r#"{"otlp-headers": ["key"]}"#,
             r#"{"trace-sample-ratio": 2}"#,
             r#"{"log-level": "consensus=loud"}"#,
         ] {

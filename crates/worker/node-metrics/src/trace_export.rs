@@ -3,6 +3,7 @@
 //! [`TraceExporter::run`] takes the spans from the proxy's process and sends them to a collector. The format is a plain
 //! document, so that the SDK of OpenTelemetry is not needed.
 
+mod header;
 mod otlp;
 
 use std::convert::Infallible;
@@ -11,7 +12,10 @@ use std::time::Duration;
 use dataplane::Dataplane;
 use http_client::{Proxies, Tls};
 use ingress::Span;
+use reqwest::redirect::Policy;
 use tokio::task::spawn_blocking;
+
+pub use header::{Header, InvalidHeader};
 
 /// The interval between exports.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -19,6 +23,9 @@ const PATH: &str = "/v1/traces";
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of spans in a request.
 const BATCH: usize = 512;
+/// The attempts for a batch. Meanwhile, later spans wait in the proxy.
+const ATTEMPTS_MAX: u32 = 6;
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
 
 /// An error in an export.
 #[derive(Debug, thiserror::Error)]
@@ -30,7 +37,22 @@ pub enum Error {
     #[error("send traces to {url}: {source}")]
     Send { url: String, source: reqwest::Error },
     #[error("{url} refuses traces with {status}: {message}")]
-    Refused { url: String, status: reqwest::StatusCode, message: String },
+    Refused { url: String, status: reqwest::StatusCode, message: String, retry_after: Option<Duration> },
+}
+
+impl Error {
+    /// Returns the pause after a failed attempt, counted from 1; `None` if it was the last, or OTLP forbids another.
+    fn retry_delay(&self, attempt: u32) -> Option<Duration> {
+        let requested = match self {
+            Self::Send { .. } => None,
+            Self::Refused { status, retry_after, .. } if matches!(status.as_u16(), 429 | 502..=504) => {
+                *retry_after
+            }
+            Self::Refused { .. } | Self::Url { .. } | Self::Client(_) => return None,
+        };
+        let backoff = Duration::from_millis(500 << attempt);
+        (attempt < ATTEMPTS_MAX).then(|| requested.unwrap_or(backoff).min(RETRY_DELAY_MAX))
+    }
 }
 
 /// A collector, and the way to it.
@@ -38,6 +60,7 @@ pub enum Error {
 pub struct Endpoint {
     /// The base URL of the collector, usually with port 4318.
     pub url: String,
+    pub headers: Vec<Header>,
     pub proxies: Proxies,
 }
 
@@ -53,6 +76,11 @@ impl TraceExporter {
         let url = traces_url(&endpoint.url)?;
         let client = http_client::builder(&endpoint.proxies, Tls::default())
             .timeout(TIMEOUT)
+            .default_headers(
+                endpoint.headers.iter().cloned().map(|Header(name, value)| (name, value)).collect(),
+            )
+            // A redirect would take the headers to another server.
+            .redirect(if endpoint.headers.is_empty() { Policy::default() } else { Policy::none() })
             .build()
             .map_err(Error::Client)?;
         Ok(Self { url, hostname, client })
@@ -79,8 +107,17 @@ impl TraceExporter {
         }
     }
 
-    /// Sends spans to the collector.
-    pub async fn export(&self, spans: &[Span]) -> Result<(), Error> {
+    /// Sends spans to the collector, and retries after temporary failures.
+    async fn export(&self, spans: &[Span]) -> Result<(), Error> {
+        let mut attempt = 1;
+        while let Err(error) = self.send(spans).await {
+            tokio::time::sleep(error.retry_delay(attempt).ok_or(error)?).await;
+            attempt += 1;
+        }
+        Ok(())
+    }
+
+    async fn send(&self, spans: &[Span]) -> Result<(), Error> {
         let body = otlp::request(&self.hostname, spans).to_string();
         let request = self.client.post(&self.url).header("Content-Type", "application/json").body(body);
         let error = |source| Error::Send { url: self.url.clone(), source };
@@ -89,8 +126,14 @@ impl TraceExporter {
         if status.is_success() {
             return Ok(());
         }
+        let retry_after = http_client::retry_after(&response);
         let message = response.text().await.unwrap_or_default();
-        Err(Error::Refused { url: self.url.clone(), status, message: message.chars().take(200).collect() })
+        Err(Error::Refused {
+            url: self.url.clone(),
+            status,
+            message: message.chars().take(200).collect(),
+            retry_after,
+        })
     }
 }
 
@@ -106,7 +149,7 @@ fn traces_url(endpoint: &str) -> Result<String, Error> {
 
 #[cfg(test)]
 mod tests {
-    use tokio::io::{AsyncBufReadExt, BufReader};
+    use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
     use tokio::net::TcpListener;
 
     use super::*;
@@ -120,7 +163,8 @@ mod tests {
         // Requests to a proxy have the whole URL.
         for (host, target) in [("collector.invalid", "http://collector.invalid/v1/traces"), (&address, PATH)]
         {
-            let endpoint = Endpoint { url: format!("http://{host}"), proxies: proxies.clone() };
+            let endpoint =
+                Endpoint { url: format!("http://{host}"), headers: Vec::new(), proxies: proxies.clone() };
             let exporter = TraceExporter::new(&endpoint, "m1".to_owned()).unwrap();
             let receive = async {
                 let mut line = String::new();
@@ -128,9 +172,39 @@ mod tests {
                 line
             };
 
-            let (_unanswered, line) = tokio::join!(exporter.export(&[]), receive);
+            let (_unanswered, line) = tokio::join!(exporter.send(&[]), receive);
 
             assert_eq!(line, format!("POST {target} HTTP/1.1\r\n"));
+        }
+    }
+
+    #[tokio::test]
+    async fn only_temporary_failures_are_retried_up_to_the_limit() {
+        for (statuses, is_exported) in [(&[503, 429, 200][..], true), (&[401], false), (&[503; 6], false)] {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let url = format!("http://{}", listener.local_addr().unwrap());
+            let endpoint =
+                Endpoint { url, headers: vec!["api-key=k".parse().unwrap()], proxies: Proxies::default() };
+            let exporter = TraceExporter::new(&endpoint, "m1".to_owned()).unwrap();
+            let mut requests = 0;
+            let serve = async {
+                for status in statuses.iter().cycle() {
+                    let mut lines = BufReader::new(listener.accept().await.unwrap().0).lines();
+                    while lines.next_line().await.unwrap().unwrap() != "api-key: k" {}
+                    requests += 1;
+                    let response =
+                        format!("HTTP/1.0 {status} X\r\nRetry-After: 0\r\nContent-Length: 0\r\n\r\n");
+                    lines.get_mut().write_all(response.as_bytes()).await.unwrap();
+                    while let Ok(Some(_)) = lines.next_line().await {}
+                }
+            };
+
+            let result = tokio::select! {
+                result = exporter.export(&[]) => result,
+                () = serve => panic!("the collector has ended"),
+            };
+
+            assert_eq!((result.is_ok(), requests), (is_exported, statuses.len()));
         }
     }
 
