@@ -58,6 +58,8 @@ pub struct Memory {
     /// The number of times that the limit was hit: in version 1 all, in version 2 those in which nothing could be
     /// reclaimed.
     pub fail_count: u64,
+    /// The number of processes that the OOM killer has killed.
+    pub oom_kills: u64,
     /// The fields of `memory.stat`.
     pub details: BTreeMap<String, u64>,
     /// The total memory of the host.
@@ -245,12 +247,14 @@ fn memory(cgroups: &Cgroups, host: &HostResources, files: &mut ControlFiles) -> 
     let host_bytes = host.memory_bytes;
     if let Some(dir) = cgroups.controller_dir("memory") {
         let details = pairs(&files.read(&dir.join("memory.stat")));
+        let events = pairs(&files.read(&dir.join("memory.oom_control")));
         let mut read = |file: &str| number(&files.read(&dir.join(file)));
         return Memory {
             usage_bytes: read("memory.usage_in_bytes"),
             max_usage_bytes: Some(read("memory.max_usage_in_bytes")),
             limit_bytes: Some(read("memory.limit_in_bytes")).filter(|bytes| *bytes < NO_LIMIT),
             fail_count: read("memory.failcnt"),
+            oom_kills: events.get("oom_kill").copied().unwrap_or(0),
             details,
             host_bytes,
         };
@@ -264,6 +268,7 @@ fn memory(cgroups: &Cgroups, host: &HostResources, files: &mut ControlFiles) -> 
         max_usage_bytes: optional("memory.peak"),
         limit_bytes: optional("memory.max"),
         fail_count: events.get("oom").copied().unwrap_or(0),
+        oom_kills: events.get("oom_kill").copied().unwrap_or(0),
         details,
         host_bytes,
     }

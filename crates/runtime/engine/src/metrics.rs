@@ -43,6 +43,11 @@ impl Engine {
         self.with_records(stats)
     }
 
+    /// Returns the size of the writable layer of a container. It visits each of its files.
+    pub async fn writable_bytes(&self, id: &str) -> Result<u64, Error> {
+        Ok(self.containers().writable_bytes(id).await?)
+    }
+
     fn with_records(&self, mut stats: BTreeMap<String, Stats>) -> Vec<ContainerMetrics> {
         let running = self.table().all().into_iter().filter_map(|entry| {
             let stats = stats

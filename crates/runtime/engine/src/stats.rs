@@ -68,7 +68,8 @@ fn cpu_stats(cpu: Cpu) -> CpuStats {
 }
 
 fn memory_stats(memory: Memory) -> MemoryStats {
-    let Memory { usage_bytes, max_usage_bytes, limit_bytes, fail_count, details, host_bytes } = memory;
+    let Memory { usage_bytes, max_usage_bytes, limit_bytes, fail_count, oom_kills: _, details, host_bytes } =
+        memory;
     MemoryStats {
         usage: usage_bytes,
         max_usage: max_usage_bytes.unwrap_or(0),

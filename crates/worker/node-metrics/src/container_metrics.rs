@@ -3,6 +3,8 @@
 use engine::{ContainerMetrics, Stats};
 use prometheus_text::{Encoder, LabelSet, MetricType};
 
+use crate::layer_sizes::Sizes;
+
 /// A metric with one sample per container; `None` omits it.
 type Metric = (&'static str, MetricType, &'static str, fn(&ContainerMetrics) -> Option<f64>);
 
@@ -75,6 +77,9 @@ const METRICS: &[Metric] = &[
     ("container_memory_failcnt", MetricType::Gauge, "Number of memory usage hits limits.", |c| {
         Some(c.stats.memory.fail_count as f64)
     }),
+    ("container_oom_events_total", MetricType::Counter, "Processes killed for lack of memory.", |c| {
+        Some(c.stats.memory.oom_kills as f64)
+    }),
     ("container_threads", MetricType::Gauge, "Number of threads running inside the container.", |c| {
         Some(c.stats.pids.current as f64)
     }),
@@ -102,7 +107,7 @@ const METRICS: &[Metric] = &[
 ];
 
 /// Writes the metrics of all containers.
-pub(crate) fn write(encoder: &mut Encoder, containers: &[ContainerMetrics]) {
+pub(crate) fn write(encoder: &mut Encoder, containers: &[ContainerMetrics], layer_sizes: &Sizes) {
     let labels: Vec<LabelSet> = containers.iter().map(label_set).collect();
     let all = || containers.iter().zip(&labels);
     let help = "Cumulative cpu time consumed in seconds.";
@@ -116,6 +121,13 @@ pub(crate) fn write(encoder: &mut Encoder, containers: &[ContainerMetrics]) {
             if let Some(value) = value(container) {
                 family.sample(labels, value);
             }
+        }
+    }
+    let mut family =
+        encoder.family("container_fs_usage_bytes", MetricType::Gauge, "Size of the writable layer.");
+    for (container, labels) in all() {
+        if let Some(bytes) = layer_sizes.get(&container.id) {
+            family.sample(labels, bytes);
         }
     }
     write_page_faults(encoder, all());
@@ -242,7 +254,7 @@ mod tests {
         let mut stats = Stats {
             read_at: UNIX_EPOCH,
             cpu: engine::CpuStats { total_ns: 1_500_000_000, ..engine::CpuStats::default() },
-            memory: engine::MemoryStats { usage_bytes: 100, ..engine::MemoryStats::default() },
+            memory: engine::MemoryStats { usage_bytes: 100, oom_kills: 2, ..engine::MemoryStats::default() },
             pids: Default::default(),
             block_io: Default::default(),
             networks: [("eth0".to_owned(), engine::NetworkStats::default())].into(),
@@ -264,7 +276,7 @@ mod tests {
     fn metrics_have_the_names_and_labels_of_cadvisor() {
         let mut encoder = Encoder::default();
 
-        write(&mut encoder, &[container()]);
+        write(&mut encoder, &[container()], &[("c0ffee".to_owned(), 9)].into());
 
         let text = encoder.finish();
         let labels = "id=\"/drover/c0ffee\",image=\"nginx:1\",name=\"web.1\",\
@@ -272,6 +284,8 @@ mod tests {
         for expected in [
             format!("container_cpu_usage_seconds_total{{{labels},cpu=\"total\"}} 1.5"),
             format!("container_memory_working_set_bytes{{{labels}}} 70"),
+            format!("container_fs_usage_bytes{{{labels}}} 9"),
+            format!("container_oom_events_total{{{labels}}} 2"),
             format!("container_spec_cpu_quota{{{labels}}} 50000"),
             format!("container_network_receive_bytes_total{{{labels},interface=\"eth0\"}} 0"),
         ] {

@@ -6,7 +6,8 @@ use std::time::SystemTime;
 use nix::sys::statvfs::statvfs;
 use prometheus_text::{Encoder, LabelSet, MetricType};
 
-use crate::procfs;
+use crate::reading::INNER_INTERFACES;
+use crate::{kernel_metrics, procfs};
 
 /// The size of a sector in `/proc/diskstats`.
 const SECTOR_BYTES: f64 = 512.0;
@@ -21,6 +22,7 @@ pub(crate) fn write(encoder: &mut Encoder) {
     write_network(encoder, &read("/proc/net/dev"));
     write_disks(encoder, &read("/proc/diskstats"));
     write_file_systems(encoder, &read("/proc/mounts"));
+    kernel_metrics::write(encoder, read);
 }
 
 fn write_time(encoder: &mut Encoder) {
@@ -41,12 +43,17 @@ fn write_time(encoder: &mut Encoder) {
 }
 
 fn write_stat(encoder: &mut Encoder, stat: &procfs::Stat) {
-    let help = "Seconds the CPUs spent in each mode.";
-    let mut family = encoder.family("node_cpu_seconds_total", MetricType::Counter, help);
-    for (cpu, modes) in &stat.cpus {
-        let cpu = cpu.to_string();
-        for (mode, seconds) in modes {
-            family.sample_with(&LabelSet::default(), &[("cpu", &cpu), ("mode", mode)], seconds);
+    encoder.single("machine_cpu_cores", MetricType::Gauge, "Number of logical CPUs.", stat.cpus.len());
+    for (name, help, cpus) in [
+        ("node_cpu_seconds_total", "Seconds the CPUs spent in each mode.", &stat.cpus),
+        ("node_cpu_guest_seconds_total", "Seconds for which virtual machines ran.", &stat.guests),
+    ] {
+        let mut family = encoder.family(name, MetricType::Counter, help);
+        for (cpu, modes) in cpus {
+            let cpu = cpu.to_string();
+            for (mode, seconds) in modes {
+                family.sample_with(&LabelSet::default(), &[("cpu", &cpu), ("mode", mode)], seconds);
+            }
         }
     }
     for (key, name, metric_type, help) in [
@@ -76,38 +83,31 @@ fn write_load(encoder: &mut Encoder, text: &str) {
 }
 
 fn write_memory(encoder: &mut Encoder, text: &str) {
-    /// The fields of node-exporter that dashboards use.
-    const FIELDS: &[(&str, &str)] = &[
-        ("MemTotal", "node_memory_MemTotal_bytes"),
-        ("MemFree", "node_memory_MemFree_bytes"),
-        ("MemAvailable", "node_memory_MemAvailable_bytes"),
-        ("Buffers", "node_memory_Buffers_bytes"),
-        ("Cached", "node_memory_Cached_bytes"),
-        ("SwapCached", "node_memory_SwapCached_bytes"),
-        ("Active", "node_memory_Active_bytes"),
-        ("Inactive", "node_memory_Inactive_bytes"),
-        ("SwapTotal", "node_memory_SwapTotal_bytes"),
-        ("SwapFree", "node_memory_SwapFree_bytes"),
-        ("Dirty", "node_memory_Dirty_bytes"),
-        ("AnonPages", "node_memory_AnonPages_bytes"),
-        ("Mapped", "node_memory_Mapped_bytes"),
-        ("Shmem", "node_memory_Shmem_bytes"),
-        ("Slab", "node_memory_Slab_bytes"),
-        ("SReclaimable", "node_memory_SReclaimable_bytes"),
-        ("SUnreclaim", "node_memory_SUnreclaim_bytes"),
-        ("PageTables", "node_memory_PageTables_bytes"),
-        ("Committed_AS", "node_memory_Committed_AS_bytes"),
-    ];
-    let values = procfs::meminfo(text);
-    for (field, name) in FIELDS {
-        if let Some((_, bytes)) = values.iter().find(|(name, _)| name == field) {
-            encoder.single(name, MetricType::Gauge, &format!("Memory information field {field}."), bytes);
+    for (field, value) in procfs::meminfo(text) {
+        let unit = if field.starts_with("HugePages_") { "" } else { "_bytes" };
+        let name = format!("node_memory_{}{unit}", field.replace('(', "_").replace(')', ""));
+        encoder.single(&name, MetricType::Gauge, &format!("Memory information field {field}."), value);
+        if field == "MemTotal" {
+            encoder.single("machine_memory_bytes", MetricType::Gauge, "Memory of the host.", value);
+        }
+    }
+}
+
+/// Writes the speeds of links that have one. Each read locks the kernel's table of links, so those of containers are omitted.
+fn write_link_speeds<'d>(encoder: &mut Encoder, devices: impl Iterator<Item = &'d str>) {
+    let mut family =
+        encoder.family("node_network_speed_bytes", MetricType::Gauge, "Bytes per second of a link.");
+    for device in devices.filter(|device| !INNER_INTERFACES.iter().any(|prefix| device.starts_with(prefix))) {
+        let text = fs::read_to_string(format!("/sys/class/net/{device}/speed")).unwrap_or_default();
+        if let Ok(megabits) = text.trim().parse::<u32>() {
+            family.sample_with(&LabelSet::default(), &[("device", device)], u64::from(megabits) * 125_000);
         }
     }
 }
 
 fn write_network(encoder: &mut Encoder, text: &str) {
     let interfaces = procfs::interfaces(text);
+    write_link_speeds(encoder, interfaces.iter().map(|(device, _)| *device));
     for (index, name, help) in [
         (0, "node_network_receive_bytes_total", "Bytes received."),
         (1, "node_network_receive_packets_total", "Packets received."),
@@ -190,6 +190,10 @@ mod tests {
         for name in [
             "node_cpu_seconds_total{cpu=\"0\",mode=\"idle\"} ",
             "node_load1 ",
+            "machine_cpu_cores ",
+            "node_memory_Active_anon_bytes ",
+            "node_vmstat_pgfault ",
+            "node_sockstat_TCP_inuse ",
             "node_memory_MemAvailable_bytes ",
             "node_network_receive_bytes_total{device=\"lo\"} ",
             "node_boot_time_seconds ",

@@ -14,6 +14,8 @@ mod container_metrics;
 mod history;
 mod host_metrics;
 mod ingress_metrics;
+mod kernel_metrics;
+mod layer_sizes;
 mod load;
 mod node_metrics;
 mod procfs;

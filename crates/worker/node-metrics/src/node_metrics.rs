@@ -12,6 +12,7 @@ use prometheus_text::{DURATION_BOUNDS_SECONDS, Encoder};
 use tokio::task::spawn_blocking;
 
 use crate::history::{History, UsageQuery, slot};
+use crate::layer_sizes::LayerSizes;
 use crate::reading::{HostFiles, Reading, Subject, UsageBetween};
 use crate::{balancer_metrics, container_metrics, host_metrics, ingress_metrics};
 
@@ -34,6 +35,7 @@ struct State {
     /// The last reading for the history.
     recorded: Option<Reading>,
     history: History,
+    layer_sizes: LayerSizes,
 }
 
 impl NodeMetrics {
@@ -45,8 +47,9 @@ impl NodeMetrics {
     pub async fn write(&self, mut encoder: Encoder) -> Encoder {
         let (containers, ports) = (self.containers().await, self.ports().await);
         let dataplane = self.dataplane.clone();
+        let layer_sizes = self.state().layer_sizes.latest(&self.engine, &containers);
         let writing = spawn_blocking(move || {
-            container_metrics::write(&mut encoder, &containers);
+            container_metrics::write(&mut encoder, &containers, &layer_sizes);
             ingress_metrics::write(&mut encoder, &ports);
             // A process that runs and does not answer was reported with the ports.
             balancer_metrics::write(&mut encoder, &dataplane.service_counters().unwrap_or_default());

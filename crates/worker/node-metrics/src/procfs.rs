@@ -12,6 +12,8 @@ const CPU_MODES: [&str; 8] = ["user", "nice", "system", "idle", "iowait", "irq",
 pub(crate) struct Stat {
     /// Seconds by CPU and mode.
     pub cpus: BTreeMap<u32, Vec<(&'static str, f64)>>,
+    /// The parts of these in which virtual machines ran.
+    pub guests: BTreeMap<u32, Vec<(&'static str, f64)>>,
     /// Other numbers, such as `ctxt` and `btime`.
     pub values: BTreeMap<String, u64>,
 }
@@ -24,8 +26,9 @@ impl Stat {
             let mut numbers = values.split_whitespace().map(|value| value.parse::<u64>().unwrap_or(0));
             match name.strip_prefix("cpu").map(str::parse) {
                 Some(Ok(cpu)) => {
-                    let seconds = numbers.map(|ticks| ticks as f64 / TICKS_PER_SECOND);
-                    stat.cpus.insert(cpu, CPU_MODES.into_iter().zip(seconds).collect());
+                    let mut seconds = numbers.map(|ticks| ticks as f64 / TICKS_PER_SECOND);
+                    stat.cpus.insert(cpu, CPU_MODES.into_iter().zip(&mut seconds).collect());
+                    stat.guests.insert(cpu, ["user", "nice"].into_iter().zip(seconds).collect());
                 }
                 // The sum over all CPUs.
                 Some(Err(_)) => {}
@@ -118,9 +121,10 @@ mod tests {
 
     #[test]
     fn cpu_time_is_parsed_by_mode() {
-        let stat = Stat::parse("cpu  9 9 9 9\ncpu0 100 0 50 1000 200 0 0 0 0 0\nctxt 7\nintr 5 1 2\n");
+        let stat = Stat::parse("cpu  9 9 9 9\ncpu0 100 0 50 1000 200 0 0 0 50 0\nctxt 7\nintr 5 1 2\n");
 
         assert_eq!(stat.cpus[&0][..3], [("user", 1.0), ("nice", 0.0), ("system", 0.5)]);
+        assert_eq!(stat.guests[&0], [("user", 0.5), ("nice", 0.0)]);
         assert!((stat.busy_seconds() - 1.5).abs() < 1e-9);
         assert_eq!((stat.values["ctxt"], stat.values["intr"]), (7, 5));
     }

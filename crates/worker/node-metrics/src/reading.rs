@@ -11,7 +11,7 @@ use crate::container_metrics::working_set;
 use crate::procfs;
 
 /// The beginnings of the names of interfaces whose traffic stays on the host, or is counted by another one.
-const INNER_INTERFACES: [&str; 7] = ["lo", "veth", "br", "docker", "virbr", "vxlan", "tap"];
+pub(crate) const INNER_INTERFACES: [&str; 7] = ["lo", "veth", "br", "docker", "virbr", "vxlan", "tap"];
 
 /// What resource usage belongs to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
