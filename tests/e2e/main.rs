@@ -57,6 +57,7 @@ mod partition;
 mod pending_tasks;
 mod port_conflicts;
 mod postgres_faults;
+mod problems;
 mod published_ports;
 mod published_udp;
 mod python_sdk;

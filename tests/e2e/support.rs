@@ -13,6 +13,7 @@ mod pebble;
 mod service;
 mod site;
 pub mod transcript;
+mod ui;
 mod wait;
 
 pub use archive::{box_archive, broken_archives};

@@ -1,0 +1,5 @@
+//! The list of problems: induced failures with their remedies, a healthy cluster, and notifications.
+
+mod healthy;
+mod notifications;
+mod table;

@@ -1,0 +1,100 @@
+//! The webhook, events and metrics of problems, while the receiver and managers fail.
+
+use std::fs;
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+use super::table::problems;
+use crate::support::{BackgroundProcess, Client, CommandOutput, Lab, Service, eventually};
+
+const SCRIPT: &str = r#"#!/bin/sh
+body=$(cat)
+[ -e ../accept ] || exec printf 'Status: 302 Found\r\nLocation: /login\r\n\r\n'
+printf '%s\n' "$body" >> ../requests
+printf 'Status: 200 OK\r\n\r\n'
+"#;
+
+/// busybox's HTTP server on w1. It redirects to a login page until it is told to accept requests.
+struct Receiver {
+    dir: TempDir,
+    _server: BackgroundProcess,
+}
+
+impl Receiver {
+    fn start(lab: &Lab) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let home = dir.path().display().to_string();
+        fs::write(dir.path().join("script"), SCRIPT).unwrap();
+        lab.sh("w1", &format!("cd {home} && install -D script cgi-bin/t0ken && touch login requests"))
+            .success();
+        let server = lab.command_on("w1", &["busybox", "httpd", "-f", "-p", "9000", "-h", &home]);
+        Self { dir, _server: BackgroundProcess::start(server) }
+    }
+
+    fn requests(&self) -> String {
+        fs::read_to_string(self.dir.path().join("requests")).unwrap()
+    }
+
+    /// Waits until these are all notifications of a kind of problem.
+    fn wait_for(&self, kind: &str, expected: &[&str]) {
+        eventually(120, &format!("{kind} is notified as {expected:?}"), || {
+            let text = self.requests();
+            let bodies: Vec<Value> = text.lines().flat_map(serde_json::from_str).collect();
+            let all = bodies.iter().flat_map(|body| body["Notifications"].as_array().unwrap());
+            let actions =
+                all.filter(|it| it["Problem"]["Kind"] == kind).map(|it| it["Action"].as_str().unwrap());
+            if actions.eq(expected.iter().copied()) { Ok(()) } else { Err(text) }
+        });
+    }
+}
+
+#[test]
+fn problem_is_notified_once_despite_failures_of_receiver_and_leader() {
+    let lab = Lab::start("problems-webhook", 3, 1);
+    let receiver = Receiver::start(&lab);
+    let leader = lab.leader("m1").unwrap();
+    let followers = lab.hosts_except(&[&leader, "w1"]);
+    let drover = Client { lab: &lab, host: followers[0], program: "drover" };
+    drover.run("swarm update --webhook-url chat.test").fails_with(&["https://"]);
+    drover
+        .run(&format!("swarm update --webhook-url http://{}:9000/cgi-bin/t0ken", lab.address("w1")))
+        .success();
+
+    let web = Service::create(&lab, drover.host, "web", "--constraint node.labels.a==b drover/whoami");
+    drover.wait_for_output(60, "why", "302 Found");
+    check_that_the_url_is_hidden(&lab, drover.host, &leader);
+    fs::write(receiver.dir.path().join("accept"), "").unwrap();
+    receiver.wait_for("unschedulable", &["open"]);
+    for follower in &followers {
+        eventually(60, "the webhook has recovered", || {
+            let problems = problems(&lab, follower)?;
+            if problems.len() == 1 { Ok(()) } else { Err(format!("{problems:?}")) }
+        });
+    }
+    let metrics = format!("curl -sS http://{}:9323/metrics", lab.address(drover.host));
+    lab.sh(drover.host, &metrics).prints(&["kind=\"unschedulable\"", "drover_problems_complete 1"]);
+
+    lab.run_lab("kill", &[&leader]).success();
+    drover.wait_for_output(60, "node ls", "Down");
+    web.remove();
+    receiver.wait_for("unschedulable", &["open", "close"]);
+    let events = "events --since 1h --until 0s --filter label=kind=unschedulable --format {{.Action}}";
+    assert_eq!(drover.run(events).success(), "open\nclose");
+
+    lab.run_lab("kill", &[followers[1]]).success();
+    receiver.wait_for("quorum-lost", &["open"]);
+    receiver.wait_for("webhook-failing", &[]);
+}
+
+fn check_that_the_url_is_hidden(lab: &Lab, host: &str, leader: &str) {
+    let mut viewer = lab.client(&lab.host_dir(host).join("drover-read.sock"));
+    for text in [
+        CommandOutput::run(viewer.args(["info", "--format", "json"])).prints(&["drover.webhook.url"]),
+        lab.drover(host, "why").stdout,
+        lab.drover(host, "audit --format json").success(),
+        fs::read_to_string(lab.host_dir(leader).join("daemon.log")).unwrap(),
+    ] {
+        assert!(!text.contains("t0ken"), "{text}");
+    }
+}
