@@ -94,7 +94,7 @@ pub use placement::{Constraint, Operator, Placement};
 pub use readiness::{ExpectedPorts, Listeners, PortSet};
 pub use rebalance::{Rebalance, RebalanceState, TaskMove};
 pub use resources::{GenericResource, Limits, Reservations, ReservedResources, Resources, SwapLimit};
-pub use restart::{RestartCondition, RestartPolicy};
+pub use restart::{RestartCondition, RestartPolicy, Restarts};
 pub use revision::{Revision, RevisionAction, RevisionId, RevisionOutcome, UsedImage};
 pub use route::LabelFormat;
 pub use run::{Run, RunNumber, RunState, RunTotals, ScheduleStatus, SkipReason, StopReason};

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::Task;
+
 /// The conditions under which an ended task is replaced.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RestartPolicy {
@@ -38,4 +40,27 @@ pub enum RestartCondition {
     OnFailure,
     /// After every exit.
     Any,
+}
+
+/// The restarts of one version in a slot. Each task passes them on, since the history has only the last tasks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Restarts {
+    pub total: u32,
+    /// Those since a task was stopped on request, or has run for [`Self::STABLE_UPTIME`].
+    pub consecutive: u32,
+}
+
+impl Restarts {
+    /// The uptime after which the end of a task does not continue a crash loop, as in Kubernetes.
+    pub const STABLE_UPTIME: Duration = Duration::from_secs(10 * 60);
+
+    /// Returns the restarts of the task that replaces this one.
+    pub fn after(task: &Task) -> Self {
+        let Self { total, consecutive } = task.restarts;
+        if !task.status.state.is_unrequested_end() {
+            return Self { total, consecutive: 0 };
+        }
+        let earlier = if task.final_uptime() < Self::STABLE_UPTIME { consecutive } else { 0 };
+        Self { total: total.saturating_add(1), consecutive: earlier.saturating_add(1) }
+    }
 }

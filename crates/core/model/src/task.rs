@@ -2,10 +2,11 @@
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::{
-    ExpectedPorts, GenericResource, Listeners, Meta, NetworkId, NodeId, PublishedPort, RunNumber, ServiceId,
-    SpecVersion, StatusText, TaskId, TaskState, TaskTemplateId, TaskVolume, Timestamp,
+    ExpectedPorts, GenericResource, Listeners, Meta, NetworkId, NodeId, PublishedPort, Restarts, RunNumber,
+    ServiceId, SpecVersion, StatusText, TaskId, TaskState, TaskTemplateId, TaskVolume, Timestamp,
 };
 
 /// A replica of a service. It refers to its spec by version instead of containing a copy.
@@ -42,6 +43,8 @@ pub struct Task {
     pub running_since: Option<Timestamp>,
     /// The ports that decide its readiness; absent if there are none. Written by: `orchestrator`.
     pub expected_ports: Option<Arc<ExpectedPorts>>,
+    /// The restarts that have led to this task. Written by: `orchestrator`.
+    pub restarts: Restarts,
 }
 
 impl Task {
@@ -70,6 +73,11 @@ impl Task {
     /// Returns `true` if the task is part of a job and has completed.
     pub fn is_completed(&self) -> bool {
         self.desired_state == TaskState::Complete && self.status.state == TaskState::Complete
+    }
+
+    /// Returns the time for which an ended task has run.
+    pub fn final_uptime(&self) -> Duration {
+        self.running_since.map_or(Duration::ZERO, |since| self.status.at.duration_since(since))
     }
 
     /// Marks the task as orphaned: its final status will never be reported.

@@ -120,6 +120,7 @@ pub(crate) fn task(id: u128, service: u128) -> Task {
         running_since: None,
         run: None,
         expected_ports: None,
+        restarts: model::Restarts::default(),
     }
 }
 

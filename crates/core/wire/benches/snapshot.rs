@@ -43,6 +43,7 @@ fn task(n: u64) -> Task {
         running_since: None,
         run: None,
         expected_ports: None,
+        restarts: model::Restarts::default(),
     }
 }
 

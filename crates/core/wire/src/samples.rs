@@ -193,6 +193,7 @@ pub(crate) fn task() -> BoxedStrategy<Task> {
                 running_since,
                 run,
                 expected_ports: ports.map(Into::into),
+                restarts: model::Restarts { total: slot, consecutive: slot / 2 },
             }
         })
         .boxed()

@@ -23,7 +23,7 @@
 //! ```
 //! A task is `SLOT[→NODE] STATE`, followed by optional words: `to-DESIRED` (default: running), `vN` (default: the
 //! service's version), the age of its state such as `3s` (1000s), its own age such as `made=20s` (3600s),
-//! `ip=NETWORK:ADDRESS`, `gpu=card1` for an assigned resource, and `err=words_with_underscores`.
+//! `ip=NETWORK:ADDRESS`, `gpu=card1` for an assigned resource, `restarts=3`, and `err=words_with_underscores`.
 
 mod value;
 pub(crate) mod volume;
@@ -480,11 +480,15 @@ fn task(text: &str, service: &Service, id: TaskId) -> Task {
         running_since: None,
         run: None,
         expected_ports: None,
+        restarts: Restarts::default(),
     };
     let (mut addresses, mut generic) = (Vec::new(), Vec::new());
     for word in words {
         match split_pair(word) {
             ("made", age) => task.meta.created_at = time_before_now(age),
+            ("restarts", count) => {
+                task.restarts = Restarts { total: number(count), consecutive: number(count) }
+            }
             ("err", text) => task.status.err = text.replace('_', " ").into(),
             ("gpu", name) => generic.push(gpu(name)),
             ("ip", address) => {

@@ -225,6 +225,7 @@ fn is_equivalent(before: &AssignmentItem, after: &AssignmentItem) -> bool {
                 status: _,
                 running_since: _,
                 run: _,
+                restarts: _,
                 // The node reads only the targets, which never change.
                 expected_ports: _,
             } = &**after;

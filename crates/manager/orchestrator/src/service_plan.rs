@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::{
-    ExpectedPorts, Meta, Service, SpecVersion, Task, TaskId, TaskState, TaskStatus, Timestamp, UpdateState,
-    Version,
+    ExpectedPorts, Meta, Restarts, Service, SpecVersion, Task, TaskId, TaskState, TaskStatus, Timestamp,
+    UpdateState, Version,
 };
 use store::{Draft, Env, ServiceExtent, Touched, View};
 
@@ -88,8 +88,12 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
     /// Creates a task. While the service waits for dependencies, it is only prepared.
     pub(crate) fn create(&mut self, key: SlotKey, desired: TaskState) {
         let desired = if self.service.is_awaiting_dependencies { TaskState::Ready } else { desired };
+        let spec_version = self.version_for(key);
+        let earlier = self.slots.get(key).map_or(&[][..], Slot::tasks);
+        let predecessor = earlier.iter().find(|task| task.spec_version == spec_version);
         let task = Task {
-            spec_version: self.version_for(key),
+            spec_version,
+            restarts: predecessor.map(|task| Restarts::after(task)).unwrap_or_default(),
             desired_state: desired,
             expected_ports: self
                 .expected_ports
@@ -167,5 +171,6 @@ pub(crate) fn new_task(service: &Service, key: SlotKey, env: &mut Env<'_>) -> Ta
         running_since: None,
         run: None,
         expected_ports: None,
+        restarts: Restarts::default(),
     }
 }

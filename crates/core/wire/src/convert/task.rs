@@ -27,6 +27,7 @@ impl From<&Task> for pb::Task {
             running_since,
             run,
             expected_ports,
+            restarts,
         } = task;
         Self {
             id: Some((*id).into()),
@@ -43,6 +44,8 @@ impl From<&Task> for pb::Task {
             running_since: running_since.map(|time| time.0),
             run: run.map_or(0, RunNumber::get),
             ports: expected_ports.as_deref().map(Into::into),
+            restarts: restarts.total,
+            consecutive_restarts: restarts.consecutive,
         }
     }
 }
@@ -66,6 +69,8 @@ impl TryFrom<pb::Task> for Task {
             running_since,
             run,
             ports,
+            restarts,
+            consecutive_restarts,
         } = task;
         Ok(Self {
             id: convert_required(id, "id")?,
@@ -82,6 +87,7 @@ impl TryFrom<pb::Task> for Task {
             running_since: running_since.map(Timestamp),
             run: RunNumber::new(run),
             expected_ports: ports.map(|ports| Arc::new(ports.into())),
+            restarts: model::Restarts { total: restarts, consecutive: consecutive_restarts },
         })
     }
 }

@@ -36,6 +36,7 @@ fn new_task(number: u64) -> Task {
         running_since: None,
         run: None,
         expected_ports: None,
+        restarts: model::Restarts::default(),
     }
 }
 

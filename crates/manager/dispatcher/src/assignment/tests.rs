@@ -611,6 +611,7 @@ fn task_of(random_change: &RandomChange) -> Task {
         running_since: None,
         run: None,
         expected_ports: None,
+        restarts: model::Restarts::default(),
     }
 }
 

@@ -95,6 +95,7 @@ impl Cluster {
             running_since: None,
             run: None,
             expected_ports: None,
+            restarts: model::Restarts::default(),
         };
         self.put(vec![Change::Put(task.into())]).await;
         id
