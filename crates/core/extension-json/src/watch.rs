@@ -95,6 +95,15 @@ pub struct ServiceEntry {
     /// `scheduled`, `schedule_paused` or `last_run_failed`; empty without a schedule.
     #[serde(skip_serializing_if = "is_default")]
     pub schedule_state: String,
+    /// The state in one word, such as `healthy` or `crashing`; empty in past states.
+    #[serde(skip_serializing_if = "is_default")]
+    pub state: String,
+    /// The restarts of its replicas since their last update.
+    #[serde(skip_serializing_if = "is_default")]
+    pub restarts: u64,
+    /// The end of a job or of its last run, in milliseconds since 1970-01-01 UTC.
+    #[serde(skip_serializing_if = "is_default")]
+    pub finished_at: Option<i64>,
 }
 
 /// A published port.
@@ -132,6 +141,9 @@ pub struct TaskEntry {
     /// The reason why the task waits or failed.
     #[serde(skip_serializing_if = "is_default")]
     pub error: String,
+    /// The restarts of this version in the slot, up to this task.
+    #[serde(skip_serializing_if = "is_default")]
+    pub restarts: u32,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

@@ -247,6 +247,12 @@ components:
           description: The state of the last update or rollback, as in the Engine API; empty if there was none.
         UpdateMessage: {type: string}
         ScheduleState: {type: string, enum: [scheduled, schedule_paused, last_run_failed], description: 'Only for a scheduled job, which has no `Replicas`.'}
+        State:
+          type: string
+          enum: [healthy, deploying, degraded, crashing, unreachable, pending, stopped, running, completed, failed, scheduled, paused]
+          description: The state by its tasks and open problems. Absent in past states, like the next two fields.
+        Restarts: {type: integer, description: The restarts of its replicas since their last update.}
+        FinishedAt: {type: integer, description: 'The end of a job or of its last run, in milliseconds since 1970-01-01 UTC.'}
         HasPrevious: {type: boolean, description: The service has a former specification for a rollback.}
 
     PortEntry:
@@ -270,6 +276,7 @@ components:
         Node: {type: string}
         State: {type: string}
         DesiredState: {type: string}
+        Restarts: {type: integer, description: 'The restarts of this version in the slot, up to this task.'}
         Since: {type: integer, description: 'The time of the state, in milliseconds since 1970-01-01 UTC.'}
         Version: {type: integer, description: The log index at which the task was written.}
         SpecVersion: {type: integer}

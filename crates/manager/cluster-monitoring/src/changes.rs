@@ -107,6 +107,9 @@ fn service_entry(service: &Service) -> ServiceEntry {
         update_state: update.as_ref().map(|update| update.state.clone()).unwrap_or_default(),
         update_message: update.map(|update| update.message).unwrap_or_default(),
         has_previous: service.previous_spec().is_some(),
+        state: String::new(),
+        restarts: 0,
+        finished_at: None,
     }
 }
 
@@ -131,6 +134,7 @@ fn task_entry(task: &Task) -> TaskEntry {
         version: task.meta.version.0,
         spec_version: task.spec_version.0,
         error: task.status.err.to_string(),
+        restarts: task.restarts.total,
     }
 }
 
