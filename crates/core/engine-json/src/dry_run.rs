@@ -20,6 +20,9 @@ pub struct DryRunRequest {
     /// starting with those that would have no running replica.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub availability: BTreeMap<String, String>,
+    /// Names or ids of nodes to remove by force. The result has the affected services, as for `availability`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub removed_nodes: Vec<String>,
     /// Names of the services whose result is returned.
     pub names: Vec<String>,
 }

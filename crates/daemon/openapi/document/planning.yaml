@@ -129,6 +129,12 @@ components:
           description: >-
             The new availability of nodes, by their names or ids. The response then starts with the services that have
             tasks on them: first those that would have no running replica, then those with fewer replicas.
+        RemovedNodes:
+          type: array
+          items: {type: string}
+          description: >-
+            Names or ids of workers to remove by force. The response has the affected services as for `Availability`,
+            with a warning for each volume whose data they would leave behind.
         Names: {type: array, items: {type: string}, description: Names of the services whose result is returned.}
 
     DryRunResult:

@@ -3,7 +3,7 @@
 use model::{Availability, NetworkId, NetworkSpec, Node, NodeId, ServiceId, ServiceSpec};
 use store::{Change, Key, View};
 
-use crate::{Control, Error, find, network};
+use crate::{Control, Error, find, network, node, volume_release};
 
 /// A copy of the cluster state to which operations are applied with all their checks, without proposing them.
 pub struct DryRun {
@@ -50,6 +50,20 @@ impl DryRun {
         let id = node.id;
         node.spec.availability = availability;
         self.apply([Change::Put(node.into())]).map(|()| id)
+    }
+
+    /// Removes a node by force. Returns the names of the services that leave data behind, each with a warning.
+    pub fn remove_node(&mut self, name: &str) -> Result<Vec<(String, String)>, Error> {
+        let (view, now) = (&self.view, (self.control.clock)());
+        let node = find::node(view, name)?;
+        node::check_not_member(view, &self.control.proposer.status().members, node)?;
+        let mut warnings = Vec::new();
+        for (volume, replicas) in volume_release::describe_with_replicas(view, node) {
+            let warning = format!("data would be left behind on node {}: {volume}", node.name());
+            warnings.extend(replicas.into_keys().map(|service| (service, warning.clone())));
+        }
+        let changes = [node::removal(view, node, now), volume_release::release(view, node)].concat();
+        self.apply(changes).map(|()| warnings)
     }
 
     /// Returns the state so far.

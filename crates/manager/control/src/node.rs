@@ -33,9 +33,7 @@ impl Control {
         let mut warnings = Vec::new();
         let decide = |view: &View| {
             let node = find::node(view, name)?;
-            if members.iter().any(|member| member.node_id == node.id.to_string()) {
-                return Err(member_error(view, node));
-            }
+            check_not_member(view, &members, node)?;
             let volumes = volume_release::describe(view, node);
             if !force {
                 check_removal(view, node, &volumes)?;
@@ -63,15 +61,18 @@ fn spec_changes(view: &View, node: &Node, spec: NodeSpec) -> Vec<Change> {
     [Arc::new(next)].into_iter().chain(remaining).map(|node| Change::Put(node.into())).collect()
 }
 
-/// Returns the error for the removal of a Raft member.
-fn member_error(view: &View, node: &Node) -> Error {
+/// Refuses the removal of a Raft member.
+pub(crate) fn check_not_member(view: &View, members: &[Member], node: &Node) -> Result<(), Error> {
+    if members.iter().all(|member| member.node_id != node.id.to_string()) {
+        return Ok(());
+    }
     let namesakes = namesake_remedy(view, node).map(|remedy| format!("; or {remedy}")).unwrap_or_default();
     let message = format!(
         "node {} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before \
          removal{namesakes}",
         node.id
     );
-    Error::new(ErrorKind::FailedPrecondition, message)
+    Err(Error::new(ErrorKind::FailedPrecondition, message))
 }
 
 /// Refuses the removal of a node that is ready, or that has the data of replicas.

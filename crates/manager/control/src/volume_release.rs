@@ -10,10 +10,15 @@ use crate::volume_name::VolumeName;
 
 /// Describes each volume whose replicas use the copy of this node, and what they start on without the node.
 pub(crate) fn describe(view: &View, node: &Node) -> Vec<String> {
+    describe_with_replicas(view, node).into_iter().map(|(text, _)| text).collect()
+}
+
+/// Returns these descriptions, each with the replicas that it is about.
+pub(crate) fn describe_with_replicas(view: &View, node: &Node) -> Vec<(String, model::Replicas)> {
     let mut copies = unbound_copies(view, node);
     let bound = view.volume_bindings().filter_map(|binding| Some((binding, binding.copies.get(&node.id)?)));
     copies.extend(bound.map(|(binding, copy)| (binding.name.clone(), copy.clone())));
-    let describe = |(name, copy): (&String, &BoundCopy)| {
+    let describe = |name: &str, copy: &BoundCopy| {
         let (replicas, fallback) = (replicas(copy), fallback(view, name, node));
         match node.volume(name).is_some_and(|volume| !volume.is_local()) {
             true => format!(
@@ -23,7 +28,7 @@ pub(crate) fn describe(view: &View, node: &Node) -> Vec<String> {
             false => format!("volume {name} has the data of {replicas}, which {fallback}"),
         }
     };
-    copies.iter().map(describe).collect()
+    copies.iter().map(|(name, copy)| (describe(name, copy), copy.replicas.clone())).collect()
 }
 
 /// Describes what replicas do that have lost their binding.

@@ -37,7 +37,7 @@ pub(super) fn results(
     {
         let mut result = result_of(service);
         let warning = warning(service, before, &result);
-        let rank = (warning.is_none(), !result.nodes.is_empty());
+        let rank = (warning.is_none(), !result.nodes.is_empty(), result.warnings.is_empty());
         result.warnings.extend(warning);
         results.push((rank, result));
     }

@@ -21,7 +21,7 @@ async fn dry_run(
     Version(version): Version,
     Json(request): Json<json::DryRunRequest>,
 ) -> RouteResult {
-    let json::DryRunRequest { removed, networks, services, availability, names } = request;
+    let json::DryRunRequest { removed, networks, services, availability, removed_nodes, names } = request;
     let mut trial = app.control()?.dry_run().await?;
     for name in &removed {
         trial.remove_service(name)?;
@@ -49,7 +49,18 @@ async fn dry_run(
     for (node, availability) in &availability {
         nodes.push(trial.set_availability(node, json::read_availability(availability)?)?);
     }
-    let affected = drain_forecast::affected_services(trial.view(), &nodes);
+    for node in &removed_nodes {
+        nodes.push(control::find::node(trial.view(), node)?.id);
+    }
+    let mut affected = drain_forecast::affected_services(trial.view(), &nodes);
+    for node in &removed_nodes {
+        for (name, warning) in trial.remove_node(node)? {
+            let Some(service) = trial.view().service_by_name(&name) else { continue };
+            // A node that is down has the data of a service, but none of its tasks.
+            affected.entry(service.id).or_default();
+            warnings.entry(name).or_default().push(warning);
+        }
+    }
     // A request without services to return only validates, which needs no simulation of the whole cluster.
     if names.is_empty() && affected.is_empty() {
         return Ok(respond::ok(&Vec::<json::DryRunResult>::new()));
