@@ -2,7 +2,7 @@
 //! its clients for draining and autoscaling.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -51,13 +51,21 @@ impl ContainerSockets {
 
     /// Returns the ports that accept connections from overlay networks, which use IPv4.
     pub fn listening_ports(&self) -> Result<BTreeSet<u16>, Error> {
-        let Some(socket) = &self.socket else { return Ok(BTreeSet::new()) };
+        Ok(self.listening_sockets()?.0)
+    }
+
+    /// Returns these ports, and the addresses of the other listening sockets.
+    pub fn listening_sockets(&self) -> Result<(BTreeSet<u16>, BTreeSet<SocketAddr>), Error> {
+        let Some(socket) = &self.socket else { return Ok(Default::default()) };
         let listeners = tcp::listeners(socket).map_err(Error::kernel("list a container's ports"))?;
         let is_reachable = |listener: &&TcpSocket| match listener.local_address {
             IpAddr::V4(address) => !address.is_loopback(),
             IpAddr::V6(address) => address.is_unspecified() && !listener.is_ipv6_only,
         };
-        Ok(listeners.iter().filter(is_reachable).map(|listener| listener.local_port).collect())
+        let (reachable, others): (Vec<_>, Vec<_>) = listeners.iter().partition(is_reachable);
+        let others =
+            others.iter().map(|listener| SocketAddr::new(listener.local_address, listener.local_port));
+        Ok((reachable.iter().map(|listener| listener.local_port).collect(), others.collect()))
     }
 }
 
