@@ -82,6 +82,7 @@ impl Runner {
                 }
                 RunnerStep::Done => {
                     self.lease = None;
+                    self.record_failure().await;
                     let _withdrawn = self.assignments.changed().await;
                 }
             }
@@ -339,6 +340,15 @@ impl Runner {
                 &format!("task: non-zero exit ({code}): it used more memory than its limit"),
             ),
             Err(error) => self.report(TaskState::Failed, "started", &error.message),
+        }
+    }
+
+    async fn record_failure(&self) {
+        let (task, state) = (self.assignments.borrow().task.clone(), self.status.state);
+        let is_completed_job =
+            state == TaskState::Complete && (task.desired_state == state || task.run.is_some());
+        if state.is_unrequested_end() && !is_completed_job {
+            self.runtime.record_failure(&task).await;
         }
     }
 

@@ -56,6 +56,9 @@ pub trait Runtime: Send + Sync + 'static {
     /// Releases the resources that only a running container needs. Its files and logs are kept.
     async fn release(&self, task: TaskId);
 
+    /// Keeps the last output of a task that has ended without a request, as evidence. This is idempotent.
+    async fn record_failure(&self, _task: &Task) {}
+
     /// Removes the container with its files and logs. This is idempotent.
     async fn remove(&self, task: TaskId) -> Result<(), Error>;
 
