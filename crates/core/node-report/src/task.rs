@@ -1,0 +1,43 @@
+//! Observations of tasks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+
+use serde::{Deserialize, Serialize};
+
+/// What the statuses of a node's tasks do not say. Keys are the ids of tasks.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct TasksReport {
+    /// The latest failed task of each service.
+    pub failures: BTreeMap<String, LastOutput>,
+    /// The running tasks that do not listen on a target port, or not on the ports in their status.
+    pub sockets: BTreeMap<String, Sockets>,
+}
+
+/// What a task has written before its end.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct LastOutput {
+    pub log: Vec<String>,
+    pub failed_check: Option<FailedCheck>,
+}
+
+/// A failed execution of a health check.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct FailedCheck {
+    /// Absent after a timeout, or if the check could not be executed.
+    pub exit_code: Option<u32>,
+    pub output: Vec<String>,
+}
+
+/// The listening TCP sockets of a task.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct Sockets {
+    /// The ports that accept connections from other containers.
+    pub open: BTreeSet<u16>,
+    /// The sockets that do not: those on a loopback address, and those for IPv6 only.
+    pub unreachable: BTreeSet<SocketAddr>,
+}
