@@ -116,6 +116,7 @@ fn request(plan: &DeploymentPlan) -> DryRunRequest {
         networks: plan.networks.clone(),
         services: services.collect(),
         availability: BTreeMap::new(),
+        removed_nodes: Vec::new(),
         names: Vec::new(),
     }
 }
