@@ -1,0 +1,30 @@
+//! What a node observes and the cluster state lacks: the evidence of problems.
+//!
+//! * [`NodeReport`]: the observations, which are empty on a healthy worker.
+//! * [`Reporter`]: the current report of this node, in which each component writes its section.
+//!
+//! Heartbeats carry the digest of the report, and the leader fetches the report when that changes. Reports are not in the log.
+
+pub mod host;
+pub mod network;
+mod reporter;
+pub mod task;
+
+use std::collections::BTreeMap;
+
+use model::NodeId;
+use serde::{Deserialize, Serialize};
+
+pub use reporter::{EMPTY_DIGEST, REPORT_BYTES_MAX, Reporter, digest};
+
+/// The last reports of the nodes that are not down. Empty reports are left out.
+pub type Reports = BTreeMap<NodeId, NodeReport>;
+
+/// The observations of a node. Workers are not trusted: a report counts only for the tasks of its own node.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct NodeReport {
+    pub host: host::HostReport,
+    pub tasks: task::TasksReport,
+    pub network: network::NetworkReport,
+}

@@ -1,0 +1,17 @@
+//! Problems of a cluster, as all interfaces show them.
+//!
+//! * [`Problem`]: what is wrong with an object, with its evidence and a [`Remedy`].
+//! * [`ProblemList`]: the response of `/drover/problems`.
+//! * [`Detected`]: a problem as a detector returns it.
+//!
+//! It detects nothing.
+
+mod detected;
+mod entry;
+mod list;
+mod remedy;
+
+pub use detected::{Detected, milliseconds, name_some};
+pub use entry::{Object, ObjectKind, Problem, Severity};
+pub use list::{ManagerEntry, ProblemList, QUORUM_LOST};
+pub use remedy::{Remedy, command_line};

@@ -1,0 +1,62 @@
+//! All problems of a cluster.
+
+use model::ServiceId;
+use serde::{Deserialize, Serialize};
+
+use crate::{ObjectKind, Problem};
+
+/// The kind of the problem that a manager without a quorum reports.
+pub const QUORUM_LOST: &str = "quorum-lost";
+
+/// The open problems, and how much the answering manager knows.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct ProblemList {
+    /// Sorted by severity, then by the kind and name of the object.
+    pub problems: Vec<Problem>,
+    /// The number of further problems, for which the list has no room.
+    pub omitted: usize,
+    /// The reason why the list may lack problems or have outdated ones; empty if it is current.
+    pub incomplete: String,
+    /// The answering manager has had no leader for longer than an election takes.
+    pub is_quorum_lost: bool,
+    /// The name of the answering manager.
+    pub manager: String,
+    pub managers: Vec<ManagerEntry>,
+    /// The time of the newest scheduled backup, in milliseconds since 1970-01-01 UTC.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_backup: Option<i64>,
+}
+
+impl ProblemList {
+    /// Returns `true` if the cluster is known to have no problem.
+    pub fn is_healthy(&self) -> bool {
+        self.problems.is_empty() && self.omitted == 0 && self.incomplete.is_empty()
+    }
+
+    /// Returns the list with the problems that affect a service.
+    pub fn of_service(&self, service: ServiceId) -> Self {
+        let (mut list, id) = (self.clone(), service.to_string());
+        list.problems
+            .retain(|problem| problem.kind == QUORUM_LOST || problem.concerns(ObjectKind::Service, &id));
+        list
+    }
+
+    /// Returns the list with nothing but the lost quorum, for a user who may have been removed meanwhile.
+    pub fn only_quorum(&self) -> Self {
+        let mut list = Self { omitted: 0, last_backup: None, ..self.clone() };
+        list.problems.retain(|problem| problem.kind == QUORUM_LOST);
+        list
+    }
+}
+
+/// A member of the Raft group.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct ManagerEntry {
+    #[serde(rename = "ID")]
+    pub id: String,
+    pub name: String,
+    /// The leader reaches it; without a quorum, the answering manager does.
+    pub is_reachable: bool,
+}
