@@ -28,6 +28,7 @@ use crate::liveness_monitor::LivenessMonitor;
 use crate::log_broker::{self, LogBroker};
 use crate::log_collector::{LINE_QUEUE_CAPACITY, LogClient, LogCollector, STREAM_STARTED};
 use crate::report_batcher::{ReportBatcher, ReportSender};
+use crate::report_digests::ReportDigests;
 use crate::revocation::Revocation;
 use crate::session::{self, Session};
 use crate::stream_broker::{self, ConnectError, MESSAGE_QUEUE_CAPACITY, NodeStream, StreamBroker};
@@ -63,6 +64,7 @@ pub struct Dispatcher {
     managers: watch::Receiver<ManagerAddresses>,
     reports: ReportSender,
     heartbeats: HeartbeatSender,
+    report_digests: ReportDigests,
     silent_nodes: watch::Receiver<Option<SilentNodes>>,
     applied_indexes: AppliedIndexes,
     logs: LogBroker,
@@ -82,11 +84,13 @@ impl Dispatcher {
         let (reports, report_batcher) = ReportBatcher::new(proposer.clone());
         let (heartbeats, received) = heartbeats::channel();
         let (silent_sender, silent_nodes) = watch::channel(None);
+        let report_digests = ReportDigests::default();
         let liveness_monitor = LivenessMonitor {
             proposer: proposer.clone(),
             tls: tls.clone(),
             clock,
             heartbeats: received,
+            report_digests: report_digests.clone(),
             silent_nodes: silent_sender,
         };
         let revocation = Revocation::new(proposer.clone(), tls.clone());
@@ -109,6 +113,7 @@ impl Dispatcher {
                 managers,
                 reports,
                 heartbeats,
+                report_digests,
                 silent_nodes,
                 applied_indexes,
                 logs: LogBroker::default(),
@@ -134,6 +139,11 @@ impl Dispatcher {
     pub fn silence_lookup(&self) -> impl Fn(NodeId) -> Option<Timestamp> + use<> {
         let nodes = self.silent_nodes.clone();
         move |node| nodes.borrow().as_ref().map_or(Some(Timestamp(0)), |nodes| nodes.get(&node).copied())
+    }
+
+    /// Returns the digests of reports that have arrived since the last call. Only the leader calls it.
+    pub fn take_report_digests(&self) -> BTreeMap<NodeId, u64> {
+        self.report_digests.take()
     }
 
     /// Streams the logs of tasks from their nodes. The stream number is 1 for standard output, 2 for standard error,
@@ -257,6 +267,7 @@ impl dispatcher_server::Dispatcher for Dispatcher {
             managers: self.managers.clone(),
             reports: self.reports.clone(),
             heartbeats: self.heartbeats.clone(),
+            report_digests: self.report_digests.clone(),
             applied_indexes: self.applied_indexes.clone(),
             outbox: outbox.clone(),
             welcome,
@@ -284,7 +295,12 @@ impl dispatcher_server::Dispatcher for Dispatcher {
             return Err(Status::failed_precondition("this manager is not the leader"));
         }
         let view = self.proposer.view();
-        let live = request.into_inner().live;
+        let pb::RelayRequest { live, reports } = request.into_inner();
+        for pb::ReportDigest { node_id, digest } in reports {
+            if let Some(node) = node_id.parse().ok().and_then(|id| view.node(id)) {
+                self.report_digests.insert(node.id, digest);
+            }
+        }
         let nodes = live.iter().filter_map(|node| node.parse().ok());
         nodes.filter(|node| view.node(*node).is_some()).for_each(|node| self.heartbeats.send(node));
         Ok(Response::new(pb::RelayResponse {}))

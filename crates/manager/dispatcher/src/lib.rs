@@ -21,6 +21,7 @@ mod log_collector;
 mod log_cursor;
 mod progress;
 mod report_batcher;
+mod report_digests;
 mod revocation;
 mod session;
 mod stream_broker;

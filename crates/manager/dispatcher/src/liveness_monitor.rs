@@ -15,6 +15,7 @@ use wire::pb::dispatcher_client::DispatcherClient;
 
 use crate::heartbeats::HeartbeatReceiver;
 use crate::liveness::{Liveness, SilentNodes};
+use crate::report_digests::ReportDigests;
 
 /// The interval of failure detection on the leader, and of forwarding on followers. It is a third of the shortest
 /// sensible heartbeat period, so that forwarding does not make a heartbeat late.
@@ -35,6 +36,7 @@ pub(crate) struct LivenessMonitor {
     pub clock: fn() -> Timestamp,
     /// Heartbeats that came to this manager's sessions or through other managers.
     pub heartbeats: HeartbeatReceiver,
+    pub report_digests: ReportDigests,
     /// Absent unless this manager detects failures.
     pub silent_nodes: watch::Sender<Option<SilentNodes>>,
 }
@@ -106,7 +108,7 @@ impl LivenessMonitor {
                     *known_leader = Some((leader.address.clone(), client));
                 }
                 if let Some((address, client)) = known_leader {
-                    forward_heartbeats(address, client, recent).await;
+                    forward_heartbeats(address, client, recent, &self.report_digests).await;
                 }
             }
             (MonitorRole::Leader { .. }, false) => {
@@ -138,12 +140,15 @@ async fn forward_heartbeats(
     leader: &str,
     client: &mut DispatcherClient<Channel>,
     recent: &mut RecentHeartbeats,
+    digests: &ReportDigests,
 ) {
     if recent.is_empty() {
         return;
     }
     let live = recent.keys().map(NodeId::to_string).collect();
-    match tokio::time::timeout(TIMEOUT, client.relay(pb::RelayRequest { live })).await {
+    let report = |(node, digest): (NodeId, u64)| pb::ReportDigest { node_id: node.to_string(), digest };
+    let reports = digests.take().into_iter().map(report).collect();
+    match tokio::time::timeout(TIMEOUT, client.relay(pb::RelayRequest { live, reports })).await {
         Ok(Ok(_)) => recent.clear(),
         Ok(Err(status)) => tracing::debug!(leader, %status, "the leader refused forwarded heartbeats"),
         Err(_) => tracing::debug!(leader, "the leader did not answer in time"),

@@ -18,6 +18,7 @@ use crate::applied_index::{AppliedIndexes, SessionTracker};
 use crate::assignment::{self, AssignmentInput, ManagerAddresses};
 use crate::heartbeats::HeartbeatSender;
 use crate::report_batcher::{self, Report, ReportSender};
+use crate::report_digests::ReportDigests;
 
 /// The time for which sessions continue without a leader: longer than an election, shorter than the time after which
 /// the nodes would be considered down.
@@ -33,6 +34,7 @@ pub(crate) struct Session {
     pub managers: watch::Receiver<ManagerAddresses>,
     pub reports: ReportSender,
     pub heartbeats: HeartbeatSender,
+    pub report_digests: ReportDigests,
     /// The log indexes that its node has applied.
     pub applied_indexes: AppliedIndexes,
     pub outbox: mpsc::Sender<pb::ManagerMessage>,
@@ -71,6 +73,9 @@ impl Session {
                     Some(pb::AgentMessage { kind: Some(kind) }) => {
                         if let AgentKind::Applied(applied) = &kind {
                             sent_state.tracker.update(|progress| progress.applied(applied.log_index));
+                        }
+                        if let AgentKind::Heartbeat(pb::Heartbeat { report_digest: Some(digest) }) = &kind {
+                            self.report_digests.insert(self.node, *digest);
                         }
                         // The agent repeats a request that is dropped.
                         if let AgentKind::LeaseRequest(request) = &kind && lease_reads.is_empty() {

@@ -103,6 +103,11 @@ pub trait Runtime: Send + Sync + 'static {
     /// runtime that removes no volumes ignores this.
     fn set_bound_volumes(&self, _volumes: model::Labels) {}
 
+    /// Returns the digest of this node's report, which is 0 while there is nothing to report.
+    fn report_digest(&self) -> u64 {
+        0
+    }
+
     /// Returns the published ports on which this host cannot listen, now and after each change. A runtime that opens
     /// no ports has none.
     fn port_failures(&self) -> watch::Receiver<Vec<PortFailure>> {

@@ -162,14 +162,13 @@ impl SessionLoop {
                 }
                 _ = heartbeat.tick() => {
                     has_new_description |= description.refresh_host();
-                    let beat = match has_new_description {
-                        true => description.hello(),
-                        false => message(pb::agent_message::Kind::Heartbeat(pb::Heartbeat {})),
-                    };
-                    match outbox.try_send(beat) {
-                        Ok(()) => has_new_description = false,
+                    if has_new_description && outbox.try_send(description.hello()).is_ok() {
+                        has_new_description = false;
+                    }
+                    let beat = pb::Heartbeat { report_digest: Some(self.runtime.report_digest()) };
+                    match outbox.try_send(message(pb::agent_message::Kind::Heartbeat(beat))) {
                         // The queued messages count as heartbeats as well.
-                        Err(mpsc::error::TrySendError::Full(_)) => {}
+                        Ok(()) | Err(mpsc::error::TrySendError::Full(_)) => {}
                         Err(mpsc::error::TrySendError::Closed(_)) => return Ok(()),
                     }
                 }

@@ -20,7 +20,7 @@ async fn manager_call_errors(server: &Server, tls: &Tls, name: &str) -> Vec<Stat
         raft.add_member(pb::AddMemberRequest { member: Some(member) }).await.err(),
         raft.remove_member(pb::RemoveMemberRequest { raft_id: 1 }).await.err(),
         dispatcher.watch_settled(pb::WatchAppliedRequest {}).await.err(),
-        dispatcher.relay(pb::RelayRequest { live: Vec::new() }).await.err(),
+        dispatcher.relay(pb::RelayRequest::default()).await.err(),
         dispatcher.connect_node(tokio_stream::once(pb::ConnectionData::default())).await.err(),
         dispatcher.carry_volume(tokio_stream::once(pb::VolumeMessage::default())).await.err(),
         dispatcher.logs(pb::LogQuery::default()).await.err(),

@@ -275,7 +275,7 @@ async fn node_may_stop_a_task_once_all_ready_nodes_have_applied_the_log_index() 
     let mut owner_session = RawSession::open(&server, &one).await.unwrap();
     let mut other_session = RawSession::open(&other, &two).await.unwrap();
     for session in [&owner_session, &other_session] {
-        session.send(Up::Heartbeat(pb::Heartbeat {})).await;
+        session.send(Up::Heartbeat(pb::Heartbeat::default())).await;
     }
     wait_until("both nodes are ready", || {
         ["w1", "w2"].iter().all(|name| cluster.node(name).status.state == model::NodeState::Ready)
@@ -314,7 +314,7 @@ async fn later_stop_does_not_delay_an_earlier_one() {
     let mut owner_session = RawSession::open(&server, &one).await.unwrap();
     let other_session = RawSession::open(&server, &two).await.unwrap();
     for session in [&owner_session, &other_session] {
-        session.send(Up::Heartbeat(pb::Heartbeat {})).await;
+        session.send(Up::Heartbeat(pb::Heartbeat::default())).await;
     }
     wait_until("both nodes are ready", || {
         ["w1", "w2"].iter().all(|name| cluster.node(name).status.state == model::NodeState::Ready)
@@ -413,6 +413,6 @@ async fn ids_of_volumes_that_an_earlier_manager_has_dropped_are_stored_again() {
     });
     dropped.await.unwrap();
 
-    let heartbeat = || pb::AgentMessage { kind: Some(Up::Heartbeat(pb::Heartbeat {})) };
+    let heartbeat = || pb::AgentMessage { kind: Some(Up::Heartbeat(pb::Heartbeat::default())) };
     wait_until("the id is stored again", || session.sender.try_send(heartbeat()).is_ok() && has_id()).await;
 }
