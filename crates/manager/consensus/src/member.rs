@@ -26,7 +26,7 @@ pub struct Member {
     pub address: String,
     pub role: MemberRole,
     /// `true` if this manager received a message from it within an election timeout. A follower, which hears
-    /// from the leader only, reports the other followers as reachable.
+    /// from the leader only, reports the other followers as reachable while it has a leader.
     pub is_reachable: bool,
 }
 

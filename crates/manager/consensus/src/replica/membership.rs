@@ -222,9 +222,13 @@ impl<S: StateMachine> Replica<S> {
     pub fn is_reachable(&self, raft_id: u64) -> bool {
         let elapsed =
             self.last_contact.get(&raft_id).map_or(self.ticks, |last_contact| self.ticks - last_contact);
-        raft_id == self.raft_id
-            || (!self.is_leader() && self.leader() != Some(raft_id))
-            || elapsed < self.config.election_ticks as u64
+        match self.leader() {
+            _ if raft_id == self.raft_id => true,
+            // Members that run answer each request for a pre-vote.
+            None => elapsed < (self.config.election_ticks_max + self.config.election_ticks / 2) as u64,
+            Some(leader) if leader != raft_id && !self.is_leader() => true,
+            Some(_) => elapsed < self.config.election_ticks as u64,
+        }
     }
 
     pub fn members(&self) -> Vec<Member> {
