@@ -3,7 +3,7 @@
 //! The thresholds are absolute, as a tenth of a large disk is plenty. They are low, as a node with disk pressure gets
 //! no new tasks.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use nix::sys::statvfs::statvfs;
@@ -12,32 +12,66 @@ const FREE_BYTES_MIN: u64 = 128 << 20;
 const FREE_INODES_MIN: u64 = 2000;
 /// The threshold of small file systems. It is above the 2 % that ext4 reports as free, but keeps even from root.
 const FREE_PERCENT_MIN: u64 = 5;
+/// The thresholds of the warning that precedes disk pressure.
+const LOW_BYTES: u64 = 5 << 30;
+const LOW_INODES: u64 = 100_000;
+const LOW_PERCENT: u64 = 10;
 
 /// The disk pressure of the file system of a directory.
 #[derive(Debug)]
 pub struct PressureMonitor {
     directory: PathBuf,
     had_pressure: AtomicBool,
+    was_low: AtomicBool,
 }
 
 /// Bytes or inodes. The total is 0 if the file system has no limit.
 #[derive(Debug, Clone, Copy)]
-struct Capacity {
-    free: u64,
-    total: u64,
+pub struct Capacity {
+    pub free: u64,
+    pub total: u64,
+}
+
+impl Capacity {
+    pub fn used_percent(self) -> u64 {
+        self.free.saturating_mul(100).checked_div(self.total).map_or(0, |free| 100_u64.saturating_sub(free))
+    }
 }
 
 impl PressureMonitor {
     pub fn new(directory: PathBuf) -> Self {
-        Self { directory, had_pressure: AtomicBool::new(false) }
+        Self { directory, had_pressure: AtomicBool::new(false), was_low: AtomicBool::new(false) }
     }
 
     /// Returns `true` if the file system is almost full now. Space that is reserved for root counts as free.
     pub fn has_pressure(&self) -> bool {
-        let Ok(status) = statvfs(&self.directory) else { return false };
+        self.measure().is_some_and(|(bytes, inodes)| self.update(bytes, inodes))
+    }
+
+    /// Returns the bytes and the inodes if either run low.
+    pub fn low_space(&self) -> Option<(Capacity, Capacity)> {
+        self.measure().filter(|(bytes, inodes)| self.update_low(*bytes, *inodes))
+    }
+
+    pub fn directory(&self) -> &Path {
+        &self.directory
+    }
+
+    fn measure(&self) -> Option<(Capacity, Capacity)> {
+        let status = statvfs(&self.directory).ok()?;
         let to_bytes = |blocks: u64| blocks.saturating_mul(status.fragment_size());
         let bytes = Capacity { free: to_bytes(status.blocks_free()), total: to_bytes(status.blocks()) };
-        self.update(bytes, Capacity { free: status.files_free(), total: status.files() })
+        Some((bytes, Capacity { free: status.files_free(), total: status.files() }))
+    }
+
+    /// The warning ends a fifth above its threshold.
+    fn update_low(&self, bytes: Capacity, inodes: Capacity) -> bool {
+        let fifths = if self.was_low.load(Ordering::Relaxed) { 6 } else { 5 };
+        let is_below =
+            |Capacity { free, total }, min: u64| free < min.min(total / 100 * LOW_PERCENT) * fifths / 5;
+        let is_low = is_below(bytes, LOW_BYTES) || is_below(inodes, LOW_INODES);
+        self.was_low.store(is_low, Ordering::Relaxed);
+        is_low
     }
 
     /// The pressure ends at twice its threshold, so that it does not flap: each change is an entry in the cluster's log.
@@ -66,6 +100,19 @@ mod tests {
                 .map(|free| monitor.update(Capacity { free: free << 20, total: total_mib << 20 }, UNLIMITED));
 
             assert_eq!(states, [false, false, true, true, false], "{total_mib} MiB");
+        }
+    }
+
+    #[test]
+    fn space_is_low_below_a_tenth_unless_that_is_plenty() {
+        for (total_gib, free_gib) in [(1000, [50, 5, 4, 5, 6]), (20, [4, 2, 1, 2, 3])] {
+            let monitor = PressureMonitor::new(PathBuf::new());
+
+            let states = free_gib.map(|free| {
+                monitor.update_low(Capacity { free: free << 30, total: total_gib << 30 }, UNLIMITED)
+            });
+
+            assert_eq!(states, [false, false, true, true, false], "{total_gib} GiB");
         }
     }
 
