@@ -94,7 +94,12 @@ impl NodeClient {
         decode(&self.get_bytes(node, path, timeout).await?)
     }
 
-    async fn get_bytes(&self, node: NodeId, path: &str, timeout: Duration) -> Result<Bytes, Error> {
+    pub(crate) async fn get_bytes(
+        &self,
+        node: NodeId,
+        path: &str,
+        timeout: Duration,
+    ) -> Result<Bytes, Error> {
         let response = async { read(self.call(node, Method::GET, path, Body::empty()).await?).await };
         tokio::time::timeout(timeout, response).await.map_err(|_elapsed| Error::Timeout(timeout))?
     }

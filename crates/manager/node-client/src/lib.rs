@@ -11,6 +11,7 @@ mod error;
 mod legacy;
 mod load;
 mod network;
+mod problem;
 mod usage;
 mod volume;
 mod volume_move;

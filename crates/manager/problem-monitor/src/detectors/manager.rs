@@ -1,0 +1,77 @@
+//! The quorum, and managers that take no part in it.
+
+use std::time::Duration;
+
+use consensus::Member;
+use model::{Node, NodeState, Role};
+use problem::{Detected, ManagerEntry, Object, QUORUM_LOST, Remedy, Severity, name_some};
+use store::View;
+
+/// The time in which a manager that is off turns out to be down.
+const UNREACHABLE_DELAY: Duration = Duration::from_secs(8);
+/// The time that a promoted node has to receive the log.
+const JOIN_DELAY: Duration = Duration::from_secs(60);
+
+/// Returns the voters, by name.
+pub(crate) fn entries(view: &View, members: &[Member]) -> Vec<ManagerEntry> {
+    let entry = |member: &Member| ManagerEntry {
+        id: member.node_id.clone(),
+        name: name(view, member),
+        is_reachable: member.is_reachable,
+    };
+    let mut entries: Vec<_> = members.iter().filter(|member| member.is_voter()).map(entry).collect();
+    entries.sort_by(|a, b| a.name.cmp(&b.name));
+    entries
+}
+
+/// Returns the name of a member, or its address while this manager has not applied its log.
+pub(crate) fn name(view: &View, member: &Member) -> String {
+    let node = member.node_id.parse().ok().and_then(|id| view.node(id));
+    node.map_or_else(|| member.address.clone(), |node| node.name())
+}
+
+/// Returns the problem of a manager that has no leader.
+pub(crate) fn lost_quorum(managers: &[ManagerEntry]) -> Detected {
+    let silent: Vec<_> =
+        managers.iter().filter(|manager| !manager.is_reachable).map(|manager| &manager.name).collect();
+    let mut remedy = Remedy::new(
+        "start the other managers, unlock them, and check the network between them. Only if they are lost for good, \
+         run `drover swarm init --force-new-cluster` on one manager (docs/operate/lost-quorum.md)",
+        "none for starting them. A forced new cluster loses the changes that only they have, and is a second cluster if they still run",
+    );
+    if let Some(first) = silent.first() {
+        remedy = remedy.command(["systemctl", "start", "drover"]).on_node(*first);
+    }
+    let cause = "this manager has no quorum: containers keep running, but nothing can be changed, and failed tasks are not replaced";
+    Detected::new(QUORUM_LOST, Severity::Critical, Object::cluster(), cause, remedy)
+        .evidence([redundancy(managers.iter().map(|manager| manager.is_reachable))])
+        .evidence((!silent.is_empty()).then(|| format!("no answer from {}", name_some(silent))))
+}
+
+/// Returns the managers that send heartbeats, but do not vote.
+pub(crate) fn unreachable(view: &View, voters: &[ManagerEntry]) -> Vec<Detected> {
+    let detect = |node: &Node| {
+        let (cause, delay) = match voters.iter().find(|voter| voter.id == node.id.to_string()) {
+            Some(voter) if voter.is_reachable => return None,
+            Some(_) => {
+                ("this manager runs, but the leader cannot replicate the log to it", UNREACHABLE_DELAY)
+            }
+            None => ("this node is promoted, but has not joined the managers", JOIN_DELAY),
+        };
+        let text = "let the other managers reach its manager port, 2377/tcp by default. If they do, the node names its error";
+        let remedy = Remedy::new(text, "none").command(["drover", "info"]).on_node(node.name());
+        let detected =
+            Detected::new("manager-unreachable", Severity::Warning, Object::node(node), cause, remedy);
+        Some(detected.evidence([redundancy(voters.iter().map(|voter| voter.is_reachable))]).delay(delay))
+    };
+    let managers =
+        view.nodes().filter(|node| node.spec.role == Role::Manager && node.status.state != NodeState::Down);
+    managers.filter_map(|node| detect(node)).collect()
+}
+
+/// Compares the reachable managers with the quorum.
+pub(super) fn redundancy(are_reachable: impl Iterator<Item = bool>) -> String {
+    let (reachable, all) =
+        are_reachable.fold((0, 0), |(count, all), is_reachable| (count + u32::from(is_reachable), all + 1));
+    format!("reachable managers: {reachable} of {all}; a quorum needs {}", all / 2 + 1)
+}

@@ -1,0 +1,85 @@
+//! The computation of the list; pure.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use consensus::Member;
+use model::{NodeId, NodeState, Role, Timestamp};
+use problem::{Detected, ObjectKind, Problem, ProblemList, name_some};
+use store::View;
+
+use crate::detectors::{DETECTORS, manager, node};
+use crate::limits;
+use crate::reports::Coverage;
+use crate::tracker::Tracker;
+
+/// All that the leader knows at one time.
+pub(crate) struct Observation {
+    pub view: View,
+    pub nodes: Coverage,
+    pub members: Arc<[Member]>,
+    pub delivery_problem: Option<Detected>,
+    pub now: Timestamp,
+    /// The time since the election.
+    pub elapsed: Duration,
+}
+
+/// Runs the detectors, and returns the problems that are open then.
+pub(crate) fn evaluate(tracker: &mut Tracker, observation: &Observation) -> ProblemList {
+    let Observation { view, nodes, members, delivery_problem, now, elapsed } = observation;
+    let managers = manager::entries(view, members);
+    let detected = DETECTORS
+        .iter()
+        .flat_map(|detect| detect(view, &nodes.reports, *now))
+        .chain(manager::unreachable(view, &managers))
+        .chain(node::unreported(view, nodes))
+        .chain(delivery_problem.clone());
+    tracker.update(
+        detected.map(limits::shorten),
+        |problem, reporters| observation.is_unknown(problem, reporters),
+        *now,
+        *elapsed,
+    );
+    let open = tracker.open();
+    let problems = limits::first(&open);
+    let omitted = open.len() - problems.len();
+    let incomplete = if omitted > 0 {
+        format!("it has no room for {omitted} more")
+    } else if nodes.missing.is_empty() || problems.iter().any(|problem| problem.kind == node::UNREPORTED) {
+        String::new()
+    } else {
+        format!("there is no report yet from {}", name_some(node::names(view, nodes.missing.keys())))
+    };
+    ProblemList {
+        problems,
+        omitted,
+        incomplete,
+        managers,
+        last_backup: observation.last_backup(),
+        ..ProblemList::default()
+    }
+}
+
+impl Observation {
+    /// Returns `true` if a report that has shown the problem is missing. A node that is down keeps only its own problems,
+    /// since its tasks are replaced.
+    fn is_unknown(&self, problem: &Problem, reporters: &[NodeId]) -> bool {
+        let Self { view, nodes, .. } = self;
+        let is_removed = problem.object.kind == ObjectKind::Service
+            && problem.object.id.parse().is_ok_and(|id| view.service(id).is_none());
+        !is_removed
+            && reporters.iter().filter_map(|id| view.node(*id)).any(|node| {
+                nodes.missing.contains_key(&node.id)
+                    || nodes.reports.get(&node.id).is_some_and(|report| report.host.is_starting)
+                    || (node.status.state == NodeState::Down && problem.object.id == node.id.to_string())
+            })
+    }
+
+    fn last_backup(&self) -> Option<i64> {
+        let managers = self.view.nodes().filter(|node| node.role == Role::Manager);
+        managers.filter_map(|node| self.nodes.reports.get(&node.id)?.host.backups.as_ref()?.newest).max()
+    }
+}
+
+#[cfg(test)]
+mod tests;

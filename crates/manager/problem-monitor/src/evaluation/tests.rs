@@ -1,0 +1,116 @@
+use consensus::MemberRole;
+use node_report::NodeReport;
+use node_report::host::{Backups, HostReport, LowDisk};
+use problem::milliseconds;
+use testkit::notation::{self, NOW};
+
+use super::*;
+use crate::Snapshot;
+
+/// Observes a cluster whose node `a` has this report. Its managers are reachable, except for one named `cut`.
+fn observe(cluster: &str, host: Option<HostReport>) -> Observation {
+    let (view, a) = (notation::parse(cluster), notation::node("a").id);
+    let members = view.nodes().filter(|node| node.role == Role::Manager).map(|node| Member {
+        raft_id: 1,
+        node_id: node.id.to_string(),
+        address: String::new(),
+        role: MemberRole::Voter,
+        is_reachable: node.name() != "cut",
+    });
+    let mut nodes = Coverage::default();
+    match host {
+        Some(host) => nodes.reports = Arc::new([(a, NodeReport { host, ..NodeReport::default() })].into()),
+        None => nodes.missing = [(a, None)].into(),
+    }
+    Observation {
+        members: members.collect(),
+        view,
+        nodes,
+        delivery_problem: None,
+        now: NOW,
+        elapsed: Duration::ZERO,
+    }
+}
+
+/// Returns the list after the same was observed for longer than all delays.
+fn settle(tracker: &mut Tracker, observation: Observation) -> ProblemList {
+    evaluate(tracker, &observation);
+    evaluate(tracker, &Observation { elapsed: Duration::from_secs(100), ..observation })
+}
+
+fn kinds(list: &ProblemList) -> String {
+    list.problems.iter().map(|problem| problem.kind.as_str()).collect::<Vec<_>>().join(" ")
+}
+
+fn disk(has_pressure: bool) -> HostReport {
+    HostReport { low_disk: Some(LowDisk { has_pressure, ..LowDisk::default() }), ..HostReport::default() }
+}
+
+fn backups(age_hours: i64, error: Option<&str>) -> HostReport {
+    let newest = Some(milliseconds(NOW) - age_hours * 3_600_000);
+    let backups = Backups { interval_seconds: 3600, newest, error: error.map(Into::into) };
+    HostReport { backups: Some(backups), ..HostReport::default() }
+}
+
+#[test]
+fn each_cause_is_one_problem() {
+    let healthy = HostReport::default;
+    for (cluster, report, expected) in [
+        ("node a manager | node b", healthy(), ""),
+        ("node a | node b down", healthy(), "node-down"),
+        ("node a | node b down drain", healthy(), ""),
+        ("node a manager | node cut manager down drain", healthy(), "node-down"),
+        ("node a manager | node cut manager", healthy(), "manager-unreachable"),
+        ("node a", disk(true), "disk-full"),
+        ("node a | node b down", disk(false), "node-down disk-low"),
+        ("node a manager", backups(1, None), ""),
+        ("node a manager", backups(3, None), "backup-failing"),
+        ("node a manager", backups(1, Some("no passphrase")), "backup-failing"),
+        ("node a", backups(1, Some("claim of a worker")), ""),
+        (
+            "node a",
+            HostReport { certificate_expiry: Some(i64::MAX), ..healthy() },
+            "node-certificate-expiring",
+        ),
+    ] {
+        let list = settle(&mut Tracker::default(), observe(cluster, Some(report)));
+
+        assert_eq!(kinds(&list), expected, "{cluster}");
+        assert_eq!(list.is_healthy(), expected.is_empty(), "{cluster}");
+    }
+}
+
+#[test]
+fn missing_report_is_never_healthy() {
+    let mut tracker = Tracker::default();
+
+    let first = evaluate(&mut tracker, &observe("node a", None));
+    let later = settle(&mut tracker, observe("node a", None));
+
+    assert_eq!((kinds(&first).as_str(), first.incomplete.as_str()), ("", "there is no report yet from a"));
+    assert_eq!((kinds(&later).as_str(), later.incomplete.as_str()), ("node-unreported", ""));
+}
+
+#[test]
+fn new_leader_closes_a_problem_only_on_a_report() {
+    let mut tracker = Tracker::default();
+    let list = settle(&mut tracker, observe("node a", Some(disk(false))));
+    let snapshot = Snapshot { reporters: tracker.reporters(&list.problems), list, ..Snapshot::default() };
+    for (cluster, report, stays) in [
+        ("node a", Some(disk(false)), true),
+        ("node a", None, true),
+        ("node a", Some(HostReport { is_starting: true, ..HostReport::default() }), true),
+        ("node a down", Some(HostReport::default()), true),
+        ("node a", Some(HostReport::default()), false),
+        ("node b", Some(HostReport::default()), false),
+    ] {
+        let later =
+            Observation { now: NOW.plus(Duration::from_secs(60)), ..observe(cluster, report.clone()) };
+
+        let list = settle(&mut Tracker::resume(&snapshot), later);
+
+        let since =
+            list.problems.iter().find(|problem| problem.kind == "disk-low").map(|problem| problem.since);
+        assert_eq!(since, stays.then(|| milliseconds(NOW)), "{cluster} {report:?}");
+    }
+}

@@ -1,0 +1,24 @@
+//! The one list of problems: the leader computes it, and every manager serves it.
+//!
+//! * [`ProblemMonitor`]: the controller. The leader fetches the reports of nodes, runs the detectors, and opens and closes
+//!   problems. Followers copy its [`Snapshot`], and continue from that if they are elected.
+//! * [`ProblemState`]: the list on this manager.
+//!
+//! It writes nothing to the log. Problems are thus also found on a full disk, change no version on which a user has based
+//! an update, and require no format version.
+
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod controller;
+mod detectors;
+mod evaluation;
+mod leader;
+mod limits;
+mod reports;
+mod snapshot;
+mod state;
+mod tracker;
+
+pub use controller::ProblemMonitor;
+pub use snapshot::{Snapshot, SnapshotFile};
+pub use state::ProblemState;
