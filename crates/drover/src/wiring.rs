@@ -67,6 +67,7 @@ pub async fn assemble(config: &Config, id: String) -> anyhow::Result<Assembly> {
         engine: parts.engine,
         image_gc: parts.image_gc,
         disk: parts.disk,
+        reporter: parts.reporter,
         registry: registry.as_ref().map(NodeRegistry::handle),
         updater: reexec::updater(config)?,
         audit_log: Arc::new(AuditLog::new(config.data_root.join("audit.log"))),
@@ -101,6 +102,7 @@ async fn open_node_parts(
         disk: Arc::new(PressureMonitor::new(config.data_root.clone())),
         images,
         content_exchange,
+        reporter: Default::default(),
         content_providers: content_providers.into(),
         managers,
         api_connections,
@@ -157,6 +159,7 @@ fn controller_resources(config: &Config) -> ControllerResources {
         backups: config.backups.clone().map(BackupSchedule::new),
         state_history: Arc::default(),
         autoscaling: Arc::default(),
+        problems: Arc::default(),
     }
 }
 

@@ -13,6 +13,7 @@ use dispatcher::{Dispatcher, ManagerAddresses};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use node_client::NodeClient;
+use problem_monitor::{ProblemMonitor, ProblemState, SnapshotFile};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -43,6 +44,7 @@ pub const CONTROLLERS: &[Controller] = &[
     Controller { name: "backups", create: backups },
     Controller { name: "state-history", create: state_history },
     Controller { name: "autoscaler", create: autoscaler },
+    Controller { name: "problems", create: problems },
 ];
 
 type Loop = BoxFuture<'static, ()>;
@@ -62,6 +64,7 @@ pub struct ControllerResources {
     pub backups: Option<BackupSchedule>,
     pub state_history: Arc<StateHistory>,
     pub autoscaling: Arc<autoscaler::Statuses>,
+    pub problems: Arc<ProblemState>,
 }
 
 /// Everything from which controllers are created.
@@ -119,6 +122,17 @@ fn backups(context: &mut Context) -> Loop {
 fn autoscaler(context: &mut Context) -> Loop {
     let client = NodeClient::new(context.dispatcher.clone());
     autoscaler::run(context.proposer(), client, context.resources.autoscaling.clone()).boxed()
+}
+
+fn problems(context: &mut Context) -> Loop {
+    let monitor = ProblemMonitor {
+        proposer: context.proposer(),
+        dispatcher: context.dispatcher.clone(),
+        state: context.resources.problems.clone(),
+        file: SnapshotFile::new(context.state_dir.file_system().clone(), context.state_dir.path()),
+        clock: clock::now,
+    };
+    monitor.run().boxed()
 }
 
 fn state_history(context: &mut Context) -> Loop {

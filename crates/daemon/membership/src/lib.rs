@@ -193,6 +193,11 @@ impl Member {
         &self.resources.autoscaling
     }
 
+    /// Returns the problems of the cluster, which are known while this host is a manager.
+    pub fn problems(&self) -> &Arc<problem_monitor::ProblemState> {
+        &self.resources.problems
+    }
+
     /// Returns the status of scheduled backups, if there are any and this host is a manager.
     pub fn backup_status(&self) -> Option<backup_schedule::Status> {
         let schedule = self.resources.backups.as_ref()?;

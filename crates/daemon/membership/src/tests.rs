@@ -104,6 +104,7 @@ fn resources() -> ControllerResources {
         backups: None,
         state_history: Arc::default(),
         autoscaling: Arc::default(),
+        problems: Arc::default(),
     }
 }
 

@@ -36,6 +36,7 @@ pub fn resources(workload: Workload, disk: Arc<dyn FileSystem>) -> ControllerRes
         backups: (workload == Workload::Controllers).then(|| backups::schedule(disk)),
         state_history: Arc::default(),
         autoscaling: Arc::default(),
+        problems: Arc::default(),
     }
 }
 
@@ -82,6 +83,12 @@ fn check_managers(cluster: &Cluster, index: u64) -> Result<(), String> {
         let managers = member.membership().managers;
         require!(managers.len() == manager_count, "{} knows the managers {managers:?}", host.id);
         backups::check_newest(host, index)?;
+        let problems = member.problems().list();
+        require!(
+            problems.incomplete.is_empty() && problems.managers.len() == manager_count,
+            "{} has no current problems: {problems:?}",
+            host.id
+        );
         let changes = member.state_history().since(Timestamp(0)).concat();
         for service in view.services() {
             require!(

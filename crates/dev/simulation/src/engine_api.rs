@@ -1,33 +1,45 @@
-//! The part of the Engine API of a simulated host that imports volumes and reports load, for connections of managers.
+//! The part of the Engine API of a simulated host that imports volumes and reports load and problems, for connections of managers.
 
-use axum::Router;
+use std::sync::Arc;
+
 use axum::body::Body;
-use axum::extract::{Path, State};
+use axum::extract::{Path, RawQuery, State};
 use axum::http::StatusCode;
-use axum::routing::post;
+use axum::routing::{get, post};
+use axum::{Json, Router};
 use hyper::server::conn::http1;
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use identity::Tunnel;
+use problem_monitor::{ProblemState, Snapshot};
 use tokio::sync::mpsc;
 use tokio_stream::StreamExt;
 
 use crate::host::HostId;
 
 /// Serves the connections that an agent accepts, until it has stopped.
-pub fn serve(host: HostId) -> mpsc::Sender<Tunnel> {
+pub fn serve(host: HostId, problems: Arc<ProblemState>) -> mpsc::Sender<Tunnel> {
     let (sender, mut connections) = mpsc::channel(1);
     tokio::spawn(async move {
         while let Some(tunnel) = connections.recv().await {
             let routes = Router::new()
                 .route("/drover/volumes/{name}/import", post(import))
                 .route("/drover/load", post(crate::controllers::report_load))
+                .route("/drover/problems/state", get(problem_state).with_state(problems.clone()))
                 .with_state(host);
             let service = TowerToHyperService::new(routes);
             tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(tunnel), service));
         }
     });
     sender
+}
+
+async fn problem_state(
+    State(problems): State<Arc<ProblemState>>,
+    RawQuery(query): RawQuery,
+) -> Json<Option<Snapshot>> {
+    let known = query.and_then(|query| query.strip_prefix("known=")?.parse().ok());
+    Json(problems.next_snapshot(known).await.map(Arc::unwrap_or_clone))
 }
 
 async fn import(

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use identity::{Tls, Tunnel};
 use membership::{BackgroundWork, Disconnect, EnvironmentError, WorkerEnvironment};
 use model::{FormatVersion, NodeDescription, NodeId, Plugin, TaskId};
+use problem_monitor::ProblemState;
 use rand::Rng;
 use tokio::sync::{Notify, mpsc, watch};
 
@@ -35,6 +36,8 @@ struct State {
     jobs: BTreeSet<TaskId>,
     /// The identity with which the latest worker was started.
     tls: Option<Tls>,
+    /// The problems on the latest daemon.
+    problems: Arc<ProblemState>,
 }
 
 impl FakeRuntime {
@@ -48,6 +51,10 @@ impl FakeRuntime {
         let running =
             state.containers.iter().filter(|(_, phase)| matches!(phase, ContainerPhase::Running(_)));
         running.map(|(task, _)| *task).collect()
+    }
+
+    pub fn set_problems(&self, problems: Arc<ProblemState>) {
+        self.state().problems = problems;
     }
 
     pub fn tls(&self) -> Option<Tls> {
@@ -231,7 +238,7 @@ impl membership::NodeEnvironment for FakeHost {
     }
 
     fn api_connections(&self) -> mpsc::Sender<Tunnel> {
-        engine_api::serve(self.0.host)
+        engine_api::serve(self.0.host, self.0.state().problems.clone())
     }
 
     fn for_worker(&self, _node: NodeId, _manager_port: u16) -> Arc<dyn WorkerEnvironment> {

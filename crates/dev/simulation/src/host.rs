@@ -166,6 +166,7 @@ impl Host {
         let member = Arc::new(OnceLock::new());
         let (opened, host, disk) = (member.clone(), self.runtime.clone(), self.disk.handle());
         let resources = controllers::resources(self.workload, disk.clone());
+        host.set_problems(resources.problems.clone());
         runtime.spawn(async move {
             let member = Member::open(
                 Arc::new(crate::fake_runtime::FakeHost(host)),
