@@ -152,6 +152,9 @@ impl Tasks {
         self.spawn_until_stopped(async move { network.reconcile_forever().await });
         let member = daemon.member.clone();
         self.spawn_until_stopped(async move { member.supervise().await });
+        if config.backups.is_some() {
+            self.spawn_until_stopped(daemon::report_backups(daemon.reporter.clone(), daemon.member.clone()));
+        }
         let metrics = daemon.node_metrics.clone();
         self.spawn_until_stopped(async move { metrics.sample().await });
         if let Some(traces) = &config.monitoring.traces {

@@ -51,6 +51,7 @@ pub struct Daemon {
     pub updater: self_update::Updater,
     pub audit_log: Arc<AuditLog>,
     pub node_metrics: Arc<NodeMetrics>,
+    pub reporter: node_report::Reporter,
     /// The cluster membership of this host.
     pub member: Arc<Member>,
     /// The networks of the cluster that are in use on this host.

@@ -20,6 +20,8 @@ use task_runtime::{Cluster, ClusterAccess, DnsServer, Networks, Overlays, Pressu
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
+use crate::host_report::report_host;
+
 /// Number of containers that are created or started concurrently, per CPU. Creating one mostly waits for the kernel.
 const STARTS_PER_CPU: u64 = 32;
 
@@ -51,6 +53,8 @@ pub struct NodeParts {
     pub overlays: Overlays,
     /// The proxy of published ports.
     pub dataplane: Dataplane,
+    /// The evidence of problems on this node.
+    pub reporter: node_report::Reporter,
 }
 
 /// The components that a worker uses.
@@ -91,6 +95,7 @@ impl NodeEnvironment for NodeParts {
             disk: self.disk.clone(),
             engine: self.engine.clone(),
             networks,
+            reporter: self.reporter.clone(),
         });
         Arc::new(WorkerParts { parts: self.clone(), runtime })
     }
@@ -114,9 +119,11 @@ impl WorkerEnvironment for WorkerParts {
         let (managers, nodes) = (agent.managers(), agent.cluster_nodes());
         let exchange = parts.content_exchange.join(data_path, tls.clone(), managers, nodes, providers).await;
         let (overlays, runtime) = (parts.overlays.clone(), runtime.clone());
+        let host_report = report_host(parts.reporter.clone(), parts.disk.clone(), tls.clone());
         Box::pin(async move {
             tokio::select! {
                 never = overlays.release_unused_forever() => match never {},
+                never = host_report => never,
                 never = exchange_content(exchange, runtime) => never,
             }
         })

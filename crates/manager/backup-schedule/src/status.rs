@@ -1,8 +1,9 @@
-//! The status of scheduled backups, as a warning and as metrics.
+//! The status of scheduled backups, as a warning, a report and metrics.
 
 use std::time::Duration;
 
 use engine_json::Time;
+use node_report::host::Backups;
 use prometheus_text::{Encoder, MetricType};
 
 /// The state of the manager of a host.
@@ -32,6 +33,16 @@ impl Status {
     pub fn warning(&self) -> Option<String> {
         let newest = self.newest.map(|time| format!(" (the newest backup is of {time})")).unwrap_or_default();
         Some(format!("scheduled backups fail: {}{newest}", self.error.as_ref()?))
+    }
+
+    /// Returns the status for the report of this node.
+    pub fn report(&self) -> Backups {
+        let Self { interval, newest, error } = self.clone();
+        Backups {
+            interval_seconds: interval.as_secs(),
+            newest: newest.map(|time| time.nanoseconds() / 1_000_000),
+            error,
+        }
     }
 
     pub fn write_metrics(&self, encoder: &mut Encoder) {

@@ -63,6 +63,7 @@ pub struct Runtime {
     pub disk: Arc<PressureMonitor>,
     pub engine: Engine,
     pub networks: Networks,
+    pub reporter: node_report::Reporter,
 }
 
 #[async_trait]
@@ -268,6 +269,10 @@ impl agent::Runtime for Runtime {
 
     fn set_bound_volumes(&self, volumes: model::Labels) {
         self.engine.volume_service().set_bound_volumes(volumes);
+    }
+
+    fn report_digest(&self) -> u64 {
+        self.reporter.digest()
     }
 
     fn port_failures(&self) -> watch::Receiver<Vec<PortFailure>> {
