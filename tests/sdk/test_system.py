@@ -42,6 +42,17 @@ class System(TestCase):
         eventually("the cluster has usage", lambda: send(manager, "GET", "/drover/usage").json()["Objects"])
         eventually("the node has usage", lambda: send(manager, "GET", "/drover/usage/node").json()["Objects"])
 
+    def test_problems_are_listed(self) -> None:
+        self.create_service("misplaced", constraints=["node.labels.rack==none"])
+
+        problems = eventually(
+            "it has a problem", lambda: send(manager, "GET", "/drover/problems?service=misplaced").json()["Problems"]
+        )
+
+        self.assertEqual(problems[0]["Object"]["Name"], "misplaced")
+        self.assertIn(problems[0]["ID"], send(manager, "GET", "/drover/problems/state").text)
+        self.assertIsInstance(send(manager, "GET", "/drover/problems/report").json(), dict)
+
     def test_load_of_tasks_is_streamed(self) -> None:
         [task] = running_tasks(self.create_service("measured", constraints=["node.role==manager"]), 1)
         query = {"Services": {task["ServiceID"]: {"Cgroups": True}}}

@@ -8,6 +8,7 @@ use extension_json::{LoadQuery, LoadReport, UsageReport};
 use futures_util::stream::BoxStream;
 use model::{ServiceId, Timestamp};
 use node_metrics::UsageQuery;
+use problem_monitor::ProblemState;
 use tokio::sync::watch;
 
 /// Metrics and resource usage of this node, and the history of the cluster state.
@@ -24,6 +25,12 @@ pub trait Monitoring: Send + Sync + 'static {
 
     /// Returns the load of an autoscaled service on all nodes, if this host is the leader.
     fn describe_load(&self, service: ServiceId) -> Option<String>;
+
+    /// Returns the problems of the cluster, which are known while this host is a manager.
+    fn problems(&self) -> &ProblemState;
+
+    /// Returns the report of this node, as JSON.
+    fn node_report(&self) -> Vec<u8>;
 
     /// Returns the changes of the cluster state since a time, as lines with one `WatchEvent` each.
     fn state_history(&self, since: Timestamp) -> Vec<Arc<str>>;

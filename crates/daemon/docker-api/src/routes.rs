@@ -28,6 +28,7 @@ mod network_status;
 mod network_usage;
 mod node;
 mod openapi;
+mod problem;
 mod rebalance;
 mod revision;
 mod route_table;
@@ -88,6 +89,7 @@ fn all() -> Routes {
         .merge(binary::routes())
         .merge(service::routes())
         .merge(explanation::routes())
+        .merge(problem::routes())
         .merge(rebalance::routes())
         .merge(revision::routes())
         .merge(dry_run::routes())

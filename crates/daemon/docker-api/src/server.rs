@@ -163,7 +163,10 @@ impl Api {
         client: &Client,
     ) -> Result<Response, ApiError> {
         let principal = client.principal().ok_or(authorization::Denied::UnknownUser)?;
-        let (view, user) = self.authenticate(principal, route).await?;
+        let (view, user) = tokio::select! {
+            verified = self.authenticate(principal, route) => verified?,
+            Some(response) = self.explain_lost_quorum(principal, route) => return Ok(response),
+        };
         let mut request = self.authorize(&view, &user, route, request).await?;
         request.extensions_mut().insert(ClientRole(user.role));
         request.extensions_mut().insert(principal.clone());

@@ -31,6 +31,7 @@ const FILES: &[(&str, &str)] = files![
     "networks",
     "nodes",
     "planning",
+    "problems",
     "revisions",
     "routes",
     "secrets",

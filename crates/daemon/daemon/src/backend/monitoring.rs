@@ -9,6 +9,7 @@ use extension_json::{LoadQuery, LoadReport, UsageReport};
 use futures_util::stream::BoxStream;
 use model::{ServiceId, Timestamp};
 use node_metrics::UsageQuery;
+use problem_monitor::ProblemState;
 use prometheus_text::Encoder;
 use tokio::sync::watch;
 
@@ -39,6 +40,14 @@ impl Monitoring for Daemon {
 
     fn describe_load(&self, service: ServiceId) -> Option<String> {
         self.member.autoscaling().describe(service)
+    }
+
+    fn problems(&self) -> &ProblemState {
+        self.member.problems()
+    }
+
+    fn node_report(&self) -> Vec<u8> {
+        self.reporter.json()
     }
 
     fn state_history(&self, since: Timestamp) -> Vec<Arc<str>> {

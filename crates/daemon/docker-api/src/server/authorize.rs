@@ -4,6 +4,7 @@
 use authorization::{Operation, Principal, authorize};
 use axum::body::Body;
 use axum::extract::Request;
+use axum::response::Response;
 use container_json::{ExecBody, ExecInspect};
 use engine_json::container_id;
 use http::Method;
@@ -53,6 +54,18 @@ impl Api {
         })?;
         let user = principal.find(&view)?.clone();
         Ok((view, user))
+    }
+
+    /// Answers a request for the problems once the quorum is lost. The user cannot be verified then, and learns nothing else.
+    pub(super) async fn explain_lost_quorum(
+        &self,
+        principal: &Principal,
+        route: Option<&MatchedRoute<'_>>,
+    ) -> Option<Response> {
+        route.filter(|route| route.pattern == "/drover/problems")?;
+        let list = self.backend.problems().wait_for_lost_quorum().await;
+        principal.find(&self.backend.membership().control?.view()).ok()?;
+        Some(crate::respond::ok(&list.only_quorum()))
     }
 
     /// Returns a request that the user may send. It then has the complete id of its container, since a name or the start

@@ -28,6 +28,7 @@ pub struct FakeEngine {
     inner: Mutex<Inner>,
     may_join: Arc<tokio::sync::Mutex<()>>,
     cluster_events: EventLog,
+    problems: problem_monitor::ProblemState,
 }
 
 struct Inner {
@@ -85,8 +86,12 @@ impl FakeEngine {
             audit_records: Vec::new(),
             followers: Vec::new(),
         };
-        let engine =
-            Self { inner: Mutex::new(inner), may_join: Arc::default(), cluster_events: EventLog::default() };
+        let engine = Self {
+            inner: Mutex::new(inner),
+            may_join: Arc::default(),
+            cluster_events: EventLog::default(),
+            problems: Default::default(),
+        };
         engine
             .inner
             .lock()

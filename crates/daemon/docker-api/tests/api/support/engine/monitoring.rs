@@ -9,6 +9,7 @@ use extension_json::{LoadQuery, LoadReport, ObjectKind, ObjectUsage, UsagePoint,
 use futures_util::stream::BoxStream;
 use model::{ServiceId, Timestamp};
 use node_metrics::{SeriesSubject, UsageQuery};
+use problem_monitor::ProblemState;
 use tokio::sync::watch;
 
 use super::FakeEngine;
@@ -43,6 +44,14 @@ impl Monitoring for FakeEngine {
 
     fn describe_load(&self, _service: ServiceId) -> Option<String> {
         None
+    }
+
+    fn problems(&self) -> &ProblemState {
+        &self.problems
+    }
+
+    fn node_report(&self) -> Vec<u8> {
+        b"{}".to_vec()
     }
 
     fn state_history(&self, since: Timestamp) -> Vec<Arc<str>> {
