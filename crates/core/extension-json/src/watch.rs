@@ -27,15 +27,19 @@ pub struct WatchEvent {
     /// The ids of removed objects.
     #[serde(skip_serializing_if = "is_default")]
     pub removed: Vec<String>,
+    /// All problems, and the state of the quorum; absent if neither has changed.
+    #[serde(skip_serializing_if = "is_default")]
+    pub problems: Option<problem::ProblemList>,
 }
 
 impl WatchEvent {
     /// Returns `true` if the message says nothing.
     pub fn is_empty(&self) -> bool {
-        let Self { time: _, is_snapshot, leader, applied_version, nodes, services, tasks, removed } = self;
+        let Self { time: _, is_snapshot, leader, applied_version, nodes, services, tasks, removed, problems } =
+            self;
         let has_objects =
             !nodes.is_empty() || !services.is_empty() || !tasks.is_empty() || !removed.is_empty();
-        !is_snapshot && leader.is_none() && applied_version.is_none() && !has_objects
+        !is_snapshot && leader.is_none() && applied_version.is_none() && problems.is_none() && !has_objects
     }
 }
 

@@ -206,6 +206,7 @@ components:
           description: >-
             The version up to which all nodes have applied network changes: a running task with a version up to this one
             receives traffic from all nodes. Absent if it has not changed.
+        Problems: {$ref: '#/components/schemas/ProblemList'}
         Nodes: {type: array, items: {$ref: '#/components/schemas/NodeEntry'}}
         Services: {type: array, items: {$ref: '#/components/schemas/ServiceEntry'}}
         Tasks: {type: array, items: {$ref: '#/components/schemas/TaskEntry'}}

@@ -1,6 +1,7 @@
 //! The route that streams the cluster state and its changes.
 
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -11,6 +12,7 @@ use engine_json::Time;
 use extension_json::WatchEvent;
 use futures_util::stream::{self, StreamExt};
 use http::StatusCode;
+use problem::ProblemList;
 use store::View;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -25,7 +27,7 @@ const CONTENT_TYPE: &str = "application/x-ndjson";
 /// little, and a single change is sent at once.
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// The time after which a message is sent without any change, so that both sides notice a broken connection.
-const KEEP_ALIVE: Duration = Duration::from_secs(15);
+const KEEP_ALIVE: Duration = Duration::from_secs(2);
 
 pub(super) fn routes() -> Routes {
     Routes::default().get(Permission::Read(Content::Public), "/drover/watch", watch_state)
@@ -48,13 +50,24 @@ async fn watch_state(app: App, query: Query) -> RouteResult {
     let leader = leader(&statuses.borrow_and_update());
     let mut applied = app.backend.applied_by_all_nodes().unwrap_or_else(|| watch::channel(0).1);
     let applied_version = *applied.borrow_and_update();
+    let mut problems = app.backend.problems().subscribe();
+    let first_problems = ProblemList::clone(&problems.borrow_and_update());
     let first = WatchEvent {
+        problems: Some(first_problems),
         leader: leader.clone(),
         applied_version: Some(applied_version),
         ..snapshot(&view, milliseconds())
     };
-    let reader =
-        StateReader { views, view, statuses, leader, applied, sent_at: Instant::now(), first: Some(first) };
+    let reader = StateReader {
+        views,
+        view,
+        statuses,
+        leader,
+        applied,
+        problems,
+        sent_at: Instant::now(),
+        first: Some(first),
+    };
     Ok(respond::stream(CONTENT_TYPE, stream::unfold(reader, next)))
 }
 
@@ -65,6 +78,7 @@ struct StateReader {
     statuses: watch::Receiver<Status>,
     leader: Option<String>,
     applied: watch::Receiver<u64>,
+    problems: watch::Receiver<Arc<ProblemList>>,
     sent_at: Instant,
     first: Option<WatchEvent>,
 }
@@ -90,6 +104,7 @@ impl StateReader {
                 Ok(()) = self.statuses.changed() => {}
                 // The wait marks the value as seen, but it is yet to be sent.
                 Ok(()) = self.applied.changed() => self.applied.mark_changed(),
+                Ok(()) = self.problems.changed() => self.problems.mark_changed(),
                 () = tokio::time::sleep_until(keep_alive) => {}
             }
             tokio::time::sleep_until(self.sent_at + INTERVAL_MIN).await;
@@ -109,6 +124,9 @@ impl StateReader {
             // An empty id means that there is none.
             event.leader = Some(leader.clone().unwrap_or_default());
             self.leader = leader;
+        }
+        if self.problems.has_changed().unwrap_or(false) {
+            event.problems = Some(ProblemList::clone(&self.problems.borrow_and_update()));
         }
         if self.applied.has_changed().unwrap_or(false) {
             event.applied_version = Some(*self.applied.borrow_and_update());
@@ -130,7 +148,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn applied_version_is_sent_when_nothing_else_changes() {
+    async fn applied_version_and_problems_are_sent_when_nothing_else_changes() {
         let (_views, views) = watch::channel(View::default());
         let (_statuses, statuses) = watch::channel(Status {
             raft_id: 1,
@@ -143,11 +161,15 @@ mod tests {
             stopped: None,
         });
         let (applied_by_all, applied) = watch::channel(0);
+        let (list, problems) = watch::channel(Arc::default());
         let (view, sent_at) = (View::default(), Instant::now());
-        let mut reader = StateReader { views, view, statuses, leader: None, applied, sent_at, first: None };
+        let mut reader =
+            StateReader { views, view, statuses, leader: None, applied, problems, sent_at, first: None };
 
         applied_by_all.send_replace(7);
 
         assert_eq!(reader.next_change().await.unwrap().applied_version, Some(7));
+        list.send_replace(Arc::new(ProblemList { is_quorum_lost: true, ..ProblemList::default() }));
+        assert!(reader.next_change().await.unwrap().problems.unwrap().is_quorum_lost);
     }
 }
