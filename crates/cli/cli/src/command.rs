@@ -62,6 +62,8 @@ pub enum Command {
     /// Manage users of the API, who authenticate with certificates
     #[command(subcommand, arg_required_else_help = true)]
     User(user::Command),
+    /// List what is wrong in the cluster, with causes and remedies; exit with 1 if anything is
+    Why(problem_cli::why::Arguments),
     /// Show which changes were requested, by whom
     Audit(audit::Arguments),
     /// Display detailed information on objects of any kind
@@ -127,6 +129,7 @@ impl Command {
             Self::Ui(arguments) => ui::run(context, arguments).await,
             Self::PortForward(arguments) => port_forward::run(context, arguments).await,
             Self::User(command) => command.run(context).await,
+            Self::Why(arguments) => problem_cli::why::run(context, arguments).await,
             Self::Audit(arguments) => audit::run(context, arguments).await,
             Self::Inspect(arguments) => inspect::run(context, arguments).await,
             Self::Push(arguments) => image_cli::push::run(context, arguments).await,

@@ -165,6 +165,13 @@ pub const EXAMPLES: &[Examples] = &[
         ],
     },
     Examples {
+        commands: &["why"],
+        lines: &[
+            ("List all problems", "drover why"),
+            ("Read those of web in a script", "drover why --format json web"),
+        ],
+    },
+    Examples {
         commands: &["service why"],
         lines: &[("Explain why web has fewer replicas than it should", "drover service why web")],
     },

@@ -6,7 +6,7 @@ use clap::Command;
 pub const GROUPS: &[(&str, &[&str])] = &[
     ("Applications", &["stack", "service", "route", "secret", "config", "network", "volume"]),
     ("Cluster", &["swarm", "node", "user", "upgrade", "lab"]),
-    ("Monitoring and debugging", &["ui", "top", "events", "audit", "inspect", "port-forward"]),
+    ("Monitoring and debugging", &["why", "ui", "top", "events", "audit", "inspect", "port-forward"]),
     (
         "Containers",
         &[

@@ -1,0 +1,27 @@
+//! Problems on the command line.
+//!
+//! * [`why`]: the command that lists them.
+//! * [`fetch`] and [`render`]: the same entries for other commands.
+//!
+//! It detects nothing.
+
+mod text;
+pub mod why;
+
+use client::{EngineClient, Route};
+use problem::ProblemList;
+
+pub use text::{incomplete_note, render};
+
+/// Returns all problems, or those of a service; `None` if the daemon is too old to know any.
+pub async fn fetch(engine: &EngineClient, service: Option<&str>) -> anyhow::Result<Option<ProblemList>> {
+    let route = || Route::new("/drover/problems");
+    match (engine.get(route()).await, service) {
+        (Err(error), _) if error.is_not_found() => Ok(None),
+        // Only now is it certain what a 404 refers to.
+        (Ok(_), Some(name)) => {
+            Ok(Some(client::or_no_such(engine.get(route().with("service", name)).await, "service", name)?))
+        }
+        (all, _) => Ok(Some(all?)),
+    }
+}
