@@ -17,6 +17,12 @@ pub struct Explanation {
     pub wanted: u64,
     /// The reasons for the difference.
     pub findings: Vec<Finding>,
+    /// The entries of `/drover/problems` that affect the service.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub problems: Vec<problem::Problem>,
+    /// The reason why problems may be missing.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub incomplete: String,
     /// The load of an autoscaled service, and the last decision.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub autoscaling: String,

@@ -167,6 +167,8 @@ components:
         Wanted: {type: integer, description: Number of desired tasks.}
         ScheduleStatus:
           $ref: '#/components/schemas/ScheduleStatus'
+        Problems: {type: array, items: {$ref: '#/components/schemas/Problem'}}
+        Incomplete: {type: string, description: The reason why problems may be missing.}
         Autoscaling: {type: string, description: 'The load of an autoscaled service, and the last decision.'}
         Findings:
           type: array

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use clap::Args;
-use client::{Context, Route, for_each_name, percent_encode_path};
+use client::{Context, ExitError, Route, for_each_name, percent_encode_path};
 use engine_json::{Explanation, Finding, NodeFinding, Time};
 use format::duration;
 use serde_json::Value;
@@ -19,29 +19,51 @@ pub struct Arguments {
     /// Explain each service with a Go template, or `json`
     #[arg(long, value_name = "TEMPLATE")]
     format: Option<String>,
+    /// Exit with 1 if a service has a problem, or its problems are unknown
+    #[arg(long)]
+    exit_code: bool,
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
+    let mut has_problem = false;
     for_each_name(context, &arguments.services, async |context, name| {
         let route = Route::new(format!("/drover/services/{}/why", percent_encode_path(name)));
-        let output = match &arguments.format {
-            Some(format) => {
-                let explanation: Value =
-                    client::or_no_such(context.engine.get(route).await, "service", name)?;
-                format::object(&explanation, format)? + "\n"
-            }
-            None => {
-                let explanation = client::or_no_such(context.engine.get(route).await, "service", name)?;
-                page(&explanation, context.console.now())
-            }
-        };
-        Ok(context.console.write(&output)?)
+        let json: Value = client::or_no_such(context.engine.get(route).await, "service", name)?;
+        let explanation: Explanation = serde_json::from_value(json.clone())?;
+        has_problem |= needs_attention(&explanation);
+        context.console.write(&match &arguments.format {
+            Some(format) => format::object(&json, format)? + "\n",
+            None => page(&explanation, context.console.now()),
+        })?;
+        if !explanation.incomplete.is_empty() {
+            context.console.write_error_line(&problem_cli::incomplete_note(&explanation.incomplete));
+        }
+        anyhow::Ok(())
     })
-    .await
+    .await?;
+    if arguments.exit_code && has_problem { Err(ExitError::silent(1).into()) } else { Ok(()) }
+}
+
+/// Findings count too, since they precede their problem by seconds, and older daemons have nothing else.
+fn needs_attention(explanation: &Explanation) -> bool {
+    let has_remedy = |finding: &Finding| !finding.help.is_empty() || !finding.nodes.is_empty();
+    !explanation.problems.is_empty()
+        || !explanation.incomplete.is_empty()
+        || (explanation.running < explanation.wanted && explanation.findings.iter().any(has_remedy))
 }
 
 fn page(explanation: &Explanation, now: Time) -> String {
-    let Explanation { id: _, name, running, wanted, findings, autoscaling, schedule_status } = explanation;
+    let Explanation {
+        id: _,
+        name,
+        running,
+        wanted,
+        findings,
+        problems,
+        incomplete: _,
+        autoscaling,
+        schedule_status,
+    } = explanation;
     let mut page = match schedule_status.as_ref().map(|status| super::schedule::next_run(status, now)) {
         Some(next) if *wanted == 0 => format!("{name}: idle; next run: {next}\n"),
         Some(next) => format!("{name}: running, {running} of {wanted} completed; next run: {next}\n"),
@@ -49,6 +71,9 @@ fn page(explanation: &Explanation, now: Time) -> String {
     };
     if !autoscaling.is_empty() {
         page.push_str(&format!("{}\n", format::escape::line(autoscaling)));
+    }
+    if !problems.is_empty() {
+        page.push_str(&format!("\n{}", problem_cli::render(problems)));
     }
     for finding in findings {
         page.push('\n');
@@ -140,6 +165,23 @@ the service: update paused {age}
         );
         assert_eq!(serde_json::from_str::<serde_json::Value>(&json.out).unwrap(), explanation);
         assert_eq!(template.out, "1/3\n");
+    }
+
+    #[tokio::test]
+    async fn problems_change_the_exit_status_only_on_request() {
+        for (explanation, expected) in [
+            (json!({"Problems": [{"Cause": "refuses port 80"}]}), 1),
+            (json!({"Incomplete": "no report"}), 1),
+            (json!({"Running": 1, "Wanted": 2}), 0),
+        ] {
+            let fake_responses = || responses([("GET /drover/services/web/why", explanation.clone())]);
+
+            let plain = run("service why web", fake_responses()).await;
+            let strict = run("service why --exit-code web", fake_responses()).await;
+
+            assert_eq!((plain.code, strict.code), (0, expected), "{explanation}");
+            assert_eq!(plain.out.contains("refuses port 80"), explanation["Problems"].is_array());
+        }
     }
 
     #[tokio::test]

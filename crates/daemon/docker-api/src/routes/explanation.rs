@@ -19,6 +19,7 @@ async fn why(app: App, Name(id): Name) -> RouteResult {
     let service = find::service(&view, &id)?;
     let explanation::Explanation { running, desired, findings } =
         explanation::explain(&view, service, json::Time::now().into());
+    let list = app.backend.problems().list().of_service(service.id);
     Ok(respond::ok(&json::Explanation {
         id: service.id.to_string(),
         name: service.spec.name.clone(),
@@ -27,6 +28,8 @@ async fn why(app: App, Name(id): Name) -> RouteResult {
         autoscaling: autoscaling(&app, service).await.unwrap_or_default(),
         schedule_status: json::ScheduleStatus::of(service),
         findings: findings.into_iter().map(finding).collect(),
+        problems: list.problems,
+        incomplete: list.incomplete,
     }))
 }
 
