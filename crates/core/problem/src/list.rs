@@ -31,7 +31,12 @@ pub struct ProblemList {
 impl ProblemList {
     /// Returns `true` if the cluster is known to have no problem.
     pub fn is_healthy(&self) -> bool {
-        self.problems.is_empty() && self.omitted == 0 && self.incomplete.is_empty()
+        self.problems.is_empty() && self.is_complete()
+    }
+
+    /// Returns `true` if a problem that the list lacks is not open.
+    pub fn is_complete(&self) -> bool {
+        self.omitted == 0 && self.incomplete.is_empty()
     }
 
     /// Returns the list with the problems that affect a service.
