@@ -1,5 +1,6 @@
 //! The list of problems: induced failures with their remedies, a healthy cluster, and notifications.
 
+mod cluster;
 mod healthy;
 mod notifications;
 mod table;

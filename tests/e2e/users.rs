@@ -76,7 +76,24 @@ fn roles_limit_what_users_may_do() {
     }
     lab.wait_until_clean();
 
-    // Without a quorum, a manager cannot know whether a user has been removed.
+    users_learn_only_of_the_lost_quorum(&lab, &docker, &path("root"));
+}
+
+/// Without a quorum, a manager cannot know whether a user has been removed.
+fn users_learn_only_of_the_lost_quorum(lab: &Lab, docker: Docker<'_>, certificates: &str) {
+    let variables = format!(
+        "DROVER_HOST=tcp://{} DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH={certificates}",
+        lab.address("m1")
+    );
+    let why = |expected: &str| {
+        eventually(60, expected, || {
+            let text = lab.sh("w1", &format!("{variables} drover why")).stdout;
+            if text.contains(expected) { Ok(text) } else { Err(text) }
+        })
+    };
+    lab.drover("m1", "service create -d --name misplaced --constraint node.labels.rack==none drover/whoami")
+        .success();
+    why("misplaced");
     lab.drover("m1", "node promote w1").success();
     eventually(60, "both are managers", || lab.drover("w1", "node ls").into_result());
     eventually(60, "both vote", || {
@@ -85,6 +102,8 @@ fn roles_limit_what_users_may_do() {
     });
     lab.run_lab("kill", &["--daemon", "w1"]).success();
     docker("root", "volume create late").fails_with(&["the user cannot be verified"]);
+    assert!(!why("quorum-lost").contains("misplaced"));
+    assert!(lab.drover("m1", "why").stdout.contains("misplaced"));
 }
 
 type Docker<'a> = &'a dyn Fn(&str, &str) -> CommandOutput;
