@@ -5,15 +5,17 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use engine_json::Event;
 use model::Timestamp;
+use problem::ProblemList;
 use store::View;
 use tokio::sync::watch;
 
 use crate::event::event;
+use crate::problem_event::OpenProblems;
 
 /// The number of events that are kept, in about 4 MB. A subscriber that falls further behind misses events.
 const EVENTS_MAX: usize = 4096;
 
-/// The latest events of services, nodes, networks, secrets and configs. Clones share the same state.
+/// The latest events of services, nodes, networks, secrets, configs and problems. Clones share the same state.
 ///
 /// Events are not stored on disk. When a manager starts, it knows only the creation of the objects that exist.
 #[derive(Debug, Clone, Default)]
@@ -55,6 +57,21 @@ impl EventLog {
         while views.changed().await.is_ok() {
             let view = views.borrow_and_update().clone();
             self.advance_to(&view, clock());
+        }
+    }
+
+    /// Records the events of problems until the manager ends.
+    pub async fn record_problems(
+        &self,
+        mut lists: watch::Receiver<Arc<ProblemList>>,
+        clock: fn() -> Timestamp,
+    ) {
+        let mut open = OpenProblems::default();
+        lists.mark_changed();
+        while lists.changed().await.is_ok() {
+            let list = lists.borrow_and_update().clone();
+            let events = open.advance_to(&list, clock());
+            self.entries.send_if_modified(|entries| entries.append(events, false));
         }
     }
 

@@ -3,7 +3,7 @@
 //! * [`snapshot`] and [`changes`] reduce the state, and the difference between two states, to what user interfaces show.
 //! * [`StateHistory`] has the changes of the last hour, and counts restarts.
 //! * [`EventLog`] has the latest events of the cluster's objects, as `docker events` shows them.
-//! * [`write_metrics`] writes the metrics of services, tasks, nodes, Raft and planning.
+//! * [`write_metrics`] writes the metrics of services, tasks, nodes, Raft and planning; [`write_problem_metrics`] those of problems.
 //!
 //! Every manager has all of this from its own copy of the log.
 
@@ -13,8 +13,11 @@ mod event_log;
 mod history;
 mod job_metrics;
 mod metrics;
+mod problem_event;
+mod problem_metrics;
 
 pub use changes::{changes, snapshot};
 pub use event_log::{EventLog, EventSubscription};
 pub use history::StateHistory;
 pub use metrics::write_metrics;
+pub use problem_metrics::write_problem_metrics;
