@@ -1,5 +1,20 @@
 # Every manager reports the state of the cluster, so that `max` takes it once.
 groups:
+  # The entries of `drover why`, with their own severity. Some rules of the other groups have the same causes.
+  - name: problems
+    rules:
+      - alert: Problem
+        expr: max by (kind, severity, object, name, stack) (drover_problem_start_timestamp_seconds) > 0
+        for: 1m
+        annotations:
+          summary: "{{ $labels.object }} {{ $labels.name }} has the problem {{ $labels.kind }}: see `drover why`"
+      - alert: ProblemsUnknown
+        expr: (max(drover_problems_complete) or vector(0)) < 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "No manager reports a complete list of problems: see `drover why`"
+
   - name: cluster
     rules:
       - alert: NodeDown
@@ -60,6 +75,12 @@ groups:
         annotations:
           summary: "Runs of {{ $labels.service }} were {{ $labels.state }}: see `drover service ps {{ $labels.service }}`"
           runbook: /usr/share/doc/drover/docs/scheduled-jobs.md
+      # Even a certificate of six days is renewed before this. `Problem` reports failed renewals earlier.
+      - alert: CertificateExpires
+        expr: (max by (host) (drover_route_certificate_expiry_timestamp_seconds > 0) - time()) / 86400 < 2
+        labels: { severity: critical }
+        annotations:
+          summary: "The certificate of {{ $labels.host }} has less than two days left: see `drover route ls`"
       - alert: RequestErrors
         expr: >-
           sum by (service) (rate(drover_ingress_requests_total{code=~"5.."}[5m]))

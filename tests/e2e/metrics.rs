@@ -7,7 +7,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::support::{BackgroundProcess, CommandOutput, Lab, Service, eventually};
+use crate::support::{BackgroundProcess, CommandOutput, Lab, Service, eventually, tests_dir};
 
 /// The only names that Prometheus' linter refuses: those of node-exporter for the fields of `/proc/meminfo`.
 const NAMES_OF_NODE_EXPORTER: &str = "node_memory_";
@@ -106,8 +106,8 @@ fn prometheus_finds_and_reads_all_nodes() {
         eventually(60, "the dashboard has data", || query(&lab, &expression));
     }
     for expression in alert_queries() {
-        // Nothing is paused.
-        if !expression.contains("paused") {
+        // Nothing is paused, and no route has a certificate.
+        if !expression.contains("paused") && !expression.contains("certificate") {
             eventually(60, "the alert has data", || query(&lab, &expression));
         }
     }
@@ -116,6 +116,13 @@ fn prometheus_finds_and_reads_all_nodes() {
     assert!(alerts.iter().all(|alert| alert["metric"]["alertname"] == "ScheduledJobFailed"), "{alerts:?}");
     check_names(&lab);
     lab.sh("m1", &format!("curl -sS -f http://{}:9323/services", lab.address("m1"))).fails_with(&["404"]);
+}
+
+#[test]
+fn alerts_fire_for_problems_and_expiring_certificates() {
+    let cases = tests_dir().join("e2e/metrics/alerts.yml");
+
+    CommandOutput::run(Command::new("promtool").args(["test", "rules"]).arg(cases)).prints(&["SUCCESS"]);
 }
 
 /// Checks the metrics with Prometheus' linter.
