@@ -1,0 +1,56 @@
+//! The access to the receiver, as an interface, so that notifications also run in the simulation.
+
+use std::error::Error;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use http_client::{Proxies, Tls};
+
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The reason why a request was not accepted. All roles see it, so it contains neither the URL nor the response.
+#[derive(Debug, thiserror::Error)]
+pub enum DeliveryError {
+    #[error("the request fails: {0}")]
+    Request(String),
+    #[error("the receiver responds with {status}")]
+    Refused { status: reqwest::StatusCode, retry_after: Option<Duration> },
+}
+
+impl From<reqwest::Error> for DeliveryError {
+    fn from(error: reqwest::Error) -> Self {
+        let mut cause: &dyn Error = &error.without_url();
+        while let Some(source) = cause.source() {
+            cause = source;
+        }
+        Self::Request(cause.to_string())
+    }
+}
+
+#[async_trait]
+pub trait Transport: Send + Sync {
+    async fn post(&self, url: &str, json: String) -> Result<(), DeliveryError>;
+}
+
+/// The [`Transport`] of a daemon: HTTP and HTTPS through its proxies.
+#[derive(Default)]
+pub struct HttpTransport {
+    pub proxies: Proxies,
+}
+
+#[async_trait]
+impl Transport for HttpTransport {
+    async fn post(&self, url: &str, json: String) -> Result<(), DeliveryError> {
+        // After a redirect, a login page would count as a delivery.
+        let builder =
+            http_client::builder(&self.proxies, Tls::default()).redirect(reqwest::redirect::Policy::none());
+        let request = builder.timeout(TIMEOUT).build()?.post(url).header("Content-Type", "application/json");
+        let response = request.body(json).send().await?;
+        match response.status() {
+            status if status.is_success() => Ok(()),
+            status => {
+                Err(DeliveryError::Refused { status, retry_after: http_client::retry_after(&response) })
+            }
+        }
+    }
+}
