@@ -19,6 +19,7 @@ use local_network::LocalNetworks;
 use membership::{ControllerResources, Member};
 use network::Network;
 use node_metrics::NodeMetrics;
+use problem_notification::{HttpTransport, Notifier};
 use task_runtime::host::HostProperties;
 use task_runtime::image_gc::ImageGc;
 use task_runtime::{DnsServer, Overlays, PressureMonitor, embedded_image};
@@ -160,6 +161,7 @@ fn controller_resources(config: &Config) -> ControllerResources {
         state_history: Arc::default(),
         autoscaling: Arc::default(),
         problems: Arc::default(),
+        notifier: Notifier::new(Arc::new(HttpTransport { proxies: config.registries.proxies().clone() })),
     }
 }
 

@@ -14,6 +14,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use node_client::NodeClient;
 use problem_monitor::{ProblemMonitor, ProblemState, SnapshotFile};
+use problem_notification::Notifier;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -45,6 +46,7 @@ pub const CONTROLLERS: &[Controller] = &[
     Controller { name: "state-history", create: state_history },
     Controller { name: "autoscaler", create: autoscaler },
     Controller { name: "problems", create: problems },
+    Controller { name: "notifications", create: notifications },
 ];
 
 type Loop = BoxFuture<'static, ()>;
@@ -65,6 +67,7 @@ pub struct ControllerResources {
     pub state_history: Arc<StateHistory>,
     pub autoscaling: Arc<autoscaler::Statuses>,
     pub problems: Arc<ProblemState>,
+    pub notifier: Notifier,
 }
 
 /// Everything from which controllers are created.
@@ -135,11 +138,24 @@ fn problems(context: &mut Context) -> Loop {
     monitor.run().boxed()
 }
 
+fn notifications(context: &mut Context) -> Loop {
+    context.resources.notifier.clone().run(context.proposer(), context.resources.problems.clone()).boxed()
+}
+
 fn state_history(context: &mut Context) -> Loop {
     // An object that is created and removed between two views has no events.
     let views = context.proposer().raft().unthrottled_views();
     let history = context.resources.state_history.clone();
-    async move { history.record(views, clock::now).await }.boxed()
+    let problems = context.resources.problems.subscribe();
+    async move {
+        tokio::select! {
+            // The first view replaces all events.
+            biased;
+            () = history.record(views, clock::now) => {}
+            () = history.events().record_problems(problems, clock::now) => {}
+        }
+    }
+    .boxed()
 }
 
 /// Keeps the list of managers equal to the members of the Raft group.

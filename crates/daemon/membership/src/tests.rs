@@ -105,6 +105,7 @@ fn resources() -> ControllerResources {
         state_history: Arc::default(),
         autoscaling: Arc::default(),
         problems: Arc::default(),
+        notifier: Default::default(),
     }
 }
 

@@ -7,6 +7,7 @@ mod autoscaling;
 mod backups;
 mod procedures;
 mod routes;
+mod webhook;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,6 +38,7 @@ pub fn resources(workload: Workload, disk: Arc<dyn FileSystem>) -> ControllerRes
         state_history: Arc::default(),
         autoscaling: Arc::default(),
         problems: Arc::default(),
+        notifier: webhook::notifier(),
     }
 }
 
@@ -47,6 +49,7 @@ pub fn run_without_faults(cluster: &mut Cluster) {
         control.create_service(spec).await.expect("a service can be created");
     });
     check_progress(cluster, LIMIT);
+    webhook::check_notification(cluster);
     history::with(|history| history.is_fault_free = false);
 }
 

@@ -21,6 +21,8 @@ pub fn with<T>(function: impl FnOnce(&mut History) -> T) -> T {
 pub struct History {
     /// Set while the nodes stay the same and nothing has failed.
     pub is_fault_free: bool,
+    /// The requests that the webhook has received.
+    pub webhook_requests: Vec<String>,
     /// The Raft id of the leader in each term.
     pub leaders: BTreeMap<u64, u64>,
     /// The views that any manager has published, by their index.

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use consensus::Proposer;
-use model::{ClusterId, NodeId};
+use consensus::{Proposer, Status};
+use model::ClusterId;
 use problem::{ProblemList, milliseconds};
 use problem_monitor::ProblemState;
 use serde_json::json;
@@ -42,7 +42,6 @@ struct Webhook {
 /// The notifier during the life of one manager.
 struct Sender {
     notifier: Notifier,
-    node: NodeId,
     proposer: Proposer,
     problems: Arc<ProblemState>,
     retry: Option<Retry>,
@@ -53,9 +52,9 @@ impl Notifier {
         Self { transport, quorum_outbox: Arc::default() }
     }
 
-    /// Runs on the manager of a node until it is aborted.
-    pub async fn run(self, node: NodeId, proposer: Proposer, problems: Arc<ProblemState>) {
-        let mut sender = Sender { notifier: self, node, proposer, problems, retry: None };
+    /// Runs on a manager until it is aborted.
+    pub async fn run(self, proposer: Proposer, problems: Arc<ProblemState>) {
+        let mut sender = Sender { notifier: self, proposer, problems, retry: None };
         loop {
             tokio::time::sleep(INTERVAL).await;
             sender.step().await;
@@ -110,7 +109,7 @@ impl Sender {
         let lost = list.problems.iter().find(|problem| problem.kind == QUORUM_LOST);
         let due = {
             let mut outbox = self.notifier.quorum_outbox.lock().await;
-            if outbox.is_empty() && !is_first_reachable(&list, self.node) {
+            if outbox.is_empty() && !is_first_reachable(&list, &self.proposer.status()) {
                 return true;
             }
             outbox.observe(lost.as_slice(), coverage(&list), now);
@@ -154,7 +153,9 @@ fn coverage(list: &ProblemList) -> Coverage {
 }
 
 /// Returns `true` for one of the managers that reach each other.
-fn is_first_reachable(list: &ProblemList, node: NodeId) -> bool {
-    let id = node.to_string();
-    !list.managers.iter().any(|manager| manager.is_reachable && manager.id < id)
+fn is_first_reachable(list: &ProblemList, status: &Status) -> bool {
+    let Some(own) = status.members.iter().find(|member| member.raft_id == status.raft_id) else {
+        return false;
+    };
+    !list.managers.iter().any(|manager| manager.is_reachable && manager.id < own.node_id)
 }

@@ -22,6 +22,7 @@ impl Monitoring for Daemon {
         if let Some(control) = self.membership().control {
             let (view, status) = (control.view(), control.proposer().status());
             cluster_monitoring::write_metrics(&mut encoder, &view, &status, self.member.state_history());
+            cluster_monitoring::write_problem_metrics(&mut encoder, &self.member.problems().list());
         }
         if let Some(backups) = self.member.backup_status() {
             backups.write_metrics(&mut encoder);
