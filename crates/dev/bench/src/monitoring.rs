@@ -1,4 +1,5 @@
-//! The cost of monitoring for the daemon: scrapes with a hundred containers compared with node-exporter, which reads the
+//! The cost of monitoring for the daemon: the checks for problems on idle nodes,
+//! scrapes with a hundred containers compared with node-exporter, which reads the
 //! host alone, and the web interface in Chromium with ten thousand tasks.
 
 mod browser;
@@ -48,28 +49,43 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     require_root()?;
     let Programs { drover, simulator } = arguments.programs.build()?;
     report::warn_about_load();
+    idle(drover.clone())?;
     scrape(drover.clone(), arguments.scrapes)?;
     open_interface(drover, &simulator, arguments)
+}
+
+/// Measures the whole load of an idle leader and worker, which bounds that of the checks for problems. The tasks have a network and
+/// a port, so that paths are probed and sockets watched.
+fn idle(drover: PathBuf) -> Result<()> {
+    let hosts = LabHosts::up(drover, LAB, &["--managers", "1", "--workers", "1"])?;
+    hosts.run_on("m1", &["network", "create", "--driver", "overlay", "app"])?;
+    run_tasks(&hosts, 2 * CONTAINERS, "--network app --publish 8080:8080")?;
+    for (host, role) in [("m1", "leader"), ("w1", "worker")] {
+        let load = load_percent(daemon_pid(&hosts, host)?)?;
+        println!("idle {role} with {CONTAINERS} containers: {load:.2} % of a core, including all checks");
+    }
+    hosts.run_on("m1", &["why"]).map(drop).context("the idle cluster is not known to be healthy")
+}
+
+/// Returns the share of a core that a process uses.
+fn load_percent(pid: u32) -> Result<f64> {
+    let wait = || {
+        thread::sleep(Duration::from_secs(LOAD_SECONDS.into()));
+        Ok(())
+    };
+    Ok(cpu_seconds(pid, wait)? / f64::from(LOAD_SECONDS) * 100.0)
 }
 
 /// Measures the CPU time of a scrape.
 fn scrape(drover: PathBuf, scrapes: u32) -> Result<()> {
     let hosts = LabHosts::up(drover, LAB, &["--managers", "1", "--workers", "0"])?;
     run_tasks(&hosts, CONTAINERS, "")?;
-    let idle = cpu_seconds(daemon_pid(&hosts)?, || {
-        thread::sleep(Duration::from_secs(LOAD_SECONDS.into()));
-        Ok(())
-    })?;
-    println!(
-        "{CONTAINERS} containers, nobody asks: {:.2} % of a core",
-        idle / f64::from(LOAD_SECONDS) * 100.0
-    );
     let address = hosts.address("m1")?;
     let get = |url: &str| {
         let line = format!("for i in $(seq {scrapes}); do curl -sS -f -o /dev/null {url}; done");
         hosts.sh("m1", &line).map(drop)
     };
-    let own = cpu_seconds(daemon_pid(&hosts)?, || get(&format!("http://{address}:9323/metrics")))?;
+    let own = cpu_seconds(daemon_pid(&hosts, "m1")?, || get(&format!("http://{address}:9323/metrics")))?;
     let exporter = "127.0.0.1:9100";
     let mut command = hosts.cluster.lab_command("exec");
     command.args(["m1", "--", "prometheus-node-exporter", &format!("--web.listen-address={exporter}")]);
@@ -98,13 +114,7 @@ fn open_interface(drover: PathBuf, simulator: &Path, arguments: &Arguments) -> R
     hosts.run_on("m1", &["node", "update", "--availability", "drain", "m1"])?;
     let _nodes = simulated_nodes::start(&hosts, simulator, arguments.nodes)?;
     run_tasks(&hosts, tasks, "--network host")?;
-    let measure = || {
-        let wait = || {
-            thread::sleep(Duration::from_secs(LOAD_SECONDS.into()));
-            Ok(())
-        };
-        Ok::<_, anyhow::Error>(cpu_seconds(daemon_pid(&hosts)?, wait)? / f64::from(LOAD_SECONDS) * 100.0)
-    };
+    let measure = || load_percent(daemon_pid(&hosts, "m1")?);
     let closed = measure()?;
     let socket = hosts.directory().join("hosts/m1/drover.sock");
     let mut ui = Command::new(drover);
@@ -141,11 +151,11 @@ fn run_tasks(hosts: &LabHosts, count: u32, flags: &str) -> Result<()> {
     Ok(())
 }
 
-fn daemon_pid(hosts: &LabHosts) -> Result<u32> {
+fn daemon_pid(hosts: &LabHosts, host: &str) -> Result<u32> {
     let list = program::output(&mut hosts.cluster.lab_command("ps"))?;
-    let line = list.lines().find(|line| line.starts_with("m1"));
+    let line = list.lines().find(|line| line.starts_with(host));
     let pid = line.and_then(|line| line.split_whitespace().nth(3)?.parse().ok());
-    pid.with_context(|| format!("`drover lab ps` shows no daemon of m1:\n{list}"))
+    pid.with_context(|| format!("`drover lab ps` shows no daemon of {host}:\n{list}"))
 }
 
 /// Returns the CPU time that a process uses while something is done.
