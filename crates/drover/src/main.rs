@@ -51,6 +51,9 @@ enum Command {
     /// Write the manual pages
     #[command(hide = true)]
     Manual(manual::Args),
+    /// Complete the last word of a command line, for the scripts of `completion`
+    #[command(name = "__complete", hide = true)]
+    Complete { words: Vec<String> },
     /// Run a whole cluster on this machine, each host in a network namespace
     #[command(subcommand, arg_required_else_help = true)]
     Lab(lab_command::Command),
@@ -88,7 +91,13 @@ fn main() -> ExitCode {
         Err(error) => return cli::print_usage_error(&error),
     };
     match program.command {
-        Command::Client(command) => run_client(command, program.host.as_deref()),
+        Command::Client(command) => {
+            run_client(program.host, async |host| cli::run(command, host, Program::command).await)
+        }
+        Command::Complete { words } => {
+            let request = completion::Request::parse(Program::command(), &words);
+            run_client(request.host.clone(), async |host| cli::complete(request, host).await)
+        }
         Command::Daemon { validate: true, args } => with_config(args, validate),
         Command::Daemon { validate: false, args } => {
             with_config(args, |config| run_on_host(config, daemon_command::run))
@@ -100,17 +109,22 @@ fn main() -> ExitCode {
     }
 }
 
-fn run_client(command: cli::Command, flag: Option<&str>) -> ExitCode {
+fn run_client(flag: Option<String>, run: impl AsyncFnOnce(cli::DaemonHost) -> ExitCode) -> ExitCode {
     let env = |name: &str| std::env::var(name).ok();
     let certificates = env("DOCKER_TLS_VERIFY").filter(|value| !value.is_empty()).map(|_| {
         let home = || std::env::home_dir().unwrap_or_default().join(".docker");
         env("DOCKER_CERT_PATH").filter(|path| !path.is_empty()).map_or_else(home, PathBuf::from)
     });
     let (drover_host, docker_host) = (env("DROVER_HOST"), env("DOCKER_HOST"));
-    let host = cli::DaemonHost::choose(flag, drover_host.as_deref(), docker_host.as_deref(), certificates);
+    let host = cli::DaemonHost::choose(
+        flag.as_deref(),
+        drover_host.as_deref(),
+        docker_host.as_deref(),
+        certificates,
+    );
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     match (host, runtime) {
-        (Ok(host), Ok(runtime)) => runtime.block_on(cli::run(command, host, Program::command)),
+        (Ok(host), Ok(runtime)) => runtime.block_on(run(host)),
         (Err(error), _) => exit_code(Err(error.into())),
         (_, Err(error)) => exit_code(Err(error.into())),
     }

@@ -149,7 +149,7 @@ impl Command {
             Self::Info(arguments) => system::info::run(context, arguments).await,
             Self::Version(arguments) => system::version::run(context, arguments).await,
             Self::Events(arguments) => system::events::run(context, arguments).await,
-            Self::Completion(arguments) => completion::run(context, arguments, program()),
+            Self::Completion(arguments) => completion::run(context, arguments, program),
         }
     }
 }

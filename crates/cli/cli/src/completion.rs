@@ -1,9 +1,11 @@
 //! `completion`: shell completion scripts.
 
+use std::process::ExitCode;
+
 use anyhow::Result;
 use clap::{Args, Command};
-use clap_complete::Shell;
-use client::Context;
+use client::{Console, Context, DaemonHost, EngineClient};
+use completion::{Request, Shell};
 
 /// Arguments of `completion`.
 #[derive(Debug, Args)]
@@ -12,9 +14,14 @@ pub struct Arguments {
     shell: Shell,
 }
 
-pub(crate) fn run(context: &mut Context, arguments: Arguments, mut program: Command) -> Result<()> {
-    let name = program.get_name().to_owned();
-    let mut script = Vec::new();
-    clap_complete::generate(arguments.shell, &mut program, name, &mut script);
-    Ok(context.console.write_bytes(&script)?)
+pub(crate) fn run(context: &mut Context, arguments: Arguments, program: fn() -> Command) -> Result<()> {
+    Ok(context.console.write_bytes(&completion::script(arguments.shell, program))?)
+}
+
+/// Prints the candidates for a completion script. Fails if the shell should complete files.
+pub async fn complete(request: Request, host: DaemonHost) -> ExitCode {
+    match request.candidates(&EngineClient::new(host)).await {
+        Some(lines) if Console::stdio().write(&lines).is_ok() => ExitCode::SUCCESS,
+        Some(_) | None => ExitCode::FAILURE,
+    }
 }

@@ -70,6 +70,7 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
         &[
             "flags",
             "command-help",
+            "completion",
             "build-cli",
             "container-cli",
             "service-cli",
