@@ -84,7 +84,7 @@ fn main() -> ExitCode {
     }
     let matches = match definition().try_get_matches() {
         Ok(matches) => matches,
-        Err(error) => return cli::print_usage_error(&error),
+        Err(error) => return cli::print_usage_error(&cli::suggest_subcommands(error, &Program::command())),
     };
     let program = match Program::from_arg_matches(&matches) {
         Ok(program) => program,

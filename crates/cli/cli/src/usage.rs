@@ -6,12 +6,25 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 /// The exit code for an unknown flag or an invalid flag value, as in Docker.
 const INVALID_FLAG: u8 = 125;
+/// A subcommand that more commands have, such as `ls`, does not tell which one is meant.
+const SUGGESTIONS_MAX: usize = 3;
 
 /// Prints a command line error, or the requested help, and returns the exit code.
 pub fn print_usage_error(error: &clap::Error) -> ExitCode {
     // A failure to print has nowhere to be reported.
     let _ = error.print();
     ExitCode::from(code(error))
+}
+
+/// Replaces the tip for an unknown command if other commands have a subcommand of that name: `plan` is `stack plan`.
+pub fn suggest_subcommands(mut error: clap::Error, program: &clap::Command) -> clap::Error {
+    let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else { return error };
+    let parents = program.get_subcommands().filter(|parent| parent.find_subcommand(word).is_some());
+    let lines: Vec<String> = parents.map(|parent| format!("{program} {parent} {word}")).collect();
+    if (1..=SUGGESTIONS_MAX).contains(&lines.len()) {
+        error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(lines));
+    }
+    error
 }
 
 /// Lets every flag take the next argument as its value even if it starts with a hyphen, as docker does: `--tail -1`,
