@@ -4,9 +4,20 @@ use anyhow::Result;
 use clap::Args;
 use client::{Context, Route, parse_timestamp};
 use engine_json::AuditRecord;
-use format::{align_columns, json};
+use format::{Listing, json};
+use serde_json::{Value, json};
 
-const COLUMN_WIDTH_MIN: usize = 10;
+const COLUMNS: &[(&str, &str)] = &[
+    ("Time", "TIME"),
+    ("User", "USER"),
+    ("Source", "SOURCE"),
+    ("Action", "ACTION"),
+    ("Target", "OBJECT"),
+    ("Result", "RESULT"),
+    ("LogIndex", "LOG INDEX"),
+];
+const EXTRA: &[(&str, &str)] =
+    &[("Object", "OBJECT"), ("Name", "NAME"), ("Status", "STATUS"), ("Error", "ERROR")];
 
 /// Arguments of `audit`.
 #[derive(Debug, Args)]
@@ -14,7 +25,7 @@ pub struct Arguments {
     /// Only records since a timestamp, or for a duration such as `10m`
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
-    /// Format each record with a Go template, or `json`
+    /// Format each record with a Go template, `table TEMPLATE` or `json`
     #[arg(long, value_name = "TEMPLATE")]
     format: Option<String>,
 }
@@ -25,22 +36,26 @@ pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         route = route.with("since", parse_timestamp(since, context.console.now())?);
     }
     let records: Vec<AuditRecord> = context.engine.get(route).await?;
-    if let Some(format) = arguments.format.as_deref() {
-        for record in &records {
-            let line = match format {
-                "json" => json::compact(record),
-                template => format::object(&serde_json::to_value(record)?, template)?,
-            };
-            context.console.write_line(&line)?;
+    match arguments.format.as_deref() {
+        // Outside of tables, records keep the fields of the API.
+        Some(format) if !format.trim_start().starts_with("table") => {
+            for record in &records {
+                let line = match format {
+                    "json" => json::compact(record),
+                    template => format::object(&serde_json::to_value(record)?, template)?,
+                };
+                context.console.write_line(&line)?;
+            }
+            Ok(())
         }
-        return Ok(());
+        table => {
+            let listing = Listing { columns: COLUMNS, extra: EXTRA, rows: records.iter().map(row).collect() };
+            Ok(context.console.write(&listing.render(table)?)?)
+        }
     }
-    let header = "TIME\tUSER\tSOURCE\tACTION\tOBJECT\tRESULT\tLOG INDEX".to_owned();
-    let rows: Vec<String> = std::iter::once(header).chain(records.iter().map(row)).collect();
-    Ok(context.console.write(&align_columns(&rows, COLUMN_WIDTH_MIN))?)
 }
 
-fn row(record: &AuditRecord) -> String {
+fn row(record: &AuditRecord) -> Value {
     let AuditRecord { time, user, source, action, object, name, status, error, log_index } = record;
     let result = match status {
         0 => "interrupted".to_owned(),
@@ -51,6 +66,9 @@ fn row(record: &AuditRecord) -> String {
     let log_index = log_index.map(|index| index.to_string()).unwrap_or_default();
     // Names are short, but a client may send any text.
     let object = object.replace(['\t', '\n'], " ");
-    let object = if name.is_empty() { object.to_string() } else { format!("{object} ({name})") };
-    format!("{time}\t{user}\t{source}\t{action}\t{object}\t{result}\t{log_index}")
+    let target = if name.is_empty() { object.clone() } else { format!("{object} ({name})") };
+    json!({
+        "Time": time, "User": user, "Source": source, "Action": action, "Target": target, "Result": result,
+        "LogIndex": log_index, "Object": object, "Name": name, "Status": status, "Error": error,
+    })
 }
