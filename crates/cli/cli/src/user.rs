@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
 use clap::{Args, Subcommand, ValueEnum};
-use client::{Context, Route, for_each_name, percent_encode};
+use client::{Context, Route, for_each_name, parse_filters, percent_encode};
 use engine_json::{User, UserCreate, UserCreated};
-use format::align_columns;
+use format::Listing;
+use serde_json::json;
 
-const COLUMN_WIDTH_MIN: usize = 10;
 const SECONDS_PER_DAY: u64 = 24 * 3600;
 
 /// Commands that manage users of the API.
@@ -21,7 +21,7 @@ pub enum Command {
     Create(Create),
     /// List users
     #[command(visible_alias = "list")]
-    Ls,
+    Ls(Ls),
     /// Remove users, whose certificates are refused from then on
     #[command(visible_alias = "remove")]
     Rm {
@@ -50,6 +50,20 @@ pub struct Create {
     output: Option<PathBuf>,
 }
 
+/// Arguments of `user ls`.
+#[derive(Debug, Args)]
+pub struct Ls {
+    /// Only users that match `name=PREFIX` or `role=ROLE`
+    #[arg(short, long, value_name = "FILTER")]
+    filter: Vec<String>,
+    /// Format each user with a Go template, `table TEMPLATE` or `json`
+    #[arg(long, value_name = "TEMPLATE")]
+    format: Option<String>,
+    /// Only display names
+    #[arg(short, long, conflicts_with = "format")]
+    quiet: bool,
+}
+
 /// The role of a user.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum Role {
@@ -66,7 +80,7 @@ impl Command {
     pub async fn run(self, context: &mut Context) -> Result<()> {
         match self {
             Self::Create(arguments) => create(context, arguments).await,
-            Self::Ls => list(context).await,
+            Self::Ls(arguments) => list(context, arguments).await,
             Self::Rm { users } => {
                 for_each_name(context, &users, async |context, name| {
                     context
@@ -129,11 +143,22 @@ fn write_files(directory: &Path, user: &UserCreated) -> Result<()> {
     Ok(())
 }
 
-async fn list(context: &mut Context) -> Result<()> {
-    let users: Vec<User> = context.engine.get(Route::new("/drover/users")).await?;
-    let rows = users.iter().map(|User { name, role, stacks, created_at: _, expires_at }| {
-        format!("{name}\t{role}\t{}\t{expires_at}", stacks.join(","))
+async fn list(context: &mut Context, arguments: Ls) -> Result<()> {
+    let filters = parse_filters(&arguments.filter)?;
+    filters.check(&["name", "role"])?;
+    if let Some(role) = filters.values("role").iter().find(|role| Role::from_str(role, false).is_err()) {
+        bail!("invalid filter 'role={role}': the roles are view, deploy and admin");
+    }
+    let mut users: Vec<User> = context.engine.get(Route::new("/drover/users")).await?;
+    users.retain(|user| filters.is_prefix("name", &user.name) && filters.is_exactly("role", &user.role));
+    let rows = users.iter().map(|User { name, role, stacks, created_at, expires_at }| {
+        json!({"Name": name, "Role": role, "Stacks": stacks.join(","), "CreatedAt": created_at, "ExpiresAt": expires_at})
     });
-    let rows: Vec<String> = std::iter::once("NAME\tROLE\tSTACKS\tEXPIRES".to_owned()).chain(rows).collect();
-    Ok(context.console.write(&align_columns(&rows, COLUMN_WIDTH_MIN))?)
+    let listing = Listing {
+        columns: &[("Name", "NAME"), ("Role", "ROLE"), ("Stacks", "STACKS"), ("ExpiresAt", "EXPIRES")],
+        extra: &[("CreatedAt", "CREATED")],
+        rows: rows.collect(),
+    };
+    let format = if arguments.quiet { Some("{{.Name}}") } else { arguments.format.as_deref() };
+    Ok(context.console.write(&listing.render(format)?)?)
 }
