@@ -106,6 +106,8 @@ fn upgrade_changes_nothing_unless_it_can_succeed() {
     upgrade(&lab, "m1", &other.path(), "--node w9").fails_with(&["w9 not found"]);
     upgrade(&lab, "w1", &other.path(), "").fails_with(&["not a swarm manager"]);
     upgrade(&lab, "m1", &other.path(), "--node w1 --dry-run").prints(&["Nothing was changed."]);
+    let planned = upgrade(&lab, "m1", &other.path(), "--node w1 --dry-run --format json").success();
+    assert_eq!(serde_json::from_str::<serde_json::Value>(&planned).unwrap()["Action"], "upgrade");
 
     post(&lab, "upgrades/first/lock", "").prints(&["204"]);
     refuses(&other.path(), "--node w1", "another upgrade is in progress");

@@ -16,16 +16,16 @@ use clap::Args;
 use client::{Context, EngineClient, Route, percent_encode};
 use engine_json::{ClusterInfo, Info, Node};
 use extension_json::StagedBinary;
-use format::{align_columns, duration};
+use format::{Listing, duration};
 use futures_util::{StreamExt as _, stream};
 use image_reference::Digest;
+use serde_json::json;
 
 use lock::Lock;
 use plan::{NodeState, Plan, Role};
 use rollout::Rollout;
 
 const CONCURRENT_UPLOADS: usize = 4;
-const COLUMN_WIDTH_MIN: usize = 10;
 
 /// Arguments of `upgrade`.
 #[derive(Debug, Args)]
@@ -41,6 +41,9 @@ pub struct Arguments {
     /// Check the cluster, and the file on each node, but replace nothing
     #[arg(long)]
     dry_run: bool,
+    /// Print only the nodes of a dry run, each with a Go template, `table TEMPLATE` or `json`
+    #[arg(long, value_name = "TEMPLATE", requires = "dry_run")]
+    format: Option<String>,
     /// How long to wait for each node
     #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = parse_timeout)]
     timeout: Duration,
@@ -87,13 +90,18 @@ async fn upgrade(
     let file = arguments.file.display();
     let nodes = requests::node_states(&context.engine, |node| plan.selected.contains(&node.id)).await?;
     let mut order = plan.order(&nodes);
-    context.console.write(&format!("{file} is {}\n{}", plan.digest, table(&plan, &order)))?;
+    let report = |context: &mut Context, line: &str| match arguments.format {
+        Some(_) => Ok(()),
+        None => context.console.write_line(line),
+    };
+    report(context, &format!("{file} is {}", plan.digest))?;
+    context.console.write(&listing(&plan, &order).render(arguments.format.as_deref())?)?;
     plan.check(&nodes).map_err(refusal)?;
     order.retain(|state| plan.is_outdated(state));
     if order.is_empty() {
-        return Ok(context.console.write_line("All selected nodes run this binary already.")?);
+        return Ok(report(context, "All selected nodes run this binary already.")?);
     }
-    context.console.write_line(&format!("Checking the file on {}", names(&order)))?;
+    report(context, &format!("Checking the file on {}", names(&order)))?;
     let staged = stage(&context.engine, lock, &plan, &order, content).await;
     if staged.is_err() || arguments.dry_run {
         requests::discard(&context.engine, lock, &order, &plan.digest).await;
@@ -101,9 +109,7 @@ async fn upgrade(
     let rollout = Rollout { plan: &plan, lock, binary: staged?, timeout: arguments.timeout };
     let version = &rollout.binary.version;
     if arguments.dry_run {
-        return Ok(context
-            .console
-            .write_line(&format!("Drover {version} runs there. Nothing was changed."))?);
+        return Ok(report(context, &format!("Drover {version} runs there. Nothing was changed."))?);
     }
     for (index, target) in order.iter().enumerate() {
         if index > 0 {
@@ -187,7 +193,7 @@ fn names(nodes: &[&NodeState]) -> String {
     if names.is_empty() { "none".to_owned() } else { names.join(", ") }
 }
 
-fn table(plan: &Plan, nodes: &[&NodeState]) -> String {
+fn listing(plan: &Plan, nodes: &[&NodeState]) -> Listing {
     let row = |state: &&NodeState| {
         let role = match state.role() {
             Role::Worker => "worker",
@@ -201,8 +207,11 @@ fn table(plan: &Plan, nodes: &[&NodeState]) -> String {
             None => "",
         };
         let digest = digest.map_or_else(|| "unknown".to_owned(), |digest| digest.short());
-        format!("{}\t{role}\t{digest}\t{action}", state.name())
+        json!({"ID": state.node.id, "Node": state.name(), "Role": role, "Binary": digest, "Action": action})
     };
-    let header = "NODE\tROLE\tBINARY\tACTION".to_owned();
-    align_columns(&std::iter::once(header).chain(nodes.iter().map(row)).collect::<Vec<_>>(), COLUMN_WIDTH_MIN)
+    Listing {
+        columns: &[("Node", "NODE"), ("Role", "ROLE"), ("Binary", "BINARY"), ("Action", "ACTION")],
+        extra: &[("ID", "ID")],
+        rows: nodes.iter().map(row).collect(),
+    }
 }
