@@ -55,6 +55,9 @@ pub enum Command {
     },
     /// List the hosts and their state
     Ps {
+        /// Format each host with a Go template, `table TEMPLATE` or `json`
+        #[arg(long, value_name = "TEMPLATE")]
+        format: Option<String>,
         #[command(flatten)]
         which: LabOptions,
     },
@@ -164,7 +167,7 @@ pub fn run(command: Command) -> anyhow::Result<()> {
         Command::Down { which } => {
             Ok(lab::down(&which.name, &which.directory(), &mut |progress| println!("{progress}"))?)
         }
-        Command::Ps { which } => ps(&which.open()?),
+        Command::Ps { which, format } => ps(&which.open()?, format.as_deref()),
         Command::Exec { which, host, command } => exec(&which.open()?, &host, &command),
         Command::Kill { which, daemon, hosts } => {
             let target = if daemon { KillTarget::Daemon } else { KillTarget::Host };
@@ -331,20 +334,24 @@ fn wait_until_ready(host: &LabHost) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn ps(lab: &Lab) -> anyhow::Result<()> {
-    println!("{:<8} {:<16} {:<10} {:<8} UNREACHABLE", "HOST", "ADDRESS", "STATE", "PID");
-    for status in lab.status()? {
-        let host = &status.host;
-        let pid = status.pid.map(|pid| pid.to_string()).unwrap_or_default();
-        println!(
-            "{:<8} {:<16} {:<10} {:<8} {}",
-            host.name,
-            host.address.to_string(),
-            status.state.as_str(),
-            pid,
-            status.unreachable_hosts.join(", ")
-        );
-    }
+fn ps(lab: &Lab, format: Option<&str>) -> anyhow::Result<()> {
+    let rows = lab.status()?.into_iter().map(|status| {
+        serde_json::json!({
+            "Host": status.host.name,
+            "Address": status.host.address.to_string(),
+            "State": status.state.as_str(),
+            "PID": status.pid.map(|pid| pid.to_string()).unwrap_or_default(),
+            "Unreachable": status.unreachable_hosts.join(", "),
+        })
+    });
+    let columns = &[
+        ("Host", "HOST"),
+        ("Address", "ADDRESS"),
+        ("State", "STATE"),
+        ("PID", "PID"),
+        ("Unreachable", "UNREACHABLE"),
+    ];
+    print!("{}", format::Listing { columns, extra: &[], rows: rows.collect() }.render(format)?);
     Ok(())
 }
 
