@@ -74,7 +74,7 @@ impl Failure<'_> {
             }
             count => format!("its tasks failed {count} times in a row ({error})"),
         };
-        format!("{subject}: {cause}; see `drover service ps {name}`")
+        format!("{subject}: {cause}; see `drover service why {name}`")
     }
 }
 
