@@ -234,8 +234,20 @@ fn restore(view: &View, current: Option<&Arc<Service>>, target: &Revision) -> Ac
     let based_on = |last: &ServiceSpec| {
         Arc::new(Revision { spec: with_unrecorded_values(&target.spec, last), ..target.clone() })
     };
+    // A later deployment of the same spec may still be waiting or failing.
+    let is_unfinished = |current: &Service| {
+        view.latest_revision(current.id).is_some_and(|latest| {
+            let is_running_job =
+                history::is_unscheduled_job(&current.spec) && latest.outcome == RevisionOutcome::Pending;
+            latest.id != target.id && (current.pending.is_some() || is_running_job)
+        })
+    };
     match current {
-        Some(current) if is_same_revision(&target.spec, current.requested_spec()) => Action::Keep,
+        Some(current)
+            if is_same_revision(&target.spec, current.requested_spec()) && !is_unfinished(current) =>
+        {
+            Action::Keep
+        }
         Some(current) => {
             Action::Update { current: Arc::clone(current), target: based_on(current.requested_spec()) }
         }

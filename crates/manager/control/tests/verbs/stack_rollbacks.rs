@@ -132,3 +132,18 @@ async fn failed_release_with_one_service_rolled_back_is_no_default_target() {
 
     assert_eq!([cluster.running("api"), cluster.running("web")], ["v1", "v1"]);
 }
+
+#[tokio::test]
+async fn revision_is_restored_although_a_later_deployment_of_it_is_pending() {
+    let mut cluster = PlannedCluster::with(&["migrate job image=v1", &web("v1")]).await;
+    for (migration, image) in [("v2", "v2"), ("bad", "v1")] {
+        cluster.deploy(&[&format!("migrate job image={migration}"), &web(image)]).await;
+        cluster.run(20).await;
+    }
+
+    let target = RollbackTarget::Stack { name: "shop".into(), number: Some(1) };
+    cluster.manager.control.roll_back(&target, None).await.unwrap();
+    cluster.run(20).await;
+
+    assert_eq!(cluster.running("web"), "v1");
+}
