@@ -25,7 +25,7 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>, replicas: u64) {
         // Data belongs to slot numbers. The lowest ones stay, as they are those of a service that is created again.
         let victims = match service_plan.service.spec.binds_volumes() {
             true => occupied[desired_count..].to_vec(),
-            false => slots_to_remove(&service_plan.slots, &occupied, desired_count),
+            false => slots_to_remove(service_plan, &occupied, desired_count),
         };
         for victim in victims {
             service_plan.remove(SlotKey::Slot(victim));
@@ -79,9 +79,14 @@ fn free_numbers(occupied: &[u32]) -> impl Iterator<Item = u32> {
 
 /// Returns the slots to remove so that only `kept_count` remain, in the order of removal.
 ///
-/// Slots that are not ready go first, wherever they are. Otherwise the order is Swarm's: slots without a node or with
-/// two tasks, then the highest slots of the nodes with the most tasks.
-fn slots_to_remove(slots: &Slots, occupied: &[u32], kept_count: usize) -> Vec<u32> {
+/// Slots that are not ready go first, wherever they are, then those with the version of a paused update, which may only be
+/// between two crashes. Otherwise the order is Swarm's: slots without a node or with two tasks, then the highest slots of
+/// the nodes with the most tasks.
+fn slots_to_remove(service_plan: &ServicePlan<'_, '_>, occupied: &[u32], kept_count: usize) -> Vec<u32> {
+    let ServicePlan { service, slots, .. } = service_plan;
+    let is_paused = service.update_status.as_ref().is_some_and(|status| status.state.is_paused());
+    let has_failed_version =
+        |slot: &Slot| is_paused && slot.desired_tasks().all(|task| task.spec_version == service.spec_version);
     let slot =
         |number: &u32| slots.get(SlotKey::Slot(*number)).expect("occupied slots were taken from these");
     let mut order: Vec<u32> = occupied.to_vec();
@@ -99,7 +104,9 @@ fn slots_to_remove(slots: &Slots, occupied: &[u32], kept_count: usize) -> Vec<u3
         };
         ranked.push((rank, number));
     }
-    ranked.sort_by_cached_key(|(rank, number)| (!is_ready(slot(number)), *rank));
+    ranked.sort_by_cached_key(|(rank, number)| {
+        (!is_ready(slot(number)), has_failed_version(slot(number)), *rank)
+    });
     ranked[kept_count..].iter().rev().map(|(_, number)| *number).collect()
 }
 

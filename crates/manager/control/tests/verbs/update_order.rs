@@ -329,3 +329,16 @@ async fn new_version_of_a_job_starts_after_the_old_one_has_stopped() {
     cluster.run(2).await;
     assert_eq!(cluster.running("migrate"), "v2");
 }
+
+#[tokio::test]
+async fn scaling_down_during_a_paused_update_keeps_the_working_version() {
+    let mut cluster = PlannedCluster::with(&["web x3 parallel=1 image=v1"]).await;
+    cluster.update("web x3 parallel=1 image=bad").await;
+    cluster.run(10).await;
+    assert_eq!(cluster.running("web"), "bad v1 v1");
+
+    cluster.update("web x2 parallel=1 image=bad").await;
+    cluster.run(1).await;
+
+    assert_eq!(cluster.running("web"), "v1 v1");
+}
