@@ -1,16 +1,16 @@
 // The entry point: reads the cluster state, and shows the page that the address names.
 
-import { readLines, request } from "./api.js";
-import { clusterView } from "./cluster_view.js";
-import { openDeployDialog } from "./deploy_dialog.js";
-import { element, render } from "./dom.js";
-import { NodeView } from "./node_view.js";
-import { Replay } from "./replay.js";
-import { ServiceView } from "./service_view.js";
-import { servicesView } from "./services_view.js";
-import { ClusterState } from "./state.js";
-import { TaskView } from "./task_view.js";
-import { CurrentUsage } from "./usage.js";
+import { readLines, request } from "./core/api.js";
+import { clusterView } from "./nodes/cluster_view.js";
+import { openDeployDialog } from "./services/deploy_dialog.js";
+import { element, render } from "./core/dom.js";
+import { NodeView } from "./nodes/node_view.js";
+import { Replay } from "./nodes/replay.js";
+import { ServiceView } from "./services/service_view.js";
+import { servicesView } from "./services/services_view.js";
+import { ClusterState } from "./core/state.js";
+import { TaskView } from "./services/task_view.js";
+import { CurrentUsage } from "./core/usage.js";
 
 /**
  * @typedef {"admin" | "deploy" | "view"} Role

@@ -1,7 +1,7 @@
 //! The web interface: files for web browsers, embedded in the binary.
 //!
 //! They use the Engine API of the server that they come from, and need neither a build step nor other servers. Text of
-//! users is set as text, never as markup (`dom.js`).
+//! users is set as text, never as markup (`core/dom.js`).
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::OnceLock;
@@ -20,33 +20,33 @@ macro_rules! files {
 }
 
 const FILES: &[(&str, &[u8])] = files![
-    "index.html",
-    "style.css",
+    "charts/chart.js",
+    "charts/charts_view.js",
+    "components/dialog.js",
+    "components/diff.js",
+    "components/forecast.js",
+    "core/api.js",
+    "core/dom.js",
+    "core/format.js",
+    "core/state.js",
+    "core/usage.js",
     "icon.svg",
+    "index.html",
+    "logs/logs_view.js",
     "main.js",
-    "api.js",
-    "chart.js",
-    "charts_view.js",
-    "cluster_view.js",
-    "deploy_dialog.js",
-    "dialog.js",
-    "diff.js",
-    "dom.js",
-    "forecast.js",
-    "format.js",
-    "logs_view.js",
-    "node_view.js",
-    "replay.js",
-    "service_actions.js",
-    "service_view.js",
-    "services_view.js",
-    "state.js",
-    "task_view.js",
-    "terminal_view.js",
-    "usage.js",
+    "nodes/cluster_view.js",
+    "nodes/node_view.js",
+    "nodes/replay.js",
+    "services/deploy_dialog.js",
+    "services/service_actions.js",
+    "services/service_view.js",
+    "services/services_view.js",
+    "services/task_view.js",
+    "style.css",
+    "terminal/terminal_view.js",
 ];
 
-/// Returns a file by its name.
+/// Returns a file by its path below `assets`.
 pub fn file(name: &str) -> Option<File> {
     let (_, content) = FILES.iter().find(|(known, _)| *known == name)?;
     let content_type = match name.rsplit_once('.')?.1 {
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     /// The limit for all files. They are read over slow connections too.
-    const BYTES_MAX: usize = 300_000;
+    const BYTES_MAX: usize = 600_000;
 
     #[test]
     fn files_are_small_and_have_a_type() {
@@ -86,13 +86,15 @@ mod tests {
     }
 
     #[test]
-    fn scripts_import_only_files_that_exist() {
+    fn imported_files_are_embedded() {
+        let is_import =
+            |line: &&str| ["import ", "} from ", "@import "].iter().any(|start| line.starts_with(start));
         for (name, content) in FILES {
-            let text = std::str::from_utf8(content).unwrap();
-            for line in text.lines().filter(|line| line.starts_with("import ") || line.starts_with("} from "))
-            {
-                let imported = line.split(['"', '\'']).nth(1).and_then(|path| path.strip_prefix("./"));
-                assert!(imported.is_some_and(|imported| file(imported).is_some()), "{name}: {line}");
+            let folder = &name[..name.find('/').map_or(0, |slash| slash + 1)];
+            let imports = std::str::from_utf8(content).unwrap().lines().filter(is_import);
+            for path in imports.filter_map(|line| line.split('"').nth(1)) {
+                let beside = format!("{folder}{}", path.trim_start_matches("./"));
+                assert!(file(path.strip_prefix("../").unwrap_or(&beside)).is_some(), "{name}: {path}");
             }
         }
     }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import test from "node:test";
 
-import { ClusterState, desiredReplicas, isActive, phase, taskName } from "../assets/state.js";
+import { ClusterState, desiredReplicas, isActive, phase, taskName } from "../assets/core/state.js";
 
 const task = (values) => ({ ID: "t", Service: "s", Slot: 1, State: "running", DesiredState: "running", Since: 0, Version: 5, SpecVersion: 1, ...values });
 

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import test from "node:test";
 
-import { LogParser } from "../assets/api.js";
-import { niceMaximum, quantile } from "../assets/chart.js";
-import { diff, lines, withContext } from "../assets/diff.js";
-import { drainEffects, serviceEffects } from "../assets/forecast.js";
-import { bytes, duration, image, number } from "../assets/format.js";
-import { highlight } from "../assets/logs_view.js";
-import { color, sequence } from "../assets/terminal_view.js";
+import { LogParser } from "../assets/core/api.js";
+import { niceMaximum, quantile } from "../assets/charts/chart.js";
+import { diff, lines, withContext } from "../assets/components/diff.js";
+import { drainEffects, serviceEffects } from "../assets/components/forecast.js";
+import { bytes, duration, image, number } from "../assets/core/format.js";
+import { highlight } from "../assets/logs/logs_view.js";
+import { color, sequence } from "../assets/terminal/terminal_view.js";
 
 /** Encodes a line of a log as the Engine API does. */
 function frame(stream, text) {

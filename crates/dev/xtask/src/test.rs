@@ -123,7 +123,7 @@ fn lints() -> Vec<Job> {
         command
     };
     let types = Job::new("web-ui/types", script("tsc", &["--project", "."]));
-    let tests = script("node", &["--test", "tests/state.test.mjs", "tests/text.test.mjs"]);
+    let tests = script("node", &["--test"]);
     vec![clippy, fmt, types, Job::new("web-ui/scripts", tests)]
 }
 

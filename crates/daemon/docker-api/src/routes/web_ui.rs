@@ -26,7 +26,7 @@ pub(super) fn routes() -> Routes {
         .get(Permission::Read(Content::Public), "/ui/", async || file("index.html", &HeaderMap::new()))
         .get(
             Permission::Read(Content::Public),
-            "/ui/{file}",
+            "/ui/{*rest}",
             async |Path(name): Path<String>, headers: HeaderMap| file(&name, &headers),
         )
         .get(Permission::Read(Content::Shared), "/drover/access", access)

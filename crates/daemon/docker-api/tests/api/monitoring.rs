@@ -79,7 +79,8 @@ async fn interface_and_its_role_are_served() {
     let host = Host::manager().await;
 
     let page = host.get("/ui/").await;
-    let known = host.send(Request::get("/ui/main.js").header("if-none-match", page.header("etag")), "").await;
+    let known =
+        host.send(Request::get("/ui/core/api.js").header("if-none-match", page.header("etag")), "").await;
 
     assert_eq!((page.status, page.header("content-type")), (200, "text/html; charset=utf-8"));
     assert!(page.header("content-security-policy").starts_with("default-src 'self'"));

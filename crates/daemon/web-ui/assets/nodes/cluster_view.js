@@ -1,15 +1,15 @@
 // All nodes with their tasks.
 
-import { element } from "./dom.js";
-import { bytes, number, plural } from "./format.js";
-import { desiredReplicas, groupBy, meaning, taskName } from "./state.js";
+import { element } from "../core/dom.js";
+import { bytes, number, plural } from "../core/format.js";
+import { desiredReplicas, groupBy, meaning, taskName } from "../core/state.js";
 
 /**
- * @typedef {import("./state.js").ClusterState} ClusterState
- * @typedef {import("./state.js").Task} Task
- * @typedef {import("./state.js").ClusterNode} ClusterNode
- * @typedef {import("./usage.js").CurrentUsage} CurrentUsage
- * @typedef {import("./dom.js").VirtualElement} VirtualElement
+ * @typedef {import("../core/state.js").ClusterState} ClusterState
+ * @typedef {import("../core/state.js").Task} Task
+ * @typedef {import("../core/state.js").ClusterNode} ClusterNode
+ * @typedef {import("../core/usage.js").CurrentUsage} CurrentUsage
+ * @typedef {import("../core/dom.js").VirtualElement} VirtualElement
  */
 
 /** Up to this many tasks of a service on a node are drawn one by one. */

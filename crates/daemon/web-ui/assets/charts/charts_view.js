@@ -1,13 +1,13 @@
 // Charts of the last hour for a node, a service or a task.
 
-import { poll, request } from "./api.js";
+import { poll, request } from "../core/api.js";
 import { chart, quantile } from "./chart.js";
-import { element } from "./dom.js";
-import { bytes, number } from "./format.js";
+import { element } from "../core/dom.js";
+import { bytes, number } from "../core/format.js";
 
 /**
- * @typedef {import("./usage.js").UsageReport} UsageReport
- * @typedef {import("./dom.js").VirtualElement} VirtualElement
+ * @typedef {import("../core/usage.js").UsageReport} UsageReport
+ * @typedef {import("../core/dom.js").VirtualElement} VirtualElement
  */
 
 /** The time between two points, as recorded by the nodes. */

@@ -1,10 +1,10 @@
 // Changes of services, each with a preview of its effect.
 
-import { request } from "./api.js";
-import { openChangeDialog } from "./dialog.js";
-import { diff, lines } from "./diff.js";
-import { element } from "./dom.js";
-import { serviceEffects } from "./forecast.js";
+import { request } from "../core/api.js";
+import { openChangeDialog } from "../components/dialog.js";
+import { diff, lines } from "../components/diff.js";
+import { element } from "../core/dom.js";
+import { serviceEffects } from "../components/forecast.js";
 
 /**
  * A service of the Engine API.

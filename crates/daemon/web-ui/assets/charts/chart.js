@@ -1,7 +1,7 @@
 // Line charts.
 
-import { element } from "./dom.js";
-import { timeOfDay } from "./format.js";
+import { element } from "../core/dom.js";
+import { timeOfDay } from "../core/format.js";
 
 const WIDTH = 400;
 const HEIGHT = 130;

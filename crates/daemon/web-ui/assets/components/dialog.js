@@ -1,9 +1,9 @@
 // Dialogs.
 
-import { element, render } from "./dom.js";
+import { element, render } from "../core/dom.js";
 
 /**
- * @typedef {import("./dom.js").VirtualElement} VirtualElement
+ * @typedef {import("../core/dom.js").VirtualElement} VirtualElement
  */
 
 /**

@@ -1,14 +1,14 @@
 // One task: its usage in the last hour.
 
-import { ChartsView } from "./charts_view.js";
-import { element } from "./dom.js";
-import { duration } from "./format.js";
-import { meaning, taskName } from "./state.js";
-import { openTerminal } from "./terminal_view.js";
+import { ChartsView } from "../charts/charts_view.js";
+import { element } from "../core/dom.js";
+import { duration } from "../core/format.js";
+import { meaning, taskName } from "../core/state.js";
+import { openTerminal } from "../terminal/terminal_view.js";
 
 /**
- * @typedef {import("./main.js").App} App
- * @typedef {import("./state.js").Task} Task
+ * @typedef {import("../main.js").App} App
+ * @typedef {import("../core/state.js").Task} Task
  */
 
 export class TaskView {

@@ -1,8 +1,8 @@
 // A form for a new service.
 
-import { request } from "./api.js";
-import { openChangeDialog } from "./dialog.js";
-import { element } from "./dom.js";
+import { request } from "../core/api.js";
+import { openChangeDialog } from "../components/dialog.js";
+import { element } from "../core/dom.js";
 import { forecast } from "./service_actions.js";
 
 /** Opens the form. The service is shown after its creation. */

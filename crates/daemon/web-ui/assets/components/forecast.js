@@ -1,6 +1,6 @@
 // The results of a dry run as sentences.
 
-import { plural } from "./format.js";
+import { plural } from "../core/format.js";
 
 /**
  * @typedef {{ Name: string, Nodes: Record<string, number>, Waiting: Record<string, number>, Warnings?: string[] }} DryRunResult

@@ -6,7 +6,7 @@
  * @param {string} path
  */
 export function apiUrl(path) {
-  return new URL(`..${path}`, import.meta.url);
+  return new URL(`../..${path}`, import.meta.url);
 }
 
 /**

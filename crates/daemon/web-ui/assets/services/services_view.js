@@ -1,15 +1,15 @@
 // The list of services.
 
-import { bar, byName } from "./cluster_view.js";
-import { element } from "./dom.js";
-import { bytes, image, number } from "./format.js";
-import { desiredReplicas, meaning } from "./state.js";
+import { bar, byName } from "../nodes/cluster_view.js";
+import { element } from "../core/dom.js";
+import { bytes, image, number } from "../core/format.js";
+import { desiredReplicas, meaning } from "../core/state.js";
 
 /**
- * @typedef {import("./state.js").ClusterState} ClusterState
- * @typedef {import("./state.js").Service} Service
- * @typedef {import("./usage.js").CurrentUsage} CurrentUsage
- * @typedef {import("./dom.js").VirtualElement} VirtualElement
+ * @typedef {import("../core/state.js").ClusterState} ClusterState
+ * @typedef {import("../core/state.js").Service} Service
+ * @typedef {import("../core/usage.js").CurrentUsage} CurrentUsage
+ * @typedef {import("../core/dom.js").VirtualElement} VirtualElement
  */
 
 /**
@@ -66,7 +66,7 @@ export function servicesView(state, usage, filter, onDeploy) {
 
 /**
  * @param {Service} service
- * @param {import("./state.js").Task[]} tasks
+ * @param {import("../core/state.js").Task[]} tasks
  * @param {ClusterState} state
  * @param {CurrentUsage} usage
  */

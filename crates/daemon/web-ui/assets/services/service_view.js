@@ -1,23 +1,23 @@
 // One service: the progress of its rollout, its replicas, log, charts and former specification.
 
-import { request } from "./api.js";
-import { ChartsView } from "./charts_view.js";
-import { diff, lines, withContext } from "./diff.js";
-import { element } from "./dom.js";
-import { bytes, duration, image, number, plural } from "./format.js";
-import { LogsView } from "./logs_view.js";
+import { request } from "../core/api.js";
+import { ChartsView } from "../charts/charts_view.js";
+import { diff, lines, withContext } from "../components/diff.js";
+import { element } from "../core/dom.js";
+import { bytes, duration, image, number, plural } from "../core/format.js";
+import { LogsView } from "../logs/logs_view.js";
 import { openRollbackDialog, openScaleDialog } from "./service_actions.js";
 import { ports, serviceTag } from "./services_view.js";
-import { ROLLOUT_PHASES, desiredReplicas, meaning, taskName } from "./state.js";
+import { ROLLOUT_PHASES, desiredReplicas, meaning, taskName } from "../core/state.js";
 import { terminalButton } from "./task_view.js";
 
 /**
- * @typedef {import("./main.js").App} App
- * @typedef {import("./state.js").Service} Service
- * @typedef {import("./state.js").Task} Task
+ * @typedef {import("../main.js").App} App
+ * @typedef {import("../core/state.js").Service} Service
+ * @typedef {import("../core/state.js").Task} Task
  * @typedef {{ Tasks: string[] | null, State: string, Reason: string, Help: string,
  *   Nodes: { Name: string, Reason: string, Help: string }[] | null }} Finding
- * @typedef {import("./dom.js").VirtualElement} VirtualElement
+ * @typedef {import("../core/dom.js").VirtualElement} VirtualElement
  */
 
 const TABS = /** @type {const} */ ([
@@ -141,7 +141,7 @@ export class ServiceView {
     const former = active.length - current.length;
     const counts = new Map(ROLLOUT_PHASES.map((phase) => [phase, 0]));
     for (const task of current) {
-      const phase = /** @type {import("./state.js").ROLLOUT_PHASES[number]} */ (this.app.state.phase(task));
+      const phase = /** @type {import("../core/state.js").ROLLOUT_PHASES[number]} */ (this.app.state.phase(task));
       if (counts.has(phase)) counts.set(phase, (counts.get(phase) ?? 0) + 1);
     }
     const label = `Progress: ${counts.get("serving")} of ${desired} replicas serve${former ? `, ${former} have the former version` : ""}`;

@@ -1,12 +1,12 @@
 // The cluster state at any time of the last hour.
 
-import { readLines } from "./api.js";
-import { element } from "./dom.js";
-import { timeOfDay } from "./format.js";
-import { ClusterState } from "./state.js";
+import { readLines } from "../core/api.js";
+import { element } from "../core/dom.js";
+import { timeOfDay } from "../core/format.js";
+import { ClusterState } from "../core/state.js";
 
 /**
- * @typedef {import("./state.js").WatchEvent} WatchEvent
+ * @typedef {import("../core/state.js").WatchEvent} WatchEvent
  */
 
 const HOUR_MS = 3600 * 1000;

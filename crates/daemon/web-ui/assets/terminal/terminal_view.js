@@ -1,8 +1,8 @@
 // A shell in a container. The server emulates the terminal, and this page displays its screen.
 
-import { apiUrl } from "./api.js";
-import { openDialog } from "./dialog.js";
-import { element, render } from "./dom.js";
+import { apiUrl } from "../core/api.js";
+import { openDialog } from "../components/dialog.js";
+import { element, render } from "../core/dom.js";
 
 /**
  * @typedef {{ Text: string, Foreground?: string, Background?: string, Bold?: boolean, Underline?: boolean,

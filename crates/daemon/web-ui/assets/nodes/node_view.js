@@ -1,15 +1,15 @@
 // One node: its usage and its tasks.
 
-import { request } from "./api.js";
-import { ChartsView } from "./charts_view.js";
-import { openChangeDialog } from "./dialog.js";
-import { element } from "./dom.js";
-import { drainEffects } from "./forecast.js";
-import { bytes } from "./format.js";
-import { taskTable } from "./service_view.js";
+import { request } from "../core/api.js";
+import { ChartsView } from "../charts/charts_view.js";
+import { openChangeDialog } from "../components/dialog.js";
+import { element } from "../core/dom.js";
+import { drainEffects } from "../components/forecast.js";
+import { bytes } from "../core/format.js";
+import { taskTable } from "../services/service_view.js";
 
 /**
- * @typedef {import("./main.js").App} App
+ * @typedef {import("../main.js").App} App
  */
 
 export class NodeView {

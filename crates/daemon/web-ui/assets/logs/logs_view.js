@@ -1,12 +1,12 @@
 // The merged log of all replicas of a service. The nodes search it.
 
-import { readLog } from "./api.js";
-import { message } from "./dialog.js";
-import { element } from "./dom.js";
+import { readLog } from "../core/api.js";
+import { message } from "../components/dialog.js";
+import { element } from "../core/dom.js";
 
 /**
- * @typedef {import("./api.js").LogLine} LogLine
- * @typedef {import("./dom.js").VirtualElement} VirtualElement
+ * @typedef {import("../core/api.js").LogLine} LogLine
+ * @typedef {import("../core/dom.js").VirtualElement} VirtualElement
  */
 
 /** The number of lines that are shown. */
