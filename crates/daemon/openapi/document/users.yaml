@@ -78,4 +78,9 @@ components:
       description: The access of a client.
       required: [Role]
       properties:
+        User: {type: string, description: The name of the user; absent without a client certificate.}
+        Stacks:
+          type: array
+          items: {type: string}
+          description: The stacks that the user may change, as patterns with `*`; empty means all.
         Role: {type: string, description: '`view`, `deploy` or `admin`.'}

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::route_table::Routes;
 use crate::permission::{Content, Permission};
-use crate::request::RouteResult;
+use crate::request::{App, RouteResult};
 use crate::respond;
 
 /// Scripts and styles come from this server only, and no other page may embed the interface.
@@ -58,7 +58,12 @@ fn file(name: &str, headers: &HeaderMap) -> RouteResult {
     Ok(response)
 }
 
-/// Responds with the role of the client, so that interfaces offer only what it allows.
-async fn access(Extension(ClientRole(role)): Extension<ClientRole>) -> RouteResult {
-    Ok(respond::ok(&json!({ "Role": role.as_str() })))
+/// Responds with the access of the client, so that interfaces offer only what it allows.
+async fn access(app: App, Extension(ClientRole(role)): Extension<ClientRole>) -> RouteResult {
+    let mut access = json!({ "Role": role.as_str() });
+    if let Some(principal) = &app.principal {
+        access["User"] = json!(principal.name);
+        access["Stacks"] = json!(principal.find(&app.control()?.view())?.stacks);
+    }
+    Ok(respond::ok(&access))
 }
