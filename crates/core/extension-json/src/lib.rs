@@ -15,7 +15,7 @@ mod watch;
 pub use load::{LOAD_HEARTBEAT, LoadQuery, LoadReport, LoadSources, ProxyLoad, TaskLoad};
 pub use upgrade::{RunningBinary, StagedBinary};
 pub use usage::{
-    INTERVAL_SECONDS, IngressPoint, IngressSeries, ObjectKind, ObjectUsage, SLOTS_MAX, SeriesSubject,
-    UsagePoint, UsageQuery, UsageReport, UsageSeries,
+    DiskSpace, INTERVAL_SECONDS, IngressPoint, IngressSeries, ObjectKind, ObjectUsage, SLOTS_MAX,
+    SeriesSubject, UsagePoint, UsageQuery, UsageReport, UsageSeries,
 };
 pub use watch::{NodeEntry, PortEntry, ServiceEntry, TaskEntry, WatchEvent};

@@ -37,6 +37,12 @@ pub struct UsageReport {
     pub series: UsageSeries,
     /// The past traffic of the requested service at its published ports.
     pub ingress: IngressSeries,
+    /// The traffic in the last complete interval, by the names of services.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub traffic: BTreeMap<String, IngressPoint>,
+    /// The file systems of the data roots, by the ids of nodes.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub disks: BTreeMap<String, DiskSpace>,
     /// The bounds of [`IngressPoint::durations`], in seconds.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub duration_bounds: Vec<f64>,
@@ -49,6 +55,14 @@ pub struct UsageReport {
 pub type UsageSeries = BTreeMap<u64, UsagePoint>;
 /// Points by their time slot, as in [`UsageSeries`].
 pub type IngressSeries = BTreeMap<u64, IngressPoint>;
+
+/// The space of a file system.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct DiskSpace {
+    pub free_bytes: u64,
+    pub total_bytes: u64,
+}
 
 /// The current usage of an object.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -101,7 +115,7 @@ pub struct IngressPoint {
 impl UsageReport {
     /// Adds the report of another node.
     pub fn merge(&mut self, other: Self) {
-        let Self { objects, series, ingress, duration_bounds, missing_nodes } = other;
+        let Self { objects, series, ingress, traffic, disks, duration_bounds, missing_nodes } = other;
         self.objects.extend(objects);
         for (slot, point) in series {
             self.series.entry(slot).or_default().add(&point);
@@ -109,6 +123,10 @@ impl UsageReport {
         for (slot, point) in ingress {
             self.ingress.entry(slot).or_default().add(&point);
         }
+        for (service, point) in traffic {
+            self.traffic.entry(service).or_default().add(&point);
+        }
+        self.disks.extend(disks);
         if self.duration_bounds.is_empty() {
             self.duration_bounds = duration_bounds;
         }
@@ -145,6 +163,7 @@ mod tests {
         let report = |slot, cpu, durations: &[u64]| UsageReport {
             series: [(slot, UsagePoint { cpu, memory_bytes: 10, ..UsagePoint::default() })].into(),
             ingress: [(slot, IngressPoint { requests: 1, errors: 0, durations: durations.to_vec() })].into(),
+            traffic: [("web".into(), IngressPoint { requests: 4, ..IngressPoint::default() })].into(),
             ..UsageReport::default()
         };
         let mut merged = report(5, 0.5, &[]);
@@ -155,5 +174,6 @@ mod tests {
         assert_eq!(merged.series[&5], UsagePoint { cpu: 1.5, memory_bytes: 20, ..UsagePoint::default() });
         assert_eq!(merged.ingress[&5], IngressPoint { requests: 2, errors: 0, durations: vec![1, 2] });
         assert_eq!(merged.series.len(), 2);
+        assert_eq!(merged.traffic["web"].requests, 12);
     }
 }

@@ -151,8 +151,24 @@ components:
           type: object
           additionalProperties: {$ref: '#/components/schemas/IngressPoint'}
           description: The past traffic of the requested service at its published ports, by time slot.
+        Traffic:
+          type: object
+          additionalProperties: {$ref: '#/components/schemas/IngressPoint'}
+          description: The traffic in the last complete time slot, by the names of services.
+        Disks:
+          type: object
+          additionalProperties: {$ref: '#/components/schemas/DiskSpace'}
+          description: By the ids of nodes.
         DurationBounds: {type: array, items: {type: number}, description: 'The bounds of `Durations`, in seconds.'}
         MissingNodes: {type: array, items: {type: string}, description: The names of nodes that did not answer.}
+
+    DiskSpace:
+      type: object
+      description: The file system of a data root.
+      required: [FreeBytes, TotalBytes]
+      properties:
+        FreeBytes: {type: integer}
+        TotalBytes: {type: integer}
 
     ObjectUsage:
       type: object

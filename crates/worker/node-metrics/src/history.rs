@@ -45,6 +45,7 @@ impl StoredPoint {
 /// The usage of the last hour, by subject.
 #[derive(Debug, Default)]
 pub(crate) struct History {
+    last_slot: u64,
     subjects: BTreeMap<Subject, VecDeque<StoredPoint>>,
     /// By the names of services.
     ingress: BTreeMap<String, VecDeque<(u64, IngressPoint)>>,
@@ -53,6 +54,7 @@ pub(crate) struct History {
 impl History {
     /// Adds the usage in a slot, and removes what is older than an hour.
     pub fn add(&mut self, slot: u64, usage: UsageBetween) {
+        self.last_slot = slot;
         let oldest = slot.saturating_sub(SLOTS_MAX as u64 - 1);
         for (subject, point) in usage.subjects {
             if self.subjects.len() < SUBJECTS_MAX || self.subjects.contains_key(&subject) {
@@ -93,6 +95,15 @@ impl History {
         series
     }
 
+    /// Returns the traffic of all services in the last slot, without durations.
+    pub fn last_traffic(&self) -> BTreeMap<String, IngressPoint> {
+        let last = self.ingress.iter().filter_map(|(service, points)| {
+            let (_, point) = points.back().filter(|(slot, _)| *slot == self.last_slot)?;
+            Some((service.clone(), IngressPoint { durations: Vec::new(), ..*point }))
+        });
+        last.collect()
+    }
+
     /// Returns the traffic of a service.
     pub fn ingress(&self, subject: &SeriesSubject) -> IngressSeries {
         let SeriesSubject::Service { name, .. } = subject else { return IngressSeries::new() };
@@ -130,6 +141,17 @@ mod tests {
         assert_eq!(history.series(&SeriesSubject::Task("c".into()))[&5].cpu, 4.0);
         assert_eq!(history.ingress(&service)[&5].requests, 7);
         assert!(history.series(&SeriesSubject::Node).is_empty());
+    }
+
+    #[test]
+    fn earlier_traffic_is_not_reported_as_current() {
+        let mut history = History::default();
+        history.add(5, usage(&[], 7));
+        assert_eq!(history.last_traffic()["web"].requests, 7);
+
+        history.add(6, UsageBetween::default());
+
+        assert!(history.last_traffic().is_empty());
     }
 
     #[test]

@@ -1,13 +1,17 @@
 //! The entry point: reads counters, and keeps the usage of the last hour.
 
+use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use dataplane::Dataplane;
 use engine::{ContainerMetrics, Engine};
-use extension_json::{INTERVAL_SECONDS, LoadQuery, LoadReport, ObjectKind, ObjectUsage, UsageReport};
+use extension_json::{
+    DiskSpace, INTERVAL_SECONDS, LoadQuery, LoadReport, ObjectKind, ObjectUsage, UsageReport,
+};
 use futures_util::Stream;
 use ingress::PortCounters;
+use nix::sys::statvfs::statvfs;
 use prometheus_text::{DURATION_BOUNDS_SECONDS, Encoder};
 use tokio::task::spawn_blocking;
 
@@ -60,7 +64,13 @@ impl NodeMetrics {
     }
 
     /// Returns the current usage of the node and its tasks, and past usage. `node_id` is the id of this node.
-    pub async fn usage(&self, node_id: &str, query: &UsageQuery) -> UsageReport {
+    pub async fn usage(&self, node_id: &str, data_root: PathBuf, query: &UsageQuery) -> UsageReport {
+        let disk = spawn_blocking(move || statvfs(&data_root)).await.ok().and_then(Result::ok).map(|disk| {
+            DiskSpace {
+                free_bytes: disk.blocks_available() * disk.fragment_size(),
+                total_bytes: disk.blocks() * disk.fragment_size(),
+            }
+        });
         self.refresh().await;
         let state = self.state();
         let current = state.current.iter().flat_map(|(_, usage)| &usage.subjects);
@@ -76,6 +86,8 @@ impl NodeMetrics {
             objects: objects.collect(),
             series: series_of.map(|subject| state.history.series(subject)).unwrap_or_default(),
             ingress: series_of.map(|subject| state.history.ingress(subject)).unwrap_or_default(),
+            traffic: state.history.last_traffic(),
+            disks: disk.map(|disk| (node_id.to_owned(), disk)).into_iter().collect(),
             duration_bounds: DURATION_BOUNDS_SECONDS.to_vec(),
             missing_nodes: Vec::new(),
         }

@@ -32,7 +32,7 @@ impl Monitoring for Daemon {
 
     async fn usage(&self, query: UsageQuery) -> UsageReport {
         let node = self.membership().node.map(|node| node.to_string()).unwrap_or_default();
-        self.node_metrics.usage(&node, &query).await
+        self.node_metrics.usage(&node, self.data_root.clone().into(), &query).await
     }
 
     fn watch_load(&self, query: LoadQuery) -> BoxStream<'static, LoadReport> {
