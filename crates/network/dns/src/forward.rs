@@ -168,6 +168,11 @@ fn is_truncated(answer: &[u8]) -> bool {
     answer.get(2).is_some_and(|flags| flags & 0x02 != 0)
 }
 
+/// Returns `true` if the response code is NOERROR, and the answer section is not empty.
+pub(crate) fn has_records(answer: &[u8]) -> bool {
+    answer.get(..HEADER_BYTES).is_some_and(|header| header[3] & 0x0f == 0 && header[6..8] != [0, 0])
+}
+
 /// Returns `true` if the response code is conclusive: NOERROR or NXDOMAIN.
 fn is_conclusive(answer: &[u8]) -> bool {
     const NO_ERROR: u8 = 0;

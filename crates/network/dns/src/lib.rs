@@ -11,6 +11,7 @@
 //!
 //! The crate opens no listening sockets, changes no packet filter, and does not cache answers of upstream servers.
 
+mod failed_lookups;
 mod forward;
 mod lookup;
 mod message;
@@ -21,6 +22,7 @@ mod truncation;
 mod upstream;
 mod zone;
 
+pub use failed_lookups::FailedLookup;
 pub use lookup::{LookupResult, QueryKind, SrvRecord, look_up};
 pub use netns::EnterNetns;
 pub use server::{Client, Config, Error, Link, Server};

@@ -9,7 +9,7 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::forward::{read_framed, write_framed};
+use crate::forward::{has_records, read_framed, write_framed};
 use crate::message::{ClientQuery, Incoming, Transport, read};
 use crate::server::{ContainerState, Resolver};
 
@@ -72,7 +72,13 @@ async fn forward(
     question: Box<ClientQuery>,
     bytes: Vec<u8>,
 ) -> Option<Vec<u8>> {
-    match resolver.forward(&served, &bytes).await {
+    let answer = resolver.forward(&served, &bytes).await;
+    if answer.as_deref().is_some_and(has_records) {
+        resolver.record_success(&served, &question);
+    } else {
+        resolver.record_failure(&served, &question);
+    }
+    match answer {
         Some(answer) => question.forwarded_answer(answer),
         None => question.encode_servfail(),
     }

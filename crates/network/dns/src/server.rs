@@ -6,17 +6,18 @@ use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
+use crate::failed_lookups::{FailedLookup, FailedLookups};
 use crate::forward::{self, Timeouts};
 use crate::message::ClientQuery;
 use crate::netns::{EnterNetns, Netns};
 use crate::serve::{serve_tcp, serve_udp};
 use crate::upstream::ResolvConf;
-use crate::{LookupResult, Upstream, Zone, look_up};
+use crate::{LookupResult, QueryKind, Upstream, Zone, look_up};
 
 /// The limit of outstanding forwarded queries per container. The resolvers of C libraries send two at a time for each
 /// waiting thread.
@@ -97,6 +98,7 @@ pub(crate) struct Resolver {
     resolv_conf: ResolvConf,
     timeouts: Timeouts,
     open: Semaphore,
+    failed_lookups: Mutex<FailedLookups>,
     seed: AtomicU64,
 }
 
@@ -119,6 +121,7 @@ impl Server {
             resolv_conf: ResolvConf::new(resolv_conf),
             timeouts: Timeouts { attempt: attempt_timeout, total: total_timeout },
             open: Semaphore::new(forwarded_max),
+            failed_lookups: Mutex::default(),
             seed: AtomicU64::new(rand::random()),
         };
         Self { resolver: Arc::new(resolver), serving: Arc::default() }
@@ -183,6 +186,11 @@ impl Server {
         self.serving().keys().cloned().collect()
     }
 
+    /// Returns the names without a domain that containers have recently failed to resolve.
+    pub fn failed_lookups(&self) -> Vec<FailedLookup> {
+        self.resolver.lock_failed_lookups().list(Instant::now())
+    }
+
     /// Inserts or replaces the names of a network.
     pub fn put_zone(&self, network: &str, zone: Zone) {
         let mut zones = self.resolver.zones.write().unwrap_or_else(PoisonError::into_inner);
@@ -229,7 +237,25 @@ impl Resolver {
             let zones = self.zones.read().unwrap_or_else(PoisonError::into_inner);
             client.networks.iter().filter_map(|network| zones.get(network).cloned()).collect()
         };
-        question.encode_answer(&look_up(&zones, client.stack.as_deref(), &question.name, question.kind, seed))
+        question
+            .encode_answer(&look_up(&zones, client.stack.as_deref(), &question.name, question.kind, seed))
+            .inspect(|_| self.record_success(served, question))
+    }
+
+    pub(crate) fn record_success(&self, served: &ContainerState, question: &ClientQuery) {
+        self.lock_failed_lookups().record_success(&served.id, &question.name);
+    }
+
+    pub(crate) fn record_failure(&self, served: &ContainerState, question: &ClientQuery) {
+        // Names that exist commonly lack records of other types.
+        if question.kind == QueryKind::Address {
+            self.lock_failed_lookups().record_failure(&served.id, &question.name, Instant::now());
+        }
+    }
+
+    fn lock_failed_lookups(&self) -> std::sync::MutexGuard<'_, FailedLookups> {
+        // A panic loses one failure at most.
+        self.failed_lookups.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Resolves the target of a container's link; `None` if the name is no alias, or the target is not on the network.

@@ -281,3 +281,19 @@ async fn thousand_containers_are_served_without_a_thread_or_much_memory_each() {
     assert!(threads() <= before + 8, "threads do not grow with containers");
     assert!(each < 40_000, "{each} bytes per container");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn failed_lookup_outlives_its_container_unless_the_name_has_resolved() {
+    let server = server();
+    let container = Container::serve(&server, "c1", &["n1"], Upstream::Disabled);
+    for (name, kind) in [("web", RecordType::A), ("shop_db", RecordType::A), ("mail", RecordType::AAAA)] {
+        container.ask_udp(name, kind).unwrap();
+    }
+
+    server.put_zone("n1", back(1));
+    container.ask_udp("web", RecordType::A).unwrap();
+    server.stop("c1");
+
+    let names: Vec<String> = server.failed_lookups().into_iter().map(|lookup| lookup.name).collect();
+    assert_eq!(names, ["shop_db"]);
+}
