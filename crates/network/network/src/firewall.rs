@@ -12,7 +12,9 @@ use netlink::Socket;
 use netlink::link::links;
 use netlink::route::addresses;
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, socket};
-use packet_filter::{BridgeNames, FORWARDING_KINDS, Firewall, ForwardPolicy, InputPort, iptables_legacy};
+use packet_filter::{
+    BridgeNames, FORWARDING_KINDS, Firewall, FirewallDrop, ForwardPolicy, InputPort, iptables_legacy,
+};
 
 use crate::container::LOOPBACK_INDEX;
 use crate::controller::NetworkController;
@@ -31,7 +33,7 @@ pub(crate) struct HostFirewall {
     socket: Arc<Socket>,
     locals: Arc<Locals>,
     /// The drops by `iptables-legacy` that were logged already.
-    logged_legacy_drops: Mutex<Vec<Difference>>,
+    logged_legacy_drops: Mutex<Vec<FirewallDrop>>,
     /// The ports on which services are published.
     service_ports: Mutex<BTreeSet<(Protocol, u16)>>,
 }
@@ -51,13 +53,13 @@ impl HostFirewall {
     fn diff(&self, tunnel_endpoint: Option<(IpAddr, u16)>) -> Result<Vec<Difference>, Error> {
         let links = self.bridge_names();
         let dropped = self.ruleset.diff(&links)?;
-        Ok([dropped, legacy_differences(&links.all), self.blocked_ports(&links.all, tunnel_endpoint)?]
-            .concat())
+        let others = [legacy_drops(&links.all), self.blocked_ports(&links.all, tunnel_endpoint)?].concat();
+        Ok(dropped.into_iter().chain(others.into_iter().map(Difference::from)).collect())
     }
 
     /// Accepts the traffic of containers. Returns what was dropped, and the result of the repair.
     fn accept_traffic(&self) -> Result<(Vec<Difference>, Result<(), Error>), Error> {
-        self.log_legacy_drops(legacy_differences(&self.locals.container_bridges()));
+        self.log_legacy_drops(legacy_drops(&self.locals.container_bridges()));
         let (differences, opened) = self.ruleset.accept_traffic(|| self.bridge_names())?;
         Ok((differences, opened.map_err(Error::from)))
     }
@@ -67,7 +69,7 @@ impl HostFirewall {
         &self,
         bridges: &[String],
         tunnel_endpoint: Option<(IpAddr, u16)>,
-    ) -> Result<Vec<Difference>, Error> {
+    ) -> Result<Vec<FirewallDrop>, Error> {
         let (underlay, vxlan_port) = tunnel_endpoint.unzip();
         let service_ports = self.lock_service_ports().clone();
         if underlay.is_none() && service_ports.is_empty() {
@@ -108,9 +110,10 @@ impl HostFirewall {
 
     /// Logs drops by `iptables-legacy`, which only the administrator can change; each is logged once until it
     /// is fixed.
-    fn log_legacy_drops(&self, dropped: Vec<Difference>) {
+    fn log_legacy_drops(&self, dropped: Vec<FirewallDrop>) {
         let mut logged_drops = self.logged_legacy_drops.lock().unwrap_or_else(PoisonError::into_inner);
-        for difference in dropped.iter().filter(|difference| !logged_drops.contains(difference)) {
+        for drop in dropped.iter().filter(|drop| !logged_drops.contains(drop)) {
+            let difference = Difference::from(drop.clone());
             tracing::warn!(%difference, "the host's firewall drops container traffic");
         }
         *logged_drops = dropped;
@@ -152,9 +155,17 @@ impl NetworkController {
         }
     }
 
+    /// Returns the dropped traffic that only the administrator can accept.
+    pub(crate) fn firewall_drops(&self) -> Result<Vec<FirewallDrop>, Error> {
+        let bridges = self.locals.container_bridges();
+        let ports = self.firewall.blocked_ports(&bridges, self.tunnel_endpoint())?;
+        Ok([self.firewall.ruleset.refused_drops(), legacy_drops(&bridges), ports].concat())
+    }
+
     /// Returns the node's underlay address and its VXLAN port if overlays have endpoints on other nodes.
     fn tunnel_endpoint(&self) -> Option<(IpAddr, u16)> {
-        let (device, _) = self.state().overlays.values().find_map(|overlay| overlay.tunnels())?;
+        let overlays = self.state().overlays.clone();
+        let device = overlays.values().find_map(|overlay| overlay.tunnel_device())?;
         Some((device.local, device.port))
     }
 
@@ -202,7 +213,7 @@ pub(crate) fn forward_policy(path: &Path, sysctl: &str) -> Result<ForwardPolicy,
 }
 
 /// Returns where `iptables-legacy` drops packets of bridges; empty if it is not in use.
-fn legacy_differences(links: &[String]) -> Vec<Difference> {
+fn legacy_drops(links: &[String]) -> Vec<FirewallDrop> {
     // Querying a table that does not exist would create it.
     let tables = fs::read_to_string("/proc/thread-self/net/ip_tables_names").unwrap_or_default();
     if !tables.lines().any(|table| table == iptables_legacy::TABLE) {
@@ -277,8 +288,9 @@ mod tests {
             links: &links,
         });
         let found = open_firewall().diff_input(&ports).unwrap();
-        let port =
-            |found: &Difference| found.item.split(' ').find(|word| word.contains('/')).unwrap().to_owned();
+        let port = |found: &FirewallDrop| {
+            found.description.split(' ').find(|word| word.contains('/')).unwrap().to_owned()
+        };
         found.iter().map(port).collect::<Vec<_>>().join(" ")
     }
 
@@ -347,7 +359,7 @@ mod tests {
             open_firewall().diff_input(&[port]).unwrap()
         });
 
-        assert_eq!(found[0].desired.as_deref(), Some("accepted, as by `ufw allow 7789/udp`"));
+        assert_eq!(found[0].command, "ufw allow 7789/udp");
     }
 
     #[test]

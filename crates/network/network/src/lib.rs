@@ -67,7 +67,7 @@ pub use namespace::{NamespaceHandle, connect_from};
 pub use netlink::{Difference, Ipv4Net, Ipv6Net, Mac, ParseNetError};
 pub use network::{Config, Network};
 pub use packet_filter::proxy_redirect::ProxiedDestinations;
-pub use packet_filter::{Bridge, Protocol, VirtualIp};
+pub use packet_filter::{Bridge, FirewallDrop, Protocol, VirtualIp};
 pub use plan::{EndpointDelta, Overlay, Peer};
 pub use proxy_redirect::{ContainerListener, ContainerListeners};
 pub use report::{ReconcileResult, RepairHistory, Report};

@@ -12,8 +12,9 @@ use crate::namespace::{NamespaceHandle, run_on_thread};
 use crate::transparent_proxy::listen_on_unused_port;
 use crate::{
     Attachment, AttachmentStatus, Bridge, ContainerListeners, ContainerSockets, EndpointDelta, Error,
-    Ipv4Net, Ipv6Subnet, LocalAttachment, LocalAttachmentStatus, LocalInterface, LocalNetwork, Overlay,
-    Protocol, ProxiedDestinations, ReconcileResult, Report, Resolver, ResolverSockets, Settings, Uplink,
+    FirewallDrop, Ipv4Net, Ipv6Subnet, LocalAttachment, LocalAttachmentStatus, LocalInterface, LocalNetwork,
+    Overlay, Protocol, ProxiedDestinations, ReconcileResult, Report, Resolver, ResolverSockets, Settings,
+    Uplink,
 };
 
 /// The configuration of a host's networks.
@@ -338,6 +339,13 @@ impl Network {
     pub async fn report(&self) -> Result<Vec<Report>, Error> {
         let controller = self.controller.clone();
         run_on_thread(self.controller.namespace(), "check the networks", move || controller.report()).await
+    }
+
+    /// Returns the traffic that the host's firewall drops, and that only the administrator can accept.
+    pub async fn firewall_drops(&self) -> Result<Vec<FirewallDrop>, Error> {
+        let controller = self.controller.clone();
+        run_on_thread(self.controller.namespace(), "check the firewall", move || controller.firewall_drops())
+            .await
     }
 
     /// Removes everything that belongs to the node's cluster: overlays, containers on [`Bridge::Isolated`],

@@ -147,6 +147,11 @@ impl OverlayNamespace {
         desired.device.filter(|_| !nodes.is_empty()).map(|device| (device, nodes))
     }
 
+    /// Returns the VXLAN device, if other nodes have endpoints on the overlay.
+    pub(crate) fn tunnel_device(&self) -> Option<VxlanDevice> {
+        self.lock_status().desired.as_ref().filter(|desired| !desired.device_fdb.is_empty())?.device
+    }
+
     pub(crate) fn add_container(&self) {
         self.container_count.fetch_add(1, Ordering::AcqRel);
     }

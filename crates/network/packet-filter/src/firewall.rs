@@ -15,6 +15,7 @@ use netlink::nft::{
 };
 use netlink::{Difference, Error, Socket};
 
+use crate::FirewallDrop;
 use crate::input::{self, InputPort};
 use crate::table::{FORWARD, TABLES};
 
@@ -32,6 +33,8 @@ pub(crate) type Chains = BTreeMap<ChainName, Chain>;
 pub struct Firewall {
     socket: Socket,
     snapshot: Mutex<FirewallSnapshot>,
+    /// The rules as last listed.
+    input_rules: Mutex<Option<nft::InputRules>>,
 }
 
 /// The bridges whose traffic has to pass the firewall.
@@ -74,7 +77,7 @@ struct Position {
 impl Firewall {
     /// Creates a handle; the socket must be in the host's namespace.
     pub fn new(socket: Socket) -> Firewall {
-        Firewall { socket, snapshot: Mutex::default() }
+        Firewall { socket, snapshot: Mutex::default(), input_rules: Mutex::default() }
     }
 
     /// Returns where packets from or to these bridges are dropped, with the command that accepts them.
@@ -87,12 +90,26 @@ impl Firewall {
     }
 
     /// Returns the ports of this host on which packets are certainly dropped, with the command that accepts them.
-    pub fn diff_input(&self, ports: &[InputPort<'_>]) -> Result<Vec<Difference>, Error> {
+    pub fn diff_input(&self, ports: &[InputPort<'_>]) -> Result<Vec<FirewallDrop>, Error> {
         if ports.is_empty() {
             return Ok(Vec::new());
         }
-        let rules = nft::InputRules::list(&self.socket)?;
-        Ok(rules.map_or_else(Vec::new, |rules| input::diff(&rules, ports)))
+        // The rules are replaced in a single step.
+        let mut rules = self.input_rules.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(changed) = nft::InputRules::list(&self.socket, rules.as_ref())? {
+            *rules = Some(changed);
+        }
+        Ok(rules.as_ref().map_or_else(Vec::new, |rules| input::diff(rules, ports)))
+    }
+
+    /// Returns the drops that [`Firewall::accept_traffic`] was not permitted to remove, and has found again since.
+    pub fn refused_drops(&self) -> Vec<FirewallDrop> {
+        let seen = self.lock_snapshot();
+        seen.refused
+            .iter()
+            .filter(|point| seen.drop_points.contains(point))
+            .map(DropPoint::describe)
+            .collect()
     }
 
     /// Accepts the packets of bridges, and returns where they were dropped. What cannot be changed is returned only
@@ -191,6 +208,10 @@ impl DropPoint {
     }
 
     fn difference(&self) -> Difference {
+        self.describe().into()
+    }
+
+    fn describe(&self) -> FirewallDrop {
         let DropPoint {
             chain_name: ChainName { family, table, chain },
             link,
@@ -202,18 +223,18 @@ impl DropPoint {
             Direction::Out => ("to", "oifname"),
         };
         let family = family.as_str();
-        let advice = match table.as_str() {
+        let command = match table.as_str() {
             "firewalld" => format!(
                 "firewall-cmd --permanent --zone=trusted --add-interface={link} && firewall-cmd --reload"
             ),
             _ => format!("nft insert rule {family} {table} {chain} {field} {link} accept"),
         };
-        Difference {
-            item: format!(
+        FirewallDrop {
+            port: None,
+            description: format!(
                 "forwarding {direction} {link} in the chain {chain} of the nftables table {family} {table}"
             ),
-            desired: Some(format!("accepted, as by `{advice}`")),
-            found: Some("dropped".to_owned()),
+            command,
         }
     }
 }

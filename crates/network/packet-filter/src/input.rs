@@ -1,9 +1,8 @@
 //! Ports of this host that its own firewall blocks.
 
-use netlink::Difference;
 use netlink::nft::{ChainName, Family, InputRules, Packet};
 
-use crate::Protocol;
+use crate::{FirewallDrop, Protocol};
 
 /// A port on which this host itself receives packets.
 #[derive(Debug, Clone, Copy)]
@@ -17,7 +16,7 @@ pub struct InputPort<'a> {
 }
 
 /// Returns the ports that are blocked on all of their links.
-pub(crate) fn diff(rules: &InputRules, ports: &[InputPort<'_>]) -> Vec<Difference> {
+pub(crate) fn diff(rules: &InputRules, ports: &[InputPort<'_>]) -> Vec<FirewallDrop> {
     let has_ufw = rules.has_chain("ufw-user-input");
     let blocked = ports.iter().filter_map(|port| {
         let find_drop = |(link, link_index): &(String, u32)| {
@@ -25,19 +24,20 @@ pub(crate) fn diff(rules: &InputRules, ports: &[InputPort<'_>]) -> Vec<Differenc
             rules.find_drop(&Packet { link, link_index: *link_index, protocol, port: port.port })
         };
         let drops: Vec<&ChainName> = port.links.iter().map(find_drop).collect::<Option<_>>()?;
-        drops.first().map(|chain| difference(port, chain, has_ufw))
+        drops.first().map(|chain| describe(port, chain, has_ufw))
     });
     blocked.collect()
 }
 
-fn difference(
+fn describe(
     port: &InputPort<'_>,
     ChainName { family, table, chain }: &ChainName,
     has_ufw: bool,
-) -> Difference {
+) -> FirewallDrop {
+    let dropped_port = Some((port.protocol, port.port));
     let InputPort { protocol, port, senders, links: _ } = port;
     let protocol = protocol.name();
-    let advice = match (family, table.as_str(), chain.as_str()) {
+    let command = match (family, table.as_str(), chain.as_str()) {
         (_, "firewalld", _) => {
             format!("firewall-cmd --permanent --add-port={port}/{protocol} && firewall-cmd --reload")
         }
@@ -53,11 +53,11 @@ fn difference(
         }
     };
     let family = family.as_str();
-    Difference {
-        item: format!(
+    FirewallDrop {
+        port: dropped_port,
+        description: format!(
             "traffic of {senders} to port {port}/{protocol} in the chain {chain} of the nftables table {family} {table}"
         ),
-        desired: Some(format!("accepted, as by `{advice}`")),
-        found: Some("dropped".to_owned()),
+        command,
     }
 }

@@ -4,9 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use netlink::Difference;
 use netlink::nft::{Chain, ChainName, Direction, Family, LinkMatch, Rule, Verdict};
 
+use crate::FirewallDrop;
 use crate::firewall::{Chains, DropPoint, find_drop_points};
 use crate::table::FORWARD;
 
@@ -26,19 +26,19 @@ pub fn rules_bytes(info: &[u8; INFO_BYTES]) -> usize {
 }
 
 /// Returns where packets from or to these bridges are dropped, with the command that accepts them.
-pub fn diff(info: &[u8; INFO_BYTES], rules: &[u8], links: &[String]) -> Vec<Difference> {
-    find_drop_points(&chains(info, rules), links).iter().map(difference).collect()
+pub fn diff(info: &[u8; INFO_BYTES], rules: &[u8], links: &[String]) -> Vec<FirewallDrop> {
+    find_drop_points(&chains(info, rules), links).iter().map(describe).collect()
 }
 
-fn difference(DropPoint { link, direction: way, .. }: &DropPoint) -> Difference {
+fn describe(DropPoint { link, direction: way, .. }: &DropPoint) -> FirewallDrop {
     let (direction, flag) = match way {
         Direction::In => ("from", "-i"),
         Direction::Out => ("to", "-o"),
     };
-    Difference {
-        item: format!("forwarding {direction} {link} in the chain FORWARD of iptables-legacy"),
-        desired: Some(format!("accepted, as by `iptables-legacy -I FORWARD {flag} {link} -j ACCEPT`")),
-        found: Some("dropped".to_owned()),
+    FirewallDrop {
+        port: None,
+        description: format!("forwarding {direction} {link} in the chain FORWARD of iptables-legacy"),
+        command: format!("iptables-legacy -I FORWARD {flag} {link} -j ACCEPT"),
     }
 }
 

@@ -31,6 +31,8 @@ pub struct Packet<'a> {
 /// The rules of all tables for packets to this host itself.
 #[derive(Debug)]
 pub struct InputRules {
+    /// The generation ID of the ruleset.
+    generation: u32,
     chains: BTreeMap<ChainName, Chain>,
     /// The sets by family, table and name.
     sets: BTreeMap<(Family, String, String), Set>,
@@ -74,11 +76,13 @@ struct Outcomes {
 }
 
 impl InputRules {
-    /// Lists the rules; returns `None` if they keep changing meanwhile.
-    pub fn list(socket: &Socket) -> Result<Option<InputRules>, Error> {
-        let Some((mut chains, listed)) = ruleset(socket, INPUT, None)? else { return Ok(None) };
+    /// Lists the rules; returns `None` if they are those of `known`, or keep changing meanwhile.
+    pub fn list(socket: &Socket, known: Option<&InputRules>) -> Result<Option<InputRules>, Error> {
+        let Some((mut chains, listed)) = ruleset(socket, INPUT, known.map(|rules| rules.generation))? else {
+            return Ok(None);
+        };
         chains.retain(|name, _| name.family != Family::Ipv6);
-        let mut rules = InputRules { chains, sets: BTreeMap::new() };
+        let mut rules = InputRules { generation: listed, chains, sets: BTreeMap::new() };
         let mut tables: Vec<_> = rules.chains.keys().map(|name| (name.family, name.table.clone())).collect();
         tables.dedup();
         for (family, table) in tables {
