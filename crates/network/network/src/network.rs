@@ -13,8 +13,8 @@ use crate::transparent_proxy::listen_on_unused_port;
 use crate::{
     Attachment, AttachmentStatus, Bridge, ContainerListeners, ContainerSockets, EndpointDelta, Error,
     FirewallDrop, Ipv4Net, Ipv6Subnet, LocalAttachment, LocalAttachmentStatus, LocalInterface, LocalNetwork,
-    Overlay, Protocol, ProxiedDestinations, ReconcileResult, Report, Resolver, ResolverSockets, Settings,
-    Uplink,
+    Overlay, PathFault, Peer, Protocol, ProxiedDestinations, ReconcileResult, Report, Resolver,
+    ResolverSockets, Settings, Uplink,
 };
 
 /// The configuration of a host's networks.
@@ -345,6 +345,17 @@ impl Network {
     pub async fn firewall_drops(&self) -> Result<Vec<FirewallDrop>, Error> {
         let controller = self.controller.clone();
         run_on_thread(self.controller.namespace(), "check the firewall", move || controller.firewall_drops())
+            .await
+    }
+
+    /// Probes the paths to the `node_addresses` that other hosts have in an overlay. Returns the faults by node.
+    pub async fn probe_paths(
+        &self,
+        network_id: &str,
+        peers: &[Peer],
+    ) -> Result<Vec<(IpAddr, PathFault)>, Error> {
+        let (controller, id, peers) = (self.controller.clone(), network_id.to_owned(), peers.to_vec());
+        run_on_thread(self.controller.namespace(), "probe nodes", move || controller.probe_paths(&id, &peers))
             .await
     }
 

@@ -19,7 +19,7 @@ use crate::underlay::header_bytes;
 /// The maximum number of nodes that one report measures, each on a thread.
 const NODES_MAX: usize = 32;
 /// The time after which a node counts as not answering echo requests.
-const REPLY_TIMEOUT: Duration = Duration::from_millis(500);
+const REPLY_TIMEOUT: Duration = Duration::from_millis(750);
 /// The time after which a measurement ends with the largest size that has passed.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(3);
 /// The packet size that every IPv4 link carries (RFC 791).
@@ -66,18 +66,26 @@ impl NetworkController {
 /// all address ranges.
 fn measure_all(local: IpAddr, sizes: &BTreeMap<IpAddr, u32>) -> BTreeMap<IpAddr, u32> {
     let measure = |node: IpAddr, size: u32| {
-        let opened = Pinger::open(local, node);
-        let mut pinger =
-            opened.inspect_err(|error| tracing::debug!(%node, %error, "cannot measure the path MTU")).ok()?;
-        let deadline = Instant::now() + SEARCH_TIMEOUT;
-        let probe = |size| (Instant::now() < deadline).then(|| pinger.passes(size))?;
-        Some((node, search(size, probe)?))
+        let measured = measure(Some(local), node, size);
+        Some((
+            node,
+            measured
+                .inspect_err(|error| tracing::debug!(%node, %error, "cannot measure the path MTU"))
+                .ok()??,
+        ))
     };
     let sample = sizes.iter().step_by(sizes.len().div_ceil(NODES_MAX).max(1));
     std::thread::scope(|scope| {
         let threads: Vec<_> = sample.map(|(node, size)| scope.spawn(|| measure(*node, *size))).collect();
         threads.into_iter().filter_map(|thread| thread.join().ok()?).collect()
     })
+}
+
+/// Returns the path MTU up to `max`, or `None` if the address does not answer. `local` is the underlay address of
+/// this host, or `None` inside an overlay.
+pub(crate) fn measure(local: Option<IpAddr>, address: IpAddr, max: u32) -> io::Result<Option<u32>> {
+    let (mut pinger, deadline) = (Pinger::open(local, address)?, Instant::now() + SEARCH_TIMEOUT);
+    Ok(search(max, |size| (Instant::now() < deadline).then(|| pinger.passes(size))?))
 }
 
 /// Returns the largest size up to `max` that passes, by bisection. `passes` returns `None` if there is no answer; the
@@ -102,13 +110,14 @@ fn search(max: u32, mut passes: impl FnMut(u32) -> Option<bool>) -> Option<u32> 
 struct Pinger {
     socket: Socket,
     is_ipv4: bool,
+    send_flags: i32,
     /// The identifier and sequence number of the last request. It starts at a random value, since the socket also
     /// receives the replies to other programs.
     tag: u32,
 }
 
 impl Pinger {
-    fn open(local: IpAddr, node: IpAddr) -> io::Result<Pinger> {
+    fn open(local: Option<IpAddr>, node: IpAddr) -> io::Result<Pinger> {
         let (domain, protocol, level, option, value) = match node {
             IpAddr::V4(_) => (
                 Domain::IPV4,
@@ -134,9 +143,13 @@ impl Pinger {
             return Err(io::Error::last_os_error());
         }
         socket.set_write_timeout(Some(REPLY_TIMEOUT))?;
-        socket.bind(&SocketAddr::new(local, 0).into())?;
+        if let Some(local) = local {
+            socket.bind(&SocketAddr::new(local, 0).into())?;
+        }
         socket.connect(&SocketAddr::new(node, 0).into())?;
-        Ok(Pinger { socket, is_ipv4: node.is_ipv4(), tag: crate::adopt::any_number() })
+        // In an overlay, MAC addresses are fixed, and each expiry of a neighbour entry would cause a reconciliation.
+        let send_flags = if local.is_none() { libc::MSG_CONFIRM } else { 0 };
+        Ok(Pinger { socket, send_flags, is_ipv4: node.is_ipv4(), tag: crate::adopt::any_number() })
     }
 
     /// Returns whether an IP packet of this size reaches the node; `None` if the node does not answer at all.
@@ -169,8 +182,9 @@ impl Pinger {
         let sum = (u32::from(kind) << 8) + (tag >> 16) + (tag & 0xffff);
         let sum = (sum & 0xffff) + (sum >> 16);
         request[2..4].copy_from_slice(&(!((sum + (sum >> 16)) as u16)).to_be_bytes());
+        let send = || self.socket.send_with_flags(&request, self.send_flags);
         // The first attempt may fail with the ICMP error of an earlier packet.
-        let _ = self.socket.send(&request).or_else(|_| self.socket.send(&request));
+        let _ = send().or_else(|_| send());
     }
 
     /// Returns the identifier and sequence number of an echo reply. Only IPv4 packets come with their IP header.

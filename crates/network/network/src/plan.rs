@@ -24,7 +24,7 @@ pub struct Overlay {
     pub mtu: Option<u32>,
     /// The addresses of this host inside the overlay's namespace.
     pub node_addresses: Vec<Ipv4Net>,
-    /// Further prefixes that containers reach over this network without a gateway.
+    /// Further prefixes that containers and this host reach over this network without a gateway.
     pub routes: Vec<Ipv4Net>,
     /// All endpoints of the network; those on this host are skipped.
     pub peers: Vec<Peer>,
@@ -176,7 +176,7 @@ pub(crate) fn desired_state(overlay: &Overlay, underlay: &Underlay) -> OverlaySt
             device_learns: false,
         },
         addresses: overlay.node_addresses.iter().copied().collect(),
-        routes: ranges.chain([overlay.subnet.network()]).collect(),
+        routes: ranges.chain([overlay.subnet.network()]).chain(overlay.routes.iter().copied()).collect(),
         foreign_routes: BTreeSet::new(),
         neighbours: remote().map(|peer| (peer.address, peer.mac)).collect(),
         device_fdb: remote().map(|peer| (peer.mac, Some(peer.node))).collect(),

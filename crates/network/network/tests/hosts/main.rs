@@ -13,6 +13,7 @@ mod lifecycle;
 mod local;
 mod overlay;
 mod path_mtu;
+mod path_probe;
 mod port;
 mod reconcile;
 mod resolver;

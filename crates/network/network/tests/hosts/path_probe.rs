@@ -1,0 +1,69 @@
+//! Probes of the data path between hosts.
+
+use std::net::{IpAddr, Ipv4Addr};
+
+use network::{Ipv4Net, Network, Overlay, PathFault};
+
+use crate::support::{Lab, node, overlay, wait};
+
+fn ingress(host: usize) -> Overlay {
+    let address = |host| Ipv4Addr::new(198, 18, 0, host as u8);
+    Overlay {
+        node_addresses: vec![Ipv4Net::new(address(host), 32).unwrap()],
+        routes: vec!["198.18.0.0/15".parse().unwrap()],
+        is_isolated: true,
+        ..overlay("ingress", 4096, &[1, 2, 3].map(|host| (address(host), host)))
+    }
+}
+
+fn open_hosts(lab: &Lab) -> [Network; 3] {
+    [1, 2, 3].map(|host| {
+        let network = lab.open(host);
+        wait(network.apply(&[ingress(host)])).unwrap();
+        network
+    })
+}
+
+fn faults(first: &Network) -> Vec<(IpAddr, PathFault)> {
+    wait(first.probe_paths("ingress", &ingress(1).peers[1..])).unwrap()
+}
+
+fn drop_on_third_host(lab: &Lab, packets: &str) {
+    let chain = "add table ip path; add chain ip path in { type filter hook prerouting priority 0; }";
+    lab.run_on(3, &format!("nft '{chain}; add rule ip path in {packets} drop'"));
+}
+
+#[test]
+fn node_that_gets_no_vxlan_packets_is_unreachable() {
+    let lab = Lab::new(3, 1500);
+    let hosts = open_hosts(&lab);
+    assert_eq!(faults(&hosts[0]), []);
+
+    drop_on_third_host(&lab, "udp dport 4789");
+
+    assert_eq!(faults(&hosts[0]), [(node(3).into(), PathFault::Unreachable)]);
+}
+
+#[test]
+fn small_mtu_is_found_without_icmp_between_the_hosts() {
+    let lab = Lab::new(3, 1500);
+    let hosts = open_hosts(&lab);
+    drop_on_third_host(&lab, "ip protocol icmp");
+    assert_eq!(faults(&hosts[0]), []);
+
+    drop_on_third_host(&lab, "ip length > 1380");
+
+    let overlays = [("ingress".to_owned(), 1450)].into();
+    let fault = PathFault::SmallMtu { path_mtu: 1380, overlay_mtu_max: 1330, overlays };
+    assert_eq!(faults(&hosts[0]), [(node(3).into(), fault)]);
+}
+
+#[test]
+fn loss_of_some_packets_is_no_fault() {
+    let lab = Lab::new(3, 1500);
+    let hosts = open_hosts(&lab);
+
+    drop_on_third_host(&lab, "udp dport 4789 numgen inc mod 1000 < 5");
+
+    assert_eq!(faults(&hosts[0]), []);
+}
