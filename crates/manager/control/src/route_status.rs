@@ -1,6 +1,8 @@
 //! The routes of a cluster, and what keeps them from working.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
 
 use model::{AcmeRefusal, CertificateId, FormatVersion, Protocol, Service, TaskState, Timestamp};
 use route::{Host, Route, Scheme};
@@ -9,6 +11,10 @@ use store::View;
 use crate::route_warning::missing_password;
 use crate::routes::{describe_conflict, read_certificate};
 use crate::traefik_warning::ServiceRoute;
+use crate::{CertificateFault, RouteFault, RouteProblem};
+
+/// A certificate expires soon within this time, or in the last fifth of its validity if that is shorter.
+const EXPIRY_WARNING: Duration = Duration::from_secs(14 * 24 * 3600);
 
 /// A route with its state.
 #[derive(Debug)]
@@ -17,7 +23,7 @@ pub struct RouteStatus<'v> {
     pub route: Route,
     /// The end of the validity of its certificate, if it has one.
     pub expires_at: Option<Timestamp>,
-    pub problems: Vec<String>,
+    pub problems: Vec<RouteProblem>,
 }
 
 /// Returns all routes, ordered by host and path.
@@ -29,40 +35,38 @@ pub fn route_statuses(view: &View, now: Timestamp) -> Vec<RouteStatus<'_>> {
     });
     let warnings: Vec<Option<String>> = all.iter().map(|route| route.warning(view, &all)).collect();
     let routes: Vec<(&Service, Route)> = all.into_iter().map(|it| (it.service, it.route)).collect();
-    let with_secrets = routes.iter().filter(|(_, route)| !route.certificate_secrets.is_empty());
-    let provided: BTreeMap<Host, CertificateState> = with_secrets
-        .map(|(service, route)| (route.host.clone(), provided_certificate(view, service, route)))
-        .collect();
+    let provided = provided_certificates(view, &routes);
     let conflicts = conflicts(&routes);
     let versions: BTreeMap<_, _> = view
         .services()
         .filter_map(|service| Some((service.id, service.spec.route_labels()?.format_version())))
         .collect();
     let version_of = |service: &Service| versions.get(&service.id).copied().unwrap_or_default();
-    let status = |(((service, route), conflict), warning): (((_, Route), Option<String>), Option<String>)| {
-        let CertificateState { expires_at, problem } = match provided.get(&route.host) {
-            _ if route.scheme != Scheme::Https => CertificateState::default(),
-            Some(state) => state.clone(),
-            None => ordered_certificate(view, &route.host, now),
+    let mut of_nodes: BTreeMap<_, Vec<RouteProblem>> = BTreeMap::new();
+    let status =
+        |(((service, route), conflict), warning): (((_, Route), Option<RouteProblem>), Option<String>)| {
+            let CertificateState { validity, problem } = match provided.get(&route.host) {
+                _ if route.scheme != Scheme::Https => CertificateState::default(),
+                Some(state) => state.clone(),
+                None => ordered_certificate(view, &route.host, now),
+            };
+            let expiry = validity.as_ref().and_then(|validity| expiry(validity, now));
+            let mut problems: Vec<RouteProblem> = [expiry, problem, conflict].into_iter().flatten().collect();
+            let version = version_of(service);
+            let entry = of_nodes.entry((route.scheme, version));
+            problems.extend_from_slice(entry.or_insert_with(|| node_problems(view, route.scheme, version)));
+            if route.policy.redirect.is_none() && !has_running_task(view, service) {
+                problems.push(RouteProblem::new(RouteFault::NoTask, "no task is running"));
+            }
+            problems.extend(warning.map(|text| RouteProblem::new(RouteFault::Unsafe, text)));
+            RouteStatus { service, route, expires_at: validity.map(|validity| validity.end), problems }
         };
-        let has_expired = expires_at.is_some_and(|end| end < now);
-        let mut problems: Vec<String> =
-            has_expired.then(|| "the certificate has expired".to_owned()).into_iter().collect();
-        problems.extend(problem);
-        problems.extend(conflict);
-        problems.extend(node_problems(view, &route, version_of(service)));
-        if route.policy.redirect.is_none() && !has_running_task(view, service) {
-            problems.push("no task is running".to_owned());
-        }
-        problems.extend(warning);
-        RouteStatus { service, route, expires_at, problems }
-    };
     routes.into_iter().zip(conflicts).zip(warnings).map(status).collect()
 }
 
 /// Returns for each route its conflict with another service, which two managers can accept at the same moment, or
 /// the password that it lacks.
-fn conflicts(routes: &[(&Service, Route)]) -> Vec<Option<String>> {
+fn conflicts(routes: &[(&Service, Route)]) -> Vec<Option<RouteProblem>> {
     let mut by_url: BTreeMap<(&Host, &str), Vec<&(&Service, Route)>> = BTreeMap::new();
     for entry @ (_, route) in routes {
         by_url.entry((&route.host, route.path.path.as_str())).or_default().push(entry);
@@ -73,8 +77,11 @@ fn conflicts(routes: &[(&Service, Route)]) -> Vec<Option<String>> {
         let candidates = paths.filter_map(|path| by_url.get(&(&route.host, path))).flatten();
         let mut others = candidates.filter(|(other, _)| other.id != service.id);
         others.find_map(|(other, existing)| {
-            describe_conflict(route, existing, &other.spec.name)
-                .or_else(|| missing_password((route, &service.spec.name), (existing, &other.spec.name)))
+            if let Some(text) = describe_conflict(route, existing, &other.spec.name) {
+                return Some(RouteProblem::new(RouteFault::Conflict, text));
+            }
+            let text = missing_password((route, &service.spec.name), (existing, &other.spec.name))?;
+            Some(RouteProblem::new(RouteFault::Unsafe, text))
         })
     };
     routes.iter().map(conflict).collect()
@@ -91,59 +98,84 @@ pub fn certificate_expiries(view: &View) -> BTreeMap<Host, Option<Timestamp>> {
 
 #[derive(Clone, Default)]
 struct CertificateState {
-    expires_at: Option<Timestamp>,
-    problem: Option<String>,
+    validity: Option<Range<Timestamp>>,
+    problem: Option<RouteProblem>,
+}
+
+fn expiry(&Range { start, end }: &Range<Timestamp>, now: Timestamp) -> Option<RouteProblem> {
+    if end < now {
+        return Some(RouteProblem::of_certificate(CertificateFault::Expired, "the certificate has expired"));
+    }
+    let is_soon = end.duration_since(now) < EXPIRY_WARNING.min(end.duration_since(start) / 5);
+    is_soon.then(|| RouteProblem::of_certificate(CertificateFault::Expiring, "the certificate expires soon"))
+}
+
+/// Returns the certificates in secrets. One that many hosts share is parsed once.
+fn provided_certificates(view: &View, routes: &[(&Service, Route)]) -> BTreeMap<Host, CertificateState> {
+    let (mut by_secrets, mut by_host) = (BTreeMap::new(), BTreeMap::new());
+    for (service, route) in routes.iter().filter(|(_, route)| !route.certificate_secrets.is_empty()) {
+        let names = route.certificate_secrets.iter();
+        let secrets: Vec<_> =
+            names.map(|name| (name, view.route_secret(&service.spec, name).map(|it| it.id))).collect();
+        let state = by_secrets.entry(secrets).or_insert_with(|| provided_certificate(view, service, route));
+        by_host.insert(route.host.clone(), state.clone());
+    }
+    by_host
 }
 
 fn provided_certificate(view: &View, service: &Service, route: &Route) -> CertificateState {
-    let end =
-        read_certificate(view, &service.spec, route).map(|read| Timestamp::from_seconds(read.not_after));
+    let (read, time) = (read_certificate(view, &service.spec, route), Timestamp::from_seconds);
     CertificateState {
-        expires_at: end.as_ref().ok().copied(),
-        problem: end.err().map(|error| error.to_string()),
+        validity: read.as_ref().ok().map(|read| time(read.not_before)..time(read.not_after)),
+        problem: read
+            .err()
+            .map(|error| RouteProblem::of_certificate(CertificateFault::Invalid, error.to_string())),
     }
 }
 
 fn ordered_certificate(view: &View, host: &Host, now: Timestamp) -> CertificateState {
     let certificate = view.certificate(CertificateId::of_host(host.as_str()));
-    let expires_at = certificate.and_then(|certificate| Some(certificate.issued.as_ref()?.not_after));
+    let issued = certificate.and_then(|certificate| certificate.issued.as_ref());
     let settings = view.cluster().and_then(|cluster| cluster.spec.labels.extensions().acme.as_ref());
     let refusal = match settings {
         _ if host.is_wildcard() => Some(AcmeRefusal::Wildcard),
         settings => settings.and_then(|settings| settings.directory_for(host.as_str()).err()),
     };
-    let problem =
-        match (refusal, certificate.and_then(|certificate| certificate.failure.as_ref()), expires_at) {
-            (Some(reason), _, None) => Some(format!("self-signed certificate: {reason}")),
-            (Some(reason), _, Some(_)) => Some(format!("the certificate is not renewed: {reason}")),
-            (None, Some(failure), _) => {
-                let minutes = failure.retry_at.duration_since(now).as_secs().div_ceil(60).max(1);
-                Some(format!("{} (next attempt within {minutes} min)", failure.message))
-            }
-            (None, None, None) => Some("ordering a certificate".to_owned()),
-            (None, None, Some(_)) => None,
-        };
-    CertificateState { expires_at, problem }
+    let not_ordered = |text| RouteProblem::of_certificate(CertificateFault::NotOrdered, text);
+    let problem = match (refusal, certificate.and_then(|certificate| certificate.failure.as_ref()), issued) {
+        (Some(reason), _, None) => Some(not_ordered(format!("self-signed certificate: {reason}"))),
+        (Some(reason), _, Some(_)) => Some(not_ordered(format!("the certificate is not renewed: {reason}"))),
+        (None, Some(failure), _) => Some(RouteProblem {
+            retry_in: Some(failure.retry_at.duration_since(now)),
+            ..RouteProblem::of_certificate(CertificateFault::OrderFailed, &failure.message)
+        }),
+        (None, None, None) => {
+            Some(RouteProblem::of_certificate(CertificateFault::Ordering, "ordering a certificate"))
+        }
+        (None, None, Some(_)) => None,
+    };
+    CertificateState { validity: issued.map(|issued| issued.not_before..issued.not_after), problem }
 }
 
 /// Returns the first reasons why nodes do not serve a route.
-fn node_problems(view: &View, route: &Route, required: FormatVersion) -> impl Iterator<Item = String> {
+fn node_problems(view: &View, scheme: Scheme, required: FormatVersion) -> Vec<RouteProblem> {
     const NODES_MAX: usize = 3;
-    let scheme = route.scheme;
     let ready = view.nodes().filter(|node| node.status.state == model::NodeState::Ready);
     let problems = ready.filter_map(move |node| {
+        let problem =
+            |fault, text: &str| Some(RouteProblem::new(fault, format!("node {} {text}", node.name())));
         if node.format_version()? < store::Feature::Routes.format_version() {
-            return Some(format!("node {} serves no routes: upgrade Drover on it", node.name()));
+            return problem(RouteFault::OldNode, "serves no routes: upgrade Drover on it");
         }
         if node.format_version()? < required {
-            return Some(format!("node {} does not serve this route: upgrade Drover on it", node.name()));
+            return problem(RouteFault::OldNode, "does not serve this route: upgrade Drover on it");
         }
         let mut failures = node.description.as_ref()?.port_failures.iter();
         let failure =
             failures.find(|it| it.protocol == Protocol::Tcp && scheme.listen_ports().contains(&it.port))?;
-        Some(format!("node {} cannot listen on port {}: {}", node.name(), failure.port, failure.error))
+        problem(RouteFault::PortTaken, &format!("cannot listen on port {}: {}", failure.port, failure.error))
     });
-    problems.take(NODES_MAX)
+    problems.take(NODES_MAX).collect()
 }
 
 fn has_running_task(view: &View, service: &Service) -> bool {

@@ -27,6 +27,6 @@ fn summary(RouteStatus { service, route, expires_at, problems }: RouteStatus<'_>
         target_port: route.port,
         weight: route.weight,
         certificate_expires_at: expires_at.map(Into::into),
-        problems,
+        problems: problems.iter().map(ToString::to_string).collect(),
     }
 }

@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use control::{Error, Rotation, route_statuses};
+use control::{Error, Rotation, RouteStatus, route_statuses};
 use model::{LabelFormat, SecretData, SecretKind, SecretSpec, ServiceSpec, Timestamp};
 use store::Change;
 
@@ -38,6 +38,10 @@ async fn upgraded_cluster() -> Cluster {
     cluster
 }
 
+fn problem_texts(status: &RouteStatus<'_>) -> Vec<String> {
+    status.problems.iter().map(ToString::to_string).collect()
+}
+
 /// Returns the URLs of all routes, each with what is unsafe about it.
 fn warnings(cluster: &Cluster) -> BTreeMap<String, String> {
     let view = cluster.view();
@@ -45,7 +49,7 @@ fn warnings(cluster: &Cluster) -> BTreeMap<String, String> {
         |problems: Vec<String>| problems.into_iter().filter(|it| it.starts_with("unsafe")).collect();
     route_statuses(&view, clock())
         .into_iter()
-        .map(|it| (it.route.to_string(), warning(it.problems)))
+        .map(|it| (it.route.to_string(), warning(problem_texts(&it))))
         .collect()
 }
 
@@ -143,7 +147,7 @@ async fn conflict_between_writes_on_two_managers_is_reported() {
     let statuses = route_statuses(&view, clock());
 
     let problems: BTreeMap<&str, &str> =
-        statuses.iter().map(|status| (&*status.service.spec.name, &*status.problems[0])).collect();
+        statuses.iter().map(|status| (&*status.service.spec.name, &*status.problems[0].text)).collect();
     assert!(problems["a"].contains("already in use by service 'b'"), "{problems:?}");
     assert!(problems["b"].contains("already in use by service 'a'"), "{problems:?}");
     assert_eq!(problems["c"], "no task is running");
@@ -318,7 +322,7 @@ async fn status_reports_why_a_route_does_not_work() {
 
     let statuses = route_statuses(&view, Timestamp(i64::MAX));
 
-    let problems: Vec<String> = statuses.iter().map(|status| status.problems.join("; ")).collect();
+    let problems: Vec<String> = statuses.iter().map(|status| problem_texts(status).join("; ")).collect();
     assert!(problems[0].starts_with("the certificate has expired"), "{problems:?}");
     assert!(problems[1].starts_with("self-signed certificate: Let's Encrypt issues no"), "{problems:?}");
     for expected in ["node old serves no routes", "node busy cannot listen on port 443", "no task is running"]
@@ -353,7 +357,7 @@ async fn share_of_a_url_without_its_password_is_reported() {
         let problems = || {
             route_statuses(&cluster.view(), clock())
                 .into_iter()
-                .flat_map(|it| it.problems)
+                .flat_map(|it| problem_texts(&it))
                 .collect::<String>()
         };
         let mut warnings = Vec::new();
