@@ -19,22 +19,30 @@ use crate::task::NameCache;
 pub struct Arguments {
     #[command(flatten)]
     options: DeployOptions,
-    /// Show the plan as JSON
+    /// Format the plan with a Go template, or `json`
+    #[arg(long, value_name = "TEMPLATE", conflicts_with = "json")]
+    format: Option<String>,
+    /// Show the plan as indented JSON
     #[arg(long)]
     json: bool,
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
-    let plan = arguments.options.plan(context, arguments.json).await?;
+    let is_for_scripts = arguments.json || arguments.format.is_some();
+    let plan = arguments.options.plan(context, is_for_scripts).await?;
     let mut filters = stack_filter(&arguments.options.stack);
     filters.add("desired-state", "running");
     let tasks: Vec<Task> = context.engine.get(Route::new("/tasks").with_filters(&filters)).await?;
     let names = NameCache::for_tasks(context, &tasks, false).await;
     let dry_run_results = dry_run::forecast(context, &plan).await?;
     let steps = steps(&plan, &tasks, &names, &dry_run_results);
-    if arguments.json {
+    if is_for_scripts {
         let output = json!({"Stack": arguments.options.stack, "Index": plan.fingerprint, "Steps": steps});
-        return Ok(context.console.write_line(&json::indent(&json::compact(&output)))?);
+        let text = match &arguments.format {
+            Some(format) => format::object(&output, format)?,
+            None => json::indent(&json::compact(&output)),
+        };
+        return Ok(context.console.write_line(&text)?);
     }
     Ok(context.console.write(&text(&steps, &plan.fingerprint))?)
 }
