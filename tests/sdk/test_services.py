@@ -100,6 +100,7 @@ class Services(TestCase):
         [forecast] = send(manager, "POST", "/drover/forecast", json=request).json()
 
         self.assertCountEqual([node["Name"] for node in finding["Nodes"]], ["m1", "w1"])
+        self.assertEqual(send(manager, "GET", "/drover/services/pending/scaling-decisions").json(), [])
         self.assertEqual((forecast["Nodes"], list(forecast["Waiting"].values())), ({}, [1]))
 
     def test_balanced_service_is_rebalanced_without_moves(self):

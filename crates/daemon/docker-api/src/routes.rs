@@ -34,6 +34,7 @@ mod revision;
 mod route_table;
 #[cfg(test)]
 mod route_table_tests;
+mod scaling;
 mod secret;
 mod service;
 mod service_image;
@@ -92,6 +93,7 @@ fn all() -> Routes {
         .merge(problem::routes())
         .merge(rebalance::routes())
         .merge(revision::routes())
+        .merge(scaling::routes())
         .merge(dry_run::routes())
         .merge(service_logs::routes())
         .merge(service_routes::routes())

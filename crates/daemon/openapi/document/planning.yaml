@@ -45,6 +45,16 @@ paths:
           description: The unfinished runs and the latest finished ones, newest first; none for other services.
           content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/Run'}}}}
 
+  /drover/services/{id}/scaling-decisions:
+    get:
+      operationId: listScalingDecisions
+      summary: List the latest decisions of the autoscaler
+      x-drover-extension: true
+      responses:
+        '200':
+          description: Up to eight decisions, newest first; none for a service that is not autoscaled.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/ScalingDecision'}}}}
+
   /drover/forecast:
     post:
       operationId: dryRun
@@ -71,6 +81,15 @@ components:
         NextRunAt: {type: string, format: date-time, description: Absent while the schedule is paused.}
         LastResult: {type: string, enum: [completed, failed, timed_out]}
         LastSuccessAt: {type: string, format: date-time}
+
+    ScalingDecision:
+      type: object
+      description: A change of the number of replicas by the autoscaler.
+      properties:
+        At: {type: string, format: date-time}
+        From: {type: integer}
+        To: {type: integer}
+        Reason: {type: string}
 
     Run:
       type: object
