@@ -20,8 +20,10 @@ mod rollback;
 mod services;
 mod shared_volumes;
 mod state;
+mod upload;
 mod versions;
 mod wait;
+mod web;
 mod write_order;
 
 use anyhow::Result;
@@ -29,6 +31,8 @@ use clap::Subcommand;
 use client::Context;
 use compose::NAMESPACE_LABEL;
 use engine_json::Filters;
+
+pub use web::{WebCommand, WebProject};
 
 /// Commands that manage stacks.
 #[derive(Debug, Subcommand)]

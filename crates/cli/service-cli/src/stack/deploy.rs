@@ -28,7 +28,7 @@ const CONCURRENT_WRITES: usize = 64;
 #[derive(Debug, Args)]
 pub struct Arguments {
     #[command(flatten)]
-    options: DeployOptions,
+    pub(super) options: DeployOptions,
     /// Do not wait until the services have converged; by default, the command waits if its output is a terminal
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     detach: Option<bool>,

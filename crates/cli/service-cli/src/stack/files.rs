@@ -87,14 +87,14 @@ pub(super) fn convert(
     context: &mut Context,
     project: &Project,
     name: &str,
-    host: &LocalHost,
+    host: &dyn HostEnvironment,
 ) -> Result<Stack> {
     let stack = project.stack(name, host)?;
     warn(context, &stack.warnings);
     Ok(stack)
 }
 
-fn warn(context: &mut Context, warnings: &[Problem]) {
+pub(super) fn warn(context: &mut Context, warnings: &[Problem]) {
     for warning in warnings {
         context.console.write_error_line(&format!("warning: {warning}"));
     }

@@ -18,7 +18,7 @@ use crate::task::NameCache;
 #[derive(Debug, Args)]
 pub struct Arguments {
     #[command(flatten)]
-    options: DeployOptions,
+    pub(super) options: DeployOptions,
     /// Format the plan with a Go template, or `json`
     #[arg(long, value_name = "TEMPLATE", conflicts_with = "json")]
     format: Option<String>,

@@ -13,6 +13,7 @@ use super::files::ComposeFileOptions;
 use super::images::{ImageResolver, ResolveImage};
 use super::prune::{self, Orphan};
 use super::state::StackState;
+use super::upload::Upload;
 use super::versions::SecretVersions;
 use super::{dry_run, port_transfer, retry, write_order};
 use crate::difference::{Difference, diff_json, without_ids};
@@ -25,6 +26,9 @@ pub(super) struct DeployOptions {
     pub stack: String,
     #[command(flatten)]
     files: ComposeFileOptions,
+    /// Replaces `files`.
+    #[arg(skip)]
+    pub upload: Option<Upload>,
     /// Build the images of the services that have `build`
     #[arg(long)]
     build: bool,
@@ -81,7 +85,10 @@ impl DeployOptions {
     /// Computes the difference between the compose files and the cluster, and checks that the manager would accept it.
     pub(super) async fn plan(&self, context: &mut Context, is_quiet: bool) -> Result<DeploymentPlan> {
         let builds = if self.build { BuildMode::Execute } else { BuildMode::Skip };
-        let stack = self.files.stack(context, &self.stack, builds).await?;
+        let stack = match &self.upload {
+            Some(upload) => upload.stack(context, &self.stack)?,
+            None => self.files.stack(context, &self.stack, builds).await?,
+        };
         let info: Info = context.engine.get(Route::new("/info")).await?;
         if !info.swarm.control_available {
             bail!(

@@ -1,0 +1,66 @@
+//! The commands on stacks that `drover ui` runs for the web interface.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Result, ensure};
+use clap::{FromArgMatches as _, Subcommand as _};
+use client::Context;
+use serde::Deserialize;
+
+use super::Command;
+use super::upload::Upload;
+
+/// A command of the web interface. It has no free arguments, which could name files of this computer.
+#[derive(Deserialize)]
+#[serde(tag = "Command", rename_all = "lowercase", rename_all_fields = "PascalCase", deny_unknown_fields)]
+pub enum WebCommand {
+    Plan { stack: String, project: WebProject },
+    Deploy { stack: String, project: WebProject, index: String, with_registry_auth: bool },
+    Rm { stack: String },
+}
+
+/// The input that a plan and its deployment share.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+pub struct WebProject {
+    /// The contents in base64, by path.
+    files: BTreeMap<String, String>,
+    prune: bool,
+    resolve_image: String,
+}
+
+impl WebCommand {
+    pub async fn run(self, context: &mut Context) -> Result<()> {
+        self.into_command()?.run(context).await
+    }
+
+    fn into_command(self) -> Result<Command> {
+        let (mut words, stack, project) = match self {
+            Self::Plan { stack, project } => {
+                (vec!["plan".to_owned(), "--json".to_owned()], stack, Some(project))
+            }
+            Self::Deploy { stack, project, index, with_registry_auth } => {
+                let mut words =
+                    vec!["deploy".to_owned(), "--quiet".to_owned(), format!("--check-index={index}")];
+                words.extend(with_registry_auth.then(|| "--with-registry-auth".to_owned()));
+                (words, stack, Some(project))
+            }
+            Self::Rm { stack } => (vec!["rm".to_owned()], stack, None),
+        };
+        ensure!(!stack.is_empty(), "the stack needs a name");
+        if let Some(WebProject { files: _, prune, resolve_image }) = &project {
+            words.push(format!("--resolve-image={resolve_image}"));
+            words.extend(prune.then(|| "--prune".to_owned()));
+        }
+        words.extend(["--".to_owned(), stack]);
+        let parser = Command::augment_subcommands(clap::Command::new("stack").no_binary_name(true));
+        let mut command = Command::from_arg_matches(&parser.try_get_matches_from(words)?)?;
+        let upload = project.map(|project| Upload::decode(&project.files)).transpose()?;
+        if let Command::Plan(arguments) = &mut command {
+            arguments.options.upload = upload;
+        } else if let Command::Deploy(arguments) = &mut command {
+            arguments.options.upload = upload;
+        }
+        Ok(command)
+    }
+}
