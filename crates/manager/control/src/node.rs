@@ -40,7 +40,7 @@ impl Control {
             }
             let warn = |volume| format!("data is left behind on node {}: {volume}", node.name());
             warnings = volumes.iter().map(warn).collect();
-            Ok([removal(view, node, now), volume_release::release(view, node)].concat())
+            Ok::<_, Error>([removal(view, node, now), volume_release::release(view, node)].concat())
         };
         self.proposer.update(decide).await?;
         Ok(warnings)

@@ -62,7 +62,7 @@ impl ContainerSockets {
             IpAddr::V4(address) => !address.is_loopback(),
             IpAddr::V6(address) => address.is_unspecified() && !listener.is_ipv6_only,
         };
-        let (reachable, others): (Vec<_>, Vec<_>) = listeners.iter().partition(is_reachable);
+        let (reachable, others): (Vec<&TcpSocket>, Vec<_>) = listeners.iter().partition(is_reachable);
         let others =
             others.iter().map(|listener| SocketAddr::new(listener.local_address, listener.local_port));
         Ok((reachable.iter().map(|listener| listener.local_port).collect(), others.collect()))
