@@ -2,8 +2,9 @@
 //!
 //! [`UiProxy`] forwards requests over the client's own connection to the daemon: a Unix socket, TLS or SSH. Other users of
 //! this computer and pages of other sites could connect too, so that each request needs a secret (`session`), which
-//! is part of the link's path. If the daemon cannot be reached, another manager answers (`upstream`).
+//! is part of the link's path. If the daemon cannot be reached or has no leader, another manager answers (`failover`).
 
+mod failover;
 mod legacy_scripts;
 mod session;
 mod upstream;
@@ -54,6 +55,13 @@ impl UiProxy {
 
     /// Serves browsers until this is dropped.
     pub async fn serve(self) -> Infallible {
+        tokio::select! {
+            never = self.accept() => never,
+            never = failover::run(&self.upstream) => never,
+        }
+    }
+
+    async fn accept(&self) -> Infallible {
         let mut connections = JoinSet::new();
         loop {
             let stream = tokio::select! {
@@ -89,9 +97,9 @@ async fn handle(
         Admission::Allowed(target) => *request.uri_mut() = target,
         Admission::Refused(reason) => return text(StatusCode::FORBIDDEN, format!("{reason}\n")),
     }
-    let mut response = forward(request, upstream).await.unwrap_or_else(|error| {
-        text(StatusCode::BAD_GATEWAY, format!("the daemon cannot be reached: {error}\n"))
-    });
+    let mut response = forward(request, upstream)
+        .await
+        .unwrap_or_else(|error| text(StatusCode::BAD_GATEWAY, format!("{error}\n")));
     // The address of a page contains the secret.
     response.headers_mut().insert(header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
     response
