@@ -1,5 +1,7 @@
 //! Chromium, driven through chromedriver.
 
+mod audit;
+
 use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::Command;
@@ -20,6 +22,7 @@ const SECONDS_MAX: u64 = 60;
 pub struct Browser {
     runtime: Runtime,
     client: Client,
+    driver_url: String,
     _driver: BackgroundProcess,
 }
 
@@ -44,7 +47,7 @@ impl Browser {
             runtime.block_on(session).map_err(|error| error.to_string())
         };
         let client = eventually(SECONDS_MAX, "chromedriver starts a browser", connect).0;
-        let browser = Self { runtime, client, _driver: driver };
+        let browser = Self { runtime, client, driver_url: url, _driver: driver };
         browser.resize(1280, 800);
         browser
     }
@@ -72,6 +75,14 @@ impl Browser {
         });
     }
 
+    /// Shows another page of the interface, such as `services/web`.
+    pub fn go(&self, page: &str) {
+        let script = "if (location.hash === arguments[0]) return;
+            location.hash = arguments[0];
+            return new Promise(done => addEventListener('hashchange', () => requestAnimationFrame(done), { once: true }))";
+        self.run(script, &[format!("#/{page}").into()]);
+    }
+
     /// Runs a script, and returns its result.
     pub fn run(&self, script: &str, args: &[Value]) -> Value {
         self.runtime.block_on(self.client.execute(script, args.to_vec())).unwrap()
@@ -87,10 +98,12 @@ impl Browser {
         self.runtime.block_on(typing).unwrap_or_else(|error| panic!("type into {css}: {error}"));
     }
 
-    /// Activates the first link or button with this text.
+    /// Activates the first link or enabled button with this text; in the dialog, if one is open.
     #[track_caller]
     pub fn click(&self, text: &str) {
-        let path = format!("(//a|//button)[normalize-space()='{text}']");
+        let path = format!(
+            "(//a|//button)[normalize-space()='{text}'][not(@disabled)][ancestor::dialog or not(//dialog)]"
+        );
         let click = || {
             let clicking = async { self.client.find(Locator::XPath(&path)).await?.click().await };
             self.runtime.block_on(clicking).map_err(|error| error.to_string())
@@ -119,7 +132,7 @@ impl Browser {
     /// Saves a screenshot beside the logs of the tests.
     pub fn save_screenshot(&self, name: &str) {
         let image = self.runtime.block_on(self.client.screenshot()).unwrap();
-        let dir = screenshots_dir();
+        let dir = target_dir().join("test-logs/screenshots");
         std::fs::create_dir_all(&dir).unwrap();
         std::fs::write(dir.join(format!("{name}.png")), image).unwrap();
     }
@@ -135,9 +148,8 @@ impl Drop for Browser {
     }
 }
 
-fn screenshots_dir() -> PathBuf {
+fn target_dir() -> PathBuf {
     let test = std::env::current_exe().unwrap();
     // TARGET/x86_64-unknown-linux-gnu/debug/deps/e2e-…
-    let target = test.ancestors().nth(4).expect("cargo's target directory").to_owned();
-    target.join("test-logs/screenshots")
+    test.ancestors().nth(4).expect("cargo's target directory").to_owned()
 }
