@@ -7,6 +7,7 @@
 mod failover;
 mod legacy_scripts;
 mod session;
+mod stack_command;
 mod upstream;
 
 use std::convert::Infallible;
@@ -96,6 +97,9 @@ async fn handle(
     match session.admit(request.uri(), request.headers()) {
         Admission::Allowed(target) => *request.uri_mut() = target,
         Admission::Refused(reason) => return text(StatusCode::FORBIDDEN, format!("{reason}\n")),
+    }
+    if stack_command::is_requested(&request) {
+        return stack_command::respond(request, upstream.host()).await;
     }
     let mut response = forward(request, upstream)
         .await
