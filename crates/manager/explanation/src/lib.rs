@@ -7,6 +7,7 @@
 //! * [`duplicate_volumes`]: returns the volumes of services that exist on several nodes by accident.
 //! * [`disk_pressure_warning`]: names the nodes whose disks are almost full.
 //! * [`ambiguous_name_warnings`]: returns the DNS names that services of several stacks have.
+//! * [`FailureCause`]: why a task has ended, and the next step.
 //! * [`Finding`]: a reason, with all tasks to which it applies.
 //!
 //! It changes nothing, and uses only the cluster state.
@@ -14,6 +15,7 @@
 mod ambiguous_name;
 mod capacity;
 mod disk_space;
+mod failure;
 mod finding;
 mod global;
 mod port;
@@ -33,6 +35,7 @@ use store::View;
 pub use ambiguous_name::ambiguous_name_warnings;
 pub use capacity::{PlacementLimit, placement_limit, unreachable_maximum_warning};
 pub use disk_space::disk_pressure_warning;
+pub use failure::FailureCause;
 pub use finding::{Finding, NodeFinding};
 pub use global::no_eligible_node_warning;
 pub use volume::{DuplicateVolume, duplicate_volumes};

@@ -11,7 +11,7 @@ use model::{
 };
 use store::View;
 
-use crate::{Finding, NodeFinding, finding, waiting};
+use crate::{FailureCause, Finding, NodeFinding, finding, waiting};
 
 /// The time for which failures are reported after the task runs again. It equals the time for which they affect the
 /// scheduling.
@@ -42,9 +42,9 @@ impl<'a> TaskInspector<'a> {
     pub(crate) fn explain_slot(&self, tasks: &[&Arc<Task>]) -> Vec<Finding> {
         let live_tasks =
             tasks.iter().filter(|task| !task.desired_state.is_stop() && !task.status.state.is_terminal());
-        let mut findings: Vec<Finding> = live_tasks.clone().filter_map(|task| self.waiting(task)).collect();
         let has_running_task = live_tasks.clone().any(|task| task.status.state == TaskState::Running);
-        findings.extend(self.failures(tasks, has_running_task));
+        let mut findings = Vec::from_iter(self.failures(tasks, has_running_task));
+        findings.extend(live_tasks.clone().filter_map(|task| self.waiting(task)));
         if live_tasks.count() == 0
             && let Some(last) = tasks.first()
         {
@@ -152,21 +152,16 @@ impl<'a> TaskInspector<'a> {
         }
         let node = last.node.and_then(|node| self.view.node(node));
         let node = node.map_or_else(|| "a removed node".to_owned(), |node| node.name());
-        let times = if failed.len() == 1 { "once".to_owned() } else { format!("{} times", failed.len()) };
+        // Managers below format version 4 do not count restarts.
+        let count = failed.len().max(last.restarts.total as usize + 1);
+        let times = if count == 1 { "once".to_owned() } else { format!("{count} times") };
         let cause = if last.status.err.is_empty() { &last.status.message } else { &last.status.err };
-        let (state, help) = match last.status.state {
-            TaskState::Rejected => (
-                "rejected",
-                format!(
-                    "{node} could not create its container: fix the cause on the node, or change the service"
-                ),
-            ),
-            _ => ("failed", format!("drover service logs {} shows its output", self.service.spec.name)),
-        };
+        let (state, help) =
+            (last.status.state.as_str(), FailureCause::of(last).advice(&self.service.spec.name, &node));
         let next = self.delayed_starts.get(&last.id).filter(|next| **next > self.now);
         let next = next
             .map(|next| format!("; the next try is in {} s", next.duration_since(self.now).as_secs() + 1));
-        let reason = format!("{times} recently, last on {node}: {cause}{}", next.unwrap_or_default());
+        let reason = format!("{times}, last on {node}: {cause}{}", next.unwrap_or_default());
         let tasks = vec![self.name(last)];
         Some(Finding { tasks, state, since: last.status.at, reason, help, nodes: Vec::new() })
     }

@@ -21,11 +21,13 @@ impl DuplicateVolume {
         format!("WARNING: {}. {}.", self.reason(), self.help())
     }
 
-    fn reason(&self) -> String {
+    /// Returns the nodes of the copies, and their use.
+    pub fn reason(&self) -> String {
         format!("volume {} has separate copies on {}", self.name, self.copies.join(", "))
     }
 
-    fn help(&self) -> String {
+    /// Returns the commands that leave one copy.
+    pub fn help(&self) -> String {
         let name = &self.name;
         format!(
             "`drover volume rm {name}` on a node deletes its copy; `drover volume bind {name} NODE` chooses one, and \

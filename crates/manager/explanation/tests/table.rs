@@ -67,11 +67,11 @@ fn startup_phase_of_each_task_is_reported() {
 fn repeatedly_failing_task_reports_its_failure_count_and_next_attempt() {
     says(
         "node a | web delay=30s : 1→a failed to-shutdown 20s made=60s err=exit_code_1, \
-         1→a rejected to-shutdown 10s made=40s err=no_such_image, 1→a ready to-ready made=10s 9s",
+         1→a rejected to-shutdown 10s made=40s err=no_such_image restarts=63, 1→a ready to-ready made=10s 9s",
         &[
             "0 of 1",
+            "web.1 rejected: 64 times, last on a: no such image",
             "web.1 ready: it starts in 21 s, or once the one before it has stopped",
-            "web.1 rejected: 2 times recently, last on a: no such image",
         ],
     );
 }
@@ -81,7 +81,7 @@ fn task_rejected_during_its_restart_delay_reports_the_next_attempt() {
     says(
         "node a | web delay=30s : 1→a rejected to-shutdown 20s made=40s err=no_such_image, \
          1→a rejected to-ready 9s made=10s err=no_such_image",
-        &["0 of 1", "web.1 rejected: 2 times recently, last on a: no such image; the next try is in 21 s"],
+        &["0 of 1", "web.1 rejected: 2 times, last on a: no such image; the next try is in 21 s"],
     );
 }
 
@@ -90,7 +90,7 @@ fn recent_failures_are_still_reported_after_recovery() {
     let cluster = |age: &str| {
         format!("node a | web : 1→a failed to-shutdown {age} err=exit_code_1, 1→a running made=5s 5s")
     };
-    says(&cluster("300s"), &["1 of 1", "web.1 failed: once recently, last on a: exit code 1"]);
+    says(&cluster("300s"), &["1 of 1", "web.1 failed: once, last on a: exit code 1"]);
     says(&cluster("301s"), &["1 of 1"]);
 }
 
@@ -113,8 +113,8 @@ fn job_tasks_are_numbered_from_0_on_any_node() {
         "node a | node b | web job=1/2 : 0→a failed, 0→b starting",
         &[
             "0 of 2",
+            "web.0 failed: once, last on a: ",
             "web.0 starting: it was started on b, and its health check has not succeeded yet",
-            "web.0 failed: once recently, last on a: ",
         ],
     );
 }
