@@ -1,0 +1,120 @@
+//! The tasks of a service by slot.
+
+use std::cmp::Reverse;
+
+use model::{Node, NodeId, Service, Task, TaskState};
+use problem::{Detected, Object, Remedy, Severity, name_some};
+use store::View;
+
+/// The risk of a change of the task template.
+pub(crate) const REPLACES_TASKS: &str = "an update replaces the tasks of the service";
+
+/// A service with its tasks, except for those that are being removed.
+pub(crate) struct Replicas<'a> {
+    pub view: &'a View,
+    pub service: &'a Service,
+    /// Sorted by slot. Each slot starts with its newest task that should run, or else with its newest one.
+    pub tasks: Vec<&'a Task>,
+}
+
+impl<'a> Replicas<'a> {
+    pub fn of(view: &'a View, service: &'a Service) -> Self {
+        let tasks = view.tasks_of_service(service.id).map(|task| &**task);
+        let mut tasks: Vec<&Task> = tasks
+            .filter(|task| task.desired_state < TaskState::Remove && service.is_current_task(task))
+            .collect();
+        tasks.sort_by_key(|task| {
+            (slot_of(service, task), task.desired_state.is_stop(), Reverse(task.meta.created_at))
+        });
+        Self { view, service, tasks }
+    }
+
+    pub fn name(&self) -> &'a str {
+        &self.service.spec.name
+    }
+
+    /// Returns the tasks of each slot, of which there is at least one. Nodes that a global service has left are no slots.
+    pub fn slots(&self) -> impl Iterator<Item = &[&'a Task]> {
+        let slots = self.tasks.chunk_by(|a, b| slot_of(self.service, a) == slot_of(self.service, b));
+        slots.filter(|slot| {
+            self.service.spec.mode.has_slots()
+                || !slot[0].desired_state.is_stop()
+                || self
+                    .node(slot[0])
+                    .is_some_and(|node| scheduler::is_available(node) && self.may_run_on(node))
+        })
+    }
+
+    pub fn live(&self) -> impl Iterator<Item = &'a Task> {
+        self.tasks.iter().copied().filter(|task| task.is_live())
+    }
+
+    pub fn node(&self, task: &Task) -> Option<&'a Node> {
+        self.view.node(task.node?).map(|node| &**node)
+    }
+
+    pub fn node_name(&self, task: &Task) -> String {
+        self.node(task).map_or_else(|| "a removed node".to_owned(), Node::name)
+    }
+
+    /// Returns `true` if a node fulfils the constraints of the service.
+    pub fn may_run_on(&self, node: &Node) -> bool {
+        self.constraints().all(|(_, constraint)| constraint.matches(node))
+    }
+
+    /// Returns each constraint with its text.
+    pub fn constraints(&self) -> impl Iterator<Item = (&'a str, model::Constraint)> {
+        let texts = self.service.spec.task.placement.iter().flat_map(|placement| &placement.constraints);
+        texts.filter_map(|text| Some((text.as_str(), text.parse().ok()?)))
+    }
+
+    /// Returns the fact that names the replicas of these tasks.
+    pub fn affected(&self, tasks: &[&Task]) -> String {
+        let name = |task: &&Task| match self.service.spec.mode.has_slots() {
+            true => format!("{}.{}", self.name(), task.slot),
+            false => format!("{}.{}", self.name(), self.node_name(task)),
+        };
+        format!("affects {}", name_some(tasks.iter().map(name)))
+    }
+
+    /// Returns the severity of a problem of these tasks, which is critical unless another one is ready.
+    pub fn severity(&self, affected: &[&Task]) -> Severity {
+        let affected = affected.iter().filter(|task| task.is_live() && task.is_ready()).count();
+        if self.live().filter(|task| task.is_ready()).count() > affected {
+            Severity::Warning
+        } else {
+            Severity::Critical
+        }
+    }
+
+    pub fn problem(
+        &self,
+        kind: &str,
+        severity: Severity,
+        cause: impl Into<String>,
+        remedy: Remedy,
+    ) -> Detected {
+        Detected::new(kind, severity, Object::service(self.service), cause, remedy)
+    }
+
+    /// Returns the words of a command on the service.
+    pub fn command<'w>(&'w self, verb: &'w str, flags: &[&'w str]) -> Vec<&'w str> {
+        [&["drover", "service", verb, "--detach"], flags, &[self.name()]].concat()
+    }
+
+    /// Returns a remedy that changes the spec, which the next deployment of a stack would revert.
+    pub fn change(&self, text: &str, risk: &str, flags: &[&str]) -> Remedy {
+        let is_in_stack = self.service.spec.labels.get(model::STACK_LABEL).is_some();
+        let reminder = if is_in_stack { "; change its compose file too" } else { "" };
+        Remedy::new(format!("{text}{reminder}"), risk).command(self.command("update", flags))
+    }
+}
+
+fn slot_of(service: &Service, task: &Task) -> (u32, Option<NodeId>) {
+    (task.slot, task.node.filter(|_| !service.spec.mode.has_slots()))
+}
+
+/// Returns `true` if the allocator or the scheduler has said why a task waits.
+pub(crate) fn is_refused(task: &Task) -> bool {
+    task.is_live() && task.status.state <= TaskState::Pending && !task.status.err.is_empty()
+}
