@@ -1,5 +1,6 @@
 //! Reads a container's log across rotated files, and follows it.
 
+mod search;
 mod tail;
 
 use std::fs::File;
@@ -20,7 +21,7 @@ pub struct LogQuery {
     pub since: Option<SystemTime>,
     /// Omits lines that are newer.
     pub until: Option<SystemTime>,
-    /// Omits lines without this text, ignoring case.
+    /// Omits lines without this text, ignoring case and escape sequences.
     pub text: String,
     /// Includes standard output.
     pub stdout: bool,
@@ -50,8 +51,7 @@ impl LogQuery {
         };
         let is_in_range = self.since.is_none_or(|since| line.at >= since)
             && self.until.is_none_or(|until| line.at <= until);
-        let has_text =
-            || self.text.is_empty() || line.line.to_lowercase().contains(&self.text.to_lowercase());
+        let has_text = || self.text.is_empty() || search::contains(&line.line, &self.text);
         is_selected && is_in_range && has_text()
     }
 }
