@@ -27,6 +27,9 @@ pub struct Arguments {
     /// Follow log output
     #[arg(short, long)]
     follow: bool,
+    /// Show only lines with this text, ignoring case and colors; not a regular expression
+    #[arg(long, value_name = "TEXT")]
+    grep: Option<String>,
     /// Do not map ids to names
     #[arg(long)]
     no_resolve: bool,
@@ -48,6 +51,9 @@ pub struct Arguments {
     /// Show timestamps
     #[arg(short, long)]
     timestamps: bool,
+    /// Show output before a timestamp, or a duration such as `10m` ago
+    #[arg(long, value_name = "TIME", conflicts_with = "follow")]
+    until: Option<String>,
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
@@ -63,8 +69,13 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
             route = route.with(key, "1");
         }
     }
-    if let Some(since) = &arguments.since {
-        route = route.with("since", parse_timestamp(since, context.console.now())?);
+    for (key, time) in [("since", &arguments.since), ("until", &arguments.until)] {
+        if let Some(time) = time {
+            route = route.with(key, parse_timestamp(time, context.console.now())?);
+        }
+    }
+    if let Some(text) = &arguments.grep {
+        route = route.with("text", text);
     }
     let mut lines = context.engine.get_stream(route).await?;
     if has_terminal {
