@@ -81,6 +81,26 @@ paths:
           description: The lines; in frames unless the container has a terminal.
           content: {application/vnd.docker.multiplexed-stream: {}, application/vnd.docker.raw-stream: {}}
 
+  /drover/stacks/{name}/logs:
+    get:
+      operationId: getStackLogs
+      summary: Read the logs of all tasks of a stack
+      x-drover-extension: true
+      parameters:
+        - {$ref: '#/components/parameters/stdout'}
+        - {$ref: '#/components/parameters/stderr'}
+        - {$ref: '#/components/parameters/follow'}
+        - {$ref: '#/components/parameters/since'}
+        - {$ref: '#/components/parameters/until'}
+        - {$ref: '#/components/parameters/tail'}
+        - {$ref: '#/components/parameters/timestamps'}
+        - {$ref: '#/components/parameters/details'}
+        - {$ref: '#/components/parameters/text'}
+      responses:
+        '200':
+          description: The lines, in frames.
+          content: {application/vnd.docker.multiplexed-stream: {}, application/vnd.docker.raw-stream: {}}
+
   /drover/services/{id}/registry-auth:
     post:
       operationId: renewRegistryAuth

@@ -1,4 +1,4 @@
-//! Routes for logs of services and tasks, from all nodes.
+//! Routes for logs of stacks, services and tasks, from all nodes.
 
 mod tail;
 
@@ -25,11 +25,19 @@ use crate::request::{App, Name, Query, RouteResult, Version};
 use crate::respond;
 
 pub(super) fn routes() -> Routes {
-    Routes::default().get(Permission::Read(Content::Public), "/services/{id}/logs", of_service).get(
-        Permission::Read(Content::Public),
-        "/tasks/{id}/logs",
-        of_task,
-    )
+    Routes::default()
+        .get(Permission::Read(Content::Public), "/drover/stacks/{name}/logs", of_stack)
+        .get(Permission::Read(Content::Public), "/services/{id}/logs", of_service)
+        .get(Permission::Read(Content::Public), "/tasks/{id}/logs", of_task)
+}
+
+async fn of_stack(app: App, Name(name): Name, query: Query, version: Version) -> RouteResult {
+    let control = app.control()?;
+    let view = control.linearizable_view().await?;
+    if view.services_of_stack(&name).next().is_none() {
+        return Err(ApiError::not_found(format!("stack {name} not found")));
+    }
+    logs(&app, &control, LogSource::Stack(name), &query, version)
 }
 
 async fn of_service(app: App, Name(id): Name, query: Query, version: Version) -> RouteResult {
@@ -49,8 +57,9 @@ async fn of_task(app: App, Name(id): Name, query: Query, version: Version) -> Ro
 }
 
 /// The source of the logs, and whether it has a terminal.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 enum LogSource {
+    Stack(String),
     Service { service: ServiceId, tty: bool },
     Task { task: TaskId, tty: bool },
 }
@@ -67,7 +76,10 @@ fn logs(app: &App, control: &Control, source: LogSource, query: &Query, version:
     let mut request = parse_logs_request(query)?;
     // What was written before some time is complete.
     request.follow &= request.until.is_none();
-    let (LogSource::Service { tty, .. } | LogSource::Task { tty, .. }) = source;
+    let tty = match source {
+        LogSource::Stack(_) => false,
+        LogSource::Service { tty, .. } | LogSource::Task { tty, .. } => tty,
+    };
     let line_format =
         LineFormat { frames: !tty, timestamps: query.flag("timestamps"), details: query.flag("details") };
     let content_type = respond::output_type(tty, version);
@@ -77,7 +89,7 @@ fn logs(app: &App, control: &Control, source: LogSource, query: &Query, version:
         source,
         request,
         line_format,
-        has_started: false,
+        view_index: None,
         details_by_task: BTreeMap::new(),
         lines: SelectAll::new(),
     };
@@ -118,7 +130,8 @@ struct LogReader {
     source: LogSource,
     request: LogsRequest,
     line_format: LineFormat,
-    has_started: bool,
+    /// The index of the last view that was searched for new tasks.
+    view_index: Option<u64>,
     /// The tasks that are read, with the details for their lines. Removed tasks are kept.
     details_by_task: BTreeMap<TaskId, String>,
     lines: SelectAll<BoxStream<'static, LogLine>>,
@@ -156,6 +169,7 @@ fn is_error_without_container(view: &View, line: &LogLine) -> bool {
 impl LogReader {
     fn source_exists(&self, view: &View) -> bool {
         match self.source {
+            LogSource::Stack(ref name) => view.services_of_stack(name).next().is_some(),
             LogSource::Service { service, .. } => view.service(service).is_some(),
             LogSource::Task { task, .. } => {
                 view.task(task).is_some_and(|task| !task.status.state.is_terminal())
@@ -164,14 +178,20 @@ impl LogReader {
     }
 
     fn read_new_tasks(&mut self, view: &View) {
+        let previous_index = self.view_index.replace(view.index());
+        if previous_index == self.view_index {
+            return;
+        }
         let has_output = |task: &Task| task.node.is_some() && task.status.state >= TaskState::Ready;
         let tasks: Vec<&Arc<Task>> = match self.source {
+            LogSource::Stack(ref name) => {
+                view.services_of_stack(name).flat_map(|service| view.tasks_of_service(service.id)).collect()
+            }
             LogSource::Service { service, .. } => view.tasks_of_service(service).collect(),
             LogSource::Task { task, .. } => view.task(task).into_iter().collect(),
         };
         // Tasks that are created later are read from their beginning.
-        let tail = if self.has_started { None } else { self.request.tail };
-        self.has_started = true;
+        let tail = self.request.tail.filter(|_| previous_index.is_none());
         let mut new_tasks = Vec::new();
         for task in tasks.into_iter().filter(|task| has_output(task)) {
             self.details_by_task.entry(task.id).or_insert_with(|| {
@@ -207,7 +227,8 @@ fn by_slot(view: &View, mut tasks: Vec<&Arc<Task>>) -> Vec<Vec<Arc<Task>>> {
     tasks.sort_by_key(|task| Reverse(task.meta.created_at));
     let mut slots: BTreeMap<_, Vec<Arc<Task>>> = BTreeMap::new();
     for task in tasks {
-        slots.entry((task.slot, task.node.filter(|_| !has_slots(task)))).or_default().push(Arc::clone(task));
+        let node = task.node.filter(|_| !has_slots(task));
+        slots.entry((task.service, task.slot, node)).or_default().push(Arc::clone(task));
     }
     slots.into_values().collect()
 }
