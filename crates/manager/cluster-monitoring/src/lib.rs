@@ -7,6 +7,7 @@
 //!
 //! Every manager has all of this from its own copy of the log.
 
+mod activity;
 mod changes;
 mod event;
 mod event_log;
@@ -16,6 +17,7 @@ mod metrics;
 mod problem_event;
 mod problem_metrics;
 
+pub use activity::activity;
 pub use changes::{changes, snapshot};
 pub use event_log::{EventLog, EventSubscription};
 pub use history::StateHistory;
