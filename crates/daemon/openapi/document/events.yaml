@@ -21,6 +21,18 @@ paths:
             application/x-ndjson: {schema: {$ref: '#/components/schemas/Event'}}
             application/json-seq: {schema: {$ref: '#/components/schemas/Event'}}
 
+  /drover/activity:
+    get:
+      operationId: listActivity
+      summary: List the latest changes of the cluster
+      x-drover-extension: true
+      parameters:
+        - {name: limit, in: query, schema: {type: integer}, description: The number of changes; by default and at most 1000.}
+      responses:
+        '200':
+          description: Events, oldest first. Those of a revision also have the attributes `revision` and `user`.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/Event'}}}}
+
   /drover/audit:
     get:
       operationId: listAuditRecords
@@ -28,6 +40,7 @@ paths:
       x-drover-extension: true
       parameters:
         - {$ref: '#/components/parameters/since'}
+        - {name: limit, in: query, schema: {type: integer}, description: Only this many of the latest records of each host.}
       responses:
         '200':
           description: The records, oldest first.

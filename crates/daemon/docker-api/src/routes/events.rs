@@ -1,4 +1,4 @@
-//! The route for events of this host and of the cluster.
+//! The routes for events of this host and of the cluster.
 
 use std::sync::Arc;
 
@@ -10,6 +10,7 @@ use image_reference::familiar_name;
 
 use super::cluster_events;
 use super::route_table::Routes;
+use crate::ApiError;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Query, RouteResult, Version};
 use crate::respond;
@@ -33,9 +34,26 @@ const FILTERS: [&str; 14] = [
     "secret",
     "config",
 ];
+/// The number of changes in a response.
+const ACTIVITY_MAX: usize = 1000;
 
 pub(super) fn routes() -> Routes {
-    Routes::default().get(Permission::Read(Content::Events), "/events", events)
+    Routes::default().get(Permission::Read(Content::Events), "/events", events).get(
+        Permission::Read(Content::Shared),
+        "/drover/activity",
+        activity,
+    )
+}
+
+async fn activity(app: App, query: Query) -> RouteResult {
+    let limit = query.number("limit")?.unwrap_or(ACTIVITY_MAX);
+    if limit > ACTIVITY_MAX {
+        return Err(ApiError::bad_request(format!("the limit is at most {ACTIVITY_MAX}")));
+    }
+    let view = app.control()?.linearizable_view().await?;
+    let (events, _following) =
+        cluster_events::subscribe(&*app.backend, Some(json::Time::from_nanoseconds(1)));
+    Ok(respond::ok(&cluster_monitoring::activity(&events, view.revisions(), limit)))
 }
 
 async fn events(app: App, query: Query, Version(version): Version) -> RouteResult {

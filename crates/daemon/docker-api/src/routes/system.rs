@@ -55,7 +55,9 @@ pub(crate) fn swarm_header(membership: &Membership) -> String {
 }
 
 async fn audit(app: App, query: Query) -> RouteResult {
-    Ok(respond::ok(&app.backend.audit_records(query.time("since")?).await?))
+    let limit = query.number("limit")?.unwrap_or(usize::MAX);
+    let mut records = app.backend.audit_records(query.time("since")?).await?;
+    Ok(respond::ok(&records.split_off(records.len().saturating_sub(limit))))
 }
 
 async fn version(app: App) -> Response {
