@@ -10,8 +10,8 @@ use vt100::{Color, Parser};
 
 /// The limit of rows and columns.
 const SIZE_MAX: u16 = 500;
-/// The number of lines above the screen that can be scrolled back to.
-const SCROLLBACK_LINES: usize = 1000;
+/// The number of lines above the screen in one update. The web interface keeps as many, so that its scrollback has no gaps.
+const SCROLLBACK_LINES: usize = 2000;
 
 /// The size of a terminal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,10 +27,14 @@ pub struct ScreenSize {
 pub struct ScreenUpdate {
     pub rows: u16,
     pub lines: Vec<ScreenLine>,
+    /// The lines that have left the screen at its top, oldest first. The client keeps them.
+    pub scrollback: Vec<Vec<TextSpan>>,
     /// The row and the column of the cursor; absent while it is hidden.
     pub cursor: Option<(u16, u16)>,
     /// The cursor keys send other sequences, as some programs request (DECCKM).
     pub application_cursor: bool,
+    /// The program distinguishes pasted from typed text.
+    pub bracketed_paste: bool,
 }
 
 /// A line of the screen.
@@ -57,6 +61,9 @@ pub struct TextSpan {
     pub underline: bool,
     #[serde(skip_serializing_if = "is_false")]
     pub inverse: bool,
+    /// The text is one character, which takes two columns.
+    #[serde(skip_serializing_if = "is_false")]
+    pub wide: bool,
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
@@ -79,7 +86,6 @@ impl TerminalScreen {
 
     /// Processes output of a program.
     pub fn process(&mut self, output: &[u8]) {
-        self.parser.screen_mut().set_scrollback(0);
         self.parser.process(output);
     }
 
@@ -89,14 +95,20 @@ impl TerminalScreen {
         self.displayed.clear();
     }
 
-    /// Scrolls back by lines, or forward if the number is negative.
-    pub fn scroll(&mut self, lines: i32) {
-        let position = self.parser.screen().scrollback() as i64 + i64::from(lines);
-        self.parser.screen_mut().set_scrollback(usize::try_from(position).unwrap_or(0));
+    fn take_scrollback(&mut self) -> Vec<Vec<TextSpan>> {
+        let screen = self.parser.screen_mut();
+        let mut lines = Vec::new();
+        for offset in (1..=screen.scrollback_len()).rev() {
+            screen.set_scrollback(offset);
+            lines.push(spans(screen, 0, screen.size().1.get()));
+        }
+        screen.clear_scrollback();
+        lines
     }
 
     /// Returns what has changed since the last call.
     pub fn update(&mut self) -> ScreenUpdate {
+        let scrollback = self.take_scrollback();
         let screen = self.parser.screen();
         let (rows, columns) = screen.size();
         let (rows, columns) = (rows.get(), columns.get());
@@ -110,12 +122,14 @@ impl TerminalScreen {
                 lines.push(ScreenLine { row, spans });
             }
         }
-        let is_visible = !screen.hide_cursor() && screen.scrollback() == 0;
+        let is_visible = !screen.hide_cursor();
         ScreenUpdate {
             rows,
             lines,
+            scrollback,
             cursor: is_visible.then(|| screen.cursor_position()),
             application_cursor: screen.application_cursor(),
+            bracketed_paste: screen.bracketed_paste(),
         }
     }
 }
@@ -140,10 +154,11 @@ fn spans(screen: &vt100::Screen, row: u16, columns: u16) -> Vec<TextSpan> {
             bold: cell.bold(),
             underline: cell.underline(),
             inverse: cell.inverse(),
+            wide: cell.is_wide(),
         };
         let text = if cell.has_contents() { cell.contents() } else { " " };
         match spans.last_mut() {
-            Some(last) if (TextSpan { text: String::new(), ..last.clone() }) == span => {
+            Some(last) if !span.wide && (TextSpan { text: String::new(), ..last.clone() }) == span => {
                 last.text.push_str(text)
             }
             _ => spans.push(TextSpan { text: text.to_owned(), ..span }),
@@ -202,18 +217,16 @@ mod tests {
     }
 
     #[test]
-    fn former_lines_can_be_scrolled_back_to() {
+    fn lines_that_leave_the_screen_are_returned_once_up_to_a_limit() {
         let mut screen = screen();
+
         screen.process(b"1\r\n2\r\n3\r\n4\r\n5");
-        screen.update();
+        let (first, second) = (screen.update(), screen.update());
+        screen.process(&b"\r\n".repeat(2 * SCROLLBACK_LINES));
 
-        screen.scroll(2);
-        let scrolled = screen.update();
-        screen.scroll(-9);
-
-        assert_eq!(text(&scrolled)[0], (0, "1".to_owned()));
-        assert_eq!(scrolled.cursor, None);
-        assert_eq!(text(&screen.update())[0], (0, "3".to_owned()));
+        assert_eq!(first.scrollback.iter().map(|spans| &spans[0].text).collect::<Vec<_>>(), ["1", "2"]);
+        assert_eq!(text(&first)[0], (0, "3".to_owned()));
+        assert_eq!((second.scrollback.len(), screen.update().scrollback.len()), (0, SCROLLBACK_LINES));
     }
 
     #[test]

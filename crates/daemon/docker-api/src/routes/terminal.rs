@@ -36,8 +36,6 @@ enum ClientMessage {
     /// Text that was typed, or sequences of special keys.
     Input(String),
     Resize(ScreenSize),
-    /// Scrolls back by lines, or forward if the number is negative.
-    Scroll(i32),
 }
 
 async fn terminal(app: App, Name(id): Name, query: Query, websocket: WebSocketRequest) -> RouteResult {
@@ -116,7 +114,6 @@ impl TerminalConnection {
                         // A process that has ended reads nothing.
                         ClientMessage::Input(text) => drop(input.write_all(text.as_bytes()).await),
                         ClientMessage::Resize(size) => self.resize(size).await,
-                        ClientMessage::Scroll(lines) => self.screen.scroll(lines),
                     }
                     display_at.get_or_insert_with(Instant::now);
                 }
