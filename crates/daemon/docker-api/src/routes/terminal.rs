@@ -21,6 +21,8 @@ const SHELL: &str = "if command -v bash >/dev/null 2>&1; then exec bash; else ex
 /// Output within this time is displayed at once.
 const FRAME: Duration = Duration::from_millis(20);
 const BUFFER_BYTES: usize = 64 << 10;
+/// The client waits while the process has this much input to read.
+const TYPED_BYTES_MAX: usize = 1 << 20;
 /// The time that a client gets to close the connection.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The size until the client has sent its own.
@@ -81,6 +83,7 @@ impl TerminalConnection {
         let (mut output, mut input) = tokio::io::split(process);
         let mut session = Box::pin(session.run(session_end));
         let (mut buffer, mut has_ended) = (vec![0; BUFFER_BYTES], false);
+        let mut typed = Vec::new();
         // The time at which changes are displayed; `None` if there are none.
         let mut display_at: Option<Instant> = None;
         loop {
@@ -106,13 +109,16 @@ impl TerminalConnection {
                     display_at = None;
                     self.display().await?;
                 }
-                message = self.socket.recv() => {
+                // A process that has ended reads nothing.
+                written = input.write(&typed), if !typed.is_empty() => {
+                    typed.drain(..written.unwrap_or(typed.len()));
+                }
+                message = self.socket.recv(), if typed.len() < TYPED_BYTES_MAX => {
                     let Some(message) = message.transpose()? else { return Ok(()) };
                     let Message::Text(text) = message else { continue };
                     let Ok(message) = serde_json::from_str(&text) else { continue };
                     match message {
-                        // A process that has ended reads nothing.
-                        ClientMessage::Input(text) => drop(input.write_all(text.as_bytes()).await),
+                        ClientMessage::Input(text) => typed.extend_from_slice(text.as_bytes()),
                         ClientMessage::Resize(size) => self.resize(size).await,
                     }
                     display_at.get_or_insert_with(Instant::now);
