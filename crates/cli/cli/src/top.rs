@@ -11,7 +11,9 @@ const SHELL: &str = "if command -v bash >/dev/null 2>&1; then exec bash; else ex
 
 pub(crate) async fn run(context: &mut Context) -> Result<()> {
     if !context.console.is_terminal() {
-        bail!("drover top needs a terminal; for scripts, there are `drover stats` and GET /metrics");
+        bail!(
+            "drover top needs a terminal; for scripts, there are `drover why`, `drover stats` and GET /metrics"
+        );
     }
     let mut state = TopState::default();
     while let Exit::Exec { task, name } = top::run(&context.engine, &mut state).await? {
@@ -23,10 +25,8 @@ pub(crate) async fn run(context: &mut Context) -> Result<()> {
 
 /// Runs `drover exec` in a process of its own, whose input ends with it.
 async fn open_shell(context: &Context, task: &str) -> Result<()> {
-    let program = std::env::current_exe().context("find this program")?;
-    let host = context.engine.host().to_string();
-    let mut command = tokio::process::Command::new(program);
-    command.args(["--host", &host, "exec", "--interactive", "--tty", task, "sh", "-c", SHELL]);
+    let mut command = top::drover_command(&context.engine);
+    command.args(["exec", "--interactive", "--tty", task, "sh", "-c", SHELL]);
     let status = command.stdin(Stdio::inherit()).status().await.context("run drover exec")?;
     if !status.success() {
         // The message would be gone with the next drawing.

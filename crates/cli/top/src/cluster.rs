@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use engine_json::RouteSummary;
 use extension_json::{NodeEntry, ServiceEntry, TaskEntry, UsagePoint, UsageReport, WatchEvent};
+use problem::ProblemList;
 
 /// The cluster state and the current resource usage.
 #[derive(Debug, Default)]
@@ -13,15 +15,35 @@ pub(crate) struct Cluster {
     pub tasks: BTreeMap<String, TaskEntry>,
     /// By the ids of nodes and tasks.
     pub usage: BTreeMap<String, UsagePoint>,
+    /// Absent if the release of the manager reports none.
+    pub problems: Option<ProblemList>,
+    pub routes: Vec<RouteSummary>,
+    /// The manager's time of the last message, in milliseconds since 1970-01-01 UTC.
+    pub time: i64,
+    /// The reason why no messages arrive.
+    pub interruption: Option<String>,
 }
 
 impl Cluster {
     pub fn apply(&mut self, event: WatchEvent) {
-        let WatchEvent { time: _, is_snapshot, leader, applied_version: _, nodes, services, tasks, removed } =
-            event;
+        let WatchEvent {
+            time,
+            is_snapshot,
+            leader,
+            applied_version: _,
+            nodes,
+            services,
+            tasks,
+            removed,
+            problems,
+        } = event;
         if is_snapshot {
-            *self = Self { usage: std::mem::take(&mut self.usage), ..Self::default() };
+            let Self { usage, routes, .. } = std::mem::take(self);
+            *self = Self { usage, routes, ..Self::default() };
         }
+        self.time = time;
+        self.interruption = None;
+        self.problems = problems.or(self.problems.take());
         if let Some(leader) = leader {
             self.leader = leader;
         }
@@ -37,6 +59,12 @@ impl Cluster {
 
     pub fn apply_usage(&mut self, report: UsageReport) {
         self.usage = report.objects.into_iter().map(|object| (object.id, object.usage)).collect();
+    }
+
+    /// Returns the reason why the state may be outdated.
+    pub fn staleness(&self) -> Option<&str> {
+        let is_quorum_lost = self.problems.as_ref().is_some_and(|list| list.is_quorum_lost);
+        self.interruption.as_deref().or(is_quorum_lost.then_some("the managers have no quorum"))
     }
 
     /// Returns the tasks that run, will run or are about to stop.

@@ -3,25 +3,25 @@
 use std::io::{self, Stdout};
 use std::time::Duration;
 
-use client::{EngineClient, ResponseStream, Route};
+use client::{EngineClient, Route};
 use crossterm::event::{Event, EventStream, KeyEventKind};
 use crossterm::execute;
 use crossterm::terminal::{EnterAlternateScreen, LeaveAlternateScreen, disable_raw_mode, enable_raw_mode};
-use extension_json::{UsageReport, WatchEvent};
-use futures_util::StreamExt;
+use futures_util::stream::{self, StreamExt};
+use jiff::tz::TimeZone;
+use jiff::{Timestamp, ZonedDateTime};
 use ratatui::Terminal;
 use ratatui::backend::CrosstermBackend;
-use tokio::sync::mpsc;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-use crate::input::{Command, Overlay, TopState};
-use crate::requests::{LogReader, explain, scale};
+use crate::input::Command;
+use crate::list::List;
+use crate::log;
+use crate::pager::Pager;
+use crate::requests::{self, Updates};
 use crate::screen::draw;
+use crate::state::{TopState, Update};
 
-/// The interval between readings of resource usage.
-const USAGE_INTERVAL: Duration = Duration::from_secs(2);
-const RECONNECT_BACKOFF: Duration = Duration::from_secs(1);
 /// The minimum time between two drawings.
 const FRAME: Duration = Duration::from_millis(50);
 
@@ -48,9 +48,11 @@ pub enum Exit {
 /// Shows the interface until the user leaves it.
 pub async fn run(engine: &EngineClient, state: &mut TopState) -> Result<Exit, Error> {
     // Reports a daemon without a cluster before the screen changes.
-    let watch = engine.get_stream(Route::new("/drover/watch")).await?;
+    let events = engine.get_stream(Route::new(requests::WATCH_PATH)).await?;
+    state.cluster.interruption = Some("connecting".to_owned());
+    let cluster = stream::select(requests::watch(engine, events), requests::usage(engine)).boxed_local();
     let mut screen = Screen::open()?;
-    let mut top = Top { engine, state, watch: Some(watch), log: None };
+    let mut top = Top { engine, state, zone: TimeZone::system(), cluster, routes: None, request: None };
     top.run(&mut screen.terminal).await
 }
 
@@ -79,117 +81,96 @@ impl Drop for Screen {
 struct Top<'t> {
     engine: &'t EngineClient,
     state: &'t mut TopState,
-    /// `None` while the connection is interrupted.
-    watch: Option<ResponseStream>,
-    log: Option<LogReader>,
+    zone: TimeZone,
+    cluster: Updates<'t>,
+    /// Present while the routes are shown.
+    routes: Option<Updates<'t>>,
+    /// What the last key has asked for.
+    request: Option<Updates<'t>>,
 }
 
 impl Top<'_> {
     async fn run(&mut self, terminal: &mut Terminal<CrosstermBackend<Stdout>>) -> Result<Exit, Error> {
         let mut keys = EventStream::new();
-        let (mut reconnect_at, mut draw_at) = (Instant::now(), Some(Instant::now()));
-        let (sender, mut reports) = mpsc::channel(1);
-        // Ends when this is dropped.
-        let mut polling = JoinSet::new();
-        polling.spawn(poll_usage(self.engine.clone(), sender));
+        let (mut is_drawn, mut draw_at) = (false, Instant::now() + FRAME);
         loop {
-            let engine = self.engine;
-            let due = async {
-                match draw_at {
-                    Some(at) => sleep_until(at).await,
-                    None => std::future::pending().await,
-                }
-            };
+            self.poll_routes_if_shown();
             tokio::select! {
                 event = keys.next() => match event {
                     Some(Ok(Event::Key(key))) if key.kind != KeyEventKind::Release => {
-                        if let Some(command) = self.state.handle(key)
-                            && let Some(exit) = self.execute(command).await
-                        {
+                        if let Some(exit) = self.state.handle(key).and_then(|command| self.execute(command)) {
                             return Ok(exit);
                         }
+                        draw_at = draw_at.min(Instant::now() + FRAME);
                     }
                     Some(Ok(_)) => {}
                     Some(Err(error)) => return Err(error.into()),
                     None => return Ok(Exit::Quit),
                 },
-                event = next_event(self.watch.as_mut()) => match event {
-                    Some(event) => self.state.cluster.apply(event),
-                    None => {
-                        self.watch = None;
-                        reconnect_at = Instant::now() + RECONNECT_BACKOFF;
-                        "the connection was interrupted".clone_into(&mut self.state.message);
-                    }
-                },
-                () = sleep_until(reconnect_at), if self.watch.is_none() => {
-                    reconnect_at = Instant::now() + RECONNECT_BACKOFF;
-                    self.watch = engine.get_stream(Route::new("/drover/watch")).await.ok();
-                }
-                Some(report) = reports.recv() => self.state.cluster.apply_usage(report),
-                lines = next_lines(self.log.as_mut()) => match lines {
-                    Some(lines) => lines.into_iter().for_each(|line| self.state.add_log_line(line)),
-                    None => self.log = None,
-                },
-                () = due => {
-                    terminal.draw(|frame| draw(frame, self.state))?;
-                    draw_at = None;
+                Some(update) = self.cluster.next() => self.state.update(update, &self.zone),
+                Some(update) = next(&mut self.routes) => self.state.update(update, &self.zone),
+                Some(update) = next(&mut self.request) => self.state.update(update, &self.zone),
+                () = sleep_until(draw_at), if !is_drawn => {
+                    let start = Instant::now();
+                    terminal.draw(|frame| draw(frame, self.state, &self.zone))?;
+                    // In a large cluster, most of the time is left for reading its changes.
+                    (is_drawn, draw_at) = (true, start + FRAME.max(4 * start.elapsed()));
                     continue;
                 }
             }
-            draw_at = draw_at.or(Some(Instant::now() + FRAME));
+            is_drawn = false;
         }
     }
 
-    /// Executes a command. Errors are shown in the last line.
-    async fn execute(&mut self, command: Command) -> Option<Exit> {
-        let result = match command {
+    fn poll_routes_if_shown(&mut self) {
+        if self.state.page.list != List::Routes {
+            self.routes = None;
+        } else if self.routes.is_none() {
+            self.state.cluster.routes.clear();
+            self.state.routes_error = Some("Loading…".to_owned());
+            self.routes = Some(requests::routes(self.engine));
+        }
+    }
+
+    fn execute(&mut self, command: Command) -> Option<Exit> {
+        let engine = self.engine;
+        self.request = match command {
             Command::Quit => return Some(Exit::Quit),
             Command::Exec { task, name } => return Some(Exit::Exec { task, name }),
-            Command::CloseLog => {
-                self.log = None;
-                Ok(())
+            Command::Cancel => None,
+            Command::ReadLog { path, name } => {
+                let now = ZonedDateTime::new(Timestamp::now(), self.zone.clone());
+                self.state.pager =
+                    Some(Pager::log(format!("Log of {name}, times in {}", now.strftime("%Z"))));
+                Some(log::follow(engine, path))
             }
-            Command::ReadLog { path } => {
-                LogReader::open(self.engine, &path).await.map(|reader| self.log = Some(reader))
+            Command::Show(action) => {
+                self.state.pager = Some(Pager::text(action.command_line(), "Loading…"));
+                Some(once(async move { Update::Output(action.clone(), action.run(engine).await) }))
             }
-            Command::Explain { service, name } => explain(self.engine, &service)
-                .await
-                .map(|text| self.state.overlay = Overlay::Text { title: name, text }),
-            Command::Scale { service, replicas } => scale(self.engine, &service, replicas).await,
+            Command::ForecastDrain(action) => {
+                self.state.pager = Some(Pager::text("Forecast", "Loading…"));
+                Some(once(async move {
+                    Update::Forecast(action.clone(), requests::drain_forecast(engine, &action.id).await)
+                }))
+            }
+            Command::Change(action) => {
+                Some(once(async move { Update::Changed(action.clone(), action.run(engine).await) }))
+            }
         };
-        if let Err(error) = result {
-            self.state.overlay = Overlay::None;
-            self.state.message = error.to_string();
-        }
         None
     }
 }
 
-/// Reads resource usage until the receiver is dropped.
-async fn poll_usage(engine: EngineClient, reports: mpsc::Sender<UsageReport>) {
-    loop {
-        let response = engine.get_raw(Route::new("/drover/usage")).await;
-        let report = response.ok().and_then(|response| serde_json::from_slice(&response).ok());
-        if let Some(report) = report
-            && reports.send(report).await.is_err()
-        {
-            return;
-        }
-        tokio::time::sleep(USAGE_INTERVAL).await;
-    }
+fn once<'e>(request: impl Future<Output = Update> + 'e) -> Updates<'e> {
+    stream::once(request).boxed_local()
 }
 
-/// Returns the next change of the cluster state; `None` if the stream has ended.
-async fn next_event(watch: Option<&mut ResponseStream>) -> Option<WatchEvent> {
-    match watch {
-        Some(watch) => watch.next_json().await.ok().flatten(),
-        None => std::future::pending().await,
+/// Returns the next update of a stream, and removes the stream at its end.
+async fn next(updates: &mut Option<Updates<'_>>) -> Option<Update> {
+    let update = updates.as_mut()?.next().await;
+    if update.is_none() {
+        *updates = None;
     }
-}
-
-async fn next_lines(log: Option<&mut LogReader>) -> Option<Vec<String>> {
-    match log {
-        Some(log) => log.next().await.ok().flatten(),
-        None => std::future::pending().await,
-    }
+    update
 }

@@ -1,185 +1,288 @@
 //! Drawing.
 
-use std::collections::VecDeque;
-
+use format::escape;
+use jiff::tz::TimeZone;
+use jiff::{Timestamp, ZonedDateTime};
 use ratatui::Frame;
-use ratatui::layout::{Constraint, Flex, Layout, Rect};
-use ratatui::style::{Color, Modifier, Style, Stylize};
-use ratatui::text::{Line, Span};
-use ratatui::widgets::{Block, Cell, Clear, Paragraph, Row, Table, TableState, Wrap};
+use ratatui::layout::{Constraint, Layout};
+use ratatui::style::{Color, Style, Stylize};
+use ratatui::text::{Line, Span, Text};
 
-use crate::input::{Overlay, TopState};
-use crate::table::{List, Tone};
+use crate::cluster::Cluster;
+use crate::layout::{self, SPACING, shorten_end, shorten_middle};
+use crate::list::{Content, List};
+use crate::pager::{Pager, wrap};
+use crate::rows::severity_tone;
+use crate::state::{Prompt, TopState};
+use crate::table::{Row, Tone};
 
-const HELP: &str = "\
-1 2 3, Tab   nodes, services, tasks
-↑ ↓          select
-Enter        tasks of a node or a service
-Esc          back, or clear the filter
-/            filter
-s, r         sort by the next column, reverse
-l            follow the log
-e            open a shell in a task
-c            change the number of replicas
-w            why a service is incomplete
-q            quit";
+/// The number of problems above the other lists.
+const PROBLEMS_SHOWN: usize = 3;
+
+type Lines = Vec<Line<'static>>;
 
 /// Draws the interface.
-pub(crate) fn draw(frame: &mut Frame<'_>, state: &TopState) {
-    let [head, body, foot] =
-        Layout::vertical([Constraint::Length(1), Constraint::Min(1), Constraint::Length(1)])
+pub(crate) fn draw(frame: &mut Frame<'_>, state: &mut TopState, zone: &TimeZone) {
+    let width = usize::from(frame.area().width);
+    let mut head = vec![tabs(state.page.list, width), status(&state.cluster, zone, width)];
+    if state.pager.is_none() && state.page.list != List::Problems {
+        head.extend(first_problems(&state.cluster, width));
+    }
+    let head_height = u16::try_from(head.len() + 1).unwrap_or(u16::MAX);
+    let [head_area, body_area, foot_area] =
+        Layout::vertical([Constraint::Length(head_height), Constraint::Fill(1), Constraint::Length(1)])
             .areas(frame.area());
-    frame.render_widget(head_line(state), head);
-    if let Overlay::Log { title, lines, scrolled_back } = &state.overlay {
-        draw_log(frame, body, (title, lines, *scrolled_back));
-    } else {
-        draw_table(frame, body, state);
-    }
-    frame.render_widget(foot_line(state), foot);
-    match &state.overlay {
-        Overlay::Help => draw_popup(frame, "Keys", HELP),
-        Overlay::Text { title, text } => draw_popup(frame, title, text),
-        Overlay::None | Overlay::Filter | Overlay::Scale { .. } | Overlay::Log { .. } => {}
-    }
+    // The first row has the title or the headings.
+    let height = usize::from(body_area.height.saturating_sub(1));
+    let body = match (&mut state.pager, &state.routes_error) {
+        (Some(pager), _) => paged(pager, width, height),
+        (None, Some(error)) if state.page.list == List::Routes => wrap(&escape::field(error).into(), width),
+        (None, _) => table(state, width, height),
+    };
+    frame.render_widget(Text::from(head), head_area);
+    frame.render_widget(Text::from(body), body_area);
+    frame.render_widget(foot(state, width), foot_area);
 }
 
-fn head_line(state: &TopState) -> Line<'_> {
-    let mut spans = vec![" drover ".bold(), Span::raw(" ")];
-    for (index, list) in List::ALL.into_iter().enumerate() {
-        let text = format!(" {} {} ", index + 1, list.name());
-        let style = if list == state.list { Modifier::REVERSED } else { Modifier::empty() };
-        spans.push(Span::styled(text, Style::new().add_modifier(style)));
-    }
-    let cluster = &state.cluster;
-    let counts = [(cluster.nodes.len(), "nodes"), (cluster.services.len(), "services")];
-    let counts = counts.map(|(count, noun)| format!("{count} {noun}"));
-    let tasks = cluster.live_tasks().count();
-    spans.push(Span::raw(format!("  {}, {tasks} tasks", counts.join(", "))));
-    Line::from(spans)
+fn line(text: &str, width: usize) -> Line<'static> {
+    shorten_end(&escape::field(text), width).into()
 }
 
-fn foot_line(state: &TopState) -> Line<'_> {
-    match &state.overlay {
-        Overlay::Filter => Line::from(format!(" filter: {}▏", state.selection.filter)),
-        Overlay::Scale { name, input, .. } => Line::from(format!(" replicas of {name}: {input}▏")),
-        Overlay::Log { scrolled_back: 0, .. } => Line::from(" following · ↑ ↓ scroll · q close".dim()),
-        Overlay::Log { scrolled_back, .. } => {
-            Line::from(format!(" {scrolled_back} lines back · End follows · q close").dim())
+fn tabs(current: List, width: usize) -> Line<'static> {
+    let tab = |list: List| {
+        let tab = Span::raw(format!(" {} {} ", list as usize, list.name()));
+        if list == current { tab.reversed() } else { tab }
+    };
+    let all: Line<'_> = std::iter::once("drover ".bold()).chain(List::ALL.map(tab)).collect();
+    if all.width() <= width { all } else { tab(current).into() }
+}
+
+/// Returns the line that says whether anything is wrong.
+fn status(cluster: &Cluster, zone: &TimeZone, width: usize) -> Line<'static> {
+    if let Some(reason) = cluster.staleness() {
+        let time = Timestamp::from_millisecond(cluster.time)
+            .ok()
+            .filter(|_| cluster.time > 0 && cluster.interruption.is_some());
+        let since =
+            time.map(|time| ZonedDateTime::new(time, zone.clone()).strftime(" since %H:%M:%S").to_string());
+        return line(&format!("NOT LIVE{}: {reason}", since.unwrap_or_default()), width).red().reversed();
+    }
+    let Some(list) = &cluster.problems else {
+        return line("The release of this manager does not report problems", width).yellow();
+    };
+    if !list.incomplete.is_empty() {
+        return line(&format!("The problems may be incomplete: {}", list.incomplete), width).yellow();
+    }
+    let counted = |count: usize, noun: &str| match count {
+        0 => format!("no {noun}s"),
+        1 => format!("1 {noun}"),
+        count => format!("{count} {noun}s"),
+    };
+    let counts = [
+        format::capitalized(&counted(list.problems.len() + list.omitted, "problem")),
+        counted(cluster.nodes.len(), "node"),
+        counted(cluster.services.len(), "service"),
+        counted(cluster.live_tasks().count(), "task"),
+    ];
+    let tone = list.problems.first().map_or(Tone::Good, |problem| severity_tone(problem.severity));
+    line(&counts.join(" · "), width).fg(color(tone)).bold()
+}
+
+fn first_problems(cluster: &Cluster, width: usize) -> impl Iterator<Item = Line<'static>> {
+    cluster.problems.iter().flat_map(|list| &list.problems).take(PROBLEMS_SHOWN).map(move |problem| {
+        let text = format!("{:<8}  {}: {}", problem.severity.as_str(), problem.object, problem.cause);
+        line(&text, width).fg(color(severity_tone(problem.severity)))
+    })
+}
+
+fn foot(state: &TopState, width: usize) -> Line<'static> {
+    let below = match state.pager.as_ref().map_or(0, Pager::rows_below) {
+        0 => String::new(),
+        rows => format!(" · {rows} more below"),
+    };
+    // The end of a prompt has the input.
+    let prompt = |text: String| Line::from(shorten_middle(&escape::field(&text), width)).bold();
+    let hint = |text: String| line(&text, width).dim();
+    match &state.prompt {
+        Prompt::Filter => prompt(format!("filter: {}▏", state.filter())),
+        Prompt::Replicas { action, input } => prompt(format!("{}={input}▏", action.command_line())),
+        Prompt::Confirmation(_) => prompt(format!("y run · n cancel{below}")),
+        Prompt::Running => prompt("Waiting for the manager…".to_owned()),
+        Prompt::None if !state.message.is_empty() => line(&state.message, width).yellow(),
+        Prompt::None if !state.filter().is_empty() => {
+            hint(format!("filter: {} · Esc clears it{below}", state.filter()))
         }
-        _ if !state.message.is_empty() => Line::from(format!(" {}", state.message).yellow()),
-        _ if !state.selection.filter.is_empty() => {
-            Line::from(format!(" filter: {} · Esc clears it", state.selection.filter).dim())
+        Prompt::None if state.pager.is_some() => {
+            hint(format!("q close · / filter · ↑ ↓ Home End scroll{below}"))
         }
-        _ => Line::from(" ? help · / filter · s sort · l log · e shell · c scale · w why · q quit".dim()),
+        Prompt::None => hint(format!("? help · q quit · {}", state.page.list.keys())),
     }
 }
 
-fn draw_table(frame: &mut Frame<'_>, area: Rect, state: &TopState) {
-    let rows = state.rows();
+fn paged(pager: &mut Pager, width: usize, height: usize) -> Lines {
+    pager.resize(width, height);
+    let mut rows = pager.visible_rows();
+    if rows.is_empty() {
+        rows.push(
+            line(if pager.filter().is_empty() { "No lines yet" } else { "No line matches" }, width).dim(),
+        );
+    }
+    rows.insert(0, line(&pager.title, width).bold());
+    rows
+}
+
+fn table(state: &TopState, width: usize, height: usize) -> Lines {
+    let (rows, columns, selection) = (state.rows(), state.page.list.columns(), &state.page.selection);
+    let mark = if selection.is_reversed { "▴" } else { "▾" };
+    let heading = |index: usize| {
+        format!("{}{}", columns[index].0, if selection.sort_column == Some(index) { mark } else { "" })
+    };
+    let needed = |index: usize| {
+        rows.iter()
+            .map(|row| layout::width(&row.cells[index].text))
+            .fold(layout::width(&heading(index)), usize::max)
+    };
+    let needed: Vec<usize> = (0..columns.len()).map(needed).collect();
+    let shown = layout::fit(columns, &needed, selection.sort_column, width);
     let selected = state.selected_index(&rows);
-    let headings = state.list.headings();
-    let is_number = |column: usize| rows.iter().any(|row| row.cells[column].number.is_some());
-    let width = |column: usize| {
-        let cells = rows.iter().map(|row| row.cells[column].text.chars().count());
-        // One more, for the mark of the sorted column.
-        let width = cells.max().unwrap_or(0).max(headings[column].chars().count() + 1);
-        Constraint::Length(u16::try_from(width.min(60)).unwrap_or(60))
+    let is_stale = state.cluster.staleness().is_some();
+    let row_line = |(position, row): (usize, &Row)| {
+        let span = |&(index, width): &(usize, usize)| {
+            let style = match index {
+                1 if !is_stale || row.tone == Tone::Bad => Style::new().fg(color(row.tone)),
+                _ if is_stale => Style::new().dim(),
+                _ => Style::new(),
+            };
+            Span::styled(cell(&row.cells[index].text, columns[index].1, width), style)
+        };
+        let line: Line<'_> = shown.iter().map(span).collect();
+        if position == selected { line.reversed() } else { line }
     };
-    let align = |column: usize, text: String| {
-        let line = Line::from(text);
-        Cell::from(if is_number(column) { line.right_aligned() } else { line })
+    let headings: Line<'_> =
+        shown.iter().map(|&(index, width)| cell(&heading(index), columns[index].1, width)).collect();
+    let visible = rows.iter().enumerate().skip((selected + 1).saturating_sub(height)).take(height);
+    std::iter::once(headings.bold()).chain(visible.map(row_line)).collect()
+}
+
+/// Returns a text in the width of its column, with the space before the next one.
+fn cell(text: &str, content: Content, width: usize) -> String {
+    let text = match content {
+        Content::Name => shorten_middle(text, width),
+        Content::Text => shorten_end(text, width),
+        Content::Word => text.to_owned(),
+        Content::Number => format!("{text:>width$}"),
     };
-    let mark = |column: usize| match (column == state.selection.sort_column, state.selection.is_reversed) {
-        (false, _) => "",
-        (true, false) => "▾",
-        (true, true) => "▴",
-    };
-    let header =
-        headings.iter().enumerate().map(|(column, name)| align(column, format!("{name}{}", mark(column))));
-    let lines = rows.iter().map(|row| {
-        let cells = row.cells.iter().enumerate().map(|(column, cell)| {
-            let cell = align(column, cell.text.clone());
-            // The second column has the state.
-            if column == 1 { cell.style(Style::new().fg(color(row.tone))) } else { cell }
-        });
-        Row::new(cells)
-    });
-    let table = Table::new(lines, (0..headings.len()).map(width))
-        .header(Row::new(header).style(Style::new().add_modifier(Modifier::BOLD)))
-        .column_spacing(2)
-        .row_highlight_style(Style::new().add_modifier(Modifier::REVERSED));
-    let mut table_state = TableState::default().with_selected((!rows.is_empty()).then_some(selected));
-    frame.render_stateful_widget(table, area, &mut table_state);
+    let padding = (width + SPACING).saturating_sub(layout::width(&text));
+    text + &" ".repeat(padding)
 }
 
 fn color(tone: Tone) -> Color {
     match tone {
-        Tone::Good => Color::Green,
-        Tone::Progress => Color::Yellow,
         Tone::Bad => Color::Red,
+        Tone::Warning => Color::Yellow,
+        Tone::Progress => Color::Cyan,
+        Tone::Good => Color::Green,
+        Tone::Neutral => Color::Reset,
     }
-}
-
-fn draw_log(
-    frame: &mut Frame<'_>,
-    area: Rect,
-    (title, lines, scrolled_back): (&str, &VecDeque<String>, usize),
-) {
-    let block = Block::bordered().title(format!(" Log of {title} "));
-    let height = usize::from(block.inner(area).height);
-    let end = lines.len().saturating_sub(scrolled_back).max(height.min(lines.len()));
-    let shown = lines.iter().take(end).skip(end.saturating_sub(height));
-    let text: Vec<Line<'_>> = shown.map(|line| Line::from(line.as_str())).collect();
-    frame.render_widget(Paragraph::new(text).block(block), area);
-}
-
-fn draw_popup(frame: &mut Frame<'_>, title: &str, text: &str) {
-    let longest = text.lines().map(|line| line.chars().count()).max().unwrap_or(0);
-    let size = |length: usize| Constraint::Length(u16::try_from(length).unwrap_or(u16::MAX));
-    let [row] = Layout::vertical([size(text.lines().count() + 2)]).flex(Flex::Center).areas(frame.area());
-    let [area] = Layout::horizontal([size(longest + 4)]).flex(Flex::Center).areas(row);
-    frame.render_widget(Clear, area);
-    let block = Block::bordered().title(format!(" {title} "));
-    frame.render_widget(Paragraph::new(text).wrap(Wrap { trim: false }).block(block), area);
 }
 
 #[cfg(test)]
 mod tests {
-    use extension_json::{ServiceEntry, WatchEvent};
+    use std::collections::BTreeSet;
+
+    use problem::ProblemList;
     use ratatui::Terminal;
     use ratatui::backend::TestBackend;
 
     use super::*;
+    use crate::fixture::{press, state};
 
-    fn drawn(state: &TopState, (width, height): (u16, u16)) -> String {
+    fn drawn(state: &mut TopState, (width, height): (u16, u16)) -> String {
         let mut terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
-        terminal.draw(|frame| draw(frame, state)).unwrap();
+        terminal.draw(|frame| draw(frame, state, &TimeZone::UTC)).unwrap();
         terminal.backend().to_string()
     }
 
+    fn after(keys: &str, size: (u16, u16)) -> String {
+        let mut state = state();
+        press(&mut state, keys);
+        drawn(&mut state, size)
+    }
+
     #[test]
-    fn services_are_listed_with_help_below() {
-        let service =
-            ServiceEntry { id: "s".into(), name: "web".into(), replicas: Some(2), ..ServiceEntry::default() };
-        let mut state = TopState::default();
-        state.cluster.apply(WatchEvent { services: vec![service], ..WatchEvent::default() });
+    fn problems_precede_the_lists_and_lead_to_their_remedies() {
+        let (list, details) = (after("", (80, 24)), after("0\n", (80, 24)));
 
-        let screen = drawn(&state, (100, 8));
+        assert!(
+            list.lines().nth(2).unwrap().contains("critical  service worker: its tasks exceed"),
+            "{list}"
+        );
+        assert!(details.contains("raise the limit") && details.contains("tasks are replaced"), "{details}");
+    }
 
-        for expected in ["SERVICE▾", "web", "incomplete", "0/2", "? help"] {
-            assert!(screen.contains(expected), "{expected}\n{screen}");
+    #[test]
+    fn no_number_is_cut_at_any_width() {
+        let numbers = |screen: &str| -> BTreeSet<String> {
+            let parts = screen.split(|c: char| !c.is_ascii_digit() && c != '.');
+            parts.filter(|part| !part.is_empty()).map(str::to_owned).collect()
+        };
+        for keys in ["0", "1", "2", "3", "4"] {
+            let complete = after(keys, (200, 12));
+            for width in 1..120 {
+                let screen = after(keys, (width, 12));
+                for (narrow, wide) in screen.lines().zip(complete.lines()) {
+                    assert!(numbers(narrow).is_subset(&numbers(wide)), "{screen}");
+                }
+            }
         }
     }
 
     #[test]
-    fn any_size_and_overlay_can_be_drawn() {
-        let log =
-            Overlay::Log { title: "web".into(), lines: ["a".into(), "b".into()].into(), scrolled_back: 9 };
-        let text = Overlay::Text { title: "web".into(), text: "long text\n".repeat(50) };
-        for overlay in [Overlay::None, Overlay::Help, Overlay::Filter, log, text] {
-            let state = TopState { overlay, ..TopState::default() };
-            for size in [(1, 1), (5, 2), (80, 24)] {
-                drawn(&state, size);
+    fn narrow_terminal_omits_the_network_unless_it_is_sorted_by() {
+        let (screen, sorted) = (after("3", (66, 12)), after("3ssssssss", (66, 12)));
+
+        assert!(
+            screen.contains("shop_web.10") && screen.contains("140.5 MiB") && !screen.contains("NET"),
+            "{screen}"
+        );
+        assert!(sorted.contains("NET OUT▾"), "{sorted}");
+    }
+
+    #[test]
+    fn missing_knowledge_is_not_shown_as_healthy() {
+        let healthy = ProblemList::default;
+        for (problems, interruption, expected) in [
+            (Some(healthy()), None, "No problems"),
+            (Some(healthy()), Some("silence"), "NOT LIVE: silence"),
+            (
+                Some(ProblemList { is_quorum_lost: true, ..healthy() }),
+                None,
+                "NOT LIVE: the managers have no quorum",
+            ),
+            (
+                Some(ProblemList { incomplete: "new leader".into(), ..healthy() }),
+                None,
+                "incomplete: new leader",
+            ),
+            (None, None, "does not report problems"),
+        ] {
+            let cluster =
+                Cluster { problems, interruption: interruption.map(str::to_owned), ..Cluster::default() };
+
+            let line = status(&cluster, &TimeZone::UTC, 80).to_string();
+
+            assert!(line.contains(expected), "{line}");
+        }
+    }
+
+    #[test]
+    fn any_size_can_be_drawn_without_control_characters() {
+        for keys in ["", "?", "/", "c", "X", "3", "3e", "5", "0\n"] {
+            let mut state = state();
+            state.cluster.services.get_mut("s2").unwrap().name = "a\x1b[2J".into();
+            press(&mut state, keys);
+            for size in [(0, 0), (1, 1), (5, 2), (2, 30), (80, 24)] {
+                assert!(!drawn(&mut state, size).contains('\x1b'), "{keys}");
             }
         }
     }
