@@ -10,8 +10,9 @@ use tokio_util::io::StreamReader;
 
 use super::Error;
 
-/// The maximum length of a line, above which the stream counts as malformed.
-const LINE_BYTES_MAX: usize = 16 << 20;
+/// The maximum length of a line, above which the stream counts as malformed. The state of a cluster is one line, with
+/// about 25 MB for 100,000 tasks.
+const LINE_BYTES_MAX: usize = 256 << 20;
 
 /// A streamed response, which is read as lines of JSON, as frames, or as bytes.
 pub struct ResponseStream {
@@ -26,15 +27,18 @@ impl ResponseStream {
 
     /// Decodes the next line, or returns `None` at the end.
     pub async fn next_json<T: DeserializeOwned>(&mut self) -> Result<Option<T>, Error> {
+        let mut searched = 0;
         loop {
-            let line = match self.buffer.iter().position(|byte| *byte == b'\n') {
-                Some(end) => self.buffer.split_to(end + 1),
+            let start = std::mem::replace(&mut searched, self.buffer.len());
+            let line = match self.buffer[start..].iter().position(|byte| *byte == b'\n') {
+                Some(end) => self.buffer.split_to(start + end + 1),
                 None if self.buffer.len() > LINE_BYTES_MAX => {
                     return Err(Error::Stream("a line exceeds the maximum length".into()));
                 }
                 None if self.read_more().await? => continue,
                 None => self.buffer.split(),
             };
+            searched = 0;
             if !line.trim_ascii().is_empty() {
                 return decode(&line).map(Some).map_err(Error::InvalidResponse);
             }

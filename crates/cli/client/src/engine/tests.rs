@@ -67,3 +67,23 @@ async fn status_304_is_not_an_error() {
 
     assert_eq!(outcome.code, 0, "{}", outcome.err);
 }
+
+#[tokio::test]
+async fn line_with_the_state_of_a_large_cluster_is_read() {
+    let dir = tempfile::tempdir().unwrap();
+    let fake_responses = fake::responses([("GET /drover/watch", json!(["x".repeat(25 << 20)]))]);
+
+    let outcome = fake::run::<Box<dyn std::error::Error + Send + Sync>>(
+        dir.path(),
+        fake_responses,
+        "",
+        async |context| {
+            let mut lines = context.engine.get_stream(Route::new("/drover/watch")).await?;
+            assert_eq!(lines.next_json::<Vec<String>>().await?.unwrap()[0].len(), 25 << 20);
+            Ok(())
+        },
+    )
+    .await;
+
+    assert_eq!(outcome.code, 0, "{}", outcome.err);
+}
