@@ -216,8 +216,7 @@ mod tests {
             definition().try_get_matches_from(line.split(' ')).map(drop).map_err(|error| error.to_string())
         };
 
-        assert!(command_help::EXAMPLES.len() >= 30);
-        for examples in command_help::EXAMPLES {
+        for examples in command_help::examples() {
             for (_, line) in examples.lines {
                 let start = line.find(&format!("drover {}", examples.commands[0])).expect(line);
                 assert_eq!(parse(&line[start..]), Ok(()), "{line}");

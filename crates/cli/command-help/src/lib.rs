@@ -1,6 +1,6 @@
 //! The help of the command line, beyond what clap derives from the arguments.
 //!
-//! * [`add_to`] sorts the commands of the first page into [`GROUPS`], and adds the [`EXAMPLES`].
+//! * [`add_to`] sorts the commands of the first page into [`GROUPS`], and adds the [`examples()`].
 //! * [`reference`] writes the whole help as Markdown.
 //!
 //! It knows commands by name only. The tests of `drover` compare these names and the examples with the real commands.
@@ -9,7 +9,7 @@ mod examples;
 mod groups;
 mod reference;
 
-pub use examples::EXAMPLES;
+pub use examples::examples;
 pub use groups::GROUPS;
 pub use reference::reference;
 
