@@ -230,6 +230,34 @@ mod tests {
         }
     }
 
+    /// Returns the visible commands that have no subcommands, with their paths.
+    fn leaves(command: &clap::Command, path: &str) -> Vec<(String, clap::Command)> {
+        if !command.has_subcommands() {
+            return vec![(path.to_owned(), command.clone())];
+        }
+        let visible = command.get_subcommands().filter(|command| !command.is_hide_set());
+        visible.flat_map(|command| leaves(command, &format!("{path} {command}"))).collect()
+    }
+
+    #[test]
+    fn every_command_has_an_example() {
+        for (path, command) in leaves(&definition(), "drover") {
+            assert!(command.get_after_help().is_some(), "{path}");
+        }
+    }
+
+    #[test]
+    fn every_list_has_a_format() {
+        for (path, command) in leaves(&definition(), "drover") {
+            let is_list = command.get_about().unwrap().to_string().starts_with("List")
+                || matches!(command.get_name(), "ls" | "ps" | "history" | "inspect" | "plan" | "why");
+            // As in docker, these have a fixed form.
+            let is_exempt = matches!(command.get_name(), "diff" | "port" | "top");
+            let has_format = command.get_arguments().any(|flag| flag.get_long() == Some("format"));
+            assert!(has_format || !is_list || is_exempt, "{path}");
+        }
+    }
+
     #[test]
     fn command_reference_matches_the_help() {
         let path = "../../docs/reference/commands.md";

@@ -37,6 +37,21 @@ pub(super) const EXAMPLES: &[Examples] = &[
         lines: &[("Remove the stack shop; its volumes are kept", "drover stack rm shop")],
     },
     Examples {
+        commands: &["stack config"],
+        lines: &[(
+            "Show the result of merging two files",
+            "drover stack config -c compose.yaml -c production.yaml",
+        )],
+    },
+    Examples {
+        commands: &["stack ls"],
+        lines: &[("Print each stack as a line of JSON", "drover stack ls --format json")],
+    },
+    Examples {
+        commands: &["stack services"],
+        lines: &[("List the services of shop", "drover stack services shop")],
+    },
+    Examples {
         commands: &["service create"],
         lines: &[
             (
@@ -123,6 +138,10 @@ pub(super) const EXAMPLES: &[Examples] = &[
     },
     Examples { commands: &["service rm"], lines: &[("Remove two services", "drover service rm web api")] },
     Examples {
+        commands: &["route ls"],
+        lines: &[("Print each route as a line of JSON", "drover route ls --format json")],
+    },
+    Examples {
         commands: &["secret create"],
         lines: &[
             ("Store the content of a file", "drover secret create tls-key server.key"),
@@ -130,11 +149,41 @@ pub(super) const EXAMPLES: &[Examples] = &[
         ],
     },
     Examples {
+        commands: &["secret inspect"],
+        lines: &[(
+            "Show when a secret was created; its value is not shown",
+            "drover secret inspect --pretty db-password",
+        )],
+    },
+    Examples {
+        commands: &["secret ls"],
+        lines: &[(
+            "List the secrets of the stack shop",
+            "drover secret ls --filter label=com.docker.stack.namespace=shop",
+        )],
+    },
+    Examples {
+        commands: &["secret rm"],
+        lines: &[("Remove a secret that no service uses", "drover secret rm db-password")],
+    },
+    Examples {
         commands: &["config create"],
         lines: &[(
             "Store a file that services mount with --config nginx-conf",
             "drover config create nginx-conf nginx.conf",
         )],
+    },
+    Examples {
+        commands: &["config inspect"],
+        lines: &[("Show a config with its content", "drover config inspect --pretty nginx-conf")],
+    },
+    Examples {
+        commands: &["config ls"],
+        lines: &[("List the configs whose names begin with nginx", "drover config ls --filter name=nginx")],
+    },
+    Examples {
+        commands: &["config rm"],
+        lines: &[("Remove a config that no service uses", "drover config rm nginx-conf")],
     },
     Examples {
         commands: &["network create"],
@@ -147,7 +196,79 @@ pub(super) const EXAMPLES: &[Examples] = &[
         ],
     },
     Examples {
+        commands: &["network connect"],
+        lines: &[(
+            "Add the container hello to the network debug, with a second name",
+            "drover network connect --alias api debug hello",
+        )],
+    },
+    Examples {
+        commands: &["network disconnect"],
+        lines: &[(
+            "Remove the container hello from the network debug",
+            "drover network disconnect debug hello",
+        )],
+    },
+    Examples {
+        commands: &["network doctor"],
+        lines: &[("Check the networks of all nodes", "drover network doctor")],
+    },
+    Examples {
+        commands: &["network inspect"],
+        lines: &[("Show the subnets and containers of a network", "drover network inspect backend")],
+    },
+    Examples {
+        commands: &["network ls"],
+        lines: &[("List the networks that span all nodes", "drover network ls --filter driver=overlay")],
+    },
+    Examples {
+        commands: &["network prune"],
+        lines: &[(
+            "Remove unused networks that are older than a day",
+            "drover network prune --filter until=24h",
+        )],
+    },
+    Examples {
+        commands: &["network rm"],
+        lines: &[("Remove a network that nothing uses", "drover network rm backend")],
+    },
+    Examples {
         commands: &["volume create"],
         lines: &[("Create a volume on this node", "drover volume create data")],
+    },
+    Examples {
+        commands: &["volume bind"],
+        lines: &[("Let the replicas use the copy on w2", "drover volume bind data w2")],
+    },
+    Examples {
+        commands: &["volume export"],
+        lines: &[("Save the files of a volume", "drover volume export --output data.tar data")],
+    },
+    Examples {
+        commands: &["volume import"],
+        lines: &[("Restore them on the node w2", "drover volume import --node w2 --input data.tar data")],
+    },
+    Examples {
+        commands: &["volume inspect"],
+        lines: &[(
+            "Show the copies on all nodes, and the replicas that use them",
+            "drover volume inspect --all-nodes data",
+        )],
+    },
+    Examples {
+        commands: &["volume ls"],
+        lines: &[("List the volumes of all nodes", "drover volume ls --all-nodes")],
+    },
+    Examples {
+        commands: &["volume move"],
+        lines: &[("Move a volume to w2, after its service was scaled to 0", "drover volume move data w2")],
+    },
+    Examples {
+        commands: &["volume prune"],
+        lines: &[("Remove the unused anonymous volumes of this node", "drover volume prune")],
+    },
+    Examples {
+        commands: &["volume rm"],
+        lines: &[("Remove a volume with its files", "drover volume rm data")],
     },
 ];

@@ -28,6 +28,47 @@ pub(super) const EXAMPLES: &[Examples] = &[
         ],
     },
     Examples {
+        commands: &["swarm backup"],
+        lines: &[(
+            "Write a backup without asking for its passphrase",
+            "drover swarm backup --passphrase-file passphrase.txt cluster.backup",
+        )],
+    },
+    Examples {
+        commands: &["swarm ca"],
+        lines: &[("Replace the root CA, and the certificates of all nodes", "drover swarm ca --rotate")],
+    },
+    Examples {
+        commands: &["swarm inspect"],
+        lines: &[("Print the id of the cluster", "drover swarm inspect --format '{{.ID}}'")],
+    },
+    Examples {
+        commands: &["swarm leave"],
+        lines: &[("Take this worker out of its cluster", "drover swarm leave")],
+    },
+    Examples {
+        commands: &["swarm unlock"],
+        lines: &[("Enter the unlock key after a restart of this manager", "drover swarm unlock")],
+    },
+    Examples {
+        commands: &["swarm unlock-key"],
+        lines: &[("Replace the unlock key", "drover swarm unlock-key --rotate")],
+    },
+    Examples {
+        commands: &["swarm update"],
+        lines: &[(
+            "Keep ten tasks per replica in the history",
+            "drover swarm update --task-history-limit 10",
+        )],
+    },
+    Examples {
+        commands: &["swarm verify-backup"],
+        lines: &[(
+            "Check that a backup can be decrypted",
+            "drover swarm verify-backup --passphrase-file passphrase.txt cluster.backup",
+        )],
+    },
+    Examples {
         commands: &["node ls"],
         lines: &[("List the managers", "drover node ls --filter role=manager")],
     },
@@ -45,6 +86,48 @@ pub(super) const EXAMPLES: &[Examples] = &[
         ],
     },
     Examples {
+        commands: &["node demote"],
+        lines: &[("Make the manager m3 a worker", "drover node demote m3")],
+    },
+    Examples {
+        commands: &["node inspect"],
+        lines: &[("Show a summary of this node", "drover node inspect --pretty self")],
+    },
+    Examples {
+        commands: &["node promote"],
+        lines: &[("Make two workers managers", "drover node promote w1 w2")],
+    },
+    Examples {
+        commands: &["node ps"],
+        lines: &[(
+            "List the tasks that should run on w1",
+            "drover node ps --filter desired-state=running w1",
+        )],
+    },
+    Examples {
+        commands: &["node rm"],
+        lines: &[("Remove a node that has left the cluster", "drover node rm w1")],
+    },
+    Examples {
+        commands: &["user create"],
+        lines: &[(
+            "Create a user who may deploy the stack shop",
+            "drover user create --role deploy --stack shop ci",
+        )],
+    },
+    Examples {
+        commands: &["user ls"],
+        lines: &[("Print the names of the administrators", "drover user ls --quiet --filter role=admin")],
+    },
+    Examples { commands: &["user rm"], lines: &[("Revoke the access of ci", "drover user rm ci")] },
+    Examples {
+        commands: &["upgrade"],
+        lines: &[(
+            "Check the cluster and the new binary, and replace nothing",
+            "drover upgrade --dry-run ./drover-new",
+        )],
+    },
+    Examples {
         commands: &["lab up"],
         lines: &[(
             "Start a cluster of three hosts that can pull public images",
@@ -52,10 +135,92 @@ pub(super) const EXAMPLES: &[Examples] = &[
         )],
     },
     Examples {
+        commands: &["lab down"],
+        lines: &[("Stop the hosts, and remove their data", "drover lab down")],
+    },
+    Examples {
+        commands: &["lab ps"],
+        lines: &[("Print the addresses of the hosts", "drover lab ps --format '{{.Address}}'")],
+    },
+    Examples {
+        commands: &["lab exec"],
+        lines: &[("List the nodes on the first manager", "drover lab exec m1 -- drover node ls")],
+    },
+    Examples { commands: &["lab kill"], lines: &[("Simulate a power failure of w1", "drover lab kill w1")] },
+    Examples { commands: &["lab start"], lines: &[("Start w1 again", "drover lab start w1")] },
+    Examples { commands: &["lab pause"], lines: &[("Freeze w1", "drover lab pause w1")] },
+    Examples { commands: &["lab resume"], lines: &[("Let w1 continue", "drover lab resume w1")] },
+    Examples {
+        commands: &["lab partition"],
+        lines: &[("Cut m1 and w1 off from the other hosts", "drover lab partition m1 w1")],
+    },
+    Examples { commands: &["lab heal"], lines: &[("End all partitions", "drover lab heal")] },
+    Examples {
         commands: &["why"],
         lines: &[
             ("List all problems", "drover why"),
             ("Read those of web in a script", "drover why --format json web"),
         ],
     },
+    Examples {
+        commands: &["ui"],
+        lines: &[("Serve the web interface on port 8000 of this computer", "drover ui --port 8000")],
+    },
+    Examples {
+        commands: &["events", "system events"],
+        lines: &[(
+            "Follow the changes of services, from ten minutes ago",
+            "drover events --since 10m --filter type=service",
+        )],
+    },
+    Examples {
+        commands: &["audit"],
+        lines: &[("Show who has changed what in the last hour", "drover audit --since 1h")],
+    },
+    Examples {
+        commands: &["inspect"],
+        lines: &[(
+            "Show the service web, even if a container has that name",
+            "drover inspect --type service web",
+        )],
+    },
+    Examples {
+        commands: &["port-forward"],
+        lines: &[(
+            "Reach port 5432 of the service db at localhost:15432",
+            "drover port-forward db 15432:5432",
+        )],
+    },
+    Examples {
+        commands: &["daemon"],
+        lines: &[("Check the configuration before a restart", "drover daemon --validate")],
+    },
+    Examples {
+        commands: &["system df"],
+        lines: &[("Show the disk usage of each image, container and volume", "drover system df --verbose")],
+    },
+    Examples {
+        commands: &["system prune"],
+        lines: &[("Remove what is unused and older than a day", "drover system prune --filter until=24h")],
+    },
+    Examples {
+        commands: &["info", "system info"],
+        lines: &[(
+            "Print whether this host is in a cluster",
+            "drover info --format '{{.Swarm.LocalNodeState}}'",
+        )],
+    },
+    Examples {
+        commands: &["version"],
+        lines: &[("Print the version of the daemon", "drover version --format '{{.Server.Version}}'")],
+    },
+    Examples {
+        commands: &["teardown"],
+        lines: &[("Stop the containers that a stopped daemon has left running", "drover teardown")],
+    },
+    Examples {
+        commands: &["completion"],
+        lines: &[("Print the script that `source` loads into bash", "drover completion bash")],
+    },
+    Examples { commands: &["whoami"], lines: &[("Answer HTTP requests on port 8080", "drover whoami")] },
 ];
