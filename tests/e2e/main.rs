@@ -18,6 +18,7 @@ mod buildx_driver;
 mod client_address;
 mod clients;
 mod cluster_registry;
+mod command_line;
 mod container_commands;
 mod container_endpoints;
 mod daemon_config;

@@ -1,48 +1,17 @@
 //! `drover top` in tmux.
 
-use std::process::Command;
+use crate::support::{Client, Lab, Service, Terminal};
 
-use crate::support::{Client, CommandOutput, Lab, Service, drover, eventually};
-
-/// A terminal in tmux, which ends with the test.
-struct Terminal {
-    socket: String,
+fn start_top(lab: &Lab) -> Terminal {
+    Terminal::start(lab, "top", "TZ=Asia/Seoul drover top; echo ended with $?; read line")
 }
 
-impl Terminal {
-    fn start(lab: &Lab, args: &str) -> Self {
-        let terminal = Self { socket: lab.name().to_owned() };
-        let command = format!("{} -H unix://{} {args}", drover().display(), lab.socket("m1").display());
-        terminal.run(&["new-session", "-d", "-x", "140", "-y", "30", &command]);
-        terminal
-    }
-
-    fn run(&self, args: &[&str]) -> String {
-        CommandOutput::run(Command::new("tmux").args(["-L", &self.socket]).args(args)).success()
-    }
-
-    fn press(&self, keys: &[&str]) {
-        self.run(&[&["send-keys"], keys].concat());
-    }
-
-    #[track_caller]
-    fn wait_for(&self, expected: &str) -> String {
-        self.wait_until(&format!("the screen shows {expected:?}"), |screen| screen.contains(expected))
-    }
-
-    #[track_caller]
-    fn wait_until(&self, condition: &str, is_met: impl Fn(&str) -> bool) -> String {
-        let read = || {
-            let screen = self.run(&["capture-pane", "-p"]);
-            if is_met(&screen) { Ok(screen) } else { Err(screen) }
-        };
-        eventually(30, condition, read).0
-    }
-}
-
-impl Drop for Terminal {
-    fn drop(&mut self) {
-        let _ended = Command::new("tmux").args(["-L", &self.socket, "kill-server"]).output();
+/// Presses the keys of each step, and waits for its text.
+#[track_caller]
+fn follow(terminal: &Terminal, steps: &[(&[&str], &str)]) {
+    for (keys, expected) in steps {
+        terminal.press(keys);
+        terminal.wait_for(expected);
     }
 }
 
@@ -52,40 +21,61 @@ fn cluster_is_operated_in_a_terminal() {
     for host in lab.hosts() {
         Client { lab: &lab, host, program: "drover" }.load("busybox");
     }
-    let script = "'while true; do echo working; sleep 0.3; done'";
-    Service::create(&lab, "m1", "job", &format!("--replicas 2 busybox sh -c {script}")).wait_until_running(2);
-    Service::create(&lab, "m1", "huge", "--reserve-cpu 1000 drover/whoami");
+    let script = r#"'while true; do printf "\033[32mINFO\033[0m working\n"; sleep 0.3; done'"#;
+    let flags = "--replicas 2 --stop-signal KILL --constraint node.role==worker --label com.docker.stack.namespace=shop";
+    Service::create(&lab, "m1", "job", &format!("{flags} busybox sh -c {script}")).wait_until_running(2);
+    Service::create(&lab, "m1", "huge", "--reserve-cpu 1000 --route http://huge.test drover/whoami");
 
-    let terminal = Terminal::start(&lab, "top");
+    let terminal = start_top(&lab);
 
-    let services = terminal.wait_for("2/2");
-    assert!(services.contains("huge") && services.contains("incomplete"), "{services}");
-    terminal
-        .wait_until("the memory usage is shown", |screen| screen.contains("KiB") || screen.contains("MiB"));
-    terminal.press(&["w"]);
-    terminal.wait_for("1000 asked for");
-    terminal.press(&["Escape"]);
-    // A key that arrives together with Escape counts as one with Alt.
-    terminal.wait_until("the explanation is closed", |screen| !screen.contains("1000 asked for"));
-    terminal.press(&["/", "j", "o", "b", "Enter"]);
-    terminal.press(&["c", "3", "Enter"]);
-    terminal.wait_for("3/3");
-    terminal.press(&["l"]);
-    terminal.wait_for("working");
-    terminal.press(&["q"]);
-    terminal.press(&["Enter"]);
-    terminal.wait_for("job.3");
-    terminal.press(&["e"]);
-    terminal.wait_for("#");
-    terminal.press(&["echo result-$((6*7))", "Enter"]);
-    terminal.wait_for("result-42");
-    terminal.press(&["exit", "Enter"]);
-    terminal.wait_for("job.3");
-    terminal.press(&["1"]);
-    terminal.wait_for("leader");
-    terminal.press(&["q"]);
-    eventually(10, "it ends", || {
-        let output = Command::new("tmux").args(["-L", lab.name(), "has-session"]).output().unwrap();
-        if output.status.success() { Err("the session exists".to_owned()) } else { Ok(()) }
+    for text in ["2/2", "pending", "service huge:", "iB"] {
+        terminal.wait_for(text);
+    }
+    follow(
+        &terminal,
+        &[
+            (&["0/service huge", "Enter", "Enter"], "Risk:"),
+            (&["q5"], "EXPIRES"),
+            (&["w"], "asked for"),
+            (&["q2/huge", "Enter", "By"], "Failed: drover service rollback --detach huge"),
+            (&["qXy"], "Done: drover service rm huge"),
+            (&["4", "Enter", "c3", "Enter"], "Done: drover service scale --detach job=3"),
+            (&["Home"], "3/3"),
+            (&["i"], "Service Mode:"),
+            (&["ql"], "times in KST"),
+            (&["End"], "job.3 INFO working"),
+            (&["/absent", "Enter"], "No line matches"),
+            (&["q", "Enter", "i"], "CreatedAt"),
+            (&["qe"], "#"),
+            (&["echo result-$((6*7))", "Enter"], "result-42"),
+            (&["exit", "Enter"], "2 nodes"),
+            (&["2Ry"], "Done: drover service update --detach --force job"),
+            (&["1/w1", "Enter", "D"], "service job would have no running replica"),
+            (&["y"], "Done: drover node update --availability drain w1"),
+            (&["qAy"], "Done: drover node update --availability active w1"),
+            (&["q"], "ended with 0"),
+        ],
+    );
+    let restarts =
+        lab.drover("m1", "service inspect --format {{.Spec.TaskTemplate.ForceUpdate}} job").success();
+    assert_eq!(restarts.trim(), "1");
+}
+
+#[test]
+fn old_state_is_not_shown_as_live_in_a_terminal() {
+    let lab = Lab::start("top-stale", 2, 0);
+    let terminal = start_top(&lab);
+    terminal.wait_for("2 nodes");
+
+    lab.run_lab("pause", &["m1"]).success();
+    terminal.wait_for("NOT LIVE since");
+    follow(&terminal, &[(&["1Ay"], "Nothing was changed")]);
+    lab.run_lab("resume", &["m1"]).success();
+    terminal.wait_for("2 nodes");
+    lab.run_lab("kill", &["m2"]).success();
+
+    terminal.wait_for("NOT LIVE: the managers have no quorum");
+    terminal.wait_until("m2 is unreachable", |screen| {
+        screen.lines().any(|line| line.starts_with("m2") && !line.contains("ready"))
     });
 }
