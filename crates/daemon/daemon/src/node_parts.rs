@@ -122,10 +122,11 @@ impl WorkerEnvironment for WorkerParts {
         let host_report = report_host(parts.reporter.clone(), parts.disk.clone(), tls.clone());
         Box::pin(async move {
             tokio::select! {
-                never = overlays.release_unused_forever() => match never {},
-                never = host_report => never,
-                never = exchange_content(exchange, runtime) => never,
-            }
+                            never = overlays.release_unused_forever() => match never {},
+                            never = host_report => never,
+            never = runtime.networks.monitor(&runtime.reporter) => never,
+                            never = exchange_content(exchange, runtime.clone()) => never,
+                        }
         })
     }
 

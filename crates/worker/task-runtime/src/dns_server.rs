@@ -196,6 +196,10 @@ impl DnsServer {
         Client { networks: overlays.chain(locals).collect(), stack, upstream }
     }
 
+    pub(crate) fn failed_lookups(&self) -> Vec<dns::FailedLookup> {
+        self.server.failed_lookups()
+    }
+
     /// Stops serving a container.
     pub fn stop_serving(&self, id: &str) {
         self.lock_pending().remove(id);

@@ -19,6 +19,7 @@ mod ingress_table;
 mod inspect;
 mod listeners;
 mod network_error;
+mod network_monitor;
 pub mod network_report;
 mod networks;
 mod overlays;

@@ -1,7 +1,8 @@
 //! The networks and published ports of this node, as managers assign them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
+use std::convert::Infallible;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,11 +12,13 @@ use model::{AttachmentId, NetworkId, PortFailure, ServiceId, TaskId};
 use network::{
     Attachment, AttachmentStatus, Bridge, Ipv4Net, Network, Overlay, Peer, Resolver, VirtualIp, mac_of,
 };
+use node_report::Reporter;
 use tokio::sync::{Mutex, watch};
 use tokio::task::spawn_blocking;
 
 use super::DnsServer;
 use crate::ingress_table::{self, port_delta, route_delta, service_ports};
+use crate::network_monitor::{NetworkMonitor, ProbeTargets};
 use crate::proxied_services::{self, VirtualIps};
 use crate::reserved_ports::ReservedPorts;
 use crate::{NetworkError, clock, port_failures};
@@ -58,6 +61,7 @@ pub struct Networks {
     reserved_ports: Arc<BTreeSet<u16>>,
     /// The UDP port of the applied overlays.
     data_path_port: watch::Sender<Option<u16>>,
+    probe_targets: watch::Sender<ProbeTargets>,
     /// The published ports that the proxy does not get, since they are reserved. Written as `port_failures`.
     withheld_ports: watch::Sender<Vec<ListenFailure>>,
 }
@@ -78,6 +82,7 @@ impl Networks {
             port_failures: watch::Sender::default(),
             reserved_ports: Arc::default(),
             data_path_port: watch::Sender::default(),
+            probe_targets: watch::Sender::default(),
             withheld_ports: watch::Sender::default(),
         }
     }
@@ -94,6 +99,13 @@ impl Networks {
     /// Returns the published ports on which this node cannot listen, now and after each change.
     pub fn port_failures(&self) -> watch::Receiver<Vec<PortFailure>> {
         self.port_failures.subscribe()
+    }
+
+    /// Checks the networks for problems, periodically and forever.
+    pub async fn monitor(&self, reporter: &Reporter) -> Infallible {
+        let (targets, data_path_port) = (self.probe_targets.subscribe(), self.data_path_port.subscribe());
+        let Self { network, dns_server, .. } = self;
+        NetworkMonitor { network, dns_server, targets, data_path_port, reporter }.run().await
     }
 
     /// Returns the applied networks, as objects of the cluster.
@@ -263,6 +275,7 @@ impl Networks {
         let redirected = self.network.set_proxied(proxied_services::destinations(&virtual_ips)).await;
         self.network.set_log_index(state.log_index);
         self.data_path_port.send_replace(overlays.first().map(|overlay| overlay.port));
+        self.probe_targets.send_replace(ProbeTargets::select(&state.overlays));
         self.cluster_networks.send_replace(state.networks.clone());
         self.services.send_replace(named_services(&state));
         self.applied.send_replace(overlays.iter().map(|overlay| overlay.network_id.clone()).collect());
@@ -410,6 +423,7 @@ impl Networks {
         self.clear_port_failures();
         self.services.send_replace(BTreeSet::new());
         self.applied.send_replace(BTreeSet::new());
+        self.probe_targets.send_replace(ProbeTargets::default());
         self.cluster_networks.send_replace(Vec::new());
         self.dns_server.set_overlays(&[]);
         if let Err(error) = self.network.leave_cluster().await {
@@ -428,10 +442,7 @@ fn overlay(overlay: &agent::Overlay) -> Result<Overlay, NetworkError> {
         Ipv4Net::new(address, prefix).ok_or(NetworkError::InvalidSubnet { address, prefix })
     };
     let mut peers: Vec<Peer> = overlay.peers.iter().map(peer).collect();
-    peers.extend(overlay.ingress_peers.iter().map(|(number, node)| {
-        let address = node_address(*number);
-        Peer { address, mac: mac_of(address), node: *node }
-    }));
+    peers.extend(overlay.ingress_peers.iter().map(node_peer));
     Ok(Overlay {
         network_id: overlay.id.to_string(),
         vni: overlay.vni,
@@ -461,6 +472,11 @@ fn overlay(overlay: &agent::Overlay) -> Result<Overlay, NetworkError> {
 
 fn peer(peer: &agent::Peer) -> Peer {
     Peer { address: peer.address, mac: mac_of(peer.address), node: peer.node }
+}
+
+/// Returns the endpoint on the ingress network of the node with a number and a data path address.
+pub(crate) fn node_peer(&(number, node): &(u32, IpAddr)) -> Peer {
+    peer(&agent::Peer { address: node_address(number), node })
 }
 
 fn endpoint_delta(id: NetworkId, change: &OverlayChange) -> network::EndpointDelta {

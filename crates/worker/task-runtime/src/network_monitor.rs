@@ -1,0 +1,147 @@
+//! Keeps the network section of this node's report current: the data path, the firewall and failed lookups.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use network::{Network, PathFault, Peer, Protocol};
+use node_report::Reporter;
+use node_report::network::{FailedLookup, FirewallDrop, MtuMismatch, NetworkReport, Traffic};
+use tokio::sync::watch;
+
+use crate::DnsServer;
+use crate::networks::node_peer;
+
+/// The pause between two checks.
+const INTERVAL: Duration = Duration::from_secs(3);
+/// The number of reported drops; a range of published ports may have thousands.
+const FIREWALL_DROPS_MAX: usize = 64;
+
+/// The nodes that this one probes.
+#[derive(Clone, Default)]
+pub(crate) struct ProbeTargets {
+    /// The id of the ingress network.
+    overlay: String,
+    peers: Vec<Peer>,
+}
+
+impl ProbeTargets {
+    pub(crate) fn select(overlays: &[agent::Overlay]) -> Self {
+        let ingress = overlays.iter().find_map(|overlay| Some((overlay, overlay.ingress_number?)));
+        let Some((ingress, own_number)) = ingress else { return Self::default() };
+        let mut others = ingress.ingress_peers.clone();
+        others.sort_by_key(|(number, _)| number.wrapping_sub(own_number));
+        let peers =
+            ring_distances(others.len() + 1).into_iter().map(|distance| node_peer(&others[distance - 1]));
+        Self { overlay: ingress.id.to_string(), peers: peers.collect() }
+    }
+}
+
+/// Returns the distances to the probed nodes, on a ring of all nodes in the order of their numbers. Each path is probed
+/// from both ends. The far ones connect groups of nodes that joined together, which often share a site.
+fn ring_distances(node_count: usize) -> BTreeSet<usize> {
+    let forward = [1, 2, (node_count / 3).max(3)].into_iter().filter(|distance| *distance < node_count);
+    forward.flat_map(|distance| [distance, node_count - distance]).collect()
+}
+
+pub(crate) struct NetworkMonitor<'a> {
+    pub(crate) network: &'a Network,
+    pub(crate) dns_server: &'a DnsServer,
+    pub(crate) targets: watch::Receiver<ProbeTargets>,
+    pub(crate) data_path_port: watch::Receiver<Option<u16>>,
+    pub(crate) reporter: &'a Reporter,
+}
+
+impl NetworkMonitor<'_> {
+    /// Runs the checks. One that fails keeps its last result.
+    pub(crate) async fn run(self) -> Infallible {
+        self.reporter.update(|report| report.network = NetworkReport::default());
+        // Probes wait for timeouts, which must not delay the other checks.
+        let probes = async {
+            loop {
+                log_failure(self.probe_paths().await);
+                tokio::time::sleep(INTERVAL).await;
+            }
+        };
+        let local_checks = async {
+            loop {
+                self.report_lookups();
+                log_failure(self.check_firewall().await);
+                tokio::time::sleep(INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            never = probes => never,
+            never = local_checks => never,
+        }
+    }
+
+    async fn probe_paths(&self) -> Result<(), network::Error> {
+        let ProbeTargets { overlay, peers } = self.targets.borrow().clone();
+        let faults =
+            if peers.is_empty() { Vec::new() } else { self.network.probe_paths(&overlay, &peers).await? };
+        let (mut unreachable, mut mismatches) = (Vec::new(), Vec::new());
+        for (node, fault) in faults {
+            match fault {
+                PathFault::Unreachable => unreachable.push(node),
+                PathFault::SmallMtu { path_mtu, overlay_mtu_max, overlays } => {
+                    mismatches.push(MtuMismatch { node, path_mtu, overlay_mtu_max, overlays });
+                }
+            }
+        }
+        self.reporter.update(|report| {
+            report.network.unreachable_nodes = unreachable;
+            report.network.mtu_mismatches = mismatches;
+        });
+        Ok(())
+    }
+
+    async fn check_firewall(&self) -> Result<(), network::Error> {
+        let drops = self.network.firewall_drops().await?;
+        let data_path_port = *self.data_path_port.borrow();
+        let convert = |network::FirewallDrop { port, description, command }| {
+            let traffic = match port {
+                Some((Protocol::Udp, port)) if Some(port) == data_path_port => Traffic::DataPath,
+                Some((_, port)) => Traffic::PublishedPort(port),
+                None => Traffic::Forwarded,
+            };
+            FirewallDrop { traffic, description, command }
+        };
+        let drops = drops.into_iter().take(FIREWALL_DROPS_MAX).map(convert).collect();
+        self.reporter.update(|report| report.network.firewall_drops = drops);
+        Ok(())
+    }
+
+    fn report_lookups(&self) {
+        let convert = |dns::FailedLookup { container, name, is_repeated }| FailedLookup {
+            container,
+            name,
+            is_repeated,
+        };
+        let lookups = self.dns_server.failed_lookups().into_iter().map(convert).collect();
+        self.reporter.update(|report| report.network.failed_lookups = lookups);
+    }
+}
+
+fn log_failure(result: Result<(), network::Error>) {
+    if let Err(error) = result {
+        tracing::debug!(error = format::error_chain(&error), "cannot check the networks for problems");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_node_probes_up_to_six_others_which_probe_it_too() {
+        for node_count in 1..=5000 {
+            let distances = ring_distances(node_count);
+
+            assert_eq!(distances.len(), (node_count - 1).min(6), "{node_count}");
+            for distance in &distances {
+                assert!(*distance > 0 && distances.contains(&(node_count - distance)), "{node_count}");
+            }
+        }
+    }
+}
