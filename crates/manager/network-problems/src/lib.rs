@@ -1,0 +1,29 @@
+//! Detects the problems of networks, names and routes, from the cluster state and the reports of nodes.
+//!
+//! [`problems`] is a pure function. It probes nothing, and knows nothing of the ports on which tasks listen.
+
+mod data_path;
+mod firewall;
+mod lookup;
+mod mtu;
+mod route;
+mod subnet;
+mod topology;
+
+use model::Timestamp;
+use node_report::Reports;
+use problem::Detected;
+use store::View;
+
+/// Returns the problems that exist at this moment.
+pub fn problems(view: &View, reports: &Reports, now: Timestamp) -> Vec<Detected> {
+    let nodes = reports.iter().filter_map(|(id, report)| Some((&**view.node(*id)?, &report.network)));
+    let reports: Vec<_> = nodes.collect();
+    let mut all = firewall::problems(view, &reports);
+    all.extend(data_path::problem(view, &reports));
+    all.extend(mtu::problem(view, &reports));
+    all.extend(subnet::problems(view));
+    all.extend(lookup::problems(view, &reports));
+    all.extend(route::problems(view, now));
+    all
+}

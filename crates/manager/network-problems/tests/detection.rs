@@ -1,0 +1,233 @@
+//! The problems that follow from clusters and the reports of their nodes.
+
+#![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
+
+use std::net::IpAddr;
+
+use model::{Certificate, IssuedCertificate, LabelFormat, NodeId, OrderFailure, SecretData, Timestamp};
+use node_report::Reports;
+use node_report::network::{FailedLookup, FirewallDrop, MtuMismatch, NetworkReport, Traffic};
+use problem::{Problem, Severity};
+use store::{Change, Object, View};
+use testkit::notation::{NOW, id_bits, parse};
+
+struct Cluster {
+    view: View,
+    reports: Reports,
+}
+
+impl Cluster {
+    fn new(services: &str) -> Self {
+        let nodes = ["a", "b", "c"].map(|node| format!("node {node} format=4 address={}", address(node)));
+        let networks = "ingress subnet=10.0.0.0/24 | net back subnet=10.0.5.0/24 | net front";
+        Self {
+            view: parse(&format!("{} | {networks} | {services}", nodes.join(" | "))),
+            reports: Reports::new(),
+        }
+    }
+
+    fn report(&mut self, node: &str) -> &mut NetworkReport {
+        &mut self.reports.entry(NodeId::from_bits(id_bits(node))).or_default().network
+    }
+
+    fn put(&mut self, object: impl Into<Object>) {
+        self.view.apply(self.view.index() + 1, NOW, [Change::Put(object.into())]).unwrap();
+    }
+
+    fn route(&mut self, service: &str, urls: &str) {
+        let mut service = (**self.view.service_by_name(service).unwrap()).clone();
+        service.spec.endpoint.route_format = Some(LabelFormat::Drover);
+        service.spec.labels.insert("drover.route".into(), urls.into());
+        service.spec.labels.insert("drover.route.weight".into(), "1".into());
+        self.put(service);
+    }
+
+    /// Lets node `a` report that all tasks have failed to resolve a name.
+    fn fail_lookups(&mut self, name: &str, is_repeated: bool) {
+        let containers = self.view.tasks().map(|task| engine_json::container_id(task.id));
+        let lookups: Vec<_> =
+            containers.map(|container| FailedLookup { container, name: name.into(), is_repeated }).collect();
+        self.report("a").failed_lookups.extend(lookups);
+    }
+
+    fn problems(&self) -> Vec<Problem> {
+        network_problems::problems(&self.view, &self.reports, NOW).into_iter().map(|it| it.problem).collect()
+    }
+
+    /// Returns the only problem, whose cause has this text. Without a text, there must be none.
+    #[track_caller]
+    fn expect(&self, cause: &str) -> Problem {
+        let mut problems = self.problems();
+        assert_eq!(problems.len(), usize::from(!cause.is_empty()), "{cause:?}: {problems:#?}");
+        let problem = problems.pop().unwrap_or_default();
+        assert!(problem.cause.contains(cause), "{cause:?}: {problem:#?}");
+        problem
+    }
+}
+
+fn address(node: &str) -> IpAddr {
+    [192, 0, 2, node.as_bytes()[0]].into()
+}
+
+#[test]
+fn blocked_path_needs_both_ends_and_is_one_problem() {
+    let mut cluster = Cluster::new("web on=back : 1→c running ip=back:10.0.5.9");
+    cluster.report("a").unreachable_nodes = vec![address("c")];
+    cluster.report("b").unreachable_nodes = vec![address("c")];
+    cluster.expect("");
+
+    cluster.report("c").unreachable_nodes = vec![address("a"), address("b")];
+    let problem = cluster.expect("(4789/udp) do not pass between c and a, b");
+    assert!(problem.related.iter().any(|object| object.name == "web"));
+
+    let drop =
+        FirewallDrop { traffic: Traffic::DataPath, description: String::new(), command: "accept".into() };
+    cluster.report("c").firewall_drops = vec![drop];
+    cluster.expect("the firewall of c drops the packets of overlays");
+}
+
+#[test]
+fn command_of_a_node_is_suggested_only_for_that_node() {
+    let mut cluster = Cluster::new("web");
+    for (node, port) in [("a", 80), ("a", 81), ("b", 82)] {
+        let (traffic, command) = (Traffic::PublishedPort(port), format!("open {port}"));
+        cluster.report(node).firewall_drops.push(FirewallDrop {
+            traffic,
+            description: String::new(),
+            command,
+        });
+    }
+
+    let remedy = cluster.expect("the firewall of a, b drops").remedy;
+
+    assert_eq!((&*remedy.node, &*remedy.command), ("a", "open 80 && open 81"));
+}
+
+#[test]
+fn mtu_counts_only_on_paths_that_the_network_uses() {
+    for (peer, expected) in [("b", "between a and b: at most 1450 fits"), ("c", "")] {
+        let mut cluster = Cluster::new("web on=back : 1→b running ip=back:10.0.5.9");
+        let overlays = [(cluster.view.network_by_name("back").unwrap().id.to_string(), 8950)].into();
+
+        let mismatch = MtuMismatch { node: address(peer), path_mtu: 1500, overlay_mtu_max: 1450, overlays };
+        cluster.report("a").mtu_mismatches = vec![mismatch];
+
+        cluster.expect(expected);
+    }
+}
+
+#[test]
+fn subnets_overlap_with_larger_and_smaller_networks_of_hosts() {
+    for (subnet, overlaps) in [
+        ("10.0.4.0/22", true),
+        ("10.0.5.0/24", true),
+        ("10.0.5.7/32", true),
+        ("10.0.6.0/24", false),
+        ("10.0.0.0/8", false),
+    ] {
+        let mut cluster = Cluster::new("web");
+        let mut node = (**cluster.view.nodes().next().unwrap()).clone();
+
+        node.description.as_mut().unwrap().host_networks = vec![subnet.parse().unwrap()];
+        cluster.put(node);
+
+        cluster.expect(if overlaps { subnet } else { "" });
+    }
+}
+
+#[test]
+fn failed_lookups_say_where_the_name_exists() {
+    for (other, name, cause, command) in [
+        ("db on=back", "db", "db has it on the network back", "back web"),
+        ("db on=back alias=sql", "tasks.sql", "name sql: db has it", "back web"),
+        ("db", "db", "db is on no overlay", "front db"),
+        ("blog_db stack=blog on=back alias=db", "db", "it belongs to blog_db", ""),
+        ("redis on=front", "reids", "redis is similar", ""),
+        ("redis on=front", "mail", "no service has it", ""),
+        ("db on=front", "db", "", ""),
+        ("db", "wpad", "", ""),
+        ("db", "0123456789ab", "", ""),
+    ] {
+        let mut cluster = Cluster::new(&format!("web x2 on=front : 1→a running, 2→a running | {other}"));
+
+        cluster.fail_lookups(name, true);
+
+        let remedy = cluster.expect(cause).remedy;
+        assert_eq!(remedy.command.trim_start_matches("drover service update --network-add "), command);
+    }
+}
+
+#[test]
+fn lookups_count_if_a_replica_on_the_reporting_node_repeats_them() {
+    for (tasks, is_repeated, expected) in [
+        ("1→a running, 2→a running", false, ""),
+        ("1→a failed to-shutdown, 1→a running", false, "cannot resolve"),
+        ("1→b running", true, ""),
+    ] {
+        let mut cluster = Cluster::new(&format!("web x2 : {tasks}"));
+
+        cluster.fail_lookups("db", is_repeated);
+
+        cluster.expect(expected);
+    }
+}
+
+#[test]
+fn service_has_at_most_four_unresolved_names() {
+    let mut cluster = Cluster::new("web : 1→a running");
+
+    (0..100).for_each(|number| cluster.fail_lookups(&format!("name{number}"), true));
+
+    assert_eq!(cluster.problems().len(), 4);
+}
+
+#[test]
+fn route_lacks_a_backend_only_if_all_its_services_are_stopped() {
+    for (services, expected) in [
+        ("web x0", "has no backend"),
+        ("web x1", ""),
+        ("web x0 drover.autoscale=0..2", ""),
+        ("web x0 | next x1", ""),
+    ] {
+        let mut cluster = Cluster::new(services);
+
+        for service in services.split(" | ") {
+            cluster.route(service.split(' ').next().unwrap(), "http://a.test https://b.test");
+        }
+
+        cluster.expect(expected);
+    }
+}
+
+#[test]
+fn certificate_of_a_host_has_one_problem() {
+    let day = |days: i64| Timestamp(NOW.0 + days * 86_400_000_000_000);
+    for (validity, has_failed, cause, severity) in [
+        (None, false, "", Severity::Warning),
+        (Some((-70, 20)), false, "", Severity::Warning),
+        (Some((-3, 3)), false, "", Severity::Warning),
+        (Some((-80, 10)), false, "expires soon", Severity::Warning),
+        (Some((-91, -1)), false, "has expired", Severity::Critical),
+        (Some((-80, 10)), true, "failed: refused", Severity::Warning),
+        (None, true, "failed: refused", Severity::Critical),
+    ] {
+        let mut cluster = Cluster::new("web : 1→a running");
+        cluster.route("web", "https://a.org https://a.org/api");
+        let issued = validity.map(|(start, end)| IssuedCertificate {
+            pem: SecretData::default(),
+            directory: String::new(),
+            not_before: day(start),
+            not_after: day(end),
+        });
+        let failure =
+            OrderFailure { message: "refused".into(), count: 1, retry_at: NOW, rate_limited_by: None };
+
+        cluster.put(Certificate {
+            issued,
+            failure: has_failed.then_some(failure),
+            ..Certificate::new("a.org")
+        });
+
+        assert_eq!(cluster.expect(cause).severity, severity, "{validity:?}");
+    }
+}
