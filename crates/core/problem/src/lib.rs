@@ -10,6 +10,7 @@ mod detected;
 mod entry;
 mod list;
 mod remedy;
+mod subject;
 
 pub use detected::{Detected, milliseconds, name_some};
 pub use entry::{Object, ObjectKind, Problem, Severity};

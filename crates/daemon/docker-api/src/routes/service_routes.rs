@@ -1,7 +1,10 @@
 //! The list of the routes of services, an extension to Docker's API.
 
+use std::collections::BTreeMap;
+
 use control::RouteStatus;
 use engine_json::RouteSummary;
+use problem::ObjectKind;
 
 use super::route_table::Routes;
 use crate::permission::{Content, Permission};
@@ -16,7 +19,20 @@ async fn list(app: App) -> RouteResult {
     let control = app.control()?;
     let view = control.linearizable_view().await?;
     let statuses = control::route_statuses(&view, control.proposer().now());
-    Ok(respond::ok(&statuses.into_iter().map(summary).collect::<Vec<_>>()))
+    let list = app.backend.problems().list();
+    let mut causes_by_service: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for problem in list.problems.iter().filter(|problem| problem.blocks_requests()) {
+        for service in problem.objects().filter(|object| object.kind == ObjectKind::Service) {
+            causes_by_service.entry(&service.id).or_default().push(problem.cause.clone());
+        }
+    }
+    let mut routes: Vec<RouteSummary> = statuses.into_iter().map(summary).collect();
+    for route in &mut routes {
+        route
+            .problems
+            .extend(causes_by_service.get(route.service_id.as_str()).into_iter().flatten().cloned());
+    }
+    Ok(respond::ok(&routes))
 }
 
 fn summary(RouteStatus { service, route, expires_at, problems }: RouteStatus<'_>) -> RouteSummary {
