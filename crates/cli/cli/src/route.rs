@@ -1,12 +1,25 @@
 //! `route`
 
-use anyhow::Result;
-use clap::Subcommand;
-use client::{Context, Route};
-use engine_json::{ClusterLabels, RouteSummary, Swarm};
-use format::align_columns;
+use std::collections::BTreeSet;
 
-const COLUMN_WIDTH_MIN: usize = 10;
+use anyhow::Result;
+use clap::{Args, Subcommand};
+use client::{Context, ExitError, Route, parse_filters};
+use engine_json::{ClusterLabels, RouteSummary, Swarm};
+use format::Listing;
+use problem::{ProblemList, Severity};
+use serde_json::{Value, json};
+
+const COLUMNS: &[(&str, &str)] = &[
+    ("URL", "URL"),
+    ("Service", "SERVICE"),
+    ("Port", "PORT"),
+    ("Weight", "WEIGHT"),
+    ("Expires", "EXPIRES"),
+    ("Status", "STATUS"),
+];
+const EXTRA: &[(&str, &str)] =
+    &[("ServiceID", "SERVICE ID"), ("ExpiresAt", "EXPIRES AT"), ("Problems", "PROBLEMS")];
 const LENIENT_WARNING: &str = "WARNING: this cluster serves the labels of Traefik without traefik.enable, without Traefik's \
     order, and without HTTPS for routers that have no entry points. To change that, run: drover swarm update --traefik-strict";
 
@@ -15,38 +28,88 @@ const LENIENT_WARNING: &str = "WARNING: this cluster serves the labels of Traefi
 pub enum Command {
     /// List routes, with their certificates and problems
     #[command(visible_alias = "list")]
-    Ls,
+    Ls(ListArguments),
+}
+
+/// Arguments of `route ls`.
+#[derive(Debug, Args)]
+pub struct ListArguments {
+    /// Exit with 1 if a listed route has a problem, or problems are unknown
+    #[arg(long)]
+    exit_code: bool,
+    /// Only routes that match `service=NAME` or `url=PREFIX`
+    #[arg(short, long, value_name = "FILTER")]
+    filter: Vec<String>,
+    /// Format each route with a Go template, `table TEMPLATE` or `json`
+    #[arg(long, value_name = "TEMPLATE")]
+    format: Option<String>,
+    /// Only display URLs
+    #[arg(short, long)]
+    quiet: bool,
 }
 
 impl Command {
     /// Runs the command.
     pub async fn run(self, context: &mut Context) -> Result<()> {
-        let Self::Ls = self;
-        let routes: Vec<RouteSummary> = context.engine.get(Route::new("/drover/routes")).await?;
+        let Self::Ls(arguments) = self;
+        let filters = parse_filters(&arguments.filter)?;
+        filters.check(&["service", "url"])?;
+        let mut routes: Vec<RouteSummary> = context.engine.get(Route::new("/drover/routes")).await?;
+        routes.retain(|route| {
+            filters.is_exactly("service", &route.service_name) && filters.is_prefix("url", &route.url)
+        });
         let swarm: Swarm = context.engine.get(Route::new("/swarm")).await?;
         let labels = ClusterLabels::from(swarm.spec.labels);
         if labels.extensions().accepts_traefik_labels && !labels.extensions().is_traefik_strict() {
             context.console.write_error_line(LENIENT_WARNING);
         }
-        let header = "URL\tSERVICE\tPORT\tWEIGHT\tEXPIRES\tSTATUS".to_owned();
-        let rows: Vec<String> = std::iter::once(header).chain(routes.iter().map(row)).collect();
-        Ok(context.console.write(&align_columns(&rows, COLUMN_WIDTH_MIN))?)
+        let format = arguments.format.as_deref().or(arguments.quiet.then_some("{{.URL}}"));
+        let rows = routes.iter().map(row).collect();
+        context.console.write(&Listing { columns: COLUMNS, extra: EXTRA, rows }.render(format)?)?;
+        let list = problems_of(context, &routes).await?;
+        if !list.incomplete.is_empty() {
+            context
+                .console
+                .write_error_line(&format!("WARNING: problems may be missing: {}", list.incomplete));
+        }
+        if format.is_none() {
+            // Standard output has only the table, which scripts read.
+            problem_cli::render(&list.problems)
+                .lines()
+                .for_each(|line| context.console.write_error_line(line));
+        }
+        if arguments.exit_code && !list.is_healthy() { Err(ExitError::silent(1).into()) } else { Ok(()) }
     }
 }
 
-fn row(route: &RouteSummary) -> String {
-    let RouteSummary {
-        url,
-        service_id: _,
-        service_name,
-        target_port,
-        weight,
-        certificate_expires_at,
-        problems,
-    } = route;
-    let weight = weight.map(|weight| weight.to_string()).unwrap_or_default();
-    let expires = certificate_expires_at.map(|time| time.to_string()).unwrap_or_default();
-    let date = expires.split('T').next().unwrap_or_default();
-    let status = if problems.is_empty() { "ready".to_owned() } else { problems.join("; ") };
-    format!("{url}\t{service_name}\t{target_port}\t{weight}\t{date}\t{status}")
+/// Returns the problems of routes, and those of their services that make requests fail.
+async fn problems_of(context: &Context, routes: &[RouteSummary]) -> Result<ProblemList> {
+    let unknown = || ProblemList {
+        incomplete: "this manager has an older binary".to_owned(),
+        ..ProblemList::default()
+    };
+    let mut list = problem_cli::fetch(&context.engine, None).await?.unwrap_or_else(unknown);
+    let services: BTreeSet<&String> = routes.iter().map(|route| &route.service_id).collect();
+    list.problems.retain(|problem| {
+        (problem.is_about_routes() || problem.blocks_requests() || problem.severity == Severity::Critical)
+            && problem.objects().any(|object| services.contains(&object.id))
+    });
+    Ok(list)
+}
+
+fn row(route: &RouteSummary) -> Value {
+    let RouteSummary { url, service_id, service_name, target_port, weight, certificate_expires_at, problems } =
+        route;
+    let expires_at = certificate_expires_at.map(|time| time.to_string()).unwrap_or_default();
+    json!({
+        "URL": url,
+        "Service": service_name,
+        "ServiceID": service_id,
+        "Port": target_port,
+        "Weight": weight.map_or(json!(""), Value::from),
+        "Expires": expires_at.split('T').next(),
+        "ExpiresAt": expires_at,
+        "Status": if problems.is_empty() { "ready".to_owned() } else { problems.join("; ") },
+        "Problems": problems,
+    })
 }
