@@ -1,11 +1,15 @@
 //! `network doctor`
 
+use std::collections::BTreeMap;
+
 use anyhow::Result;
 use clap::Args;
-use client::{Context, Route};
+use client::{Context, ExitError, Route};
 use container_json::{NetworkReport, NetworkReportItem};
 use engine_json::{NetworkInspect, Time};
-use format::{Listing, duration, short_id};
+use format::{Listing, duration, escape, short_id};
+use http::StatusCode;
+use problem::{ObjectKind, Problem, ProblemList, name_some};
 use serde_json::{Value, json};
 
 /// Arguments of `network doctor`.
@@ -14,6 +18,9 @@ pub struct Arguments {
     /// Include containers whose networking never needed a repair
     #[arg(short, long)]
     all: bool,
+    /// Exit with 1 if there is a difference or a problem, or a state is unknown
+    #[arg(long)]
+    exit_code: bool,
     /// Format each part with a Go template, `table TEMPLATE` or `json`
     #[arg(long, value_name = "TEMPLATE")]
     format: Option<String>,
@@ -34,6 +41,7 @@ const EXTRA: &[(&str, &str)] =
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let reports: Vec<NetworkReport> = context.engine.get(Route::new("/drover/networks/report")).await?;
     let networks: Vec<NetworkInspect> = context.engine.get(Route::new("/networks")).await?;
+    let list = network_problems(context).await?;
     let now = context.console.now();
     let is_shown = |part: &&NetworkReportItem| arguments.all || is_of_interest(part);
     let parts_of = |report: &NetworkReport| report.parts.iter().filter(is_shown).cloned().collect::<Vec<_>>();
@@ -49,14 +57,35 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
             ));
         }
     }
-    let rows = parts.iter().map(|(report, part, name)| row(report, part, name, now)).collect();
+    let rows =
+        parts.iter().map(|(report, part, name)| row(report, part, name, &list.problems, now)).collect();
     let output = Listing { columns: COLUMNS, extra: EXTRA, rows }.render(arguments.format.as_deref())?;
     context.console.write(&output)?;
     if arguments.format.is_none() {
-        let lines: String = parts.iter().map(|(report, part, name)| details(report, part, name)).collect();
-        context.console.write(&lines)?;
+        context.console.write(&details(&parts))?;
+        if !list.problems.is_empty() {
+            context.console.write(&format!("\n{}", problem_cli::render(&list.problems)))?;
+        }
     }
-    Ok(())
+    if !list.incomplete.is_empty() {
+        context.console.write_error_line(&format!("WARNING: problems may be missing: {}", list.incomplete));
+    }
+    let is_healthy = list.is_healthy()
+        && parts.iter().all(|(report, part, _)| report.error.is_empty() && part.differences.is_empty());
+    if arguments.exit_code && !is_healthy { Err(ExitError::silent(1).into()) } else { Ok(()) }
+}
+
+/// Returns the problems of the cluster's networks. A host that is no manager knows none.
+async fn network_problems(context: &Context) -> Result<ProblemList> {
+    let is_no_manager = |error: &client::Error| {
+        matches!(error, client::Error::ErrorResponse { status: StatusCode::SERVICE_UNAVAILABLE, .. })
+    };
+    let mut list = match problem_cli::fetch(&context.engine, None).await {
+        Err(error) if error.downcast_ref().is_some_and(is_no_manager) => ProblemList::default(),
+        result => result?.unwrap_or_default(),
+    };
+    list.problems.retain(Problem::is_about_networks);
+    Ok(list)
 }
 
 fn is_of_interest(part: &NetworkReportItem) -> bool {
@@ -71,7 +100,13 @@ fn name(part: &NetworkReportItem, networks: &[NetworkInspect]) -> String {
     matching_network.map_or_else(|| short_id(&part.id).to_owned(), |network| network.name.clone())
 }
 
-fn row(report: &NetworkReport, part: &NetworkReportItem, name: &str, now: Time) -> Value {
+fn row(
+    report: &NetworkReport,
+    part: &NetworkReportItem,
+    name: &str,
+    problems: &[Problem],
+    now: Time,
+) -> Value {
     let last = if part.last_at.is_zero() {
         String::new()
     } else {
@@ -82,31 +117,44 @@ fn row(report: &NetworkReport, part: &NetworkReportItem, name: &str, now: Time) 
         "Kind": part.kind,
         "ID": part.id,
         "Name": name,
-        "Revision": report.revision.to_string(),
-        "State": state(report, part),
-        "Repairs": part.repairs.to_string(),
-        "Failures": part.failures.to_string(),
+        "Revision": report.revision,
+        "State": state(report, part, problems),
+        "Repairs": part.repairs,
+        "Failures": part.failures,
         "LastRepair": last,
         "Differences": part.differences.join("; "),
         "Repaired": part.last.join("; "),
     })
 }
 
-fn state(report: &NetworkReport, part: &NetworkReportItem) -> &'static str {
+fn state(report: &NetworkReport, part: &NetworkReportItem, problems: &[Problem]) -> &'static str {
+    let affects_part = |problem: &Problem| {
+        problem.concerns(ObjectKind::Network, &part.id)
+            && problem.objects().any(|object| object.kind == ObjectKind::Node && object.name == report.node)
+    };
     match (report.error.is_empty(), part.differences.is_empty()) {
         (false, _) => "unknown",
+        (true, true) if problems.iter().any(affects_part) => "failing",
         (true, true) => "ok",
         (true, false) => "differs",
     }
 }
 
-/// Returns the lines below the table: current differences, the last repairs, and errors.
-fn details(report: &NetworkReport, part: &NetworkReportItem, name: &str) -> String {
-    let node = &report.node;
-    let subject = if name.is_empty() { part.kind.clone() } else { format!("{} {name}", part.kind) };
-    let report_error = Some(&report.error).filter(|error| !error.is_empty());
-    let error_line = report_error.map(|error| format!("{node}: {error}\n"));
-    let difference_lines = part.differences.iter().map(|text| format!("{node}: {subject}: {text}\n"));
-    let repair_lines = part.last.iter().map(|text| format!("{node}: {subject}: repaired last: {text}\n"));
-    error_line.into_iter().chain(difference_lines).chain(repair_lines).collect()
+/// Returns the lines below the table: errors, current differences and the last repairs. Each text has one line.
+fn details(parts: &[(&NetworkReport, NetworkReportItem, String)]) -> String {
+    let mut subjects_by_text: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (NetworkReport { node, error, .. }, part, name) in parts {
+        if !error.is_empty() && part.kind == "host" {
+            subjects_by_text.entry(error.clone()).or_default().push(node.clone());
+        }
+        let repairs = part.last.iter().map(|text| format!("repaired last: {text}"));
+        for text in part.differences.iter().cloned().chain(repairs) {
+            let subject = format!("{node}: {} {name}", part.kind);
+            subjects_by_text.entry(text).or_default().push(subject.trim_end().to_owned());
+        }
+    }
+    let line = |(text, subjects)| format!("{}: {text}", name_some(subjects));
+    let mut lines: Vec<String> = subjects_by_text.into_iter().map(line).collect();
+    lines.sort();
+    lines.iter().map(|line| format!("{}\n", escape::field(line))).collect()
 }

@@ -197,3 +197,19 @@ async fn doctor_reports_differences_and_repairs() {
     );
     assert_eq!(all.out, "host  ok\nnetwork web2 differs\ncontainer c1 ok\nhost  unknown\n");
 }
+
+#[tokio::test]
+async fn doctor_prints_a_common_difference_once_and_numbers_as_numbers() {
+    let report =
+        |node| json!({"Node": node, "Revision": 7, "Parts": [{"Kind": "host", "Differences": ["wrong"]}]});
+    let fake_responses = || {
+        responses([("GET /drover/networks/report", json!(["a", "b"].map(report))), ("GET /networks", list())])
+    };
+
+    let table = run("network doctor", fake_responses()).await;
+    let json = run("network doctor --exit-code --format json", fake_responses()).await;
+
+    assert_eq!(table.out.lines().skip(3).collect::<Vec<_>>(), ["a: host, b: host: wrong"]);
+    assert!(json.out.contains(r#""Revision":7"#), "{}", json.out);
+    assert_eq!((table.code, json.code), (0, 1));
+}
