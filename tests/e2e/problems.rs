@@ -2,5 +2,6 @@
 
 mod cluster;
 mod healthy;
+mod networks;
 mod notifications;
 mod table;

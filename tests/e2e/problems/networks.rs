@@ -1,0 +1,170 @@
+//! Failures of the data path, firewalls, names, routes and certificates.
+
+use super::table::{Failure, Table, problems};
+use crate::support::{Lab, Pebble, add_name, create_certificate, eventually, image_archive};
+
+const CREATE: &str = "drover service create --detach --no-resolve-image --stop-grace-period 0s --name";
+const WHOAMI: &str = "--label drover.route.port=8080 drover/whoami";
+
+#[test]
+fn failures_of_the_data_path_are_named_and_remedied() {
+    let lab = &Lab::start("problems-paths", 1, 2);
+    let flags = "--constraint node.hostname==w1 --publish 8080:8080 --route http://web.test";
+    lab.sh("m1", &format!("{CREATE} web {flags} {WHOAMI}")).success();
+    let table = Table::open(lab, "m1");
+    let outside = |rule| nft_table("netdev outside", "ingress device eth0", rule);
+    let own = |rule| nft_table("inet own", "input", rule);
+
+    table.check(&[
+        Failure::new("4789/udp dropped before the node's firewall", "data-path-blocked", "")
+            .induce_on("w1", &outside("udp dport 4789 drop"))
+            .says(&["4789/udp", "between w1 and m1, w2"])
+            .repair("security groups", || {
+                other_commands_name_the_blocked_path(lab);
+                lab.sh("w1", "nft delete table netdev outside").success();
+            }),
+        Failure::new("published port dropped by the node's firewall", "firewall-drop", "")
+            .induce_on("w2", &own("tcp dport 8080 drop"))
+            .says(&["8080/tcp"])
+            .remedy_on("w2", "tcp dport 8080 accept"),
+        Failure::new("subnet of a host", "subnet-overlap", "office")
+            .induce("drover network create --driver overlay --subnet 100.71.0.0/24 office")
+            .induce_on("w2", "ip route add 100.71.0.0/16 dev eth0")
+            .says(&["100.71.0.0/16", "w2"])
+            .repair("create the network again", || {
+                lab.sh("m1", "drover network rm office && drover network create --driver overlay office")
+                    .success();
+            }),
+    ]);
+    table.check(&[
+        Failure::new("4789/udp dropped by the node's firewall", "firewall-drop", "")
+            .induce_on("w1", &own("udp dport 4789 drop"))
+            .says(&["the firewall of w1", "4789/udp"])
+            .remedy_on("w1", "udp dport 4789 accept"),
+        Failure::new("path with a smaller MTU", "mtu-too-large", "")
+            .induce_on("w2", &outside("ip protocol != tcp ip length > 1380 drop"))
+            .says(&["at most 1330 fits", "ingress (1450)"])
+            .repair("give the links of all nodes the MTU 1380", || {
+                for host in lab.hosts() {
+                    lab.sh(host, "ip link set eth0 mtu 1380").success();
+                    lab.run_lab("restart", &[host]).success();
+                }
+            }),
+    ]);
+    lab.drover("m1", "network doctor --exit-code").success();
+    lab.drover("m1", "route ls --exit-code").prints(&["ready"]);
+}
+
+fn other_commands_name_the_blocked_path(lab: &Lab) {
+    for command in ["network doctor", "route ls", "service why web"] {
+        lab.drover("m1", command).prints(&["(4789/udp) do not pass between w1"]);
+        assert_eq!(lab.drover("m1", &format!("{command} --exit-code")).code, Some(1), "{command}");
+    }
+    lab.drover("m1", "network doctor --format '{{.Node}} {{.Name}} {{.State}}'")
+        .prints(&["w1 ingress failing"]);
+}
+
+/// Returns the command that creates a table with one rule.
+fn nft_table(table: &str, hook: &str, rule: &str) -> String {
+    format!("nft 'table {table} {{ chain test {{ type filter hook {hook} priority 0; {rule}; }}; }}'")
+}
+
+#[test]
+fn failures_of_names_and_routes_are_named_and_remedied() {
+    let lab = &Lab::start("problems-names", 1, 0);
+    lab.load_on_all_hosts(&image_archive("busybox"));
+    let pebble = Pebble::start(lab, "m1", 86_400);
+    lab.drover("m1", &format!("swarm update {}", pebble.flags)).success();
+    for network in ["front", "back"] {
+        lab.drover("m1", &format!("network create --driver overlay --internal {network}")).success();
+    }
+    lab.sh("m1", &format!("{CREATE} database --network back drover/whoami")).success();
+    let mut failures = failures_of_names(lab);
+    failures.extend(failures_of_routes(lab));
+
+    Table::open(lab, "m1").check(&failures);
+
+    assert_eq!(
+        lab.drover("m1", "route ls --quiet --filter service=idle").success().trim(),
+        "http://idle.test"
+    );
+    lab.drover("m1", "route ls --format json").prints(&[r#""Port":8080"#, r#""Status":"ready""#]);
+    lab.drover("m1", "route ls --filter colour=red").fails_with(&["colour"]);
+}
+
+fn failures_of_names(lab: &Lab) -> Vec<Failure<'_>> {
+    let client = |name: &str, network: &str, peer: &str| {
+        let script = "while :; do wget -qO /dev/null http://$PEER:8080/; sleep 1; done";
+        format!(
+            "{CREATE} {name} --network {network} --env PEER={peer} --update-monitor 1s busybox sh -c '{script}'"
+        )
+    };
+    vec![
+        Failure::new("mistyped service name", "name-unresolved", "typo")
+            .induce(&client("typo", "back", "databse"))
+            .says(&["databse", "database is similar"])
+            .repair("change the name to database", || {
+                lab.drover("m1", "service update --detach --env-add PEER=database typo").success();
+            }),
+        Failure::new("services on different networks", "name-unresolved", "apart")
+            .induce(&client("apart", "front", "database"))
+            .says(&["on the network back", "its networks: front"])
+            .remedy("--network-add back apart"),
+        Failure::new("service without a network", "name-unresolved", "reader")
+            .induce(&format!("{CREATE} cache --update-monitor 1s drover/whoami"))
+            .induce(&client("reader", "front", "cache"))
+            .says(&["cache is on no overlay network"])
+            .remedy("--network-add front cache"),
+    ]
+}
+
+fn failures_of_routes(lab: &Lab) -> Vec<Failure<'_>> {
+    add_name(lab, "shop.test", lab.address("m1"));
+    vec![
+        Failure::new("route without backend", "route-without-backend", "idle")
+            .induce(&format!("{CREATE} idle --replicas 0 --route http://idle.test {WHOAMI}"))
+            .says(&["http://idle.test"])
+            .remedy("scale idle=1"),
+        Failure::new("certificate order fails", "certificate-order-failed", "https://shop.test")
+            .induce(&nft_table("inet outside", "output", "tcp dport { 80, 443 } reject with tcp reset"))
+            .induce(&format!("{CREATE} shop --route https://shop.test {WHOAMI}"))
+            .says(&["check that firewalls allow ports 80 and 443"])
+            .repair("service update --detach shop", || {
+                lab.sh("m1", "nft delete table inet outside").success();
+                // An order that began before the repair may still fail.
+                eventually(60, "the order succeeds", || {
+                    lab.drover("m1", "service update --detach shop").success();
+                    let mut open = problems(lab, "m1")?.into_iter();
+                    open.find(|it| it["Kind"] == "certificate-order-failed")
+                        .map_or(Ok(()), |it| Err(it.to_string()))
+                });
+            }),
+        Failure::new("certificate expires tomorrow", "certificate-expiring", "https://own.test")
+            .induce_with(|| create_expiring_secret(lab))
+            .induce(&format!(
+                "{CREATE} own --route https://own.test --label drover.route.certificate=old {WHOAMI}"
+            ))
+            .says(&["expires soon", "valid until"])
+            .repair("create secrets with a new certificate", || {
+                let (certificate, key) = create_certificate(&lab.host_dir("m1"), "new", "DNS:own.test");
+                lab.sh("m1", &format!("cat {certificate} {key} | drover secret create new -")).success();
+                lab.drover("m1", "service update --detach --label-add drover.route.certificate=new own")
+                    .success();
+            }),
+    ]
+}
+
+/// Creates the secret `old`, with a certificate for `own.test` on its last day.
+fn create_expiring_secret(lab: &Lab) {
+    let dir = lab.host_dir("m1");
+    let config =
+        "[own]\ndatabase=index\nrand_serial=yes\ncopy_extensions=copy\npolicy=names\n[names]\nCN=supplied\n";
+    std::fs::write(dir.join("own.cnf"), config).unwrap();
+    let script = "touch index
+        openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=own -keyout old.key -out old.csr \
+            -addext subjectAltName=DNS:own.test
+        openssl ca -batch -notext -config own.cnf -name own -md sha256 -outdir . -selfsign -keyfile old.key \
+            -in old.csr -startdate 20200101000000Z -days 1 -out old.crt
+        cat old.crt old.key | drover secret create old -";
+    lab.sh("m1", &format!("set -e; cd {}; {script}", dir.display())).success();
+}
