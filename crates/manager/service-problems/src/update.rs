@@ -1,0 +1,84 @@
+//! Updates and first starts that do not continue by themselves.
+
+use std::time::Duration;
+
+use model::{BlockReason, Blocker, Timestamp, UpdateState};
+use node_report::Reports;
+use problem::{Detected, Remedy};
+
+use crate::failure::Failure;
+use crate::kind;
+use crate::replicas::{REPLACES_TASKS, Replicas};
+
+/// The time in which the deployment of a stack creates or updates a dependency.
+const DEPENDENCY_DELAY: Duration = Duration::from_secs(8);
+
+/// Returns the problem of a paused update or rollback, which includes the failure that has paused it.
+pub(crate) fn paused(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detected> {
+    let service = replicas.service;
+    let status = service.update_status.as_ref().filter(|status| status.state.is_paused())?;
+    let updated = || replicas.tasks.iter().copied().filter(|task| task.spec_version == service.spec_version);
+    let last =
+        updated().filter(|task| task.status.state.is_unrequested_end()).max_by_key(|task| task.status.at);
+    let failure = last.map(|task| Failure::new(replicas, task));
+    let advice = failure.as_ref().map_or_else(|| "fix the cause".to_owned(), |failure| failure.remedy().text);
+    let is_update = status.state == UpdateState::Paused;
+    // With a fallback, the previous version has not completed its update either.
+    let remedy = match is_update
+        && service.previous.is_some()
+        && service.fallback.is_none()
+        && service.pending.is_none()
+    {
+        true => Remedy::new(
+            format!("roll back, or {advice}"),
+            "the previous version runs on the data that the new one has written",
+        )
+        .command(replicas.command("rollback", &[])),
+        false => Remedy::new(
+            format!(
+                "{advice}; `drover service update {0}` continues, and `drover service history {0}` lists earlier versions",
+                replicas.name()
+            ),
+            REPLACES_TASKS,
+        ),
+    };
+    let reason = failure.as_ref().map_or_else(|| status.message.clone(), Failure::describe);
+    let cause = format!("its {} is paused: {reason}", if is_update { "update" } else { "rollback" });
+    let restarted: Vec<_> =
+        replicas.slots().map(|slot| slot[0]).filter(|task| task.restarts.consecutive > 0).collect();
+    let restarts: u64 = restarted.iter().map(|task| u64::from(task.restarts.total)).sum();
+    let problem = replicas
+        .problem(kind::UPDATE_PAUSED, replicas.severity(&restarted), cause, remedy)
+        .evidence([format!("restarts: {restarts}")]);
+    Some(match failure {
+        Some(failure) => failure.add_evidence(problem, reports),
+        None => problem,
+    })
+}
+
+/// Returns the problem of a service that waits for a dependency which has failed or does not exist.
+pub(crate) fn blocked(replicas: &Replicas<'_>, now: Timestamp) -> Option<Detected> {
+    let service = replicas.service;
+    let (subject, mut blockers) = match &service.pending {
+        Some(pending) => ("its update", pending.blockers.clone()),
+        None if service.is_awaiting_dependencies => {
+            ("it", orchestrator::start_blockers(replicas.view, service, now))
+        }
+        None => return None,
+    };
+    blockers.retain(|blocker| blocker.reason.is_failure());
+    let Blocker { service: dependency, reason } = blockers.first()?;
+    let text = match *reason == BlockReason::Missing {
+        true => format!("deploy {dependency}, or remove it from the dependencies"),
+        false => {
+            format!("fix {dependency}, which `drover service why {dependency}` explains, and deploy again")
+        }
+    };
+    let remedy = Remedy::new(text, format!("{subject} then starts by itself"));
+    let cause = format!("{subject} {}", Blocker::describe(&blockers));
+    Some(
+        replicas
+            .problem(kind::DEPENDENCY_BLOCKED, replicas.severity(&[]), cause, remedy)
+            .delay(DEPENDENCY_DELAY),
+    )
+}
