@@ -11,4 +11,5 @@ use store::View;
 
 type Detector = fn(&View, &Reports, Timestamp) -> Vec<Detected>;
 
-pub(crate) const DETECTORS: &[Detector] = &[node::problems, host::problems, network_problems::problems];
+pub(crate) const DETECTORS: &[Detector] =
+    &[node::problems, host::problems, service_problems::problems, network_problems::problems];

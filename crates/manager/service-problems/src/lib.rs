@@ -1,0 +1,49 @@
+//! The problems of services and jobs, from the cluster state and the reports of nodes. Pure.
+//!
+//! * [`problems`]: failing tasks, stopped updates, tasks without a node, ports that refuse clients, and volumes.
+//! * [`Summary`]: the state of a service in one word, which all interfaces show.
+//!
+//! What passes by itself, such as a start or an update, is no problem. The crate `explanation` describes that too.
+
+mod failure;
+mod job;
+mod kind;
+mod listener;
+mod placement;
+mod port;
+mod replicas;
+mod restart;
+mod summary;
+mod update;
+mod volume;
+
+use model::Timestamp;
+use node_report::Reports;
+use problem::Detected;
+use store::View;
+
+use replicas::Replicas;
+pub use summary::{ServiceState, Summary};
+
+/// Returns the problems of all services. The cost is linear in the number of nodes and tasks.
+pub fn problems(view: &View, reports: &Reports, now: Timestamp) -> Vec<Detected> {
+    let mut found = [port::problems(view), volume::duplicates(view)].concat();
+    let mut budget = placement::Budget::new(view);
+    for service in view.services() {
+        let replicas = Replicas::of(view, service);
+        let failures = match update::paused(&replicas, reports) {
+            Some(paused) => vec![paused],
+            None if service.spec.schedule().is_some() => job::problems(&replicas, reports),
+            None => restart::problems(&replicas, reports, now),
+        };
+        // A program that fails does not listen either.
+        if failures.is_empty() {
+            found.extend(listener::problem(&replicas, reports, now));
+        }
+        found.extend(failures);
+        found.extend(update::blocked(&replicas, now));
+        found.extend(placement::problems(&replicas, &mut budget, now));
+        found.extend(placement::stalled(&replicas, now));
+    }
+    found
+}

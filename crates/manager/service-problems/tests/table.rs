@@ -1,0 +1,199 @@
+//! Problems and states of the service `web` in small clusters.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::{LabelFormat, Listeners, NodeId, Service, Task, TaskState};
+use node_report::task::{LastOutput, Sockets};
+use node_report::{NodeReport, Reports};
+use problem::Problem;
+use service_problems::Summary;
+use store::{Change, View};
+use testkit::TestCluster;
+use testkit::notation::{NOW, id_bits, live_task, parse};
+
+/// Parses a cluster whose tasks were written at the time of their status.
+fn cluster(text: &str) -> View {
+    let mut view = parse(text);
+    change_tasks(&mut view, |task| task.meta.updated_at = task.status.at);
+    view
+}
+
+fn change_tasks(view: &mut View, change: impl Fn(&mut Task)) {
+    for mut task in view.tasks().map(|task| Task::clone(task)).collect::<Vec<_>>() {
+        change(&mut task);
+        view.apply_unchecked(&Change::Put(task.into()));
+    }
+}
+
+fn web(view: &View) -> &Service {
+    view.service_by_name("web").expect("the cluster has a web")
+}
+
+fn problems(view: &View, reports: &Reports) -> Vec<Problem> {
+    service_problems::problems(view, reports, NOW).into_iter().map(|found| found.problem).collect()
+}
+
+/// Checks the state of each service, followed by the severity and kind of its problems.
+#[track_caller]
+fn check(cases: &[(&str, &str)]) {
+    for (service, expected) in cases {
+        let view = cluster(&format!("node a cpu=2 | node b drain | node c down | {service}"));
+        let found = problems(&view, &Reports::new());
+
+        let state = Summary::of(&view, web(&view), &Vec::from_iter(&found)).state.as_str().to_owned();
+
+        let text =
+            found.iter().fold(state, |text, it| format!("{text}, {} {}", it.severity.as_str(), it.kind));
+        assert_eq!(text, *expected, "{service}");
+    }
+}
+
+#[test]
+fn what_passes_by_itself_or_is_intended_is_no_problem() {
+    check(&[
+        ("web : 1→a running", "healthy"),
+        ("web x0", "stopped"),
+        ("web x2 : 1→a running, 2→a preparing 60s", "deploying"),
+        ("web v2 status=updating : 1→a running v1 to-shutdown, 1 pending err=port_in_use", "deploying"),
+        ("web global : 0→a running, 0→b failed to-shutdown, 0→c running to-shutdown", "healthy"),
+        ("web : 1→a failed to-shutdown 9s, 1→a running 3s restarts=1", "healthy"),
+        ("web : 1→a failed to-shutdown 40s, 1→a running 31s restarts=9", "healthy"),
+        ("web : 1→a rejected to-shutdown 9s, 1→a running 1s restarts=9", "healthy"),
+        ("web status=rollback_completed : 1→a running, 1→a failed v2 to-shutdown made=9s 3s", "healthy"),
+        ("web restart=none : 1→a complete to-shutdown", "completed"),
+        ("web delay=3600s : 1→a complete to-shutdown, 1→a ready to-ready restarts=9", "scheduled"),
+        ("web job=1/1 : 0→a failed to-shutdown, 0→a complete to-complete restarts=1", "completed"),
+        ("web job=2/2 : 0→a running to-complete, 1 pending to-complete err=insufficient", "running"),
+        ("web job=1/1 drover.schedule=@daily", "scheduled"),
+        ("db : 1→a starting | web after=db:service_healthy : 1→a ready to-ready", "pending"),
+    ]);
+}
+
+#[test]
+fn one_cause_is_one_problem() {
+    check(&[
+        ("web : 1→a failed to-shutdown 9s, 1→a running 3s restarts=64", "crashing, critical crash-loop"),
+        ("web : 1→a running 3s restarts=64", "crashing, critical crash-loop"),
+        ("web x3 : 1→a failed, 2→a failed, 3→a running", "crashing, warning crash-loop"),
+        ("web : 1→a failed err=it_used_more_memory_than_its_limit", "crashing, critical out-of-memory"),
+        ("web : 1→a failed err=unhealthy_container", "crashing, critical unhealthy"),
+        ("web : 1→a rejected err=No_such_image", "failed, critical image-unavailable"),
+        ("web x2 : 1→a rejected, 2→a running", "degraded, warning start-failed"),
+        ("web restart=none : 1→c running to-shutdown", "failed, critical not-restarted"),
+        ("web job=1/1 : 0→a failed to-shutdown", "failed, critical job-failed"),
+        ("web x2 v2 status=paused : 1→a failed, 2→a running v1", "degraded, warning update-paused"),
+        ("web x2 cpu=4 : 1 pending err=no, 2 pending err=no", "pending, critical unschedulable"),
+        ("web : 1 new err=no_free_address", "pending, critical unschedulable"),
+        ("web global where=node.labels.a==b", "pending, warning unschedulable"),
+        ("web : 1→a preparing 601s", "pending, critical start-stalled"),
+        ("web after=db : 1→a ready to-ready", "pending, critical dependency-blocked"),
+        ("node d port-in-use=81 | web has=81:80 : 1→a running", "degraded, warning port-unavailable"),
+    ]);
+}
+
+#[test]
+fn restarts_are_counted_beyond_the_history() {
+    let mut cluster = TestCluster::parse("cluster history=1 | node a | web delay=0s : 1→a running");
+    let mut fail_after = |uptime: u64| {
+        let mut task = Task::clone(&live_task(&cluster.view, "web", 1));
+        task.running_since = Some(cluster.now);
+        cluster.advance_clock(Duration::from_secs(uptime));
+        (task.status.state, task.status.at) = (TaskState::Failed, cluster.now);
+        cluster.edit(|draft| draft.put(task));
+        cluster.run_stage(orchestrator::plan);
+        let restarts = live_task(&cluster.view, "web", 1).restarts;
+        (restarts.total, restarts.consecutive)
+    };
+
+    assert!((1..=64).all(|count| fail_after(1) == (count, count)));
+    assert_eq!(fail_after(600), (65, 1));
+    assert!(cluster.view.task_count() <= 2);
+}
+
+#[test]
+fn no_command_gives_up_the_data_of_a_volume() {
+    for (node, command) in
+        [("down volume=data:x", ""), ("drain volume=data:x", "drover node update"), ("removed=x", "")]
+    {
+        let view = cluster(&format!(
+            "node a | node b format=4 {node} | web volume=data : 1 pending err=no | bound data b:x=web.1"
+        ));
+
+        let [problem] = &problems(&view, &Reports::new())[..] else { panic!("{node}") };
+
+        assert_eq!(problem.kind, "volume-unavailable", "{node}");
+        assert_eq!(problem.remedy.command.split(" --availability active").next(), Some(command));
+    }
+}
+
+#[test]
+fn output_counts_only_from_the_node_of_the_task() {
+    let view = cluster("node a | node b | web : 1→a failed");
+    let mut report = NodeReport::default();
+    let output = LastOutput { log: vec!["secret".into()], failed_check: None };
+    report.tasks.failures.insert(view.tasks().next().unwrap().id.to_string(), output);
+
+    let [own, foreign] = ["a", "b"]
+        .map(|node| problems(&view, &[(NodeId::from_bits(id_bits(node)), report.clone())].into()).remove(0));
+
+    assert_eq!(own.output, ["secret"]);
+    assert_eq!(Problem { output: Vec::new(), ..own }, foreign);
+}
+
+/// Returns the problem of a service whose task has opened these ports, and has these sockets now.
+fn listening(service: &str, opened: &[u16], sockets: Option<Sockets>) -> Option<Problem> {
+    let mut view = cluster(&format!("node a | web {service}"));
+    let listeners = Arc::new(Listeners { open: opened.iter().copied().collect(), ..Listeners::default() });
+    change_tasks(&mut view, |task| task.status.listeners = Some(listeners.clone()));
+    let mut web = web(&view).clone();
+    web.spec.endpoint.route_format = service.contains("route").then_some(LabelFormat::Drover);
+    view.apply_unchecked(&Change::Put(web.into()));
+    let mut report = NodeReport::default();
+    report.tasks.sockets.extend(sockets.map(|sockets| (live_task(&view, "web", 1).id.to_string(), sockets)));
+    problems(&view, &[(NodeId::from_bits(id_bits("a")), report)].into()).pop()
+}
+
+#[test]
+fn ports_that_need_no_listener_are_no_problem() {
+    for service in [
+        "publish=1:80 : 1→a running 3s",
+        "publish=1:80/udp : 1→a running",
+        "publish=1:8080 publish=2:443 : 1→a running",
+        "publish=1:80 v2 status=updating : 1→a running v1",
+        "drover.route=http://a.test drover.route.redirect=http://b.test : 1→a running",
+    ] {
+        assert_eq!(listening(service, &[8080], None), None, "{service}");
+    }
+}
+
+#[test]
+fn refused_port_is_explained_by_the_sockets() {
+    let local = Sockets { unreachable: [([127, 0, 0, 1], 80).into()].into(), ..Sockets::default() };
+    for (opened, sockets, expected) in [
+        (&[][..], None, "listen on no TCP port"),
+        (&[], Some(local), "listen on 127.0.0.1:80"),
+        (&[80], Some(Sockets::default()), "stopped listening"),
+        (&[81, 82], None, "listen on ports 81, 82"),
+    ] {
+        let cause = listening("publish=1:80 : 1→a running", opened, sockets).unwrap().cause;
+
+        assert!(cause.contains(expected), "{cause}");
+    }
+}
+
+#[test]
+fn command_corrects_only_the_wrong_port_and_drops_no_option() {
+    for (settings, expected) in [
+        ("host=1:80", "--publish-rm 80 --publish-add published=1,target=8080,mode=host web"),
+        (
+            "drover.route=http://a.test drover.route.port=8080 drover.routes.b=http://b.test",
+            "--label-add drover.routes.b.port=8080 web",
+        ),
+        ("publish=1:80 drover.port.80.host_ip=127.0.0.1", ""),
+    ] {
+        let remedy = listening(&format!("{settings} : 1→a running"), &[8080], None).unwrap().remedy;
+
+        assert_eq!(remedy.command.trim_start_matches("drover service update --detach "), expected);
+    }
+}
