@@ -96,6 +96,7 @@ impl NodeEnvironment for NodeParts {
             engine: self.engine.clone(),
             networks,
             reporter: self.reporter.clone(),
+            evidence: task_runtime::TaskEvidence::default(),
         });
         Arc::new(WorkerParts { parts: self.clone(), runtime })
     }
@@ -124,6 +125,7 @@ impl WorkerEnvironment for WorkerParts {
             tokio::select! {
                             never = overlays.release_unused_forever() => match never {},
                             never = host_report => never,
+                never = runtime.evidence.report_forever(&runtime.engine, &runtime.reporter) => never,
             never = runtime.networks.monitor(&runtime.reporter) => never,
                             never = exchange_content(exchange, runtime.clone()) => never,
                         }

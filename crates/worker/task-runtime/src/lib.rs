@@ -3,6 +3,7 @@
 //! * [`Runtime`] pulls the image of a task, attaches its container to networks, and creates, starts and stops it.
 //! * [`Networks`] applies the networks and published ports that managers assign to this node.
 //! * [`Overlays`] attaches standalone containers to them, and [`DnsServer`] answers the queries of all containers.
+//! * [`TaskEvidence`] reports the last output of failed tasks, and the sockets of running ones.
 //! * [`ImageGc`](image_gc::ImageGc) removes images that neither containers nor services use.
 //!
 //! It decides nothing about tasks: the crate `agent` says when each operation is due.
@@ -12,6 +13,7 @@ pub mod clock;
 mod container_spec;
 mod dns_server;
 pub mod embedded_image;
+mod evidence;
 mod expansion;
 pub mod host;
 pub mod image_gc;
@@ -50,6 +52,7 @@ use image_gc::ImageGc;
 pub use container_json::TASK_LABEL;
 pub use disk_space::PressureMonitor;
 pub use dns_server::DnsServer;
+pub use evidence::TaskEvidence;
 pub use network_error::NetworkError;
 pub use networks::Networks;
 pub use overlays::{Cluster, ClusterAccess, Overlays};
@@ -65,6 +68,7 @@ pub struct Runtime {
     pub engine: Engine,
     pub networks: Networks,
     pub reporter: node_report::Reporter,
+    pub evidence: TaskEvidence,
 }
 
 #[async_trait]
@@ -128,6 +132,7 @@ impl agent::Runtime for Runtime {
         assignment: &TaskAssignment,
         last: &model::Listeners,
     ) -> Option<model::Listeners> {
+        self.evidence.watch(&assignment.task, last);
         listeners::wait_for_change(&self.engine, assignment, last).await
     }
 
@@ -163,12 +168,18 @@ impl agent::Runtime for Runtime {
     }
 
     async fn release(&self, task: TaskId) {
+        self.evidence.unwatch(task);
         let id = container_id(task);
         self.engine.release_task_volumes(&id).await;
         self.networks.detach(&id).await;
     }
 
+    async fn record_failure(&self, task: &model::Task) {
+        self.evidence.record_failure(&self.engine, task).await;
+    }
+
     async fn remove(&self, task: TaskId) -> Result<(), RuntimeError> {
+        self.evidence.forget(task);
         self.engine.remove_task(&container_id(task)).await.map_err(|error| runtime_error(&error))
     }
 
