@@ -80,7 +80,7 @@ fn node_entry(node: &Node) -> NodeEntry {
     }
 }
 
-fn service_entry(service: &Service) -> ServiceEntry {
+pub(crate) fn service_entry(service: &Service) -> ServiceEntry {
     let (mode, replicas) = match service.spec.mode {
         Mode::Replicated { replicas } => ("replicated", Some(replicas)),
         Mode::Global => ("global", None),

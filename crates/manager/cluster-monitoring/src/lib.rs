@@ -1,6 +1,7 @@
 //! The cluster state for user interfaces and for Prometheus.
 //!
 //! * [`snapshot`] and [`changes`] reduce the state, and the difference between two states, to what user interfaces show.
+//! * [`Summaries`] adds the state of each service to these.
 //! * [`StateHistory`] has the changes of the last hour, and counts restarts.
 //! * [`EventLog`] has the latest events of the cluster's objects, as `docker events` shows them.
 //! * [`write_metrics`] writes the metrics of services, tasks, nodes, Raft and planning; [`write_problem_metrics`] those of problems.
@@ -16,6 +17,7 @@ mod job_metrics;
 mod metrics;
 mod problem_event;
 mod problem_metrics;
+mod summaries;
 
 pub use activity::activity;
 pub use changes::{changes, snapshot};
@@ -23,3 +25,4 @@ pub use event_log::{EventLog, EventSubscription};
 pub use history::StateHistory;
 pub use metrics::write_metrics;
 pub use problem_metrics::write_problem_metrics;
+pub use summaries::Summaries;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use bytes::Bytes;
-use cluster_monitoring::{changes, snapshot};
+use cluster_monitoring::{Summaries, changes, snapshot};
 use consensus::Status;
 use engine_json::Time;
 use extension_json::WatchEvent;
@@ -52,13 +52,16 @@ async fn watch_state(app: App, query: Query) -> RouteResult {
     let applied_version = *applied.borrow_and_update();
     let mut problems = app.backend.problems().subscribe();
     let first_problems = ProblemList::clone(&problems.borrow_and_update());
-    let first = WatchEvent {
+    let mut first = WatchEvent {
         problems: Some(first_problems),
         leader: leader.clone(),
         applied_version: Some(applied_version),
         ..snapshot(&view, milliseconds())
     };
+    let mut summaries = Summaries::default();
+    summaries.add_to(&mut first, &view);
     let reader = StateReader {
+        summaries,
         views,
         view,
         statuses,
@@ -73,6 +76,7 @@ async fn watch_state(app: App, query: Query) -> RouteResult {
 
 /// A reader of the cluster state, with what was sent last.
 struct StateReader {
+    summaries: Summaries,
     views: watch::Receiver<View>,
     view: View,
     statuses: watch::Receiver<Status>,
@@ -131,6 +135,7 @@ impl StateReader {
         if self.applied.has_changed().unwrap_or(false) {
             event.applied_version = Some(*self.applied.borrow_and_update());
         }
+        self.summaries.add_to(&mut event, &self.view);
         event
     }
 }
@@ -163,8 +168,17 @@ mod tests {
         let (applied_by_all, applied) = watch::channel(0);
         let (list, problems) = watch::channel(Arc::default());
         let (view, sent_at) = (View::default(), Instant::now());
-        let mut reader =
-            StateReader { views, view, statuses, leader: None, applied, problems, sent_at, first: None };
+        let mut reader = StateReader {
+            summaries: Summaries::default(),
+            views,
+            view,
+            statuses,
+            leader: None,
+            applied,
+            problems,
+            sent_at,
+            first: None,
+        };
 
         applied_by_all.send_replace(7);
 
