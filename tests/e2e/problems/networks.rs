@@ -47,7 +47,8 @@ fn failures_of_the_data_path_are_named_and_remedied() {
             .repair("give the links of all nodes the MTU 1380", || {
                 for host in lab.hosts() {
                     lab.sh(host, "ip link set eth0 mtu 1380").success();
-                    lab.run_lab("restart", &[host]).success();
+                    lab.run_lab("kill", &["--daemon", host]).success();
+                    lab.run_lab("start", &[host]).success();
                 }
             }),
     ]);
