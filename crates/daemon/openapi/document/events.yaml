@@ -73,7 +73,7 @@ components:
         status: {type: string, description: 'The legacy field of the action, for containers and images.'}
         id: {type: string, description: 'The legacy field of the id, for containers and images.'}
         from: {type: string, description: 'The image, for containers.'}
-        Type: {type: string, description: 'The kind of object, such as `service`.'}
+        Type: {type: string, description: 'The kind of object, such as `service`, or `problem` with the actions `open` and `close`.'}
         Action: {type: string, description: 'The action, such as `create`.'}
         Actor: {$ref: '#/components/schemas/Actor'}
         scope: {type: string, description: '`swarm` or `local`.'}
