@@ -12,11 +12,11 @@ const READ_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns what can be read. Some log drivers keep no log, and results of checks end with the daemon.
 pub(super) async fn read(engine: &Engine, id: &ContainerId) -> LastOutput {
-    let mut log = Vec::new();
+    let mut log = String::new();
     let query = container::LogQuery { tail: Some(LOG_LINES_MAX), ..container::LogQuery::default() };
     if let Ok(mut lines) = engine.containers().logs(id, query) {
         while let Ok(Some(line)) = tokio::time::timeout(READ_TIMEOUT, lines.recv()).await {
-            log.extend_from_slice(&line.line);
+            log.push_str(&line.line);
         }
     }
     let failed_check = engine.watch_health(id).ok().and_then(|health| {
@@ -29,7 +29,7 @@ pub(super) async fn read(engine: &Engine, id: &ContainerId) -> LastOutput {
             output: last_lines(&probe.output, CHECK_LINES_MAX),
         })
     });
-    LastOutput { log: last_lines(&String::from_utf8_lossy(&log), LOG_LINES_MAX), failed_check }
+    LastOutput { log: last_lines(&log, LOG_LINES_MAX), failed_check }
 }
 
 fn last_lines(text: &str, count: usize) -> Vec<String> {
