@@ -21,6 +21,7 @@ macro_rules! files {
 
 const FILES: &[(&str, &[u8])] = files![
     "charts/chart.js",
+    "charts/charts.css",
     "charts/charts_view.js",
     "components/dialog.js",
     "components/diff.js",

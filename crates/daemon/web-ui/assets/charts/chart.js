@@ -6,7 +6,7 @@ import { timeOfDay } from "../core/format.js";
 const WIDTH = 400;
 const HEIGHT = 130;
 const BOTTOM = 18;
-const TOP = 6;
+const TOP = 16;
 
 /**
  * A line of a chart. Values are by time slot.
@@ -15,21 +15,30 @@ const TOP = 6;
  */
 
 /**
+ * @typedef {{ time: number, kind: string, text: string }} Mark An event, at milliseconds since 1970-01-01 UTC.
+ * @typedef {{ first: number, last: number, seconds: number, marks: Mark[] }} TimeAxis The covered slots, and the length of one.
+ * @typedef {{ limit?: number, isBinary?: boolean }} Scale
+ */
+
+/**
  * Draws lines over the last hour.
  *
  * @param {string} title
  * @param {Line[]} lines
  * @param {(value: number) => string} format
- * @param {{ first: number, last: number, seconds: number }} slots the covered slots, and the length of one
+ * @param {TimeAxis} slots
+ * @param {Scale} [scale]
  */
-export function chart(title, lines, format, slots) {
-  const maximum = niceMaximum(Math.max(0, ...lines.flatMap((line) => [...line.values.values()])));
+export function chart(title, lines, format, slots, scale = {}) {
+  const { limit } = scale;
+  const maximum = axisMaximum(Math.max(0, ...lines.flatMap((line) => [...line.values.values()])), scale);
   const x = (/** @type {number} */ slot) => ((slot - slots.first) / Math.max(1, slots.last - slots.first)) * WIDTH;
   const y = (/** @type {number} */ value) => HEIGHT - BOTTOM - (value / maximum) * (HEIGHT - BOTTOM - TOP);
   const label = (/** @type {number} */ slot) => timeOfDay(slot * slots.seconds * 1000).slice(0, 5);
   const middle = Math.round((slots.first + slots.last) / 2);
   const latest = lines.map((line) => {
-    const value = [...line.values.values()].at(-1);
+    // Nodes may not have completed the last slots yet. An earlier value is not current.
+    const value = [...line.values].filter(([slot]) => slot >= slots.last - 2).at(-1)?.[1];
     return `${line.name} ${value === undefined ? "–" : format(value)}`.trim();
   });
   return element(
@@ -42,13 +51,40 @@ export function chart(title, lines, format, slots) {
       ...[0, 0.5, 1].map((part) =>
         element("line", { class: "grid", x1: 0, x2: WIDTH, y1: y(part * maximum), y2: y(part * maximum) }),
       ),
+      marksBySlot(slots).map(({ slot, kind, time, text }) =>
+        element("line", { class: `mark ${kind}`, x1: x(slot), x2: x(slot), y1: TOP, y2: y(0) }, element("title", {}, `${timeOfDay(time)} ${text}`)),
+      ),
+      !!limit && limit <= maximum && element("line", { class: "limit", x1: 0, x2: WIDTH, y1: y(limit), y2: y(limit) }),
+      !!limit && element("text", { x: WIDTH, y: TOP - 5, "text-anchor": "end" }, `limit ${format(limit)}`),
       ...lines.map((line) => element("path", { class: line.style ?? "", d: path(line.values, x, y) })),
-      element("text", { x: 2, y: y(maximum) + 12 }, format(maximum)),
+      element("text", { x: 0, y: y(maximum) - 5 }, format(maximum)),
       element("text", { x: 0, y: HEIGHT - 4 }, label(slots.first)),
       element("text", { x: WIDTH / 2, y: HEIGHT - 4, "text-anchor": "middle" }, label(middle)),
       element("text", { x: WIDTH, y: HEIGHT - 4, "text-anchor": "end" }, label(slots.last)),
     ),
   );
+}
+
+/**
+ * Returns the marks of the covered time, at most one of a kind per slot.
+ *
+ * @param {TimeAxis} axis
+ */
+function marksBySlot({ first, last, seconds, marks }) {
+  const placed = marks.map((mark) => ({ ...mark, slot: Math.min(last, Math.floor(mark.time / 1000 / seconds)) }));
+  return [...new Map(placed.filter(({ slot }) => slot >= first).map((mark) => [`${mark.slot} ${mark.kind}`, mark])).values()];
+}
+
+/**
+ * Returns the end of an axis: a round number, or the limit if that is lower and not exceeded.
+ *
+ * @param {number} highest
+ * @param {Scale} scale
+ */
+export function axisMaximum(highest, { limit, isBinary }) {
+  // Labels have two decimal places.
+  const round = isBinary ? 2 ** Math.ceil(Math.log2(Math.max(1024, highest))) : niceMaximum(Math.max(0.1, highest));
+  return limit ? Math.min(round, Math.max(limit, highest)) : round;
 }
 
 /**

@@ -1,13 +1,14 @@
 // Charts of the last hour for a node, a service or a task.
 
-import { poll, request } from "../core/api.js";
+import { message, poll, request } from "../core/api.js";
 import { chart, quantile } from "./chart.js";
+import { loaded, notice } from "../components/page.js";
 import { element } from "../core/dom.js";
-import { bytes, number } from "../core/format.js";
+import { bytes, number, plural, timeZone } from "../core/format.js";
 
 /**
  * @typedef {import("../core/usage.js").UsageReport} UsageReport
- * @typedef {import("../core/dom.js").VirtualElement} VirtualElement
+ * @typedef {import("./chart.js").Mark} Mark
  */
 
 /** The time between two points, as recorded by the nodes. */
@@ -19,26 +20,44 @@ export class ChartsView {
    * @param {"node" | "service" | "task"} kind
    * @param {string} id
    * @param {() => void} onChange
+   * @param {{ cpus?: number, memoryBytes?: number }} [limits]
    */
-  constructor(kind, id, onChange) {
-    /** @type {UsageReport | undefined} */
-    this.report = undefined;
+  constructor(kind, id, onChange, limits = {}) {
+    this.limits = limits;
+    /** @type {import("../core/resources.js").Resource<UsageReport>} */
+    this.report = {};
     this.close = poll(SLOT_SECONDS * 1000, async (signal) => {
-      this.report = await request("GET", `/drover/usage?${kind}=${encodeURIComponent(id)}`, undefined, signal);
+      try {
+        this.report = { value: await request("GET", `/drover/usage?${kind}=${encodeURIComponent(id)}`, undefined, signal) };
+      } catch (reason) {
+        this.report.error = message(reason);
+      }
       onChange();
     });
   }
 
-  /** @returns {VirtualElement} */
-  render() {
-    const { report } = this;
-    if (!report) return element("p", { class: "notice" }, "Reading the last hour…");
+  /** @param {Mark[]} marks */
+  render(marks = []) {
+    const kinds = [...new Set(marks.map(({ kind }) => kind))];
+    return loaded(this.report, (report) => [
+      !!report.MissingNodes?.length && notice(`${plural(report.MissingNodes.length, "node")} did not answer; values may be missing.`, "progress"),
+      this.renderCharts(report, marks),
+      element("p", { class: "marks muted" }, `The last hour, in ${timeZone()}`, kinds.map((kind) => element("span", { class: kind }, kind))),
+    ]);
+  }
+
+  /**
+   * @param {UsageReport} report
+   * @param {Mark[]} marks
+   */
+  renderCharts(report, marks) {
+    const { cpus, memoryBytes } = this.limits;
     const last = Math.floor(Date.now() / 1000 / SLOT_SECONDS) - 1;
-    const slots = { first: last - SLOTS + 1, last, seconds: SLOT_SECONDS };
+    const slots = { first: last - SLOTS + 1, last, seconds: SLOT_SECONDS, marks };
     const usage = series(report.Series);
     const charts = [
-      chart("CPU", [{ name: "", values: pick(usage, (point) => point.CPU) }], (value) => `${number(value)} CPUs`, slots),
-      chart("Memory", [{ name: "", values: pick(usage, (point) => point.MemoryBytes) }], bytes, slots),
+      chart("CPU", [{ name: "", values: pick(usage, (point) => point.CPU) }], (value) => `${number(value)} CPUs`, slots, { limit: cpus }),
+      chart("Memory", [{ name: "", values: pick(usage, (point) => point.MemoryBytes) }], bytes, slots, { limit: memoryBytes, isBinary: true }),
       chart(
         "Network",
         [
@@ -47,6 +66,7 @@ export class ChartsView {
         ],
         (value) => `${bytes(value)}/s`,
         slots,
+        { isBinary: true },
       ),
       ...this.trafficCharts(report, slots),
     ];
@@ -55,7 +75,7 @@ export class ChartsView {
 
   /**
    * @param {UsageReport} report
-   * @param {{ first: number, last: number, seconds: number }} slots
+   * @param {import("./chart.js").TimeAxis} slots
    */
   trafficCharts(report, slots) {
     const traffic = series(report.Ingress);
@@ -73,7 +93,7 @@ export class ChartsView {
       { name: "requests", values: pick(traffic, (point) => point.Requests / SLOT_SECONDS) },
       { name: "errors", values: pick(traffic, (point) => point.Errors / SLOT_SECONDS), style: "bad" },
     ];
-    const charts = [chart("Published ports", requests, perSecond, slots)];
+    const charts = [chart("Traffic", requests, perSecond, slots)];
     if ([...traffic.values()].some((point) => point.Durations)) {
       const lines = [
         { name: "p99", values: latency(0.99) },
