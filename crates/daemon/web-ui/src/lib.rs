@@ -25,6 +25,7 @@ const FILES: &[(&str, &[u8])] = files![
     "charts/charts_view.js",
     "components/dialog.js",
     "components/diff.js",
+    "components/fields.js",
     "components/forecast.js",
     "core/api.js",
     "core/dom.js",

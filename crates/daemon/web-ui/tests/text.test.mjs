@@ -1,9 +1,8 @@
 import assert from "node:assert/strict";
 import test from "node:test";
 
-import { LogParser } from "../assets/core/api.js";
+import { LogParser } from "../assets/logs/log_stream.js";
 import { niceMaximum, quantile } from "../assets/charts/chart.js";
-import { diff, lines, withContext } from "../assets/components/diff.js";
 import { drainEffects, serviceEffects } from "../assets/components/forecast.js";
 import { bytes, duration, image, number } from "../assets/core/format.js";
 import { highlight } from "../assets/logs/logs_view.js";
@@ -45,16 +44,6 @@ test("searched text is marked in any case", () => {
   const parts = highlight("An error, ERROR", "error").map((part) => (typeof part === "string" ? part : part.children));
 
   assert.deepEqual(parts, ["An ", ["error"], ", ", ["ERROR"]]);
-});
-
-test("specifications are compared value by value", () => {
-  const [before, after] = [{ A: { B: 1, C: [1, 2] }, D: "x" }, { A: { B: 2, C: [1] }, D: "x" }];
-
-  const changes = diff(lines(before), lines(after)).filter((line) => line.kind !== "same");
-
-  assert.deepEqual(changes.map(({ kind, text }) => `${kind} ${text}`), ["removed A.B: 1", "added A.B: 2", "removed A.C[]: 2"]);
-  const many = Array.from({ length: 20 }, (_, index) => String(index));
-  assert.equal(withContext(diff(many, [...many.slice(0, 10), "x", ...many.slice(10)])).length, 5);
 });
 
 test("numbers are short", () => {

@@ -1,11 +1,14 @@
 // The difference between two specifications, line by line. Pure.
 
+import { element } from "../core/dom.js";
+
 /**
  * @typedef {{ kind: "same" | "added" | "removed", text: string }} DiffLine
  */
 
-/** Lines around a change that are shown with it. */
-const CONTEXT = 2;
+/** The largest table of a comparison. A range of ports has thousands of lines. */
+const CELLS_MAX = 1_000_000;
+const LINES_SHOWN_MAX = 500;
 
 /**
  * Returns the lines of a specification: one for each value, with its path.
@@ -14,11 +17,12 @@ const CONTEXT = 2;
  * @param {string} [path]
  * @returns {string[]}
  */
-export function lines(value, path = "") {
-  if (value === null || typeof value !== "object") return [`${path}: ${JSON.stringify(value)}`];
+function lines(value, path = "") {
+  if (value === null || value === undefined) return [];
+  if (typeof value !== "object") return [`${path}: ${JSON.stringify(value)}`];
   const entries = Array.isArray(value)
     ? value.map((item) => /** @type {const} */ ([`${path}[]`, item]))
-    : Object.entries(value).map(([name, item]) => /** @type {const} */ ([path ? `${path}.${name}` : name, item]));
+    : Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)).map(([name, item]) => /** @type {const} */ ([path ? `${path}.${name}` : name, item]));
   return entries.flatMap(([name, item]) => lines(item, name));
 }
 
@@ -29,7 +33,7 @@ export function lines(value, path = "") {
  * @param {string[]} after
  * @returns {DiffLine[]}
  */
-export function diff(before, after) {
+function diff(before, after) {
   /** @type {number[][]} */
   const common = Array.from({ length: before.length + 1 }, () => new Array(after.length + 1).fill(0));
   for (let i = before.length - 1; i >= 0; i -= 1) {
@@ -56,12 +60,32 @@ export function diff(before, after) {
 }
 
 /**
- * Removes lines that are far from any change.
+ * Returns the lines in which two values differ.
  *
- * @param {DiffLine[]} all
+ * @param {unknown} before
+ * @param {unknown} after
+ * @returns {DiffLine[]}
  */
-export function withContext(all) {
-  const isNear = (/** @type {number} */ index) =>
-    all.slice(Math.max(0, index - CONTEXT), index + CONTEXT + 1).some((line) => line.kind !== "same");
-  return all.filter((_, index) => isNear(index));
+export function changes(before, after) {
+  const [a, b] = [lines(before), lines(after)];
+  let start = 0;
+  while (start < a.length && a[start] === b[start]) start += 1;
+  const [removed, added] = [a.slice(start), b.slice(start)];
+  while (removed.length > 0 && removed.at(-1) === added.at(-1)) {
+    removed.pop();
+    added.pop();
+  }
+  if (removed.length * added.length > CELLS_MAX) return [...diff(removed, []), ...diff([], added)];
+  return diff(removed, added).filter((line) => line.kind !== "same");
+}
+
+/** @param {DiffLine[]} changed */
+export function diffBlock(changed) {
+  if (changed.length === 0) return element("p", { class: "muted" }, "No visible field differs.");
+  return element(
+    "pre",
+    { class: "diff" },
+    changed.slice(0, LINES_SHOWN_MAX).map(({ kind, text }) => element("span", { class: kind }, `${kind === "added" ? "+" : "−"} ${text}`)),
+    changed.length > LINES_SHOWN_MAX && element("span", {}, `and ${changed.length - LINES_SHOWN_MAX} more lines`),
+  );
 }
