@@ -6,11 +6,17 @@
  * @typedef {{ Published: number, Target: number, Protocol: string, HostIPs?: string[] }} Port
  * @typedef {{ ID: string, Name: string, Stack?: string, Mode: string, Replicas?: number, Image: string,
  *   SpecVersion: number, Ports?: Port[], UpdateState?: string, UpdateMessage?: string, HasPrevious?: boolean,
- *   ScheduleState?: string }} Service
+ *   ScheduleState?: string, State?: string, Restarts?: number, FinishedAt?: number }} Service
  * @typedef {{ ID: string, Service: string, Slot?: number, Node?: string, State: string, DesiredState: string,
- *   Since: number, Version: number, SpecVersion: number, Error?: string }} Task
+ *   Since: number, Version: number, SpecVersion: number, Error?: string, Restarts?: number }} Task
  * @typedef {{ Time: number, IsSnapshot?: boolean, Leader?: string, AppliedVersion?: number, Nodes?: ClusterNode[],
- *   Services?: Service[], Tasks?: Task[], Removed?: string[] }} WatchEvent
+ *   Services?: Service[], Tasks?: Task[], Removed?: string[], Problems?: ProblemList }} WatchEvent
+ * @typedef {{ Kind: string, ID: string, Name: string, Stack?: string }} ProblemObject
+ * @typedef {{ ID: string, Kind: string, Severity: "critical" | "warning", Object: ProblemObject, Related: ProblemObject[],
+ *   Since: number, Cause: string, Evidence: string[], Output: string[],
+ *   Remedy: { Text: string, Command: string, Node: string, Risk: string } }} Problem
+ * @typedef {{ Problems: Problem[], Omitted: number, Incomplete: string, IsQuorumLost: boolean, Manager: string,
+ *   Managers: { ID: string, Name: string, IsReachable: boolean }[], LastBackup?: number }} ProblemList
  * @typedef {"pending" | "pulling" | "starting" | "healthy" | "serving" | "stopping" | "failed" | "ended"} Phase
  */
 
@@ -18,8 +24,19 @@
 export const ROLLOUT_PHASES = /** @type {const} */ (["pending", "pulling", "starting", "healthy", "serving"]);
 
 export class ClusterState {
+  /** What was derived from the present objects. */
+  #derived = new Map();
+
   constructor() {
     this.time = 0;
+    /** How far the clock of the manager is ahead of this computer's. */
+    this.clockOffset = 0;
+    /**
+     * Absent on managers of earlier releases, and in past states.
+     *
+     * @type {ProblemList | undefined}
+     */
+    this.problemList = undefined;
     this.leader = "";
     /** Tasks that were written up to this version receive traffic from all nodes. */
     this.appliedVersion = Infinity;
@@ -38,7 +55,11 @@ export class ClusterState {
       this.nodes.clear();
       this.services.clear();
       this.tasks.clear();
+      this.leader = "";
+      this.problemList = undefined;
     }
+    if (event.IsSnapshot || event.Nodes || event.Services || event.Tasks || event.Removed) this.#derived.clear();
+    this.problemList = event.Problems ?? this.problemList;
     this.leader = event.Leader ?? this.leader;
     this.appliedVersion = event.AppliedVersion ?? this.appliedVersion;
     for (const node of event.Nodes ?? []) this.nodes.set(node.ID, node);
@@ -49,9 +70,62 @@ export class ClusterState {
     }
   }
 
+  /**
+   * @template T
+   * @param {string} name
+   * @param {() => T} compute
+   * @returns {T}
+   */
+  #cached(name, compute) {
+    if (!this.#derived.has(name)) this.#derived.set(name, compute());
+    return this.#derived.get(name);
+  }
+
+  get problems() {
+    return this.problemList?.Problems ?? [];
+  }
+
+  /** @param {string} name a name or an id */
+  service(name) {
+    return this.services.get(name) ?? this.#cached("service names", () => groupBy(this.services.values(), ({ Name }) => Name)).get(name)?.[0];
+  }
+
+  /**
+   * Returns a node by its id, or by a name that no other node has.
+   *
+   * @param {string} name
+   */
+  node(name) {
+    const named = this.nodesNamed(name);
+    return this.nodes.get(name) ?? (named.length === 1 ? named[0] : undefined);
+  }
+
+  /** @param {string} name */
+  nodesNamed(name) {
+    return this.#cached("node names", () => groupBy(this.nodes.values(), ({ Name }) => Name)).get(name) ?? [];
+  }
+
+  /**
+   * Returns what identifies a node in addresses and commands. A host that has joined again has the name of its former node.
+   *
+   * @param {ClusterNode} node
+   */
+  nodeReference(node) {
+    return this.node(node.Name)?.ID === node.ID ? node.Name : node.ID;
+  }
+
+  /**
+   * Returns all tasks of a service, also those that have ended.
+   *
+   * @param {string} id
+   */
+  tasksOf(id) {
+    return this.#cached("by service", () => groupBy(this.tasks.values(), (task) => task.Service)).get(id) ?? [];
+  }
+
   /** Returns the tasks that run, will run or are about to stop. */
   activeTasks() {
-    return [...this.tasks.values()].filter((task) => isActive(task, this.nodes.get(task.Node ?? "")?.State));
+    return this.#cached("active", () => [...this.tasks.values()].filter((task) => isActive(task, this.nodes.get(task.Node ?? "")?.State)));
   }
 
   /**
@@ -60,12 +134,12 @@ export class ClusterState {
    * @returns {Map<string, Task[]>}
    */
   activeTasksByService() {
-    return groupBy(this.activeTasks(), (task) => task.Service);
+    return this.#cached("active by service", () => groupBy(this.activeTasks(), (task) => task.Service));
   }
 
   /** The present time, from which the age of a state is counted. */
   get now() {
-    return Date.now();
+    return Date.now() + this.clockOffset;
   }
 
   /**

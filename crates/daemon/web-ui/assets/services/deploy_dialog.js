@@ -1,52 +1,54 @@
 // A form for a new service.
 
-import { request } from "../core/api.js";
 import { openChangeDialog } from "../components/dialog.js";
+import { bind, checkbox, field } from "../components/fields.js";
+import { request } from "../core/api.js";
+import { commandLine } from "../core/command.js";
 import { element } from "../core/dom.js";
-import { forecast } from "./service_actions.js";
+import { href } from "../core/router.js";
+import { forecast, withDigest } from "./service_api.js";
+import { NoInput } from "./update_dialog.js";
 
-/** Opens the form. The service is shown after its creation. */
-export function openDeployDialog() {
+/** @param {import("../core/app.js").App} app */
+export function openDeployDialog(app) {
   const values = { name: "", image: "", replicas: "1", published: "", target: "" };
-  const input = (/** @type {keyof typeof values} */ name, /** @type {string} */ label, properties = {}) =>
-    element(
-      "label",
-      {},
-      label,
-      element("input", {
-        name,
-        autocomplete: "off",
-        value: values[name],
-        oninput: (/** @type {{ target: HTMLInputElement }} */ event) => {
-          values[name] = event.target.value.trim();
-        },
-        ...properties,
-      }),
-    );
+  const options = { pin: true };
+  const port = { type: "number", min: 1, max: 65535 };
+  const isComplete = () => values.name && values.image && values.replicas;
   const spec = () => ({
     Name: values.name,
-    TaskTemplate: { ContainerSpec: { Image: values.image } },
-    Mode: { Replicated: { Replicas: Number(values.replicas) || 0 } },
-    EndpointSpec: {
-      Ports: values.target
-        ? [{ TargetPort: Number(values.target), PublishedPort: Number(values.published) || 0, Protocol: "tcp" }]
-        : [],
-    },
+    TaskTemplate: { ContainerSpec: { Image: values.image.trim() } },
+    Mode: { Replicated: { Replicas: Number(values.replicas) } },
+    EndpointSpec: { Ports: values.target ? [{ TargetPort: Number(values.target), PublishedPort: Number(values.published), Protocol: "tcp" }] : [] },
   });
-  openChangeDialog({
+  const flags = () => [
+    ...["--name", values.name, "--replicas", values.replicas],
+    ...(values.target ? ["--publish", [values.published, values.target].filter(Boolean).join(":")] : []),
+    ...(options.pin ? [] : ["--no-resolve-image"]),
+  ];
+  openChangeDialog(app, {
     title: "Deploy a service",
     confirm: "Deploy",
     fields: () => [
-      input("name", "Name", { required: true, autofocus: true }),
-      input("image", "Image", { required: true, placeholder: "nginx:1.27" }),
-      input("replicas", "Replicas", { type: "number", min: 0, required: true }),
-      input("target", "Port of the container, if it has one for clients", { type: "number", min: 1, max: 65535 }),
-      input("published", "Port at which all nodes publish it; empty for any", { type: "number", min: 1, max: 65535 }),
+      field("Name", { ...bind(values, "name"), autofocus: true }),
+      field("Image", { ...bind(values, "image"), placeholder: "nginx:1.27" }),
+      checkbox("Pin to a digest", options, "pin"),
+      field("Replicas", { ...bind(values, "replicas"), type: "number", min: 0 }),
+      field("Port of the container, if it has one for clients", { ...bind(values, "target"), ...port }),
+      field("Port at which all nodes publish it; empty for any", { ...bind(values, "published"), ...port }),
+      element("p", { class: "muted" }, "For all other options, deploy a compose file under Stacks."),
     ],
-    preview: async () => (values.name && values.image ? forecast(spec()) : ["Enter a name and an image."]),
+    preview: async () => {
+      if (!isComplete()) throw new NoInput();
+      // A forecast would take it for an update.
+      if (app.state.service(values.name)) throw new Error(`The service ${values.name} exists: choose another name.`);
+      if (values.published && !values.target) throw new Error("Enter the port of the container too.");
+      return forecast(spec());
+    },
+    command: () => (isComplete() ? commandLine("service", "create", ...flags(), values.image.trim()) : ""),
     apply: async () => {
-      const { ID } = await request("POST", "/services/create", spec());
-      location.hash = `#/services/${ID}`;
+      await request("POST", "/services/create", options.pin ? await withDigest(spec()) : spec());
+      location.hash = href("services", values.name);
     },
   });
 }

@@ -1,0 +1,75 @@
+import assert from "node:assert/strict";
+import test from "node:test";
+
+import { axisMaximum } from "../assets/charts/chart.js";
+import { changes, diffBlock } from "../assets/components/diff.js";
+import { ClusterState } from "../assets/core/state.js";
+import { revisionRows } from "../assets/services/revision_rows.js";
+import { countReplicas, worstState } from "../assets/services/service_state.js";
+import { changeEnvironment, environmentChange, hasRoundedNumber, parseVariable } from "../assets/services/spec_edits.js";
+
+test("specifications are compared value by value", () => {
+  const changed = changes({ A: { B: 1, C: [1, 2] }, D: "x", E: null }, { D: "x", A: { B: 2, C: [1] } });
+
+  assert.deepEqual(changed.map(({ kind, text }) => `${kind} ${text}`), ["removed A.B: 1", "added A.B: 2", "removed A.C[]: 2"]);
+  assert.notDeepEqual(changes({ Args: ["a", "b"] }, { Args: ["b", "a"] }), []);
+});
+
+test("large specifications are compared and shown within bounds", () => {
+  const ports = (first) => Array.from({ length: 30000 }, (_, index) => first + index);
+
+  assert.equal(changes({ A: ports(0), B: 1, C: ports(0) }, { A: ports(0), B: 2, C: ports(0) }).length, 2);
+  assert.deepEqual(diffBlock(changes(ports(0), ports(30000))).children.at(-1).children, ["and 59500 more lines"]);
+});
+
+test("a stack is healthy only if no service has a worse or an unknown state", () => {
+  const worst = (...states) => worstState(states.map((State) => ({ State })));
+
+  assert.equal(worst("completed", "healthy", "scheduled", "stopped"), "healthy");
+  assert.equal(worst("healthy", "crashing", "deploying"), "crashing");
+  assert.equal(worst("healthy", undefined), "unknown");
+  assert.equal(worst("healthy", "of a later release"), "of a later release");
+});
+
+test("jobs and tasks on a node that is down are no running replicas", () => {
+  const task = (Service, Node) => ({ ID: Service + Node, Service, Node, State: "running", DesiredState: "running", Version: 1 });
+  const Services = [{ ID: "web", Mode: "replicated", Replicas: 2 }, { ID: "job", Mode: "replicated-job", Replicas: 1 }];
+  const state = new ClusterState();
+
+  state.apply({ Services, Nodes: [{ ID: "a", State: "ready" }, { ID: "b", State: "down" }], Tasks: [task("web", "a"), task("web", "b"), task("job", "a")] });
+
+  assert.equal(countReplicas(Services, state).text, "1/2");
+});
+
+test("an edit of the environment leaves other variables as they are", () => {
+  const parse = (...entries) => entries.map(parseVariable);
+
+  const change = environmentChange(parse("A=1", "B=2", "BARE", "KEY=a\nb="), parse("A=x=y", "BARE", "KEY=a\nb=", "EMPTY=", ""));
+
+  assert.deepEqual(change, { added: ["A=x=y", "EMPTY="], removed: ["B"] });
+  assert.deepEqual(changeEnvironment(["A=1", "B=2", "BARE", "KEY=new", "C=3"], change), ["A=x=y", "BARE", "KEY=new", "C=3", "EMPTY="]);
+});
+
+test("numbers that a browser rounds are found", () => {
+  assert.equal(hasRoundedNumber(JSON.parse('{"Ulimits":[{"Hard":9223372036854775807}]}')), true);
+  assert.equal(hasRoundedNumber({ Delay: 5e9, Name: "a", Labels: null }), false);
+});
+
+test("a revision of a stack has the worst outcome of its services", () => {
+  const revision = (ServiceID, StackRevision, Action, Outcome) => ({ ServiceID, StackRevision, Action, Outcome, Spec: { StackRevision } });
+
+  const rows = revisionRows("stack", [
+    revision("web", undefined, "create", "succeeded"),
+    revision("db", 2, "create", "succeeded"),
+    revision("web", 2, "update", "failed"),
+    { ...revision("web", 3, "rollback", "pending"), RestoredStackRevision: 1 },
+  ]);
+
+  assert.deepEqual(rows.map((row) => `${row.number} ${row.action} ${row.outcome}`), ["3 rollback to 1 pending", "2 update failed"]);
+  assert.deepEqual(rows[0].changes[0].before, { StackRevision: 2 });
+});
+
+test("axes end at round numbers or at the limit, and cut off no value", () => {
+  assert.equal(axisMaximum(45e6, { isBinary: true }), 64 << 20);
+  assert.deepEqual([0, 0.3, 2.5, 3.1].map((value) => axisMaximum(value, { limit: 3 })), [0.1, 0.5, 3, 3.1]);
+});
