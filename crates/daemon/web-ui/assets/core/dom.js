@@ -10,7 +10,7 @@
  */
 
 const SVG_NAMESPACE = "http://www.w3.org/2000/svg";
-const SVG_TAGS = new Set(["svg", "path", "line", "text", "title"]);
+const SVG_TAGS = new Set(["svg", "path", "line", "text", "title", "g", "rect", "circle"]);
 /** These are the state of a control, and not attributes. */
 const STATE = new Set(["value", "checked"]);
 
@@ -23,9 +23,18 @@ const STATE = new Set(["value", "checked"]);
  * @returns {VirtualElement}
  */
 export function element(tag, properties = {}, ...children) {
-  const isShown = (/** @type {Child} */ child) => child !== null && child !== undefined && typeof child !== "boolean";
-  const shown = /** @type {(VirtualElement | string | number)[]} */ (children.flat().filter(isShown));
-  return { tag, properties, children: shown.map((child) => (typeof child === "number" ? String(child) : child)) };
+  return { tag, properties, children: visible(children.flat()) };
+}
+
+/**
+ * Returns the children that are elements or text.
+ *
+ * @param {Child[]} children
+ */
+export function visible(children) {
+  const isShown = (/** @type {Child} */ child) => child !== null && child !== undefined && child !== "" && typeof child !== "boolean";
+  const shown = /** @type {(VirtualElement | string | number)[]} */ (children.filter(isShown));
+  return shown.map((child) => (typeof child === "number" ? String(child) : child));
 }
 
 /**
@@ -43,7 +52,13 @@ export function render(parent, children) {
   }
   let next = parent.firstChild;
   for (const child of children) {
-    const node = reuse(next, child, keyed, parent) ?? create(child, parent);
+    const node = reuse(next, child, keyed) ?? create(child, parent);
+    // Moving an element would take its focus, so those before it give way.
+    while (next && next !== node && node.contains(document.activeElement)) {
+      const following = next.nextSibling;
+      next.remove();
+      next = following;
+    }
     if (node === next) {
       next = next.nextSibling;
     } else {
@@ -67,10 +82,9 @@ const lastProperties = new WeakMap();
  * @param {ChildNode | null} next
  * @param {VirtualElement | string} child
  * @param {Map<string, Element>} keyed
- * @param {Element} parent
  * @returns {ChildNode | undefined}
  */
-function reuse(next, child, keyed, parent) {
+function reuse(next, child, keyed) {
   if (typeof child === "string") {
     if (next?.nodeType !== Node.TEXT_NODE) return undefined;
     if (next.textContent !== child) next.textContent = child;
@@ -79,7 +93,8 @@ function reuse(next, child, keyed, parent) {
   const { key } = child.properties;
   if (key !== undefined) {
     const known = keyed.get(String(key));
-    return known?.parentNode === parent && known.localName === child.tag ? known : undefined;
+    keyed.delete(String(key));
+    return known?.localName === child.tag ? known : undefined;
   }
   const isSame = next instanceof Element && next.localName === child.tag && !keys.has(next);
   return isSame ? next : undefined;
@@ -105,6 +120,8 @@ function create(child, parent) {
 function update(target, { properties, children }) {
   const previous = lastProperties.get(target) ?? {};
   lastProperties.set(target, properties);
+  // The options of a `select` must exist before its value is set.
+  if (!properties.managed) render(target, children);
   for (const name of new Set([...Object.keys(previous), ...Object.keys(properties)])) {
     if (name === "key" || name === "managed") continue;
     const value = properties[name];
@@ -119,5 +136,4 @@ function update(target, { properties, children }) {
       target.setAttribute(name, value === true ? "" : String(value));
     }
   }
-  if (!properties.managed) render(target, children);
 }

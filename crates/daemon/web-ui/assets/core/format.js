@@ -60,3 +60,35 @@ export function plural(count, noun) {
 export function image(reference) {
   return reference.split("@")[0];
 }
+
+/** @param {number} value */
+export function count(value) {
+  return value.toLocaleString("en");
+}
+
+/**
+ * Returns the local date and time.
+ *
+ * @param {number} milliseconds since 1970-01-01 UTC
+ */
+export function dateTime(milliseconds) {
+  const local = new Date(milliseconds - new Date(milliseconds).getTimezoneOffset() * 60000);
+  return Number.isNaN(local.getTime()) ? "–" : local.toISOString().slice(0, 19).replace("T", " ");
+}
+
+/** Returns the name of the zone in which all times are shown. */
+export function timeZone() {
+  return Intl.DateTimeFormat().resolvedOptions().timeZone;
+}
+
+/**
+ * Returns "5 min ago" or "in 5 min".
+ *
+ * @param {number} milliseconds since 1970-01-01 UTC
+ */
+export function ago(milliseconds, now = Date.now()) {
+  return milliseconds > now + 1000 ? `in ${duration(milliseconds - now)}` : `${duration(now - milliseconds)} ago`;
+}
+
+/** Orders text with numbers by their value: `web.2` precedes `web.10`. */
+export const compareText = new Intl.Collator("en", { numeric: true }).compare;

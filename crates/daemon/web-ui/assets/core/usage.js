@@ -1,27 +1,36 @@
-// Current resource usage of nodes and tasks, read while the page is visible.
-
-import { poll, request } from "./api.js";
+// Current resource usage of nodes and tasks, and traffic of services. Pure.
 
 /**
  * @typedef {{ CPU: number, MemoryBytes: number, Received: number, Sent: number }} Usage
  * @typedef {{ Requests: number, Errors: number, Durations?: number[] }} Traffic
  * @typedef {{ Objects: (Usage & { Kind: "node" | "task", ID: string })[], Series: Record<string, Usage>,
- *   Ingress: Record<string, Traffic>, DurationBounds?: number[], MissingNodes?: string[] }} UsageReport
+ *   Ingress: Record<string, Traffic>, Traffic?: Record<string, Traffic>,
+ *   Disks?: Record<string, { FreeBytes: number, TotalBytes: number }>, DurationBounds?: number[],
+ *   MissingNodes?: string[] }} UsageReport
  */
 
-const INTERVAL_MS = 3000;
+/** The interval in which nodes count traffic. */
+const INTERVAL_SECONDS = 10;
 
 export class CurrentUsage {
-  /** @param {() => void} onChange */
-  constructor(onChange) {
+  /** @param {UsageReport | undefined} report */
+  constructor(report) {
+    this.report = report;
     /** @type {Map<string, Usage>} */
-    this.byId = new Map();
-    poll(INTERVAL_MS, async (signal) => {
-      /** @type {UsageReport} */
-      const report = await request("GET", "/drover/usage", undefined, signal);
-      this.byId = new Map(report.Objects.map((object) => [object.ID, object]));
-      onChange();
-    });
+    this.byId = new Map(report?.Objects.map((object) => [object.ID, object]));
+    this.trafficByService = new Map(Object.entries(report?.Traffic ?? {}));
+  }
+
+  /**
+   * Returns the requests and errors per second of some services; `undefined` if none has any.
+   *
+   * @param {string[]} names
+   */
+  traffic(names) {
+    const points = names.flatMap((name) => this.trafficByService.get(name) ?? []);
+    if (points.length === 0) return undefined;
+    const rate = (/** @type {"Requests" | "Errors"} */ field) => points.reduce((sum, point) => sum + point[field], 0) / INTERVAL_SECONDS;
+    return { requests: rate("Requests"), errors: rate("Errors") };
   }
 
   /**
