@@ -27,6 +27,12 @@ const FILES: &[(&str, &[u8])] = files![
     "components/diff.js",
     "components/fields.js",
     "components/forecast.js",
+    "components/icon.js",
+    "components/page.js",
+    "components/paging.js",
+    "components/problems.js",
+    "components/table.js",
+    "components/task_marks.js",
     "core/access.js",
     "core/api.js",
     "core/app.js",
@@ -75,6 +81,9 @@ const FILES: &[(&str, &[u8])] = files![
     "stacks/stack_view.js",
     "stacks/stacks.css",
     "style.css",
+    "styles/components.css",
+    "styles/controls.css",
+    "styles/theme.css",
     "terminal/terminal_view.js",
 ];
 

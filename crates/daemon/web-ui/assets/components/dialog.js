@@ -1,30 +1,60 @@
 // Dialogs.
 
-import { element, render } from "../core/dom.js";
+import { message } from "../core/api.js";
+import { element, render, visible } from "../core/dom.js";
+import { commandBlock, notice } from "./page.js";
 
 /**
- * @typedef {import("../core/dom.js").VirtualElement} VirtualElement
+ * @typedef {import("../core/app.js").App} App
+ * @typedef {import("../core/dom.js").Child} Child
+ * @typedef {string | import("../core/dom.js").VirtualElement} Effect
+ * @typedef {{ refresh: () => void, close: () => void }} Dialog
  */
 
 /**
- * Opens a dialog. `content` returns what it shows, and is called again by `refresh`.
+ * @typedef {object} Change
+ * @property {string} title
+ * @property {string} confirm The label of the button.
+ * @property {boolean} [isDangerous]
+ * @property {string} [className]
+ * @property {(update: () => void) => Child[]} [fields] `update` repeats the preview, as each input event does.
+ * @property {() => Promise<Effect[]>} preview Returns what would happen. If it fails, the change cannot be confirmed.
+ * @property {() => string} command The same change on the command line.
+ * @property {() => Promise<unknown>} apply
+ */
+
+/** The pause in typing after which the preview is requested. */
+const PREVIEW_DELAY_MS = 150;
+
+/** @type {Set<Dialog>} */
+const openDialogs = new Set();
+
+export function refreshDialogs() {
+  for (const dialog of openDialogs) dialog.refresh();
+}
+
+/**
+ * Opens a dialog. `content` returns what it shows, and is called again by `refresh` and with each rendering of the page.
  *
  * @param {string} label
- * @param {(dialog: { refresh: () => void, close: () => void }) => VirtualElement[]} content
+ * @param {(dialog: Dialog) => Child[]} content
  * @param {{ className?: string, onClose?: () => void }} [options]
+ * @returns {Dialog}
  */
 export function openDialog(label, content, options = {}) {
   const { className = "", onClose } = options;
   const dialog = document.createElement("dialog");
   dialog.className = className;
   dialog.setAttribute("aria-label", label);
-  const control = { refresh: () => render(dialog, content(control)), close: () => dialog.close() };
+  const control = { refresh: () => render(dialog, visible(content(control))), close: () => dialog.close() };
   dialog.addEventListener("close", () => {
+    openDialogs.delete(control);
     dialog.remove();
     onClose?.();
   });
-  document.body.append(dialog);
   control.refresh();
+  openDialogs.add(control);
+  document.body.append(dialog);
   dialog.showModal();
   return control;
 }
@@ -32,61 +62,113 @@ export function openDialog(label, content, options = {}) {
 /**
  * Opens a dialog with the effect of a change, which the user confirms.
  *
- * @param {{ title: string, confirm: string, fields?: () => (VirtualElement | false)[],
- *   preview: () => Promise<string[]>, apply: () => Promise<unknown> }} change
- * `preview` returns what would happen, and is called again after each input.
+ * @param {App} app
+ * @param {Change} change
  */
-export function openChangeDialog({ title, confirm, fields = () => [], preview, apply }) {
-  /** @type {string[] | undefined} */
-  let effects;
-  let [error, isBusy, round] = ["", false, 0];
-  const dialog = openDialog(title, ({ refresh, close }) => [
-    element(
-      "form",
-      {
-        onsubmit: async (/** @type {SubmitEvent} */ event) => {
-          event.preventDefault();
-          [error, isBusy] = ["", true];
-          refresh();
-          try {
-            await apply();
-            close();
-          } catch (reason) {
-            [error, isBusy] = [message(reason), false];
-            refresh();
-          }
-        },
-        oninput: () => void update(),
-      },
-      element("h2", {}, title),
-      ...fields(),
-      element(
-        "div",
-        { class: "preview", "aria-live": "polite" },
-        error && element("p", { class: "notice bad" }, error),
-        element("strong", {}, "Effect"),
-        element("ul", {}, (effects ?? ["…"]).map((effect) => element("li", {}, effect))),
-      ),
-      element(
-        "div",
-        { class: "buttons" },
-        element("button", { type: "button", onclick: close }, "Cancel"),
-        element("button", { class: "primary", disabled: isBusy }, confirm),
-      ),
-    ),
-  ]);
-  const update = async () => {
-    const current = ++round;
-    const found = await preview().catch((reason) => [message(reason)]);
-    if (current === round) {
-      [effects, error] = [found, ""];
-      dialog.refresh();
-    }
-  };
-  void update();
+export function openChangeDialog(app, change) {
+  new ChangeDialog(app, change).update();
 }
 
-/** @param {unknown} reason */
-export function message(reason) {
-  return reason instanceof Error ? reason.message : String(reason);
+class ChangeDialog {
+  /** @type {"previewing" | "refused" | "ready" | "applying"} */
+  step = "previewing";
+  /** @type {Effect[]} */
+  effects = [];
+  error = "";
+  /** Counts the inputs, so that the preview of an earlier one is ignored. */
+  round = 0;
+
+  /**
+   * @param {App} app
+   * @param {Change} change
+   */
+  constructor(app, change) {
+    this.app = app;
+    this.change = change;
+    /** @type {Dialog} */
+    this.dialog = openDialog(change.title, ({ close }) => [this.render(close)], { className: change.className });
+  }
+
+  get canConfirm() {
+    return this.step === "ready" && this.app.isLive;
+  }
+
+  /** @param {ChangeDialog["step"]} step */
+  enter(step, error = "") {
+    [this.step, this.error] = [step, error];
+    this.dialog.refresh();
+  }
+
+  update() {
+    if (this.step === "applying") return;
+    const round = ++this.round;
+    this.enter("previewing");
+    setTimeout(() => round === this.round && this.preview(round), round === 1 ? 0 : PREVIEW_DELAY_MS);
+  }
+
+  /** @param {number} round */
+  async preview(round) {
+    try {
+      const effects = await this.change.preview();
+      if (round !== this.round) return;
+      this.effects = effects;
+      this.enter("ready");
+    } catch (reason) {
+      if (round !== this.round) return;
+      this.effects = [];
+      this.enter("refused", message(reason));
+    }
+  }
+
+  /** @param {SubmitEvent} event */
+  async submit(event) {
+    event.preventDefault();
+    if (!this.canConfirm) return;
+    this.enter("applying");
+    try {
+      await this.change.apply();
+      this.dialog.close();
+    } catch (reason) {
+      if (openDialogs.has(this.dialog)) this.enter("ready", message(reason));
+      else this.app.showError(`${this.change.title}: ${message(reason)}`);
+    }
+    this.app.resources.reload();
+  }
+
+  /** @param {() => void} close */
+  render(close) {
+    const { title, confirm, isDangerous, fields, command } = this.change;
+    const update = () => this.update();
+    const isApplying = this.step === "applying";
+    const line = command();
+    return element(
+      "form",
+      { onsubmit: (event) => this.submit(event), oninput: update },
+      element("h2", {}, title),
+      fields && element("fieldset", { class: "column", disabled: isApplying }, fields(update)),
+      this.renderPreview(),
+      line && element("div", { key: "command" }, element("h3", {}, "Command line"), commandBlock(line)),
+      !this.app.isLive && notice("Changes are disabled until the page is live again.", "progress"),
+      element(
+        "div",
+        { class: "buttons", key: "buttons" },
+        element("button", { type: "button", onclick: close }, isApplying ? "Close" : "Cancel"),
+        this.error && element("button", { type: "button", onclick: update }, "Preview again"),
+        element("button", { key: "confirm", class: isDangerous ? "primary danger" : "primary", disabled: !this.canConfirm }, confirm),
+      ),
+    );
+  }
+
+  renderPreview() {
+    const isBusy = this.step === "previewing";
+    const item = (/** @type {Effect} */ effect) =>
+      element("li", { class: typeof effect === "string" ? effect.startsWith("Warning: ") && "warning" : "block" }, effect);
+    return element(
+      "div",
+      { class: "preview", key: "preview", "aria-live": "polite", "aria-busy": String(isBusy) },
+      element("h3", {}, isBusy ? "Effect…" : "Effect"),
+      this.effects.length > 0 && element("ul", {}, this.effects.map(item)),
+      this.error && notice(this.error, "bad"),
+    );
+  }
 }

@@ -1,0 +1,100 @@
+// Problems, as the managers have computed them.
+
+import { element } from "../core/dom.js";
+import { dateTime, duration, plural } from "../core/format.js";
+import { href } from "../core/router.js";
+import { commandBlock, tag } from "./page.js";
+
+/**
+ * @typedef {import("../core/app.js").App} App
+ * @typedef {import("../core/state.js").Problem} Problem
+ */
+
+/** Pages of objects show this many problems, and each problem this many facts. Further ones are folded. */
+const UNFOLDED_MAX = 3;
+
+/**
+ * Returns `true` if a problem concerns an object, or any object of a kind.
+ *
+ * @param {Problem} problem
+ * @param {string} kind
+ * @param {string} [name] a name or an id
+ */
+export function concerns(problem, kind, name) {
+  return [problem.Object, ...problem.Related].some(({ Kind, ID, Name }) => Kind === kind && [undefined, ID, Name].includes(name));
+}
+
+/**
+ * @param {App} app
+ * @param {string} kind
+ * @param {string} [name]
+ */
+export function problemsOf(app, kind, name) {
+  return problemList(app, app.state.problems.filter((problem) => concerns(problem, kind, name)));
+}
+
+/**
+ * @param {App} app
+ * @param {Problem[]} problems
+ */
+export function problemList(app, problems, unfolded = UNFOLDED_MAX) {
+  const cards = problems.map((problem) => card(app, problem));
+  const rest = cards.splice(unfolded);
+  const more = rest.length > 0 && folded(plural(rest.length, "more problem"), element("div", { class: "notices" }, rest));
+  return element("div", { class: "notices", key: "problems" }, cards, more);
+}
+
+/**
+ * @param {App} app
+ * @param {Problem} problem
+ */
+function card({ state }, { ID, Severity, Object: object, Since, Cause, Evidence, Output, Remedy }) {
+  const list = (/** @type {string[]} */ facts) => element("ul", { class: "muted" }, facts.map((fact) => element("li", {}, fact)));
+  const [first, rest] = [Evidence.slice(0, UNFOLDED_MAX), Evidence.slice(UNFOLDED_MAX)];
+  const output = element("pre", {}, Output.join("\n").replace(/\x1b\[[0-?]*[ -/]*[@-~]/g, ""));
+  return element(
+    "article",
+    { class: `problem card ${Severity}`, key: ID, "data-problem": ID },
+    element(
+      "div",
+      {},
+      element(
+        "div",
+        { class: "subject" },
+        tag(Severity, Severity === "critical" ? "bad" : "progress"),
+        element("a", { href: objectHref(object, state) }, `${object.Kind} ${object.Name}`),
+        element("time", { class: "muted", title: dateTime(Since) }, `for ${duration(state.now - Since)}`),
+      ),
+      element("p", { class: "cause" }, Cause),
+      first.length > 0 && list(first),
+      rest.length > 0 && folded("More evidence", list(rest)),
+      Output.length > UNFOLDED_MAX ? folded(`Last ${Output.length} lines of output`, output) : Output.length > 0 && output,
+    ),
+    element(
+      "div",
+      {},
+      element("p", {}, element("span", { class: "muted" }, Remedy.Node ? `Remedy, on ${Remedy.Node}: ` : "Remedy: "), Remedy.Text),
+      Remedy.Command && commandBlock(Remedy.Command),
+      element("p", {}, element("span", { class: "muted" }, "Risk: "), Remedy.Risk),
+    ),
+  );
+}
+
+/**
+ * @param {string} summary
+ * @param {import("../core/dom.js").VirtualElement} content
+ */
+function folded(summary, content) {
+  return element("details", { key: content.tag }, element("summary", { class: "muted" }, summary), content);
+}
+
+/**
+ * @param {import("../core/state.js").ProblemObject} object
+ * @param {import("../core/state.js").ClusterState} state
+ */
+function objectHref({ Kind, ID, Name }, state) {
+  if (Kind === "service" || Kind === "network") return href(`${Kind}s`, Name);
+  if (Kind === "volume" || Kind === "route") return href(`${Kind}s`, "", "", { q: Name });
+  const node = state.nodes.get(ID);
+  return href("nodes", node && state.nodeReference(node));
+}
