@@ -1,26 +1,27 @@
-// One node: its usage and its tasks.
+// One node: its problems, properties, tasks and usage.
 
-import { request } from "../core/api.js";
 import { ChartsView } from "../charts/charts_view.js";
-import { openChangeDialog } from "../components/dialog.js";
+import { facts, pageHead, section } from "../components/page.js";
+import { problemsOf } from "../components/problems.js";
 import { element } from "../core/dom.js";
-import { drainEffects } from "../components/forecast.js";
-import { bytes } from "../core/format.js";
-import { taskTable } from "../services/service_view.js";
+import { bytes, plural } from "../core/format.js";
+import { href } from "../core/router.js";
+import { taskTable } from "../services/task_table.js";
+import { nodeActions } from "./node_actions.js";
+import { nodeTags } from "./node_card.js";
+import { shownTasks } from "./nodes_view.js";
 
-/**
- * @typedef {import("../main.js").App} App
- */
+/** @typedef {import("../core/state.js").ClusterNode} ClusterNode */
 
 export class NodeView {
   /**
-   * @param {string} id
-   * @param {App} app
+   * @param {ClusterNode} node
+   * @param {import("../core/app.js").App} app
    */
-  constructor(id, app) {
-    this.id = id;
+  constructor(node, app) {
+    this.id = node.ID;
     this.app = app;
-    this.charts = new ChartsView("node", id, app.refresh);
+    this.charts = new ChartsView("node", node.ID, app.refresh, { cpus: node.CPUs, memoryBytes: node.MemoryBytes });
   }
 
   close() {
@@ -28,60 +29,30 @@ export class NodeView {
   }
 
   render() {
-    const { state, role } = this.app;
-    const node = state.nodes.get(this.id);
-    if (!node) return [element("p", { class: "notice" }, "This node does not exist any more.")];
-    const tasks = state.activeTasks().filter((task) => task.Node === this.id);
-    const isActiveNode = node.Availability === "active";
-    const facts = [
-      node.ID === state.leader ? "leader" : node.Role,
-      node.Address,
-      `${node.CPUs} CPUs`,
-      bytes(node.MemoryBytes),
-      node.EngineVersion && `Drover ${node.EngineVersion}`,
-    ];
+    const { app, id } = this;
+    const node = app.state.nodes.get(id);
+    if (!node) return [];
     return [
-      element(
-        "div",
-        { class: "page-head", key: "head" },
-        element("h1", {}, node.Name),
-        node.State !== "ready" && element("span", { class: "tag bad" }, node.State),
-        !isActiveNode && element("span", { class: "tag progress" }, node.Availability),
-        element("span", { class: "muted" }, facts.filter(Boolean).join(" · ")),
-        element(
-          "div",
-          { class: "actions" },
-          role === "admin" &&
-            element(
-              "button",
-              { onclick: () => void this.setAvailability(isActiveNode ? "drain" : "active") },
-              isActiveNode ? "Drain" : "Activate",
-            ),
-        ),
-      ),
-      element("div", { class: "notices", key: "notices" }, node.Message && element("p", { class: "notice bad" }, node.Message)),
-      taskTable(tasks, this.app),
-      element("h2", { key: "title", style: "margin: 20px 0 12px" }, "Last hour"),
-      this.charts.render(),
+      pageHead(node.Name, { parent: ["Nodes", href("nodes")], tags: nodeTags(node, app.state), summary: node.Message, actions: nodeActions(app, node) }),
+      problemsOf(app, "node", id),
+      this.properties(node),
+      section("Tasks", taskTable(shownTasks(app.state).filter((task) => task.Node === id), app)),
+      section("Last hour", this.charts.render()),
     ];
   }
 
-  /** @param {"active" | "drain"} availability */
-  async setAvailability(availability) {
-    const node = await request("GET", `/nodes/${this.id}`);
-    const isDrain = availability === "drain";
-    openChangeDialog({
-      title: `${isDrain ? "Drain" : "Activate"} ${node.Description.Hostname}`,
-      confirm: isDrain ? "Drain" : "Activate",
-      preview: async () =>
-        isDrain
-          ? drainEffects(await request("POST", "/drover/forecast", { Availability: { [this.id]: availability } }))
-          : ["The node would accept tasks."],
-      apply: () =>
-        request("POST", `/nodes/${this.id}/update?version=${node.Version.Index}`, {
-          ...node.Spec,
-          Availability: availability,
-        }),
-    });
+  /** @param {ClusterNode} node */
+  properties(node) {
+    const { value, error } = this.app.resource(`/nodes/${node.ID}`);
+    const labels = Object.entries(value?.Spec.Labels ?? {}).map(([key, text]) => element("div", {}, element("code", {}, `${key}=${text}`)));
+    const disk = this.app.usage.report?.Disks?.[node.ID];
+    return facts([
+      ["Address", node.Address],
+      ["Resources", `${plural(node.CPUs, "CPU")}, ${bytes(node.MemoryBytes)} of memory`],
+      ["Disk", disk && `${bytes(disk.FreeBytes)} free of ${bytes(disk.TotalBytes)}`],
+      ["Version", node.EngineVersion],
+      ["Labels", error ? `unknown: ${error}` : labels],
+      ["ID", element("code", {}, node.ID)],
+    ]);
   }
 }

@@ -16,22 +16,23 @@ const PLAYBACK_MS = 2000;
 
 export class Replay {
   /**
+   * @param {number} now
    * @param {() => void} onChange
    * @param {() => void} onClose
    */
-  constructor(onChange, onClose) {
+  constructor(now, onChange, onClose) {
     this.onChange = onChange;
     this.onClose = onClose;
     /** @type {WatchEvent[]} */
     this.events = [];
     this.state = new ClusterState();
     this.applied = 0;
-    this.time = Date.now();
+    this.time = now;
     this.end = this.time;
     this.abort = new AbortController();
-    void this.read();
   }
 
+  /** Reads the history, and moves to its end. */
   async read() {
     const since = (this.end - HOUR_MS) / 1000;
     await readLines(`/drover/watch?since=${since}`, (event) => this.events.push(event), this.abort.signal);

@@ -1,0 +1,83 @@
+// Changes of nodes, each with a forecast.
+
+import { openChangeDialog } from "../components/dialog.js";
+import { drainEffects } from "../components/forecast.js";
+import { actionButton } from "../components/page.js";
+import { request } from "../core/api.js";
+import { commandLine } from "../core/command.js";
+import { element } from "../core/dom.js";
+import { href } from "../core/router.js";
+
+/**
+ * @typedef {import("../core/app.js").App} App
+ * @typedef {import("../core/state.js").ClusterNode} ClusterNode
+ */
+
+/** Those without a fixed effect get a forecast. */
+const AVAILABILITIES = [
+  { value: "active", verb: "Activate", effect: "The node would accept tasks." },
+  { value: "pause", verb: "Pause", effect: "The node would keep its tasks, and accept no new ones." },
+  { value: "drain", verb: "Drain" },
+];
+
+/**
+ * @param {App} app
+ * @param {ClusterNode} node
+ */
+export function nodeActions(app, node) {
+  if (app.role !== "admin") return [];
+  const others = AVAILABILITIES.filter(({ value }) => value !== node.Availability);
+  return [
+    ...others.map((availability) => actionButton(app, availability.verb, () => openAvailabilityDialog(app, node, availability))),
+    node.Role === "worker" && actionButton(app, "Remove", () => openRemoveDialog(app, node), { class: "danger" }),
+  ];
+}
+
+/**
+ * @param {App} app
+ * @param {ClusterNode} node
+ * @param {typeof AVAILABILITIES[number]} availability
+ */
+function openAvailabilityDialog(app, node, { value, verb, effect }) {
+  openChangeDialog(app, {
+    title: `${verb} ${node.Name}`,
+    confirm: verb,
+    isDangerous: !effect,
+    preview: async () => (effect ? [effect] : drainEffects(await request("POST", "/drover/forecast", { Availability: { [node.ID]: value } }))),
+    command: () => commandLine("node", "update", "--availability", value, app.state.nodeReference(node)),
+    apply: async () => {
+      const { Version, Spec } = await request("GET", `/nodes/${node.ID}`);
+      await request("POST", `/nodes/${node.ID}/update?version=${Version.Index}`, { ...Spec, Availability: value });
+    },
+  });
+}
+
+/**
+ * @param {App} app
+ * @param {ClusterNode} node
+ */
+function openRemoveDialog(app, node) {
+  let isForced = false;
+  const oninput = (/** @type {{ target: HTMLInputElement }} */ event) => {
+    isForced = event.target.checked;
+  };
+  openChangeDialog(app, {
+    title: `Remove ${node.Name}`,
+    confirm: "Remove",
+    isDangerous: true,
+    fields: () => [
+      element("label", { class: "inline" }, element("input", { type: "checkbox", name: "force", oninput }), "Also if the node is up, or has the data of a service"),
+    ],
+    preview: async () => {
+      if (!app.state.problemList) throw new Error("this manager cannot forecast a removal: upgrade it, or use the command line");
+      const results = await request("POST", "/drover/forecast", { RemovedNodes: [node.ID] });
+      return [...drainEffects(results), "The host could only return as a new node."];
+    },
+    command: () => commandLine("node", "rm", ...(isForced ? ["--force"] : []), app.state.nodeReference(node)),
+    apply: async () => {
+      const response = await request("DELETE", `/nodes/${node.ID}?force=${isForced}`);
+      if (response?.Warnings?.length) app.showError(`${node.Name} was removed: ${response.Warnings.join("; ")}`);
+      location.hash = href("nodes");
+    },
+  });
+}
