@@ -1,0 +1,38 @@
+import assert from "node:assert/strict";
+import test from "node:test";
+
+import { Connection } from "../assets/core/connection.js";
+import { ClusterState } from "../assets/core/state.js";
+import { verdict } from "../assets/overview/verdict.js";
+
+const list = (values) => ({ Problems: [], Omitted: 0, Incomplete: "", IsQuorumLost: false, Managers: [], ...values });
+
+test("the state is live only with a recent message, a leader and a quorum", (context) => {
+  let now = 1000;
+  context.mock.method(Date, "now", () => now);
+  context.mock.method(globalThis, "setTimeout", () => 0);
+  const connection = new Connection(new ClusterState(), () => {}, () => {});
+  const after = (milliseconds, event) => {
+    now += milliseconds;
+    if (event) connection.receive({ Time: now, ...event });
+    return connection.status;
+  };
+
+  assert.equal(after(0), "connecting");
+  assert.equal(after(0, { IsSnapshot: true, Leader: "a", Problems: list() }), "live");
+  assert.equal(after(4000), "live");
+  assert.equal(after(999), "disconnected");
+  assert.equal(after(0, { Problems: list({ IsQuorumLost: true }) }), "no quorum");
+  assert.equal(after(2000, {}), "no quorum");
+  assert.equal(after(0, { IsSnapshot: true, Problems: list() }), "no leader");
+  assert.equal(connection.liveAt, 1000);
+  assert.equal(after(0, { Leader: "b" }), "live");
+});
+
+test("missing knowledge is not reported as health", () => {
+  assert.equal(verdict(list(), "live").title, "No problems");
+  assert.equal(verdict(list(), "disconnected").title, "Unknown");
+  assert.equal(verdict(list({ Incomplete: "the leader is new" }), "live").title, "Unknown");
+  assert.equal(verdict(undefined, "live").title, "Unknown");
+  assert.equal(verdict(list({ Problems: [{ Severity: "critical" }], Omitted: 2 }), "live").title, "3 problems");
+});
