@@ -1,8 +1,14 @@
 // All sections, in the order of the navigation.
 
+import { activity } from "./activity/section.js";
 import { jobs } from "./jobs/section.js";
 import { nodes } from "./nodes/section.js";
 import { overview } from "./overview/section.js";
+import { images } from "./resources/images.js";
+import { networks } from "./resources/networks.js";
+import { routes } from "./resources/routes.js";
+import { configs, secrets } from "./resources/secrets.js";
+import { volumes } from "./resources/volumes.js";
 import { services, tasks } from "./services/section.js";
 import { deploy, stacks } from "./stacks/section.js";
 
@@ -14,5 +20,12 @@ export const SECTIONS = [
   services,
   tasks,
   jobs,
+  routes,
   nodes,
+  volumes,
+  networks,
+  secrets,
+  configs,
+  images,
+  activity,
 ];
